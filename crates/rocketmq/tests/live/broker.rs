@@ -18,6 +18,9 @@ use super::{Answer, Client, frame, read};
 const GET_BROKER_RUNTIME_INFO: i64 = 28;
 const NOTIFY_BROKER_ROLE_CHANGED: i64 = 1008;
 
+/// The timeout of heartbeats. It is longer than [`PATIENCE`], so no test passes because a lease ends.
+const LEASE_MILLISECONDS: u64 = 110_000;
+
 pub(crate) struct Broker {
     id: u64,
     address: String,
@@ -48,7 +51,9 @@ impl Broker {
     pub(crate) async fn connect(&mut self, ensemble: &Ensemble) {
         for address in ensemble.addresses() {
             let mut client = Client::of(&address).await;
-            let heartbeat = frame(904, 2, &self.fields(json!({"epoch": "0", "maxOffset": "0"})), b"");
+            let fields =
+                json!({"epoch": "0", "maxOffset": "0", "heartbeatTimeoutMills": LEASE_MILLISECONDS.to_string()});
+            let heartbeat = frame(904, 2, &self.fields(fields), b"");
             let hangs = self.hangs.clone();
             self.heartbeats.push(tokio::spawn(async move {
                 let mut beat = interval(Duration::from_millis(200));
