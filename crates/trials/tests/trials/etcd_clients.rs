@@ -13,7 +13,6 @@ use etcd_client::{
     AlarmAction, AlarmType, Client, ConnectOptions, LockOptions, Permission, ProclaimOptions, ResignOptions,
 };
 use rustix::process::Signal;
-use tokio::task::JoinHandle;
 
 #[test]
 fn the_python_client_works_against_each_member() {
@@ -303,60 +302,6 @@ fn a_write_that_needs_a_lock_goes_over_tls_and_says_who_asks() {
     let (code, said) = conclave_etcd(&[&elsewhere[..], &certified].concat(), &[]);
     assert!(code == Some(1) && said.contains("permission denied. Nothing was written"), "{code:?} {said}");
     ensemble.stop().unwrap();
-}
-
-/// Clients that log in after a failover, all at once.
-const LOGINS: usize = 400;
-
-/// Users that they log in as.
-const USERS: usize = 10;
-
-#[tokio::test(flavor = "multi_thread")]
-async fn many_logins_after_a_failover_delay_nobody() {
-    let mut ensemble = Ensemble::start(3).unwrap();
-    let leader = ensemble.leader_known_by("m1").unwrap();
-    let others: Vec<String> =
-        ensemble.members().iter().filter(|member| member.name != leader).map(|member| member.etcd.clone()).collect();
-    let mut root = Client::connect([&others[0]], None).await.unwrap();
-    for name in (0..USERS).map(|user| format!("user{user}")).chain(["root".to_owned()]) {
-        root.user_add(name, "password", None).await.unwrap();
-    }
-    root.role_add("root").await.unwrap();
-    root.user_grant_role("root", "root").await.unwrap();
-    root.auth_enable().await.unwrap();
-    let options = Some(ConnectOptions::new().with_user("root", "password"));
-    let mut probe = Client::connect([&others[0]], options).await.unwrap();
-    probe.put("probe", "", None).await.unwrap();
-
-    ensemble.kill(&leader).unwrap();
-    let mut logins = Vec::new();
-    for number in 0..LOGINS {
-        let (address, user) = (others[number % others.len()].clone(), format!("user{}", number % USERS));
-        logins.push(tokio::spawn(async move {
-            let options = ConnectOptions::new().with_user(user, "password");
-            let begin = Instant::now();
-            // Before there is a leader, and when too many wait, it is told to try again.
-            while let Err(error) = Client::connect([&address], Some(options.clone())).await {
-                assert!(begin.elapsed() < PATIENCE, "no log-in in time: {error}");
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
-        }));
-    }
-    // One who is logged in writes on meanwhile. The first write waits for the election, the others for nobody.
-    let finished = |logins: &[JoinHandle<()>]| logins.iter().filter(|login| login.is_finished()).count();
-    let (mut writes, mut most) = (0, 0);
-    while finished(&logins) < LOGINS || writes == 0 {
-        let before = finished(&logins);
-        if probe.put("probe", "", None).await.is_ok() {
-            writes += 1;
-            most = most.max(if writes > 1 { finished(&logins) - before } else { 0 });
-        }
-    }
-    for login in logins {
-        login.await.unwrap();
-    }
-    assert!(most < LOGINS / 4, "a write waited for {most} log-ins");
-    ensemble.bring_back(&leader).unwrap();
 }
 
 #[test]

@@ -10,6 +10,7 @@ mod disks;
 mod etcd;
 mod etcd_clients;
 mod etcd_data;
+mod etcd_logins;
 mod etcd_metrics;
 mod everyday;
 mod failover;

@@ -140,8 +140,11 @@ async fn accounts(address: &str, users: usize) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// How often the members have checked a password the slow way.
-fn checked(members: &[String]) -> anyhow::Result<u64> {
+/// How often the members at these etcd addresses have hashed or checked a password the slow way.
+///
+/// # Errors
+/// A member does not answer.
+pub fn checked(members: &[String]) -> anyhow::Result<u64> {
     let mut sum = 0;
     for member in members {
         let (_, page) = admin::get(member, "/metrics")?;
