@@ -152,6 +152,7 @@ impl Collector {
         Ok(ServerNodes {
             sessions,
             zxid,
+            epoch_zxid: 0,
             time,
             origin,
             skipped,

@@ -1,12 +1,13 @@
 //! Reads the nodes of a server from its data folder: the newest whole snapshot, and every log behind it.
 
+use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use sorting::Scratch;
 
 use crate::collect::Collector;
-use crate::error::DataError;
+use crate::error::{DataError, invalid};
 use crate::log::LogReader;
 use crate::nodes::{Gap, ServerNodes};
 use crate::replay::COUNTER;
@@ -17,6 +18,8 @@ use crate::tree::DataTree;
 const VERSION_FOLDER: &str = "version-2";
 const SNAPSHOT: &str = "snapshot.";
 const LOG: &str = "log.";
+/// The epoch of the last leader that a server followed, as a decimal number. A standalone server has no such file.
+const EPOCH: &str = "currentEpoch";
 
 /// The tree of a server in memory.
 #[derive(Debug)]
@@ -80,6 +83,23 @@ pub fn read_folder(data: &Path, logs: Option<&Path>, scratch: &Scratch) -> Resul
         return Err(DataError::File(file.to_owned()));
     }
     let data = version_folder(data);
+    let nodes = read_files(data.clone(), logs, scratch)?;
+    Ok(ServerNodes { epoch_zxid: epoch_zxid(&data)?, ..nodes })
+}
+
+/// The zxid at which the last leader of a server began. Clients see it before this leader has logged any transaction.
+fn epoch_zxid(data: &Path) -> Result<u64, DataError> {
+    let file = data.join(EPOCH);
+    let mut text = String::new();
+    match fs::File::open(&file).and_then(|opened| opened.take(64).read_to_string(&mut text)) {
+        Err(reason) if reason.kind() == io::ErrorKind::NotFound => return Ok(0),
+        read => read.map_err(|reason| DataError::at(&file, 0, reason))?,
+    };
+    let epoch = text.trim().parse::<i32>().ok().and_then(|epoch| u64::try_from(epoch).ok());
+    epoch.map(|epoch| epoch << 32).ok_or_else(|| DataError::at(&file, 0, invalid("the epoch is not a number")))
+}
+
+fn read_files(data: PathBuf, logs: Option<&Path>, scratch: &Scratch) -> Result<ServerNodes, DataError> {
     let mut snapshots = list(&data, SNAPSHOT)?;
     let may_be_elsewhere = logs.is_none();
     let mut logs = list(&logs.map_or_else(|| data.clone(), version_folder), LOG)?;

@@ -37,7 +37,9 @@ pub struct ServerNodes {
     pub sessions: BTreeMap<i64, i32>,
     /// The last transaction.
     pub zxid: u64,
-    /// Its time, in milliseconds since 1970; 0 if the logs hold none.
+    /// The zxid at which the last leader began. It is above the last transaction if this leader has logged none.
+    pub epoch_zxid: u64,
+    /// The time of the last transaction, in milliseconds since 1970; 0 if the logs hold none.
     pub time: i64,
     /// What the replay began with.
     pub origin: Origin,

@@ -68,8 +68,8 @@ fn describe(data: &ServerNodes, read: &NodesRead) -> String {
 
 /// The rows of a server's nodes, with a report.
 pub(super) fn rows_of(data: &ServerNodes, import: Import) -> Result<(ImportedRows, String), String> {
-    // No row is from before the first revision.
-    let revision = data.zxid.max(1);
+    // Clients refuse a server below the newest zxid that they saw. No row is from before the first revision.
+    let revision = data.zxid.max(data.epoch_zxid).max(1);
     let usages = data.quotas.iter().filter_map(|path| quota::limited_at(path));
     let mut rows = Rows {
         import,

@@ -130,6 +130,21 @@ fn what_was_imported_is_exported_as_it_was() {
     assert_eq!((found.zxid, nodes), (100, expected));
 }
 
+/// Its clients have seen the zxid 0x300000000 in replies to reads.
+#[test]
+fn the_epoch_of_a_leader_without_transactions_counts() {
+    let folder = tempfile::tempdir().unwrap();
+    export(&ExportArguments {}, &imported(server_data()), folder.path()).unwrap();
+    let revision = |epoch: &str| {
+        std::fs::write(folder.path().join("version-2/currentEpoch"), epoch).unwrap();
+        let nodes = read_folder(folder.path(), Some(folder.path()), &scratch()).map_err(|error| error.to_string())?;
+        rows_of(&nodes, Import::new(&SPECS, &scratch()).unwrap()).map(|(rows, _)| rows.revision())
+    };
+    assert_eq!((revision("0"), revision("3\n")), (Ok(100), Ok(3 << 32)));
+    let refused = revision("three").unwrap_err();
+    assert!(refused.contains("currentEpoch is damaged at byte 0: the epoch is not a number"), "{refused}");
+}
+
 #[test]
 fn nodes_that_cannot_be_rows_are_named() {
     let mut data = server_data();
