@@ -1,23 +1,16 @@
-//! `conclave import zookeeper`: the data of a ZooKeeper server as rows. Every number that clients see stays: zxids, versions, sequence
-//! numbers, and the sessions with their ephemeral nodes.
+//! `conclave import zookeeper`: the data of a ZooKeeper server as rows of a backup, with sessions and their ephemeral nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use server::{Import, ImportError, ImportedRows};
-use state::{Lease, LeaseId, RowNumbers, TableId};
-use zkdata::{
-    AccessEntry, DataError, Lifetime, NodesRead, Origin, Proof, ServerNode, ServerNodes, Znode, ZnodeNumbers,
-};
+use state::{Lease, LeaseId};
+use zkdata::{DataError, NodesRead, Origin, Proof, ServerNode, ServerNodes};
 
-use super::password;
+use super::rows::{NODE_TABLES, SourceNode, TableRow};
 use crate::path;
 use crate::prepare::PROTOCOL;
 use crate::quota::{self, Usage};
-use crate::tables::{
-    ACCESS, AccessList, CHILDREN, Children, Kind, NODES, NodeValue, PASSING, QUOTAS, SESSIONS, Session, session_key,
-};
-use crate::wire::{Access, Identity, permission};
 
 /// Refused nodes that the error names.
 const NAMED_MAX: usize = 10;
@@ -73,7 +66,6 @@ pub(super) fn rows_of(data: &ServerNodes, import: Import) -> Result<(ImportedRow
     let usages = data.quotas.iter().filter_map(|path| quota::limited_at(path));
     let mut rows = Rows {
         import,
-        revision,
         time: data.time,
         usages: usages.map(|subject| (subject.to_owned(), Usage::default())).collect(),
         limited: BTreeSet::new(),
@@ -92,18 +84,9 @@ pub(super) fn rows_of(data: &ServerNodes, import: Import) -> Result<(ImportedRow
     Ok((finished.map_err(|error| error.to_string())?, describe(data, &read)))
 }
 
-/// The list of servers is not that of the new ensemble, so it begins empty.
-fn empty_configuration() -> Znode {
-    let readable = Access::world(permission::READ);
-    let Access { permissions, identity: Identity { scheme, id } } = readable;
-    let numbers = ZnodeNumbers { access_version: -1, ..ZnodeNumbers::default() };
-    Znode { data: Some(Vec::new()), access: [AccessEntry { permissions, scheme, id }].into(), numbers }
-}
-
 /// The rows in the making.
 struct Rows {
     import: Import,
-    revision: u64,
     /// The time of the newest change, in milliseconds since 1970.
     time: i64,
     /// What subtrees use that may have a quota.
@@ -117,10 +100,7 @@ struct Rows {
 
 impl Rows {
     fn take(&mut self, node: ServerNode) -> Result<(), DataError> {
-        let ServerNode { path, mut node, lifetime, children, subtree_nodes, subtree_bytes } = node;
-        if path == path::CONFIG {
-            node = empty_configuration();
-        }
+        let ServerNode { path, node, lifetime, children, subtree_nodes, subtree_bytes } = node;
         self.time = self.time.max(node.numbers.modified_time);
         if let Some(subject) = quota::limited_at(&path) {
             self.limited.insert(subject.to_owned());
@@ -129,9 +109,7 @@ impl Rows {
             let number = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
             *usage = Usage { count: number(subtree_nodes), bytes: number(subtree_bytes) };
         }
-        let put =
-            self.put_node(&path, &node, lifetime).and_then(|()| self.put_children(&path, &node.numbers, children));
-        match put {
+        match self.put_node(&SourceNode::new(&path, &node, lifetime, children)) {
             Ok(()) => {}
             Err(ImportError::Scratch(problem)) => return Err(DataError::Scratch(problem)),
             Err(reason) => {
@@ -144,16 +122,8 @@ impl Rows {
         Ok(())
     }
 
-    fn put(
-        &mut self,
-        table: TableId,
-        key: &[u8],
-        value: &[u8],
-        modified: u64,
-        version: u64,
-    ) -> Result<(), ImportError> {
-        let numbers = RowNumbers { created: modified, modified, version, lease: LeaseId::NONE };
-        self.import.put(table, key, &[value], numbers)
+    fn put(&mut self, row: &TableRow) -> Result<(), ImportError> {
+        self.import.put(row.table, &row.key, &[&row.value], row.numbers)
     }
 
     fn put_session(&mut self, id: i64, timeout: i32) -> Result<(), ImportError> {
@@ -161,82 +131,23 @@ impl Rows {
         let span = u64::from(timeout_milliseconds);
         let lease = Lease { ttl_milliseconds: span, remaining_milliseconds: span, owner: PROTOCOL.0 };
         self.import.grant(LeaseId(id), lease)?;
-        let session = Session { timeout_milliseconds, password: password::of_session(id) };
-        self.put(SESSIONS, &session_key(LeaseId(id)), &session.encode(), self.revision, 1)
+        self.put(&TableRow::session(id, timeout_milliseconds))
     }
 
-    /// The rows of a node, but for its counters.
-    fn put_node(&mut self, path: &str, node: &Znode, lifetime: Lifetime) -> Result<(), ImportError> {
-        path::validate(path::canonical(path)).map_err(|problem| ImportError::Refused(problem.to_owned()))?;
-        let numbers = &node.numbers;
-        let (kind, lease) = match lifetime {
-            Lifetime::Persistent => (Kind::Plain, LeaseId::NONE),
-            Lifetime::Session(session) => (Kind::Plain, LeaseId(session)),
-            Lifetime::Container => (Kind::Container, LeaseId::NONE),
-            Lifetime::Ttl(milliseconds) => (Kind::Ttl(milliseconds), LeaseId::NONE),
-        };
-        let value = NodeValue {
-            created_time: time(numbers.created_time)?,
-            modified_time: time(numbers.modified_time)?,
-            kind,
-            data: node.data.as_deref(),
-        };
-        let key = path::node_key(path).expect("a valid path has a slash, and the root has a key");
-        let row = RowNumbers {
-            created: numbers.created_zxid.max(1),
-            modified: numbers.modified_zxid.max(1),
-            // Changes are counted from 0, and rows from 1. A built-in node that changed has a version above 1.
-            version: u64::from(numbers.version.cast_unsigned()) + 1,
-            lease,
-        };
-        self.import.put(NODES, &key, &[&value.head(), node.data.as_deref().unwrap_or_default()], row)?;
-        let path = path::canonical(path).as_bytes();
-        if kind != Kind::Plain {
-            self.put(PASSING, path, &[], row.created, 1)?;
-        }
-        let access = AccessList { version: numbers.access_version, list: list_of(&node.access) };
-        if access != AccessList::open() {
-            self.put(ACCESS, path, &access.encode(), row.created, 1)?;
+    fn put_node(&mut self, node: &SourceNode<'_>) -> Result<(), ImportError> {
+        for table in NODE_TABLES {
+            if let Some(row) = node.row(table).map_err(ImportError::Refused)? {
+                self.put(&row)?;
+            }
         }
         Ok(())
-    }
-
-    /// The counters of a node's children.
-    fn put_children(&mut self, path: &str, numbers: &ZnodeNumbers, count: u32) -> Result<(), ImportError> {
-        let children = Children { creations: numbers.children_created.cast_unsigned(), count };
-        if children == Children::default() && numbers.children_zxid == numbers.created_zxid {
-            return Ok(());
-        }
-        // The version of a built-in node's counters tells whether a client ever changed its children.
-        let version = if path::is_built_in(path) && numbers.children_zxid > 0 { 2 } else { 1 };
-        let key = path::canonical(path).as_bytes();
-        self.put(CHILDREN, key, &children.encode(), numbers.children_zxid.max(1), version)
     }
 
     /// What subtrees with a quota use.
     fn put_quotas(&mut self) -> Result<(), ImportError> {
         for subject in std::mem::take(&mut self.limited) {
-            let usage = self.usages.get(&subject).copied().unwrap_or_default();
-            self.put(QUOTAS, subject.as_bytes(), &usage.encode(), self.revision, 1)?;
+            self.put(&TableRow::quota(&subject, self.usages.get(&subject).copied().unwrap_or_default()))?;
         }
         Ok(())
     }
-}
-
-/// A time that fits into a row.
-fn time(milliseconds: i64) -> Result<u64, ImportError> {
-    let time = u64::try_from(milliseconds).ok().filter(|time| time >> 48 == 0);
-    let problem = || format!("its time, {milliseconds} ms since 1970, is out of range");
-    time.ok_or_else(|| ImportError::Refused(problem()))
-}
-
-/// An empty list refuses nobody.
-fn list_of(access: &[AccessEntry]) -> Vec<Access> {
-    if access.is_empty() {
-        return AccessList::open().list;
-    }
-    let access = access.iter();
-    access
-        .map(|entry| Access { permissions: entry.permissions, identity: Identity::new(&entry.scheme, &entry.id) })
-        .collect()
 }

@@ -4,6 +4,7 @@
 mod export;
 mod import;
 mod password;
+mod rows;
 #[cfg(test)]
 mod tests;
 
