@@ -1,6 +1,7 @@
 //! Protocols that get their data by a live import. Their ports are closed until it is over, and then open while the member runs: clients
 //! never see a part of the data, and the system that is replaced can keep its addresses until the end. Knows no protocol by name.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Error, bail};
@@ -12,6 +13,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tracing::{info, warn};
 
+use crate::admin::Admin;
 use crate::config::Configuration;
 use crate::protocols::FRONT_ENDS;
 
@@ -35,6 +37,7 @@ pub(crate) fn number(front_end: &dyn FrontEnd) -> ProtocolId {
 pub(crate) fn start(
     configuration: &Configuration,
     member: &Handle,
+    admin: &Arc<Admin>,
     stop: &Receiver<bool>,
     front_ends: &mut JoinSet<()>,
 ) -> anyhow::Result<()> {
@@ -45,7 +48,7 @@ pub(crate) fn start(
             if is_open != Some(true) {
                 info!("the port for {name} stays closed until `conclave import open {name}`");
             }
-            front_ends.spawn(serve(front_end, configuration.clone(), member.clone(), stop.clone()));
+            front_ends.spawn(serve(front_end, configuration.clone(), member.clone(), Arc::clone(admin), stop.clone()));
         } else if is_open == Some(false) {
             bail!("the live import of {name} is not over: set {name}.awaits_import = true");
         }
@@ -58,7 +61,13 @@ fn is_open(view: &View, protocol: ProtocolId) -> Option<bool> {
     standing(view, protocol).map(|standing| standing.stage == Stage::Open)
 }
 
-async fn serve(front_end: &'static dyn FrontEnd, configuration: Configuration, member: Handle, stop: Receiver<bool>) {
+async fn serve(
+    front_end: &'static dyn FrontEnd,
+    configuration: Configuration,
+    member: Handle,
+    admin: Arc<Admin>,
+    stop: Receiver<bool>,
+) {
     let opened = async {
         let protocol = number(front_end);
         while is_open(&member.view(), protocol) != Some(true) {
@@ -82,6 +91,7 @@ async fn serve(front_end: &'static dyn FrontEnd, configuration: Configuration, m
         () = told_to_stop(stop.clone()) => {}
         opened = opened => {
             info!("the import is over: serving {} clients", front_end.title());
+            admin.add_pages(opened.pages());
             opened.serve(member.clone(), stop.clone()).await;
         }
     }

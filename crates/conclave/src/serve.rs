@@ -147,15 +147,11 @@ async fn start(
         };
         opened.push(front_end.open(opening).await.map_err(anyhow::Error::from_boxed)?);
     }
-    let pages = opened.iter().map(|opened| opened.pages()).collect();
     let admin = Arc::new(Admin::new(configuration));
-    servers.admin.spawn(admin::serve(
-        admin_listener,
-        encryption.clone(),
-        Arc::clone(&admin),
-        pages,
-        told_to_stop.clone(),
-    ));
+    for opened in &opened {
+        admin.add_pages(opened.pages());
+    }
+    servers.admin.spawn(admin::serve(admin_listener, encryption.clone(), Arc::clone(&admin), told_to_stop.clone()));
 
     let protocols = FRONT_ENDS.iter().map(|front_end| front_end.protocol(configuration.protocols.of(*front_end)));
     let protocols = with_imports(protocols.collect());
@@ -170,7 +166,7 @@ async fn start(
             other => other.into(),
         })?;
     let handle = member.handle();
-    if let Err(error) = late::start(configuration, &handle, told_to_stop, &mut servers.front_ends) {
+    if let Err(error) = late::start(configuration, &handle, &admin, told_to_stop, &mut servers.front_ends) {
         member.stop().await;
         return Err(error);
     }

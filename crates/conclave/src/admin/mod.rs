@@ -8,6 +8,7 @@ mod door;
 mod import;
 mod members;
 mod metrics;
+mod pages;
 mod probe;
 mod report;
 mod site;
@@ -21,7 +22,7 @@ use std::sync::{Arc, OnceLock};
 
 use axum::Router;
 use axum::body::{Body, Bytes};
-use axum::extract::{Query, State};
+use axum::extract::{Query, Request, State};
 use axum::http::{StatusCode, header};
 use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse, Json, Response};
@@ -36,6 +37,7 @@ use tracing::warn;
 use door::{Door, IsTrusted};
 pub(crate) use import::ImportLine;
 pub(crate) use members::{MemberLine, MembersReport, Order};
+use pages::ProtocolPages;
 use probe::Probe;
 use report::Health;
 #[cfg(test)]
@@ -57,6 +59,7 @@ pub(crate) struct Admin {
     awaiting: Vec<&'static str>,
     /// Empty until the member has recovered its log and is running.
     handle: OnceLock<Handle>,
+    pages: ProtocolPages,
 }
 
 impl Admin {
@@ -67,6 +70,7 @@ impl Admin {
             hosts: Hosts::of(configuration),
             awaiting: awaiting.map(|front_end| front_end.name()).collect(),
             handle: OnceLock::new(),
+            pages: ProtocolPages::default(),
         }
     }
 
@@ -75,23 +79,27 @@ impl Admin {
         assert!(self.handle.set(handle).is_ok(), "a member is started once");
     }
 
+    /// Answers these pages of a protocol from now on.
+    pub(crate) fn add_pages(&self, pages: Pages) {
+        self.pages.add(pages, &self.hosts);
+    }
+
     fn status(&self) -> Option<Arc<Status>> {
         self.handle.get().map(Handle::status)
     }
 }
 
-/// Answers until told to stop, with the `pages` of protocols. Where members must encrypt, orders and backups are for those with a certificate of theirs.
+/// Answers until told to stop. Where members must encrypt, orders and backups are for those with a certificate of theirs.
 pub(crate) async fn serve(
     listener: TcpListener,
     encryption: Option<Encryption>,
     admin: Arc<Admin>,
-    pages: Vec<Pages>,
     mut told_to_stop: watch::Receiver<bool>,
 ) {
     let is_guarded = encryption.as_ref().is_some_and(|encryption| !encryption.optional);
     let shared =
         Shared { admin, told_to_stop: told_to_stop.clone(), probe: Probe::default(), snapshots: snapshot::places() };
-    let router = router(&Arc::new(shared), is_guarded, pages);
+    let router = router(&Arc::new(shared), is_guarded);
     let door = Door::open(listener, encryption);
     let stop = async move {
         // An error means that the sender is gone, which is the end as well.
@@ -122,13 +130,13 @@ impl Shared {
     }
 }
 
-fn router(shared: &Arc<Shared>, is_guarded: bool, pages: Vec<Pages>) -> Router {
+fn router(shared: &Arc<Shared>, is_guarded: bool) -> Router {
     let hosts = shared.admin.hosts.clone();
     let router = Router::new().route("/snapshot", get(snapshot::send)).route("/members", post(members::order));
     let router = router.route("/upgrade", post(upgrade::order)).route("/import", post(import::order));
     #[cfg(debug_assertions)]
     let router = router.route("/debug/damage", post(debug::damage)).route("/debug/crash", post(debug::crash));
-    let mut guarded = router
+    let guarded = router
         .route_layer(from_fn_with_state(is_guarded, door::guard))
         // These need no certificate.
         .route("/diary", get(diary))
@@ -137,24 +145,25 @@ fn router(shared: &Arc<Shared>, is_guarded: bool, pages: Vec<Pages>) -> Router {
         .route("/status", get(status))
         .route("/status/follow", get(follow))
         .route("/upgrade", get(upgrade::show))
-        .with_state(Arc::clone(shared));
-    let mut index = INDEX.to_owned();
-    let mut anywhere = Router::new()
+        .route_layer(from_fn_with_state(hosts, site::guard));
+    Router::new()
+        .route("/", get(index))
         .route("/health", get(health))
         .route("/health/alive", get(alive))
         .route("/health/read", get(can_read))
         .route("/health/commit", get(can_commit))
         .route("/metrics", get(metrics))
-        .with_state(Arc::clone(shared));
-    for page in pages {
-        (guarded, anywhere) = (guarded.merge(page.guarded), anywhere.merge(page.anywhere));
-        for line in page.index.lines() {
-            let (path, what) = line.trim().split_once("  ").unwrap_or((line, ""));
-            index.push_str(&format!("  {path:<16} {}\n", what.trim()));
-        }
-    }
-    let guarded = guarded.route_layer(from_fn_with_state(hosts, site::guard));
-    anywhere.route("/", get(|| async { index })).merge(guarded)
+        .merge(guarded)
+        .fallback(of_protocol)
+        .with_state(Arc::clone(shared))
+}
+
+async fn index(State(shared): State<Arc<Shared>>) -> String {
+    format!("{INDEX}{}", shared.admin.pages.index())
+}
+
+async fn of_protocol(State(shared): State<Arc<Shared>>, request: Request) -> Response {
+    shared.admin.pages.answer(request).await
 }
 
 const INDEX: &str = "\
