@@ -5,6 +5,7 @@
 //! | [`order`] | what a follower asks of the leader, and the answers, as bytes |
 //! | [`decide`] | carries out orders on the leader, as one more protocol of the member |
 //! | [`placer`] | gives orders, each exactly once, also if members or the follower are killed |
+//! | [`meter`] | rates for the lines that show progress |
 //!
 //! A *follower* is a process that reads the other system. Its place in the source stands in a row of the same entry as the rows that
 //! it read, so a follower can be killed at any moment and the next one goes on exactly there. Leases wait in rows as well, and begin
@@ -13,6 +14,7 @@
 //! It knows no system and no file. Until the protocol opens, its clients must not be served: the program keeps the ports closed.
 
 mod decide;
+mod meter;
 mod order;
 mod placer;
 #[cfg(test)]
@@ -23,6 +25,7 @@ use node::ProtocolId;
 use state::{History, State, TableId, TableSpec};
 
 pub use decide::LiveImport;
+pub use meter::Meter;
 pub use order::{Batch, Stage, Standing, lease_order};
 pub use placer::{Placed, Placer};
 
