@@ -22,6 +22,9 @@ const REMOVED_BYTES_MAX: usize = 1 << 20;
 const LAST_CHANGES: &str = "the last changes of the source may be missing: let `conclave import follow` finish, or add --new-history if \
                             the source is lost";
 
+/// Why a protocol does not open even with a new history.
+const INCOMPLETE: &str = "the copy is incomplete: let `conclave import follow` finish";
+
 /// Decides what followers ask for.
 #[derive(Clone, Debug)]
 pub struct LiveImport {
@@ -233,6 +236,7 @@ fn open(
 ) -> Result<Standing, String> {
     match present.stage {
         Stage::Open => return Ok(present),
+        Stage::Following if present.position.is_empty() => return Err(INCOMPLETE.to_owned()),
         Stage::Following if !new_history => {
             return Err(LAST_CHANGES.to_owned());
         }

@@ -195,6 +195,11 @@ impl Batch {
         self.row(IMPORTS, &lease_key(self.protocol, id), &ttl_milliseconds.to_le_bytes(), numbers);
     }
 
+    /// Removes a lease that waits, if it is there.
+    pub fn remove_lease(&mut self, id: LeaseId) {
+        self.remove(IMPORTS, &lease_key(self.protocol, id));
+    }
+
     /// The same as [`Batch::only`], for leases in the order of [`lease_order`].
     pub fn only_leases(&mut self, from: Option<LeaseId>, to: Option<LeaseId>) {
         let first = from.map_or_else(|| vec![self.protocol.0, 0], |from| lease_key(self.protocol, from));

@@ -77,7 +77,8 @@ impl Placer {
     }
 
     /// Changes rows of revisions up to `revision`, and notes the place in the source behind them. `is_equal` says that with these
-    /// changes every row was compared with the source.
+    /// changes every row was compared with the source. An empty position says that the rows contradict each other: the protocol
+    /// cannot be opened with them.
     ///
     /// # Errors
     /// The ensemble refuses them, or has no leader for long, or another follower came between.

@@ -118,7 +118,7 @@ async fn only_rows_that_were_compared_are_opened_and_leases_begin_then() {
     let mut batch = rows(&["a"], "", None);
     batch.lease(LeaseId(-7), 1000);
     batch.lease(LeaseId(7), 5000);
-    placer.place(&batch, 90, b"", true).await.unwrap();
+    placer.place(&batch, 90, b"one", true).await.unwrap();
     let refused = open(&*leader, OWNER, false).await.unwrap_err();
     assert!(refused.contains("--new-history"), "a row was new: {refused}");
 
@@ -147,6 +147,9 @@ async fn an_import_without_a_comparison_opens_far_ahead() {
     let leader = Leader::new();
     let mut placer = Placer::begin(leader.clone(), OWNER).await.unwrap();
     placer.place(&rows(&["a"], "", None), 90, b"", false).await.unwrap();
+    let refused = open(&*leader, OWNER, true).await.unwrap_err();
+    assert!(refused.starts_with("the copy is incomplete"), "{refused}");
+    placer.place(&Batch::new(OWNER), 90, b"one", false).await.unwrap();
     assert_eq!(open(&*leader, OWNER, true).await, Ok(1_000_000_090));
 }
 
