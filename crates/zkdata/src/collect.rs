@@ -13,10 +13,7 @@ use crate::folder::{Origin, Proof, ServerData};
 use crate::nodes::{Gap, ServerNodes, key_of};
 use crate::replay::COUNTER;
 use crate::transaction::{Change, Transaction};
-
-/// The nodes that every server has.
-const BUILT_IN: [&str; 4] = ["", "/zookeeper", "/zookeeper/config", QUOTAS];
-const QUOTAS: &str = "/zookeeper/quota";
+use crate::tree::{BUILT_IN, QUOTAS};
 
 /// What is known so far.
 pub(crate) struct Collector {

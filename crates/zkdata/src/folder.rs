@@ -10,8 +10,9 @@ use crate::collect::Collector;
 use crate::error::{DataError, invalid};
 use crate::log::LogReader;
 use crate::nodes::{Gap, ServerNodes};
-use crate::replay::COUNTER;
+use crate::replay::{COUNTER, Replay};
 use crate::snapshot::Snapshot;
+use crate::transaction::Transaction;
 use crate::tree::DataTree;
 
 /// Servers keep their files in this folder of `dataDir` and `dataLogDir`.
@@ -20,6 +21,9 @@ const SNAPSHOT: &str = "snapshot.";
 const LOG: &str = "log.";
 /// The epoch of the last leader that a server followed, as a decimal number. A standalone server has no such file.
 const EPOCH: &str = "currentEpoch";
+
+/// Transactions that are held in memory. Servers take a snapshot after as many (`snapCount`).
+const BEHIND_MAX: usize = 100_000;
 
 /// The tree of a server in memory.
 #[derive(Debug)]
@@ -79,12 +83,86 @@ pub enum Proof {
 /// # Errors
 /// A file is damaged or missing, or temporary files cannot be written.
 pub fn read_folder(data: &Path, logs: Option<&Path>, scratch: &Scratch) -> Result<ServerNodes, DataError> {
-    if let Some(file) = [Some(data), logs].into_iter().flatten().find(|folder| folder.is_file()) {
-        return Err(DataError::File(file.to_owned()));
-    }
+    require_folders(data, logs)?;
     let data = version_folder(data);
     let nodes = read_files(data.clone(), logs, scratch)?;
     Ok(ServerNodes { epoch_zxid: epoch_zxid(&data)?, ..nodes })
+}
+
+/// The data folder of a server that belongs to an ensemble.
+#[derive(Clone, Debug)]
+pub struct ServerFolder {
+    data: PathBuf,
+    logs: PathBuf,
+}
+
+impl ServerFolder {
+    /// Checks the folders that `dataDir` and `dataLogDir` name. The server may run.
+    ///
+    /// # Errors
+    /// They cannot be read, or have no transaction log.
+    pub fn open(data: &Path, logs: Option<&Path>) -> Result<ServerFolder, DataError> {
+        require_folders(data, logs)?;
+        let (data, logs) = (version_folder(data), version_folder(logs.unwrap_or(data)));
+        epoch_zxid(&data)?;
+        match (list(&data, SNAPSHOT)?.is_empty(), list(&logs, LOG)?.is_empty()) {
+            (true, true) => Err(DataError::Empty(data)),
+            (false, true) => Err(DataError::NoLogs(logs)),
+            (_, false) => Ok(ServerFolder { data, logs }),
+        }
+    }
+
+    /// The zxid at which the last leader of the server began.
+    ///
+    /// # Errors
+    /// The file with the epoch cannot be read.
+    pub fn epoch_zxid(&self) -> Result<u64, DataError> {
+        epoch_zxid(&self.data)
+    }
+
+    /// Reads all nodes of the stopped server into memory.
+    ///
+    /// # Errors
+    /// As for [`read_folder`].
+    pub fn read(&self, scratch: &Scratch) -> Result<Replay, DataError> {
+        Replay::of_nodes(&read_folder(&self.data, Some(&self.logs), scratch)?)
+    }
+
+    /// The transactions of the stopped server behind this one. `None` unless the logs prove that they go on from it without a gap.
+    ///
+    /// # Errors
+    /// A log is damaged.
+    pub fn transactions_behind(&self, known: u64) -> Result<Option<Vec<Transaction>>, DataError> {
+        // A server that got a tree from its leader has a snapshot instead of the transactions.
+        let snapshot = list(&self.data, SNAPSHOT)?.pop().map_or(0, |(zxid, _)| zxid);
+        if snapshot > known {
+            return Ok(None);
+        }
+        let mut is_found = snapshot == known || (known & COUNTER == 0 && self.epoch_zxid()? >= known);
+        let logs = list(&self.logs, LOG)?;
+        let first = logs.iter().rposition(|(begin, _)| *begin <= known).unwrap_or_default();
+        let (mut behind, mut last) = (Vec::new(), known);
+        for (_, log) in &logs[first..] {
+            let mut reader = LogReader::open(log)?;
+            while let Some((_, transaction)) = reader.next()? {
+                is_found |= transaction.zxid == known;
+                if transaction.zxid <= last {
+                    continue;
+                }
+                if (transaction.zxid > last + 1 && transaction.zxid & COUNTER > 1) || behind.len() == BEHIND_MAX {
+                    return Ok(None);
+                }
+                last = transaction.zxid;
+                behind.push(transaction);
+            }
+        }
+        Ok(is_found.then_some(behind))
+    }
+}
+
+fn require_folders(data: &Path, logs: Option<&Path>) -> Result<(), DataError> {
+    let file = [Some(data), logs].into_iter().flatten().find(|folder| folder.is_file());
+    file.map_or(Ok(()), |file| Err(DataError::File(file.to_owned())))
 }
 
 /// The zxid at which the last leader of a server began. Clients see it before this leader has logged any transaction.

@@ -1,9 +1,9 @@
-//! Copies the tree of running servers. Their leader takes the copy for an observer that has no data yet: it sends its whole tree, and then
-//! every transaction. An observer has no vote, and no configuration has to name it, so the servers go on as before.
+//! Joins running servers as an observer. Their leader sends its whole tree, or the transactions that the observer lacks, and then every
+//! committed transaction. An observer has no vote, and no configuration has to name it, so the servers go on as before.
 
 use std::collections::VecDeque;
 use std::io::{self, BufReader, Read, Write};
-use std::net::TcpStream;
+use std::net::{TcpStream, ToSocketAddrs as _};
 use std::time::Duration;
 
 use crate::error::{DataError, invalid, unknown};
@@ -15,6 +15,9 @@ use crate::transaction::Transaction;
 
 /// A leader that sends nothing for this long is taken for gone.
 const PATIENCE: Duration = Duration::from_secs(60);
+
+/// A machine that accepts no connection for this long is taken for gone.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The server ID of the copy. Those of servers are not negative.
 const SERVER_ID: i64 = -100;
@@ -34,6 +37,8 @@ const INFORM: i32 = 8;
 const COMMIT_AND_ACTIVATE: i32 = 9;
 const NEW_LEADER: i32 = 10;
 const UP_TO_DATE: i32 = 12;
+const DIFFERENCE: i32 = 13;
+const TRUNCATE: i32 = 14;
 const SNAPSHOT: i32 = 15;
 const OBSERVER: i32 = 16;
 const LEADER: i32 = 17;
@@ -45,28 +50,167 @@ const INFORM_AND_ACTIVATE: i32 = 19;
 /// # Errors
 /// None of the servers leads, or the leader does not send a whole tree.
 pub fn copy_from_leader(addresses: &[String]) -> Result<ServerData, DataError> {
-    let mut refusals = Vec::new();
-    for address in addresses {
-        match TcpStream::connect(address) {
-            Ok(stream) => {
-                let replay =
-                    join(&stream).map_err(|problem| DataError::Leader { address: address.clone(), problem })?;
-                return replay.finish(Origin::Leader(address.clone()), Vec::new());
-            }
-            Err(reason) => refusals.push(format!("{address}: {reason}")),
-        }
-    }
-    Err(DataError::NoLeader(refusals.join("; ")))
+    let (observer, CatchUp::Tree(replay)) = Observer::join(addresses, None)? else {
+        unreachable!("an observer without data takes only a whole tree");
+    };
+    replay.finish(Origin::Leader(observer.address), Vec::new())
 }
 
-/// Copies the tree, or says what went wrong.
-fn join(stream: &TcpStream) -> Result<Replay, String> {
-    let timeouts = stream.set_read_timeout(Some(PATIENCE)).and(stream.set_write_timeout(Some(PATIENCE)));
-    timeouts.and_then(|()| copy(stream, stream)).map_err(|reason| match reason.kind() {
+/// Whether no process listens at this address. A machine that does not answer proves nothing.
+#[must_use]
+pub fn is_refusing(address: &str) -> bool {
+    connect(address).is_err_and(|reason| reason.kind() == io::ErrorKind::ConnectionRefused)
+}
+
+/// A refusal is the error only if each address of the host refuses.
+fn connect(address: &str) -> io::Result<TcpStream> {
+    let mut failure = None;
+    for resolved in address.to_socket_addrs()? {
+        match TcpStream::connect_timeout(&resolved, CONNECT_TIMEOUT) {
+            Ok(stream) => return Ok(stream),
+            Err(reason) if reason.kind() == io::ErrorKind::ConnectionRefused && failure.is_some() => {}
+            Err(reason) => failure = Some(reason),
+        }
+    }
+    Err(failure.unwrap_or_else(|| io::Error::other("the host has no address")))
+}
+
+/// The data that bring an observer up to date.
+#[derive(Debug)]
+pub enum CatchUp {
+    /// All nodes and sessions, without parts of later transactions.
+    Tree(Replay),
+    /// The transactions behind those that the observer has.
+    Transactions(Vec<Transaction>),
+}
+
+/// A connection to the leader. The leader ends it unless [`Observer::receive`] is called within its `syncLimit`.
+pub struct Observer {
+    address: String,
+    input: Input<BufReader<TcpStream>>,
+    output: TcpStream,
+    /// Transactions that wait for their commit.
+    proposed: VecDeque<Vec<u8>>,
+    epoch_zxid: u64,
+}
+
+impl Observer {
+    /// Joins the server that leads. `known` is the last transaction of the tree that the caller has.
+    ///
+    /// # Errors
+    /// None of the servers leads, or the leader does not send its data.
+    pub fn join(addresses: &[String], known: Option<u64>) -> Result<(Observer, CatchUp), DataError> {
+        let mut refusals = Vec::new();
+        for address in addresses {
+            let stream = match connect(address) {
+                Ok(stream) => stream,
+                Err(reason) => {
+                    refusals.push(format!("{address}: {reason}"));
+                    continue;
+                }
+            };
+            let mut observer = Observer::on(stream, address).map_err(|reason| failure(address, &reason))?;
+            let Some(catch_up) = observer.catch_up(known).map_err(|reason| failure(address, &reason))? else {
+                return Observer::join(addresses, None);
+            };
+            if let CatchUp::Tree(replay) = &catch_up {
+                replay.proof().and_then(|_| replay.tree().require_whole())?;
+            }
+            return Ok((observer, catch_up));
+        }
+        Err(DataError::NoLeader(refusals.join("; ")))
+    }
+
+    /// Where the leader listens for other servers.
+    #[must_use]
+    pub fn address(&self) -> &str {
+        &self.address
+    }
+
+    /// The zxid at which the leader began.
+    #[must_use]
+    pub fn epoch_zxid(&self) -> u64 {
+        self.epoch_zxid
+    }
+
+    /// Waits for the next committed transaction.
+    ///
+    /// # Errors
+    /// The connection is lost.
+    pub fn receive(&mut self) -> Result<Transaction, DataError> {
+        let next = self.next_committed().and_then(|next| next.ok_or_else(|| invalid("it ends the copy twice")));
+        next.map_err(|reason| failure(&self.address, &reason))
+    }
+
+    fn on(output: TcpStream, address: &str) -> io::Result<Observer> {
+        output.set_read_timeout(Some(PATIENCE))?;
+        output.set_write_timeout(Some(PATIENCE))?;
+        let input = Input::new(BufReader::with_capacity(256 * 1024, output.try_clone()?));
+        Ok(Observer { address: address.to_owned(), input, output, proposed: VecDeque::new(), epoch_zxid: 0 })
+    }
+
+    /// `None` if the leader does not have the transaction `known`.
+    fn catch_up(&mut self, known: Option<u64>) -> io::Result<Option<CatchUp>> {
+        let about = [&SERVER_ID.to_be_bytes()[..], &PROTOCOL.to_be_bytes(), &0_i64.to_be_bytes()].concat();
+        send(&mut self.output, OBSERVER, 0, &about)?;
+        self.epoch_zxid = Packet::expect(&mut self.input, LEADER)?.zxid;
+        send(&mut self.output, EPOCH_ACKNOWLEDGEMENT, known.unwrap_or_default(), &NONE.to_be_bytes())?;
+        let begin = Packet::read(&mut self.input)?;
+        let mut catch_up = match begin.kind {
+            SNAPSHOT => {
+                let tree = snapshot::read_tree(&mut self.input)?;
+                if self.input.text()? != SIGNATURE {
+                    return Err(invalid("the end of the tree is missing"));
+                }
+                CatchUp::Tree(Replay::begin(tree, begin.zxid))
+            }
+            DIFFERENCE if known.is_some() => CatchUp::Transactions(Vec::new()),
+            TRUNCATE if known.is_some() => return Ok(None),
+            _ => return Err(begin.unexpected()),
+        };
+        // A tree holds parts of later transactions, as a snapshot does. They all come before the leader calls the copy up to date.
+        while let Some(transaction) = self.next_committed()? {
+            match &mut catch_up {
+                CatchUp::Tree(replay) => replay.apply(transaction),
+                CatchUp::Transactions(transactions) => transactions.push(transaction),
+            }
+        }
+        Ok(Some(catch_up))
+    }
+
+    /// `None` when the leader calls the copy up to date.
+    fn next_committed(&mut self) -> io::Result<Option<Transaction>> {
+        loop {
+            let packet = Packet::read(&mut self.input)?;
+            match packet.kind {
+                PROPOSAL => self.proposed.push_back(packet.data),
+                COMMIT | COMMIT_AND_ACTIVATE => {
+                    let committed = self.proposed.pop_front();
+                    let committed = committed.ok_or_else(|| invalid("a transaction is committed before it came"))?;
+                    return Transaction::read(&committed).map(Some);
+                }
+                INFORM => return Transaction::read(&packet.data).map(Some),
+                INFORM_AND_ACTIVATE => {
+                    let (_, transaction) = packet.data.split_at_checked(8).ok_or_else(|| packet.unexpected())?;
+                    return Transaction::read(transaction).map(Some);
+                }
+                NEW_LEADER => send(&mut self.output, ACKNOWLEDGEMENT, packet.zxid, &[])?,
+                PING => send(&mut self.output, PING, packet.zxid, &[])?,
+                UP_TO_DATE => return Ok(None),
+                _ => return Err(packet.unexpected()),
+            }
+        }
+    }
+}
+
+fn failure(address: &str, reason: &io::Error) -> DataError {
+    let address = address.to_owned();
+    let problem = match reason.kind() {
         io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => format!("it is silent for {} s", PATIENCE.as_secs()),
         io::ErrorKind::UnexpectedEof => "it closes the connection".to_owned(),
         _ => reason.to_string(),
-    })
+    };
+    DataError::Leader { address, problem }
 }
 
 /// A packet between servers.
@@ -99,41 +243,4 @@ fn send(leader: &mut impl Write, kind: i32, zxid: u64, data: &[u8]) -> io::Resul
     let length = i32::try_from(data.len()).expect("the copy sends a few bytes");
     let head = [&kind.to_be_bytes()[..], &zxid.to_be_bytes(), &length.to_be_bytes()].concat();
     leader.write_all(&[&head, data, &NONE.to_be_bytes()].concat())
-}
-
-/// Joins the leader, and leaves when the tree is consistent.
-fn copy(source: impl Read, mut leader: impl Write) -> io::Result<Replay> {
-    let mut input = Input::new(BufReader::with_capacity(256 * 1024, source));
-    let about = [&SERVER_ID.to_be_bytes()[..], &PROTOCOL.to_be_bytes(), &0_i64.to_be_bytes()].concat();
-    send(&mut leader, OBSERVER, 0, &about)?;
-    Packet::expect(&mut input, LEADER)?;
-    send(&mut leader, EPOCH_ACKNOWLEDGEMENT, 0, &NONE.to_be_bytes())?;
-    let begin = Packet::expect(&mut input, SNAPSHOT)?;
-    let tree = snapshot::read_tree(&mut input)?;
-    if input.text()? != SIGNATURE {
-        return Err(invalid("the end of the tree is missing"));
-    }
-    // The tree holds parts of later transactions, as a snapshot does. They all come before the leader calls the copy up to date.
-    let mut replay = Replay::begin(tree, begin.zxid, None);
-    let mut proposed = VecDeque::new();
-    loop {
-        let packet = Packet::read(&mut input)?;
-        match packet.kind {
-            PROPOSAL => proposed.push_back(packet.data),
-            COMMIT | COMMIT_AND_ACTIVATE => {
-                let committed =
-                    proposed.pop_front().ok_or_else(|| invalid("a transaction is committed before it came"))?;
-                replay.apply(Transaction::read(&committed)?);
-            }
-            INFORM => replay.apply(Transaction::read(&packet.data)?),
-            INFORM_AND_ACTIVATE => {
-                let (_, transaction) = packet.data.split_at_checked(8).ok_or_else(|| packet.unexpected())?;
-                replay.apply(Transaction::read(transaction)?);
-            }
-            NEW_LEADER => send(&mut leader, ACKNOWLEDGEMENT, packet.zxid, &[])?,
-            PING => send(&mut leader, PING, packet.zxid, &[])?,
-            UP_TO_DATE => return Ok(replay),
-            _ => return Err(packet.unexpected()),
-        }
-    }
 }

@@ -4,7 +4,7 @@
 //! | module | what it does |
 //! |---|---|
 //! | [`folder`] | chooses the files of a data folder |
-//! | [`leader`] | copies the tree of running servers |
+//! | [`leader`] | copies the tree of running servers, and receives their transactions |
 //! | [`collect`], [`change`] | what a snapshot and transactions say of each node, in temporary files |
 //! | [`nodes`] | the nodes that these changes lead to, compared with the digest of the server |
 //! | [`replay`] | applies transactions to a tree in memory, and proves the result |
@@ -42,8 +42,10 @@ mod tree;
 mod writer;
 
 pub use error::DataError;
-pub use folder::{Origin, Proof, ServerData, read_folder};
-pub use leader::copy_from_leader;
+pub use folder::{Origin, Proof, ServerData, ServerFolder, read_folder};
+pub use leader::{CatchUp, Observer, copy_from_leader, is_refusing};
 pub use nodes::{NodesRead, ServerNode, ServerNodes};
-pub use tree::{AccessEntry, DataTree, Lifetime, Znode, ZnodeNumbers};
+pub use replay::Replay;
+pub use transaction::Transaction;
+pub use tree::{AccessEntry, DataTree, Lifetime, TreeChanges, Znode, ZnodeNumbers};
 pub use writer::SnapshotWriter;

@@ -3,20 +3,20 @@
 use crate::digest::{self, Digest};
 use crate::error::DataError;
 use crate::folder::{Origin, Proof, ServerData};
+use crate::nodes::{ServerNode, ServerNodes};
 use crate::transaction::Transaction;
-use crate::tree::DataTree;
+use crate::tree::{DataTree, TreeChanges};
 
 /// The lower half of a zxid counts the transactions of one leader, from 1 on.
 pub(crate) const COUNTER: u64 = 0xffff_ffff;
 
 /// Where a replay stands, and what of it is proven.
-pub(crate) struct Replay {
-    pub(crate) tree: DataTree,
-    pub(crate) zxid: u64,
+#[derive(Debug)]
+pub struct Replay {
+    tree: DataTree,
+    zxid: u64,
     time: i64,
     replayed: u64,
-    /// The digest of the tree after this transaction, as a snapshot names it.
-    written: Option<(u64, Digest)>,
     /// The last comparison of digests, and the first transaction since which they differ.
     proof: Proof,
     differs_since: Option<u64>,
@@ -24,15 +24,59 @@ pub(crate) struct Replay {
 
 impl Replay {
     /// Begins with a tree that may hold parts of later transactions.
-    pub(crate) fn begin(tree: DataTree, zxid: u64, written: Option<(u64, Digest)>) -> Replay {
-        let proof = Proof::Missing;
-        let mut replay = Replay { tree, zxid, time: 0, replayed: 0, written, proof, differs_since: None };
-        replay.compare_written();
-        replay
+    #[must_use]
+    pub fn begin(mut tree: DataTree, zxid: u64) -> Replay {
+        tree.add_built_in();
+        Replay { tree, zxid, time: 0, replayed: 0, proof: Proof::Missing, differs_since: None }
+    }
+
+    /// Begins with the nodes of a data folder.
+    ///
+    /// # Errors
+    /// They are not those that the server had.
+    pub fn of_nodes(nodes: &ServerNodes) -> Result<Replay, DataError> {
+        let mut tree = DataTree::with_sessions(nodes.sessions.clone());
+        let read = nodes.each_node(&mut |ServerNode { path, mut node, .. }| {
+            node.access = tree.share(node.access.to_vec());
+            tree.insert(path, node);
+            Ok(())
+        })?;
+        Ok(Replay { proof: read.proof, ..Replay::begin(tree, nodes.zxid) })
+    }
+
+    /// Nodes and sessions.
+    #[must_use]
+    pub fn tree(&self) -> &DataTree {
+        &self.tree
+    }
+
+    /// The last transaction.
+    #[must_use]
+    pub fn zxid(&self) -> u64 {
+        self.zxid
+    }
+
+    /// Its time, in milliseconds since 1970; 0 if none was applied.
+    #[must_use]
+    pub fn time(&self) -> i64 {
+        self.time
+    }
+
+    /// The changes since the last call. The first call finds none.
+    pub fn take_changes(&mut self) -> TreeChanges {
+        self.tree.take_changes()
+    }
+
+    /// The last comparison with the digest of the server.
+    ///
+    /// # Errors
+    /// The digests differ.
+    pub fn proof(&self) -> Result<Proof, DataError> {
+        self.differs_since.map_or(Ok(self.proof), |zxid| Err(DataError::Digest(zxid)))
     }
 
     /// Applies a transaction, unless the tree is behind it already.
-    pub(crate) fn apply(&mut self, transaction: Transaction) {
+    pub fn apply(&mut self, transaction: Transaction) {
         let (zxid, digest) = (transaction.zxid, transaction.digest);
         if zxid <= self.zxid {
             return;
@@ -40,16 +84,7 @@ impl Replay {
         self.time = transaction.time;
         self.tree.apply(transaction);
         (self.zxid, self.replayed) = (zxid, self.replayed + 1);
-        self.compare_written();
         self.compare(digest);
-    }
-
-    fn compare_written(&mut self) {
-        if let Some((zxid, digest)) = self.written
-            && zxid == self.zxid
-        {
-            self.compare(Some(digest));
-        }
     }
 
     /// A tree that holds parts of later transactions differs until the replay has passed them. So only the last comparison counts.
@@ -64,10 +99,8 @@ impl Replay {
 
     /// What the replay led to, if nothing contradicts it.
     pub(crate) fn finish(self, origin: Origin, skipped: Vec<DataError>) -> Result<ServerData, DataError> {
-        let Replay { mut tree, zxid, time, replayed, proof, differs_since, .. } = self;
-        if let Some(zxid) = differs_since {
-            return Err(DataError::Digest(zxid));
-        }
+        let proof = self.proof()?;
+        let Replay { mut tree, zxid, time, replayed, .. } = self;
         let ended = tree.finish(zxid)?;
         Ok(ServerData { tree, zxid, time, origin, skipped, replayed, ended, proof })
     }

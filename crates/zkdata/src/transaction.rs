@@ -14,7 +14,7 @@ const DIGEST_BYTES: usize = 12;
 
 /// A record of a log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Transaction {
+pub struct Transaction {
     pub(crate) session: i64,
     pub(crate) zxid: u64,
     /// Milliseconds since 1970.
@@ -67,7 +67,17 @@ pub(crate) enum NewLifetime {
 }
 
 impl Transaction {
-    pub(crate) fn read(bytes: &[u8]) -> io::Result<Transaction> {
+    /// Its number.
+    #[must_use]
+    pub fn zxid(&self) -> u64 {
+        self.zxid
+    }
+
+    /// Reads the content of a record.
+    ///
+    /// # Errors
+    /// The bytes are no transaction of ZooKeeper 3.4 to 3.9.
+    pub fn read(bytes: &[u8]) -> io::Result<Transaction> {
         let mut input = Input::new(bytes);
         let session = input.long()?;
         input.int()?;

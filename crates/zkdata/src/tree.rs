@@ -10,6 +10,10 @@ use crate::error::DataError;
 use crate::input::Input;
 use crate::transaction::{Change, NewLifetime, Transaction};
 
+/// The nodes that every server has.
+pub(crate) const BUILT_IN: [&str; 4] = ["", "/zookeeper", "/zookeeper/config", QUOTAS];
+pub(crate) const QUOTAS: &str = "/zookeeper/quota";
+
 /// The owner that marks a container.
 const CONTAINER_OWNER: i64 = i64::MIN;
 /// The upper three bytes of an owner that marks a time to live; the lower five are milliseconds.
@@ -145,8 +149,17 @@ impl Lifetime {
     }
 }
 
+/// The nodes and sessions that transactions changed.
+#[derive(Clone, Debug, Default)]
+pub struct TreeChanges {
+    /// By path: the bytes of data that the node had before, 0 if it was missing.
+    pub nodes: BTreeMap<String, usize>,
+    /// The IDs of sessions that began or ended.
+    pub sessions: BTreeSet<i64>,
+}
+
 /// All nodes and sessions of a server.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct DataTree {
     /// By path; that of the root is empty. Parents come before their children.
     pub nodes: BTreeMap<String, Znode>,
@@ -157,9 +170,9 @@ pub struct DataTree {
     lists: BTreeSet<Arc<[AccessEntry]>>,
     /// Nodes of a snapshot whose lists are newer than the snapshot's table of lists.
     without_access: BTreeSet<String>,
-    /// Changes of nodes that were not there. Only a fuzzy snapshot excuses them.
-    pub(crate) misses: usize,
     digest: u64,
+    /// `None` until [`DataTree::take_changes`] is called.
+    changes: Option<TreeChanges>,
 }
 
 impl DataTree {
@@ -172,12 +185,38 @@ impl DataTree {
     #[cfg(test)]
     pub(crate) fn new() -> DataTree {
         let mut tree = DataTree::default();
-        let access = tree.share(vec![AccessEntry::open()]);
-        for path in ["", "/zookeeper", "/zookeeper/config", "/zookeeper/quota"] {
-            let (data, access) = (Some(Vec::new()), access.clone());
-            tree.insert(path.to_owned(), Znode { data, access, numbers: ZnodeNumbers::default() });
-        }
+        tree.add_built_in();
         tree
+    }
+
+    /// Adds the built-in nodes that are missing. ZooKeeper 3.4 has no node for its configuration.
+    pub(crate) fn add_built_in(&mut self) {
+        let access = self.share(vec![AccessEntry::open()]);
+        for path in BUILT_IN {
+            if !self.nodes.contains_key(path) {
+                let (data, access) = (Some(Vec::new()), access.clone());
+                self.insert(path.to_owned(), Znode { data, access, numbers: ZnodeNumbers::default() });
+            }
+        }
+    }
+
+    /// The changes since the last call. The first call finds none.
+    pub(crate) fn take_changes(&mut self) -> TreeChanges {
+        self.changes.replace(TreeChanges::default()).unwrap_or_default()
+    }
+
+    /// Notes that a node is about to change.
+    fn note_node(&mut self, path: &str) {
+        if let Some(changes) = self.changes.as_mut().filter(|changes| !changes.nodes.contains_key(path)) {
+            let data = self.nodes.get(path).and_then(|node| node.data.as_ref());
+            changes.nodes.insert(path.to_owned(), data.map_or(0, Vec::len));
+        }
+    }
+
+    fn note_session(&mut self, session: i64) {
+        if let Some(changes) = &mut self.changes {
+            changes.sessions.insert(session);
+        }
     }
 
     /// What ends a node.
@@ -202,6 +241,7 @@ impl DataTree {
     }
 
     pub(crate) fn insert(&mut self, path: String, node: Znode) {
+        self.note_node(&path);
         self.digest = self.digest.wrapping_add(digest::of_node(&path, &node));
         if node.numbers.owner != 0 && node.numbers.owner != CONTAINER_OWNER {
             self.owned.entry(node.numbers.owner).or_default().insert(path.clone());
@@ -216,6 +256,7 @@ impl DataTree {
     }
 
     fn remove(&mut self, path: &str) {
+        self.note_node(path);
         let Some(node) = self.nodes.remove(path) else { return };
         self.without_access.remove(path);
         self.digest = self.digest.wrapping_sub(digest::of_node(path, &node));
@@ -230,10 +271,8 @@ impl DataTree {
 
     /// Changes a node, if it is there, and keeps the digest.
     fn change(&mut self, path: &str, change: impl FnOnce(&mut Znode)) -> bool {
-        let Some(node) = self.nodes.get_mut(path) else {
-            self.misses += 1;
-            return false;
-        };
+        self.note_node(path);
+        let Some(node) = self.nodes.get_mut(path) else { return false };
         let before = digest::of_node(path, node);
         change(node);
         self.digest = self.digest.wrapping_sub(before).wrapping_add(digest::of_node(path, node));
@@ -290,9 +329,11 @@ impl DataTree {
                 self.without_access.remove(stored(&path));
             }
             Change::OpenSession { timeout_milliseconds } => {
+                self.note_session(session);
                 self.sessions.insert(session, timeout_milliseconds);
             }
             Change::CloseSession { paths } => {
+                self.note_session(session);
                 self.sessions.remove(&session);
                 for path in paths {
                     self.delete(&path, zxid);
@@ -349,13 +390,18 @@ impl DataTree {
         for path in &gone {
             self.delete(path, zxid);
         }
+        self.require_whole().map(|()| gone.len())
+    }
+
+    /// Refuses a tree in which a node has no parent, or no access list.
+    pub(crate) fn require_whole(&self) -> Result<(), DataError> {
         let orphan = self.nodes.keys().find(|path| !path.is_empty() && !self.nodes.contains_key(parent(path)));
-        let problem = match (orphan, self.without_access.first()) {
-            (Some(path), _) => DataError::Inconsistent { path: path.clone(), problem: "its parent is missing" },
-            (None, Some(path)) => DataError::Inconsistent { path: path.clone(), problem: "its access list is missing" },
-            (None, None) => return Ok(gone.len()),
+        let (path, problem) = match (orphan, self.without_access.first()) {
+            (Some(path), _) => (path, "its parent is missing"),
+            (None, Some(path)) => (path, "its access list is missing"),
+            (None, None) => return Ok(()),
         };
-        Err(problem)
+        Err(DataError::Inconsistent { path: path.clone(), problem })
     }
 }
 

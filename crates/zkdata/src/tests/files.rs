@@ -8,7 +8,7 @@ use std::path::Path;
 use flate2::write::GzEncoder;
 
 use super::{Collected, creation, list, read_whole, transaction};
-use crate::{DataError, Lifetime, Proof, SnapshotWriter, ZnodeNumbers};
+use crate::{DataError, Lifetime, Proof, ServerFolder, SnapshotWriter, ZnodeNumbers};
 
 /// A snapshot of three nodes.
 fn snapshot() -> Vec<u8> {
@@ -219,4 +219,26 @@ fn files_as_people_have_them_are_refused_with_the_remedy() {
     assert_eq!(both.data.zxid, 5);
     let behind = read(&[("log.1.gz", &packed), ("snapshot.4", &snapshot()), ("log.4", &last)]).unwrap();
     assert_eq!(behind.data.zxid, 5);
+}
+
+#[test]
+fn the_last_transactions_count_only_if_the_logs_go_on_from_the_known_one() {
+    let behind = |files: &[(&str, &[u8])], known: u64| {
+        let folder = folder(files);
+        let found = ServerFolder::open(folder.path(), None).unwrap().transactions_behind(known).unwrap();
+        found.map(|transactions| transactions.iter().map(|transaction| transaction.zxid).collect::<Vec<_>>())
+    };
+    let [first, next, late] = [1..=3, 4..=5, 5..=6].map(|zxids| log(&creations(zxids)));
+    let whole = [("log.1", &first[..]), ("log.4", &next)];
+    assert_eq!(behind(&whole, 2), Some(vec![3, 4, 5]));
+    assert_eq!(behind(&whole, 3), Some(vec![4, 5]));
+    assert_eq!(behind(&whole, 5), Some(vec![]));
+    assert_eq!(behind(&whole, 6), None, "the server stopped earlier");
+    assert_eq!(behind(&[("log.1", &first), ("log.5", &late)], 2), None, "a log is missing");
+    assert_eq!(behind(&[("log.1", &first), ("snapshot.4", &snapshot())], 3), None, "a snapshot has later changes");
+    assert_eq!(behind(&[("log.5", &late), ("snapshot.4", &snapshot())], 4), Some(vec![5, 6]));
+
+    // A leader without transactions has a zxid that no log has.
+    let of_epoch = |epoch: &'static [u8]| behind(&[("log.1", &first), ("currentEpoch", epoch)], 2 << 32);
+    assert_eq!((of_epoch(b"2"), of_epoch(b"1")), (Some(vec![]), None));
 }
