@@ -79,7 +79,7 @@ fn connect(address: &str) -> io::Result<TcpStream> {
 #[derive(Debug)]
 pub enum CatchUp {
     /// All nodes and sessions, without parts of later transactions.
-    Tree(Replay),
+    Tree(Box<Replay>),
     /// The transactions behind those that the observer has.
     Transactions(Vec<Transaction>),
 }
@@ -162,7 +162,7 @@ impl Observer {
                 if self.input.text()? != SIGNATURE {
                     return Err(invalid("the end of the tree is missing"));
                 }
-                CatchUp::Tree(Replay::begin(tree, begin.zxid))
+                CatchUp::Tree(Box::new(Replay::begin(tree, begin.zxid)))
             }
             DIFFERENCE if known.is_some() => CatchUp::Transactions(Vec::new()),
             TRUNCATE if known.is_some() => return Ok(None),

@@ -81,6 +81,10 @@ impl FrontEnd for ZooKeeperFrontEnd {
         Some(("zookeeper.packet_limit", settings.values::<ZooKeeperSettings>().options.packet_limit))
     }
 
+    fn awaits_import(&self, settings: &Section) -> bool {
+        settings.values::<ZooKeeperSettings>().awaits_import
+    }
+
     fn protocol(&self, settings: &Section) -> Arc<dyn Protocol> {
         Arc::new(ZooKeeper::new(settings.values::<ZooKeeperSettings>().rules.clone()))
     }
@@ -113,6 +117,7 @@ impl FrontEnd for ZooKeeperFrontEnd {
         vec![
             ProtocolCommand::translation(translate),
             ProtocolCommand::import(moving::import),
+            ProtocolCommand::follow(moving::follow),
             ProtocolCommand::export(moving::export),
         ]
     }

@@ -19,6 +19,8 @@ pub(crate) struct ZooKeeperSettings {
     pub(crate) tls: TlsFiles,
     /// Where connections are always encrypted: `host:port`, or several separated by commas.
     pub(crate) tls_listen: Option<String>,
+    /// Whether the ports stay closed until a live import is over.
+    pub(crate) awaits_import: bool,
 }
 
 /// All keys.
@@ -217,5 +219,11 @@ const TABLE: &[SettingKey<ZooKeeperSettings>] = &[
         Kind::Flag(|s| &mut s.tls.client_optional),
         Presence::Default,
         "Client certificates are optional (`ssl.clientAuth=want`).",
+    ),
+    key(
+        "zookeeper.awaits_import",
+        Kind::Flag(|s| &mut s.awaits_import),
+        Presence::Default,
+        "The ports stay closed until `conclave import open zookeeper`, after a live import. The line may stay.",
     ),
 ];

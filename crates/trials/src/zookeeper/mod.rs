@@ -12,6 +12,7 @@
 //! | [`compare`] | holds two records against each other |
 //! | [`shrink`] | makes a case that differs as short as it can be |
 //! | [`nodes`] | nodes of every kind, for trials that move data |
+//! | [`live`] | members take over from running servers |
 //! | [`server`] | the real server, from Debian's package |
 //!
 //! It speaks the protocol's bytes itself and links neither side's code: what no proper client sends is sent, too.
@@ -20,6 +21,7 @@ pub mod answer;
 pub mod case;
 pub mod compare;
 pub mod connection;
+pub mod live;
 pub mod nodes;
 pub mod random;
 pub mod request;

@@ -1,6 +1,6 @@
 //! The real server, the one on the class path `CONCLAVE_ZOOKEEPER` or Debian's, on a port of its own and with its data in a folder of its own.
 
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -17,6 +17,12 @@ const CLASSES: &str = "/etc/zookeeper/conf:/usr/share/java/zookeeper.jar";
 
 /// `user:hash` of who may do anything, on both sides: `super:admin`.
 pub const SUPER_DIGEST: &str = "super:xQJmxLMiHGwaqBvst5y6rkB6HQs=";
+
+/// The class path of the server that the tests use.
+#[must_use]
+pub fn classes() -> OsString {
+    std::env::var_os("CONCLAVE_ZOOKEEPER").unwrap_or_else(|| CLASSES.into())
+}
 
 /// A real server. Stopped when dropped.
 pub struct RealServer {
@@ -39,8 +45,7 @@ impl RealServer {
     /// # Errors
     /// It is not installed, or does not serve in time.
     pub fn start_with(folder: &Path, further: &str) -> anyhow::Result<RealServer> {
-        let classes = std::env::var_os("CONCLAVE_ZOOKEEPER").unwrap_or_else(|| CLASSES.into());
-        RealServer::start_from(&classes, folder, further)
+        RealServer::start_from(&classes(), folder, further)
     }
 
     /// The same for the server on this class path.
@@ -48,7 +53,13 @@ impl RealServer {
     /// # Errors
     /// It is not there, or does not serve in time.
     pub fn start_from(classes: &OsStr, folder: &Path, further: &str) -> anyhow::Result<RealServer> {
-        let address = ports::free_address();
+        let server = RealServer::launch(classes, folder, &ports::free_address(), further)?;
+        server.wait()?;
+        Ok(server)
+    }
+
+    /// Starts one at this address, and does not wait: a server of an ensemble needs the others.
+    pub(super) fn launch(classes: &OsStr, folder: &Path, address: &str, further: &str) -> anyhow::Result<RealServer> {
         let (data, port) = (folder.display(), address.rsplit(':').next().context("an address has a port")?);
         let settings = format!(
             "tickTime=2000\ndataDir={data}\nclientPort={port}\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n\
@@ -63,18 +74,17 @@ impl RealServer {
         command.args(["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp"]).arg(classes);
         command.arg("-Dlog4j.configuration=none").arg("org.apache.zookeeper.server.quorum.QuorumPeerMain").arg(&file);
         let process = Process::start("the real server", command.stdin(Stdio::null()).stderr(log))?;
-        let server = RealServer { _process: process, address };
-        server.wait().context("the real server")?;
-        Ok(server)
+        Ok(RealServer { _process: process, address: address.to_owned() })
     }
 
-    fn wait(&self) -> anyhow::Result<()> {
+    /// Waits until it serves.
+    pub(super) fn wait(&self) -> anyhow::Result<()> {
         let begin = Instant::now();
         loop {
             // A session, because a port that is open need not be served yet.
             match Connection::open(&self.address, Session::default(), 4000) {
                 Ok(_) => return Ok(()),
-                Err(error) if begin.elapsed() > PATIENCE => return Err(error),
+                Err(error) if begin.elapsed() > PATIENCE => return Err(error.context("the real server")),
                 Err(_) => std::thread::sleep(Duration::from_millis(50)),
             }
         }

@@ -10,6 +10,8 @@ use conclave_trials::ensemble::{Ensemble, Member};
 use conclave_trials::etcd::server::RealServer;
 use conclave_trials::fill::{Fill, fill as fill_keys};
 use conclave_trials::process::{Process, send, wait_gone};
+use conclave_trials::zookeeper::live::{Finish, take_over};
+use conclave_trials::zookeeper::server::classes;
 use conclave_trials::{PATIENCE, admin, binary};
 use etcd_client::Client as EtcdClient;
 use rustix::process::Signal;
@@ -164,4 +166,14 @@ async fn clients_of_a_running_etcd_go_on_with_an_ensemble() {
     let missing: Vec<&String> = expected.iter().filter(|line| !found.contains(line)).collect();
     assert_eq!(missing, Vec::<&String>::new());
     new.stop().unwrap();
+}
+
+#[test]
+fn clients_of_running_zookeeper_servers_go_on_with_an_ensemble() {
+    take_over(&classes(), false, Finish::WhileTheyRun).unwrap();
+}
+
+#[test]
+fn a_live_import_of_zookeeper_is_finished_from_a_data_folder() {
+    take_over(&classes(), false, Finish::Afterwards).unwrap();
 }

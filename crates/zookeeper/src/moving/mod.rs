@@ -1,7 +1,8 @@
-//! Moves data between ZooKeeper's own servers and Conclave: `conclave import zookeeper` and `conclave export zookeeper`. Files are read and
-//! written by the crate `zkdata`; here nodes become rows, and rows nodes. It knows no sockets.
+//! Moves data between ZooKeeper's own servers and Conclave: `conclave import zookeeper`, `conclave import follow zookeeper` and
+//! `conclave export zookeeper`. The crate `zkdata` knows their files and connections; here nodes become rows, and rows nodes.
 
 mod export;
+mod follow;
 mod import;
 mod password;
 mod rows;
@@ -9,4 +10,5 @@ mod rows;
 mod tests;
 
 pub(crate) use export::export;
+pub(crate) use follow::follow;
 pub(crate) use import::import;

@@ -79,7 +79,7 @@ fn import(data: ServerData) -> Result<State, String> {
     Ok(restore.finish().unwrap())
 }
 
-fn imported(data: ServerData) -> State {
+pub(super) fn imported(data: ServerData) -> State {
     import(data).unwrap()
 }
 

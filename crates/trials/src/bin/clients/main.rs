@@ -13,11 +13,12 @@ use std::time::Instant;
 
 use anyhow::{Context as _, ensure};
 use conclave_trials::command_line::say;
+use conclave_trials::zookeeper::live::{Finish, take_over};
 
 /// A name on the command line, and what it runs.
 type Trial = (&'static str, fn() -> anyhow::Result<()>);
 
-const TRIALS: [Trial; 14] = [
+const TRIALS: [Trial; 17] = [
     ("watches-3.5.0", || etcd::watches_over_killed_leaders("watchers-3.5.0")),
     ("watches-3.6", || etcd::watches_over_killed_leaders("watchers-3.6")),
     ("etcdctl-3.4", || etcd::administration_by_a_user(&PathBuf::from("etcdctl"))),
@@ -32,6 +33,9 @@ const TRIALS: [Trial; 14] = [
         let packings = ["gz", "snappy"].map(|method| format!("snapshot.compression.method={method}\n"));
         zookeeper_data::moves(&told("CONCLAVE_JARS")?, false, &["", &packings[0], &packings[1]])
     }),
+    ("follow-3.4", || take_over(class_path(0)?.as_ref(), true, Finish::WhileTheyRun)),
+    ("follow-3.5", || take_over(class_path(1)?.as_ref(), false, Finish::WhileTheyRun)),
+    ("follow-3.9", || take_over(told("CONCLAVE_JARS")?.as_ref(), false, Finish::WhileTheyRun)),
     ("kafka-oldest", || kafka::tools_and_clients("CONCLAVE_KAFKA_OLDEST")),
     ("kafka-newest", || kafka::tools_and_clients("CONCLAVE_KAFKA")),
     ("kafka-move", kafka::there_and_back),
