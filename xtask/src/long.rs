@@ -50,14 +50,19 @@ pub(crate) fn clients(root: &Path, names: &[OsString]) -> anyhow::Result<ExitCod
     run_it.env("CONCLAVE_OLD_ZOOKEEPERS", pinned::old_zookeepers(root)?);
     run_it.env("CONCLAVE_JARS", pinned::jars(root)?).env("CONCLAVE_KAFKA", pinned::kafka(root)?);
     run_it.env("CONCLAVE_KAFKA_OLDEST", pinned::kafka_oldest(root)?);
+    install_rocketmq(root)?;
+    run_it.envs(pinned::rocketmq(root)?);
     run(root, run_it.env("CONCLAVE_LIBRDKAFKA", pinned::librdkafka(root)?).args(names))
 }
 
 /// `cargo xtask bench rocketmq`: members beside the real servers.
 pub(crate) fn rocketmq(root: &Path) -> anyhow::Result<ExitCode> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(install::rocketmq(root))?;
+    install_rocketmq(root)?;
     run(root, &mut built(root, "bench_rocketmq")?)
+}
+
+fn install_rocketmq(root: &Path) -> anyhow::Result<()> {
+    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(install::rocketmq(root))
 }
 
 /// `cargo xtask kubernetes`: the API server of Kubernetes and its controllers on three members.

@@ -65,6 +65,13 @@ const fn kafka_of(version: &'static str) -> [Jar; 4] {
 const KAFKA: [Jar; 4] = kafka_of("4.4.0");
 const KAFKA_OLDEST: [Jar; 4] = kafka_of("4.0.0");
 
+/// Further parts of RocketMQ, each a class path of its own, with the variable that names it.
+const ROCKETMQ: [(&str, Jar); 3] = [
+    ("CONCLAVE_ROCKETMQ_OLD_CLIENT", ("org.apache.rocketmq", "rocketmq-client", "4.9.4")),
+    ("CONCLAVE_ROCKETMQ_PROXY", ("org.apache.rocketmq", "rocketmq-proxy", "5.5.0")),
+    ("CONCLAVE_ROCKETMQ_GRPC_CLIENT", ("org.apache.rocketmq", "rocketmq-client-java", "5.0.7")),
+];
+
 /// Kafka's C client, for Python.
 const LIBRDKAFKA: &str = "confluent-kafka==2.16.1";
 
@@ -119,11 +126,18 @@ pub(crate) fn jars(root: &Path) -> anyhow::Result<String> {
 
 /// The class paths of old ZooKeepers, separated by colons.
 pub(crate) fn old_zookeepers(root: &Path) -> anyhow::Result<String> {
-    let class_path = |jar: &Jar| {
-        let jars = copied(&folder(root).join(format!("zookeeper-{}", jar.2)), &[*jar])?;
-        anyhow::Ok(format!("{}/*", jars.display()))
-    };
-    Ok(OLD_ZOOKEEPERS.iter().map(class_path).collect::<anyhow::Result<Vec<_>>>()?.join(":"))
+    Ok(OLD_ZOOKEEPERS.iter().map(|jar| class_path(root, jar)).collect::<anyhow::Result<Vec<_>>>()?.join(":"))
+}
+
+/// The class paths of RocketMQ's proxy and further clients, by their variables.
+pub(crate) fn rocketmq(root: &Path) -> anyhow::Result<Vec<(&'static str, String)>> {
+    ROCKETMQ.iter().map(|(variable, jar)| Ok((*variable, class_path(root, jar)?))).collect()
+}
+
+/// The class path of one jar with all that it needs.
+fn class_path(root: &Path, jar: &Jar) -> anyhow::Result<String> {
+    let (_, name, version) = jar;
+    Ok(format!("{}/*", copied(&folder(root).join(format!("{name}-{version}")), &[*jar])?.display()))
 }
 
 /// The folder with the jars of Kafka.

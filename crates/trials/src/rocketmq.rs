@@ -1,4 +1,4 @@
-//! Real brokers of RocketMQ, our program with its client, and `mqadmin`.
+//! Real brokers of RocketMQ, its other servers, our programs with its clients, and `mqadmin`.
 
 use std::fs::File;
 use std::io::{Read as _, Write as _};
@@ -51,7 +51,7 @@ struct Broker {
 
 impl Broker {
     /// Starts a broker with its files in `folder`. Name servers and controllers are addresses, separated by semicolons.
-    fn start(folder: &Path, name_servers: &str, controllers: &str) -> anyhow::Result<Broker> {
+    fn start(folder: &Path, name_servers: &str, controllers: &str, has_timers: bool) -> anyhow::Result<Broker> {
         let (port, replication) = ports()?;
         let address = format!("127.0.0.1:{port}");
         std::fs::create_dir_all(folder)?;
@@ -61,7 +61,7 @@ impl Broker {
              listenPort={port}\nhaListenPort={replication}\nnamesrvAddr={name_servers}\nenableControllerMode=true\n\
              controllerAddr={controllers}\nallAckInSyncStateSet=true\nstorePathRootDir={shown}/store\n\
              storePathCommitLog={shown}/store/commitlog\nmappedFileSizeCommitLog=16777216\nmappedFileSizeConsumeQueue=300000\n\
-             diskMaxUsedSpaceRatio=99\ntimerWheelEnable=false\n"
+             diskMaxUsedSpaceRatio=99\ntimerWheelEnable={has_timers}\n"
         );
         std::fs::write(folder.join("broker.conf"), settings)?;
         let mut broker = Broker { address, folder: folder.to_owned(), process: None };
@@ -124,7 +124,19 @@ impl BrokerSet {
     /// # Errors
     /// Fails if one cannot be started.
     pub fn start(folder: &Path, name_servers: &str, controllers: &str) -> anyhow::Result<BrokerSet> {
-        let start = |name| Broker::start(&folder.join(name), name_servers, controllers);
+        BrokerSet::start_both(folder, name_servers, controllers, false)
+    }
+
+    /// The same with timer messages, which cost processor time. Without them, brokers delete no topic and refuse the gRPC proxy.
+    ///
+    /// # Errors
+    /// Fails if one cannot be started.
+    pub fn start_with_timers(folder: &Path, members: &str) -> anyhow::Result<BrokerSet> {
+        BrokerSet::start_both(folder, members, members, true)
+    }
+
+    fn start_both(folder: &Path, name_servers: &str, controllers: &str, has_timers: bool) -> anyhow::Result<BrokerSet> {
+        let start = |name| Broker::start(&folder.join(name), name_servers, controllers, has_timers);
         Ok(BrokerSet([start("one")?, start("two")?]))
     }
 
@@ -134,7 +146,7 @@ impl BrokerSet {
     /// # Errors
     /// Fails if one of these does not happen.
     pub fn lose_master(&mut self, asked: &str, signal: Signal) -> anyhow::Result<(String, Duration)> {
-        let before = wait_for(asked, "two replicas in sync", are_both_in_sync)?;
+        let before = wait_for_both(asked)?;
         let former = before["masterAddress"].as_str().context("replicas in sync without a master")?.to_owned();
         let begin = Instant::now();
         self.at(&former)?.signal(signal)?;
@@ -157,6 +169,14 @@ impl BrokerSet {
     fn at(&mut self, address: &str) -> anyhow::Result<&mut Broker> {
         self.0.iter_mut().find(|broker| broker.address == address).with_context(|| format!("no broker has {address}"))
     }
+}
+
+/// Waits until both brokers are in sync, and returns what the server `asked` says of the set.
+///
+/// # Errors
+/// Fails if they are not within [`PATIENCE`].
+pub fn wait_for_both(asked: &str) -> anyhow::Result<Value> {
+    wait_for(asked, "two replicas in sync", are_both_in_sync)
 }
 
 fn are_both_in_sync(set: &Value) -> bool {
@@ -182,6 +202,26 @@ pub fn controller(folder: &Path, address: &str) -> anyhow::Result<Process> {
         folder.display()
     );
     server(folder, "org.apache.rocketmq.controller.ControllerStartup", &settings)
+}
+
+/// A real gRPC proxy of these jars that serves at this address.
+///
+/// # Errors
+/// Fails if it does not start.
+pub fn proxy(jars: &str, folder: &Path, address: &str, name_servers: &str) -> anyhow::Result<Process> {
+    std::fs::create_dir_all(folder)?;
+    let [remoting] = free_addresses();
+    let settings = json!({
+        "rocketMQClusterName": "C1", "namesrvAddr": name_servers, "enableTopicMessageTypeCheck": false,
+        "grpcServerPort": port(address)?.parse::<u16>()?, "remotingListenPort": port(&remoting)?.parse::<u16>()?,
+    });
+    let file = folder.join("proxy.json");
+    std::fs::write(&file, settings.to_string())?;
+    let mut command = java(jars, folder);
+    command.args(["org.apache.rocketmq.proxy.ProxyStartup", "-pm", "cluster", "-pc"]).arg(file);
+    let mut proxy = Process::start("proxy", command.stderr(File::create(folder.join("proxy.log"))?))?;
+    proxy.hear("its start", |line| line.contains("startup successfully"))?;
+    Ok(proxy)
 }
 
 fn server(folder: &Path, class: &str, settings: &str) -> anyhow::Result<Process> {
@@ -259,34 +299,51 @@ pub fn wait_for(member: &str, what: &str, wanted: impl Fn(&Value) -> bool) -> an
     }
 }
 
-/// Our Java program that sends numbers and reads them back.
-pub struct Messages {
+/// One of our programs in `scripts/rocketmq`.
+pub struct JavaProgram {
+    name: &'static str,
+    jars: String,
     classes: TempDir,
 }
 
-impl Messages {
-    /// Compiles it.
+impl JavaProgram {
+    /// Compiles it with this class path.
     ///
     /// # Errors
     /// Fails if there is no compiler, or it finds fault.
-    pub fn compile() -> anyhow::Result<Messages> {
+    pub fn compile(name: &'static str, jars: &str) -> anyhow::Result<JavaProgram> {
         let classes = tempfile::tempdir()?;
-        let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/rocketmq/Messages.java");
+        let source = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("scripts/rocketmq/{name}.java"));
         let mut command = Command::new("javac");
-        command.args(["-cp", &rocketmq_jars(), "-d"]).arg(classes.path()).arg(source);
+        command.args(["-cp", jars, "-d"]).arg(classes.path()).arg(source);
         let Printed { success, output, errors, .. } = run(&mut command, "")?;
         ensure!(success, "javac:\n{output}{errors}");
-        Ok(Messages { classes })
+        Ok(JavaProgram { name, jars: format!("{}:{jars}", classes.path().display()), classes })
     }
 
-    /// Starts it with a topic. `servers` are the members' addresses, separated by semicolons.
+    /// Starts it.
     ///
     /// # Errors
     /// Fails if it cannot be started.
-    pub fn start(&self, servers: &str, topic: &str) -> anyhow::Result<Process> {
-        let jars = format!("{}:{}", self.classes.path().display(), rocketmq_jars());
-        Process::start("Messages", java(&jars, self.classes.path()).args(["Messages", servers, topic]))
+    pub fn start(&self, arguments: &[&str]) -> anyhow::Result<Process> {
+        Process::start(self.name, java(&self.jars, self.classes.path()).arg(self.name).args(arguments))
     }
+}
+
+/// Waits until the program `Messages` has got further acknowledgements.
+///
+/// # Errors
+/// Fails if it does not within [`PATIENCE`].
+pub fn wait_for_messages(messages: &mut Process) -> anyhow::Result<()> {
+    const FURTHER: usize = 50;
+    // Earlier acknowledgements do not count.
+    messages.rest();
+    let mut first = None;
+    messages.hear("more acknowledged messages", |line| {
+        let count = line.strip_prefix("sent ").and_then(|count| count.parse::<usize>().ok());
+        count.is_some_and(|count| count >= *first.get_or_insert(count) + FURTHER)
+    })?;
+    Ok(())
 }
 
 /// Runs a command of `mqadmin` and returns what it printed.
