@@ -148,11 +148,12 @@ async fn measure_events(
     for round in 0..=rounds {
         for ((side, watchers), figures) in sides.iter().zip(&mut watchers).zip(&mut figures) {
             let before = side.spent()?;
-            let told = watchers.run(VALUE, lasts).await? as f64;
+            let delays = watchers.run(VALUE, lasts).await?;
+            let (told, p99) = (delays.len() as f64, percentile(&delays, 99));
             let spent = side.spent()?.saturating_sub(before);
             if round > 0 {
                 let per_second = told / lasts.as_secs_f64();
-                figures.push(Figures { worth: told / spent.as_secs_f64(), per_second, p99: Duration::ZERO });
+                figures.push(Figures { worth: told / spent.as_secs_f64(), per_second, p99 });
             }
         }
     }

@@ -25,8 +25,10 @@ const AHEAD: usize = 16;
 pub(crate) struct Watchers {
     writer: Client,
     watches: usize,
-    /// Each stream tells here of the events that arrived.
-    told: mpsc::UnboundedReceiver<usize>,
+    /// Each value begins with the time of its put, in nanoseconds since this one.
+    begun: Instant,
+    /// Each stream tells here of the events that arrived: how long after its put each did.
+    told: mpsc::UnboundedReceiver<Vec<Duration>>,
     _streams: JoinSet<anyhow::Result<()>>,
 }
 
@@ -37,7 +39,7 @@ impl Watchers {
     /// A watch is refused.
     pub(crate) async fn open(addresses: &[String], watches: usize, connections: usize) -> anyhow::Result<Watchers> {
         let (tell, told) = mpsc::unbounded_channel();
-        let mut streams = JoinSet::new();
+        let (mut streams, begun) = (JoinSet::new(), Instant::now());
         for number in 0..connections {
             let own = watches / connections + usize::from(number < watches % connections);
             let mut client = Client::connect(&addresses[number % addresses.len()]).await?;
@@ -52,34 +54,36 @@ impl Watchers {
                 let created = answers.next().await?.context("the watch ends")?;
                 ensure!(pb::WatchResponse::decode(created)?.created, "the watch is not created");
             }
-            streams.spawn(listen(asking, answers, tell.clone()));
+            streams.spawn(listen(asking, answers, begun, tell.clone()));
         }
-        Ok(Watchers { writer: Client::connect(&addresses[0]).await?, watches, told, _streams: streams })
+        Ok(Watchers { writer: Client::connect(&addresses[0]).await?, watches, begun, told, _streams: streams })
     }
 
-    /// Writes the key for this long, a bounded number of puts ahead of the watches; how many events were told.
+    /// Writes the key for this long, a bounded number of puts ahead of the watches. Returns the delays of all events, sorted.
     ///
     /// # Errors
     /// An event is missing.
-    pub(crate) async fn run(&mut self, value: usize, lasts: Duration) -> anyhow::Result<usize> {
+    pub(crate) async fn run(&mut self, value: usize, lasts: Duration) -> anyhow::Result<Vec<Duration>> {
         let until = Instant::now() + lasts;
-        let put = pb::PutRequest { key: KEY.to_vec(), value: vec![b'v'; value], ..Default::default() };
-        let (mut expected, mut told) = (0, 0);
+        let mut put = pb::PutRequest { key: KEY.to_vec(), value: vec![b'v'; value], ..Default::default() };
+        let (mut expected, mut told) = (0, Vec::new());
         while Instant::now() < until {
+            put.value[..8].copy_from_slice(&u64::try_from(self.begun.elapsed().as_nanos())?.to_le_bytes());
             self.writer.call(PUT, &put).await?;
             expected += self.watches;
-            while told + AHEAD * self.watches < expected {
-                told += self.heard().await?;
+            while told.len() + AHEAD * self.watches < expected {
+                told.extend(self.heard().await?);
             }
         }
-        while told < expected {
-            told += self.heard().await?;
+        while told.len() < expected {
+            told.extend(self.heard().await?);
         }
-        ensure!(told == expected, "{told} events instead of {expected}");
+        ensure!(told.len() == expected, "{} events instead of {expected}", told.len());
+        told.sort_unstable();
         Ok(told)
     }
 
-    async fn heard(&mut self) -> anyhow::Result<usize> {
+    async fn heard(&mut self) -> anyhow::Result<Vec<Duration>> {
         let heard = tokio::time::timeout(PATIENCE, self.told.recv()).await;
         heard.context("an event does not come")?.context("the watches ended")
     }
@@ -88,10 +92,13 @@ impl Watchers {
 async fn listen(
     _asking: SendStream<Bytes>,
     mut answers: Answers,
-    tell: mpsc::UnboundedSender<usize>,
+    begun: Instant,
+    tell: mpsc::UnboundedSender<Vec<Duration>>,
 ) -> anyhow::Result<()> {
     while let Some(response) = answers.next().await? {
-        tell.send(pb::WatchResponse::decode(response)?.events.len())?;
+        let (events, now) = (pb::WatchResponse::decode(response)?.events, begun.elapsed());
+        let put_times = events.iter().filter_map(|event| event.kv.as_ref()?.value.first_chunk());
+        tell.send(put_times.map(|time| now.saturating_sub(Duration::from_nanos(u64::from_le_bytes(*time)))).collect())?;
     }
     Ok(())
 }
