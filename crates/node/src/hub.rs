@@ -80,6 +80,9 @@ pub struct Watched {
 /// hub was behind; if it is behind for more of them, watches lose their places.
 const BRIDGE_STATES: usize = 16;
 
+/// Changes that the core thread looks at, to find that no watch is concerned.
+const PASSED_MAX: usize = 4096;
+
 /// Who is interested: a box and one of its watches.
 type Subscriber = (u64, u64);
 
@@ -205,12 +208,15 @@ impl Hub {
         self.dispatched.send_replace(dispatched);
     }
 
-    /// Lets a view pass by if nobody watches anything, without waking anybody. Says whether it did; else the view is to
-    /// be dispatched. Never waits.
-    pub(crate) fn pass(&self, view: &View) -> bool {
+    /// Lets a state pass by if none of its new changes is in a table with watches. That saves the core thread a wake-up of the hub's
+    /// task. Says whether it did; else the state is to be dispatched. Never waits.
+    pub(crate) fn pass(&self, view: &State) -> bool {
         let Ok(mut desk) = self.desk.try_lock() else { return false };
-        if !desk.boxes.is_empty() {
-            return false;
+        if !desk.index.is_empty() {
+            let Some(changes) = view.changes_left(desk.dispatched + 1) else { return false };
+            if changes.tables().enumerate().any(|(place, table)| place == PASSED_MAX || desk.index.has_table(table)) {
+                return false;
+            }
         }
         desk.dispatched = desk.dispatched.max(view.revision());
         self.dispatched.send_replace(desk.dispatched);

@@ -353,6 +353,11 @@ pub struct Changes<'a> {
 }
 
 impl Changes<'_> {
+    /// The table of each change. This is cheaper than the changes themselves.
+    pub fn tables(mut self) -> impl Iterator<Item = TableId> {
+        std::iter::from_fn(move || self.look().map(|(_, change)| change.table))
+    }
+
     /// The next change and its revision, to look at until the next call.
     pub(crate) fn look(&mut self) -> Option<(u64, Seen<'_>)> {
         while self.current.is_done() {

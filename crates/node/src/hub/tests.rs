@@ -175,3 +175,28 @@ fn a_compaction_takes_nobodys_place_who_was_not_slow() {
     let expected = [(revisions[0], "busy/a"), (revisions[1], "busy/b"), (last, "busy/c")];
     assert_eq!(desk.taken(), expected.map(|(revision, key)| (revision, BUSY, Some(key.into()))));
 }
+
+#[test]
+fn only_changes_in_tables_without_watches_pass_by() {
+    const OTHER: TableId = TableId(0x11);
+    let mut state = State::new(&[TABLE, OTHER].map(|id| TableSpec { id, name: "test", history: History::Kept }));
+    let hub = Arc::new(Hub::new(state.revision(), CAPACITY));
+    let mailbox = hub.mailbox();
+    mailbox.watch(TABLE, Interest::Prefix(Bytes::new()), BUSY);
+    let put = |state: &mut State, table| {
+        let mut transaction = state.begin(1);
+        transaction.put(table, b"key", b"value", LeaseId::NONE);
+        transaction.finish().expect("a row changed");
+    };
+    put(&mut state, OTHER);
+    assert!(hub.pass(&state) && hub.dispatched() == state.revision());
+    put(&mut state, TABLE);
+    put(&mut state, OTHER);
+    assert!(!hub.pass(&state), "the change before the last one is not handed out yet");
+    hub.dispatch(&state);
+    assert!(matches!(mailbox.try_recv(), Some(Delivery::Changes { revision, .. }) if revision == state.revision() - 1));
+    mailbox.unwatch(BUSY);
+    mailbox.watch(OTHER, Interest::Prefix(Bytes::new()), QUIET);
+    put(&mut state, TABLE);
+    assert!(hub.pass(&state), "its last watch is gone");
+}

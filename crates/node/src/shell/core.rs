@@ -170,11 +170,11 @@ impl Core {
         }
         // Only now the watchers: an event of a later revision must not overtake an answer of an earlier one.
         if let Some(view) = published {
-            let anybody_watches = !self.shared.hub.pass(&view);
-            if anybody_watches {
+            let is_watched = !self.shared.hub.pass(&view);
+            if is_watched {
                 self.shared.hub.bridge(&self.published.borrow(), &view);
             }
-            passed_on = Some(pass_on(&self.published, view, anybody_watches));
+            passed_on = Some(pass_on(&self.published, view, is_watched));
         }
         if !effects.discarded.is_empty() {
             let_go(&self.runtime, (before, passed_on, effects.discarded));

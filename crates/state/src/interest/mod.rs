@@ -55,6 +55,7 @@ pub struct InterestIndex<W> {
 struct Interests<W> {
     keys: Trie<W>,
     ranges: Intervals<W>,
+    subscriptions: usize,
 }
 
 impl<W: Ord> InterestIndex<W> {
@@ -73,6 +74,11 @@ impl<W: Ord> InterestIndex<W> {
         self.subscriptions == 0
     }
 
+    /// Whether any subscription is for keys of this table.
+    pub fn has_table(&self, table: TableId) -> bool {
+        self.tables.get(&table).is_some_and(|interests| interests.subscriptions > 0)
+    }
+
     /// Adds a subscription. `false` if this subscriber has this interest already.
     pub fn insert(&mut self, table: TableId, interest: &Interest, subscriber: W) -> bool {
         let interests = self.tables.entry(table).or_insert_with(Interests::new);
@@ -81,6 +87,7 @@ impl<W: Ord> InterestIndex<W> {
             Interest::Prefix(key) => interests.keys.insert(key, Reach::Prefix, subscriber),
             Interest::Range(start, end) => interests.ranges.insert(start, end.as_deref(), subscriber),
         };
+        interests.subscriptions += usize::from(added);
         self.subscriptions += usize::from(added);
         added
     }
@@ -95,6 +102,7 @@ impl<W: Ord> InterestIndex<W> {
             Interest::Prefix(key) => interests.keys.remove(key, Reach::Prefix, subscriber),
             Interest::Range(start, end) => interests.ranges.remove(start, end.as_deref(), subscriber),
         };
+        interests.subscriptions -= usize::from(removed);
         self.subscriptions -= usize::from(removed);
         removed
     }
@@ -117,7 +125,7 @@ impl<W: Ord> Default for InterestIndex<W> {
 
 impl<W: Ord> Interests<W> {
     fn new() -> Interests<W> {
-        Interests { keys: Trie::new(), ranges: Intervals::new() }
+        Interests { keys: Trie::new(), ranges: Intervals::new(), subscriptions: 0 }
     }
 }
 
