@@ -102,6 +102,8 @@ pub struct Limits {
     pub queue_bytes: usize,
     /// Bytes of entries the leader prepared that are not committed yet; at the bound requests wait in the queue.
     pub uncommitted_bytes: usize,
+    /// Entries in flight from which on requests wait for a commit and then share an entry, unless they fill a quarter of one.
+    pub entries_in_flight: usize,
     /// Bytes of one entry of the log: a turn's requests beyond it go into further entries.
     pub entry_bytes: usize,
     /// Bytes of the row changes that one request may make; one that would make more is refused
@@ -164,6 +166,7 @@ impl Default for Limits {
             queue_items: 64 * 1024,
             queue_bytes: 128 * 1024 * 1024,
             uncommitted_bytes: 64 * 1024 * 1024,
+            entries_in_flight: 2,
             entry_bytes: 1024 * 1024,
             change_bytes: 7 * 1024 * 1024,
             deleted_per_turn: 2048,

@@ -325,5 +325,8 @@ fn draw_limits(pace: Pace, chance: &mut Chance) -> Limits {
     if chance.percent(50) {
         limits.log_memory_bytes = chance.magnitude(64, 64 << 10);
     }
+    if chance.percent(50) {
+        limits.entries_in_flight = usize::try_from(chance.magnitude(1, 1024)).expect("small");
+    }
     limits
 }

@@ -168,6 +168,12 @@ const LIMITS: &[SettingKey<Configuration>] = &[
         "Maximum size of uncommitted changes on the leader. Further requests wait in the queue.",
     ),
     key(
+        "limits.entries_in_flight",
+        Kind::Count(Number::Word(|c| &mut c.limits.entries_in_flight), 1, 65_536),
+        Presence::Default,
+        "Number of uncommitted entries from which on small requests wait and share the next entry. Raise it for members that are far apart.",
+    ),
+    key(
         "limits.entry_bytes",
         Kind::Bytes(Number::Word(|c| &mut c.limits.entry_bytes), 64 * KIB, 64 * MIB),
         Presence::Default,

@@ -40,6 +40,8 @@ pub(super) enum Next {
 #[derive(Default)]
 pub(super) struct Backlog {
     waiting: VecDeque<Request>,
+    /// Of the requests that wait.
+    bytes: usize,
     /// Streams of which a request was dropped, and until when each is remembered, in that order.
     ended: BTreeSet<(NodeId, StreamId)>,
     forget: VecDeque<(u64, (NodeId, StreamId))>,
@@ -54,23 +56,30 @@ impl Backlog {
         }
         let given_up = now.saturating_sub(patience);
         while let Some(oldest) = self.waiting.pop_front_if(|oldest| oldest.arrived < given_up) {
+            self.bytes -= oldest.bytes.len();
             let stream = (oldest.asker.member, oldest.stream);
             if oldest.stream != StreamId::NONE && self.ended.insert(stream) {
                 self.forget.push_back((now.saturating_add(patience.saturating_mul(REMEMBERED)), stream));
             }
         }
+        self.bytes += request.bytes.len();
         self.waiting.push_back(request);
     }
 
     /// The next request.
     pub(super) fn pop(&mut self) -> Option<Next> {
         let request = self.waiting.pop_front()?;
+        self.bytes -= request.bytes.len();
         let ended = self.ended.contains(&(request.asker.member, request.stream));
         Some(if ended { Next::Refuse(request.asker) } else { Next::Decide(request) })
     }
 
     pub(super) fn len(&self) -> usize {
         self.waiting.len()
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
     }
 
     pub(super) fn is_empty(&self) -> bool {

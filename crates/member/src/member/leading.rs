@@ -231,6 +231,9 @@ impl Leading {
 
     /// Decides what waits, as far as one entry and the bounds allow.
     pub(super) fn decide(&mut self, desk: &mut Desk<'_>) -> u64 {
+        if self.gathers(desk.limits) {
+            return 0;
+        }
         let (before, steps) = (self.backlog.len(), self.working.history_steps());
         while self.takes_more(desk.limits)
             && self.working.history_steps().saturating_sub(steps) < Self::CHANGES_PER_ENTRY
@@ -253,6 +256,14 @@ impl Leading {
             }
         }
         (before - self.backlog.len()) as u64
+    }
+
+    /// Whether requests wait for the next commit, to share an entry then. Each entry costs every member a sync, messages, and a copy of
+    /// each tree node that it changes. Below `entries_in_flight`, no request waits.
+    fn gathers(&self, limits: &Limits) -> bool {
+        self.in_flight.len() >= limits.entries_in_flight
+            && self.turn.deltas.is_empty()
+            && self.backlog.bytes() < limits.entry_bytes / 4
     }
 
     /// Whether another decision may go into the entry in the making.
@@ -310,7 +321,8 @@ impl Leading {
 
     /// Whether there is something to decide and room for it.
     pub(super) fn has_work(&self, limits: &Limits, awake: u64) -> bool {
-        let waits = !self.backlog.is_empty() || self.leases_are_due(awake) || self.checkpoints.is_due(awake);
+        let has_requests = !self.backlog.is_empty() && !self.gathers(limits);
+        let waits = has_requests || self.leases_are_due(awake) || self.checkpoints.is_due(awake);
         self.large.is_some() || (waits && self.has_room(limits))
     }
 

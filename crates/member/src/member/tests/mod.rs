@@ -3,6 +3,7 @@
 
 mod at_rest;
 mod discarding;
+mod gathering;
 mod healing;
 mod history;
 mod keepalives;

@@ -1,0 +1,36 @@
+//! Requests that come while entries are in flight share the next entry.
+
+use super::{Ask, Ensemble, Limits};
+
+/// Sends small requests to a leader whose entries cannot be committed, and then lets them be. Returns the numbers of new entries
+/// before and after that.
+fn entries(limits: Limits, key_bytes: usize, requests: usize) -> (u64, u64) {
+    let mut ensemble = Ensemble::new(3, limits);
+    let leader = ensemble.leader();
+    ensemble.done(leader, &Ask::Put(b"first", 1));
+    let last = |ensemble: &Ensemble| ensemble.seat(leader).member.raft().last().index.0;
+    let begin = last(&ensemble);
+    ensemble.waiting.extend(ensemble.seats.keys().copied());
+    for _ in 0..requests {
+        assert_eq!(ensemble.ask(leader, &Ask::Put(&vec![b'k'; key_bytes], 1)), None);
+    }
+    let before = last(&ensemble) - begin;
+    assert_ne!(ensemble.seat(leader).member.deadline(), 0, "the leader does not spin while requests wait");
+    ensemble.waiting.clear();
+    ensemble.settle();
+    assert_eq!(ensemble.answers.values().filter(|answer| answer.is_ok()).count(), requests);
+    (before, last(&ensemble) - begin)
+}
+
+#[test]
+fn small_requests_behind_the_entries_in_flight_share_one_entry() {
+    assert_eq!(entries(Limits::default(), 10, 20), (2, 3));
+    assert_eq!(entries(Limits { entries_in_flight: 100, ..Limits::default() }, 10, 20), (20, 20));
+}
+
+#[test]
+fn requests_that_fill_a_quarter_of_an_entry_wait_for_no_commit() {
+    // Four of them are a quarter.
+    let limits = Limits { entry_bytes: 16_000, ..Limits::default() };
+    assert_eq!(entries(limits, 1000, 2 + 4 + 4 + 1), (4, 5));
+}
