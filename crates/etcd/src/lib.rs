@@ -12,7 +12,7 @@
 //! - [`wire`]: the messages of the public API; [`Refusal`]: its errors, whose codes and texts are a contract.
 //! - `check`: what is malformed whatever the state; `keys`, `range`: what a range means, and its answer.
 //! - `auth`: users, roles, tokens and passwords; `authorize`: what a request needs to be allowed.
-//! - `aside`: threads for what takes long.
+//! - `aside`: threads for what takes long; `gate`: fewer polls of rare sources.
 //! - `alarms`: what stands against requests until somebody clears it.
 //! - `prepare`: the leader's decisions, values in and values out; `envelope`: how they travel.
 //! - `watch`: what a watch stream owes its client, as a plain value.
@@ -32,6 +32,7 @@ mod fenced;
 mod front_end;
 #[cfg(test)]
 mod fuzz;
+mod gate;
 mod identity;
 mod keys;
 mod moving;

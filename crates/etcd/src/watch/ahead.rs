@@ -16,6 +16,7 @@ use http_body::Frame;
 use prost::Message;
 use tonic::{Code, Status};
 
+use crate::gate::Gate;
 use crate::wire::etcdserverpb::WatchResponse;
 
 /// Bytes of responses that may wait for the connection; a larger response waits alone.
@@ -38,8 +39,6 @@ struct Content {
     end: Option<Status>,
     /// Waits for room.
     writer: Option<Waker>,
-    /// Waits for responses.
-    reader: Option<Waker>,
 }
 
 impl Shared {
@@ -51,12 +50,6 @@ impl Shared {
 impl Content {
     fn has_room(&self, bytes: usize) -> bool {
         self.bytes.is_empty() || self.bytes.len() + bytes <= ROOM_BYTES
-    }
-}
-
-fn wake(waker: Option<Waker>) {
-    if let Some(waker) = waker {
-        waker.wake();
     }
 }
 
@@ -93,18 +86,11 @@ impl Ahead {
             .expect("a response is cut, or bounded by what one revision may change");
         content.bytes.put_u32(length);
         response.encode_raw(&mut content.bytes);
-        let reader = content.reader.take();
-        drop(content);
-        wake(reader);
     }
 
     /// Says why the stream ends. It waits for nobody: a client that does not read will not miss the reason either.
     pub(crate) fn end(&self, reason: Status) {
-        let mut content = self.0.lock();
-        content.end.get_or_insert(reason);
-        let reader = content.reader.take();
-        drop(content);
-        wake(reader);
+        self.0.lock().end.get_or_insert(reason);
     }
 }
 
@@ -116,20 +102,21 @@ impl Drop for Ahead {
 }
 
 impl Outgoing {
-    /// All responses that wait, or the reason why the stream ends.
-    fn poll(&self, context: &Context<'_>) -> Poll<Result<Bytes, Status>> {
+    /// All responses that wait, or the reason why the stream ends. It needs no waker: only the reader's own poll adds responses.
+    fn poll(&self) -> Poll<Result<Bytes, Status>> {
         let mut content = self.0.lock();
         if !content.bytes.is_empty() {
             let bytes = std::mem::take(&mut content.bytes).freeze();
             let writer = content.writer.take();
             drop(content);
-            wake(writer);
+            if let Some(writer) = writer {
+                writer.wake();
+            }
             return Poll::Ready(Ok(bytes));
         }
         if let Some(end) = &content.end {
             return Poll::Ready(Err(end.clone()));
         }
-        content.reader = Some(context.waker().clone());
         Poll::Pending
     }
 }
@@ -138,6 +125,8 @@ impl Outgoing {
 pub(crate) struct Events {
     outgoing: Outgoing,
     serving: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
+    /// The connection polls once more after each piece.
+    gate: Gate,
     is_over: bool,
 }
 
@@ -145,7 +134,7 @@ impl Events {
     /// What `serve` puts in, until it is done. It is dropped with the body.
     pub(crate) fn new<F: Future<Output = ()> + Send + 'static>(serve: impl FnOnce(Ahead) -> F) -> Events {
         let (ahead, outgoing) = ahead();
-        Events { outgoing, serving: Some(Box::pin(serve(ahead))), is_over: false }
+        Events { outgoing, serving: Some(Box::pin(serve(ahead))), gate: Gate::new(), is_over: false }
     }
 }
 
@@ -153,23 +142,24 @@ impl HttpBody for Events {
     type Data = Bytes;
     type Error = Status;
 
-    fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        if self.is_over {
+    fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        let this = self.get_mut();
+        if this.is_over {
             return Poll::Ready(None);
         }
-        let mut outgoing = self.outgoing.poll(context);
+        let mut outgoing = this.outgoing.poll();
         if outgoing.is_pending()
-            && let Some(serving) = &mut self.serving
+            && let Some(serving) = &mut this.serving
         {
-            if serving.as_mut().poll(context).is_ready() {
-                self.serving = None;
+            if this.gate.poll(context, |context| serving.as_mut().poll(context)).is_ready() {
+                this.serving = None;
             }
-            outgoing = self.outgoing.poll(context);
+            outgoing = this.outgoing.poll();
         }
         outgoing.map(|next| match next {
             Ok(responses) => Some(Ok(Frame::data(responses))),
             Err(end) => {
-                self.is_over = true;
+                this.is_over = true;
                 let mut trailers = HeaderMap::new();
                 // Its message is made of what can stand in a header.
                 let _ = end.add_header(&mut trailers);
@@ -203,13 +193,12 @@ mod tests {
 
     #[test]
     fn what_waits_for_a_connection_is_bounded_by_its_bytes() {
-        let context = Context::from_waker(Waker::noop());
         for (bytes, expected) in [(1024, 127), (100_000, 1), (10_000_000, 1)] {
             let (ahead, outgoing) = ahead();
             assert_eq!(fill(&ahead, bytes), expected, "{bytes} bytes each");
             let mut next = Box::pin(ahead.room(bytes));
             assert!(poll_once(&mut next).is_pending(), "there is more room than allowed");
-            let Poll::Ready(Ok(taken)) = outgoing.poll(&context) else { panic!("something waits") };
+            let Poll::Ready(Ok(taken)) = outgoing.poll() else { panic!("something waits") };
             assert!(taken.len() > expected * bytes);
             assert!(poll_once(&mut next).is_ready(), "what was taken out gave no room");
             drop(next);

@@ -8,13 +8,14 @@ use std::time::Duration;
 use node::{Delivery, Mailbox};
 use tokio::sync::watch::Receiver;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
-use tonic::{Code, Streaming};
+use tonic::{Code, Status, Streaming};
 
 use super::ahead::Ahead;
 use super::behind::interest;
 use super::permission::{self, Permissions};
 use super::{Opening, Stream, StreamLimits};
-use crate::refusal::too_long;
+use crate::gate::Gate;
+use crate::refusal::{Refusal, too_long};
 use crate::serve::{Counts, Credentials, Door, Guard, Present};
 use crate::table::KEYS;
 use crate::wire::etcdserverpb::WatchRequest;
@@ -43,6 +44,7 @@ pub(crate) async fn serve_stream(
     let mut refusal = pin!(guard.refusal());
     // A client may end its side of the stream and still listen.
     let mut asking = true;
+    let (gate, mut heard_before) = (Gate::new(), (true, true));
     loop {
         while session.stream.outgoing() == 0
             && let Some(delivery) = session.mailbox.try_recv()
@@ -52,35 +54,52 @@ pub(crate) async fn serve_stream(
         behind.set(session.stream.behind());
         session.send_all(&responses);
         let waiting = session.stream.outgoing();
+        let heard @ (hears_requests, hears_ticks) = (asking && waiting < OUTBOX_RESPONSES, waiting == 0);
+        if std::mem::replace(&mut heard_before, heard) != heard {
+            gate.open();
+        }
+        // Each source keeps its waker when this future is dropped.
+        let rare = async {
+            tokio::select! {
+                request = requests.message(), if hears_requests => Rare::Request(request),
+                _ = notices.tick(), if hears_ticks => Rare::Tick,
+                changes = &mut account_change => Rare::Accounts(changes),
+                refusal = &mut refusal => Rare::Refusal(refusal),
+            }
+        };
         tokio::select! {
             () = responses.room(session.stream.next_bytes()), if waiting > 0 => {}
-            request = requests.message(), if asking && waiting < OUTBOX_RESPONSES => match request {
-                Ok(Some(request)) => session.request(request).await,
-                Ok(None) => asking = false,
-                Err(unreadable) => {
-                    if unreadable.code() != Code::Cancelled {
-                        Counts::add(&door.counts.watches_broken);
-                    }
-                    responses.end(too_long(&unreadable).unwrap_or(unreadable));
-                    return;
-                }
-            },
             delivery = session.mailbox.recv(), if waiting == 0 => session.deliver(delivery),
             () = std::future::ready(()), if waiting == 0 && session.stream.is_behind() => {
                 session.catch_up().await;
                 tokio::task::yield_now().await;
             }
-            _ = notices.tick(), if waiting == 0 => session.tick().await,
-            changes = &mut account_change => {
-                session.check_permissions();
-                account_change.set(next_change(changes));
-            }
-            refusal = &mut refusal => {
-                responses.end(refusal.into());
-                return;
-            }
+            rare = gate.before(rare) => match rare {
+                Rare::Request(Ok(Some(request))) => session.request(request).await,
+                Rare::Request(Ok(None)) => asking = false,
+                Rare::Request(Err(unreadable)) => {
+                    if unreadable.code() != Code::Cancelled {
+                        Counts::add(&door.counts.watches_broken);
+                    }
+                    return responses.end(too_long(&unreadable).unwrap_or(unreadable));
+                }
+                Rare::Tick => session.tick().await,
+                Rare::Accounts(changes) => {
+                    session.check_permissions();
+                    account_change.set(next_change(changes));
+                }
+                Rare::Refusal(refusal) => return responses.end(refusal.into()),
+            },
         }
     }
+}
+
+/// News for a stream, other than changes of keys.
+enum Rare {
+    Request(Result<Option<WatchRequest>, Status>),
+    Tick,
+    Accounts(Receiver<u64>),
+    Refusal(Refusal),
 }
 
 /// Resolves at the next change, with what tells of those behind it.

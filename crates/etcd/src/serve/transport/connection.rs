@@ -27,6 +27,7 @@ use super::Service;
 use super::body::{Pieces, Received, body};
 use super::ready::{Alarm, Ready};
 use super::unary::{self, Answer};
+use crate::gate::Gate;
 use crate::serve::connections::{CertifiedName, CountedConnection};
 
 /// Bytes of requests that may wait for their services, of one call and of all together.
@@ -67,6 +68,8 @@ struct Task {
     name: CertifiedName,
     http2: Http2Connection,
     input: BytesMut,
+    /// Most wake-ups are for answers and events. They need no room for input.
+    readable: Gate,
     asking: BTreeMap<u32, Asking>,
     calls: BTreeMap<u32, (Call, Arc<Alarm>, Waker)>,
     ready: Arc<Ready>,
@@ -93,6 +96,7 @@ pub(super) async fn serve(socket: CountedConnection, service: Arc<Service>, shut
         socket,
         http2: Http2Connection::new(settings),
         input: BytesMut::new(),
+        readable: Gate::new(),
         asking: BTreeMap::new(),
         calls: BTreeMap::new(),
         ready: Arc::default(),
@@ -209,8 +213,10 @@ impl Task {
 
     /// Reads once, and takes in all that came whole.
     fn read(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.input.reserve(READ_BYTES);
-        let read = ready!(pin!(self.socket.read_buf(&mut self.input)).poll(context))?;
+        let read = ready!(self.readable.poll(context, |context| {
+            self.input.reserve(READ_BYTES);
+            pin!(self.socket.read_buf(&mut self.input)).poll(context)
+        }))?;
         if read == 0 {
             return Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into()));
         }
