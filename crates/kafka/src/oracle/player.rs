@@ -14,7 +14,7 @@ use super::clients::answer_to_client;
 use super::compare::{Effect, text};
 use super::side::{ANONYMOUS, Side, ask};
 use super::steps::{alter_partition, assign_directory, directories, registration_of};
-use super::{PATIENCE, POLL, RESIGNED, Sent, UNEXPECTED};
+use super::{KEEPS_REMOVED, PATIENCE, POLL, RESIGNED, Sent, UNEXPECTED};
 use crate::prepare::replay;
 use crate::tables::{ELIGIBLE_REPLICAS, SPECS, Tables};
 use crate::testing::{heartbeat, invariants};
@@ -59,6 +59,12 @@ impl<S: Side> Player<S> {
             let replayed = replay(&mut transaction, record);
             transaction.finish();
             replayed.map_err(|missing| format!("a record changes {missing}, which does not exist"))?;
+        }
+        let keeps_removed = self.tables().partitions_where(|partition| {
+            partition.eligible_leader_replicas.iter().flatten().any(|broker| !partition.replicas.contains(broker))
+        });
+        if !keeps_removed.is_empty() {
+            return Err(KEEPS_REMOVED.to_owned());
         }
         // Kafka forgets to take replicas from its lists when `min.insync.replicas` changes, and then changes partitions twice.
         records.sort();

@@ -4,11 +4,11 @@ use std::io::{self, Write as _};
 use std::process::ExitCode;
 use std::time::Instant;
 
-use super::RESIGNED;
 use super::case::{Step, draw};
 use super::player::Player;
 use super::real::RealController;
 use super::side::OurController;
+use super::{KEEPS_REMOVED, RESIGNED};
 
 /// What is asked for on the command line.
 struct Wanted {
@@ -76,7 +76,7 @@ fn play(steps: &[Step]) -> Result<usize, String> {
     let mut told = Vec::new();
     for (number, step) in steps.iter().enumerate() {
         let expected = match theirs.play(number, step) {
-            Err(error) if error == RESIGNED => {
+            Err(error) if error == RESIGNED || error == KEEPS_REMOVED => {
                 say(&format!("step {number}, {step:?}: {error}, and the case ends"));
                 return Ok(number);
             }
