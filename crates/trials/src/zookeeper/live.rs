@@ -85,6 +85,7 @@ fn switch(old: &mut Servers, new: &Ensemble, finish: Finish, writer: &mut Writer
     let mut flags = vec!["--finish".to_owned(), old.folder(0).display().to_string()];
     let mut follower = None;
     if finish == Finish::WhileTheyRun {
+        refuses_wrong_ports(old, new, &flags)?;
         flags.extend(["--quorum".to_owned(), old.lines.join(",")]);
         let started = follower.insert(import(&["follow", "zookeeper"], &flags, new)?);
         started.hear("end of the comparison", |line| line.starts_with("no differences"))?;
@@ -100,6 +101,20 @@ fn switch(old: &mut Servers, new: &Ensemble, finish: Finish, writer: &mut Writer
     }
     let opened = run(&mut command(&["open", "zookeeper"], &[], new), "")?;
     ensure!(opened.success, "{}", opened.errors);
+    Ok(())
+}
+
+/// Ports at which nobody listens are not taken for stopped servers.
+fn refuses_wrong_ports(old: &Servers, new: &Ensemble, flags: &[String]) -> anyhow::Result<()> {
+    let [nobody] = free_addresses();
+    let port = nobody.rsplit(':').next().unwrap_or_default();
+    let quorums = old.lines.iter().filter_map(|line| Some(format!("{}:{port}", line.rsplit_once(':')?.0)));
+    let cases =
+        [(format!("{nobody}:{port}"), "no leader found"), (quorums.collect::<Vec<_>>().join(","), "second port")];
+    for (servers, expected) in cases {
+        let printed = run(command(&["follow", "zookeeper"], flags, new).args(["--quorum", &servers]), "")?;
+        ensure!(!printed.success && printed.errors.contains(expected), "{servers}: {printed:?}");
+    }
     Ok(())
 }
 

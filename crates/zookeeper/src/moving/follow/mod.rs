@@ -143,7 +143,7 @@ impl Follower {
                 self.progress.transactions += 1;
             }
             Event::Lost(why) => self.placer.say(&format!("waiting for ZooKeeper: {why}")),
-            Event::Failed(error) => return Err(error.into()),
+            Event::Failed(why) => bail!(why),
             Event::Stopped => self.take_last()?,
         }
         self.revision = self.revision.max(self.mirror.as_ref().map_or(0, |mirror| mirror.replay().zxid()));

@@ -55,13 +55,15 @@ pub(super) enum Event {
     Transaction(Transaction),
     /// The leader is gone for this reason. The thread looks for the next one.
     Lost(String),
-    /// The last event: the first attempt failed, so an address may be wrong.
-    Failed(DataError),
+    /// The last event: an address may be wrong, or the data are.
+    Failed(String),
     /// The last event: no server runs.
     Stopped,
 }
 
 /// Starts the thread. If `may_stop` is set, it ends when all servers are stopped. Otherwise it waits for them.
+///
+/// A wrong port refuses connections as a stopped server does. So servers count as stopped only after their leader was reached on both.
 pub(super) fn start(servers: Vec<QuorumServer>, may_stop: bool) -> io::Result<Receiver<Event>> {
     let (events, received) = mpsc::channel(WAITING_MAX);
     let mut source = Source { servers, may_stop, events, known: None };
@@ -80,21 +82,30 @@ struct Source {
 impl Source {
     /// `None` if the receiver of the events is gone.
     fn run(&mut self) -> Option<()> {
+        if self.servers.is_empty() {
+            return self.tell(Event::Stopped);
+        }
         let addresses: Vec<String> = self.servers.iter().map(|server| server.quorum.clone()).collect();
         let mut is_told = false;
         loop {
             let error = match Observer::join(&addresses, self.known) {
+                Ok((observer, _)) if self.may_stop && self.known.is_none() && !self.is_running(observer.address()) => {
+                    return self.tell(Event::Failed(format!(
+                        "the leader at {} refuses connections to its second port: use the ports of its server.N line in zoo.cfg",
+                        observer.address()
+                    )));
+                }
                 Ok((observer, catch_up)) => {
                     is_told = false;
                     self.pass_on(observer, catch_up)?
                 }
                 Err(error) => error,
             };
-            if self.may_stop && self.servers.iter().all(|server| is_refusing(&server.election)) {
-                return self.tell(Event::Stopped);
-            }
             if self.known.is_none() || !matches!(error, DataError::NoLeader(_) | DataError::Leader { .. }) {
-                return self.tell(Event::Failed(error));
+                return self.tell(Event::Failed(error.to_string()));
+            }
+            if self.may_stop && !addresses.iter().any(|address| self.is_running(address)) {
+                return self.tell(Event::Stopped);
             }
             if !std::mem::replace(&mut is_told, true) {
                 self.tell(Event::Lost(match error {
@@ -104,6 +115,11 @@ impl Source {
             }
             std::thread::sleep(PAUSE);
         }
+    }
+
+    /// Whether the server with this address for followers may still run.
+    fn is_running(&self, quorum: &str) -> bool {
+        self.servers.iter().any(|server| server.quorum == quorum && !is_refusing(&server.election))
     }
 
     /// Passes on the data of a leader until its connection ends with this error.
