@@ -62,7 +62,9 @@ pub(crate) async fn open(arguments: &OpenArguments) -> anyhow::Result<()> {
     let front_end = FRONT_ENDS.iter().find(|front_end| front_end.name() == name);
     let front_end = front_end.with_context(|| format!("unknown protocol {name}"))?;
     let (reached, _) = reach(&arguments.members).await?;
-    let revision = live::open(&reached, late::number(*front_end), arguments.new_history).await.map_err(Error::msg)?;
+    let has_copied_all = |position: &[u8]| front_end.has_copied_all(position);
+    let opened = live::open(&reached, late::number(*front_end), arguments.new_history, has_copied_all);
+    let revision = opened.await.map_err(Error::msg)?;
     screen::print_line(&format!(
         "{name} clients are served from revision {revision} on. Each member opens its port as soon as the address is free"
     ));

@@ -70,6 +70,10 @@ impl FrontEnd for EtcdFrontEnd {
             ProtocolCommand::export(moving::export),
         ]
     }
+
+    fn has_copied_all(&self, position: &[u8]) -> bool {
+        moving::has_copied_all(position)
+    }
 }
 
 /// The service with its ports, before the member runs.

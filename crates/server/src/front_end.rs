@@ -71,6 +71,11 @@ pub trait FrontEnd: Send + Sync {
     fn commands(&self) -> Vec<ProtocolCommand> {
         Vec::new()
     }
+
+    /// Whether a live import at this position of its source has copied all rows. The members refuse an empty position in any case.
+    fn has_copied_all(&self, _position: &[u8]) -> bool {
+        true
+    }
 }
 
 /// An ensemble that runs, as clients of one protocol see it.

@@ -25,7 +25,7 @@ mod tests;
 use std::fmt;
 
 pub(crate) use export::export;
-pub(crate) use follow::follow;
+pub(crate) use follow::{follow, has_copied_all};
 pub(crate) use import::import;
 
 /// How much was imported or exported.

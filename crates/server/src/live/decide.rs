@@ -23,7 +23,7 @@ const LAST_CHANGES: &str = "the last changes of the source may be missing: let `
                             the source is lost";
 
 /// Why a protocol does not open even with a new history.
-const INCOMPLETE: &str = "the copy is incomplete: let `conclave import follow` finish";
+pub(super) const INCOMPLETE: &str = "the copy is incomplete: let `conclave import follow` finish";
 
 /// Decides what followers ask for.
 #[derive(Clone, Debug)]

@@ -63,15 +63,27 @@ pub fn refusal(why: &str) -> Bytes {
 }
 
 /// Ends an import: its rows become the data of the protocol, whose ports open then. Returns the revision from which clients go on.
+/// `has_copied_all` is [`FrontEnd::has_copied_all`](crate::FrontEnd::has_copied_all).
 ///
 /// # Errors
-/// There is no import, or nothing proves that its rows are those of the source.
-pub async fn open(target: &dyn Target, protocol: ProtocolId, new_history: bool) -> Result<u64, String> {
-    let order = Order { protocol, task: Task::Open { new_history } };
-    let answer = target.order(order.encode()).await?;
-    match Reply::read(&answer).ok_or(order::UNREADABLE)? {
-        Reply::Standing(Some(standing)) => Ok(standing.revision),
-        Reply::Refused(why) => Err(why),
-        _ => Err(order::UNREADABLE.to_owned()),
+/// There is no import, its copy is incomplete, or nothing proves that its rows are those of the source.
+pub async fn open(
+    target: &dyn Target,
+    protocol: ProtocolId,
+    new_history: bool,
+    has_copied_all: impl FnOnce(&[u8]) -> bool,
+) -> Result<u64, String> {
+    let ask = async |task| {
+        let answer = target.order(Order { protocol, task }.encode()).await?;
+        match Reply::read(&answer).ok_or(order::UNREADABLE)? {
+            Reply::Standing(standing) => Ok(standing),
+            Reply::Refused(why) => Err(why),
+            _ => Err(order::UNREADABLE.to_owned()),
+        }
+    };
+    let following = ask(Task::Look).await?.filter(|standing| standing.stage == Stage::Following);
+    if following.is_some_and(|standing| !has_copied_all(&standing.position)) {
+        return Err(decide::INCOMPLETE.to_owned());
     }
+    Ok(ask(Task::Open { new_history }).await?.ok_or(order::UNREADABLE)?.revision)
 }

@@ -112,14 +112,14 @@ async fn an_import_goes_on_where_it_was() {
 #[tokio::test]
 async fn only_rows_that_were_compared_are_opened_and_leases_begin_then() {
     let leader = Leader::new();
-    let refused = open(&*leader, OWNER, false).await.unwrap_err();
+    let refused = open(&*leader, OWNER, false, |_| true).await.unwrap_err();
     assert!(refused.starts_with("there is no import"), "{refused}");
     let mut placer = Placer::begin(leader.clone(), OWNER).await.unwrap();
     let mut batch = rows(&["a"], "", None);
     batch.lease(LeaseId(-7), 1000);
     batch.lease(LeaseId(7), 5000);
     placer.place(&batch, 90, b"one", true).await.unwrap();
-    let refused = open(&*leader, OWNER, false).await.unwrap_err();
+    let refused = open(&*leader, OWNER, false, |_| true).await.unwrap_err();
     assert!(refused.contains("--new-history"), "a row was new: {refused}");
 
     let mut batch = Batch::new(OWNER);
@@ -132,12 +132,12 @@ async fn only_rows_that_were_compared_are_opened_and_leases_begin_then() {
     assert_eq!(placer.place(&rows(&["a"], "", None), 90, b"", true).await.unwrap().changed, 0);
     assert_eq!(leader.state().lease_count(), 0);
 
-    assert_eq!(open(&*leader, OWNER, false).await, Ok(91));
+    assert_eq!(open(&*leader, OWNER, false, |_| true).await, Ok(91));
     let state = leader.state();
     assert_eq!((state.compacted(), state.lease_count(), state.lease_row_count(LeaseId(7))), (91, 1, 1));
     assert_eq!(state.lease(LeaseId(7)).unwrap().ttl_milliseconds, 5000);
     assert_eq!((standing(&state, OWNER).unwrap().stage, state.len(IMPORTS)), (Stage::Open, 1));
-    assert_eq!(open(&*leader, OWNER, false).await, Ok(91), "it is open already");
+    assert_eq!(open(&*leader, OWNER, false, |_| true).await, Ok(91), "it is open already");
     let late = placer.place(&rows(&[], "", None), 120, b"", false).await.unwrap_err();
     assert!(late.starts_with("the import is over"), "{late}");
 }
@@ -147,10 +147,12 @@ async fn an_import_without_a_comparison_opens_far_ahead() {
     let leader = Leader::new();
     let mut placer = Placer::begin(leader.clone(), OWNER).await.unwrap();
     placer.place(&rows(&["a"], "", None), 90, b"", false).await.unwrap();
-    let refused = open(&*leader, OWNER, true).await.unwrap_err();
+    let refused = open(&*leader, OWNER, true, |_| true).await.unwrap_err();
     assert!(refused.starts_with("the copy is incomplete"), "{refused}");
     placer.place(&Batch::new(OWNER), 90, b"one", false).await.unwrap();
-    assert_eq!(open(&*leader, OWNER, true).await, Ok(1_000_000_090));
+    let refused = open(&*leader, OWNER, true, |_| false).await.unwrap_err();
+    assert!(refused.starts_with("the copy is incomplete"), "the protocol says so: {refused}");
+    assert_eq!(open(&*leader, OWNER, true, |_| true).await, Ok(1_000_000_090));
 }
 
 #[tokio::test]

@@ -67,6 +67,11 @@ struct Position {
     copied: Option<Vec<u8>>,
 }
 
+/// Whether the copy has reached the last key at this position.
+pub(crate) fn has_copied_all(position: &[u8]) -> bool {
+    Position::decode(position).is_ok_and(|position| position.copied.is_none())
+}
+
 /// Takes what the source has to the ensemble.
 struct Follower {
     placer: Placer,
@@ -215,5 +220,21 @@ impl Follower {
         if let Some(line) = self.progress.line(&self.position) {
             self.placer.say(&line);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use prost::Message as _;
+
+    use super::Position;
+    use crate::FRONT_END;
+    use server::FrontEnd as _;
+
+    #[test]
+    fn a_copy_is_incomplete_until_its_last_page() {
+        let at = |copied: Option<&[u8]>| Position { cluster: 1, revision: 9, copied: copied.map(<[u8]>::to_vec) };
+        let is_whole = |copied| FRONT_END.has_copied_all(&at(copied).encode_to_vec());
+        assert_eq!([Some(&b""[..]), Some(b"key"), None].map(is_whole), [false, false, true]);
     }
 }

@@ -236,7 +236,7 @@ async fn sessions_of_several_orders_get_their_leases_and_ended_ones_do_not() {
     step(&mut follower).await;
     let report = follower.end().await.unwrap();
     assert!(report.starts_with("equal at zxid 0x1f45: nodes 4, sessions 7995;"), "{report}");
-    live::open(&*leader, PROTOCOL, false).await.unwrap();
+    live::open(&*leader, PROTOCOL, false, |_| true).await.unwrap();
     let state = leader.state();
     assert_same_rows(&state, &servers.imported(), "all sessions");
     assert_eq!(state.lease_count(), 7995);
