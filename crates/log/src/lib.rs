@@ -78,6 +78,7 @@ mod storage;
 mod tests;
 mod verdict;
 mod walk;
+mod zeros;
 
 pub use batch::Append;
 pub use error::{AppendError, OpenError, Operation, Shortage, StorageError, is_full};

@@ -6,6 +6,7 @@ use crate::format::{Fault, HEADER_BLOCK, HEADER_COPY, HeaderError, SEGMENT_HEADE
 use crate::lost::{Lost, read_what_is_there};
 use crate::options::LogOptions;
 use crate::storage::Storage;
+use crate::zeros;
 
 /// Why the content of a segment file cannot be looked at.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,7 +60,8 @@ pub(crate) fn load_header_if_there<S: Storage>(
     buffer: &mut Vec<u8>,
 ) -> Result<Result<Head, Unreadable>, StorageError> {
     load_header(disk, file, generation, length).or_else(|_| {
-        buffer.resize(usize::try_from(length.min(LogOptions::SEGMENT_SIZE_MAX)).expect("at most SEGMENT_SIZE_MAX"), 0);
+        let bounded = length.min(LogOptions::SEGMENT_SIZE_MAX);
+        zeros::resize(buffer, usize::try_from(bounded).expect("at most SEGMENT_SIZE_MAX"));
         match read_what_is_there(disk, file, buffer)?.from(0) {
             Some(0) => Ok(Err(Unreadable::Fault(Fault::Lost { from: 0 }))),
             _ => load_header(disk, file, generation, length),
@@ -88,7 +90,7 @@ pub(crate) fn load<S: Storage>(
     if !header.is_possible() {
         return Ok(Err(Unreadable::Fault(Fault::Impossible)));
     }
-    buffer.resize(usize::try_from(length).expect("at most SEGMENT_SIZE_MAX"), 0);
+    zeros::resize(buffer, usize::try_from(length).expect("at most SEGMENT_SIZE_MAX"));
     let lost = read_what_is_there(disk, file, buffer)?;
     Ok(Ok((head, lost)))
 }

@@ -19,6 +19,7 @@ use crate::sites::crash_site;
 use crate::storage::Storage;
 use crate::verdict::{Extent, Outline, Survey, verdict};
 use crate::walk::{Link, Stop, note_at};
+use crate::zeros;
 
 /// What opening found and did.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -234,8 +235,7 @@ fn read_segment<S: Storage>(
             let outline = Outline::of(buffer, &lost, header, |link| records.extend(record(link)));
             note = note_at(buffer, &header, outline.position).unwrap_or_default();
             if outline.stop != Stop::Sealed {
-                let used = buffer.iter().rposition(|&byte| byte != 0).map_or(0, |last| last as u64 + 1);
-                written = used.next_multiple_of(HEADER_BLOCK);
+                written = (zeros::used(buffer) as u64).next_multiple_of(HEADER_BLOCK);
             }
             Ok(outline)
         }

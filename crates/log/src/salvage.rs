@@ -25,6 +25,7 @@ use crate::sites::crash_site;
 use crate::storage::Storage;
 use crate::verdict::Outline;
 use crate::walk::{Link, Stop, note_at};
+use crate::zeros;
 
 /// How many records a salvaged log can be continued with.
 const NEW_RECORDS_MAX: u64 = 8;
@@ -132,7 +133,7 @@ fn read<S: Storage>(disk: &mut Disk<S>, generation: u64) -> Result<Option<Piece>
     {
         return Ok(None);
     }
-    bytes.resize(usize::try_from(header.size.min(length)).expect("at most SEGMENT_SIZE_MAX"), 0);
+    zeros::resize(&mut bytes, usize::try_from(header.size.min(length)).expect("at most SEGMENT_SIZE_MAX"));
     let lost = read_what_is_there(disk, &file, &mut bytes)?;
     Ok(Some(Piece { header, bytes, lost }))
 }

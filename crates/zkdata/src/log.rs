@@ -120,12 +120,14 @@ impl LogReader {
 
     /// Whether the log may end here: no whole record follows. Else this place is damaged, and what follows would be lost.
     fn require_end(&self, at: u64) -> io::Result<()> {
-        let mut window = vec![0; WINDOW_BYTES];
+        let (mut window, zeros) = (vec![0; WINDOW_BYTES], vec![0; WINDOW_BYTES]);
         let mut begin = at;
         while begin + CHECKSUM_BYTES as u64 <= self.length {
             let count = usize::try_from(self.length - begin).unwrap_or(usize::MAX).min(WINDOW_BYTES);
             self.file.read_exact_at(&mut window[..count], begin)?;
-            for (position, checksum) in window[..count].windows(CHECKSUM_BYTES).enumerate() {
+            // ZooKeeper fills a log with 64 MiB of zeros in advance.
+            let searched = if window[..count] == zeros[..count] { 0 } else { count };
+            for (position, checksum) in window[..searched].windows(CHECKSUM_BYTES).enumerate() {
                 // A checksum fills the lower half, and is never zero.
                 let (upper, lower) = checksum.split_at(CHECKSUM_BYTES / 2);
                 let next = begin + position as u64;

@@ -192,7 +192,7 @@ impl Change {
 
 /// Where the zeros begin at the end of these bytes; nothing if there is nothing else.
 pub(super) fn end_of_meaning(bytes: &[u8]) -> Option<usize> {
-    bytes.iter().rposition(|&byte| byte != 0).map(|last| last + 1)
+    Some(crate::zeros::used(bytes)).filter(|&used| used > 0)
 }
 
 impl Inode {
