@@ -9,13 +9,12 @@ use std::collections::BTreeMap;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Instant;
 
 use conclave_trials::ensemble::Ensemble;
 use conclave_trials::etcd::server::RealServer as RealEtcd;
 use conclave_trials::process::run;
 use conclave_trials::zookeeper::server::RealServer as RealZooKeeper;
-use conclave_trials::{PATIENCE, binary, free_addresses};
+use conclave_trials::{binary, free_addresses};
 
 const HOST: &str = "127.0.0.1:";
 
@@ -27,9 +26,6 @@ const OLD_ETCD: &str = "127.0.0.1:12379";
 
 /// Debian's services keep their data here. Each page has a folder of its own in its place.
 const SERVICES: &str = "/var/lib/";
-
-/// Exit codes for a command line that is wrong: to run it again is of no use.
-const WRONG: [Option<i32>; 3] = [Some(2), Some(126), Some(127)];
 
 /// A block of commands on a page.
 #[derive(Debug, PartialEq, Eq)]
@@ -106,19 +102,9 @@ fn run_page(page: &Path, blocks: &[Block]) {
         let mut sh = Command::new("sh");
         sh.args(["-euc", &commands]).current_dir(ensemble.data()).env("PATH", &path);
         sh.env("ETCDCTL_API", "3").env("ETCDCTL_DIAL_TIMEOUT", "20s").env("ETCDCTL_COMMAND_TIMEOUT", "20s");
-        let begun = Instant::now();
-        let mut first = None;
-        loop {
-            ensemble.leader_known_by("m1").unwrap();
-            let printed = run(&mut sh, "").unwrap();
-            if printed.success {
-                break;
-            }
-            // On a busy machine an election may come between, and a user would give the command again.
-            let hopeless = WRONG.contains(&printed.code) || begun.elapsed() > PATIENCE;
-            let first = first.get_or_insert(printed);
-            assert!(!hopeless, "{}:{line}:\n{commands}{}{}", page.display(), first.output, first.errors);
-        }
+        ensemble.leader_known_by("m1").unwrap();
+        let printed = run(&mut sh, "").unwrap();
+        assert!(printed.success, "{}:{line}:\n{commands}{}{}", page.display(), printed.output, printed.errors);
     }
     ensemble.stop().unwrap();
 }
