@@ -3,7 +3,7 @@
 //! one is tried, and the program beside it is built with the debug profile.
 
 use std::ffi::OsString;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
 use anyhow::Context as _;
@@ -73,20 +73,39 @@ pub(crate) fn kubernetes(root: &Path) -> anyhow::Result<ExitCode> {
 /// The oldest version whose members are replaced without downtime.
 const OLD_VERSION: &str = "82c7595";
 
-/// `cargo xtask upgrade`: members of [`OLD_VERSION`] are replaced by those of this tree. Its build stays below `target`.
+/// `cargo xtask upgrade`: members of [`OLD_VERSION`] are replaced by those of this tree.
 pub(crate) fn upgrade(root: &Path) -> anyhow::Result<ExitCode> {
-    let folder = root.join("target/upgrade");
-    let (tree, built_to) = (folder.join(OLD_VERSION), folder.join("target"));
+    let old = built_at(root, OLD_VERSION, "dev")?.join("debug/conclave");
+    run(root, built(root, "upgrade")?.env("CONCLAVE_OLD_BINARY", old))
+}
+
+/// `cargo xtask compare`: members beside the real servers, or beside members of another commit.
+pub(crate) fn compare(root: &Path, commit: Option<&str>, arguments: &[OsString]) -> anyhow::Result<ExitCode> {
+    let mut run_it = built(root, "compare")?;
+    match commit {
+        Some(commit) => run_it.env("CONCLAVE_OLD_BINARY", built_at(root, commit, "release")?.join("release/conclave")),
+        None => run_it.env("CONCLAVE_ETCD", pinned::etcd(root)?).env("CONCLAVE_ZOOKEEPER", pinned::jars(root)?),
+    };
+    run(root, run_it.args(arguments))
+}
+
+/// Builds the server of a commit below `target/commits`, and returns its target folder.
+fn built_at(root: &Path, commit: &str, profile: &str) -> anyhow::Result<PathBuf> {
+    let mut resolve = Command::new("git");
+    resolve.args(["rev-parse", "--verify", "--end-of-options", &format!("{commit}^{{commit}}")]).current_dir(root);
+    let resolved = resolve.output().context("git cannot be started")?;
+    anyhow::ensure!(resolved.status.success(), "{commit} is no commit of this repository: see `git log`");
+    let hash = String::from_utf8(resolved.stdout)?.trim().to_owned();
+    let tree = root.join("target/commits").join(&hash);
     if !tree.join("Cargo.toml").exists() {
         // Forced, because git still knows a tree that went away with `target`.
         let mut checkout = Command::new("git");
-        checkout.args(["worktree", "add", "--force", "--detach"]).args([&tree, Path::new(OLD_VERSION)]);
-        must_succeed(checkout.current_dir(root))?;
+        must_succeed(checkout.args(["worktree", "add", "--force", "--detach"]).arg(&tree).arg(hash).current_dir(root))?;
     }
     let mut build = Command::new("cargo");
-    build.args(["build", "--package", "conclave", "--target-dir"]).arg(&built_to);
+    build.args(["build", "--package", "conclave", "--profile", profile, "--target-dir", "target"]);
     must_succeed(build.current_dir(&tree))?;
-    run(root, built(root, "upgrade")?.env("CONCLAVE_OLD_BINARY", built_to.join("debug/conclave")))
+    Ok(tree.join("target"))
 }
 
 pub(crate) fn must_succeed(command: &mut Command) -> anyhow::Result<()> {
@@ -104,12 +123,12 @@ fn peer_of(program: &str) -> Option<&'static str> {
     }
 }
 
-/// `cargo xtask failover`, `compare`, `oracle …`, `storm …` and some of `bench …`: one of the programs beside the trials,
+/// `cargo xtask failover`, `oracle …`, `storm …` and some of `bench …`: one of the programs beside the trials,
 /// against the release build.
 pub(crate) fn trial(root: &Path, program: &str, arguments: &[OsString]) -> anyhow::Result<ExitCode> {
     let mut run_it = built(root, program)?;
     match program {
-        "compare" | "oracle_etcd" => run_it.env("CONCLAVE_ETCD", pinned::etcd(root)?),
+        "oracle_etcd" => run_it.env("CONCLAVE_ETCD", pinned::etcd(root)?),
         "oracle_zookeeper" => run_it.env("CONCLAVE_ZOOKEEPER", pinned::jars(root)?),
         "storm_kafka" => run_it.env("CONCLAVE_KAFKA", pinned::kafka(root)?),
         _ => &mut run_it,

@@ -40,8 +40,11 @@ enum Command {
     Tidy,
     /// Measure the downtime for writes when the leader is killed, hangs or shuts down
     Failover,
-    /// Compare speed and memory with a real etcd (see `-- --help`)
+    /// Compare speed and memory with a real etcd and a real ZooKeeper (see `-- --help`)
     Compare {
+        /// Compare with the release build of this commit instead
+        #[arg(long)]
+        commit: Option<String>,
         /// Arguments of the comparison
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
@@ -116,7 +119,7 @@ fn main() -> ExitCode {
         Command::Tidy => tidy::run(&root(), scripts()),
         Command::Bench { benchmark } => bench::run(&root(), &benchmark),
         Command::Failover => long::trial(&root(), "failover", &[]),
-        Command::Compare { arguments } => long::trial(&root(), "compare", &arguments),
+        Command::Compare { commit, arguments } => long::compare(&root(), commit.as_deref(), &arguments),
         Command::Oracle { protocol, arguments } if protocol == "kafka" => long::oracle_kafka(&root(), &arguments),
         Command::Oracle { protocol, arguments } => long::trial(&root(), &format!("oracle_{protocol}"), &arguments),
         Command::Storm { protocol, arguments } => long::trial(&root(), &format!("storm_{protocol}"), &arguments),

@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 
+use super::request::Request;
+
 /// How long an answer may take. No side needs that long when all is well.
 const PATIENCE: Duration = Duration::from_secs(20);
 
@@ -65,6 +67,25 @@ impl Connection {
         anyhow::ensure!(answer.len() >= 36, "{address} answered with {} bytes", answer.len());
         let id = i64::from_be_bytes(answer[8..16].try_into()?);
         Ok((connection, Session { id, password: answer[20..36].try_into()? }))
+    }
+
+    /// Sends a request and returns the reply.
+    ///
+    /// # Errors
+    /// The server refuses the request.
+    pub fn ask(&mut self, request: &Request) -> anyhow::Result<Frame> {
+        let mut frame = Vec::new();
+        request.frame_into(&mut frame);
+        self.send(&frame)?;
+        let reply = self.receive()?.context("the connection was closed")?;
+        anyhow::ensure!(reply.code == 0, "{request:?}: error {}", reply.code);
+        Ok(reply)
+    }
+
+    /// The socket. No reply may be outstanding.
+    #[must_use]
+    pub fn into_socket(self) -> TcpStream {
+        self.writer
     }
 
     /// Sends whole frames.

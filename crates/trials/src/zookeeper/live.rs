@@ -1,9 +1,7 @@
 //! Members take over from three real servers while a client writes: at the same addresses, with its session, and without a lost node.
 
 use std::ffi::OsStr;
-use std::fs;
 use std::net::TcpStream;
-use std::path::PathBuf;
 use std::process::Command;
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::thread::JoinHandle;
@@ -13,7 +11,8 @@ use anyhow::{Context as _, ensure};
 
 use super::connection::Session;
 use super::nodes::{NodeClient, Nodes, create, require_same};
-use super::server::{RealServer, SUPER_DIGEST};
+use super::server::{Purpose, SUPER_DIGEST};
+use super::servers::Servers;
 use crate::ensemble::Ensemble;
 use crate::process::{Process, run};
 use crate::{PATIENCE, admin, binary, free_addresses};
@@ -38,7 +37,7 @@ pub fn take_over(classes: &OsStr, is_old: bool, finish: Finish) -> anyhow::Resul
     let digest = format!("zookeeper.super_digest={SUPER_DIGEST}");
     let mut new = Ensemble::start_with(3, &["zookeeper.awaits_import=true", "zookeeper.extended_types=true", &digest])?;
     let addresses: Vec<String> = new.members().iter().map(|member| member.zookeeper.clone()).collect();
-    let mut old = Servers::start(classes, &addresses)?;
+    let mut old = Servers::start(classes, &addresses, Purpose::Test)?;
     let mut client = NodeClient::open(&addresses[0], Session::default())?;
     client.fill("/first", is_old)?;
     client.ask(&create(1, "/load", None, 0, 0))?;
@@ -54,13 +53,13 @@ pub fn take_over(classes: &OsStr, is_old: bool, finish: Finish) -> anyhow::Resul
     let mut writer = Writer::start(addresses.clone(), session);
 
     let mut follower = import(&["follow", "zookeeper"], &source, &new)?;
-    let leader = old.leader(&mut follower)?;
+    let leader = joined(&old, &mut follower)?;
     let member = new.leader_known_by("m1")?;
     new.kill(&member)?;
     follower.hear("end of the copy", |line| line.starts_with("following "))?;
     new.bring_back(&member)?;
-    old.running[leader] = None;
-    old.leader(&mut follower)?;
+    old.kill(leader);
+    joined(&old, &mut follower)?;
     old.start_server(leader)?;
     writer.advance()?;
     drop(follower);
@@ -90,10 +89,10 @@ fn switch(old: &mut Servers, new: &Ensemble, finish: Finish, writer: &mut Writer
         let started = follower.insert(import(&["follow", "zookeeper"], &flags, new)?);
         started.hear("end of the comparison", |line| line.starts_with("no differences"))?;
     }
-    old.running[2] = None;
+    old.kill(2);
     writer.advance()?;
-    old.running[1] = None;
-    old.running[0] = None;
+    old.kill(1);
+    old.kill(0);
     let mut follower = follower.map_or_else(|| import(&["follow", "zookeeper"], &flags, new), Ok)?;
     follower.hear("report", |line| line.starts_with("equal at zxid "))?;
     for member in new.members() {
@@ -135,54 +134,11 @@ fn import(words: &[&str], flags: &[String], members: &Ensemble) -> anyhow::Resul
     Process::start("conclave import", &mut command(words, flags, members))
 }
 
-/// Three real servers. One that is dropped is killed.
-struct Servers<'a> {
-    running: Vec<Option<RealServer>>,
-    classes: &'a OsStr,
-    addresses: &'a [String],
-    /// The values of their `server.N` lines.
-    lines: Vec<String>,
-    folder: tempfile::TempDir,
-}
-
-impl<'a> Servers<'a> {
-    fn start(classes: &'a OsStr, addresses: &'a [String]) -> anyhow::Result<Servers<'a>> {
-        let line = |_| {
-            let [quorum, election] = free_addresses();
-            format!("{quorum}:{}", election.rsplit(':').next().unwrap_or_default())
-        };
-        let (running, lines) = (addresses.iter().map(|_| None).collect(), addresses.iter().map(line).collect());
-        let mut servers = Servers { running, classes, addresses, lines, folder: tempfile::tempdir()? };
-        (0..addresses.len()).try_for_each(|place| servers.launch(place))?;
-        servers.running.iter().flatten().try_for_each(RealServer::wait)?;
-        Ok(servers)
-    }
-
-    fn folder(&self, place: usize) -> PathBuf {
-        self.folder.path().join(place.to_string())
-    }
-
-    fn launch(&mut self, place: usize) -> anyhow::Result<()> {
-        let folder = self.folder(place);
-        fs::create_dir_all(&folder)?;
-        fs::write(folder.join("myid"), (place + 1).to_string())?;
-        let lines: String = (1..).zip(&self.lines).map(|(id, line)| format!("server.{id}={line}\n")).collect();
-        let settings = format!("initLimit=30\nsyncLimit=15\n{lines}");
-        self.running[place] = Some(RealServer::launch(self.classes, &folder, &self.addresses[place], &settings)?);
-        Ok(())
-    }
-
-    fn start_server(&mut self, place: usize) -> anyhow::Result<()> {
-        self.launch(place)?;
-        self.running[place].iter().try_for_each(RealServer::wait)
-    }
-
-    /// The server that the follower joins next.
-    fn leader(&self, follower: &mut Process) -> anyhow::Result<usize> {
-        let line = follower.hear("connection", |line| line.starts_with("connected to the leader at "))?;
-        let address = format!("{}:", line.rsplit(' ').next().unwrap_or_default());
-        self.lines.iter().position(|line| line.starts_with(&address)).context("an unknown server leads")
-    }
+/// The server that the follower joins next.
+fn joined(old: &Servers, follower: &mut Process) -> anyhow::Result<usize> {
+    let line = follower.hear("connection", |line| line.starts_with("connected to the leader at "))?;
+    let address = format!("{}:", line.rsplit(' ').next().unwrap_or_default());
+    old.lines.iter().position(|line| line.starts_with(&address)).context("an unknown server leads")
 }
 
 /// Creates sequential nodes in one session, through any server that answers.

@@ -14,6 +14,7 @@
 //! | [`nodes`] | nodes of every kind, for trials that move data |
 //! | [`live`] | members take over from running servers |
 //! | [`server`] | the real server, from Debian's package |
+//! | [`servers`] | an ensemble of real servers |
 //!
 //! It speaks the protocol's bytes itself and links neither side's code: what no proper client sends is sent, too.
 
@@ -26,5 +27,6 @@ pub mod nodes;
 pub mod random;
 pub mod request;
 pub mod server;
+pub mod servers;
 pub mod shrink;
 pub mod side;

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, ensure};
 
-use super::connection::{Connection, Frame, Session, frame_into};
-use super::request::{Place, Request, Seen};
+use super::connection::{Connection, Frame, Session};
+use super::request::{Place, Request};
 
 /// Long enough that a session outlives every restart.
 const TIMEOUT_MILLISECONDS: i32 = 40_000;
@@ -40,16 +40,7 @@ impl NodeClient {
     /// # Errors
     /// The server refuses the request.
     pub fn ask(&mut self, request: &Request) -> anyhow::Result<Frame> {
-        let mut record = Vec::new();
-        record.extend_from_slice(&request.xid(1).to_be_bytes());
-        record.extend_from_slice(&request.opcode().to_be_bytes());
-        request.write("", Seen::default(), &mut record);
-        let mut frame = Vec::new();
-        frame_into(&record, &mut frame);
-        self.connection.send(&frame)?;
-        let reply = self.connection.receive()?.context("the connection was closed")?;
-        ensure!(reply.code == 0, "{request:?}: error {}", reply.code);
-        Ok(reply)
+        self.connection.ask(request)
     }
 
     /// All nodes, without the list of servers: it is each server's own.

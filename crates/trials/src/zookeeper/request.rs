@@ -171,6 +171,15 @@ impl Request {
         }
     }
 
+    /// Appends the whole frame, for a client that needs no request numbers. Its paths have no root.
+    pub fn frame_into(&self, out: &mut Vec<u8>) {
+        let begin = out.len();
+        [0, self.xid(1), self.opcode()].into_iter().for_each(|number| put_int(out, number));
+        self.write("", Seen::default(), out);
+        let bytes = length(out.len() - begin - 4);
+        out[begin..begin + 4].copy_from_slice(&bytes.to_be_bytes());
+    }
+
     /// Appends the record.
     pub fn write(&self, root: &str, seen: Seen, out: &mut Vec<u8>) {
         match self {

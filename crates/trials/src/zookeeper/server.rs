@@ -24,15 +24,36 @@ pub fn classes() -> OsString {
     std::env::var_os("CONCLAVE_ZOOKEEPER").unwrap_or_else(|| CLASSES.into())
 }
 
+/// The use of a real server, which decides its settings.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    /// The server starts quickly and syncs nothing: only its responses count.
+    Test,
+    /// The server has the defaults of `zkServer.sh`.
+    Benchmark,
+}
+
+impl Purpose {
+    /// Options of Java, and lines of `zoo.cfg`.
+    fn settings(self) -> (&'static [&'static str], &'static str) {
+        match self {
+            Purpose::Test => {
+                (&["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"], "forceSync=no\nsnapCount=10000000\n")
+            }
+            Purpose::Benchmark => (&["-Xmx1000m"], ""),
+        }
+    }
+}
+
 /// A real server. Stopped when dropped.
 pub struct RealServer {
-    _process: Process,
+    process: Process,
     /// Where it serves.
     pub address: String,
 }
 
 impl RealServer {
-    /// Starts one and waits until it serves. Nothing is synced to disk: it is asked for answers, not for safety.
+    /// Starts one and waits until it serves. It has the settings of [`Purpose::Test`].
     ///
     /// # Errors
     /// It is not installed, or does not serve in time.
@@ -53,28 +74,39 @@ impl RealServer {
     /// # Errors
     /// It is not there, or does not serve in time.
     pub fn start_from(classes: &OsStr, folder: &Path, further: &str) -> anyhow::Result<RealServer> {
-        let server = RealServer::launch(classes, folder, &ports::free_address(), further)?;
+        let server = RealServer::launch(classes, folder, &ports::free_address(), further, Purpose::Test)?;
         server.wait()?;
         Ok(server)
     }
 
     /// Starts one at this address, and does not wait: a server of an ensemble needs the others.
-    pub(super) fn launch(classes: &OsStr, folder: &Path, address: &str, further: &str) -> anyhow::Result<RealServer> {
+    pub(super) fn launch(
+        classes: &OsStr,
+        folder: &Path,
+        address: &str,
+        further: &str,
+        purpose: Purpose,
+    ) -> anyhow::Result<RealServer> {
+        let (options, lines) = purpose.settings();
         let (data, port) = (folder.display(), address.rsplit(':').next().context("an address has a port")?);
         let settings = format!(
             "tickTime=2000\ndataDir={data}\nclientPort={port}\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n\
-             maxClientCnxns=0\nforceSync=no\nextendedTypesEnabled=true\nznode.container.checkIntervalMs=86400000\n\
-             snapCount=10000000\n4lw.commands.whitelist=*\nreconfigEnabled=false\n\
-             DigestAuthenticationProvider.superDigest={SUPER_DIGEST}\n{further}"
+             maxClientCnxns=0\nextendedTypesEnabled=true\nznode.container.checkIntervalMs=86400000\n\
+             4lw.commands.whitelist=*\nreconfigEnabled=false\n\
+             DigestAuthenticationProvider.superDigest={SUPER_DIGEST}\n{lines}{further}"
         );
         let file = folder.join("zoo.cfg");
         fs::write(&file, settings)?;
         let log = fs::File::create(folder.join("log"))?;
         let mut command = Command::new("java");
-        command.args(["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp"]).arg(classes);
+        command.args(options).arg("-cp").arg(classes);
         command.arg("-Dlog4j.configuration=none").arg("org.apache.zookeeper.server.quorum.QuorumPeerMain").arg(&file);
         let process = Process::start("the real server", command.stdin(Stdio::null()).stderr(log))?;
-        Ok(RealServer { _process: process, address: address.to_owned() })
+        Ok(RealServer { process, address: address.to_owned() })
+    }
+
+    pub(super) fn process(&self) -> u32 {
+        self.process.number()
     }
 
     /// Waits until it serves.

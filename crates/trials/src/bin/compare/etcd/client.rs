@@ -1,8 +1,6 @@
 //! A lean client of etcd's API: gRPC on HTTP/2 without a library between. The load shares its processors with the servers, so it
 //! has to be cheap. Knows no single method.
 
-use std::time::Duration;
-
 use anyhow::{Context as _, ensure};
 use h2::client::SendRequest;
 use h2::{RecvStream, SendStream};
@@ -126,9 +124,4 @@ pub(crate) fn framed(message: &impl Message) -> Bytes {
     bytes.put_u32(u32::try_from(length).expect("requests are small"));
     message.encode(&mut bytes).expect("there is room");
     bytes.freeze()
-}
-
-/// The time below which `percent` of all times lie.
-pub(crate) fn percentile(sorted: &[Duration], percent: usize) -> Duration {
-    sorted.get(sorted.len().saturating_sub(1) * percent / 100).copied().unwrap_or_default()
 }

@@ -12,7 +12,7 @@ use prost::bytes::Bytes;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use crate::client::{Answers, Client, framed};
+use super::client::{Answers, Client, framed};
 
 const WATCH: &str = "/etcdserverpb.Watch/Watch";
 const PUT: &str = "/etcdserverpb.KV/Put";
@@ -59,7 +59,7 @@ impl Watchers {
         Ok(Watchers { writer: Client::connect(&addresses[0]).await?, watches, begun, told, _streams: streams })
     }
 
-    /// Writes the key for this long, a bounded number of puts ahead of the watches. Returns the delays of all events, sorted.
+    /// Writes the key for this long, a bounded number of puts ahead of the watches. Returns the delays of all events.
     ///
     /// # Errors
     /// An event is missing.
@@ -79,7 +79,6 @@ impl Watchers {
             told.extend(self.heard().await?);
         }
         ensure!(told.len() == expected, "{} events instead of {expected}", told.len());
-        told.sort_unstable();
         Ok(told)
     }
 

@@ -1,46 +1,23 @@
-//! The ensembles that are compared: three members of Conclave and three of etcd. Both keep their defaults.
+//! Three members of the real etcd, with its defaults.
 
-use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use conclave_trials::ensemble::Ensemble;
 use conclave_trials::free_addresses;
-use conclave_trials::process::{Process, processor_time, resident_bytes};
+use conclave_trials::process::Process;
 use etcd_client::Client;
-
-/// Members of one server.
-pub(crate) struct Side {
-    pub(crate) addresses: Vec<String>,
-    processes: Vec<u32>,
-}
-
-impl Side {
-    pub(crate) fn of(ensemble: &Ensemble) -> Side {
-        Side { addresses: ensemble.etcd(), processes: ensemble.members().iter().map(|member| member.pid).collect() }
-    }
-
-    /// Processor time of all members.
-    pub(crate) fn spent(&self) -> anyhow::Result<Duration> {
-        self.processes.iter().map(|process| processor_time(*process)).sum()
-    }
-
-    /// Resident memory of an average member.
-    pub(crate) fn memory(&self) -> anyhow::Result<u64> {
-        let all = self.processes.iter().map(|process| resident_bytes(*process)).sum::<anyhow::Result<u64>>()?;
-        Ok(all / self.processes.len() as u64)
-    }
-}
 
 /// Three members of etcd: the one that `CONCLAVE_ETCD` names, or Debian's. Stopped when dropped.
 pub(crate) struct Peers {
     processes: Vec<Process>,
-    addresses: Vec<String>,
+    pub(crate) addresses: Vec<String>,
+    _folder: tempfile::TempDir,
 }
 
 impl Peers {
-    pub(crate) async fn start(folder: &Path) -> anyhow::Result<Peers> {
+    pub(crate) async fn start() -> anyhow::Result<Peers> {
+        let folder = tempfile::tempdir()?;
         let url = |address: &String| format!("http://{address}");
         let (clients, peers) = (free_addresses::<3>(), free_addresses::<3>());
         let cluster: Vec<String> =
@@ -53,7 +30,7 @@ impl Peers {
             let mut command = Command::new("setpriv");
             command.args(["--pdeathsig", "KILL", "--"]).arg(&program);
             command.args(["--name", &name, "--logger", "zap", "--log-outputs", "/dev/null"]);
-            command.arg("--data-dir").arg(folder.join(&name));
+            command.arg("--data-dir").arg(folder.path().join(&name));
             command.args(["--listen-client-urls", &url(client), "--advertise-client-urls", &url(client)]);
             command.args(["--listen-peer-urls", &url(peer), "--initial-advertise-peer-urls", &url(peer)]);
             command.args(["--initial-cluster", &cluster.join(",")]);
@@ -62,11 +39,11 @@ impl Peers {
         for address in &clients {
             serves(address).await?;
         }
-        Ok(Peers { processes, addresses: clients.to_vec() })
+        Ok(Peers { processes, addresses: clients.to_vec(), _folder: folder })
     }
 
-    pub(crate) fn side(&self) -> Side {
-        Side { addresses: self.addresses.clone(), processes: self.processes.iter().map(Process::number).collect() }
+    pub(crate) fn processes(&self) -> Vec<u32> {
+        self.processes.iter().map(Process::number).collect()
     }
 }
 

@@ -9,34 +9,11 @@ use conclave_trials::fill::key;
 use prost::Message as _;
 use tokio::task::JoinSet;
 
-use crate::client::Client;
+use super::client::Client;
+use crate::lines::{Load, Work, scattered};
 
 const RANGE: &str = "/etcdserverpb.KV/Range";
 const PUT: &str = "/etcdserverpb.KV/Put";
-
-/// Keys that exist from the start, and that requests choose from.
-pub(crate) const KEYS: usize = 10_000;
-
-/// What the requests of a load are.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Work {
-    /// New values for keys that exist.
-    Put { value: usize },
-    /// New keys.
-    Create { value: usize },
-    /// Keys are read.
-    Get { serializable: bool },
-    /// Nine linearizable gets for each put.
-    Mixed { value: usize },
-}
-
-/// One kind of load.
-#[derive(Clone, Copy)]
-pub(crate) struct Load {
-    pub(crate) clients: usize,
-    pub(crate) in_flight: usize,
-    pub(crate) work: Work,
-}
 
 /// The connections of a load to one ensemble.
 pub(crate) struct Clients {
@@ -79,7 +56,6 @@ impl Clients {
         while let Some(done) = lanes.join_next().await {
             took.extend(done??);
         }
-        took.sort_unstable();
         Ok(took)
     }
 }
@@ -106,8 +82,7 @@ impl Lane {
     }
 
     async fn request(&self, client: &mut Client, count: usize) -> anyhow::Result<()> {
-        // Neighbours in time are no neighbours in the order of the keys.
-        let existing = || key((self.number * 7919 + count * 104_729) % KEYS);
+        let existing = || key(scattered(self.number, count));
         let put = |key: String| pb::PutRequest { key: key.into(), value: self.value.to_vec(), ..Default::default() };
         let (put, serializable) = match self.work {
             Work::Put { .. } => (Some(put(existing())), false),

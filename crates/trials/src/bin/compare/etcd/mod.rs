@@ -1,0 +1,12 @@
+//! Loads by etcd's protocol, and the real etcd.
+
+mod client;
+pub(crate) mod load;
+pub(crate) mod peers;
+pub(crate) mod watchers;
+
+/// Whether the member at this address is the leader.
+pub(crate) async fn leads(address: &str) -> anyhow::Result<bool> {
+    let status = etcd_client::Client::connect([address], None).await?.status().await?;
+    Ok(status.header().is_some_and(|header| header.member_id() == status.leader()))
+}
