@@ -60,7 +60,7 @@ pub struct Promised {
 }
 
 /// A pause between writes: steady, not as fast as the machine can.
-const PACE: Duration = Duration::from_millis(2);
+const PACE: Duration = Duration::from_millis(20);
 
 /// How long one attempt to write may take before it counts as lost and is made again.
 const ATTEMPT: Duration = Duration::from_secs(10);

@@ -16,7 +16,7 @@ use tempfile::TempDir;
 /// How long to wait for anything at most.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(180);
 /// How often is looked.
-const EVERY: Duration = Duration::from_millis(2);
+const EVERY: Duration = Duration::from_millis(20);
 
 /// The smallest limits that there are, so that segments are full and snapshots are due soon.
 const SMALL: [&str; 8] = [

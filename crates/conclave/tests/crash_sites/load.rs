@@ -24,7 +24,7 @@ const LONG: usize = 24 * 1024;
 /// How long an attempt may take before it is made again.
 const ATTEMPT: Duration = Duration::from_secs(5);
 /// A pause between writes of short values: what is read back again and again is to stay small.
-const PACE: Duration = Duration::from_millis(5);
+const PACE: Duration = Duration::from_millis(25);
 /// Keys of one page of a range.
 const PAGE: i64 = 2000;
 

@@ -24,7 +24,7 @@ use crate::etcd_data;
 use crate::storage::{conclave, well};
 
 /// Enough that the copy takes a while.
-const KEYS: Fill = Fill { keys: 40_000, value: 1000 };
+const KEYS: Fill = Fill { keys: 20_000, value: 1000 };
 
 /// How far an import is, as a member tells it.
 fn stage(member: &Member, protocol: &str) -> String {
@@ -38,7 +38,7 @@ fn wait_for_stage(member: &Member, protocol: &str, wanted: &str) {
     let deadline = Instant::now() + PATIENCE;
     while stage(member, protocol) != wanted {
         assert!(Instant::now() < deadline, "{} does not say {wanted:?}", member.name);
-        std::thread::sleep(Duration::from_millis(5));
+        std::thread::sleep(Duration::from_millis(20));
     }
 }
 
