@@ -34,8 +34,12 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Install missing tools, then run all checks and tests
-    Test,
+    /// Install missing tools, then run the checks and tests
+    Test {
+        /// Run the slow tests instead: crash sites, damaged files, the model check, known bugs, live imports and others
+        #[arg(long)]
+        slow: bool,
+    },
     /// Check the repository: dependencies between crates, file heads and sizes, words, libraries
     Tidy,
     /// Measure the downtime for writes when the leader is killed, hangs or shuts down
@@ -134,7 +138,10 @@ fn main() -> ExitCode {
         Command::Sim { arguments } => long::sim(&root(), &arguments),
         Command::Model { arguments } => long::model(&root(), &arguments),
         Command::Mutants(wishes) => guard::run(arguments.guarded_by, || mutants::run(root(), wishes)),
-        Command::Test => guard::run(arguments.guarded_by, || test::run(root())),
+        Command::Test { slow } => {
+            let selection = if slow { test::Selection::Slow } else { test::Selection::Ordinary };
+            guard::run(arguments.guarded_by, || test::run(root(), selection))
+        }
     };
     outcome.unwrap_or_else(|error| {
         screen::complain(&format!("error: {error:#}"));

@@ -135,18 +135,3 @@ pub fn tell_the_seed_of_a_panic(say: fn(&str)) {
         PANICKED.set(Some(what));
     }));
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_harvest_does_not_depend_on_the_number_of_threads() {
-        let settings = Settings { duration: Some(5_000_000_000), ..Settings::default() };
-        let campaign = Campaign { from: 40, count: 4, jobs: 1, limit: None, keep_going: false, settings };
-        let alone = campaign.run(&|_, _| {});
-        let together = Campaign { jobs: 3, ..campaign }.run(&|_, _| {});
-        assert_eq!((alone.seeds, alone.next, alone.simulated), (4, 44, together.simulated));
-        assert_eq!(alone.digest, together.digest);
-    }
-}

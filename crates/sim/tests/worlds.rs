@@ -1,5 +1,6 @@
 //! Whole worlds: the same seed twice, a few fixed seeds, and worlds that are broken on purpose.
 
+use conclave_sim::campaign::Campaign;
 use conclave_sim::{Invariant, Sabotage, Settings, Violation, run};
 
 /// Long enough that each seed meets some faults.
@@ -16,6 +17,16 @@ fn the_same_seed_ends_the_same_and_another_differs() {
         assert_eq!(digest(seed), digest(seed), "seed {seed}");
     }
     assert_ne!(digest(11), digest(12));
+}
+
+#[test]
+fn the_harvest_does_not_depend_on_the_number_of_threads() {
+    let settings = Settings { duration: Some(5_000_000_000), ..Settings::default() };
+    let campaign = Campaign { from: 40, count: 4, jobs: 1, limit: None, keep_going: false, settings };
+    let alone = campaign.run(&|_, _| {});
+    let together = Campaign { jobs: 3, ..campaign }.run(&|_, _| {});
+    assert_eq!((alone.seeds, alone.next, alone.simulated), (4, 44, together.simulated));
+    assert_eq!(alone.digest, together.digest);
 }
 
 #[test]

@@ -33,7 +33,10 @@ pub(super) struct Checks {
 impl Checks {
     /// Builds the scripts and the walker, and unless `only_scripts` the model check and the simulator, from the copy.
     pub(super) async fn build(copy: PathBuf, only_scripts: bool) -> anyhow::Result<Self> {
-        let tests = built(&copy, &["test", "--package", "conclave-raft", "--lib", "--no-run"]).await?;
+        // The scripts run in less time than optimising takes.
+        let profile = if only_scripts { "dev" } else { "test" };
+        let tests = ["test", "--profile", profile, "--package", "conclave-raft", "--lib", "--no-run"];
+        let tests = built(&copy, &tests).await?;
         let tests = tests.into_iter().next().context("cargo named no program of tests")?;
         let more = if only_scripts {
             None

@@ -1,11 +1,13 @@
-//! `cargo xtask test`: installs what is missing, then every check and every test, and a table of how long each took.
+//! `cargo xtask test`: installs what is missing, then the checks and tests, and a table of how long each took. With `--slow` it runs
+//! the other tests of the same build.
 //!
-//! All tests are built once, beside the installation of the real clients. Then three suites run side by side: the tests of the
-//! crates, the tests with real clients, which mostly wait, and what only computes, which leaves the processors to the other two.
+//! All tests are built once, beside the installation of the real clients. Then two suites run side by side: the tests with real clients,
+//! which mostly wait, and all others.
 
 mod count;
 pub(crate) mod install;
 mod programs;
+mod slow;
 mod step;
 
 use std::cell::RefCell;
@@ -20,11 +22,12 @@ use crate::pinned;
 use crate::screen::{Turns, in_turns, say};
 use count::Count;
 use programs::Program;
+pub(crate) use slow::Selection;
 use step::Step;
 
-/// The seeds that every run simulates, and the minutes after which a slow machine has simulated enough.
-const SEEDS: &str = "20";
-const MINUTES: &str = "2";
+/// The seeds that an ordinary and a slow run simulate, and the simulated seconds of each.
+const SEEDS: [&str; 2] = ["10", "40"];
+const SECONDS: &str = "60";
 
 /// The program of the tests with real clients, and how many of its tests run at a time. Each has an ensemble of its own.
 const TRIALS: &str = "trials";
@@ -37,18 +40,19 @@ struct Part {
     count: Count,
 }
 
-/// A run of everything.
+/// One run of the command.
 struct Run<'a> {
     root: &'a Path,
+    selection: Selection,
     turns: Turns,
     parts: RefCell<Vec<Part>>,
 }
 
-/// Runs everything. What fails does not keep the rest from running, except for what nothing can run without.
-pub(crate) async fn run(root: PathBuf) -> anyhow::Result<ExitCode> {
+/// Runs these tests. What fails does not keep the rest from running, except for what nothing can run without.
+pub(crate) async fn run(root: PathBuf, selection: Selection) -> anyhow::Result<ExitCode> {
     let begin = Instant::now();
     let parts = in_turns(async |turns| {
-        let run = Run { root: &root, turns, parts: RefCell::default() };
+        let run = Run { root: &root, selection, turns, parts: RefCell::default() };
         run.everything().await?;
         anyhow::Ok(run.parts.into_inner())
     });
@@ -61,7 +65,7 @@ impl Run<'_> {
         let (clients, programs) = tokio::try_join!(self.clients(), self.programs())?;
         let (trials, programs): (Vec<Program>, _) = programs.into_iter().partition(|program| program.name == TRIALS);
         let trials = trials.first().context("the tests with real clients were not built")?;
-        tokio::try_join!(self.tests(&programs), self.trials(trials, &clients), self.computations())?;
+        tokio::try_join!(self.others(&programs), self.trials(trials, &clients))?;
         Ok(())
     }
 
@@ -84,24 +88,42 @@ impl Run<'_> {
         clients.context("nothing was installed")
     }
 
-    /// What is quick and often wrong, then the build of all tests.
+    /// The quick checks, which often fail, then the build of all tests.
     async fn programs(&self) -> anyhow::Result<Vec<Program>> {
         self.step(step::cargo(&["fmt", "--all", "--", "--check", "-l"]).titled("format")).await?;
         self.step(step::cargo(&["xtask", "tidy"]).titled("tidy")).await?;
         let mut programs = Vec::new();
         let build = async {
-            programs = programs::built(self.root).await?;
-            Ok(Count::default())
+            let lints;
+            (programs, lints) = programs::built(self.root).await?;
+            Ok(lints)
         };
-        self.part("build", build).await?;
+        self.part("build and lint", build).await?;
         Ok(programs)
+    }
+
+    /// All tests without real clients, one after another.
+    async fn others(&self, programs: &[Program]) -> anyhow::Result<()> {
+        self.tests(programs).await?;
+        let (step, seeds) = match self.selection {
+            Selection::Ordinary => {
+                (programs::cargo_test(&["--doc"]).counted().titled("examples in the docs"), SEEDS[0])
+            }
+            Selection::Slow => {
+                (step::cargo(&["xtask", "mutants", "--scripts"]).titled("known bugs, put back"), SEEDS[1])
+            }
+        };
+        self.step(step).await?;
+        let simulator = self.root.join("target/debug/conclave-sim");
+        self.step(step::command(&simulator, &["--seeds", seeds, "--simulate", SECONDS]).titled("simulation")).await
     }
 
     async fn tests(&self, programs: &[Program]) -> anyhow::Result<()> {
         let tests = async {
             let mut sum = Count::default();
             for program in programs {
-                let step = step::command(&program.path, &["--quiet"]).counted();
+                let Some(selected) = self.selection.arguments(&program.name) else { continue };
+                let step = step::command(&program.path, &["--quiet"]).and(&selected).counted();
                 say(&format!("\ntests of {}: {}", program.name, step.shown()));
                 sum.add(step.run(&program.folder).await?);
             }
@@ -111,22 +133,12 @@ impl Run<'_> {
     }
 
     async fn trials(&self, program: &Program, [python, go, kafka]: &[PathBuf; 3]) -> anyhow::Result<()> {
-        let trials = step::command(&program.path, &["--test-threads", TRIALS_AT_A_TIME]).counted();
+        let Some(selected) = self.selection.arguments(&program.name) else { return Ok(()) };
+        let trials = step::command(&program.path, &["--test-threads", TRIALS_AT_A_TIME]).and(&selected).counted();
         let binary = self.root.join("target/debug/conclave");
         let trials = trials.with("CONCLAVE_BINARY", binary).with("CONCLAVE_PYTHON", python).with("CONCLAVE_GO", go);
         let trials = trials.with("CONCLAVE_KAFKA", kafka);
         self.step(trials.titled("real clients, real kills")).await
-    }
-
-    async fn computations(&self) -> anyhow::Result<()> {
-        let lint = ["clippy", "--quiet", "--workspace", "--all-targets", "--all-features", "--", "-D", "warnings"];
-        self.step(step::cargo(&lint).yielding().titled("lint")).await?;
-        let examples = step::cargo(&["test", "--quiet", "--doc", "--workspace"]).counted();
-        self.step(examples.yielding().titled("examples in the docs")).await?;
-        self.step(step::cargo(&["xtask", "mutants", "--scripts"]).yielding().titled("known bugs, put back")).await?;
-        let simulator = self.root.join("target/debug/conclave-sim");
-        let simulation = step::command(&simulator, &["--seeds", SEEDS, "--minutes", MINUTES]);
-        self.step(simulation.yielding().titled("simulation")).await
     }
 
     async fn step(&self, step: Step) -> anyhow::Result<()> {

@@ -1,14 +1,14 @@
-//! Builds all tests once, and tells the programs that came of it.
+//! Builds all tests once, and names the programs that came of it. Clippy's driver is the compiler of our crates, so the same pass
+//! finds the lints: a separate `cargo clippy` would check all dependencies again.
 
 use std::path::{Path, PathBuf};
 
 use anyhow::ensure;
+use serde_json::Value;
 
-use super::step;
-use crate::screen::say;
-
-/// Builds the tests of all crates, and the programs that they start.
-const BUILD: [&str; 5] = ["test", "--workspace", "--no-run", "--quiet", "--message-format=json-render-diagnostics"];
+use super::count::Count;
+use super::step::{self, Step};
+use crate::screen::{complain, say};
 
 /// A program of tests.
 #[derive(Debug, PartialEq, Eq)]
@@ -20,44 +20,69 @@ pub(super) struct Program {
     pub(super) path: PathBuf,
 }
 
-/// Builds, and returns all programs of tests.
-pub(super) async fn built(root: &Path) -> anyhow::Result<Vec<Program>> {
-    let mut build = step::cargo(&BUILD);
+/// A line of cargo's messages.
+#[derive(Debug, PartialEq, Eq)]
+enum Message {
+    Program(Program),
+    /// A warning or an error, as the compiler shows it.
+    Diagnostic(String),
+}
+
+/// `cargo test` with these further arguments. All such steps share one build.
+pub(super) fn cargo_test(arguments: &[&str]) -> Step {
+    let test = step::cargo(&["test", "--quiet", "--workspace", "--all-features"]).and(arguments);
+    test.with("RUSTC_WORKSPACE_WRAPPER", "clippy-driver")
+}
+
+/// Builds all targets, and returns the programs of tests. The count has a failure if there is any warning.
+pub(super) async fn built(root: &Path) -> anyhow::Result<(Vec<Program>, Count)> {
+    let mut build = cargo_test(&["--all-targets", "--no-run", "--message-format=json"]);
     if !root.join("target/debug/conclave").exists() {
         // What is kept for a later build costs a tenth of the time, and a fresh clone may see none.
         build = build.with("CARGO_INCREMENTAL", "0");
     }
-    say(&format!("\nbuild: {}", build.shown()));
-    let mut programs = Vec::new();
-    let succeeded = build.run_to(root, |line| programs.extend(program(line))).await?;
-    ensure!(succeeded, "the tests cannot be built");
-    Ok(programs)
+    say(&format!("\nbuild and lint: {}", build.shown()));
+    let (mut programs, mut diagnostics) = (Vec::new(), Vec::new());
+    let built = build.run_to(root, |line| match message(line) {
+        Some(Message::Program(program)) => programs.push(program),
+        // A library and its tests have the same ones.
+        Some(Message::Diagnostic(text)) if !diagnostics.contains(&text) => {
+            complain(&text);
+            diagnostics.push(text);
+        }
+        _ => {}
+    });
+    ensure!(built.await?, "the tests cannot be built");
+    Ok((programs, Count::default().settled(diagnostics.is_empty(), false)))
 }
 
-/// The program of tests that a line of cargo's messages names.
-fn program(line: &str) -> Option<Program> {
-    let message: serde_json::Value = serde_json::from_str(line).ok()?;
-    if message["profile"]["test"] != true {
+fn message(line: &str) -> Option<Message> {
+    let message: Value = serde_json::from_str(line).ok()?;
+    if let Some(text) = message["message"]["rendered"].as_str() {
+        return Some(Message::Diagnostic(text.to_owned()));
+    }
+    // Benchmarks and the programs of long runs are only built.
+    if message["profile"]["test"] != true || message["target"]["test"] != true {
         return None;
     }
-    let folder = Path::new(message["manifest_path"].as_str()?).parent()?.to_owned();
-    Some(Program {
+    Some(Message::Program(Program {
         name: message["target"]["name"].as_str()?.to_owned(),
-        folder,
+        folder: Path::new(message["manifest_path"].as_str()?).parent()?.to_owned(),
         path: message["executable"].as_str()?.into(),
-    })
+    }))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Program, program};
+    use super::{Message, Program, message};
 
     #[test]
     fn programs_of_tests_are_told_from_others() {
-        let line = |test: bool| {
+        let line = |has_tests: bool, is_test: bool| {
             format!(
-                r#"{{"reason":"compiler-artifact","manifest_path":"/r/crates/etcd/Cargo.toml","target":{{"name":"live"}},
-                    "profile":{{"opt_level":"1","test":{test}}},"executable":"/r/target/debug/deps/live-1"}}"#
+                r#"{{"reason":"compiler-artifact","manifest_path":"/r/crates/etcd/Cargo.toml",
+                    "target":{{"name":"live","test":{has_tests}}},"profile":{{"opt_level":"1","test":{is_test}}},
+                    "executable":"/r/target/debug/deps/live-1"}}"#
             )
         };
         let live = Program {
@@ -65,8 +90,15 @@ mod tests {
             folder: "/r/crates/etcd".into(),
             path: "/r/target/debug/deps/live-1".into(),
         };
-        assert_eq!(program(&line(true)), Some(live));
-        assert_eq!(program(&line(false)), None);
-        assert_eq!(program(r#"{"reason":"build-finished","success":true}"#), None);
+        assert_eq!(message(&line(true, true)), Some(Message::Program(live)));
+        assert_eq!(message(&line(true, false)), None);
+        assert_eq!(message(&line(false, true)), None);
+        assert_eq!(message(r#"{"reason":"build-finished","success":true}"#), None);
+    }
+
+    #[test]
+    fn a_warning_is_found() {
+        let line = r#"{"reason":"compiler-message","message":{"level":"warning","rendered":"warning: unused"}}"#;
+        assert_eq!(message(line), Some(Message::Diagnostic("warning: unused".into())));
     }
 }

@@ -53,13 +53,6 @@ impl Step {
         self
     }
 
-    /// Leaves the processors to what runs beside it, whenever that wants them.
-    pub(super) fn yielding(mut self) -> Step {
-        let program = std::mem::replace(&mut self.program, "nice".into());
-        self.arguments.insert(0, program.into());
-        self
-    }
-
     /// The output tells numbers of tests.
     pub(super) fn counted(mut self) -> Step {
         self.counted = true;

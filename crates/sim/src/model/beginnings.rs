@@ -9,7 +9,8 @@ pub(super) const SECOND: NodeId = NodeId(2);
 pub(super) const THIRD: NodeId = NodeId(3);
 
 /// The same ensemble with n1 as its leader, and at rest.
-pub(super) fn led(mut cluster: Cluster<u8>) -> Cluster<u8> {
+#[must_use]
+pub fn led(mut cluster: Cluster<u8>) -> Cluster<u8> {
     for id in [SECOND, THIRD] {
         cluster.input(id, Input::LeaderSilent);
     }

@@ -17,7 +17,7 @@ pub struct Configuration {
     /// How it begins, in words.
     pub beginning: &'static str,
     /// The ensemble with which it begins.
-    pub(super) begin: fn() -> Cluster<u8>,
+    pub begin: fn() -> Cluster<u8>,
     /// What may happen.
     pub budget: Budget,
     /// No term after this one is explored.

@@ -18,9 +18,8 @@ mod beginnings;
 mod configuration;
 mod report;
 mod scene;
-#[cfg(test)]
-mod tests;
 
+pub use beginnings::led;
 pub use configuration::{Configuration, configurations};
 pub use report::{Report, Verdict};
 pub use scene::{Action, Budget, Scene};

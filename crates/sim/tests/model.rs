@@ -2,17 +2,15 @@
 
 use std::num::NonZeroUsize;
 
+use conclave_sim::model::{self, Budget, Configuration, Report, Verdict, configurations, led};
 use raft::testing::{Cluster, Promise};
 use raft::{Index, NodeId};
-
-use super::beginnings::led;
-use super::{Budget, Configuration, Report, Verdict, configurations};
 
 /// More transitions than any bounded world has.
 const MOST: NonZeroUsize = NonZeroUsize::MIN.saturating_add(5_000_000);
 
 fn explore(world: &Configuration) -> Report {
-    super::explore(world, MOST)
+    model::explore(world, MOST)
 }
 
 /// One test for each world, so that a runner can spread them.

@@ -1,0 +1,49 @@
+//! The list of the slow tests, which only `cargo xtask test --slow` runs. Each tries every case of something, or moves many data.
+
+/// Programs of tests, with the beginning of the names of their slow tests. An empty beginning stands for all tests.
+const SLOW: [(&str, &str); 11] = [
+    ("crash_sites", ""),
+    ("corruption", ""),
+    ("damage", ""),
+    ("salvage", ""),
+    ("drill", ""),
+    ("model", ""),
+    ("conclave_backup", "archive::tests::faults::"),
+    ("conclave_kafka", "testing::replication::"),
+    ("conclave_zookeeper", "moving::follow::"),
+    ("trials", "live_import::"),
+    ("trials", "storm::"),
+];
+
+/// The tests that a run has.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Selection {
+    Ordinary,
+    Slow,
+}
+
+impl Selection {
+    /// The arguments with which a program runs these tests. `None`: it has none of them.
+    pub(super) fn arguments(self, program: &str) -> Option<Vec<&'static str>> {
+        let slow: Vec<&str> = SLOW.iter().filter(|(name, _)| *name == program).map(|(_, tests)| *tests).collect();
+        match self {
+            Selection::Slow => (!slow.is_empty()).then_some(slow),
+            Selection::Ordinary if slow.contains(&"") => None,
+            Selection::Ordinary => Some(slow.into_iter().flat_map(|tests| ["--skip", tests]).collect()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Selection;
+
+    #[test]
+    fn each_test_is_in_exactly_one_selection() {
+        let both = |program| [Selection::Ordinary, Selection::Slow].map(|selection| selection.arguments(program));
+        assert_eq!(both("healing"), [Some(vec![]), None]);
+        assert_eq!(both("drill"), [None, Some(vec![""])]);
+        let skipped = vec!["--skip", "live_import::", "--skip", "storm::"];
+        assert_eq!(both("trials"), [Some(skipped), Some(vec!["live_import::", "storm::"])]);
+    }
+}
