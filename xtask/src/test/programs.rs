@@ -31,16 +31,13 @@ enum Message {
 /// `cargo test` with these further arguments. All such steps share one build.
 pub(super) fn cargo_test(arguments: &[&str]) -> Step {
     let test = step::cargo(&["test", "--quiet", "--workspace", "--all-features"]).and(arguments);
-    test.with("RUSTC_WORKSPACE_WRAPPER", "clippy-driver")
+    // Incremental compilation makes the first build a tenth slower. A plain `cargo test` has other files, and keeps it.
+    test.with("RUSTC_WORKSPACE_WRAPPER", "clippy-driver").with("CARGO_INCREMENTAL", "0")
 }
 
 /// Builds all targets, and returns the programs of tests. The count has a failure if there is any warning.
 pub(super) async fn built(root: &Path) -> anyhow::Result<(Vec<Program>, Count)> {
-    let mut build = cargo_test(&["--all-targets", "--no-run", "--message-format=json"]);
-    if !root.join("target/debug/conclave").exists() {
-        // What is kept for a later build costs a tenth of the time, and a fresh clone may see none.
-        build = build.with("CARGO_INCREMENTAL", "0");
-    }
+    let build = cargo_test(&["--all-targets", "--no-run", "--message-format=json"]);
     say(&format!("\nbuild and lint: {}", build.shown()));
     let (mut programs, mut diagnostics) = (Vec::new(), Vec::new());
     let built = build.run_to(root, |line| match message(line) {
