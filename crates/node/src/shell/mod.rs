@@ -19,6 +19,7 @@ mod links;
 mod outbox;
 mod pace;
 mod recovery;
+mod relock;
 mod round;
 mod scrub;
 mod snapshot_file;

@@ -14,6 +14,7 @@ use tracing::{info, warn};
 use super::acquaintance::Acquaintances;
 use super::healing::{self, Damage};
 use super::layout::Layout;
+use super::relock::once_released;
 use super::snapshots::Snapshots;
 use super::writer::LogWriter;
 use crate::{Batch, Fold, Options, Protocol};
@@ -146,7 +147,7 @@ pub(super) fn recover(
         return Err(RecoveryError::HalfFounded { folder: options.data.clone() });
     }
     let log = Folder::open(&options.data.join(LOG_FOLDER))?;
-    let snapshots = Folder::open(&options.data.join(SNAPSHOT_FOLDER))?;
+    let snapshots = once_released(|| Folder::open(&options.data.join(SNAPSHOT_FOLDER)))?;
     recover_from(log, snapshots, options, name, protocols, salt)
 }
 

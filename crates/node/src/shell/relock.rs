@@ -1,0 +1,45 @@
+//! A member that starts again in the same process waits for the folder of its snapshots. A thread of its last run may still hold it: the
+//! scrub and the snapshot writer have a low priority, and on a busy machine they end after the stop has given up on them.
+
+use std::time::{Duration, Instant};
+
+use log::{Folder, FolderError};
+
+/// How long a start waits for such a thread.
+const PATIENCE: Duration = Duration::from_secs(120);
+
+/// The pause between two attempts.
+const PAUSE: Duration = Duration::from_millis(20);
+
+/// Opens a folder, and waits while this process holds its lock. The caller has locked the log, so no other member runs on it.
+pub(super) fn once_released(mut open: impl FnMut() -> Result<Folder, FolderError>) -> Result<Folder, FolderError> {
+    let (own, begin) = (format!("process {}", std::process::id()), Instant::now());
+    loop {
+        match open() {
+            Err(FolderError::Locked { holder: Some(holder), .. }) if holder == own && begin.elapsed() < PATIENCE => {
+                std::thread::sleep(PAUSE);
+            }
+            opened => return opened,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Folder, FolderError, once_released};
+
+    #[test]
+    fn a_start_waits_for_its_own_process_and_for_no_other() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let mut former = Some(Folder::open(folder.path()).expect("it is free"));
+        let opened = once_released(|| Folder::open(folder.path()).inspect_err(|_| former = None));
+        assert!(opened.is_ok() && former.is_none());
+
+        let mut attempts = 0;
+        let refused = once_released(|| {
+            attempts += 1;
+            Err(FolderError::Locked { path: folder.path().to_owned(), holder: Some("process 0".into()) })
+        });
+        assert!(refused.is_err() && attempts == 1);
+    }
+}
