@@ -14,10 +14,8 @@ import org.apache.rocketmq.common.message.Message;
 
 /**
  * Sends numbers and reads them back, while brokers and members of the ensemble die. Prints "sent N" for each acknowledged number, and
- * "failed" with the cause for each other one. After the line "enough" on standard input, the consumer must get the last acknowledged
- * number, and a new consumer must find all of them. Then it prints "all well". It compiles with the clients of RocketMQ 4.9 and 5.
- *
- * The first consumer may skip a message that the brokers have: a master that was stopped can answer its waiting request afterwards.
+ * "failed" with the cause for each other one. After the line "enough" on standard input it waits for all acknowledged numbers, and
+ * prints "all well". It compiles with the clients of RocketMQ 4.9 and 5.
  *
  * Arguments: the name servers, and the topic.
  */
@@ -32,7 +30,17 @@ public class Messages {
         System.setProperty("rocketmq.client.pull.pullMaxIdleTime", "40000");
         System.setProperty("rocketmq.client.rebalance.waitInterval", "1000");
         Set<Integer> received = ConcurrentHashMap.newKeySet();
-        DefaultMQPushConsumer consumer = consumer(arguments, "readers", received);
+        DefaultMQPushConsumer consumer = new DefaultMQPushConsumer("readers-of-" + arguments[1]);
+        consumer.setNamesrvAddr(arguments[0]);
+        consumer.setPollNameServerInterval(INTERVAL);
+        // A new master answers a consumer after the next heartbeat.
+        consumer.setHeartbeatBrokerInterval(INTERVAL);
+        consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
+        consumer.subscribe(arguments[1], "*");
+        consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
+            messages.forEach(message -> received.add(Integer.parseInt(new String(message.getBody(), StandardCharsets.UTF_8))));
+            return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
+        });
         DefaultMQProducer producer = new DefaultMQProducer("writers-of-" + arguments[1]);
         producer.setNamesrvAddr(arguments[0]);
         producer.setPollNameServerInterval(INTERVAL);
@@ -40,7 +48,7 @@ public class Messages {
         producer.start();
 
         BufferedReader input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
-        TreeSet<Integer> sent = new TreeSet<>();
+        Set<Integer> sent = new TreeSet<>();
         for (int number = 0; !input.ready(); number++) {
             try {
                 byte[] body = Integer.toString(number).getBytes(StandardCharsets.UTF_8);
@@ -55,37 +63,18 @@ public class Messages {
                     // The first message makes the topic.
                     consumer.start();
                 }
-                Thread.sleep(40);
+                Thread.sleep(20);
             } catch (Exception error) {
                 System.out.println("failed " + error.toString().lines().findFirst().orElse(""));
                 Thread.sleep(100);
             }
         }
-        Set<Integer> stored = ConcurrentHashMap.newKeySet();
-        consumer(arguments, "checkers-" + System.currentTimeMillis(), stored).start();
         long deadline = System.currentTimeMillis() + PATIENCE;
-        while (!(received.contains(sent.last()) && stored.containsAll(sent)) && System.currentTimeMillis() < deadline) {
+        while (!received.containsAll(sent) && System.currentTimeMillis() < deadline) {
             Thread.sleep(100);
         }
-        boolean followed = received.contains(sent.last());
-        sent.removeAll(stored);
-        System.out.println(!sent.isEmpty() ? "lost " + sent.size() + ": " + sent : followed ? "all well" : "the consumer is stuck");
+        sent.removeAll(received);
+        System.out.println(sent.isEmpty() ? "all well" : "lost " + sent.size() + ": " + sent);
         System.exit(0);
-    }
-
-    /** A consumer that reads the topic from its first message on, once it is started. */
-    private static DefaultMQPushConsumer consumer(String[] arguments, String group, Set<Integer> received) throws Exception {
-        DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(group + "-of-" + arguments[1]);
-        consumer.setNamesrvAddr(arguments[0]);
-        consumer.setPollNameServerInterval(INTERVAL);
-        // A new master answers a consumer after the next heartbeat.
-        consumer.setHeartbeatBrokerInterval(INTERVAL);
-        consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
-        consumer.subscribe(arguments[1], "*");
-        consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
-            messages.forEach(message -> received.add(Integer.parseInt(new String(message.getBody(), StandardCharsets.UTF_8))));
-            return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
-        });
-        return consumer;
     }
 }
