@@ -41,6 +41,13 @@ fn a_few_fixed_seeds_run_without_a_violation() {
     assert!(entries > 1000, "something was decided: {entries} entries");
 }
 
+/// After a pause, the leader of this world commits three entries at once, and keeps only two of them in memory.
+#[test]
+fn an_entry_that_leaves_memory_in_the_turn_of_its_commit_reaches_the_ledger() {
+    let settings = Settings { duration: Some(60_000_000_000), ..Settings::default() };
+    run(27, settings).unwrap_or_else(|violation| panic!("{violation}"));
+}
+
 /// The first violation that a broken world shows in a few seeds.
 fn caught(sabotage: Sabotage) -> Violation {
     let seeds = 1..=40;

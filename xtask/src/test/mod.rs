@@ -26,7 +26,7 @@ pub(crate) use slow::Selection;
 use step::Step;
 
 /// The seeds that an ordinary and a slow run simulate, and the simulated seconds of each.
-const SEEDS: [&str; 2] = ["10", "20"];
+const SEEDS: [&str; 2] = ["10", "100"];
 const SECONDS: &str = "60";
 
 /// The program of the tests with real clients, and how many of its tests run at a time. Each has an ensemble of its own.

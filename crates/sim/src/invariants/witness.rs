@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use node::{Batch, MemberEffects, NodeId, PeerMessage, Published};
-use raft::{Body, Index, LogId, Membership, Message, Raft, Recovered, Term, Write};
+use raft::{Body, Entry, Index, LogId, Membership, Message, Raft, Recovered, Term, Write};
 use state::TableSpec;
 
 use super::consensus::{self, Entries};
@@ -77,6 +77,13 @@ impl View {
     #[must_use]
     pub fn covers(&self, index: Index) -> bool {
         index < self.log.base.last.index
+    }
+
+    /// The entries of its log after `index`, with their indexes.
+    fn entries_after(&self, index: Index) -> impl Iterator<Item = (Index, &Entry<Batch>)> {
+        let base = self.log.base.last.index;
+        let skipped = usize::try_from(index.ahead_of(base)).unwrap_or(usize::MAX);
+        (index.max(base).next().0..).map(Index).zip(self.log.entries.iter().skip(skipped))
     }
 }
 
@@ -333,11 +340,15 @@ impl Witness {
     fn committed(&mut self, id: NodeId, raft: &Raft<Batch>, commit: Index) -> Result<Vec<(u64, Deed)>, Violation> {
         let mut deeds = Vec::new();
         let (before, term) = (self.views[&id].commit, self.views[&id].term);
-        for (index, entry) in raft.entries_after(before).take_while(|(index, _)| *index <= commit) {
+        // A leader can drop an entry from memory in the turn that commits it. Its log on disk still has the entry.
+        let undecided = self.views[&id].entries_after(self.ledger.last());
+        let dropped = undecided.take_while(|(index, _)| *index <= raft.held_from());
+        for (index, entry) in dropped.chain(raft.entries_after(before)).take_while(|(index, _)| *index <= commit) {
             if index <= self.ledger.last() {
                 consensus::committed_entries_never_change(id, entry, index, &self.ledger)?;
                 continue;
             }
+            assert!(index == self.ledger.last().next(), "the witness sees every committed entry, in order");
             let entry_id = LogId::new(entry.term, index);
             let memberships = [self.ledger.membership(), raft.membership()];
             durability::committed_means_durable_on_a_majority(entry_id, &self.views, memberships)?;
