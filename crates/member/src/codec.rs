@@ -12,7 +12,7 @@ use raft::{Ballot, Body, Entries, Entry, Index, Learner, LogId, Membership, Node
 use crate::Batch;
 
 /// Bytes in several parts, so that payloads need not be copied to stand between fields.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Writer {
     parts: Vec<Bytes>,
     fields: BytesMut,
@@ -21,6 +21,15 @@ pub struct Writer {
 
 /// Payloads at least this long are lent; shorter ones are cheaper to copy than to hand on.
 const LEND_FROM: usize = 1024;
+
+/// Room that a writer starts with. The fields of most messages and records fit into it.
+const FIELD_BYTES: usize = 128;
+
+impl Default for Writer {
+    fn default() -> Writer {
+        Writer { parts: Vec::new(), fields: BytesMut::with_capacity(FIELD_BYTES), length: 0 }
+    }
+}
 
 impl Writer {
     /// A byte.

@@ -45,7 +45,18 @@ impl<'a> Input<'a> {
     }
 
     /// Seven bits a byte, lowest first; the high bit says that more follow.
+    #[inline]
     pub(crate) fn integer(&mut self) -> Result<u64, Broken> {
+        match self.0.split_first() {
+            Some((&byte, rest)) if byte < 0x80 => {
+                self.0 = rest;
+                Ok(u64::from(byte))
+            }
+            _ => self.long_integer(),
+        }
+    }
+
+    fn long_integer(&mut self) -> Result<u64, Broken> {
         let mut number = 0;
         for shift in (0..u64::BITS).step_by(7) {
             let byte = self.byte()?;

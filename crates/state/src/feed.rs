@@ -186,6 +186,8 @@ struct Progress {
 #[derive(Clone, Default)]
 pub(crate) struct Feed {
     moments: Tree<Moment>,
+    /// The revision that was pushed last.
+    newest: Option<u64>,
     weight: u64,
     weight_compacted: u64,
     /// Changes and revisions that were ever pushed.
@@ -218,8 +220,9 @@ impl Feed {
             }
         };
         let moment = Moment { time_milliseconds, weight_through: self.weight, first, others };
-        let replaced = self.moments.insert(&revision.to_be_bytes(), moment);
-        assert!(replaced.is_none(), "revision {revision} is in the feed already");
+        let before = self.newest.replace(revision);
+        assert!(before < self.newest, "revision {revision} follows revision {before:?} in the feed");
+        self.moments.insert_absent(&revision.to_be_bytes(), moment);
     }
 
     /// Changes from `revision` on, in order.

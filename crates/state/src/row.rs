@@ -132,9 +132,10 @@ impl Row {
         self.0.is(&other.0)
     }
 
+    #[inline]
     fn widths(&self) -> [usize; 4] {
-        let (first, second) = (self.0[0], self.0[1]);
-        [first & 15, first >> 4, second & 15, second >> 4].map(usize::from)
+        let (first, second) = (usize::from(self.0[0]), usize::from(self.0[1]));
+        [first & 15, first >> 4, second & 15, second >> 4]
     }
 
     fn numbers(&self) -> [u64; 4] {
@@ -144,10 +145,7 @@ impl Row {
     fn number(&self, position: usize) -> u64 {
         let widths = self.widths();
         let at = SHAPE_BYTES + widths[..position].iter().sum::<usize>();
-        let width = widths[position];
-        let mut number = [0; 8];
-        number[..width].copy_from_slice(&self.0[at..at + width]);
-        u64::from_le_bytes(number)
+        self.0[at..at + widths[position]].iter().rev().fold(0, |number, &byte| number << 8 | u64::from(byte))
     }
 
     fn value_start(&self) -> usize {

@@ -47,6 +47,11 @@ enum Rows {
 
 impl Rows {
     fn new(changes: Vec<Change>) -> Rows {
+        let changes = match <[Change; 1]>::try_from(changes) {
+            Ok([Change { before: Some(before), after: Some(after), .. }]) => return Rows::Two([before, after]),
+            Ok([only]) => return only.before.or(only.after).map_or(Rows::None, |row| Rows::One([row])),
+            Err(changes) => changes,
+        };
         let mut rows = changes.into_iter().flat_map(|change| [change.before, change.after]).flatten();
         match (rows.next(), rows.next(), rows.next()) {
             (None, ..) => Rows::None,

@@ -61,6 +61,7 @@ impl Head {
 
     /// The lowest and the highest index that the first way can have whose byte is not smaller than `byte`: one and the same, or
     /// in a wide branch less than [`STRIDE`] apart. The highest may lie behind the last way.
+    #[inline]
     pub(super) fn around(&self, byte: u8) -> (usize, usize) {
         let smaller = self.smaller(byte);
         if self.is_wide() {

@@ -153,6 +153,12 @@ impl<V: Value> Tree<V> {
         }
     }
 
+    /// Adds a key that the caller knows to be absent. This saves the search of [`Tree::insert`].
+    pub(crate) fn insert_absent(&mut self, key: &[u8], value: V) {
+        debug_assert!(!self.contains(key), "a key that is added is absent");
+        insert::add(Version::to_write(&mut self.version), &mut self.root, key, value);
+    }
+
     /// Takes the key out and returns its value. Copies nothing if the key is absent.
     pub fn remove(&mut self, key: &[u8]) -> Option<V> {
         // What is returned is on its way from memory while nodes are copied.

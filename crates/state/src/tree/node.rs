@@ -172,6 +172,7 @@ impl<V> Branch<V> {
     }
 
     /// The byte of the slot at this place among those that have one.
+    #[inline]
     fn byte_of_way(&self, at: usize) -> u8 {
         if !self.head.is_wide() {
             return self.head.key(at);
@@ -196,6 +197,7 @@ impl<V> Branch<V> {
     }
 
     /// How many slots stand for smaller bytes; not in a fan.
+    #[inline]
     fn smaller(&self, byte: u8) -> usize {
         let (mut at, end) = self.head.around(byte);
         if at < end {
