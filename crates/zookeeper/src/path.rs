@@ -69,8 +69,10 @@ pub(crate) fn node_key(path: &str) -> Option<Vec<u8>> {
     if canonical(path) == ROOT {
         return Some(ROOT.as_bytes().to_vec());
     }
-    let (parent, name) = split(path)?;
-    Some([parent.as_bytes(), &[SEPARATOR], name.as_bytes()].concat())
+    let last_slash = path.bytes().rposition(|byte| byte == b'/')?;
+    let mut key = path.as_bytes().to_vec();
+    key[last_slash] = SEPARATOR;
+    Some(key)
 }
 
 /// What the keys of all children of a node begin with.

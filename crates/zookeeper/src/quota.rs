@@ -44,7 +44,9 @@ pub(crate) fn namespace(opcode: OpCode, body: &[u8]) -> Option<Box<str>> {
         _ => return None,
     };
     let path = Reader::new(record).path().ok()?;
-    path.split('/').nth(1).map(|part| part.chars().take(NAMESPACE_LENGTH_MAX).collect())
+    let part = path.split('/').nth(1)?;
+    let end = part.char_indices().nth(NAMESPACE_LENGTH_MAX).map_or(part.len(), |(end, _)| end);
+    Some(part[..end].into())
 }
 
 /// Where the limits of a subtree stand.

@@ -30,7 +30,7 @@ impl<'a> Desk<'a> {
         if path.contains('\0') {
             return Err(Code::BadArguments);
         }
-        let mut reply = Writer::new();
+        let mut reply = Writer::with_capacity(Stat::BYTES);
         let stat = match self.node(path, permission::READ) {
             Ok(node) => self.tree().stat(path, &node),
             Err(Code::NoNode) => keeper::announcement(path).map(stat_of).ok_or(Code::NoNode)?,
@@ -42,8 +42,16 @@ impl<'a> Desk<'a> {
 
     /// getData: data and numbers.
     pub(crate) fn data(self, path: &str) -> Result<Bytes, Code> {
-        let mut reply = Writer::new();
-        self.write_data(path, &mut reply)?;
+        let (data, stat) = match self.node(path, permission::READ) {
+            Ok(node) => (self.tree().data(path, &node), self.tree().stat(path, &node)),
+            Err(Code::NoNode) => {
+                let data = keeper::announcement(path).ok_or(Code::NoNode)?;
+                (Some(data.into()), stat_of(data))
+            }
+            Err(code) => return Err(code),
+        };
+        let mut reply = Writer::with_capacity(size_of::<i32>() + data.as_deref().map_or(0, <[u8]>::len) + Stat::BYTES);
+        stat.write(reply.buffer(data.as_deref()));
         Ok(reply.finish())
     }
 
@@ -65,8 +73,11 @@ impl<'a> Desk<'a> {
     /// If a request lists so many children that its answer is to leave piece by piece: how many, and what follows them.
     pub(crate) fn long_list(self, request: &ReadRequest<'_>) -> Result<Option<(usize, Bytes)>, Code> {
         let path = &request.path;
+        if !matches!(request.wanted, Wanted::Children | Wanted::ChildrenAndStat) {
+            return Ok(None);
+        }
         let count = self.tree().children(path).count as usize;
-        if count < LONG_LIST || !matches!(request.wanted, Wanted::Children | Wanted::ChildrenAndStat) {
+        if count < LONG_LIST {
             return Ok(None);
         }
         let node = self.node(path, permission::READ)?;
@@ -244,17 +255,6 @@ impl<'a> Desk<'a> {
             }
         }
         Ok((reply.finish(), codes))
-    }
-
-    fn write_data(self, path: &str, reply: &mut Writer) -> Result<(), Code> {
-        if let (None, Some(data)) = (self.tree().node(path), keeper::announcement(path)) {
-            stat_of(data).write(reply.buffer(Some(data)));
-            return Ok(());
-        }
-        let node = self.node(path, permission::READ)?;
-        reply.buffer(self.tree().data(path, &node).as_deref());
-        self.tree().stat(path, &node).write(reply);
-        Ok(())
     }
 
     fn write_children(self, path: &str, reply: &mut Writer) -> Result<Node<'a>, Code> {

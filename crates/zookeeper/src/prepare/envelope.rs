@@ -53,7 +53,10 @@ pub(crate) enum Request<'a> {
 
 impl<'a> Request<'a> {
     pub(crate) fn encode(&self) -> Bytes {
-        let mut writer = Writer::new();
+        /// Room for the fields of an operation with one identity.
+        const FIELD_BYTES: usize = 64;
+        let body_bytes = if let Request::Operate { body, .. } = self { body.len() } else { 0 };
+        let mut writer = Writer::with_capacity(FIELD_BYTES + body_bytes);
         match self {
             Request::Open { timeout_milliseconds, password } => {
                 writer.int(OPEN).int(timeout_milliseconds.cast_signed()).buffer(Some(password));

@@ -25,7 +25,7 @@ pub(crate) use keeper::REMOVED_MAX;
 use crate::options::Rules;
 use crate::tables::{self, Tree};
 use crate::wire::{
-    Code, Identity, Malformed, OpCode, PathWithNumber, Reader, SetAccessRequest, SetDataRequest, Writer,
+    Code, Identity, Malformed, OpCode, PathWithNumber, Reader, SetAccessRequest, SetDataRequest, Stat, Writer,
 };
 
 /// This protocol's number, the owner of its leases.
@@ -130,7 +130,7 @@ impl Pen<'_, '_> {
     /// Decides one operation and gives the record for the client.
     fn operate(&mut self, opcode: OpCode, body: &[u8]) -> Result<Bytes, Code> {
         let mut reader = Reader::new(body);
-        let mut reply = Writer::new();
+        let mut reply = Writer::with_capacity(Stat::BYTES);
         match opcode {
             OpCode::Create | OpCode::Create2 | OpCode::CreateContainer | OpCode::CreateTtl => {
                 let created = self.create(opcode, &crate::wire::CreateRequest::read(opcode, &mut reader)?)?;

@@ -83,7 +83,9 @@ impl<'a> Reader<'a> {
 
     /// The path of a node. None is no path: a request without one is malformed, for the real server, too.
     pub(crate) fn path(&mut self) -> Result<Cow<'a, str>, Malformed> {
-        self.buffer()?.map(String::from_utf8_lossy).ok_or(Malformed::Absent)
+        let bytes = self.buffer()?.ok_or(Malformed::Absent)?;
+        // The strict check is faster than the lossy one.
+        Ok(str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed))
     }
 
     /// A vector, empty for the length -1. `element_min_bytes` is the least that one element takes, so that a

@@ -26,6 +26,9 @@ pub(crate) struct Stat {
 }
 
 impl Stat {
+    /// Its length on the wire.
+    pub(crate) const BYTES: usize = 68;
+
     pub(crate) fn write(&self, writer: &mut Writer) {
         writer
             .long(self.created_zxid)
