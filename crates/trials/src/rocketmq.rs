@@ -140,7 +140,7 @@ impl BrokerSet {
         Ok(BrokerSet([start("one")?, start("two")?]))
     }
 
-    /// Waits until both are in sync, as the server `asked` tells, and sends the master a signal that ends or stops it. Then waits for
+    /// Waits until the server `asked` and the master see both in sync, and sends the master a signal that ends or stops it. Then waits for
     /// the new master. Returns the address of the former one, and the time between.
     ///
     /// # Errors
@@ -148,6 +148,7 @@ impl BrokerSet {
     pub fn lose_master(&mut self, asked: &str, signal: Signal) -> anyhow::Result<(String, Duration)> {
         let before = wait_for_both(asked)?;
         let former = before["masterAddress"].as_str().context("replicas in sync without a master")?.to_owned();
+        wait_until_master_counts_its_slave(&former)?;
         let begin = Instant::now();
         self.at(&former)?.signal(signal)?;
         wait_for(asked, "a new master", |set| set["masterAddress"].is_string() && set["masterAddress"] != former)?;
@@ -181,6 +182,16 @@ pub fn wait_for_both(asked: &str) -> anyhow::Result<Value> {
 
 fn are_both_in_sync(set: &Value) -> bool {
     set["inSyncReplicas"].as_array().is_some_and(|replicas| replicas.len() == 2)
+}
+
+/// A master learns after its controller that a slave is in sync. Until then, it gives consumers messages that the slave lacks. After a
+/// failover, another message has the same offset, and these consumers skip it.
+fn wait_until_master_counts_its_slave(master: &str) -> anyhow::Result<()> {
+    const GET_BROKER_HA_STATUS: u32 = 907;
+    let status = || ask_json(master, &frame(GET_BROKER_HA_STATUS, &json!({}), ""));
+    poll(status, |status| status["inSyncSlaveNums"] == 1)
+        .with_context(|| format!("{master} counts no slave in sync"))?;
+    Ok(())
 }
 
 /// A real name server.
@@ -276,11 +287,15 @@ pub fn ask(stream: &mut TcpStream, frame: &[u8]) -> anyhow::Result<Vec<u8>> {
 /// Fails if it does not answer.
 pub fn replicas(member: &str) -> anyhow::Result<Value> {
     const GET_SYNC_STATE_DATA: u32 = 1006;
-    let mut stream = TcpStream::connect(member)?;
-    stream.set_read_timeout(Some(Duration::from_secs(5)))?;
-    let answer = ask(&mut stream, &frame(GET_SYNC_STATE_DATA, &json!({}), &json!([SET]).to_string()))?;
-    let mut read: Value = serde_json::from_slice(&answer)?;
+    let mut read = ask_json(member, &frame(GET_SYNC_STATE_DATA, &json!({}), &json!([SET]).to_string()))?;
     Ok(read["replicasInfoTable"][SET].take())
+}
+
+/// Sends a frame on a new connection, and reads the body of the answer as JSON.
+fn ask_json(server: &str, frame: &[u8]) -> anyhow::Result<Value> {
+    let mut stream = TcpStream::connect(server)?;
+    stream.set_read_timeout(Some(Duration::from_secs(5)))?;
+    Ok(serde_json::from_slice(&ask(&mut stream, frame)?)?)
 }
 
 /// Waits until a member says of the set what is wanted.
@@ -288,12 +303,16 @@ pub fn replicas(member: &str) -> anyhow::Result<Value> {
 /// # Errors
 /// Fails if it does not within [`PATIENCE`].
 pub fn wait_for(member: &str, what: &str, wanted: impl Fn(&Value) -> bool) -> anyhow::Result<Value> {
+    poll(|| replicas(member), wanted).with_context(|| format!("{member} does not tell {what}"))
+}
+
+/// Asks until the answer is the wanted one, for at most [`PATIENCE`].
+fn poll(ask: impl Fn() -> anyhow::Result<Value>, wanted: impl Fn(&Value) -> bool) -> anyhow::Result<Value> {
     let deadline = Instant::now() + PATIENCE;
     loop {
-        let seen = replicas(member);
-        match seen {
-            Ok(set) if wanted(&set) => return Ok(set),
-            seen if Instant::now() > deadline => bail!("{member} does not tell {what}: {seen:?}"),
+        match ask() {
+            Ok(answer) if wanted(&answer) => return Ok(answer),
+            last if Instant::now() > deadline => bail!("the last answer is {last:?}"),
             _ => std::thread::sleep(Duration::from_millis(20)),
         }
     }
