@@ -16,6 +16,7 @@ mod side;
 mod speed;
 mod zookeeper;
 
+use std::ffi::OsString;
 use std::time::Duration;
 
 use conclave_trials::command_line::numbers;
@@ -42,6 +43,12 @@ async fn main() -> anyhow::Result<()> {
         if lines.is_empty() {
             continue;
         }
+        if other_commit().is_some() {
+            // No line may become slower.
+            for (_, (_, _, target)) in &mut lines {
+                *target = 1.0;
+            }
+        }
         if counts != 0 {
             counts::print(&lines, protocol, rounds.lasts).await?;
             continue;
@@ -55,8 +62,13 @@ async fn main() -> anyhow::Result<()> {
     Ok(())
 }
 
+/// The binary of another commit, if the comparison is with one.
+fn other_commit() -> Option<OsString> {
+    std::env::var_os("CONCLAVE_OLD_BINARY")
+}
+
 async fn other_side(protocol: Protocol) -> anyhow::Result<Side> {
-    match std::env::var_os("CONCLAVE_OLD_BINARY") {
+    match other_commit() {
         Some(old) => Side::of("the other commit", Ensemble::start_by(old.as_ref(), 3, &[])?, protocol).await,
         None => Side::real(protocol).await,
     }
