@@ -41,11 +41,22 @@ fn a_few_fixed_seeds_run_without_a_violation() {
     assert!(entries > 1000, "something was decided: {entries} entries");
 }
 
+/// Runs a world with a minute of faults.
+fn passes(seed: u64) {
+    let settings = Settings { duration: Some(60_000_000_000), ..Settings::default() };
+    run(seed, settings).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
+}
+
 /// After a pause, the leader of this world commits three entries at once, and keeps only two of them in memory.
 #[test]
 fn an_entry_that_leaves_memory_in_the_turn_of_its_commit_reaches_the_ledger() {
-    let settings = Settings { duration: Some(60_000_000_000), ..Settings::default() };
-    run(27, settings).unwrap_or_else(|violation| panic!("{violation}"));
+    passes(27);
+}
+
+/// When the faults of this world end, a snapshot of 4 MB has just started on a slow connection.
+#[test]
+fn a_healed_world_has_no_slow_transfer() {
+    passes(114);
 }
 
 /// The first violation that a broken world shows in a few seeds.

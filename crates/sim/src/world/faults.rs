@@ -170,7 +170,7 @@ impl World {
     pub(super) fn heal(&mut self) {
         self.epoch += 1;
         self.corrupted_next.clear();
-        self.transfers.breaking = false;
+        self.transfers.heal();
         self.mood = Mood { resting: true, ..Mood::default() };
         for due in self.network.heal(self.now) {
             self.at(due.at, Action::Deliver(due));

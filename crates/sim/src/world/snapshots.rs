@@ -20,6 +20,9 @@ const PIECE_BYTES: usize = 4096;
 /// After a failure the next attempt is made after so long, in nanoseconds: as the shell does.
 const PAUSE: u64 = SECOND;
 
+/// The longest time that a piece takes in a healed world, in nanoseconds. The limit for convergence has no room for a slow transfer.
+const HEALED_PACE: u64 = MILLISECOND;
+
 type File = SnapshotFile<MemoryFile>;
 
 /// All snapshots on their way.
@@ -27,7 +30,16 @@ type File = SnapshotFile<MemoryFile>;
 pub(super) struct Transfers {
     /// Their connections break again and again.
     pub(super) breaking: bool,
+    /// Their connections are fast and never break by chance.
+    healed: bool,
     under_way: BTreeMap<Way, Sending>,
+}
+
+impl Transfers {
+    /// Ends the faults of all transfers, present and future.
+    pub(super) fn heal(&mut self) {
+        (self.breaking, self.healed) = (false, true);
+    }
 }
 
 /// One of them, as its sender knows it.
@@ -132,6 +144,7 @@ impl World {
             }
         };
         let wait = match self.carry_on(from, to, &file, &mut sending)? {
+            Carried::On if self.transfers.healed => sending.pace.min(HEALED_PACE),
             Carried::On => sending.pace,
             Carried::Across => {
                 self.tell_of_transfer(from, to, true, TransferStep::Done);
@@ -159,7 +172,7 @@ impl World {
         let reachable = self.network.standing(pair(from, to)).is_some()
             && [(from, to), (to, from)].into_iter().all(|way| self.network.blocked_since(way).is_none())
             && self.hosts[&to].paused.is_none();
-        let breaks = self.chance.per_mille(if self.transfers.breaking { 300 } else { 10 });
+        let breaks = !self.transfers.healed && self.chance.per_mille(if self.transfers.breaking { 300 } else { 10 });
         let at = match sending.stage {
             Stage::Carrying { at, to_life } if self.hosts[&to].life == to_life => at,
             Stage::Carrying { at, .. } => return Ok(Carried::Broke(at, "the receiver is gone".into())),
