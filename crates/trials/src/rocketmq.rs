@@ -189,8 +189,13 @@ fn are_both_in_sync(set: &Value) -> bool {
 fn wait_until_master_counts_its_slave(master: &str) -> anyhow::Result<()> {
     const GET_BROKER_HA_STATUS: u32 = 907;
     let status = || ask_json(master, &frame(GET_BROKER_HA_STATUS, &json!({}), ""));
-    poll(status, |status| status["inSyncSlaveNums"] == 1)
+    let counted = poll(status, |status| status["inSyncSlaveNums"] == 1)
         .with_context(|| format!("{master} counts no slave in sync"))?;
+    // Consumers may already have all messages up to here.
+    let end = counted["masterCommitLogMaxOffset"].as_u64().context("the status lacks the end of the log")?;
+    let has_all = |slave: &Value| slave["slaveAckOffset"].as_u64() >= Some(end);
+    poll(status, |status| status["haConnectionInfo"].as_array().is_some_and(|slaves| slaves.iter().any(has_all)))
+        .with_context(|| format!("the slave of {master} does not reach offset {end}"))?;
     Ok(())
 }
 
