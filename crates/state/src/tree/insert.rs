@@ -1,6 +1,6 @@
 //! Putting a key in: replacing its value where it is, or adding a slot, or cutting an edge in two.
 //!
-//! Replacing is tried first. So it is known that a key is new when it is added, and the counts are right on the way down.
+//! A key is added only once it is known to be absent, by a failed replacement or by the caller. So the counts are right on the way down.
 
 use std::mem;
 use std::slice;
