@@ -7,11 +7,13 @@
 //! | [`setting`], [`values`] | a value with its place, and how the originals read it |
 //! | [`document`], [`room`] | our configuration as it grows, and its check |
 //! | [`authorities`] | the certificate authorities that a system trusts |
+//! | [`properties`] | the file format of servers in Java |
 //!
 //! It knows no protocol. The keys that every translation sets have their names here; [`Schema`] knows all others.
 
 pub mod authorities;
 pub mod document;
+pub mod properties;
 pub mod room;
 pub mod setting;
 #[cfg(feature = "testing")]

@@ -3,7 +3,6 @@
 
 mod encryption;
 mod keys;
-mod properties;
 mod servers;
 #[cfg(test)]
 mod tests;
@@ -14,7 +13,9 @@ use keys::Translation::{Bytes, Count, Elsewhere, Flag, Limit, Milliseconds, None
 use keys::{KEYS, WHITELIST};
 
 use settings::text;
-use settings::translation::{Document, REQUEST_BYTES_MAX, Schema, SourceSetting, SourceSettings, make_room, whole};
+use settings::translation::{
+    Document, REQUEST_BYTES_MAX, Schema, SourceSetting, SourceSettings, make_room, properties, whole,
+};
 
 use crate::serve::WORDS;
 

@@ -1,11 +1,12 @@
-//! Java's properties, the format of `zoo.cfg`: comments, separators, escapes, lines that go on. Knows no key.
+//! Java's properties, the format of the configuration files of Java servers: comments, separators, escapes, lines that go on. Knows no key.
 
-use settings::text::plain_signs;
-use settings::translation::{SourceSetting, note};
+use super::{SourceSetting, note};
+use crate::text::plain_signs;
 
 /// The properties of a file in order, each with its place. Notes behind values and quotes around them are no part of them, though
 /// Java takes them for one: the second part is false where Java reads another value.
-pub(super) fn read(file: &str, text: &str) -> Vec<(SourceSetting, bool)> {
+#[must_use]
+pub fn read(file: &str, text: &str) -> Vec<(SourceSetting, bool)> {
     let text = plain_signs(text);
     let mut lines = (1..).zip(text.lines());
     let mut found = Vec::new();
