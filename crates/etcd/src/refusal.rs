@@ -206,7 +206,7 @@ pub(crate) fn refusal_of(failure: &Failure) -> Refusal {
             Reason::Overloaded { .. } => TooManyRequests,
             Reason::TooLarge { .. } | Reason::ChangesTooMuch { .. } => RequestTooLarge,
             Reason::OverQuota { .. } | Reason::NoSpace { .. } => NoSpace,
-            Reason::Diverged => Unhealthy,
+            Reason::Diverged | Reason::Behind => Unhealthy,
             Reason::Stopping => Stopped,
             Reason::UnknownProtocol(_) => Unreadable,
         },

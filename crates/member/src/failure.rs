@@ -78,6 +78,8 @@ pub enum Reason {
     Stopping,
     /// The member's rows are not the leader's, and it is getting others: ask another member.
     Diverged,
+    /// The member receives a snapshot, and applies nothing until it has all of it: ask another member.
+    Behind,
     /// The request names a protocol that the leader does not have (an older version, perhaps).
     UnknownProtocol(u8),
 }
@@ -108,6 +110,9 @@ impl fmt::Display for Reason {
             Reason::StreamBroken => write!(formatter, "request dropped: an earlier request on this connection failed"),
             Reason::Diverged => {
                 write!(formatter, "this member's state diverged and is being repaired: use another member")
+            }
+            Reason::Behind => {
+                write!(formatter, "this member is far behind and receives a snapshot: use another member")
             }
             Reason::Stopping => write!(formatter, "shutting down"),
             Reason::UnknownProtocol(id) => {

@@ -7,7 +7,8 @@
 //!
 //! The lower 16 bits of a number are the id. The first member with an id has the id itself for its number, unless a higher
 //! number was given before. A member with an empty data folder begins under its id. It hears its number from the first
-//! member that greets it, writes that into its folder and starts again.
+//! member that greets it, writes that into its folder and starts again. A member that joins takes another id in the same way,
+//! if the ensemble has added its address under that one.
 
 use crate::NodeId;
 

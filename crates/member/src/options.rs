@@ -133,12 +133,18 @@ pub struct Limits {
     /// How long all members have to understand the ensemble's next level before a leader raises it by itself. Until then, each can
     /// go back to the release before.
     pub upgrade_settle: Duration,
+    /// How long a member without data waits for all listed members, before a majority bootstraps an ensemble without the others.
+    pub bootstrap_wait: Duration,
+    /// No ensemble is bootstrapped before all listed members have answered.
+    pub bootstrap_requires_all: bool,
     /// Bytes of one segment of the log.
     pub segment_bytes: u64,
     /// Segments of the log that are kept free for the time when the disk is full. 0: none, and nothing can be written then.
     pub reserve_segments: usize,
     /// Bytes of log after which the member writes a snapshot and releases the log below it.
     pub snapshot_log_bytes: u64,
+    /// Bytes by which a leader's log may grow beyond that while a member catches up by a snapshot; then it is compacted.
+    pub catch_up_log_bytes: u64,
     /// Bytes of the newest part of the log that stay in memory although the disks of all members hold them. Older entries stay only
     /// while a member lacks them.
     pub log_memory_bytes: u64,
@@ -179,9 +185,12 @@ impl Default for Limits {
             mailbox_changes: 16 * 1024,
             learners: 8,
             upgrade_settle: Duration::from_secs(86_400),
+            bootstrap_wait: Duration::from_secs(5),
+            bootstrap_requires_all: false,
             segment_bytes: 64 * 1024 * 1024,
             reserve_segments: 1,
             snapshot_log_bytes: 256 * 1024 * 1024,
+            catch_up_log_bytes: 2 * 1024 * 1024 * 1024,
             log_memory_bytes: 1024 * 1024,
             transfer_bytes_per_second: 256 * 1024 * 1024,
             scrub_bytes_per_second: 8 * 1024 * 1024,

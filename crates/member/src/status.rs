@@ -55,7 +55,9 @@ pub struct Status {
     pub diverged: bool,
     /// How much longer elections wait because members stood still of late, in milliseconds.
     pub election_allowance_milliseconds: u64,
-    /// A leader is known, so reads can be answered.
+    /// What keeps this member from reaching a leader, if it knows: a peer's refusal, or the wait before a bootstrap.
+    pub obstacle: Option<String>,
+    /// A leader is known and this member is not far behind it, so reads can be answered.
     pub can_read: bool,
     /// This member knows a leader that reaches a majority, and no majority has full disks that nothing can be written to,
     /// so writes can be committed.

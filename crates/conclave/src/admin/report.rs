@@ -268,11 +268,14 @@ fn disks_stand_against(status: &Status) -> bool {
 
 /// Why a member does not answer that reaches its leader.
 fn behind(status: &Status, why: &str) -> String {
-    let snapshot = status.transfers.iter().find(|transfer| !transfer.sending).map_or_else(String::new, |transfer| {
-        let TransferStatus { bytes, total, .. } = transfer;
-        format!("; receiving a snapshot: {bytes} of {total} bytes")
-    });
+    let snapshot = receiving(status).map_or_else(String::new, |snapshot| format!("; {snapshot}"));
     format!("{}, but {why}{snapshot}", reason(status))
+}
+
+/// How far the snapshot is that the member receives.
+fn receiving(status: &Status) -> Option<String> {
+    let TransferStatus { bytes, total, .. } = status.transfers.iter().find(|transfer| !transfer.sending)?;
+    Some(format!("receiving a snapshot: {bytes} of {total} bytes"))
 }
 
 fn reason(status: &Status) -> String {
@@ -283,6 +286,9 @@ fn reason(status: &Status) -> String {
         let names: Vec<&str> = status.members.iter().filter(chosen).map(|member| member.name.as_str()).collect();
         names.join(", ")
     };
+    if let Some(obstacle) = &status.obstacle {
+        return obstacle.clone();
+    }
     let Some(leader) = status.leader else {
         let unreached = named(&|member| !member.connected);
         return if unreached.is_empty() {
@@ -297,6 +303,8 @@ fn reason(status: &Status) -> String {
         format!("{leader}, but no quorum for writes: disks full on {full}")
     } else if status.can_read {
         leader
+    } else if let Some(snapshot) = receiving(status) {
+        format!("{leader}, but this member is far behind; {snapshot}")
     } else {
         format!("{leader}, but it is not reachable")
     }

@@ -55,6 +55,7 @@ fn leading() -> Status {
         shortage: None,
         election_allowance_milliseconds: 0,
         diverged: false,
+        obstacle: None,
         can_read: true,
         can_commit: true,
         expired: std::collections::BTreeMap::new(),

@@ -114,6 +114,18 @@ const GENERAL: &[SettingKey<Configuration>] = &[
 
 const LIMITS: &[SettingKey<Configuration>] = &[
     key(
+        "bootstrap.wait",
+        Kind::Time(|c| &mut c.limits.bootstrap_wait, seconds(0), seconds(86_400)),
+        Presence::Default,
+        "Time for which members without data wait for all listed members. Then a majority bootstraps a new cluster without the others.",
+    ),
+    key(
+        "bootstrap.require_all",
+        Kind::Flag(|c| &mut c.limits.bootstrap_requires_all),
+        Presence::Default,
+        "A new cluster is bootstrapped only after all listed members have answered. Then emptied disks never start a second cluster.",
+    ),
+    key(
         "admin.hosts",
         Kind::OptionalText(|c| &mut c.admin_hosts),
         Presence::Default,
@@ -238,6 +250,12 @@ const LIMITS: &[SettingKey<Configuration>] = &[
         Kind::Bytes(Number::Wide(|c| &mut c.limits.snapshot_log_bytes), MIB, 1024 * GIB),
         Presence::Default,
         "Log size after which the member writes a snapshot and truncates the log.",
+    ),
+    key(
+        "limits.catch_up_log_bytes",
+        Kind::Bytes(Number::Wide(|c| &mut c.limits.catch_up_log_bytes), 0, 1024 * GIB),
+        Presence::Default,
+        "Maximum size of further log that the leader keeps, on disk and in memory, for a member that catches up by a snapshot.",
     ),
     key(
         "limits.transfer_bytes_per_second",

@@ -83,12 +83,7 @@ impl Asking {
     /// Takes a client's question. Barriers of one turn share one question.
     pub(super) fn post(&mut self, now: u64, tag: RequestTag, stream: StreamId, question: Question) {
         if let Some(why) = &self.stopped {
-            let failure = Failure::NotApplied(why.clone());
-            self.fail(tag, failure);
-            if stream != StreamId::NONE {
-                self.break_off(stream);
-            }
-            return;
+            return self.refuse(tag, stream, why.clone());
         }
         if self.broken.contains(&stream) {
             self.fail(tag, Failure::NotApplied(Reason::StreamBroken));
@@ -103,6 +98,14 @@ impl Asking {
             return;
         }
         self.add(Asked { tags: vec![tag], stream, question, deadline: now + self.timeout });
+    }
+
+    /// Refuses a client's question that no leader has seen.
+    pub(super) fn refuse(&mut self, tag: RequestTag, stream: StreamId, why: Reason) {
+        self.fail(tag, Failure::NotApplied(why));
+        if stream != StreamId::NONE {
+            self.break_off(stream);
+        }
     }
 
     /// Asks something of this member's own, whose answer nobody waits for.

@@ -70,6 +70,7 @@ impl Member {
                 let follows = "a fresh snapshot replaces it";
                 self.story.note(DiaryKind::Damage, format!("damaged file: {what}; {follows}"));
                 self.snapshots.lost(&file);
+                self.catch_up.cancel_compaction();
             }
         }
     }

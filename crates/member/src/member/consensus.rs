@@ -97,6 +97,7 @@ impl Member {
         assert!(index == self.applied.next(), "entries are applied in order, without leaving one out");
         self.applied = index;
         self.snapshots.applied(body);
+        self.catch_up.applied(body.weight());
         self.log_memory.applied(index, body.weight(), self.options.limits.log_memory_bytes);
         // What heals gets another state, and this entry is applied to that.
         if !self.healing.replaces_state() {

@@ -27,7 +27,7 @@ pub struct RequestTag(pub u64);
 pub enum Event {
     /// Time went on. To come no later than [`Member::deadline`].
     Tick,
-    /// A peer's message arrived.
+    /// A peer's message arrived. It comes behind the [`Event::Connected`] of its connection, so an answer has a way back.
     Peer {
         /// Whose.
         from: NodeId,
@@ -40,6 +40,20 @@ pub enum Event {
         peer: NodeId,
         /// What it understands.
         release: Release,
+    },
+    /// A peer's greeting or refusal tells whether it belongs to an ensemble that exists. Comes before [`Event::Connected`].
+    Surveyed {
+        /// Whose.
+        peer: NodeId,
+        /// It knows the number of an ensemble, or another data folder of this member.
+        has_data: bool,
+    },
+    /// A peer refuses this member's connection; for people.
+    RefusedBy {
+        /// Which.
+        peer: NodeId,
+        /// What it says.
+        why: String,
     },
     /// Connections to this peer stand, in both directions. Whatever is sent from now on travels on them, or is lost
     /// with them.
@@ -130,7 +144,7 @@ pub enum Event {
         /// Whether the peer has kept it.
         delivered: bool,
     },
-    /// How a snapshot gets on that is on its way; for people.
+    /// How a snapshot gets on that is on its way.
     Transfer {
         /// From or to whom.
         peer: NodeId,
@@ -181,7 +195,7 @@ pub enum Event {
         /// Whom; `None`: whoever is best placed.
         to: Option<NodeId>,
     },
-    /// A peer looks for a member with this member's id and a higher number: see `numbering`.
+    /// A peer looks for a member with a higher number at this member's address: see `numbering`.
     Numbered {
         /// The number.
         number: NodeId,

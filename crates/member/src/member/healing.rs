@@ -210,7 +210,7 @@ impl Member {
     /// Sends a snapshot of the state after entry `above` or a later one: the newest, or the next.
     pub(super) fn send_state(&mut self, peer: NodeId, above: Index) {
         if self.snapshots.newest_index().is_some_and(|newest| newest >= above) {
-            self.effects.send_snapshot.push(peer);
+            self.send_snapshot(peer);
         } else {
             self.healing.wanted_by.insert(peer, above);
             self.snapshots.order_now();
@@ -227,8 +227,8 @@ impl Member {
             return;
         }
         let newest = self.snapshots.newest_index().unwrap_or_default();
-        let ready = self.healing.wanted_by.extract_if(.., |_, above| *above <= newest);
-        self.effects.send_snapshot.extend(ready.map(|(peer, _)| peer));
+        let ready: Vec<_> = self.healing.wanted_by.extract_if(.., |_, above| *above <= newest).collect();
+        ready.into_iter().for_each(|(peer, _)| self.send_snapshot(peer));
     }
 
     /// A state came that is to take the place of this member's own. Gives the one that is of no use any more, if there is one.

@@ -91,6 +91,11 @@ impl MembershipState {
         self.members.clone()
     }
 
+    /// The ensemble's number, for certain; 0 before it has one.
+    pub(super) fn ensemble_id(&self) -> u64 {
+        self.members.ensemble_id
+    }
+
     /// The membership that is certain.
     pub(super) fn applied(&self) -> &Membership {
         &self.applied
@@ -226,7 +231,8 @@ impl Member {
         self.membership.found_at = now.nanoseconds.saturating_add(self.options.pacing().heartbeat);
         let tag = self.new_tag();
         let identity = beginning::number(self.membership.roster.identity, self.random.next());
-        self.raft.step(Input::Reconfigure(tag, founded(self.raft.membership(), identity)));
+        let membership = self.at_first_level(founded(self.raft.membership(), identity));
+        self.raft.step(Input::Reconfigure(tag, membership));
     }
 
     /// Says what this member's configuration tells of it, if the ensemble knows it otherwise: addresses change when
@@ -284,7 +290,7 @@ impl Member {
         core.ballot == Ballot::default() && core.last == LogId::default() && core.missing.is_none()
     }
 
-    /// A peer looks for a new member with this member's id. Only an empty folder can become that member's.
+    /// A peer looks for a new member at this member's address. Only an empty folder can become that member's.
     pub(super) fn numbered(&mut self, number: NodeId) {
         if self.is_blank() && self.effects.numbered.is_none() {
             let text = format!("the ensemble assigned member number {}: restarting with it", number.0);

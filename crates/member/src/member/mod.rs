@@ -9,6 +9,8 @@ mod archiving;
 mod asking;
 mod at_rest;
 mod backlog;
+mod bootstrap;
+mod catch_up;
 mod checkpoints;
 mod consensus;
 #[cfg(debug_assertions)]
@@ -49,6 +51,8 @@ pub use self::archiving::Archived;
 use self::asking::Asking;
 use self::at_rest::AtRest;
 pub use self::at_rest::Rot;
+use self::bootstrap::Bootstrap;
+use self::catch_up::CatchUp;
 pub use self::consensus::apply_batch;
 use self::digests::Digests;
 pub use self::event::{Answer, Event, Greeter, MemberEffects, Peers, Published, RequestTag, SnapshotOrder};
@@ -98,6 +102,8 @@ pub struct Member {
     written: Ticket,
     last_ticket: Ticket,
     membership: MembershipState,
+    bootstrap: Bootstrap,
+    catch_up: CatchUp,
     releases: Releases,
     snapshots: SnapshotPlan,
     log_memory: LogMemory,
@@ -194,6 +200,8 @@ impl Member {
             written: Ticket::NONE,
             last_ticket: Ticket::NONE,
             membership,
+            bootstrap: Bootstrap::new(now, &options.limits),
+            catch_up: CatchUp::default(),
             releases,
             snapshots,
             log_memory: LogMemory::default(),
@@ -274,17 +282,10 @@ impl Member {
             Event::Tick => self.tick(now),
             Event::Peer { from, message } => self.received(now, from, message),
             Event::Introduced { peer, release } => self.releases.met(peer, release),
-            Event::Connected(peer) => {
-                self.status_due = true;
-                self.connected.insert(peer);
-                self.story.connected(peer);
-                self.raft.step(Input::Connected(peer));
-                self.tell_of_space(peer);
-            }
-            Event::ConnectionLost(peer) => {
-                self.releases.lost(peer);
-                self.connection_lost(peer);
-            }
+            Event::Surveyed { peer, has_data } => self.surveyed(peer, has_data),
+            Event::RefusedBy { peer, why } => self.refused_by(peer, why),
+            Event::Connected(peer) => self.connection_made(peer),
+            Event::ConnectionLost(peer) => self.connection_lost(peer),
             Event::Written(ticket) => {
                 self.written = ticket;
                 self.story.written(ticket);
@@ -309,7 +310,7 @@ impl Member {
             Event::SnapshotFailed { why } => self.snapshot_failed(now, &why),
             Event::Decayed => self.decayed(now),
             Event::SnapshotReceived { meta, state } => self.snapshot_received(now, meta, *state),
-            Event::SnapshotSent { to, at, delivered } => self.raft.step(Input::SnapshotSent { to, at, delivered }),
+            Event::SnapshotSent { to, at, delivered } => self.snapshot_sent(to, at, delivered),
             Event::Change { tag, change } => self.post(now, tag, StreamId::NONE, Question::Change(change)),
             Event::FinishUpgrade { tag } => self.post(now, tag, StreamId::NONE, Question::FinishUpgrade),
             Event::Lead { tag, to } => self.post(now, tag, StreamId::NONE, Question::Lead { to }),
@@ -322,7 +323,7 @@ impl Member {
             #[cfg(debug_assertions)]
             Event::Damage(how) => self.damage_some_row(how),
             Event::DamageFound { what } => self.story.note(DiaryKind::Damage, what),
-            Event::Transfer { peer, sending, step } => self.transfer(peer, sending, step),
+            Event::Transfer { peer, sending, step } => self.transfer(now, peer, sending, step),
             Event::RotFound(rot) => self.rot_found(rot),
             Event::Archived(archived) => self.archived(now, archived),
             Event::RotGone { file } => self.rot_gone(&file),
@@ -430,6 +431,10 @@ impl Member {
     }
 
     fn post(&mut self, now: Now, tag: RequestTag, stream: StreamId, question: Question) {
+        // The leader alone answers for leases, so this member's state does not matter to them.
+        if self.is_far_behind() && !matches!(question, Question::Lease { .. }) {
+            return self.asking.refuse(tag, stream, Reason::Behind);
+        }
         self.asking.post(now.nanoseconds, tag, stream, question);
     }
 
@@ -446,8 +451,8 @@ impl Member {
         while let Some(edge) = self.pacer.due(now.nanoseconds) {
             // A leader asks itself for a majority at that time, and gives up a successor that does not take over.
             let campaigns = edge == Edge::ElectionDue && self.standing.role != Role::Leader;
-            let passes =
-                campaigns && (self.membership.waits() || self.healing.lets_pass() || self.lets_others_campaign());
+            let waits = self.membership.waits() || self.delays_bootstrap();
+            let passes = campaigns && (waits || self.healing.lets_pass() || self.lets_others_campaign());
             if !passes {
                 self.raft.step(edge.into());
             }
@@ -461,11 +466,23 @@ impl Member {
             self.ask_for_state(now);
             self.mind_space(now);
             self.mind_log_memory();
+            self.mind_bootstrap(now);
+            self.mind_catch_up(now);
         }
+    }
+
+    fn connection_made(&mut self, peer: NodeId) {
+        self.status_due = true;
+        self.connected.insert(peer);
+        self.bootstrap.connected(peer);
+        self.story.connected(peer);
+        self.raft.step(Input::Connected(peer));
+        self.tell_of_space(peer);
     }
 
     fn connection_lost(&mut self, peer: NodeId) {
         self.status_due = true;
+        self.releases.lost(peer);
         self.connected.remove(&peer);
         self.forget_space_of(peer);
         self.story.lost(peer);

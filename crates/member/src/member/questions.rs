@@ -22,6 +22,7 @@ impl Member {
         self.mind_stall_of(now, from);
         match message {
             PeerMessage::Raft(_) if self.membership.waits() => {}
+            PeerMessage::Raft(envelope) if self.is_early_bootstrap(&envelope.message) => {}
             // Who speaks is known by the connection, and not by what is said.
             PeerMessage::Raft(envelope) => self.raft.step(Input::Received(Envelope { from, ..envelope })),
             PeerMessage::Ask { number, term, question } => {

@@ -2,7 +2,7 @@
 //!
 //! A snapshot is due when so many bytes of the log were applied since the last one. The log is kept back to the snapshot before
 //! the newest, so that a slow follower can still be served from the log, and a start can fall back to the older
-//! snapshot if the newest is damaged.
+//! snapshot if the newest is damaged. A member that catches up can keep it longer: see `catch_up`.
 
 use raft::{Body, Index, Input, Recovered, SnapshotMeta};
 use state::State;
@@ -115,7 +115,8 @@ impl Member {
         let Some(meta) = self.raft.meta_at(self.applied) else { return };
         if let Some(newest) = plan.newest.as_ref().filter(|newest| newest.last.index >= meta.last.index) {
             if std::mem::take(&mut plan.letting_go) {
-                self.raft.step(Input::Compact(newest.clone()));
+                let newest = newest.clone();
+                self.compact_now(newest);
             }
             return;
         }
@@ -132,9 +133,10 @@ impl Member {
         self.story.note(DiaryKind::Snapshot, format!("has written a snapshot of {}", place(meta.last)));
         self.snapshots.under_way = false;
         let before = self.snapshots.newest.replace(meta.clone());
-        let keep_behind = if std::mem::take(&mut self.snapshots.letting_go) { Some(meta) } else { before };
-        if let Some(covered) = keep_behind {
-            self.raft.step(Input::Compact(covered));
+        if std::mem::take(&mut self.snapshots.letting_go) {
+            self.compact_now(meta);
+        } else if let Some(covered) = before {
+            self.compact_when_unneeded(covered);
         }
         self.send_wanted_states();
     }

@@ -20,6 +20,7 @@ impl Member {
         let diverged = self.healing.is_under_way();
         let leader = self.leader_in_reach(diverged);
         let reaches_leader = leader.is_some_and(|leader| leads || self.connected.contains(&leader));
+        let serves = reaches_leader && !self.is_far_behind();
         let certain = self.membership.members();
         let mut known: Vec<&MemberAddress> = certain.list.iter().map(|entry| &entry.address).collect();
         if known.is_empty() {
@@ -64,8 +65,9 @@ impl Member {
             shortage: self.space.status(),
             diverged,
             election_allowance_milliseconds: self.stalls.allowance_milliseconds(self.options.pacing()),
-            can_read: reaches_leader,
-            can_commit: reaches_leader && self.disks_can_commit(),
+            obstacle: if reaches_leader { None } else { self.obstacle() },
+            can_read: serves,
+            can_commit: serves && self.disks_can_commit(),
             expired: self.expired.clone(),
             counters: Counters {
                 healed: self.healing.healed(),

@@ -1,12 +1,11 @@
-//! Which snapshots are on their way from and to this member, and how far they are: for people alone. It may not know
-//! connections.
+//! Which snapshots are on their way from and to this member, and how far they are. It may not know connections.
 
 use std::collections::BTreeMap;
 
 use raft::NodeId;
 
 use super::Member;
-use crate::{DiaryKind, TransferStatus};
+use crate::{DiaryKind, Now, TransferStatus};
 
 /// What became of a snapshot on its way.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,8 +44,11 @@ pub enum TransferStep {
 pub(super) type Transfers = BTreeMap<(NodeId, bool), TransferStatus>;
 
 impl Member {
-    pub(super) fn transfer(&mut self, peer: NodeId, sending: bool, step: TransferStep) {
+    pub(super) fn transfer(&mut self, now: Now, peer: NodeId, sending: bool, step: TransferStep) {
         self.status_due = true;
+        if !sending {
+            self.snapshot_arrives(now, &step);
+        }
         let name = self.story.name(peer);
         let way = if sending { format!("to {name}") } else { format!("from {name}") };
         let new = |bytes, total| TransferStatus { peer, sending, bytes, total, resumed: 0 };

@@ -3,11 +3,11 @@
 //!
 //! A leader raises the level when people end an upgrade, when a client needs a table that is not in use yet, or when all members
 //! have understood the next level for [`Limits::upgrade_settle`](crate::Limits::upgrade_settle). Until then, each member can go
-//! back to the release before.
+//! back to the release before. A new ensemble has nothing to go back to, so it begins at the highest level of its founders.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use raft::{Input, NodeId, Tag};
+use raft::{Input, Membership, NodeId, Tag};
 use state::TableId;
 
 use super::Member;
@@ -33,6 +33,8 @@ pub(super) struct Releases {
     /// When this leader compares the releases of all members next, in nanoseconds. A request that needs a new table does not wait
     /// for that.
     compare_at: u64,
+    /// This member founded the ensemble before it knew the releases of all founders.
+    awaits_founders: bool,
 }
 
 /// Whether a protocol's requests can be decided.
@@ -55,6 +57,7 @@ impl Releases {
             ready_since: None,
             rise_at: 0,
             compare_at: 0,
+            awaits_founders: false,
         }
     }
 
@@ -120,6 +123,19 @@ impl Member {
         }
         // Tables come into use with the first request that needs them: until then, a release without them can be used again.
         Ok(Level { tables: self.level().tables.clone(), version: common.version })
+    }
+
+    /// The membership of a new ensemble, at the level that all founders understand. If one of them is not connected, the level
+    /// rises when it is.
+    pub(super) fn at_first_level(&mut self, founded: Membership) -> Membership {
+        let common = self.common_level();
+        self.releases.awaits_founders = common.is_err();
+        let Roster { level, version, .. } = Roster::of(&founded);
+        let Some(common) = common.ok().filter(|common| common.version > level.version) else { return founded };
+        let level = Level { version: common.version, ..level };
+        let raised = Roster::raised(&founded, &level, |id| Some(self.release_of(id)?.0));
+        // Both are one change.
+        Membership { notes: Roster { version, ..Roster::of(&raised) }.encode(), ..raised }
     }
 
     /// Whether this member's program understands the ensemble that its log tells of. To be asked before it says a word.
@@ -190,10 +206,11 @@ impl Member {
         let is_higher = common.version > level.version;
         if !is_higher {
             self.releases.ready_since = None;
+            self.releases.awaits_founders = false;
         }
         let since = *self.releases.ready_since.get_or_insert(now.nanoseconds);
         let settle = u64::try_from(self.options.limits.upgrade_settle.as_nanos()).unwrap_or(u64::MAX);
-        let has_settled = now.nanoseconds >= since.saturating_add(settle);
+        let has_settled = self.releases.awaits_founders || now.nanoseconds >= since.saturating_add(settle);
         if wanted.is_empty() && !(is_higher && has_settled) {
             return;
         }

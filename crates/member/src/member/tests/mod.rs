@@ -2,6 +2,8 @@
 //! at once. For what a member decides; what goes wrong between members is the simulator's.
 
 mod at_rest;
+mod bootstrap;
+mod catch_up;
 mod discarding;
 mod gathering;
 mod healing;
@@ -195,6 +197,8 @@ struct Ensemble {
     still: BTreeMap<NodeId, Vec<Event>>,
     /// No snapshot can be written there.
     unsaved: BTreeSet<NodeId>,
+    /// While this is set, snapshots stay on their way: what happens when they arrive.
+    in_transit: Option<Vec<(NodeId, Event)>>,
 }
 
 impl Seat {
@@ -222,6 +226,25 @@ impl Ensemble {
 
     /// The same with these times.
     fn timed(members: u64, limits: Limits, timing: Timing) -> Ensemble {
+        let mut ensemble = Ensemble::apart(members, limits, timing);
+        let ids: Vec<NodeId> = ensemble.seats.keys().copied().collect();
+        ensemble.connect(&ids);
+        ensemble.pass(timing.election_max * 5);
+        ensemble.leader();
+        ensemble
+    }
+
+    /// Each of these members learns of its connection with each other one.
+    fn connect(&mut self, ids: &[NodeId]) {
+        for &one in ids {
+            for &other in ids.iter().filter(|other| **other != one) {
+                self.step(one, Event::Connected(other));
+            }
+        }
+    }
+
+    /// So many members with empty disks, which have just started.
+    fn apart(members: u64, limits: Limits, timing: Timing) -> Ensemble {
         let now = Now { nanoseconds: 1, unix_milliseconds: 1_700_000_000_000 };
         let addresses: Vec<MemberAddress> = (1..=members)
             .map(|id| MemberAddress {
@@ -259,7 +282,7 @@ impl Ensemble {
             }
         };
         let seats: BTreeMap<NodeId, Seat> = (1..=members).map(|id| (NodeId(id), seat(NodeId(id)))).collect();
-        let mut ensemble = Ensemble {
+        Ensemble {
             seats,
             now,
             answers: BTreeMap::new(),
@@ -268,16 +291,8 @@ impl Ensemble {
             waiting: BTreeSet::new(),
             still: BTreeMap::new(),
             unsaved: BTreeSet::new(),
-        };
-        let ids: Vec<NodeId> = ensemble.seats.keys().copied().collect();
-        for &one in &ids {
-            for &other in ids.iter().filter(|other| **other != one) {
-                ensemble.step(one, Event::Connected(other));
-            }
+            in_transit: None,
         }
-        ensemble.pass(timing.election_max * 5);
-        ensemble.leader();
-        ensemble
     }
 
     /// All processes end, and are started again with their logs, which nobody has shortened, and without a state.
@@ -368,8 +383,8 @@ impl Ensemble {
                 let at = sent.as_ref().map_or_else(Default::default, |(meta, _)| meta.last);
                 let delivered = sent.is_some();
                 let received = |(meta, state)| (to, Event::SnapshotReceived { meta, state: Box::new(state) });
-                events.extend(sent.map(received));
-                events.push((id, Event::SnapshotSent { to, at, delivered }));
+                let arrival = sent.map(received).into_iter().chain([(id, Event::SnapshotSent { to, at, delivered })]);
+                self.in_transit.as_mut().unwrap_or(&mut events).extend(arrival);
             }
             seat.published = effects.publish.or(seat.published.take());
             seat.status = effects.status.or(seat.status.take());

@@ -30,8 +30,8 @@ fn a_start_with_a_long_log_writes_no_state_down_before_it_has_one() {
             member.step(ensemble.now, Event::Written(write.ticket));
         }
         if let Some(order) = effects.save_snapshot {
-            assert_eq!((order.meta.last.index, order.state.hash()), (member.applied, member.committed.hash()));
-            assert!(order.meta.last.index > Index(20));
+            assert_eq!(order.state.hash(), member.committed.hash());
+            assert!((Index(21)..=member.applied).contains(&order.meta.last.index));
             return;
         }
     }

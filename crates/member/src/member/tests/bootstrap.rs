@@ -1,0 +1,106 @@
+//! When members with empty disks bootstrap an ensemble, and at which level.
+
+use std::time::Duration;
+
+use raft::NodeId;
+
+use super::upgrade::introduce;
+use super::{Ask, Ensemble, Event, Limits, Timing};
+use crate::release::{FIRST_VERSION, NEWEST_VERSION};
+
+const WAIT: Duration = Duration::from_secs(5);
+const ALL: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
+
+/// Three members with empty disks, of which the third has not started.
+fn two_of_three(bootstrap_requires_all: bool) -> Ensemble {
+    let limits = Limits { bootstrap_wait: WAIT, bootstrap_requires_all, ..Limits::default() };
+    let mut ensemble = Ensemble::apart(3, limits, Timing::default());
+    ensemble.away.push(ALL[2]);
+    ensemble.connect(&ALL[..2]);
+    ensemble
+}
+
+fn has_leader(ensemble: &Ensemble) -> bool {
+    ensemble.seats.values().any(|seat| seat.member.leading.is_some())
+}
+
+fn obstacle(ensemble: &Ensemble, id: NodeId) -> String {
+    ensemble.seat(id).member.status().obstacle.unwrap_or_default()
+}
+
+#[test]
+fn a_majority_bootstraps_once_the_others_were_silent_for_long_enough() {
+    let mut ensemble = two_of_three(false);
+    ensemble.pass(WAIT - Duration::from_millis(100));
+    assert!(!has_leader(&ensemble));
+    assert_eq!(obstacle(&ensemble, ALL[0]), "the bootstrap of a new ensemble waits for m3 (bootstrap.wait)");
+    ensemble.pass(WAIT);
+    assert!(has_leader(&ensemble));
+    assert_eq!(obstacle(&ensemble, ALL[0]), "");
+}
+
+#[test]
+fn a_bootstrap_that_requires_all_members_waits_for_the_last() {
+    let mut ensemble = two_of_three(true);
+    ensemble.pass(WAIT * 10);
+    assert!(!has_leader(&ensemble));
+    assert!(obstacle(&ensemble, ALL[1]).ends_with("waits for m3 (bootstrap.require_all)"));
+    ensemble.cut(ALL[2], false);
+    ensemble.pass(WAIT);
+    assert!(has_leader(&ensemble));
+}
+
+#[test]
+fn one_member_that_has_heard_of_data_is_enough_to_prevent_a_second_ensemble() {
+    for informed in &ALL[..2] {
+        let mut ensemble = two_of_three(false);
+        ensemble.step(*informed, Event::Surveyed { peer: ALL[2], has_data: true });
+        ensemble.pass(WAIT * 10);
+        assert!(!has_leader(&ensemble), "{informed} neither campaigns nor votes");
+        assert!(obstacle(&ensemble, *informed).ends_with("the existing ensemble of m3"));
+        ensemble.step(*informed, Event::RefusedBy { peer: ALL[2], why: "its disk was lost".into() });
+        assert_eq!(obstacle(&ensemble, *informed), "m3 refuses this member: its disk was lost");
+        // The third member's disk is emptied as well.
+        ensemble.step(*informed, Event::Surveyed { peer: ALL[2], has_data: false });
+        ensemble.pass(WAIT);
+        assert!(has_leader(&ensemble));
+    }
+}
+
+#[test]
+fn a_founder_that_starts_late_votes_for_a_member_with_data() {
+    let mut ensemble = two_of_three(false);
+    ensemble.pass(WAIT * 2);
+    let leader = ensemble.leader();
+    ensemble.done(leader, &Ask::Put(b"key", 8));
+    let survivor = if leader == ALL[0] { ALL[1] } else { ALL[0] };
+    ensemble.cut(leader, true);
+    ensemble.step(ALL[2], Event::Surveyed { peer: survivor, has_data: true });
+    ensemble.cut(ALL[2], false);
+    ensemble.pass(WAIT);
+    assert_eq!(ensemble.leader(), survivor);
+    assert_eq!(ensemble.seat(ALL[2]).member.committed.hash(), ensemble.seat(survivor).member.committed.hash());
+}
+
+#[test]
+fn a_new_ensemble_begins_at_the_level_of_its_founders() {
+    let levels = |ensemble: &Ensemble| ALL.map(|id| ensemble.seat(id).member.level().version);
+    for (old, level) in [(None, NEWEST_VERSION), (Some(ALL[0]), FIRST_VERSION)] {
+        let mut ensemble = Ensemble::apart(3, Limits::default(), Timing::default());
+        introduce(&mut ensemble, old);
+        // The simulated old member does not lead, for it would decide as a new one.
+        ensemble.step(ALL[0], Event::Surveyed { peer: ALL[1], has_data: true });
+        ensemble.connect(&ALL);
+        ensemble.pass(WAIT);
+        assert_eq!(levels(&ensemble), [level; 3]);
+        assert_eq!(ensemble.seat(ALL[1]).member.membership.members().version, 1, "by one change");
+    }
+
+    let mut ensemble = two_of_three(false);
+    introduce(&mut ensemble, None);
+    ensemble.pass(WAIT * 2);
+    assert_eq!(levels(&ensemble), [FIRST_VERSION; 3], "the third founder may be older");
+    ensemble.cut(ALL[2], false);
+    ensemble.pass(WAIT);
+    assert_eq!(levels(&ensemble), [NEWEST_VERSION; 3]);
+}
