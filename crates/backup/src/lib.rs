@@ -40,7 +40,7 @@ pub async fn start(
 ) -> Result<Running, StartError> {
     let Some(backup) = backup else { return node::start(options, protocols).await };
     let (queue, entries) = node::applied_queue();
-    let own = options.id;
+    let own = options.clone().numbered().id;
     let mut running = node::start_with(options, protocols, Some(queue)).await?;
     running.stops_with(archive::Keeper::start(own, backup, entries, running.handle()).map_err(StartError::Thread)?);
     Ok(running)

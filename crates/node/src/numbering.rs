@@ -19,19 +19,21 @@ pub enum NumberError {
 }
 
 impl Options {
-    /// The same options with the number that the data folder holds, if that is not the id.
+    /// The same options with the number that the data folder holds, if that is not the id. A member that joined may have got another
+    /// id than its configuration says.
     #[must_use]
     pub fn numbered(self) -> Options {
         let folder = Folder::inspect(&self.data.join(LOG_FOLDER)).ok();
         // What is wrong with a folder is said when it is opened.
         let identity = folder.and_then(|mut folder| read_identity(&mut folder).ok().flatten());
         match identity.map(|identity| NodeId(identity.member)) {
-            Some(number) if number != self.id && id_of(number) == self.id.0 => self.with_number(number),
+            Some(number) if number > self.id && (self.join || id_of(number) == self.id.0) => self.with_number(number),
             _ => self,
         }
     }
 
     fn with_number(mut self, number: NodeId) -> Options {
+        self.members.retain(|member| member.id == self.id || member.id != number);
         for own in self.members.iter_mut().filter(|member| member.id == self.id) {
             own.id = number;
         }

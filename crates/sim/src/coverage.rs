@@ -42,6 +42,7 @@ const ESSENTIAL: &[&str] = &[
     "entries overwritten",
     "leases expired",
     "log failures",
+    "messages that waited for the way back",
     "reads answered",
     "registers found linearizable by search",
     "requests acknowledged",

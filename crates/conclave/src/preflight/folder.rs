@@ -34,8 +34,8 @@ pub(super) fn check(configuration: &Configuration) -> Vec<Finding> {
         );
         return vec![Finding::error(Check::Folder, message)];
     }
-    let own = configuration.own();
-    let own = Owner { ensemble: configuration.ensemble.clone(), id: own.id, name: own.name.clone() };
+    let (own, id) = (configuration.own(), id_of(configuration.node_options().numbered().id));
+    let own = Owner { ensemble: configuration.ensemble.clone(), id, name: own.name.clone() };
     let belongs = read(&log.join("identity")).map(|text| judge_owner(&data, text.as_deref().and_then(owner), &own));
     let used = holder(&log.join("lock")).map(|process| process.map(|process| judge_lock(&data, &process)));
     [belongs, used]

@@ -43,6 +43,8 @@ pub(super) struct Peer {
     standing: Mutex<Connections>,
     /// Counts the times that the connections were closed; every lane watches it.
     pub(super) generation: watch::Sender<u64>,
+    /// Whether all four connections stand, and the member was told so. Changes under the lock of `standing`.
+    pub(super) connected: watch::Sender<bool>,
     /// It dials, so it is there to be dialled: no lane need wait for its next attempt.
     pub(super) there: Notify,
 }
@@ -51,7 +53,6 @@ pub(super) struct Peer {
 #[derive(Default)]
 pub(super) struct Connections {
     pub(super) standing: BTreeSet<(Lane, Direction)>,
-    pub(super) connected: bool,
     /// What the peer understands, as it said last.
     pub(super) release: Option<Release>,
 }
@@ -121,12 +122,24 @@ impl Peer {
             lanes: LANES.map(|lane| (lane, Outbox::default())).into(),
             standing: Mutex::default(),
             generation: watch::Sender::new(0),
+            connected: watch::Sender::new(false),
             there: Notify::new(),
         }
     }
 
     pub(super) fn address(&self) -> Arc<MemberAddress> {
         self.address.load_full()
+    }
+
+    /// The peer is dialled where it says it is, until the ensemble's log tells.
+    pub(super) fn locate(&self, handshake: &Handshake) {
+        let (name, peer) = (handshake.name.clone(), handshake.address.clone());
+        self.address.store(Arc::new(MemberAddress { name, peer, ..(*self.address()).clone() }));
+    }
+
+    pub(super) async fn until_connected(&self) {
+        // The sender lives as long as this peer.
+        let _ = self.connected.subscribe().wait_for(|connected| *connected).await;
     }
 
     pub(super) fn tasks(&self) -> MutexGuard<'_, Vec<AbortHandle>> {

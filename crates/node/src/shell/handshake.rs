@@ -17,6 +17,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 use bytes::Bytes;
+use member::beginning::is_mark;
 use member::codec::{Reader, Writer};
 use member::release::{FIRST_VERSION, Release};
 use raft::{Lane, NodeId};
@@ -41,6 +42,9 @@ const REFUSED: u8 = 1;
 const REMOVED: u8 = 2;
 const TO_NEWEST: u8 = 16;
 const TEXT_MAX: usize = 512;
+
+/// How every release begins the refusal of a member that it knows with another data folder.
+pub(super) const OTHER_FOLDER: &str = "data folder of member";
 
 /// How requests of HTTP begin: probes and tools of other systems look for pages on the ports of members.
 const HTTP: [[u8; 4]; 6] = [*b"GET ", *b"HEAD", *b"POST", *b"PUT ", *b"DELE", *b"OPTI"];
@@ -125,7 +129,7 @@ pub(super) enum HandshakeError {
     )]
     OtherBeginning(NodeId),
     #[error(
-        "data folder of member {} changed: {why}. If its disk was lost, remove the member and add it again with an empty data \
+        "{OTHER_FOLDER} {} changed: {why}. If its disk was lost, remove the member and add it again with an empty data \
          folder",
         id_of(*from)
     )]
@@ -142,9 +146,16 @@ pub(super) enum HandshakeError {
 }
 
 impl Handshake {
-    /// Whether the dialler looks for a newer member with this member's id, in an ensemble that exists.
-    pub(super) fn gives_number_to(&self, own: NodeId) -> bool {
-        self.to > own && id_of(self.to) == id_of(own) && self.ensemble_id != 0
+    /// Whether the dialler looks for a newer member at this member's address, in an ensemble that exists. That member has this
+    /// member's id, unless this one takes `any_id`.
+    pub(super) fn gives_number_to(&self, own: NodeId, any_id: bool) -> bool {
+        let is_meant = id_of(self.to) == id_of(own) || (any_id && self.knows_ensemble());
+        self.to > own && is_meant && self.ensemble_id != 0
+    }
+
+    /// Whether the dialler belongs to an ensemble that exists.
+    pub(super) fn knows_ensemble(&self) -> bool {
+        self.ensemble_id != 0 && !is_mark(self.ensemble_id)
     }
 
     fn encode(&self, newest: bool) -> Vec<u8> {

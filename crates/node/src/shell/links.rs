@@ -4,6 +4,9 @@
 //! A peer is *connected* while all four stand. When one breaks, all four are closed and made anew: what was under
 //! way is lost as a whole, and the member hears of it as one event. Who the peers are, the member says, again whenever
 //! that changes.
+//!
+//! Invariant: **a message reaches the member only once the way back is open.** Both ends count their fourth connection at different
+//! times, and an answer without a way would be lost on a connection that stands.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -26,7 +29,7 @@ use tracing::{debug, info, warn};
 use super::acquaintance::Acquaintances;
 use super::channel::{self, Route};
 use super::circle::{Circle, Connections, Direction, LANES, Peer};
-use super::handshake::{Handshake, HandshakeError, Purpose, turn_away};
+use super::handshake::{Handshake, HandshakeError, OTHER_FOLDER, Purpose, turn_away};
 use super::outbox::Outbox;
 use super::transfer::Store;
 use crate::handle::Shared;
@@ -57,6 +60,8 @@ const FAREWELL: Duration = Duration::from_secs(1);
 pub(super) struct Links {
     own: MemberAddress,
     ensemble: String,
+    /// Whether this member was to be added to an ensemble that exists.
+    joins: bool,
     /// The number of this member's own data folder.
     folder: u64,
     /// What this member understands.
@@ -94,6 +99,7 @@ impl Links {
         Arc::new(Links {
             own,
             ensemble: options.ensemble.clone(),
+            joins: options.join,
             folder,
             release,
             encryption: options.encryption.clone(),
@@ -275,7 +281,7 @@ impl Links {
 
     /// Whether whoever greets is a peer of this member, or becomes one.
     fn admit(self: &Arc<Self>, handshake: Handshake) -> Result<(Arc<Peer>, Purpose), HandshakeError> {
-        if handshake.ensemble == self.ensemble && handshake.gives_number_to(self.own.id) {
+        if handshake.ensemble == self.ensemble && handshake.gives_number_to(self.own.id, self.is_unplaced()) {
             self.shared.inbox.post(Event::Numbered { number: handshake.to });
             return Err(HandshakeError::Numbered { own: self.own.id, number: handshake.to });
         }
@@ -289,6 +295,7 @@ impl Links {
         if handshake.from == self.own.id {
             return Err(HandshakeError::Itself(handshake.from));
         }
+        self.shared.inbox.post(Event::Surveyed { peer: handshake.from, has_data: handshake.knows_ensemble() });
         let own = self.circle.load().said.ensemble_id;
         if beginning::differ(own, handshake.ensemble_id) {
             return Err(HandshakeError::OtherBeginning(handshake.from));
@@ -313,10 +320,18 @@ impl Links {
             None => self.receive_newer(&handshake)?,
         };
         let mut acquaintances = self.acquaintances.lock().expect("no holder of the acquaintances panics");
-        match acquaintances.meet(handshake.from, handshake.folder) {
-            Ok(()) => Ok((peer, handshake.purpose)),
-            Err(why) => Err(HandshakeError::NotItself { from: handshake.from, why }),
+        let met = acquaintances.meet(handshake.from, handshake.folder);
+        met.map_err(|why| HandshakeError::NotItself { from: handshake.from, why })?;
+        if self.is_unplaced() && handshake.knows_ensemble() && peer.address().name != handshake.name {
+            // The configuration gives this ID to another member.
+            peer.locate(&handshake);
         }
+        Ok((peer, handshake.purpose))
+    }
+
+    /// Whether this member joins, and knows the IDs of the members by its configuration alone.
+    fn is_unplaced(&self) -> bool {
+        self.joins && self.circle.load().said.ensemble_id == 0
     }
 
     /// Somebody greets who is no peer: if it was added behind everything that this member has heard, it becomes one.
@@ -343,8 +358,12 @@ impl Links {
         let mut received = BytesMut::with_capacity(64 * 1024);
         let flow = self.shared.traffic.with(from);
         let stands = || *peer.generation.borrow() == generation;
+        let mut has_way_back = false;
         loop {
             while let Some(message) = decode_frame(&mut received, FRAME_MAX).map_err(io::Error::other)? {
+                if !std::mem::replace(&mut has_way_back, true) {
+                    timeout(SILENCE_MAX, peer.until_connected()).await?;
+                }
                 let weight = message.weight();
                 self.shared.inbox.post_peer(Event::Peer { from, message }, weight, stands).await;
             }
@@ -372,9 +391,7 @@ impl Links {
                     self.say(&peer, lane, stream, release).await;
                 }
                 Err(problem) => {
-                    if matches!(problem, HandshakeError::Expelled(_)) {
-                        self.shared.inbox.post(Event::Expelled { by: peer.id });
-                    }
+                    self.tell_of_refusal(peer.id, &problem);
                     let problem =
                         format!("cannot connect to member {} at {}: {problem}", peer.address().name, route.address);
                     if problem != last_problem && lane == Lane::Control {
@@ -386,6 +403,21 @@ impl Links {
             // Whoever is there is dialled at once, but not again and again.
             let _ = timeout(pause, peer.there.notified()).await;
             pause = (pause * 2).min(PAUSE_MAX);
+        }
+    }
+
+    /// Tells the member if a peer was reached and refused it.
+    fn tell_of_refusal(&self, peer: NodeId, problem: &HandshakeError) {
+        let inbox = &self.shared.inbox;
+        match problem {
+            HandshakeError::Expelled(_) => inbox.post(Event::Expelled { by: peer }),
+            HandshakeError::Refused(why) => {
+                if why.starts_with(OTHER_FOLDER) {
+                    inbox.post(Event::Surveyed { peer, has_data: true });
+                }
+                inbox.post(Event::RefusedBy { peer, why: why.clone() });
+            }
+            _ => {}
         }
     }
 
@@ -452,7 +484,7 @@ impl Links {
         if connections.release.as_ref().is_some_and(|release| level.check(release).is_err()) {
             // The level rose while it connected.
             self.close_all(&peer, &mut connections);
-        } else if connections.connected {
+        } else if *peer.connected.borrow() {
             peer.lanes.values().for_each(Outbox::open);
         }
     }
@@ -474,10 +506,10 @@ impl Links {
             connections.standing.insert((lane, direction));
         }
         attach();
-        if connections.standing.len() == LANES.len() * 2 && !connections.connected {
-            connections.connected = true;
+        if connections.standing.len() == LANES.len() * 2 && !*peer.connected.borrow() {
             self.shared.inbox.post(Event::Introduced { peer: peer.id, release: release.clone() });
             self.shared.inbox.post(Event::Connected(peer.id));
+            peer.connected.send_replace(true);
         }
         connections.release = Some(release);
         let changes = peer.generation.subscribe();
@@ -498,7 +530,8 @@ impl Links {
         peer.lanes.values().for_each(Outbox::close);
         // First this, then the news: nothing that a reader still has comes behind it.
         peer.generation.send_modify(|generation| *generation += 1);
-        if std::mem::take(connections).connected {
+        *connections = Connections::default();
+        if peer.connected.send_replace(false) {
             self.shared.traffic.with(peer.id).count_disconnected();
             self.shared.inbox.post(Event::ConnectionLost(peer.id));
         }

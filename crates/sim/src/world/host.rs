@@ -7,7 +7,7 @@ use std::sync::Arc;
 use log::memory::MemoryFile;
 use member::release::{FIRST_VERSION, NEWEST_VERSION, Release};
 use member::roster::Roster;
-use node::{DiskShortage, Event, Member, Peers, Published, RequestTag};
+use node::{DiskShortage, Event, Member, PeerMessage, Peers, Published, RequestTag};
 use node::{Hub, MemberOptions, NodeId, Options, Partial, Protocol, Receiving};
 use state::LeaseId;
 
@@ -90,6 +90,8 @@ pub(super) struct Process {
     pub(super) peers: Option<Peers>,
     /// The connections that it knows of.
     pub(super) links: BTreeMap<NodeId, u64>,
+    /// Messages that came on a connection that it does not know of yet, with the number of that connection.
+    pub(super) early: Vec<(NodeId, u64, PeerMessage)>,
     pub(super) waiting: BTreeMap<RequestTag, Waiter>,
     pub(super) next_tag: u64,
     pub(super) log_failed: bool,
@@ -236,6 +238,7 @@ impl World {
             published,
             peers: None,
             links: BTreeMap::new(),
+            early: Vec::new(),
             waiting: BTreeMap::new(),
             next_tag: 1,
             log_failed: false,

@@ -1,4 +1,6 @@
 //! Connections between processes, and the messages on them.
+//!
+//! The two ends learn of a connection at different times. Until an end knows of it, it can send nothing, and what arrives waits.
 
 use member::release::FIRST_VERSION;
 use node::{Event, Greeter};
@@ -12,10 +14,16 @@ use crate::disk::Death;
 use crate::invariants::Verdict;
 use crate::network::{Due, Pair, Sent, Way, pair};
 
+/// In so many of a hundred cases, an end learns of a connection up to so much later than the other.
+const LEARNS_LATE: (u64, u64) = (5, 200 * MILLISECOND);
+
 impl World {
     pub(super) fn send(&mut self, from: NodeId, to: NodeId, message: PeerMessage) -> Verdict {
         if self.is_traced() {
             self.note_of(from, || format!("to {to}: {message:?}").chars().take(200).collect());
+        }
+        if self.unknown_connection(from, to).is_some() {
+            return Ok(());
         }
         if self.network.standing(pair(from, to)).is_some() && self.corrupted_next.remove(&(from, to)) {
             return self.corrupt((from, to), &message);
@@ -43,8 +51,19 @@ impl World {
         }
     }
 
+    /// The number of the connection that stands between the two, if the process of `id` does not know of it yet.
+    fn unknown_connection(&self, id: NodeId, peer: NodeId) -> Option<u64> {
+        let process = self.hosts[&id].process.as_ref()?;
+        self.network.standing(pair(id, peer)).filter(|standing| process.links.get(&peer) != Some(standing))
+    }
+
     pub(super) fn arrive(&mut self, to: NodeId, from: NodeId, message: PeerMessage) {
-        if self.host(to).post(Event::Peer { from, message }) {
+        if let Some(generation) = self.unknown_connection(to, from)
+            && let Some(process) = &mut self.host(to).process
+        {
+            process.early.push((from, generation, message));
+            self.coverage.count("messages that waited for the way back");
+        } else if self.host(to).post(Event::Peer { from, message }) {
             self.wake(to);
         }
     }
@@ -80,7 +99,8 @@ impl World {
         let Some(generation) = connected else { return self.expect_attempt(pair) };
         self.coverage.count("connections made");
         for (id, peer) in [(pair.0, pair.1), (pair.1, pair.0)] {
-            let wait = self.chance.below(2 * MILLISECOND);
+            let longest = if self.chance.percent(LEARNS_LATE.0) { LEARNS_LATE.1 } else { 2 * MILLISECOND };
+            let wait = self.chance.below(longest);
             self.tell_of_connection(id, peer, generation, true, wait);
         }
     }
@@ -130,6 +150,8 @@ impl World {
         let host = self.host(id);
         let Some(process) = host.process.as_mut().filter(|_| host.life == life) else { return };
         let known = process.links.get(&peer).copied();
+        let early = process.early.extract_if(.., |(from, number, _)| *from == peer && *number == generation);
+        let early: Vec<Event> = early.map(|(from, _, message)| Event::Peer { from, message }).collect();
         if stands && standing == Some(generation) {
             // The peer dialled anew before the old connection was seen to break.
             if known.is_some() {
@@ -138,6 +160,7 @@ impl World {
             process.links.insert(peer, generation);
             process.inbox.push(Event::Introduced { peer, release });
             process.inbox.push(Event::Connected(peer));
+            process.inbox.extend(early);
             self.wake(id);
         } else if !stands && known == Some(generation) {
             process.links.remove(&peer);
