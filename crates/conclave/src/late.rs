@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Error, bail};
 use node::{Handle, ProtocolId, View};
 use server::live::{Stage, standing};
-use server::{FrontEnd, OpenedFrontEnd, Opening, bind_each, told_to_stop};
+use server::{FrontEnd, OpenedFrontEnd, Opening, Pages, Work, bind_each, told_to_stop};
 use tokio::sync::watch::Receiver;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -75,7 +75,7 @@ async fn serve(
         }
         let mut is_told = false;
         loop {
-            match open(front_end, &configuration).await {
+            match open(front_end, &configuration).await.and_then(|opened| listen(opened, &member, &stop)) {
                 Ok(opened) => return opened,
                 // The system that was replaced may still have to be stopped.
                 Err(error) if !is_told => {
@@ -89,12 +89,20 @@ async fn serve(
     };
     tokio::select! {
         () = told_to_stop(stop.clone()) => {}
-        opened = opened => {
+        (pages, serving) = opened => {
             info!("the import is over: serving {} clients", front_end.title());
-            admin.add_pages(opened.pages());
-            opened.serve(member.clone(), stop.clone()).await;
+            admin.add_pages(pages);
+            serving.await;
         }
     }
+}
+
+fn listen(
+    opened: Box<dyn OpenedFrontEnd>,
+    member: &Handle,
+    stop: &Receiver<bool>,
+) -> anyhow::Result<(Pages, Work<'static, ()>)> {
+    Ok((opened.pages(), opened.serve(member.clone(), stop.clone())?))
 }
 
 async fn open(front_end: &dyn FrontEnd, configuration: &Configuration) -> anyhow::Result<Box<dyn OpenedFrontEnd>> {
@@ -103,7 +111,7 @@ async fn open(front_end: &dyn FrontEnd, configuration: &Configuration) -> anyhow
         settings: configuration.protocols.of(front_end),
         base: &configuration.base,
         data: &configuration.data_folder(),
-        listeners: bind_each(&listen).await?,
+        ports: bind_each(&listen).await?,
         encrypted_peers: configuration.peers_tls.certificate.is_some(),
     };
     front_end.open(opening).await.map_err(Error::from_boxed)

@@ -10,6 +10,7 @@ use server::{ListenError, Opening, bind, bind_each};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
+use tokio::time::timeout;
 use tracing::{info, warn};
 
 use crate::admin::Admin;
@@ -42,6 +43,12 @@ const DRAIN: Duration = Duration::from_secs(2);
 
 /// How long it waits for connections to the admin address to close after that.
 const FAREWELL: Duration = Duration::from_secs(3);
+
+/// How long a member that has read its log waits for a leader before it listens for clients without one.
+const LEADER_WITHIN: Duration = Duration::from_millis(500);
+
+/// How long a member with a leader may take to catch up before it listens for clients all the same: probes need the ports.
+const CAUGHT_UP_WITHIN: Duration = Duration::from_secs(5);
 
 /// What listens, in the order in which it ends.
 #[derive(Default)]
@@ -115,16 +122,17 @@ async fn end_at_a_signal(logging: Arc<Logging>) {
     std::process::exit(0);
 }
 
-/// Opens every port, then starts the member and all that listens.
+/// Binds every port, then starts the member and all that listens.
 ///
 /// Ports come first: a member that cannot be reached must not touch its data folder or stand for election. The admin
-/// address answers from the start, so that a probe can tell a long recovery from death.
+/// address answers from the start, so that a probe can tell a long recovery from death. The other ports refuse connections until
+/// the member can serve, so that clients go to another member.
 async fn start(
     configuration: &Configuration,
     servers: &mut Servers,
     told_to_stop: &watch::Receiver<bool>,
 ) -> anyhow::Result<node::Running> {
-    let admin_listener = bind(&configuration.listen_on(ADMIN).expect(REQUIRED)).await?;
+    let admin_listener = bind(&configuration.listen_on(ADMIN).expect(REQUIRED)).await?.listen()?;
     let mut served = Vec::new();
     for &front_end in FRONT_ENDS {
         if let Some(listen) =
@@ -137,12 +145,12 @@ async fn start(
     let encryption = configuration.encryption().context("peers.tls_*")?;
     let data = configuration.data_folder();
     let mut opened = Vec::new();
-    for (front_end, listeners) in served {
+    for (front_end, ports) in served {
         let opening = Opening {
             settings: configuration.protocols.of(front_end),
             base: &configuration.base,
             data: &data,
-            listeners,
+            ports,
             encrypted_peers: encryption.is_some(),
         };
         opened.push(front_end.open(opening).await.map_err(anyhow::Error::from_boxed)?);
@@ -158,7 +166,7 @@ async fn start(
     let options = node::Options { encryption, ..configuration.node_options() };
     backup::begin_at(configuration.first_revision, &options, &protocols)
         .with_context(|| format!("cannot apply first_revision to data folder {}", options.data.display()))?;
-    let member =
+    let mut member =
         backup::start(options, protocols, configuration.backup_options()).await.map_err(|error| match error {
             node::StartError::Listen { source, .. } => {
                 anyhow::Error::new(ListenError::new(&configuration.listen_on(PEER).expect(REQUIRED), source))
@@ -166,14 +174,22 @@ async fn start(
             other => other.into(),
         })?;
     let handle = member.handle();
-    if let Err(error) = late::start(configuration, &handle, &admin, told_to_stop, &mut servers.front_ends) {
+    tokio::select! {
+        () = until_ready(&handle) => {}
+        // The caller hears of it again.
+        _ = member.failed() => {}
+    }
+    let serving = late::start(configuration, &handle, &admin, told_to_stop, &mut servers.front_ends).and_then(|()| {
+        for opened in opened {
+            servers.front_ends.spawn(opened.serve(handle.clone(), told_to_stop.clone())?);
+        }
+        Ok(())
+    });
+    if let Err(error) = serving {
         member.stop().await;
         return Err(error);
     }
-    admin.attach(handle.clone());
-    for opened in opened {
-        servers.front_ends.spawn(opened.serve(handle.clone(), told_to_stop.clone()));
-    }
+    admin.attach(handle);
 
     let ports =
         ports().filter_map(|port| Some(format!("{} {}", port.name, configuration.listen_on(port.name)?.address)));
@@ -184,6 +200,15 @@ async fn start(
         "started"
     );
     Ok(member)
+}
+
+/// Waits until the member has caught up with its leader, unless that takes long.
+async fn until_ready(member: &node::Handle) {
+    let mut status = member.status_changes();
+    if timeout(LEADER_WITHIN, status.wait_for(|status| status.can_read)).await.is_ok() {
+        // The protocols refuse their clients for as long as it has not.
+        let _ = timeout(CAUGHT_UP_WITHIN, member.caught_up()).await;
+    }
 }
 
 /// Why a member has a port for peers, and an admin address.
@@ -204,5 +229,5 @@ async fn stop(member: node::Running, servers: Servers) {
 /// Waits for listeners to end by themselves. False if they take longer; then they are given up.
 async fn ended_within(patience: Duration, mut listeners: JoinSet<()>) -> bool {
     let ended = async { while listeners.join_next().await.is_some() {} };
-    tokio::time::timeout(patience, ended).await.is_ok()
+    timeout(patience, ended).await.is_ok()
 }

@@ -171,7 +171,7 @@ fn a_member_serves_and_stops_though_nobody_reads_its_log() {
 }
 
 #[test]
-fn a_member_that_still_starts_stops_at_once() {
+fn a_member_that_still_starts_refuses_connections_and_stops_at_once() {
     let mut solo = Solo::new();
     solo.sections = "\n[zookeeper]\nsasl_users = \"users\"\n".to_owned();
     let users = solo.folder.path().join("users");
@@ -184,6 +184,9 @@ fn a_member_that_still_starts_stops_at_once() {
         held = OpenOptions::new().write(true).custom_flags(without_waiting).open(&users).ok();
         held.is_some()
     });
+    for port in 0..3 {
+        assert_eq!(solo.connect(port).expect_err("it cannot serve yet").kind(), ErrorKind::ConnectionRefused);
+    }
     assert!(solo.stop().success());
 }
 

@@ -74,7 +74,7 @@ impl FrontEnd for CounterFrontEnd {
     fn open<'a>(&'a self, opening: Opening<'a>) -> Work<'a, Result<Box<dyn OpenedFrontEnd>, FrontEndError>> {
         Box::pin(async {
             let settings = opening.settings.values::<Settings>().clone();
-            Ok(Box::new(Service { listeners: opening.listeners, settings }) as Box<dyn OpenedFrontEnd>)
+            Ok(Box::new(Service { ports: opening.ports, settings }) as Box<dyn OpenedFrontEnd>)
         })
     }
 

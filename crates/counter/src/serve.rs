@@ -6,11 +6,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use node::{Delivery, Failure, Handle, Interest, Mailbox, StreamId, View};
 use server::{
-    AcceptOptions, Connection, ConnectionLimits, Incoming, OpenedFrontEnd, Places, Work, serve_connections,
-    told_to_stop,
+    AcceptOptions, Connection, ConnectionLimits, Incoming, ListenError, OpenedFrontEnd, Places, Port, Work,
+    has_state_for, listen_on, serve_connections, told_to_stop,
 };
 use tokio::io::{AsyncWriteExt as _, ReadHalf, WriteHalf, split};
-use tokio::net::TcpListener;
 use tokio::sync::watch::Receiver;
 use tokio_stream::StreamExt as _;
 use tokio_util::codec::{FramedRead, LinesCodec, LinesCodecError};
@@ -20,24 +19,25 @@ use crate::prepare::{PROTOCOL, TOTALS, addition, decode, total};
 
 /// The protocol with its ports open.
 pub(crate) struct Service {
-    pub(crate) listeners: Vec<TcpListener>,
+    pub(crate) ports: Vec<Port>,
     pub(crate) settings: Settings,
 }
 
 impl OpenedFrontEnd for Service {
-    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Work<'static, ()> {
-        let Service { listeners, settings } = *self;
+    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<Work<'static, ()>, ListenError> {
+        let Service { ports, settings } = *self;
         let limits = ConnectionLimits { connections: settings.connections, ..ConnectionLimits::default() };
         let options = AcceptOptions { places: Places::new(limits), ..AcceptOptions::default() };
         let stopping = shutdown.clone();
-        Box::pin(serve_connections(Incoming::new(listeners, options), shutdown, move |connection| {
-            let client = Client::new(connection, settings.clone(), member.clone());
-            let stopping = stopping.clone();
+        Ok(Box::pin(serve_connections(Incoming::new(listen_on(ports)?, options), shutdown, move |connection| {
+            let (settings, member, stopping) = (settings.clone(), member.clone(), stopping.clone());
             async move {
-                // An error is a lost connection, which the client notices.
-                let _ = client.serve(stopping).await;
+                if has_state_for(connection.client, &member, &stopping).await {
+                    // An error is a lost connection, which the client notices.
+                    let _ = Client::new(connection, settings, member).serve(stopping).await;
+                }
             }
-        }))
+        })))
     }
 }
 

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use conclave_counter::FRONT_END;
 use node::{Limits, MemberAddress, NodeId, Options, Protocol, Running, Status, Timing, start};
-use server::{FrontEnd as _, Opening};
+use server::{FrontEnd as _, Listen, Opening, bind};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
+use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
@@ -49,14 +49,13 @@ impl Member {
         let settings = FRONT_END.settings();
         let protocols: Vec<Arc<dyn Protocol>> =
             has_protocol.then(|| FRONT_END.protocol(&settings)).into_iter().collect();
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = listener.local_addr().unwrap().to_string();
-        let opening =
-            Opening { settings: &settings, base: data, data, listeners: vec![listener], encrypted_peers: false };
+        let port = bind(&Listen::at("127.0.0.1:0")).await.unwrap();
+        let address = port.local_addr().unwrap().to_string();
+        let opening = Opening { settings: &settings, base: data, data, ports: vec![port], encrypted_peers: false };
         let opened = FRONT_END.open(opening).await.unwrap();
         let running = start(options, protocols).await.unwrap();
         let shutdown = watch::Sender::new(false);
-        let served = tokio::spawn(opened.serve(running.handle(), shutdown.subscribe()));
+        let served = tokio::spawn(opened.serve(running.handle(), shutdown.subscribe()).unwrap());
         Member { running, address, shutdown, served }
     }
 

@@ -3,9 +3,11 @@
 use std::sync::Arc;
 
 use node::{Handle, Protocol};
-use server::{Ensemble, FrontEnd, FrontEndError, Listen, OpenedFrontEnd, Opening, ProtocolCommand, Work, bind};
+use server::{
+    Ensemble, FrontEnd, FrontEndError, Listen, ListenError, OpenedFrontEnd, Opening, Port, ProtocolCommand, Work, bind,
+    listen_on,
+};
 use settings::Section;
-use tokio::net::TcpListener;
 use tokio::sync::watch::Receiver;
 
 use crate::options::EtcdOptions;
@@ -79,7 +81,9 @@ impl FrontEnd for EtcdFrontEnd {
 /// The service with its ports, before the member runs.
 struct OpenedEtcd {
     service: EtcdService,
-    listeners: Vec<TcpListener>,
+    ports: Vec<Port>,
+    /// Those for probes and metrics alone.
+    pages: Vec<Port>,
 }
 
 async fn open(opening: Opening<'_>) -> Result<Box<dyn OpenedFrontEnd>, FrontEndError> {
@@ -89,12 +93,13 @@ async fn open(opening: Opening<'_>) -> Result<Box<dyn OpenedFrontEnd>, FrontEndE
         pages.push(bind(&Listen { address, key: "etcd.metrics_listen".to_owned() }).await?);
     }
     let options = EtcdOptions { encrypted_peers: opening.encrypted_peers, ..stated.clone() };
-    let service = EtcdService::new(options, opening.base)?.with_pages_on(pages);
-    Ok(Box::new(OpenedEtcd { service, listeners: opening.listeners }))
+    let service = EtcdService::new(options, opening.base)?;
+    Ok(Box::new(OpenedEtcd { service, ports: opening.ports, pages }))
 }
 
 impl OpenedFrontEnd for OpenedEtcd {
-    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Work<'static, ()> {
-        Box::pin(self.service.serve(self.listeners, member, shutdown))
+    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<Work<'static, ()>, ListenError> {
+        let service = self.service.with_pages_on(listen_on(self.pages)?);
+        Ok(Box::pin(service.serve(listen_on(self.ports)?, member, shutdown)))
     }
 }

@@ -243,6 +243,11 @@ pub(crate) fn status_of_question(failure: &Failure) -> Status {
     }
 }
 
+/// What a client is told that asks for a member's own state, which may be old. etcd gives no answer then, so it has no text for it.
+pub(crate) fn unconfirmed(code: Code, why: &node::Unconfirmed) -> Status {
+    Status::new(code, format!("conclave: {why}"))
+}
+
 /// What a client is told whose message is longer than may be: the code and the words of gRPC's own server, for the code that the
 /// reader of messages gives says in this API that a revision is compacted. `None` if that is not what a status says.
 pub(crate) fn too_long(status: &Status) -> Option<Status> {

@@ -64,7 +64,7 @@ impl FrontEnd for KafkaFrontEnd {
                 None => TlsMode::Off,
             };
             let users = settings.sasl_users.as_ref().map(|file| Users::read(&opening.base.join(file))).transpose()?;
-            Ok(Box::new(Service::new(opening.listeners, tls, settings, users)) as Box<dyn OpenedFrontEnd>)
+            Ok(Box::new(Service::new(opening.ports, tls, settings, users)) as Box<dyn OpenedFrontEnd>)
         })
     }
 

@@ -7,7 +7,7 @@ use std::io;
 use std::ops::Deref;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll};
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -83,6 +83,8 @@ pub(crate) struct Shared {
     pub(crate) limits: Limits,
     pub(crate) timings: Timings,
     pub(crate) traffic: Traffic,
+    /// See [`Handle::has_caught_up`].
+    pub(crate) caught_up: AtomicBool,
     diary: Shelf,
     next_tag: AtomicU64,
     next_stream: AtomicU64,
@@ -99,6 +101,7 @@ impl Shared {
             limits,
             timings: Timings::default(),
             traffic: Traffic::default(),
+            caught_up: AtomicBool::new(false),
             diary,
             next_tag: AtomicU64::new(1),
             // Leaders remember streams that ended badly for a while, beyond the restart of a member.
@@ -117,7 +120,7 @@ impl Shared {
 /// The door to the member. Cheap to clone; every front end and every connection has one.
 #[derive(Clone)]
 pub struct Handle {
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
 }
 
 impl Handle {
@@ -137,7 +140,8 @@ impl Handle {
         Handle { shared }
     }
 
-    /// The newest committed state this member has applied. Not a linearizable read: see [`Handle::barrier`].
+    /// The newest committed state this member has applied. Not a linearizable read: see [`Handle::barrier`]. After a start it is
+    /// older than what clients have seen, until [`Handle::has_caught_up`].
     #[must_use]
     pub fn view(&self) -> Arc<View> {
         self.shared.view.load_full()

@@ -9,6 +9,8 @@ mod hub;
 mod inspect;
 mod numbering;
 mod options;
+mod port;
+mod restart;
 mod shell;
 mod timings;
 mod traffic;
@@ -29,6 +31,8 @@ pub use member::{
 };
 pub use numbering::NumberError;
 pub use options::{Encryption, Options};
+pub use port::BoundPort;
+pub use restart::Unconfirmed;
 pub use shell::diary::read_diary;
 pub use shell::{Fatal, RecoveryError, Running, StartError, random, stand_back, start, start_with};
 // The half of the shell that knows files but no threads: the simulator runs it over disks in memory, and backups are made and

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use node::{Handle, Protocol};
-use server::{Ensemble, FrontEnd, FrontEndError, OpenedFrontEnd, Opening, Pages, TlsMode, Work};
+use server::{
+    Ensemble, FrontEnd, FrontEndError, ListenError, OpenedFrontEnd, Opening, Pages, Port, TlsMode, Work, listen_on,
+};
 use settings::Section;
 use tls::{Acceptor, TlsError};
-use tokio::net::TcpListener;
 use tokio::sync::watch::Receiver;
 
 use crate::pages::{Served, pages};
@@ -68,7 +69,7 @@ impl FrontEnd for RocketMqFrontEnd {
                 Some(acceptor) => TlsMode::Optional(acceptor),
                 None => TlsMode::Off,
             };
-            Ok(Box::new(OpenPorts { listeners: opening.listeners, settings, tls, served: Served::default() })
+            Ok(Box::new(OpenPorts { ports: opening.ports, settings, tls, served: Served::default() })
                 as Box<dyn OpenedFrontEnd>)
         })
     }
@@ -82,7 +83,7 @@ impl FrontEnd for RocketMqFrontEnd {
 
 /// The ports, before clients are served.
 struct OpenPorts {
-    listeners: Vec<TcpListener>,
+    ports: Vec<Port>,
     settings: RocketMqSettings,
     tls: TlsMode,
     served: Served,
@@ -93,10 +94,9 @@ impl OpenedFrontEnd for OpenPorts {
         pages(&self.served)
     }
 
-    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Work<'static, ()> {
-        Box::pin(async move {
-            let OpenPorts { listeners, settings, tls, served } = *self;
-            serve(listeners, settings, tls, member, shutdown, &served).await;
-        })
+    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<Work<'static, ()>, ListenError> {
+        let OpenPorts { ports, settings, tls, served } = *self;
+        let listeners = listen_on(ports)?;
+        Ok(Box::pin(async move { serve(listeners, settings, tls, member, shutdown, &served).await }))
     }
 }

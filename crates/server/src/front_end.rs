@@ -9,10 +9,9 @@ use std::sync::Arc;
 use axum::Router;
 use node::{Handle, Protocol};
 use settings::Section;
-use tokio::net::TcpListener;
 use tokio::sync::watch::Receiver;
 
-use crate::ProtocolCommand;
+use crate::{ListenError, Port, ProtocolCommand};
 
 /// Why a protocol cannot be served: a sentence that names the key or the file.
 pub type FrontEndError = Box<dyn Error + Send + Sync>;
@@ -53,7 +52,7 @@ pub trait FrontEnd: Send + Sync {
     /// What decides its requests. Every member has it, whether it serves clients of this protocol or not.
     fn protocol(&self, settings: &Section) -> Arc<dyn Protocol>;
 
-    /// Reads the files that the settings name and opens further ports. The member does not run yet, and nothing is served.
+    /// Reads the files that the settings name and binds further ports. The member does not run yet, and nothing is served.
     ///
     /// # Errors
     /// What cannot be read or opened. The member does not start then.
@@ -97,20 +96,24 @@ pub struct Opening<'a> {
     /// The member's data folder, for reports.
     pub data: &'a Path,
     /// The ports for its clients, at least one.
-    pub listeners: Vec<TcpListener>,
+    pub ports: Vec<Port>,
     /// Whether the members encrypt what they say to each other.
     pub encrypted_peers: bool,
 }
 
-/// A protocol whose ports are open, while the member starts.
+/// A protocol whose ports are bound, while the member starts.
 pub trait OpenedFrontEnd: Send {
     /// Pages of the admin address. They are asked for from now on, also before [`OpenedFrontEnd::serve`].
     fn pages(&self) -> Pages {
         Pages::default()
     }
 
-    /// Serves clients until `shutdown` becomes true. Then it takes no new requests, answers those under way, and ends.
-    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Work<'static, ()>;
+    /// Listens on its ports. The work serves clients until `shutdown` becomes true. Then it takes no new requests, answers those
+    /// under way, and ends. It shows no client the member's state before [`Handle::caught_up`].
+    ///
+    /// # Errors
+    /// A port cannot listen.
+    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<Work<'static, ()>, ListenError>;
 }
 
 /// Pages of a protocol on the admin address.

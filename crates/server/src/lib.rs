@@ -39,8 +39,8 @@ pub use front_end::{Ensemble, FrontEnd, FrontEndError, OpenedFrontEnd, Opening, 
 pub use import::{Import, ImportError, ImportedRows};
 pub use incoming::{AcceptOptions, Connection, Incoming, TlsMode};
 pub use limits::{ConnectionLimits, Place, Places, TooManyConnections};
-pub use listen::{Listen, ListenError, bind, bind_each};
+pub use listen::{Listen, ListenError, Port, bind, bind_each, listen_on};
 pub use metrics::MetricsPage;
-pub use serving::{is_stopping, serve_connections, told_to_stop, while_leading};
+pub use serving::{has_state_for, is_stopping, serve_connections, told_to_stop, while_leading};
 pub use sorting::Scratch;
 pub use tls_files::TlsFiles;

@@ -1,7 +1,9 @@
 //! Opening ports, with errors that say what to do. Knows no protocol.
 
 use std::io::ErrorKind;
+use std::net::SocketAddr;
 
+use node::BoundPort;
 use tokio::net::TcpListener;
 
 /// An address to bind, and the key that says so.
@@ -20,6 +22,14 @@ pub struct ListenError {
     address: String,
     key: String,
     source: std::io::Error,
+}
+
+impl<'a> Listen<'a> {
+    /// An address that no key of the configuration states, as in tests.
+    #[must_use]
+    pub fn at(address: &'a str) -> Listen<'a> {
+        Listen { address, key: "listen".to_owned() }
+    }
 }
 
 impl ListenError {
@@ -47,22 +57,58 @@ impl ListenError {
     }
 }
 
-/// Opens the port at each address of `listen`, at least one.
-///
-/// # Errors
-/// One of them cannot be opened.
-pub async fn bind_each(listen: &Listen<'_>) -> Result<Vec<TcpListener>, ListenError> {
-    let mut opened = Vec::new();
-    for address in listen.address.split(',').map(str::trim) {
-        opened.push(bind(&Listen { address, key: listen.key.clone() }).await?);
-    }
-    Ok(opened)
+/// A port for clients. It is taken while the member starts, and refuses connections until it listens.
+#[derive(Debug)]
+pub struct Port {
+    bound: BoundPort,
+    address: String,
+    key: String,
 }
 
-/// Opens the port at `listen`.
+impl Port {
+    /// The address that is bound.
+    ///
+    /// # Errors
+    /// The system does not tell it.
+    pub fn local_addr(&self) -> std::io::Result<SocketAddr> {
+        self.bound.local_addr()
+    }
+
+    /// Takes connections from now on.
+    ///
+    /// # Errors
+    /// The system refuses.
+    pub fn listen(self) -> Result<TcpListener, ListenError> {
+        let Port { bound, address, key } = self;
+        bound.listen().map_err(|source| ListenError { address, key, source })
+    }
+}
+
+/// Binds the port at each address of `listen`, at least one.
 ///
 /// # Errors
-/// It cannot be opened.
-pub async fn bind(listen: &Listen<'_>) -> Result<TcpListener, ListenError> {
-    TcpListener::bind(listen.address).await.map_err(|source| ListenError::new(listen, source))
+/// One of them cannot be bound.
+pub async fn bind_each(listen: &Listen<'_>) -> Result<Vec<Port>, ListenError> {
+    let mut ports = Vec::new();
+    for address in listen.address.split(',').map(str::trim) {
+        ports.push(bind(&Listen { address, key: listen.key.clone() }).await?);
+    }
+    Ok(ports)
+}
+
+/// Binds the port at `listen`.
+///
+/// # Errors
+/// It cannot be bound.
+pub async fn bind(listen: &Listen<'_>) -> Result<Port, ListenError> {
+    let bound = BoundPort::bind(listen.address).await.map_err(|source| ListenError::new(listen, source))?;
+    Ok(Port { bound, address: listen.address.to_owned(), key: listen.key.clone() })
+}
+
+/// Has all these ports take connections from now on.
+///
+/// # Errors
+/// The system refuses for one of them.
+pub fn listen_on(ports: Vec<Port>) -> Result<Vec<TcpListener>, ListenError> {
+    ports.into_iter().map(Port::listen).collect()
 }

@@ -1,5 +1,6 @@
 //! Serving connections until the member stops, and work that belongs to the leader. Knows no request.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,6 +8,7 @@ use node::{Handle, MemberRole, MemberStatus, Status};
 use tokio::sync::watch::Receiver;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
+use tracing::info;
 
 use crate::incoming::{Connection, Incoming};
 
@@ -87,6 +89,16 @@ async fn in_each_term<T, F: Future<Output = ()>>(
             () = work => {}
             ended = standing.wait_for(|status| led(status) != term) => if ended.is_err() { return },
         }
+    }
+}
+
+/// Waits until a member that starts has caught up, for a protocol whose clients read the member's own state. If it is false, the
+/// connection is to be closed: the client then tries another member.
+pub async fn has_state_for(client: SocketAddr, member: &Handle, shutdown: &Receiver<bool>) -> bool {
+    tokio::select! {
+        biased;
+        caught_up = member.caught_up() => caught_up.inspect_err(|why| info!(%client, "connection closed: {why}")).is_ok(),
+        () = told_to_stop(shutdown.clone()) => false,
     }
 }
 

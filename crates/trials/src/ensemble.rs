@@ -364,10 +364,16 @@ impl Ensemble {
     ///
     /// # Errors
     /// Fails if it is refused, or does not start.
-    pub fn start_new_behind(&mut self, name: &str, peer: &str, listens: &str) -> anyhow::Result<()> {
+    pub fn start_new_behind(
+        &mut self,
+        name: &str,
+        arguments: &[&str],
+        peer: &str,
+        listens: &str,
+    ) -> anyhow::Result<()> {
         let [_, etcd, zookeeper, rocketmq, admin] = free_addresses::<5>();
         let lines = format!("\n[listen]\npeer = \"{listens}\"\n");
-        self.start_at([peer.to_owned(), etcd, zookeeper, rocketmq, admin], name, &[], &lines)
+        self.start_at([peer.to_owned(), etcd, zookeeper, rocketmq, admin], name, arguments, &lines)
     }
 
     fn start_at(&mut self, addresses: [String; 5], name: &str, arguments: &[&str], lines: &str) -> anyhow::Result<()> {

@@ -12,6 +12,7 @@
 //! | [`kafka`] | real Kafka brokers with an ensemble as their controllers |
 //! | [`zookeeper`] | random requests to a real ZooKeeper and to an ensemble of ours, compared |
 //! | [`proxy`] | a way between members that breaks once |
+//! | [`relay`] | a way between members whose answers can be held back |
 //! | [`storm`] | thousands of clients, a killed leader, a burst of writes |
 //! | [`fill`] | a great many keys, as fast as a member takes them |
 //! | [`measure`] | how long small requests take, and what a member spends on it |
@@ -32,6 +33,7 @@ pub mod load;
 pub mod measure;
 pub mod process;
 pub mod proxy;
+pub mod relay;
 pub mod rocketmq;
 pub mod small_disk;
 pub mod storm;

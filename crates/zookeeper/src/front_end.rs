@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use node::{Handle, Protocol};
 use server::{
-    Ensemble, FrontEnd, FrontEndError, Listen, OpenedFrontEnd, Opening, Pages, ProtocolCommand, Work, bind_each,
+    Ensemble, FrontEnd, FrontEndError, Listen, ListenError, OpenedFrontEnd, Opening, Pages, Port, ProtocolCommand,
+    Work, bind_each, listen_on,
 };
 use settings::Section;
 use tls::{Acceptor, TlsError};
-use tokio::net::TcpListener;
 use tokio::sync::watch::Receiver;
 
 use crate::moving;
@@ -104,7 +104,7 @@ impl FrontEnd for ZooKeeperFrontEnd {
             if let Some(file) = &settings.sasl_users {
                 options.sasl_users = read_users(&opening.base.join(file))?;
             }
-            let ports = OpenPorts { options, plain: opening.listeners, secure, served: Served::default() };
+            let ports = OpenPorts { options, plain: opening.ports, secure, served: Served::default() };
             Ok(Box::new(ports) as Box<dyn OpenedFrontEnd>)
         })
     }
@@ -138,8 +138,8 @@ fn read_users(file: &Path) -> Result<BTreeMap<String, String>, FileError> {
 /// ZooKeeper's ports, before clients are served.
 struct OpenPorts {
     options: ZooKeeperOptions,
-    plain: Vec<TcpListener>,
-    secure: Vec<TcpListener>,
+    plain: Vec<Port>,
+    secure: Vec<Port>,
     served: Served,
 }
 
@@ -148,13 +148,15 @@ impl OpenedFrontEnd for OpenPorts {
         pages(&self.served)
     }
 
-    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Work<'static, ()> {
-        Box::pin(async move {
-            let address = self.plain.first().and_then(|listener| listener.local_addr().ok());
+    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<Work<'static, ()>, ListenError> {
+        let OpenPorts { options, plain, secure, served } = *self;
+        let (plain, secure) = (listen_on(plain)?, listen_on(secure)?);
+        Ok(Box::pin(async move {
+            let address = plain.first().and_then(|listener| listener.local_addr().ok());
             let address = address.expect("the program opens a port at least, and an open port has an address");
-            let service = ZooKeeperService::new(member, self.options, address);
-            assert!(self.served.set(service.reports()).is_ok(), "a front end is started once");
-            service.serve(self.plain, self.secure, shutdown).await;
-        })
+            let service = ZooKeeperService::new(member, options, address);
+            assert!(served.set(service.reports()).is_ok(), "a front end is started once");
+            service.serve(plain, secure, shutdown).await;
+        }))
     }
 }

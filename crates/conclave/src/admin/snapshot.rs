@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::{Body, Bytes};
-use axum::extract::State;
+use axum::extract::{Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use tokio::runtime::Handle;
@@ -30,8 +30,16 @@ pub(super) fn places() -> Arc<Semaphore> {
     Arc::new(Semaphore::new(READERS))
 }
 
-/// The state as it is published now; writes go on meanwhile.
-pub(super) async fn send(State(shared): State<Arc<Shared>>) -> Response {
+/// The query of `/snapshot`.
+#[derive(serde::Deserialize)]
+pub(super) struct Wanted {
+    /// The member's own state will do, without a word of its leader.
+    #[serde(default)]
+    stale: bool,
+}
+
+/// The state with all writes that were acknowledged so far; writes go on meanwhile.
+pub(super) async fn send(State(shared): State<Arc<Shared>>, Query(wanted): Query<Wanted>) -> Response {
     let Some(handle) = shared.admin.handle.get() else {
         return starting(&shared.admin);
     };
@@ -41,7 +49,14 @@ pub(super) async fn send(State(shared): State<Arc<Shared>>) -> Response {
     let Ok(place) = shared.snapshots.clone().try_acquire_owned() else {
         return refuse(&format!("too many concurrent backups (limit {READERS}): retry later, or use another member"));
     };
-    let (view, own) = (handle.view(), handle.status().id);
+    let view = match wanted.stale {
+        true => handle.caught_up().await.map(|()| handle.view()),
+        false => handle.confirmed_view().await,
+    };
+    let (view, own) = match view {
+        Ok(view) => (view, handle.status().id),
+        Err(unconfirmed) => return refuse(&format!("no backup: {unconfirmed}")),
+    };
     let (pieces, reader) = mpsc::channel(PIECES);
     tokio::task::spawn_blocking(move || {
         let _place = place;

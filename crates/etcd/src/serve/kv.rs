@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use node::View;
+use node::{Unconfirmed, View};
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Request, Response, Status};
+use tonic::{Code, Request, Response, Status};
 
 use super::pieces::Pieces;
 use super::{Counts, Credentials, Door, large};
@@ -14,7 +14,7 @@ use crate::authorize;
 use crate::check;
 use crate::prepare::{self, Effort};
 use crate::range;
-use crate::refusal::Refusal;
+use crate::refusal::{Refusal, status_of_question, unconfirmed};
 use crate::table::signed;
 use crate::wire::etcdserverpb::kv_server::Kv;
 use crate::wire::etcdserverpb::range_request::{SortOrder, SortTarget};
@@ -82,6 +82,13 @@ impl Door {
     ) -> Result<Response<RangeResponse>, Status> {
         Counts::add(&self.counts.ranges);
         check::range(&request)?;
+        if !self.handle.has_caught_up() {
+            let refusal = |why: Unconfirmed| {
+                if request.serializable { unconfirmed(Code::Unavailable, &why) } else { status_of_question(&why.0) }
+            };
+            // Boxed, so that the future of every other range stays small.
+            Box::pin(self.handle.caught_up()).await.map_err(refusal)?;
+        }
         let caller = self.identify(credentials)?;
         let view = self.view_of_keys(request.serializable, request.revision).await?;
         authorize::range(&view, &caller, &request)?;

@@ -15,7 +15,7 @@ use tonic::Status;
 use tonic::metadata::MetadataMap;
 
 use super::Door;
-use crate::refusal::Refusal;
+use crate::refusal::{Refusal, status_of_question};
 
 /// The metadata by which a client says that it has no use for a member without a leader.
 const REQUIRE_LEADER: &str = "hasleader";
@@ -29,6 +29,28 @@ pub(super) async fn required(State(door): State<Door>, request: Request, next: N
         return Status::from(refusal).into_http::<Body>();
     }
     next.run(request).await
+}
+
+/// Calls that show nothing of the state, or that wait for it by themselves to say why they fail.
+const UNGUARDED: [&str; 4] =
+    ["/grpc.", "/etcdserverpb.Maintenance/Status", "/etcdserverpb.Maintenance/Snapshot", "/etcdserverpb.KV/Range"];
+
+/// Lets a call wait until a member that starts has caught up. Before that, its keys, users and roles are those of the past.
+pub(super) async fn caught_up(State(door): State<Door>, request: Request, next: Next) -> Response {
+    if !door.handle.has_caught_up() && is_guarded(request.uri().path()) {
+        let refused = tokio::select! {
+            caught_up = door.handle.caught_up() => caught_up.err().map(|why| status_of_question(&why.0)),
+            () = server::told_to_stop(door.shutdown.clone()) => Some(Refusal::Stopped.into()),
+        };
+        if let Some(status) = refused {
+            return status.into_http::<Body>();
+        }
+    }
+    next.run(request).await
+}
+
+fn is_guarded(path: &str) -> bool {
+    !UNGUARDED.iter().any(|unguarded| path.starts_with(unguarded))
 }
 
 pub(super) fn requires_leader(headers: &HeaderMap) -> bool {
@@ -57,15 +79,6 @@ impl Door {
                 Err(_) => Err(Refusal::NoLeader),
             },
             _ = shutdown.wait_for(|stop| *stop) => Err(Refusal::Stopped),
-        }
-    }
-
-    /// Waits for the first leader since this member started. Until then the member does not know how far the ensemble is, and
-    /// a watch that begins now would begin in the past.
-    pub(super) async fn joined(&self) {
-        if is_joining(&self.handle.status()) {
-            // Clients without `hasleader` get what this member has.
-            let _ = self.led().await;
         }
     }
 

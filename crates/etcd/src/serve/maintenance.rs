@@ -2,13 +2,13 @@
 
 use node::{MemberRole, View};
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Request, Response, Status};
+use tonic::{Code, Request, Response, Status};
 
 use super::cluster::status_of_refused;
 use super::{Door, snapshot};
 use crate::alarms;
 use crate::identity::member_id;
-use crate::refusal::{Refusal, status_of};
+use crate::refusal::{Refusal, status_of, unconfirmed};
 use crate::table::{KEYS, signed};
 use crate::wire::etcdserverpb::alarm_request::AlarmAction;
 use crate::wire::etcdserverpb::downgrade_request::DowngradeAction;
@@ -105,8 +105,9 @@ impl Maintenance for Door {
     }
 
     async fn snapshot(&self, request: Request<SnapshotRequest>) -> Result<Response<Self::SnapshotStream>, Status> {
+        // etcdctl repeats the call without end after `Unavailable`, and a backup job would never fail.
+        let view = self.handle.confirmed_view().await.map_err(|why| unconfirmed(Code::FailedPrecondition, &why))?;
         self.administrator(&request)?;
-        let view = self.handle.view();
         let header = self.header_at(signed(view.revision()), view.term);
         let (pieces, responses) = self.pieces(SNAPSHOT_BLOCKS_AHEAD);
         self.aside(move || snapshot::send(&view, header, pieces)).await?;

@@ -171,6 +171,7 @@ fn routes(door: &Door) -> Routes {
         .into_axum_router()
         .layer(axum::middleware::from_fn(large::unfold))
         .layer(axum::middleware::from_fn(speak))
+        .layer(axum::middleware::from_fn_with_state(door.clone(), leader::caught_up))
         .layer(axum::middleware::from_fn_with_state(door.clone(), leader::required));
     let gateway = gateway::router(&Routes::from(services.clone()), limit, door.options.max_gateway_answer_bytes);
     let counted = services.layer(axum::middleware::from_fn_with_state(door.clone(), calls::count));

@@ -15,7 +15,6 @@ impl Watch for Door {
     type WatchStream = Empty<Result<WatchResponse, Status>>;
 
     async fn watch(&self, request: Request<Streaming<WatchRequest>>) -> Result<Response<Self::WatchStream>, Status> {
-        self.joined().await;
         // A token that is not valid refuses each watch, not the stream: it may become valid, as far as we know.
         let credentials = Credentials::of(&request);
         let guard = self.guard(request.metadata());

@@ -6,6 +6,8 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tonic::codec::CompressionEncoding;
 
+use server::{Listen, Port, bind};
+
 use super::*;
 
 /// Asks by HTTP/1.1, as a probe does. The code, and all that follows the first line.
@@ -30,19 +32,19 @@ fn described(stated: &[(&str, &str)]) -> Section {
     section
 }
 
-fn opening<'a>(settings: &'a Section, base: &'a Path, listeners: Vec<TcpListener>) -> Opening<'a> {
-    Opening { settings, base, data: base, listeners, encrypted_peers: false }
+fn opening<'a>(settings: &'a Section, base: &'a Path, ports: Vec<Port>) -> Opening<'a> {
+    Opening { settings, base, data: base, ports, encrypted_peers: false }
 }
 
 /// Serves the member a second time, as the program does it.
 async fn serve_as_described(
     live: &Live,
     settings: &Section,
-    listeners: Vec<TcpListener>,
+    ports: Vec<Port>,
 ) -> (watch::Sender<bool>, tokio::task::JoinHandle<()>) {
-    let opened = FRONT_END.open(opening(settings, Path::new(""), listeners)).await.unwrap();
+    let opened = FRONT_END.open(opening(settings, Path::new(""), ports)).await.unwrap();
     let (stop, stopped) = watch::channel(false);
-    (stop, tokio::spawn(opened.serve(live.member.handle(), stopped)))
+    (stop, tokio::spawn(opened.serve(live.member.handle(), stopped).unwrap()))
 }
 
 #[tokio::test]
@@ -67,8 +69,8 @@ async fn plain_requests_are_answered_as_load_balancers_expect() {
 async fn pages_for_probes_are_served_on_a_port_of_their_own_and_nothing_else() {
     let live = Live::start().await;
     let address = ports::free_address();
-    let (settings, listeners) = (described(&[("etcd.metrics_listen", &address)]), Vec::new());
-    let (stop, service) = serve_as_described(&live, &settings, listeners).await;
+    let (settings, ports) = (described(&[("etcd.metrics_listen", &address)]), Vec::new());
+    let (stop, service) = serve_as_described(&live, &settings, ports).await;
     for (path, expected) in [
         ("/metrics", "etcd_server_has_leader 1"),
         ("/health?serializable=true", r#""health":"true""#),
@@ -88,12 +90,12 @@ async fn pages_for_probes_are_served_on_a_port_of_their_own_and_nothing_else() {
 #[tokio::test]
 async fn clients_come_to_any_of_the_ports() {
     let live = Live::start().await;
-    let (mut listeners, mut addresses) = (Vec::new(), Vec::new());
+    let (mut ports, mut addresses) = (Vec::new(), Vec::new());
     for _ in 0..2 {
-        listeners.push(TcpListener::bind("127.0.0.1:0").await.unwrap());
-        addresses.push(listeners.last().unwrap().local_addr().unwrap().to_string());
+        ports.push(bind(&Listen::at("127.0.0.1:0")).await.unwrap());
+        addresses.push(ports.last().unwrap().local_addr().unwrap().to_string());
     }
-    let (stop, service) = serve_as_described(&live, &described(&[]), listeners).await;
+    let (stop, service) = serve_as_described(&live, &described(&[]), ports).await;
     for address in &addresses {
         assert_eq!(ask(address, "GET", "/version", "").await.0, 200, "{address}");
     }

@@ -28,6 +28,9 @@ const LIMIT: &str = "kafka.request_bytes";
 /// Serves a client until it leaves, sends bytes that are no request, or the member stops.
 pub(super) async fn serve(front: Arc<Front>, connection: Connection, shutdown: Receiver<bool>) {
     let client = connection.client;
+    if !server::has_state_for(client, &front.member, &shutdown).await {
+        return;
+    }
     if let Err(error) = serve_until_closed(&front, connection, shutdown).await {
         debug!(%client, %error, "connection lost");
     }

@@ -17,10 +17,9 @@ use std::sync::Arc;
 
 use node::Handle;
 use server::{
-    AcceptOptions, ConnectionLimits, Incoming, OpenedFrontEnd, Pages, Places, TlsMode, Work, serve_connections,
-    while_leading,
+    AcceptOptions, ConnectionLimits, Incoming, ListenError, OpenedFrontEnd, Pages, Places, Port, TlsMode, Work,
+    listen_on, serve_connections, while_leading,
 };
-use tokio::net::TcpListener;
 use tokio::sync::watch::Receiver;
 
 use crate::cluster::cluster_id;
@@ -34,7 +33,7 @@ pub(crate) const PROTOCOL_NAME: &str = "kafka";
 
 /// The protocol with its ports open.
 pub(crate) struct Service {
-    listeners: Vec<TcpListener>,
+    ports: Vec<Port>,
     tls: TlsMode,
     settings: Settings,
     users: Option<Users>,
@@ -42,8 +41,8 @@ pub(crate) struct Service {
 }
 
 impl Service {
-    pub(crate) fn new(listeners: Vec<TcpListener>, tls: TlsMode, settings: Settings, users: Option<Users>) -> Service {
-        Service { listeners, tls, settings, users, served: Served::default() }
+    pub(crate) fn new(ports: Vec<Port>, tls: TlsMode, settings: Settings, users: Option<Users>) -> Service {
+        Service { ports, tls, settings, users, served: Served::default() }
     }
 }
 
@@ -52,8 +51,9 @@ impl OpenedFrontEnd for Service {
         pages(&self.served)
     }
 
-    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Work<'static, ()> {
-        let Service { listeners, tls, settings, users, served } = *self;
+    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<Work<'static, ()>, ListenError> {
+        let Service { ports, tls, settings, users, served } = *self;
+        let listeners = listen_on(ports)?;
         let limits = ConnectionLimits { connections: settings.connections, ..ConnectionLimits::default() };
         let options = AcceptOptions { tls, places: Places::new(limits), ..AcceptOptions::default() };
         let cluster_id = cluster_id(&settings, &member.status().ensemble);
@@ -64,7 +64,7 @@ impl OpenedFrontEnd for Service {
         let served = serve_connections(Incoming::new(listeners, options), shutdown, move |connection| {
             connection::serve(Arc::clone(&connected), connection, stopping.clone())
         });
-        Box::pin(async move {
+        Ok(Box::pin(async move {
             let leading = while_leading(&front.member, PROTOCOL_NAME, || async {
                 tokio::join!(epoch::lead(&front), signs::fence_the_dead(&front));
             });
@@ -72,6 +72,6 @@ impl OpenedFrontEnd for Service {
                 () = served => {}
                 () = leading => {}
             }
-        })
+        }))
     }
 }

@@ -15,11 +15,11 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Decodable as _, Encodable as _, Request, StrBytes};
 use node::{Limits, MemberAddress, NodeId, Options, Running, Timing, start};
-use server::{FrontEnd as _, Opening};
+use server::{FrontEnd as _, Listen, Opening, bind};
 use settings::Section;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use uuid::Uuid;
@@ -44,8 +44,8 @@ impl Member {
         let mut settings: Section = FRONT_END.settings();
         settings.read("kafka.cluster_id", CLUSTER_ID).unwrap();
         further.iter().for_each(|(key, value)| settings.read(key, value).unwrap());
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = listener.local_addr().unwrap();
+        let port = bind(&Listen::at("127.0.0.1:0")).await.unwrap();
+        let address = port.local_addr().unwrap();
         let member = MemberAddress {
             id: NodeId(1),
             name: "m1".into(),
@@ -65,11 +65,11 @@ impl Member {
             limits: Limits::default(),
         };
         let (base, data) = (folder.path(), folder.path());
-        let opening = Opening { settings: &settings, base, data, listeners: vec![listener], encrypted_peers: false };
+        let opening = Opening { settings: &settings, base, data, ports: vec![port], encrypted_peers: false };
         let opened = FRONT_END.open(opening).await.unwrap();
         let running = start(options, vec![FRONT_END.protocol(&settings)]).await.unwrap();
         let shutdown = watch::Sender::new(false);
-        tokio::spawn(opened.serve(running.handle(), shutdown.subscribe()));
+        tokio::spawn(opened.serve(running.handle(), shutdown.subscribe()).unwrap());
         Member { address, _running: running, _shutdown: shutdown, _folder: folder }
     }
 

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::sync::mpsc::Sender;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -202,6 +203,11 @@ impl Core {
         let mut heard = Vec::with_capacity(answers.len());
         let mut bytes = 0;
         for (tag, answer) in answers {
+            if matches!(answer, Ok(Answer::Barrier | Answer::Decided(_)))
+                && !self.shared.caught_up.load(Ordering::Relaxed)
+            {
+                self.shared.caught_up.store(true, Ordering::Release);
+            }
             if let Some((completion, weight)) = waiting.requests.remove(&tag) {
                 bytes += weight;
                 heard.push((completion, answer));

@@ -34,7 +34,6 @@ use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -57,7 +56,7 @@ pub use self::writer::LogWriter;
 use crate::applied::AppliedQueue;
 use crate::handle::Shared;
 use crate::hub::Hub;
-use crate::{Handle, MemberRole, NodeId, Options, Protocol, Status, View};
+use crate::{BoundPort, Handle, MemberRole, NodeId, Options, Protocol, Status, View};
 use member::release::{NEWEST_VERSION, Release};
 use member::{Event, Member, Published};
 
@@ -160,7 +159,8 @@ pub async fn start_with(
         return Err(StartError::SegmentTooSmall { segment_bytes: options.limits.segment_bytes, least });
     }
     let address = options.listen_peer.clone().unwrap_or_else(|| own.peer.clone());
-    let listener = TcpListener::bind(&address).await.map_err(|source| StartError::Listen { address, source })?;
+    let cannot_listen = |source| StartError::Listen { address: address.clone(), source };
+    let port = BoundPort::bind(&address).await.map_err(cannot_listen)?;
 
     let large_pages = LargePages::allow();
     let seed = random();
@@ -198,7 +198,9 @@ pub async fn start_with(
     let scrubber = Scrubber { log: log_folder, snapshots, store: store.clone(), shared: shared.clone(), stopped };
     let links = Links::new(&options, own.clone(), folder, release, acquaintances, store.clone(), shared.clone());
 
-    let mut tasks = JoinSet::new();
+    let listener = port.listen().map_err(cannot_listen)?;
+    let (handle, mut tasks) = (Handle::new(shared.clone()), JoinSet::new());
+    tasks.spawn(handle.clone().catch_up());
     links.follow(&tokio::runtime::Handle::current(), &member.peers());
     links.start(listener, &mut tasks);
     let (published, follow_published) = watch::channel(shared.view.load_full());
@@ -236,16 +238,7 @@ pub async fn start_with(
         spawn("core", move || core.run())?,
     ];
     info!("member {} of ensemble {} started", own.name, options.ensemble);
-    Ok(Running {
-        handle: Handle::new(shared.clone()),
-        shared,
-        fatal: watch_fatal,
-        threads,
-        tasks,
-        links,
-        store: kept,
-        scrubs,
-    })
+    Ok(Running { handle, shared, fatal: watch_fatal, threads, tasks, links, store: kept, scrubs })
 }
 
 impl Running {

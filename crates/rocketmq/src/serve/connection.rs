@@ -39,6 +39,9 @@ enum End {
 /// Serves a connection to its end. If it was a broker's last one, finds out whether the broker is dead.
 pub(super) async fn serve(front: Arc<Front>, connection: Connection) {
     let client = connection.client;
+    if !server::has_state_for(client, &front.member, &front.stopping).await {
+        return;
+    }
     let mut served = Served { front: &front, connection, sign: None, output: BytesMut::new(), waiting: JoinSet::new() };
     if let Err(End::Garbage(error)) = served.run().await {
         front.counters.garbage.fetch_add(1, Ordering::Relaxed);

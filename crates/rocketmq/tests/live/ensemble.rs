@@ -6,9 +6,8 @@ use std::time::Duration;
 
 use conclave_rocketmq::FRONT_END;
 use node::{Limits, MemberAddress, NodeId, Options, Running, Timing, start};
-use server::{FrontEnd as _, Opening};
+use server::{FrontEnd as _, Listen, Opening, bind};
 use tempfile::TempDir;
-use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
@@ -118,12 +117,12 @@ async fn member(data: &Path, members: &[MemberAddress], address: &MemberAddress)
         limits: Limits::default(),
     };
     let settings = FRONT_END.settings();
-    let listeners = vec![TcpListener::bind(&address.client["rocketmq"]).await.unwrap()];
-    let opening = Opening { settings: &settings, base: data, data, listeners, encrypted_peers: false };
+    let ports = vec![bind(&Listen::at(&address.client["rocketmq"])).await.unwrap()];
+    let opening = Opening { settings: &settings, base: data, data, ports, encrypted_peers: false };
     let opened = FRONT_END.open(opening).await.unwrap();
     let running = start(options, vec![FRONT_END.protocol(&settings)]).await.unwrap();
     let shutdown = watch::Sender::new(false);
-    let served = tokio::spawn(opened.serve(running.handle(), shutdown.subscribe()));
+    let served = tokio::spawn(opened.serve(running.handle(), shutdown.subscribe()).unwrap());
     Member { running, shutdown, served }
 }
 

@@ -113,7 +113,7 @@ async fn a_snapshot_goes_on_where_its_connection_broke() {
     wait_for_words("the source", ready, &["ready: "]);
     let [listens] = free_addresses();
     let proxy = CutOnce::start(listens.clone(), CUT_AFTER).unwrap();
-    ensemble.start_new_behind("m2", &proxy.address, &listens).unwrap();
+    ensemble.start_new_behind("m2", &[], &proxy.address, &listens).unwrap();
 
     ensemble.wait_for_standing("m2", "voter").unwrap();
     assert!(proxy.has_cut());

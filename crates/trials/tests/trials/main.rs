@@ -25,6 +25,7 @@ mod packaging;
 mod promises;
 mod recipes;
 mod recovery;
+mod restarts;
 mod rocketmq;
 mod storage;
 mod storm;

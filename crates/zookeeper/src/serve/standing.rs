@@ -57,7 +57,8 @@ pub(super) async fn close_deserted(front: &Front) {
             () = sleep_until(patience_ends.filter(|_| !front.is_read_only())) => {
                 info!("no leader for {:?}: all connections closed, so that clients try other members", front.options.patience());
                 front.closing.send_replace(());
-                front.set_read_only(front.options.read_only_mode && !standing.borrow().diverged);
+                let has_state = front.handle.has_caught_up() && !standing.borrow().diverged;
+                front.set_read_only(front.options.read_only_mode && has_state);
                 deserted_since = Some(Instant::now());
             }
         }

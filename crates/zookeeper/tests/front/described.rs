@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use conclave_zookeeper::{FRONT_END, ZooKeeperOptions};
-use server::{FrontEnd, OpenedFrontEnd, Opening};
+use server::{FrontEnd, Listen, OpenedFrontEnd, Opening, Port, bind};
 use settings::Section;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::{TcpListener, TcpStream};
@@ -20,8 +20,8 @@ fn section(stated: &[(&str, &str)]) -> Section {
     section
 }
 
-async fn open(settings: &Section, base: &Path, listeners: Vec<TcpListener>) -> Result<Box<dyn OpenedFrontEnd>, String> {
-    let opening = Opening { settings, base, data: base, listeners, encrypted_peers: false };
+async fn open(settings: &Section, base: &Path, ports: Vec<Port>) -> Result<Box<dyn OpenedFrontEnd>, String> {
+    let opening = Opening { settings, base, data: base, ports, encrypted_peers: false };
     FRONT_END.open(opening).await.map_err(|error| error.to_string())
 }
 
@@ -29,12 +29,12 @@ async fn open(settings: &Section, base: &Path, listeners: Vec<TcpListener>) -> R
 async fn clients_come_to_any_of_the_ports_and_tools_to_the_pages() {
     let member = Member::start(ZooKeeperOptions::default()).await;
     let folder = tempfile::tempdir().unwrap();
-    let (mut listeners, mut addresses) = (Vec::new(), Vec::new());
+    let (mut ports, mut addresses) = (Vec::new(), Vec::new());
     for _ in 0..2 {
-        listeners.push(TcpListener::bind("127.0.0.1:0").await.unwrap());
-        addresses.push(listeners.last().unwrap().local_addr().unwrap());
+        ports.push(bind(&Listen::at("127.0.0.1:0")).await.unwrap());
+        addresses.push(ports.last().unwrap().local_addr().unwrap());
     }
-    let opened = open(&FRONT_END.settings(), folder.path(), listeners).await.unwrap();
+    let opened = open(&FRONT_END.settings(), folder.path(), ports).await.unwrap();
 
     let pages = opened.pages();
     let admin = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -52,7 +52,7 @@ async fn clients_come_to_any_of_the_ports_and_tools_to_the_pages() {
     }
 
     let (_stop, stopped) = watch::channel(false);
-    tokio::spawn(opened.serve(member.running.handle(), stopped));
+    tokio::spawn(opened.serve(member.running.handle(), stopped).unwrap());
     for (number, address) in addresses.into_iter().enumerate() {
         let raw = Raw { socket: TcpStream::connect(address).await.unwrap() };
         let mut client = Client::establish(raw, 40_000, 0, [0; 16]).await;

@@ -50,7 +50,7 @@ impl Method {
             headers.get(header::CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(CONTENT_TYPE.as_bytes()));
         let is_plain = headers.get(ENCODING).is_none_or(|encoding| encoding == "identity");
         let is_led = || !leader::requires_leader(headers) || door.handle.status().leader.is_some();
-        (head.method == "POST" && is_grpc && is_plain && is_led()).then_some(method)
+        (head.method == "POST" && is_grpc && is_plain && is_led() && door.handle.has_caught_up()).then_some(method)
     }
 }
 

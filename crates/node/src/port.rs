@@ -1,0 +1,82 @@
+//! A port that is taken, and refuses connections until its server can serve them. A client with several addresses then goes on to
+//! the next one at once. It may not know what is served there.
+
+use std::io;
+use std::net::SocketAddr;
+
+use tokio::net::{TcpListener, TcpSocket, lookup_host};
+
+/// Connections that wait to be accepted. The system lowers it to `net.core.somaxconn`.
+const BACKLOG: u32 = 4096;
+
+/// A socket that is bound and does not listen yet. No other socket can bind its address.
+#[derive(Debug)]
+pub struct BoundPort(TcpSocket);
+
+impl BoundPort {
+    /// Binds the first address of `host:port` that can be bound.
+    ///
+    /// # Errors
+    /// The name is unknown, or the last of its addresses cannot be bound.
+    pub async fn bind(address: &str) -> io::Result<BoundPort> {
+        let mut problem = io::Error::new(io::ErrorKind::InvalidInput, "the name has no address");
+        for address in lookup_host(address).await? {
+            match BoundPort::at(address) {
+                Ok(port) => return Ok(port),
+                Err(refused) => problem = refused,
+            }
+        }
+        Err(problem)
+    }
+
+    fn at(address: SocketAddr) -> io::Result<BoundPort> {
+        let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
+        // The option lets a member start while closed connections of its last process linger. But Linux lets all sockets with it
+        // share an address for as long as none of them listens.
+        socket.set_reuseaddr(true)?;
+        socket.bind(address)?;
+        socket.set_reuseaddr(false)?;
+        Ok(BoundPort(socket))
+    }
+
+    /// The address that is bound.
+    ///
+    /// # Errors
+    /// The system does not tell it.
+    pub fn local_addr(&self) -> io::Result<SocketAddr> {
+        self.0.local_addr()
+    }
+
+    /// Takes connections from now on.
+    ///
+    /// # Errors
+    /// The system refuses.
+    pub fn listen(self) -> io::Result<TcpListener> {
+        self.0.set_reuseaddr(true)?;
+        self.0.listen(BACKLOG)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::TcpStream;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_bound_port_is_taken_and_refuses_connections_until_it_listens() {
+        let address = ports::free_address();
+        let port = BoundPort::bind(&address).await.unwrap();
+        assert_eq!(TcpStream::connect(&address).await.unwrap_err().kind(), io::ErrorKind::ConnectionRefused);
+        assert_eq!(BoundPort::bind(&address).await.unwrap_err().kind(), io::ErrorKind::AddrInUse);
+        assert_eq!(TcpListener::bind(&address).await.unwrap_err().kind(), io::ErrorKind::AddrInUse);
+
+        let listener = port.listen().unwrap();
+        let client = TcpStream::connect(&address).await.unwrap();
+        // The server closes first, so its end of the connection lingers.
+        drop(listener.accept().await.unwrap());
+        client.readable().await.unwrap();
+        drop((client, listener));
+        BoundPort::bind(&address).await.unwrap().listen().expect("the next process can listen there at once");
+    }
+}

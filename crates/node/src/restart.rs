@@ -1,0 +1,53 @@
+//! The time from a member's start until its state is as new as the ensemble's. It may not know what a protocol reads.
+//!
+//! Invariant: **a member never serves a state that is older than one which it served before.** A start loads the newest snapshot.
+//! Only a leader can tell how much of the log behind it is committed. So protocols read [`Handle::view`] for a client only once
+//! the member has caught up, and a backup is always confirmed by the leader.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use crate::{Failure, Handle, View};
+
+/// What an operator can do about a member that reaches no leader.
+const WITHOUT_QUORUM: &str = "Use another member, or start a majority of the members. If they are lost for good, run \
+                                  `conclave member recover-majority`";
+
+/// A member cannot tell that its state has all acknowledged writes.
+#[derive(Debug, thiserror::Error)]
+#[error("this member may lack acknowledged writes: {}. {WITHOUT_QUORUM}", .0.reason())]
+pub struct Unconfirmed(pub Failure);
+
+impl Handle {
+    /// Whether a leader has confirmed, since this member started, that its state has all that was committed before.
+    #[must_use]
+    pub fn has_caught_up(&self) -> bool {
+        self.shared.caught_up.load(Ordering::Acquire)
+    }
+
+    /// Waits until [`Handle::has_caught_up`], for as long as any request may take.
+    ///
+    /// # Errors
+    /// No leader confirms the state in that time.
+    pub async fn caught_up(&self) -> Result<(), Unconfirmed> {
+        if self.has_caught_up() { Ok(()) } else { self.confirmed_view().await.map(drop) }
+    }
+
+    /// The state with every write that was acknowledged before this call, for a backup.
+    ///
+    /// # Errors
+    /// No leader confirms the state for as long as any request may take.
+    pub async fn confirmed_view(&self) -> Result<Arc<View>, Unconfirmed> {
+        self.barrier().await.map_err(Unconfirmed)
+    }
+
+    /// Catches up as soon as there is a leader, also if no client asks: the quorum may be gone again when one does.
+    pub(crate) async fn catch_up(self) {
+        let mut status = self.status_changes();
+        while status.wait_for(|status| status.can_read).await.is_ok() {
+            if self.caught_up().await.is_ok() || status.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+}
