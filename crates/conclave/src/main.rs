@@ -55,7 +55,8 @@ use clap::{Parser, Subcommand};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Coordination server for etcd and ZooKeeper clients.
+/// Coordination server: one cluster in place of etcd, ZooKeeper, the controllers of Kafka, and the name servers and controllers of
+/// RocketMQ.
 #[derive(Parser)]
 #[command(name = "conclave", version, disable_help_subcommand = true)]
 struct Arguments {

@@ -1,4 +1,4 @@
-//! What the tests and the long runs need beyond the Rust toolchain: the real clients and servers of both protocols, and what
+//! What the tests and the long runs need beyond the Rust toolchain: the real clients and servers of all protocols, and what
 //! our programs are built with. What is not a Debian package of its own lies below `target/`.
 
 use std::path::{Path, PathBuf};
