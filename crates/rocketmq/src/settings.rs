@@ -7,12 +7,19 @@ use settings::{KIB, Keys, Kind, MIB, Number, Presence, key, seconds};
 
 /// The section `[rocketmq]` of a member's configuration.
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a key of its own")]
 pub(crate) struct RocketMqSettings {
     pub(crate) connections: usize,
     pub(crate) connections_per_address: usize,
     pub(crate) frame_bytes: usize,
     pub(crate) idle_timeout: Duration,
+    pub(crate) disconnect_timeout: Duration,
     pub(crate) order_messages: bool,
+    pub(crate) order_to_brokers: bool,
+    pub(crate) acting_master: bool,
+    pub(crate) delete_topics_with_registration: bool,
+    pub(crate) list_all_topics: bool,
+    pub(crate) list_topics: bool,
     pub(crate) tls: TlsFiles,
     pub(crate) tls_required: bool,
 }
@@ -24,7 +31,13 @@ impl Default for RocketMqSettings {
             connections_per_address: 0,
             frame_bytes: 16 << 20,
             idle_timeout: Duration::from_secs(120),
+            disconnect_timeout: Duration::from_secs(2),
             order_messages: false,
+            order_to_brokers: true,
+            acting_master: false,
+            delete_topics_with_registration: false,
+            list_all_topics: true,
+            list_topics: true,
             tls: TlsFiles::default(),
             tls_required: false,
         }
@@ -58,10 +71,46 @@ pub(crate) const KEYS: Keys<RocketMqSettings> = &[&[
         "Time without a request after which a connection is closed (`serverChannelMaxIdleTimeSeconds`).",
     ),
     key(
+        "rocketmq.disconnect_timeout",
+        Kind::Time(|s| &mut s.disconnect_timeout, seconds(1), seconds(110)),
+        Presence::Default,
+        "Time that a broker stays in routes while it has no connection to any member and does not answer.",
+    ),
+    key(
         "rocketmq.order_messages",
         Kind::Flag(|s| &mut s.order_messages),
         Presence::Default,
         "Routes tell the order of queues (`orderMessageEnable`).",
+    ),
+    key(
+        "rocketmq.order_to_brokers",
+        Kind::Flag(|s| &mut s.order_to_brokers),
+        Presence::Default,
+        "The answer to a registration tells the order of queues (`returnOrderTopicConfigToBroker`).",
+    ),
+    key(
+        "rocketmq.acting_master",
+        Kind::Flag(|s| &mut s.acting_master),
+        Presence::Default,
+        "Routes show a slave as read-only master while its set has no master (`supportActingMaster`).",
+    ),
+    key(
+        "rocketmq.delete_topics_with_registration",
+        Kind::Flag(|s| &mut s.delete_topics_with_registration),
+        Presence::Default,
+        "A topic loses its route when the broker's registration lacks it (`deleteTopicWithBrokerRegistration`).",
+    ),
+    key(
+        "rocketmq.list_all_topics",
+        Kind::Flag(|s| &mut s.list_all_topics),
+        Presence::Default,
+        "Clients may list all topics (`enableAllTopicList`).",
+    ),
+    key(
+        "rocketmq.list_topics",
+        Kind::Flag(|s| &mut s.list_topics),
+        Presence::Default,
+        "Clients may list the topics of a cluster, and unit topics (`enableTopicList`).",
     ),
     key(
         "rocketmq.tls_certificate",
