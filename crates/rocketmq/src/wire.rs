@@ -1,9 +1,11 @@
 //! Frames: a length, a header in one of two encodings, and a body. Knows no request by its code.
 
 use std::collections::BTreeMap;
+use std::str::FromStr;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
 
 use crate::answer::Answer;
 
@@ -27,6 +29,8 @@ pub(crate) struct Frame {
     /// The number by which the client finds the answer.
     pub(crate) opaque: i32,
     flag: i32,
+    /// The release of the sender, as RocketMQ counts them: 401 is 4.9.4.
+    pub(crate) version: i32,
     pub(crate) fields: BTreeMap<String, String>,
     pub(crate) body: Bytes,
 }
@@ -42,13 +46,15 @@ pub(crate) enum FrameError {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Header {
+struct Header<'a> {
     code: i32,
     #[serde(default)]
     opaque: i32,
     #[serde(default)]
     flag: i32,
-    ext_fields: Option<BTreeMap<String, Option<String>>>,
+    version: Option<i32>,
+    #[serde(borrow)]
+    ext_fields: Option<BTreeMap<String, Option<&'a RawValue>>>,
 }
 
 #[derive(Serialize)]
@@ -70,12 +76,12 @@ struct Written<'a> {
 impl Frame {
     /// A request without an answer.
     pub(crate) fn one_way(code: i32, fields: BTreeMap<String, String>, body: Bytes) -> Frame {
-        Frame { code, opaque: 0, flag: IS_ONE_WAY, fields, body }
+        Frame { code, opaque: 0, flag: IS_ONE_WAY, version: VERSION, fields, body }
     }
 
     /// A request with an answer.
     pub(crate) fn request(code: i32) -> Frame {
-        Frame { code, opaque: 1, flag: 0, fields: BTreeMap::new(), body: Bytes::new() }
+        Frame { code, opaque: 1, flag: 0, version: VERSION, fields: BTreeMap::new(), body: Bytes::new() }
     }
 
     /// Whether the sender expects an answer.
@@ -90,6 +96,25 @@ impl Frame {
     /// A field that may be missing or empty.
     pub(crate) fn field(&self, name: &str) -> Option<&str> {
         self.fields.get(name).map(String::as_str).filter(|value| !value.is_empty())
+    }
+
+    /// A number that must be there. `T` is its type in Java: `i32` for an `int`, `i64` for a `long`. The error is a remark.
+    pub(crate) fn number<T: FromStr>(&self, name: &str) -> Result<T, String> {
+        self.optional_number(name)?.ok_or_else(|| format!("the field {name} is missing"))
+    }
+
+    /// A number that may be missing, but not unreadable.
+    pub(crate) fn optional_number<T: FromStr>(&self, name: &str) -> Result<Option<T>, String> {
+        let unreadable = |text: &str| {
+            let start: String = text.chars().take(40).collect();
+            format!("the field {name} is {start:?}, which is no integer of {} bits", 8 * size_of::<T>())
+        };
+        self.field(name).map(|text| text.parse().map_err(|_| unreadable(text))).transpose()
+    }
+
+    /// A boolean as Java reads it: `true` in any letter case.
+    pub(crate) fn is_true(&self, name: &str) -> bool {
+        self.field(name).is_some_and(|text| text.eq_ignore_ascii_case("true"))
     }
 
     /// Takes the next frame from the buffer; none if it is not there as a whole yet.
@@ -116,13 +141,7 @@ impl Frame {
         }
         let header = frame.split_to(length);
         match encoding {
-            JSON => {
-                let header: Header = serde_json::from_slice(&header)
-                    .map_err(|_| FrameError::Invalid("its header is not the JSON of a request"))?;
-                let fields = header.ext_fields.unwrap_or_default();
-                let fields = fields.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
-                Ok(Frame { code: header.code, opaque: header.opaque, flag: header.flag, fields, body: frame })
-            }
+            JSON => decode_json(&header, frame).ok_or(FrameError::Invalid("its header is not the JSON of a request")),
             BINARY => decode_binary(header, frame).ok_or(FrameError::Invalid("its binary header is cut off")),
             _ => Err(FrameError::Invalid("the encoding of its header is unknown")),
         }
@@ -134,11 +153,22 @@ impl Frame {
     }
 }
 
+fn decode_json(header: &[u8], body: Bytes) -> Option<Frame> {
+    let Header { code, opaque, flag, version, ext_fields } = serde_json::from_slice(header).ok()?;
+    let mut fields = BTreeMap::new();
+    for (name, value) in ext_fields.unwrap_or_default() {
+        let Some(value) = value.map(RawValue::get) else { continue };
+        // Some clients write numbers and booleans without quotes. The real server reads every value as its text.
+        fields.insert(name, if value.starts_with('"') { serde_json::from_str(value).ok()? } else { value.to_owned() });
+    }
+    Some(Frame { code, opaque, flag, version: version.unwrap_or(0), fields, body })
+}
+
 fn decode_binary(mut header: Bytes, body: Bytes) -> Option<Frame> {
-    let code = header.try_get_u16().ok()?.into();
-    // Language and version of the client.
+    let code = header.try_get_i16().ok()?.into();
+    // The language of the client.
     header.try_get_u8().ok()?;
-    header.try_get_u16().ok()?;
+    let version = header.try_get_i16().ok()?.into();
     let opaque = header.try_get_i32().ok()?;
     let flag = header.try_get_i32().ok()?;
     let remark = header.try_get_u32().ok()? as usize;
@@ -152,7 +182,7 @@ fn decode_binary(mut header: Bytes, body: Bytes) -> Option<Frame> {
         let length = pairs.try_get_u32().ok()? as usize;
         fields.insert(name, text(&mut pairs, length)?);
     }
-    Some(Frame { code, opaque, flag, fields, body })
+    Some(Frame { code, opaque, flag, version, fields, body })
 }
 
 fn text(bytes: &mut Bytes, length: usize) -> Option<String> {
