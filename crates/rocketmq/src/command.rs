@@ -9,7 +9,7 @@ use crate::tables::{Broker, Queues};
 /// A request to the leader. Members of different versions talk to each other: numbers are never given twice.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Command {
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 20, 21, 22, 23, 24, 25")]
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 20, 21, 22, 23, 24, 25")]
     pub(crate) kind: Option<Kind>,
 }
 
@@ -30,6 +30,10 @@ pub(crate) enum Kind {
     Configure(Configure),
     #[prost(message, tag = "7")]
     Lost(Lost),
+    #[prost(message, tag = "8")]
+    Suspect(Suspect),
+    #[prost(message, tag = "9")]
+    Trust(Trust),
     #[prost(message, tag = "20")]
     ApplyId(ApplyId),
     #[prost(message, tag = "21")]
@@ -62,6 +66,29 @@ pub(crate) struct Register {
     /// Further topics follow: the registration is not complete yet.
     #[prost(bool, tag = "6")]
     pub(crate) is_partial: bool,
+    /// Topics that the broker no longer has.
+    #[prost(string, repeated, tag = "7")]
+    pub(crate) deleted: Vec<String>,
+    /// The broker sent further topics, which cannot be read.
+    #[prost(bool, tag = "8")]
+    pub(crate) has_unreadable: bool,
+}
+
+/// A member lost its last connection of a broker, and the broker does not answer.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Suspect {
+    #[prost(string, tag = "1")]
+    pub(crate) address: String,
+    /// How long other members may object.
+    #[prost(uint64, tag = "2")]
+    pub(crate) timeout_milliseconds: u64,
+}
+
+/// A member has a connection of a suspected broker.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Trust {
+    #[prost(string, tag = "1")]
+    pub(crate) address: String,
 }
 
 /// A broker leaves: code 104.

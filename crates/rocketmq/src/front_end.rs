@@ -76,7 +76,9 @@ impl FrontEnd for RocketMqFrontEnd {
     fn example(&self, ensemble: &Ensemble<'_>) -> String {
         // Lines for the configuration file of a broker. RocketMQ separates addresses by semicolons.
         let addresses = ensemble.addresses.replace(',', ";");
-        format!("namesrvAddr={addresses}\nenableControllerMode=true\ncontrollerAddr={addresses}")
+        format!(
+            "namesrvAddr={addresses}\nenableControllerMode=true\ncontrollerAddr={addresses}\nallAckInSyncStateSet=true"
+        )
     }
 }
 

@@ -10,13 +10,17 @@ use state::State;
 
 use crate::answer::{Answer, code};
 use crate::json;
-use crate::tables::{self, Broker, MAPPINGS, MASTER, Queues, key};
+use crate::settings::RocketMqSettings;
+use crate::tables::{self, Broker, MASTER, WRITE};
 
 /// The namespace of settings for ordered topics.
 pub(crate) const ORDER: &str = "ORDER_TOPIC_CONFIG";
 
 /// The most bytes of answers that are kept.
 const KEPT_BYTES_MAX: usize = 64 << 20;
+
+/// Brokers find the others of their set by the route of a topic with this prefix. It must show their true IDs.
+const MEMBERS_PREFIX: &str = "rmq_sys_SYNC_BROKER_MEMBER_";
 
 /// Bits of a topic's system flag.
 const UNIT: i32 = 1;
@@ -25,7 +29,7 @@ const UNIT_SUBSCRIPTION: i32 = 2;
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct BrokerData {
-    broker_addrs: BTreeMap<u64, String>,
+    broker_addrs: BTreeMap<i64, String>,
     broker_name: String,
     cluster: String,
     enable_acting_master: bool,
@@ -37,10 +41,50 @@ struct BrokerData {
 #[serde(rename_all = "camelCase")]
 struct QueueData<'a> {
     broker_name: &'a str,
-    perm: u32,
-    read_queue_nums: u32,
+    perm: i32,
+    read_queue_nums: i32,
     topic_sys_flag: i32,
-    write_queue_nums: u32,
+    write_queue_nums: i32,
+}
+
+#[derive(Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Route<'a> {
+    broker_datas: Vec<BrokerData>,
+    /// Always empty. Clients expect it.
+    filter_server_table: BTreeMap<String, Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    order_topic_conf: Option<String>,
+    queue_datas: Vec<QueueData<'a>>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    topic_queue_mapping_by_broker: BTreeMap<&'a str, Value>,
+}
+
+/// How a client wants a route.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Form<'a> {
+    /// Broker IDs have no quotes. Go clients up to 2.1.1 read an ID in quotes as 0, the master.
+    pub(crate) has_bare_ids: bool,
+    /// Only the sets of this zone, and those without a master.
+    pub(crate) zone: Option<&'a str>,
+}
+
+impl BrokerData {
+    fn has_master(&self) -> bool {
+        self.broker_addrs.contains_key(&MASTER.cast_signed())
+    }
+
+    fn is_in(&self, zone: &str) -> bool {
+        self.zone_name.as_ref().is_some_and(|own| own.to_lowercase() == zone.to_lowercase())
+    }
+
+    /// Shows the slave with the lowest ID as the master.
+    fn promote_slave(&mut self) {
+        let lowest = self.broker_addrs.keys().copied().find(|id| *id > 0);
+        if let Some(address) = lowest.and_then(|id| self.broker_addrs.remove(&id)) {
+            self.broker_addrs.insert(MASTER.cast_signed(), address);
+        }
+    }
 }
 
 /// A set with all its brokers; none without a broker.
@@ -48,7 +92,7 @@ fn broker_data(state: &State, set: &str) -> Option<BrokerData> {
     let brokers = tables::brokers(state, set);
     let first = brokers.first()?.1.clone();
     Some(BrokerData {
-        broker_addrs: brokers.into_iter().map(|(id, Broker { address, .. })| (id, address)).collect(),
+        broker_addrs: brokers.into_iter().map(|(id, Broker { address, .. })| (id.cast_signed(), address)).collect(),
         broker_name: set.to_owned(),
         cluster: first.cluster,
         enable_acting_master: first.acting_master == Some(true),
@@ -61,6 +105,8 @@ fn broker_data(state: &State, set: &str) -> Option<BrokerData> {
 pub(crate) struct Routes {
     /// Whether routes tell the order of queues.
     tell_order: bool,
+    /// Whether a slave is shown as the master of a set without one.
+    acting_master: bool,
     kept: RwLock<Kept>,
 }
 
@@ -69,25 +115,29 @@ struct Kept {
     /// [`tables::changes`] of the state that they were made from.
     changes: u64,
     bytes: usize,
-    bodies: HashMap<String, Bytes>,
+    /// With broker IDs in quotes, and without.
+    bodies: [HashMap<String, Bytes>; 2],
 }
 
 impl Routes {
-    /// No answer yet. `tell_order`: routes tell the order of queues.
-    pub(crate) fn new(tell_order: bool) -> Routes {
-        Routes { tell_order, ..Routes::default() }
+    /// No answer yet.
+    pub(crate) fn new(settings: &RocketMqSettings) -> Routes {
+        Routes { tell_order: settings.order_messages, acting_master: settings.acting_master, ..Routes::default() }
     }
 
     /// The route of a topic: code 105.
-    pub(crate) fn of_topic(&self, state: &State, topic: &str) -> Answer {
+    pub(crate) fn of_topic(&self, state: &State, topic: &str, form: Form<'_>) -> Answer {
         let changes = tables::changes(state);
+        // Clients choose the names of zones freely, so these routes are not kept.
+        let is_kept = |kept: &Kept| kept.changes == changes && form.zone.is_none();
+        let style = usize::from(form.has_bare_ids);
         // The lock guards complete answers alone, so a panic elsewhere does not spoil them.
         let kept = self.kept.read().unwrap_or_else(PoisonError::into_inner);
-        if let Some(body) = kept.bodies.get(topic).filter(|_| kept.changes == changes) {
+        if let Some(body) = kept.bodies[style].get(topic).filter(|_| is_kept(&kept)) {
             return Answer { body: body.clone(), ..Answer::default() };
         }
         drop(kept);
-        let Some(body) = self.encode(state, topic) else {
+        let Some(body) = self.encode(state, topic, form) else {
             let remark = format!(
                 "No topic route info in name server for the topic: {topic}\nSee https://rocketmq.apache.org/docs/bestPractice/06FAQ \
                  for further details."
@@ -98,50 +148,57 @@ impl Routes {
         if kept.changes < changes {
             *kept = Kept { changes, ..Kept::default() };
         }
-        if kept.changes == changes && kept.bytes + body.len() <= KEPT_BYTES_MAX {
-            let before = kept.bodies.insert(topic.to_owned(), body.clone());
+        if is_kept(&kept) && kept.bytes + body.len() <= KEPT_BYTES_MAX {
+            let before = kept.bodies[style].insert(topic.to_owned(), body.clone());
             kept.bytes += body.len() - before.map_or(0, |before| before.len());
         }
         Answer { body, ..Answer::default() }
     }
 
-    fn encode(&self, state: &State, topic: &str) -> Option<Bytes> {
+    fn encode(&self, state: &State, topic: &str, form: Form<'_>) -> Option<Bytes> {
         let sets = tables::sets(state);
-        let queues: Vec<(&String, Queues)> =
-            sets.iter().filter_map(|set| Some((set, tables::queues(state, set, topic)?))).collect();
-        if queues.is_empty() {
-            return None;
+        let (mut route, mut exists) = (Route::default(), false);
+        for set in &sets {
+            if let Some(mapping) = tables::mapping(state, set, topic).and_then(|text| json::read(text).ok()) {
+                route.topic_queue_mapping_by_broker.insert(set, mapping);
+            }
+            let Some(mut queues) = tables::queues(state, set, topic) else { continue };
+            let Some(mut brokers) = broker_data(state, set) else { continue };
+            exists = true;
+            // The rows keep the permission, so all topics have it again as soon as a master registers.
+            if brokers.enable_acting_master && !brokers.has_master() {
+                queues.permissions &= !WRITE;
+                if self.acting_master && !topic.starts_with(MEMBERS_PREFIX) {
+                    brokers.promote_slave();
+                }
+            }
+            if form.zone.is_some_and(|zone| brokers.has_master() && !brokers.is_in(zone)) {
+                continue;
+            }
+            route.broker_datas.push(brokers);
+            route.queue_datas.push(QueueData {
+                broker_name: set,
+                perm: queues.permissions,
+                read_queue_nums: queues.read,
+                topic_sys_flag: queues.system_flag,
+                write_queue_nums: queues.write,
+            });
         }
-        let brokers: Vec<BrokerData> = queues.iter().filter_map(|(set, _)| broker_data(state, set)).collect();
-        let queues = queues.into_iter().map(|(set, queues)| QueueData {
-            broker_name: set,
-            perm: queues.permissions,
-            read_queue_nums: queues.read,
-            topic_sys_flag: queues.system_flag,
-            write_queue_nums: queues.write,
-        });
-        let queues: Vec<QueueData<'_>> = queues.collect();
-        let mut route = json!({"brokerDatas": brokers, "filterServerTable": {}, "queueDatas": queues});
-        let mappings: BTreeMap<&String, Value> =
-            sets.iter().filter_map(|set| Some((set, mapping(state, set, topic)?))).collect();
-        if !mappings.is_empty() {
-            route["topicQueueMappingByBroker"] = json!(mappings);
+        if self.tell_order {
+            route.order_topic_conf = tables::settings(state, ORDER).remove(topic);
         }
-        if let Some(order) = tables::settings(state, ORDER).remove(topic).filter(|_| self.tell_order) {
-            route["orderTopicConf"] = order.into();
-        }
-        Some(json::write(&route))
+        exists.then(|| if form.has_bare_ids { json::write_bare(&route) } else { json::write(&route) })
     }
 }
 
-fn mapping(state: &State, set: &str, topic: &str) -> Option<Value> {
-    json::read(state.get(MAPPINGS, &key(set, topic.as_bytes()))?.value()).ok()
-}
-
 /// What a broker learns from its registration: the master of its set, and the order of queues.
-pub(crate) fn of_broker(state: &State, set: &str, id: u64) -> Answer {
-    let answer = Answer::body(&json!({"table": tables::settings(state, ORDER)}));
-    let master = tables::brokers(state, set).into_iter().find(|(known, _)| *known == MASTER && id != MASTER);
+pub(crate) fn of_broker(state: &State, settings: &RocketMqSettings, set: &str, id: u64) -> Answer {
+    let (brokers, order) = (tables::brokers(state, set), tables::settings(state, ORDER));
+    // Brokers before 5.0 end the order of each topic that the table lacks. A real name server that never had an entry sends no table.
+    let is_old = brokers.iter().any(|(known, broker)| *known == id && broker.acting_master.is_none());
+    let tells_order = settings.order_to_brokers && !(is_old && order.is_empty());
+    let answer = if tells_order { Answer::body(&json!({"table": order})) } else { Answer::default() };
+    let master = brokers.into_iter().find(|(known, _)| *known == MASTER && id != MASTER);
     match master {
         Some((_, master)) => answer.with("masterAddr", master.address).with("haServerAddr", master.replication_address),
         None => answer,

@@ -36,12 +36,12 @@ pub(crate) const SPECS: [TableSpec; 7] = [
 /// The key of the only row of [`CHANGES`].
 const ONLY: &[u8] = b"routes";
 
-/// The ID of a master in routes.
+/// The ID of a master in routes. These IDs have a sign in Java, and rows hold their bits: -1, a broker without a role, comes last.
 pub(crate) const MASTER: u64 = 0;
 
 /// Bits of [`Queues::permissions`].
-pub(crate) const READ: u32 = 4;
-pub(crate) const WRITE: u32 = 2;
+pub(crate) const READ: i32 = 4;
+pub(crate) const WRITE: i32 = 2;
 
 /// The longest name of a broker set, cluster, topic, namespace or key, in bytes.
 const NAME_BYTES: usize = 1024;
@@ -69,6 +69,9 @@ pub(crate) struct Broker {
     /// A tool deleted topics of this set: the next registration brings back those that the broker still has.
     #[prost(bool, tag = "8")]
     pub(crate) misses_topics: bool,
+    /// A member lost its connection and got no answer. The lease is short, until a member with a connection objects.
+    #[prost(bool, tag = "9")]
+    pub(crate) is_suspected: bool,
 }
 
 /// The version of a broker's topics.
@@ -87,13 +90,13 @@ pub(crate) struct DataVersion {
 /// The queues of a topic on one broker set.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub(crate) struct Queues {
-    #[prost(uint32, tag = "1")]
-    pub(crate) read: u32,
-    #[prost(uint32, tag = "2")]
-    pub(crate) write: u32,
+    #[prost(int32, tag = "1")]
+    pub(crate) read: i32,
+    #[prost(int32, tag = "2")]
+    pub(crate) write: i32,
     /// 4 to read, 2 to write, 1 to inherit.
-    #[prost(uint32, tag = "3")]
-    pub(crate) permissions: u32,
+    #[prost(int32, tag = "3")]
+    pub(crate) permissions: i32,
     #[prost(int32, tag = "4")]
     pub(crate) system_flag: i32,
 }
@@ -219,6 +222,13 @@ pub(crate) fn brokers(state: &State, set: &str) -> Vec<(u64, Broker)> {
     std::iter::from_fn(|| rows.next().map(|(key, row)| (id(parts(key).1), decode(row.value())))).collect()
 }
 
+/// The brokers of all sets: set, ID and row.
+pub(crate) fn all_brokers(state: &State) -> Vec<(String, u64, Broker)> {
+    let mut rows = state.prefix(BROKERS, &[]);
+    let broker = |(key, row): (&[u8], &Row)| (parts(key).0.to_owned(), id(parts(key).1), decode(row.value()));
+    std::iter::from_fn(|| rows.next().map(broker)).collect()
+}
+
 /// The broker of a set with this address: its ID, its lease, and its row.
 pub(crate) fn broker_at(state: &State, set: &str, address: &str) -> Option<(u64, LeaseId, Broker)> {
     let mut rows = state.prefix(BROKERS, &key(set, &[]));
@@ -261,6 +271,11 @@ pub(crate) fn sets(state: &State) -> Vec<String> {
 /// The queues of a topic on one broker set.
 pub(crate) fn queues(state: &State, set: &str, topic: &str) -> Option<Queues> {
     state.get(TOPICS, &key(set, topic.as_bytes())).map(|row| decode(row.value()))
+}
+
+/// The text in JSON of a static topic on one broker set.
+pub(crate) fn mapping<'a>(state: &'a State, set: &str, topic: &str) -> Option<&'a [u8]> {
+    state.get(MAPPINGS, &key(set, topic.as_bytes())).map(Row::value)
 }
 
 /// All topics of a broker set.

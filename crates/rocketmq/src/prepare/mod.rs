@@ -13,6 +13,7 @@ use state::{LeaseId, MAX_ROW_BYTES, TableSpec, Transaction};
 use crate::answer::{Answer, code};
 use crate::command::{Command, Kind};
 use crate::tables::SPECS;
+pub(crate) use names::is_repetition;
 
 /// The protocol's number. The log holds it, so it never changes, and no other protocol gets it.
 pub(crate) const PROTOCOL: ProtocolId = ProtocolId(9);
@@ -65,6 +66,8 @@ fn decide(context: &Context, transaction: &mut Transaction<'_>, kind: Kind) -> A
         Kind::DeleteTopic(topic) => names::delete_topic(transaction, &topic),
         Kind::Permit(permit) => names::permit(transaction, &permit),
         Kind::Configure(setting) => names::configure(transaction, &setting),
+        Kind::Suspect(suspect) => names::suspect(transaction, &suspect.address, Some(suspect.timeout_milliseconds)),
+        Kind::Trust(trust) => names::suspect(transaction, &trust.address, None),
         Kind::Lost(lost) => {
             names::lose(transaction, &lost.address);
             replicas::lose(transaction, &lost);

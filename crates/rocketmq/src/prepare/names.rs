@@ -2,7 +2,7 @@
 
 use node::Context;
 use prost::Message as _;
-use state::{LeaseId, Transaction};
+use state::{LeaseId, State, Transaction};
 
 use super::{PROTOCOL, unused_lease};
 use crate::answer::{Answer, code};
@@ -16,7 +16,7 @@ const INCOMPLETE: i64 = -1;
 
 /// A broker says what it is and has. An unchanged registration writes nothing.
 pub(super) fn register(context: &Context, transaction: &mut Transaction<'_>, register: Register) -> Answer {
-    let Register { set, id, mut broker, topics, mappings, is_partial } = register;
+    let Register { set, id, mut broker, topics, mappings, is_partial, deleted, has_unreadable } = register;
     let known = tables::brokers(transaction.state(), &set);
     let of_address = known.iter().find(|(_, known)| known.address == broker.address);
     let of_id = known.iter().find(|(known, _)| *known == id).map(|(_, broker)| broker);
@@ -29,7 +29,7 @@ pub(super) fn register(context: &Context, transaction: &mut Transaction<'_>, reg
         }
         return Answer::default();
     }
-    if of_id.is_none() && topics.len() == 1 && !is_partial {
+    if of_id.is_none() && topics.len() == 1 && !is_partial && !has_unreadable {
         return Answer::refused(code::SYSTEM_ERROR, "register broker failed");
     }
     let is_first = of_id.is_none();
@@ -38,24 +38,21 @@ pub(super) fn register(context: &Context, transaction: &mut Transaction<'_>, reg
     if let Some((former, _)) = of_address.filter(|(former, _)| *former != id) {
         delete_broker(transaction, &set, *former);
     }
-    let lowest = known.iter().filter(|(_, known)| known.address != broker.address).map(|(known, _)| *known).min();
-    let stands_in = broker.acting_master.is_some() && lowest.is_none_or(|lowest| id < lowest);
-    if id == MASTER || stands_in {
-        let may_write = id == MASTER || broker.acting_master != Some(true);
-        for (topic, mut queues) in topics {
-            if !may_write {
-                queues.permissions &= !WRITE;
-            }
+    if speaks_for_set(&known, id, &broker) {
+        for (topic, queues) in topics {
             let present = tables::queues(transaction.state(), &set, &topic);
-            if present != Some(queues) && (is_changed || present.is_none()) {
+            if present != Some(queues) && (is_changed || is_new(present, queues, id)) {
                 put_queues(transaction, &set, &topic, queues);
             }
         }
         for (topic, mapping) in mappings {
-            let key = key(&set, topic.as_bytes());
-            let present = transaction.state().get(MAPPINGS, &key).is_some_and(|row| row.value() == mapping.as_bytes());
-            if !present {
-                transaction.put(MAPPINGS, &key, mapping.as_bytes(), LeaseId::NONE);
+            if tables::mapping(transaction.state(), &set, &topic) != Some(mapping.as_bytes()) {
+                transaction.put(MAPPINGS, &key(&set, topic.as_bytes()), mapping.as_bytes(), LeaseId::NONE);
+                note_change(transaction);
+            }
+        }
+        for topic in deleted {
+            if transaction.delete(TOPICS, &key(&set, topic.as_bytes())) {
                 note_change(transaction);
             }
         }
@@ -68,6 +65,31 @@ pub(super) fn register(context: &Context, transaction: &mut Transaction<'_>, reg
         put_broker(context, transaction, &set, id, &broker);
     }
     Answer::default()
+}
+
+/// Whether the topics of a broker count for its set: those of the master, or of the slave with the lowest ID in a set without one.
+fn speaks_for_set(known: &[(u64, Broker)], id: u64, broker: &Broker) -> bool {
+    let lowest = known.iter().filter(|(_, known)| known.address != broker.address).map(|(known, _)| *known).min();
+    id == MASTER || (broker.acting_master.is_some() && lowest.is_none_or(|lowest| id < lowest))
+}
+
+/// Whether a topic is written although its version is known: brokers send different topics under one version. Permissions alone
+/// are no reason, because a tool may have changed them.
+fn is_new(present: Option<Queues>, told: Queues, id: u64) -> bool {
+    present.is_none_or(|present| id == MASTER && Queues { permissions: told.permissions, ..present } != told)
+}
+
+/// Whether [`register`] would write nothing because the state has all of this. Any member can tell that without the leader.
+pub(crate) fn is_repetition(state: &State, register: &Register) -> bool {
+    let Register { set, id, broker, topics, mappings, deleted, .. } = register;
+    let known = tables::brokers(state, set);
+    let has_topics = || {
+        deleted.is_empty()
+            && topics.iter().all(|(topic, queues)| !is_new(tables::queues(state, set, topic), *queues, *id))
+            && mappings.iter().all(|(topic, mapping)| tables::mapping(state, set, topic) == Some(mapping.as_bytes()))
+    };
+    known.iter().any(|(known, row)| (known, row) == (id, broker))
+        && (!speaks_for_set(&known, *id, broker) || has_topics())
 }
 
 fn put_queues(transaction: &mut Transaction<'_>, set: &str, topic: &str, queues: Queues) {
@@ -83,6 +105,23 @@ fn put_broker(context: &Context, transaction: &mut Transaction<'_>, set: &str, i
     transaction.grant(lease, broker.timeout_milliseconds, PROTOCOL.0);
     transaction.put(BROKERS, &key, &broker.encode_to_vec(), lease);
     note_change(transaction);
+}
+
+/// Shortens the leases of a broker's routes to this time. Without a time, the suspicion is over and they have their full time again.
+pub(super) fn suspect(transaction: &mut Transaction<'_>, address: &str, timeout_milliseconds: Option<u64>) -> Answer {
+    let is_suspected = timeout_milliseconds.is_some();
+    for (set, id, broker) in tables::all_brokers(transaction.state()) {
+        if broker.address != address || broker.is_suspected == is_suspected {
+            continue;
+        }
+        let key = key(&set, &id.to_be_bytes());
+        let lease = transaction.state().get(BROKERS, &key).map(state::Row::lease).expect("the row was just read");
+        let full = broker.timeout_milliseconds;
+        transaction.grant(lease, timeout_milliseconds.map_or(full, |short| short.min(full)), PROTOCOL.0);
+        transaction.put(BROKERS, &key, &Broker { is_suspected, ..broker }.encode_to_vec(), lease);
+        note_change(transaction);
+    }
+    Answer::default()
 }
 
 /// A broker leaves.

@@ -1,7 +1,5 @@
 //! Decisions that no recorded frame shows, on a state without members.
 
-use std::collections::BTreeMap;
-
 use node::{Context, NodeId, Protocol as _};
 use prost::Message as _;
 use serde_json::{Value, json};
@@ -11,7 +9,7 @@ use super::RocketMq;
 use crate::answer::{Answer, code};
 use crate::command::{
     AlterInSync, ApplyId, Candidate, Clean, Command, Configure, DeleteTopic, Elect, Join, Kind, Lost, Permit, Register,
-    Revive, Unregister,
+    Revive, Suspect, Trust, Unregister,
 };
 use crate::routes::{self, Routes};
 use crate::tables::{self, Broker, DataVersion, Queues, SPECS};
@@ -47,7 +45,7 @@ impl Ensemble {
     }
 
     fn route(&self, topic: &str) -> Option<Value> {
-        let answer = Routes::default().of_topic(&self.state, topic);
+        let answer = Routes::default().of_topic(&self.state, topic, routes::Form::default());
         (answer.code == code::SUCCESS).then(|| serde_json::from_slice(&answer.body).unwrap())
     }
 
@@ -89,7 +87,7 @@ fn register(id: u64, address: &str, state_version: i64, topics: &[&str]) -> Regi
     };
     let queues = Queues { read: 4, write: 4, permissions: 6, system_flag: 0 };
     let topics = topics.iter().map(|topic| ((*topic).to_owned(), queues)).collect();
-    Register { set: "b".to_owned(), id, broker, topics, mappings: BTreeMap::new(), is_partial: false }
+    Register { set: "b".to_owned(), id, broker, topics, ..Register::default() }
 }
 
 fn apply(id: u64, check_code: &str) -> Kind {
@@ -142,8 +140,26 @@ fn an_unchanged_registration_writes_nothing() {
     let mut ensemble = Ensemble::new();
     assert!(ensemble.decide(Kind::Register(register(0, "one", 1, &["T", "U"]))).1);
     assert!(!ensemble.decide(Kind::Register(register(0, "one", 1, &["T", "U"]))).1);
-    // The version is what counts: topics of a known version are not looked at.
+    // A part of the known topics is no change either.
     assert!(!ensemble.decide(Kind::Register(register(0, "one", 1, &["T"]))).1);
+}
+
+#[test]
+fn a_suspicion_shortens_the_lease_until_a_member_objects_or_the_broker_registers() {
+    let mut ensemble = Ensemble::new();
+    let registration = Kind::Register(register(0, "one", 1, &["T", "U"]));
+    let suspicion = Kind::Suspect(Suspect { address: "one".to_owned(), timeout_milliseconds: 300 });
+    let objection = Kind::Trust(Trust { address: "one".to_owned() });
+    let steps =
+        [&registration, &suspicion, &suspicion, &objection, &objection, &suspicion, &registration].map(|kind| {
+            let is_written = ensemble.decide(kind.clone()).1;
+            let (_, lease, _) = tables::broker_at(&ensemble.state, "b", "one").unwrap();
+            (is_written, ensemble.state.lease(lease).unwrap().ttl_milliseconds)
+        });
+    assert_eq!(
+        steps,
+        [(true, 1000), (true, 300), (false, 300), (true, 1000), (false, 1000), (true, 300), (true, 1000)]
+    );
 }
 
 #[test]

@@ -47,11 +47,12 @@ pub(super) async fn serve(front: Arc<Front>, connection: Connection) {
     let sign = served.sign.take();
     // The port closes, and the place is free, before the broker is looked for.
     drop(served);
-    if let Some(address) = sign.and_then(Sign::end)
-        && !is_stopping(&front.stopping)
-    {
-        presence::examine(&front, &address).await;
+    let mut examinations = JoinSet::new();
+    for address in sign.filter(|_| !is_stopping(&front.stopping)).map(Sign::end).unwrap_or_default() {
+        let front = Arc::clone(&front);
+        examinations.spawn(async move { presence::examine(&front, &address).await });
     }
+    examinations.join_all().await;
 }
 
 struct Served<'a> {

@@ -70,7 +70,7 @@ pub(crate) async fn serve(
     let RocketMqSettings { connections, connections_per_address, .. } = settings;
     let places = Places::new(ConnectionLimits { connections, connections_per_address });
     let options = AcceptOptions { tls, places: Arc::clone(&places), ..AcceptOptions::default() };
-    let routes = Routes::new(settings.order_messages);
+    let routes = Routes::new(&settings);
     let front = Arc::new(Front {
         member,
         settings,
@@ -94,6 +94,7 @@ pub(crate) async fn serve(
         tokio::join!(
             while_leading(&front.member, PROTOCOL_NAME, || warden::watch(Arc::clone(&front))),
             brokers::tell_of_masters(&front),
+            presence::trust_connected(&front),
         )
     };
     tokio::select! {

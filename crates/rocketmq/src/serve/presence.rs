@@ -1,7 +1,10 @@
 //! Which brokers are connected, and whether a broker is dead once its connection breaks. A connection that breaks is no proof: the
 //! network may have reset it. A port that refuses connections is one, and every member finds that out by itself.
+//!
+//! A port that answers nothing may be cut off from this member alone. So the member only suspects the broker, which shortens the lease
+//! of its route. A member that has a connection of the broker objects, and the lease has its full time again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -10,36 +13,45 @@ use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 use tracing::info;
 
-use super::Front;
 use super::requests::decide;
-use crate::command::{Kind, Lost};
+use super::{Front, brokers};
+use crate::command::{Kind, Lost, Suspect, Trust};
 use crate::tables;
 
-/// How long a broker may take to accept a connection. A slower one is left to its heartbeats.
+/// How long a broker may take to accept a connection, and again to answer.
 const CONNECT_PATIENCE: Duration = Duration::from_secs(1);
 
 /// How often the leader is told of a dead broker, and the time between. Afterwards, missing heartbeats tell it.
 const ATTEMPTS: usize = 20;
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// The number of connections of each connected broker, by its address.
-#[derive(Clone, Default)]
-pub(super) struct Presence(Arc<Mutex<BTreeMap<String, usize>>>);
+/// The most brokers that are noted for one connection. The brokers of a container share theirs. Further ones are left to their leases.
+const BROKERS_MAX: usize = 64;
 
-/// A connection that a broker uses.
+/// The brokers that are connected to this member.
+#[derive(Clone, Default)]
+pub(super) struct Presence {
+    /// The number of connections, by the address of the broker.
+    connected: Arc<Mutex<BTreeMap<String, usize>>>,
+    /// Held while the leader is told of a broker, so that an objection never overtakes the later suspicion of the same member.
+    telling: Arc<tokio::sync::Mutex<()>>,
+}
+
+/// A connection that brokers use.
 pub(super) struct Sign {
     presence: Presence,
-    address: String,
+    addresses: BTreeSet<String>,
 }
 
 impl Presence {
     /// The connection that has `sign` so far is one of the broker with this address.
     pub(super) fn note(&self, sign: &mut Option<Sign>, address: &str) {
-        if sign.as_ref().is_some_and(|sign| sign.address == address) {
-            return;
+        let Sign { addresses, .. } =
+            sign.get_or_insert_with(|| Sign { presence: self.clone(), addresses: BTreeSet::new() });
+        if !addresses.contains(address) && addresses.len() < BROKERS_MAX && tables::is_name(address) {
+            addresses.insert(address.to_owned());
+            *self.connected().entry(address.to_owned()).or_default() += 1;
         }
-        *self.connected().entry(address.to_owned()).or_default() += 1;
-        *sign = Some(Sign { presence: self.clone(), address: address.to_owned() });
     }
 
     fn is_connected(&self, address: &str) -> bool {
@@ -47,53 +59,98 @@ impl Presence {
     }
 
     fn connected(&self) -> std::sync::MutexGuard<'_, BTreeMap<String, usize>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.connected.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Sign {
-    /// The connection ended. Returns the address of a broker without any other.
-    pub(super) fn end(self) -> Option<String> {
-        let (presence, address) = (self.presence.clone(), self.address.clone());
+    /// The connection ended. Returns the addresses of the brokers without any other.
+    pub(super) fn end(self) -> BTreeSet<String> {
+        let (presence, mut addresses) = (self.presence.clone(), self.addresses.clone());
         drop(self);
-        (!presence.is_connected(&address)).then_some(address)
+        addresses.retain(|address| !presence.is_connected(address));
+        addresses
     }
 }
 
 impl Drop for Sign {
     fn drop(&mut self) {
         let mut connected = self.presence.connected();
-        let left = connected.get(&self.address).map_or(0, |count| count - 1);
-        if left == 0 {
-            connected.remove(&self.address);
-        } else {
-            connected.insert(self.address.clone(), left);
+        for address in std::mem::take(&mut self.addresses) {
+            let left = connected.get(&address).map_or(0, |count| count - 1);
+            if left == 0 {
+                connected.remove(&address);
+            } else {
+                connected.insert(address, left);
+            }
         }
     }
 }
 
-/// A broker's last connection ended. If its port refuses connections, the broker is dead.
+/// A broker's last connection ended. If its port refuses connections, the broker is dead. If it does not answer, it is suspected.
 pub(super) async fn examine(front: &Front, address: &str) {
     if !tables::is_known(&front.member.view(), address) {
         return;
     }
-    let connected = timeout(CONNECT_PATIENCE, TcpStream::connect(address)).await;
-    let refuses = matches!(connected, Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused);
-    if refuses && !front.presence.is_connected(address) {
-        let cause = format!("the connection of broker {address} broke, and its port refuses connections");
-        info!("broker is dead: {cause}");
+    // The connection closes at once: a broker with few threads must be free for the question.
+    let connected = timeout(CONNECT_PATIENCE, async { TcpStream::connect(address).await.map(drop) }).await;
+    match connected {
+        Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => lose(front, address).await,
+        Ok(Ok(())) if brokers::works(address, CONNECT_PATIENCE).await => {}
+        _ => suspect(front, address).await,
+    }
+}
+
+async fn lose(front: &Front, address: &str) {
+    if front.presence.is_connected(address) {
+        return;
+    }
+    let cause = format!("the connection of broker {address} broke, and its port refuses connections");
+    info!("broker is dead: {cause}");
+    let view = front.member.view();
+    let living = tables::living(&view);
+    let sets = living.iter().filter(|(_, _, known, _)| known == address).map(|(set, ..)| set);
+    let candidates = sets.flat_map(|set| front.heard.candidates(&view, set)).collect();
+    report(front, address, Kind::Lost(Lost { address: address.to_owned(), cause, candidates })).await;
+}
+
+async fn suspect(front: &Front, address: &str) {
+    let time = front.settings.disconnect_timeout;
+    info!(
+        "the connection of broker {address} broke, and it does not answer: its route ends in {time:?} unless a member has another"
+    );
+    let timeout_milliseconds = u64::try_from(time.as_millis()).expect("the key has a limit");
+    let _turn = front.presence.telling.lock().await;
+    report(front, address, Kind::Suspect(Suspect { address: address.to_owned(), timeout_milliseconds })).await;
+}
+
+/// Tells the leader. It may have died with the broker: then the next one hears of it, unless the broker comes back first.
+async fn report(front: &Front, address: &str, kind: Kind) {
+    for _ in 0..ATTEMPTS {
+        if front.presence.is_connected(address) || decide(&front.member, kind.clone()).await.1.is_some() {
+            return;
+        }
+        sleep(PAUSE).await;
+    }
+}
+
+/// Objects whenever a suspected broker has a connection to this member. Runs on every member.
+pub(super) async fn trust_connected(front: &Front) {
+    let (mut changes, mut suspected) = (0, Vec::new());
+    loop {
+        sleep(PAUSE).await;
         let view = front.member.view();
-        let living = tables::living(&view);
-        let sets = living.iter().filter(|(_, _, known, _)| known == address).map(|(set, ..)| set);
-        let candidates = sets.flat_map(|set| front.heard.candidates(&view, set)).collect();
-        let lost = Lost { address: address.to_owned(), cause, candidates };
-        // The leader may have died with the broker. The next one hears of it, unless the broker comes back first.
-        for _ in 0..ATTEMPTS {
-            let (_, decided) = decide(&front.member, Kind::Lost(lost.clone())).await;
-            if decided.is_some() || front.presence.is_connected(address) {
-                return;
+        if changes != tables::changes(&view) {
+            changes = tables::changes(&view);
+            let brokers = tables::all_brokers(&view).into_iter().map(|(_, _, broker)| broker);
+            suspected = brokers.filter(|broker| broker.is_suspected).map(|broker| broker.address).collect();
+        }
+        drop(view);
+        for address in &suspected {
+            let _turn = front.presence.telling.lock().await;
+            if front.presence.is_connected(address) {
+                decide(&front.member, Kind::Trust(Trust { address: address.clone() })).await;
             }
-            sleep(PAUSE).await;
         }
     }
 }

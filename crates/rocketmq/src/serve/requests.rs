@@ -10,15 +10,17 @@ use prost::Message as _;
 use serde::Deserialize;
 use server::told_to_stop;
 use tokio::time::{sleep, timeout};
+use tracing::warn;
 
 use super::presence::Sign;
 use super::{Front, controller};
 use crate::answer::{Answer, code};
 use crate::command::{Command, Configure, DeleteTopic, Kind, Permit, RegisterTopic, Unregister};
 use crate::json;
-use crate::prepare::PROTOCOL;
-use crate::registration::Announcement;
-use crate::routes::{self, Listed};
+use crate::prepare::{PROTOCOL, is_repetition};
+use crate::registration::{Announcement, ZONE_NAME};
+use crate::routes::{self, Form, Listed};
+use crate::settings::RocketMqSettings;
 use crate::tables::{self, DataVersion, Queues, is_name};
 use crate::wire::Frame;
 
@@ -53,6 +55,11 @@ mod request {
 const MASTER_PATIENCE: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(50);
 
+/// The first release whose clients read routes in strict JSON: 4.9.4.
+const STRICT_JSON_VERSION: i32 = 401;
+/// The most bytes of topics in one command.
+const COMMAND_BYTES_MAX: usize = 512 << 10;
+
 /// An answer that waits for the leader.
 pub(super) type Work = Pin<Box<dyn Future<Output = Answer> + Send>>;
 
@@ -68,7 +75,11 @@ pub(super) fn reply(front: &Arc<Front>, frame: &Frame, sign: &mut Option<Sign>) 
     let view = front.member.view();
     if frame.code == request::GET_ROUTEINFO_BY_TOPIC {
         front.counters.routes.fetch_add(1, Ordering::Relaxed);
-        return Reply::Now(front.routes.of_topic(&view, frame.field("topic").unwrap_or_default()));
+        let form = Form {
+            has_bare_ids: frame.version < STRICT_JSON_VERSION && !frame.is_true("acceptStandardJsonOnly"),
+            zone: frame.field(ZONE_NAME).filter(|zone| frame.is_true("__ZONE_MODE") && !zone.trim().is_empty()),
+        };
+        return Reply::Now(front.routes.of_topic(&view, frame.field("topic").unwrap_or_default(), form));
     }
     if let Some(address) = frame.field("brokerAddr").filter(|_| is_sign_of_life(frame.code)) {
         front.presence.note(sign, address);
@@ -113,21 +124,27 @@ pub(super) fn with_leader(front: &Front, kind: Result<Kind, Answer>) -> Reply {
 }
 
 fn is_sign_of_life(code: i32) -> bool {
-    matches!(code, request::REGISTER_BROKER | request::BROKER_HEARTBEAT)
+    matches!(code, request::REGISTER_BROKER | request::BROKER_HEARTBEAT | request::QUERY_DATA_VERSION)
 }
 
 /// What the member answers from its own state; none if the leader is needed.
 fn read(front: &Front, view: &View, frame: &Frame) -> Option<Answer> {
     let field = |name: &str| frame.field(name).unwrap_or_default();
+    let list = |listed: Listed<'_>| {
+        let RocketMqSettings { list_all_topics, list_topics, .. } = front.settings;
+        let is_allowed = if matches!(listed, Listed::All) { list_all_topics } else { list_topics };
+        // The remark is the real server's.
+        if is_allowed { routes::topics(view, listed) } else { Answer::refused(code::SYSTEM_ERROR, "disable") }
+    };
     Some(match frame.code {
         request::GET_BROKER_CLUSTER_INFO => routes::clusters(view),
         request::GET_BROKER_MEMBER_GROUP => routes::members(view, field("clusterName"), field("brokerName")),
-        request::GET_ALL_TOPIC_LIST_FROM_NAMESERVER => routes::topics(view, Listed::All),
-        request::GET_TOPICS_BY_CLUSTER => routes::topics(view, Listed::OfCluster(field("cluster"))),
+        request::GET_ALL_TOPIC_LIST_FROM_NAMESERVER => list(Listed::All),
+        request::GET_TOPICS_BY_CLUSTER => list(Listed::OfCluster(field("cluster"))),
         request::GET_SYSTEM_TOPIC_LIST_FROM_NS => routes::system_topics(view),
-        request::GET_UNIT_TOPIC_LIST => routes::topics(view, Listed::Units),
-        request::GET_HAS_UNIT_SUB_TOPIC_LIST => routes::topics(view, Listed::UnitSubscriptions),
-        request::GET_HAS_UNIT_SUB_UNUNIT_TOPIC_LIST => routes::topics(view, Listed::UnitSubscriptionsAlone),
+        request::GET_UNIT_TOPIC_LIST => list(Listed::Units),
+        request::GET_HAS_UNIT_SUB_TOPIC_LIST => list(Listed::UnitSubscriptions),
+        request::GET_HAS_UNIT_SUB_UNUNIT_TOPIC_LIST => list(Listed::UnitSubscriptionsAlone),
         request::GET_KV_CONFIG => routes::setting(view, field("namespace"), field("key")),
         request::GET_KVLIST_BY_NAMESPACE => routes::settings(view, field("namespace")),
         request::GET_NAMESRV_CONFIG => configuration(front),
@@ -140,8 +157,13 @@ fn read(front: &Front, view: &View, frame: &Frame) -> Option<Answer> {
             renew(front, view, frame);
             let known =
                 tables::broker_at(view, field("brokerName"), field("brokerAddr")).map(|(_, _, broker)| broker.version);
-            let asked: Option<DataVersion> = json::read(&frame.body).ok();
-            let answer = Answer::default().with("changed", known.is_none() || known != asked);
+            let asked: DataVersion = match json::read(&frame.body) {
+                Ok(asked) => asked,
+                Err(error) => {
+                    return Some(Answer::refused(code::SYSTEM_ERROR, format!("invalid dataVersion: {error}")));
+                }
+            };
+            let answer = Answer::default().with("changed", known != Some(asked));
             match known {
                 Some(known) => answer.with_body(&known),
                 None => answer,
@@ -161,7 +183,17 @@ pub(super) fn no_configuration() -> Answer {
 /// The settings that the tools know, as lines of a properties file.
 pub(super) fn configuration(front: &Front) -> Answer {
     let port = front.address.port();
-    let body = format!("listenPort={port}\norderMessageEnable={}\n", front.settings.order_messages);
+    let settings = &front.settings;
+    let flags = [
+        ("orderMessageEnable", settings.order_messages),
+        ("returnOrderTopicConfigToBroker", settings.order_to_brokers),
+        ("supportActingMaster", settings.acting_master),
+        ("deleteTopicWithBrokerRegistration", settings.delete_topics_with_registration),
+        ("enableAllTopicList", settings.list_all_topics),
+        ("enableTopicList", settings.list_topics),
+    ];
+    let flags = flags.map(|(name, value)| format!("{name}={value}\n")).concat();
+    let body = format!("listenPort={port}\n{flags}");
     Answer { body: body.into(), ..Answer::default() }
 }
 
@@ -173,49 +205,54 @@ fn renew(front: &Front, view: &View, frame: &Frame) {
     }
 }
 
+/// Reads a registration. Brokers log little of the answer, so the member logs what it does not take.
+fn announcement(front: &Front, view: &View, frame: &Frame) -> Result<Announcement, Answer> {
+    let broker = frame.field("brokerAddr").filter(|address| is_name(address)).unwrap_or_default();
+    let mut announcement = Announcement::read(frame).map_err(|remark| {
+        warn!(?broker, "registration refused: {remark:.300}");
+        Answer::refused(code::SYSTEM_ERROR, remark)
+    })?;
+    if let Some((topic, cause)) = announcement.left_out.first_key_value() {
+        let (topic, topics) = (format!("{topic:.127}"), announcement.left_out.len());
+        warn!(?broker, topics, "topic {topic:?} is left out of the registration: {cause:.300}");
+    }
+    if front.settings.delete_topics_with_registration {
+        let known = tables::topics(view, &announcement.whole.set);
+        announcement.delete_others(known.into_iter().map(|(topic, _)| topic).collect());
+    }
+    Ok(announcement)
+}
+
 /// A registration. One that says what is known already is a sign of life, and goes no further.
 fn register(front: &Arc<Front>, view: &View, frame: &Frame) -> Reply {
-    let refused = |remark: String| Answer::refused(code::SYSTEM_ERROR, remark);
-    let announcement = match Announcement::read(frame) {
+    let announcement = match announcement(front, view, frame) {
         Ok(announcement) => announcement,
-        Err(remark) => return Reply::Now(refused(remark)),
+        Err(refusal) => return Reply::Now(refusal),
     };
-    let (set, id) = (announcement.set.clone(), announcement.id);
-    if let Some((known, lease, broker)) = tables::broker_at(view, &set, &announcement.broker.address)
-        && (known, &broker) == (id, &announcement.broker)
-    {
-        front.member.touch(lease);
+    let (set, id) = (announcement.whole.set.clone(), announcement.whole.id);
+    // The leader renews a lease only with a changed row, and new topics may come without one.
+    renew(front, view, frame);
+    let front = Arc::clone(front);
+    if is_repetition(view, &announcement.whole) {
         if !routes::lacks_master(view, &set, id) {
-            return Reply::Now(routes::of_broker(view, &set, id));
+            return Reply::Now(routes::of_broker(view, &front.settings, &set, id));
         }
-        let front = Arc::clone(front);
         return Reply::Later(Box::pin(async move { registered(&front, &set, id).await }));
     }
-    let front = Arc::clone(front);
     Reply::Later(Box::pin(async move {
-        let commands = match announcement.commands() {
-            Ok(commands) => commands,
-            Err(remark) => return refused(remark),
-        };
-        let mut decided = (refused("no command".to_owned()), None);
-        for command in commands {
-            decided = decide(&front.member, Kind::Register(command)).await;
-            if decided.0.code != code::SUCCESS {
-                break;
+        for command in announcement.commands(COMMAND_BYTES_MAX.min(front.member.limits().request_bytes / 2)) {
+            let (answer, _) = decide(&front.member, Kind::Register(command)).await;
+            if answer.code != code::SUCCESS {
+                warn!(?set, "registration refused: {}", answer.remark.as_deref().unwrap_or_default());
+                return answer;
             }
         }
-        match decided {
-            (Answer { code: code::SUCCESS, .. }, Some(view)) if routes::lacks_master(&view, &set, id) => {
-                registered(&front, &set, id).await
-            }
-            (Answer { code: code::SUCCESS, .. }, Some(view)) => routes::of_broker(&view, &set, id),
-            (refusal, _) => refusal,
-        }
+        registered(&front, &set, id).await
     }))
 }
 
-/// The answer to a slave whose new master is about to register. It says where the slave gets messages, and the slave asks again only
-/// after 30 seconds, so it waits for the master.
+/// The answer to a registration. It says where a slave gets messages, and the slave asks again only after 30 seconds. So it waits for
+/// a new master that is about to register.
 async fn registered(front: &Front, set: &str, id: u64) -> Answer {
     let master = async {
         while routes::lacks_master(&front.member.view(), set, id) {
@@ -227,10 +264,13 @@ async fn registered(front: &Front, set: &str, id: u64) -> Answer {
         _ = timeout(MASTER_PATIENCE, master) => {}
         () = told_to_stop(front.stopping.clone()) => {}
     }
-    routes::of_broker(&front.member.view(), set, id)
+    routes::of_broker(&front.member.view(), &front.settings, set, id)
 }
 
 fn unregistration(frame: &Frame) -> Result<Kind, Answer> {
+    // The address alone says which broker leaves.
+    let id = frame.optional_number::<i64>("brokerId");
+    id.map_err(|cause| Answer::refused(code::SYSTEM_ERROR, format!("invalid request: {cause}")))?;
     Ok(Kind::Unregister(Unregister { set: name(frame, "brokerName")?, address: name(frame, "brokerAddr")? }))
 }
 
@@ -244,9 +284,9 @@ struct TopicRoute {
 #[serde(rename_all = "camelCase")]
 struct TopicQueues {
     broker_name: String,
-    perm: u32,
-    read_queue_nums: u32,
-    write_queue_nums: u32,
+    perm: i32,
+    read_queue_nums: i32,
+    write_queue_nums: i32,
     #[serde(default)]
     topic_sys_flag: i32,
 }

@@ -4,6 +4,7 @@
 
 mod broker;
 mod ensemble;
+mod name_server;
 mod recorded;
 
 use bytes::BytesMut;
@@ -128,7 +129,7 @@ async fn garbage_closes_its_connection_alone() {
         assert_eq!(bystander.ask(106, json!({}), Value::Null).await.code, 0);
     }
     // A body that cannot be read is refused, and the connection goes on.
-    let fields = json!({"brokerName": "b", "clusterName": "C", "brokerAddr": ports::free_address()});
+    let fields = json!({"brokerName": "b", "clusterName": "C", "brokerAddr": ports::free_address(), "brokerId": "0"});
     bystander.send(&frame(103, 0, &fields, b"{1:")).await;
     assert_eq!(bystander.hear().await.unwrap().code, 1);
     assert_eq!(bystander.ask(106, json!({}), Value::Null).await.body["brokerAddrTable"], json!({}));
