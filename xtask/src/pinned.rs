@@ -66,11 +66,15 @@ const KAFKA: [Jar; 4] = kafka_of("4.4.0");
 const KAFKA_OLDEST: [Jar; 4] = kafka_of("4.0.0");
 
 /// Further parts of RocketMQ, each a class path of its own, with the variable that names it.
-const ROCKETMQ: [(&str, Jar); 3] = [
+const ROCKETMQ: [(&str, Jar); 4] = [
+    ("CONCLAVE_ROCKETMQ_OLD_BROKER", ("org.apache.rocketmq", "rocketmq-broker", "4.9.4")),
     ("CONCLAVE_ROCKETMQ_OLD_CLIENT", ("org.apache.rocketmq", "rocketmq-client", "4.9.4")),
     ("CONCLAVE_ROCKETMQ_PROXY", ("org.apache.rocketmq", "rocketmq-proxy", "5.5.0")),
     ("CONCLAVE_ROCKETMQ_GRPC_CLIENT", ("org.apache.rocketmq", "rocketmq-client-java", "5.0.7")),
 ];
+
+/// Our producer with RocketMQ's Go client, by name and version. 2.1.1 is the last one that needs broker IDs without quotes.
+const ROCKETMQ_GO: [(&str, &str); 2] = [("rocketmq-go-2.1.1", "v2.1.1"), ("rocketmq-go-2.1.2", "v2.1.2")];
 
 /// Kafka's C client, for Python.
 const LIBRDKAFKA: &str = "confluent-kafka==2.16.1";
@@ -129,8 +133,15 @@ pub(crate) fn old_zookeepers(root: &Path) -> anyhow::Result<String> {
     Ok(OLD_ZOOKEEPERS.iter().map(|jar| class_path(root, jar)).collect::<anyhow::Result<Vec<_>>>()?.join(":"))
 }
 
-/// The class paths of RocketMQ's proxy and further clients, by their variables.
+/// The class paths of RocketMQ's proxy, old broker and further clients, by their variables. Its Go clients join [`go_clients`].
 pub(crate) fn rocketmq(root: &Path) -> anyhow::Result<Vec<(&'static str, String)>> {
+    for (name, version) in ROCKETMQ_GO {
+        let module = "github.com/apache/rocketmq-client-go/v2";
+        go(root, &GoProgram { name, module, version, source: Some("rocketmq") })?;
+        let (folder, mut vet) = (folder(root), Command::new("go"));
+        vet.arg("vet").current_dir(folder.join(name)).env("CGO_ENABLED", "0");
+        must_succeed(vet.env("GOMODCACHE", folder.join("modules")).env("GOCACHE", folder.join("cache")))?;
+    }
     ROCKETMQ.iter().map(|(variable, jar)| Ok((*variable, class_path(root, jar)?))).collect()
 }
 

@@ -22,6 +22,7 @@ mod manual;
 mod membership;
 mod other_clients;
 mod packaging;
+mod pasted;
 mod promises;
 mod recipes;
 mod recovery;

@@ -19,7 +19,7 @@ use conclave_trials::zookeeper::live::{Finish, take_over};
 /// A name on the command line, and what it runs.
 type Trial = (&'static str, fn() -> anyhow::Result<()>);
 
-const TRIALS: [Trial; 20] = [
+const TRIALS: [Trial; 23] = [
     ("watches-3.5.0", || etcd::watches_over_killed_leaders("watchers-3.5.0")),
     ("watches-3.6", || etcd::watches_over_killed_leaders("watchers-3.6")),
     ("etcdctl-3.4", || etcd::administration_by_a_user(&PathBuf::from("etcdctl"))),
@@ -43,6 +43,9 @@ const TRIALS: [Trial; 20] = [
     ("rocketmq-tools", rocketmq::tools),
     ("rocketmq-4.9", rocketmq::old_client),
     ("rocketmq-proxy", rocketmq::grpc_proxy),
+    ("rocketmq-go", rocketmq::go_clients),
+    ("rocketmq-dledger", rocketmq::dledger),
+    ("rocketmq-split", rocketmq::split_registration),
 ];
 
 fn main() -> anyhow::Result<ExitCode> {

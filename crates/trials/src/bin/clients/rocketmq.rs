@@ -1,14 +1,17 @@
-//! Tools and other clients of RocketMQ, with two real brokers that an ensemble coordinates.
+//! Tools and other clients of RocketMQ, with real brokers that an ensemble coordinates.
+
+use std::process::Command;
 
 use anyhow::ensure;
 use conclave_trials::ensemble::Ensemble;
-use conclave_trials::process::Process;
+use conclave_trials::process::{Printed, Process, run};
+use conclave_trials::rocketmq::classic::{self, wait_for_route, wait_for_set};
 use conclave_trials::rocketmq::{BrokerSet, JavaProgram, SET, mqadmin, proxy, wait_for_both, wait_for_messages};
 use conclave_trials::{free_addresses, rocketmq_jars};
 use rustix::process::Signal;
 use tempfile::TempDir;
 
-use crate::told;
+use crate::{go_client, told};
 
 /// Members and brokers. The brokers are in sync.
 struct Cluster {
@@ -90,4 +93,50 @@ pub(crate) fn grpc_proxy() -> anyhow::Result<()> {
     let folder = cluster.folder.path().join("proxy");
     let _proxy = proxy(&told("CONCLAVE_ROCKETMQ_PROXY")?, &folder, &address, &cluster.servers)?;
     ends_well(JavaProgram::compile("Proxied", &told("CONCLAVE_ROCKETMQ_GRPC_CLIENT")?)?.start(&[&address, "numbers"])?)
+}
+
+/// Sends ten messages with a Go client, each once.
+fn send_by(client: &str, servers: &str) -> anyhow::Result<()> {
+    let Printed { success, output, errors, .. } = run(Command::new(go_client(client)?).args([servers, "numbers"]), "")?;
+    ensure!(success, "{client}:\n{output}{errors}");
+    Ok(())
+}
+
+/// The Go clients tell a master from its slave. The client 2.1.1 needs broker IDs without quotes for that.
+pub(crate) fn go_clients() -> anyhow::Result<()> {
+    let (ensemble, folder) = (Ensemble::start(3)?, tempfile::tempdir()?);
+    let _brokers = classic::master_and_slave(folder.path(), &ensemble.rocketmq())?;
+    for member in ensemble.members() {
+        wait_for_set(&member.rocketmq, 2)?;
+    }
+    send_by("rocketmq-go-2.1.1", &ensemble.rocketmq())?;
+    send_by("rocketmq-go-2.1.2", &ensemble.rocketmq())
+}
+
+/// Brokers of 4.9 elect their masters by DLedger and compress their registrations. Routes follow when the master is killed.
+pub(crate) fn dledger() -> anyhow::Result<()> {
+    let (ensemble, folder) = (Ensemble::start(3)?, tempfile::tempdir()?);
+    let servers = ensemble.rocketmq();
+    let mut brokers = classic::dledger(&told("CONCLAVE_ROCKETMQ_OLD_BROKER")?, folder.path(), &servers)?;
+    for count in [3, 2] {
+        let mut master = String::new();
+        for member in ensemble.members() {
+            master = wait_for_set(&member.rocketmq, count)?;
+        }
+        send_by("rocketmq-go-2.1.1", &servers)?;
+        ensure!(brokers.remove(&master).is_some(), "the master {master} is no living broker");
+    }
+    Ok(())
+}
+
+/// All topics of a broker that registers them in parts get routes, and so does a topic with a negative number of queues.
+pub(crate) fn split_registration() -> anyhow::Result<()> {
+    let (ensemble, folder) = (Ensemble::start(3)?, tempfile::tempdir()?);
+    let (servers, member) = (ensemble.rocketmq(), &ensemble.members()[0].rocketmq);
+    let topics: Vec<String> = (0..3000).map(|number| format!("topic-{number}")).collect();
+    let _broker = classic::splitting(folder.path(), &servers, &topics)?;
+    classic::wait_for_topics(member, &topics)?;
+    mqadmin(folder.path(), &["updateTopic", "-n", member, "-c", "C1", "-t", "odd", "-r", "4", "-w", "-1"])?;
+    wait_for_route(member, "odd", |route| route["queueDatas"][0]["writeQueueNums"] == -1)?;
+    Ok(())
 }
