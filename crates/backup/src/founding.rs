@@ -73,8 +73,10 @@ pub struct Backup {
 /// Reads a backup, or a snapshot in a member's folder, from the first to the last byte.
 ///
 /// # Errors
-/// It cannot be read, or is not whole.
+/// It cannot be read, is not whole, or is from before the first entry.
 pub fn read_backup(file: &Path, protocols: &[Arc<dyn Protocol>]) -> io::Result<Backup> {
+    // A file that was never there is not one that a member deleted.
+    std::fs::metadata(file)?;
     let (folder, name) = place(file)?;
     let read = Snapshots::look(folder, specs(protocols)).read_whole(name);
     let (meta, state) = read.map_err(|problem| match file.exists() {
@@ -82,6 +84,12 @@ pub fn read_backup(file: &Path, protocols: &[Arc<dyn Protocol>]) -> io::Result<B
         // A running member writes its next snapshot over an old one.
         false => io::Error::new(io::ErrorKind::NotFound, "the member deleted the file during the read"),
     })?;
+    // Every leader commits an entry before it serves.
+    if meta.last.index == Index::ZERO {
+        return Err(io::Error::other(
+            "it is empty: its member had no quorum and had not applied its log. Use another backup",
+        ));
+    }
     Ok(Backup { taken_at: (meta.last.index.0, meta.last.term.0), state })
 }
 
@@ -168,4 +176,20 @@ fn check_empty(folder: &Path) -> io::Result<()> {
 
 pub(crate) fn specs(protocols: &[Arc<dyn Protocol>]) -> Vec<TableSpec> {
     protocols.iter().flat_map(|protocol| protocol.tables()).copied().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missing_backup_and_that_of_a_member_that_had_applied_nothing_are_refused() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("backup");
+        let refusal = || read_backup(&file, &[]).err().unwrap().to_string();
+        assert!(refusal().starts_with("No such file"), "{}", refusal());
+        let view = View { state: State::new(&[]), index: 0, term: 0, members: Arc::default() };
+        std::fs::write(&file, backup_pieces(&view, NodeId(1)).flatten().collect::<Vec<u8>>()).unwrap();
+        assert!(refusal().contains("its member had no quorum"), "{}", refusal());
+    }
 }

@@ -55,11 +55,15 @@ pub struct Survivor {
 /// # Errors
 /// It is in use, is no member's, or too much of it is damaged to make a state of it.
 pub fn read_survivor(data: &Path, options: &Options, protocols: &[Arc<dyn Protocol>]) -> io::Result<Survivor> {
+    let foreign = || io::Error::other(format!("{} is not the data folder of a member", data.display()));
+    // Opening the log would create its folder.
+    if !data.join(LOG_FOLDER).try_exists()? {
+        return Err(foreign());
+    }
     // Held while it is read: nobody starts the member meanwhile.
     let mut held = Folder::open(&data.join(LOG_FOLDER)).map_err(io::Error::other)?;
     let identity = read_identity(&mut held).map_err(io::Error::other)?;
-    let identity =
-        identity.ok_or_else(|| io::Error::other(format!("{} is not the data folder of a member", data.display())))?;
+    let identity = identity.ok_or_else(foreign)?;
     let mut problems = Vec::new();
     let snapshots = Folder::inspect(&data.join(SNAPSHOT_FOLDER)).map_err(io::Error::other)?;
     let (newest, damaged) = Snapshots::look(snapshots, specs(protocols)).find_newest()?;

@@ -1,16 +1,16 @@
 //! From the objects of an archive to the state of some moment. It may not know where the objects lie, or what becomes of
 //! the state.
 
+use std::collections::BTreeMap;
 use std::io::{self, BufReader, Read as _};
 use std::sync::Arc;
 
-use raft::{Body, Index, LogId, Term};
+use raft::{Body, Entry, Index, LogId, Term};
 use state::{Delta, State};
 
 use super::{ENTRIES_BYTES_MAX, Object, Vault, decode_entries};
 use crate::founding::specs;
-use node::Protocol;
-use node::load_stream;
+use node::{Batch, Protocol, load_stream};
 
 /// Bytes that are read at a time.
 const READ_AHEAD: usize = 256 << 10;
@@ -34,6 +34,13 @@ pub struct Restored {
     pub last: (u64, u64),
     /// The ensemble's number.
     pub ensemble_id: u64,
+}
+
+impl Restored {
+    fn moment(&self) -> ArchiveMoment {
+        let (revision, unix_milliseconds) = (self.state.revision(), self.state.time_milliseconds());
+        ArchiveMoment { index: self.last.1, revision, unix_milliseconds }
+    }
 }
 
 /// A moment that an archive gives back.
@@ -62,6 +69,12 @@ pub enum RestoreError {
         before: ArchiveMoment,
         /// The first one behind it, if anything behind it can be restored.
         behind: Option<ArchiveMoment>,
+    },
+    /// The wanted time lies behind the last change. Nothing tells whether the cluster was idle since, or the backup had stopped.
+    #[error("the backup ends at entry {} (revision {}), before this time", end.index, end.revision)]
+    Ended {
+        /// The last moment.
+        end: ArchiveMoment,
     },
     /// It does not reach that moment, or what is needed is damaged or missing.
     #[error(transparent)]
@@ -124,8 +137,8 @@ pub(super) fn reach(objects: &[Object], of: u64, from: u64) -> u64 {
     reached
 }
 
-/// Makes the state of a moment again. With several ensembles in the archive it is that of the youngest, or the one that is
-/// named.
+/// Makes the state of a moment again. With several ensembles in the archive it is that of the one that changed last, or of
+/// the one that is named.
 ///
 /// # Errors
 /// The archive does not reach that moment or has a hole there; or what is needed is damaged or missing, with its name.
@@ -135,7 +148,12 @@ pub fn restore(
     ensemble: Option<u64>,
     until: Until,
 ) -> Result<Restored, RestoreError> {
-    let objects: Vec<Object> = vault.list()?.iter().filter_map(|name| Object::parse(name)).collect();
+    let names = vault.list()?;
+    let objects: Vec<Object> = names.iter().filter_map(|name| Object::parse(name)).collect();
+    let ensemble = match ensemble {
+        Some(named) => named,
+        None => changed_last(vault, &objects)?,
+    };
     let start = choose(&objects, ensemble, until)?;
     let name = start.object.name();
     let source = vault.open(&name)?;
@@ -155,10 +173,8 @@ pub fn restore(
             break;
         }
         let name = object.name();
-        let mut bytes = Vec::new();
-        vault.open(&name)?.take(ENTRIES_BYTES_MAX).read_to_end(&mut bytes)?;
-        let (previous, entries) = decode_entries(bytes.into()).map_err(|problem| named(&name, &problem))?;
-        for (index, entry) in (previous + 1..).zip(&entries).filter(|(index, _)| *index > start.index) {
+        let entries = read_entries(vault, *object)?;
+        for (index, entry) in (first..=end).zip(&entries) {
             if index <= last.index.0 {
                 continue;
             }
@@ -173,14 +189,84 @@ pub fn restore(
     let restored = Restored { state, last: (last.term.0, last.index.0), ensemble_id: start.ensemble };
     let revision = restored.state.revision();
     match until {
-        Until::Revision(wanted) if revision >= wanted => Ok(restored),
+        Until::Revision(wanted) if revision >= wanted => return Ok(restored),
+        _ => refuse_renamed(&names, start.ensemble, last.index.0)?,
+    }
+    match until {
         _ if goes_on_behind(&objects, start.ensemble, last.index.0) => Err(hole(&objects, &restored)),
         Until::Revision(wanted) => Err(RestoreError::Failed(io::Error::other(format!(
             "revision {wanted} is not in the backup, which ends at revision {revision} (entry {})",
             last.index.0
         )))),
+        Until::UnixMilliseconds(wanted) if wanted > restored.state.time_milliseconds() => {
+            Err(RestoreError::Ended { end: restored.moment() })
+        }
         _ => Ok(restored),
     }
+}
+
+/// The entries of an object, if they are those that its name promises.
+fn read_entries(vault: &mut dyn Vault, object: Object) -> io::Result<Vec<Entry<Batch>>> {
+    let name = object.name();
+    let mut bytes = Vec::new();
+    vault.open(&name)?.take(ENTRIES_BYTES_MAX).read_to_end(&mut bytes)?;
+    let (previous, entries) = decode_entries(bytes.into()).map_err(|problem| named(&name, &problem))?;
+    let held = (previous.saturating_add(1), previous.saturating_add(entries.len() as u64));
+    if !matches!(object, Object::Entries { first, last, .. } if (first, last) == held) {
+        return Err(named(&name, &format!("it holds the entries {} to {}", held.0, held.1)));
+    }
+    Ok(entries)
+}
+
+/// Refuses to end at `entry` if a later object is there under another name, as after `gzip`.
+fn refuse_renamed(names: &[String], of: u64, entry: u64) -> io::Result<()> {
+    for name in names {
+        let Some((end, _)) = name.match_indices('.').nth(1) else { continue };
+        let original = &name[..end];
+        let is_later = Object::parse(original).is_some_and(|object| goes_on_behind(&[object], of, entry));
+        if is_later && !names.iter().any(|other| other == original) {
+            return Err(named(name, &format!("it holds later changes. Unpack it, or rename it to {original}")));
+        }
+    }
+    Ok(())
+}
+
+/// The ensemble with the newest change. The times of snapshots do not tell it: a restored ensemble begins with an old one.
+fn changed_last(vault: &mut dyn Vault, objects: &[Object]) -> io::Result<u64> {
+    let mut newest: BTreeMap<u64, (u64, u64)> = BTreeMap::new();
+    for object in objects {
+        let (ensemble, moment) = match *object {
+            Object::Snapshot { ensemble, revision, time_milliseconds, .. } => (ensemble, (time_milliseconds, revision)),
+            Object::Entries { ensemble, .. } => (ensemble, (0, 0)),
+        };
+        newest.entry(ensemble).and_modify(|known| *known = moment.max(*known)).or_insert(moment);
+    }
+    if newest.len() > 1 {
+        for (of, (time, _)) in &mut newest {
+            *time = last_change(vault, objects, *of)?.max(*time);
+        }
+    }
+    let found = newest.into_iter().max_by_key(|(_, moment)| *moment).map(|(ensemble, _)| ensemble);
+    found.ok_or_else(|| {
+        io::Error::other("no snapshot in the backup: use the folder of backup.folder, and unpack compressed files")
+    })
+}
+
+/// The time of the last change in the entries of an ensemble; 0 if there is none.
+fn last_change(vault: &mut dyn Vault, objects: &[Object], of: u64) -> io::Result<u64> {
+    let is_own = |object: &&Object| matches!(object, Object::Entries { ensemble, .. } if *ensemble == of);
+    for object in objects.iter().rev().filter(is_own) {
+        let entries = read_entries(vault, *object)
+            .map_err(|problem| io::Error::other(format!("{problem}. --ensemble selects another cluster")))?;
+        let last = entries.iter().rev().find_map(|entry| match &entry.body {
+            Body::Command(batch) => batch.deltas().last().cloned(),
+            _ => None,
+        });
+        if let Some(bytes) = last {
+            return Ok(Delta::decode(&bytes).map_err(|problem| named(&object.name(), &problem))?.time_milliseconds());
+        }
+    }
+    Ok(0)
 }
 
 /// Whether there is anything of an ensemble that is of a later moment than this entry.
@@ -201,12 +287,7 @@ fn hole(objects: &[Object], end: &Restored) -> RestoreError {
         }
         _ => None,
     });
-    let before = ArchiveMoment {
-        index: end.last.1,
-        revision: end.state.revision(),
-        unix_milliseconds: end.state.time_milliseconds(),
-    };
-    RestoreError::Hole { before, behind: behind.min_by_key(|moment| moment.index) }
+    RestoreError::Hole { before: end.moment(), behind: behind.min_by_key(|moment| moment.index) }
 }
 
 fn named(name: &str, problem: &impl std::fmt::Display) -> io::Error {
@@ -214,7 +295,7 @@ fn named(name: &str, problem: &impl std::fmt::Display) -> io::Error {
 }
 
 /// The newest snapshot at or before the moment.
-fn choose(objects: &[Object], wanted: Option<u64>, until: Until) -> io::Result<Start> {
+fn choose(objects: &[Object], chosen: u64, until: Until) -> io::Result<Start> {
     let snapshots = || {
         objects.iter().filter_map(|object| match *object {
             Object::Snapshot { ensemble, index, revision, time_milliseconds } => {
@@ -223,8 +304,6 @@ fn choose(objects: &[Object], wanted: Option<u64>, until: Until) -> io::Result<S
             Object::Entries { .. } => None,
         })
     };
-    let youngest = snapshots().max_by_key(|&(_, _, _, time, _)| time).map(|(ensemble, ..)| ensemble);
-    let chosen = wanted.or(youngest).ok_or_else(|| io::Error::other("no snapshot in the backup"))?;
     let own = || snapshots().filter(|&(ensemble, ..)| ensemble == chosen);
     let early_enough = own().filter(|&(_, _, revision, time, _)| match until {
         Until::Newest => true,
@@ -235,7 +314,7 @@ fn choose(objects: &[Object], wanted: Option<u64>, until: Until) -> io::Result<S
     let (ensemble, index, _, _, object) = found.ok_or_else(|| {
         let earliest = own().map(|(_, _, revision, time, _)| (revision, time)).min();
         io::Error::other(earliest.map_or_else(
-            || format!("there is nothing of ensemble {chosen:016x} in it"),
+            || format!("it has no snapshot of cluster {chosen:016x}"),
             |(revision, time)| format!("it begins later: with revision {revision}, at {time} ms since 1970"),
         ))
     })?;

@@ -245,6 +245,7 @@ impl World {
                 assert!((before.index..behind.index).contains(&index), "entry {index}: {before:?} {behind:?}");
                 self.meet("holes named");
             }
+            Err(RestoreError::Ended { end }) => panic!("entry {index} was told to be there: {end:?}"),
             Err(RestoreError::Failed(why)) => assert!(why.to_string().contains("begins later"), "entry {index}: {why}"),
         }
     }

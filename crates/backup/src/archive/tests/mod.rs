@@ -114,7 +114,7 @@ fn every_revision_and_every_moment_comes_back() {
         let revision = state.revision();
         let by_revision = restored(&mut vault, Until::Revision(revision)).expect("it is reached");
         assert_eq!(by_revision.state.hash(), state.hash(), "revision {revision}");
-        for milliseconds in [0, 999] {
+        for milliseconds in [0, if at < 60 { 999 } else { 0 }] {
             let moment = Until::UnixMilliseconds(1_000 * at as u64 + milliseconds);
             let by_time = restored(&mut vault, moment).expect("it is reached");
             assert_eq!(by_time.state.hash(), state.hash(), "{moment:?}");
@@ -134,6 +134,48 @@ fn what_is_not_there_is_said() {
     let refused = restored(&mut vault, Until::Revision(0)).err().expect("there is none").to_string();
     assert!(refused.contains("begins later"), "{refused}");
     assert!(restored(&mut Memory::default(), Until::Newest).is_err());
+}
+
+#[test]
+fn a_time_behind_the_last_change_is_refused() {
+    let (mut vault, _) = history();
+    let refused = restored(&mut vault, Until::UnixMilliseconds(60_001)).err().expect("the backup may have stopped");
+    assert!(matches!(refused, RestoreError::Ended { end } if (end.index, end.revision) == (20, 61)), "{refused}");
+}
+
+#[test]
+fn a_tail_that_is_cut_packed_or_replaced_is_refused() {
+    let name = |first, last| Object::Entries { ensemble: ENSEMBLE, first, last }.name();
+    let (mut vault, _) = history();
+    let tail = vault.0.remove(&name(19, 20)).expect("it was there");
+    for (file, bytes, words) in [
+        (name(19, 20), tail[..tail.len() - 9].to_vec(), "checksum mismatch"),
+        (format!("{}.gz", name(19, 20)), tail, "it holds later changes. Unpack it"),
+        (name(19, 20), vault.0[&name(16, 18)].clone(), "it holds the entries 16 to 18"),
+    ] {
+        vault.0.insert(file.clone(), bytes);
+        let refused = restored(&mut vault, Until::Newest).err().expect(words).to_string();
+        assert!(refused.starts_with(&file) && refused.contains(words), "{refused}");
+        vault.0.remove(&file);
+    }
+}
+
+#[test]
+fn the_newest_moment_is_that_of_the_cluster_that_changed_last() {
+    const RESTORED: u64 = 7;
+    let (mut vault, states) = history();
+    // It begins with a state that is older than the snapshots of the other one.
+    let mut state = states[10].clone();
+    let (revision, time_milliseconds) = (state.revision(), state.time_milliseconds());
+    let name = Object::Snapshot { ensemble: RESTORED, index: 1, revision, time_milliseconds }.name();
+    vault.put(&name, &mut crate::backup_pieces(&view(&state, 1), NodeId(1))).expect("memory takes it");
+    let mut transaction = state.begin(100_000);
+    transaction.put(TABLE, b"after", b"the restore", LeaseId::NONE);
+    let body = Body::Command(Batch::seal(&[transaction.finish().expect("a row was put")]));
+    let entries = encode_entries(1, &[Entry { term: Term(2), body }, Entry { term: Term(3), body: Body::Noop }]);
+    vault.0.insert(Object::Entries { ensemble: RESTORED, first: 2, last: 3 }.name(), entries.to_vec());
+    let newest = restored(&mut vault, Until::Newest).expect("it is there");
+    assert_eq!((newest.ensemble_id, newest.state.hash()), (RESTORED, state.hash()));
 }
 
 #[test]
