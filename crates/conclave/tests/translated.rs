@@ -65,7 +65,7 @@ fn a_translation_sets_keys_of_the_program_within_their_ranges() {
         ("--quota-backend-bytes=-1", "hard_bytes = \"1024GiB\""),
         ("--heartbeat-interval=1", "heartbeat = \"5ms\""),
         ("--max-learners=1000", "learners = 64"),
-        ("--name=m1", "zookeeper = \"127.0.0.1:2181\""),
+        ("--name=m1", "etcd = \"127.0.0.1:2379\""),
     ] {
         let text = config(&["from-etcd", "--", flag]);
         assert!(text.lines().any(|stated| stated == line), "{flag}: {line} is missing in\n{text}");

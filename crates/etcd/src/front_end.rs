@@ -74,6 +74,16 @@ impl FrontEnd for EtcdFrontEnd {
     fn has_copied_all(&self, position: &[u8]) -> bool {
         moving::has_copied_all(position)
     }
+
+    fn is_original_data(&self, head: &[u8]) -> bool {
+        moving::is_database(head)
+    }
+
+    fn files_in_values(&self, settings: &Section) -> Vec<(&'static str, String)> {
+        let tokens = crate::TokenKind::parse(&settings.values::<EtcdOptions>().tokens);
+        let Ok(crate::TokenKind::Signed { public_key, private_key, .. }) = tokens else { return Vec::new() };
+        public_key.into_iter().chain(private_key).map(|file| ("etcd.tokens", file)).collect()
+    }
 }
 
 /// The service with its ports, before the member runs.

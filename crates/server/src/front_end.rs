@@ -76,6 +76,16 @@ pub trait FrontEnd: Send + Sync {
     fn has_copied_all(&self, _position: &[u8]) -> bool {
         true
     }
+
+    /// Whether a file with these first bytes holds data of the original, which `conclave import NAME` converts.
+    fn is_original_data(&self, _head: &[u8]) -> bool {
+        false
+    }
+
+    /// Files that stand within a longer value, each with its key. Keys whose whole value is a file are known by their names.
+    fn files_in_values(&self, _settings: &Section) -> Vec<(&'static str, String)> {
+        Vec::new()
+    }
 }
 
 /// An ensemble that runs, as clients of one protocol see it.

@@ -231,7 +231,14 @@ fn check_text(text: &str) -> Result<(), String> {
     Ok(())
 }
 
-fn check_address(text: &str) -> Result<(), String> {
+/// Checks that `text` is `host:port`.
+///
+/// # Errors
+/// What is wrong and what to write, without the text itself.
+pub fn check_address(text: &str) -> Result<(), String> {
+    if let Some((scheme, _)) = text.split_once("://") {
+        return Err(format!("is a URL: use host:port, without {scheme}://"));
+    }
     let (host, port) = text.rsplit_once(':').ok_or("is not an address: use host:port")?;
     if host.is_empty() || host.contains(char::is_whitespace) {
         return Err("has no host: use host:port".to_owned());

@@ -7,16 +7,18 @@
 //! | [`key`] | one key, and tables of them |
 //! | [`section`] | the settings of one protocol, for a program that does not know their type |
 //! | [`text`] | configuration files as editors save them |
+//! | [`packed`] | compressed files and archives |
 //! | [`translation`] | configurations of other systems as ours |
 //!
 //! It knows no protocol, and no key by name but those that every translation sets.
 
 pub mod key;
 pub mod kind;
+pub mod packed;
 pub mod section;
 pub mod text;
 pub mod translation;
 
 pub use key::{GIB, KIB, Keys, MIB, Presence, SettingKey, key, milliseconds, seconds};
-pub use kind::{Addresses, Kind, Number};
+pub use kind::{Addresses, Kind, Number, check_address};
 pub use section::{KeyDescription, Section};

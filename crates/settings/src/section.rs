@@ -21,6 +21,21 @@ pub struct KeyDescription {
     pub help: &'static str,
 }
 
+impl KeyDescription {
+    /// Whether its value is the name of a file that the member reads. Such keys end alike in all sections.
+    #[must_use]
+    pub fn names_file(&self) -> bool {
+        let endings = ["_authorities", "sasl_users", "scram_users", "digest_users", "_file"];
+        self.names_own_file() || endings.iter().any(|ending| self.name.ends_with(ending))
+    }
+
+    /// Whether that file belongs to one member: its certificate or its private key.
+    #[must_use]
+    pub fn names_own_file(&self) -> bool {
+        ["tls_certificate", "tls_key"].iter().any(|ending| self.name.ends_with(ending))
+    }
+}
+
 /// A table of keys with the values that were read by it. Begins with the defaults.
 pub struct Section(Box<dyn Erased>);
 

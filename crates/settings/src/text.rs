@@ -23,6 +23,9 @@ pub fn read(path: &Path) -> Result<String, String> {
 
 /// The text that these bytes hold.
 pub fn decode(bytes: &[u8]) -> Result<String, String> {
+    if let Some(advice) = crate::packed::advice(bytes) {
+        return Err(advice);
+    }
     let text = match bytes {
         [0xEF, 0xBB, 0xBF, rest @ ..] => utf_8(rest)?,
         [0xFF, 0xFE, rest @ ..] => utf_16(rest, u16::from_le_bytes)?,

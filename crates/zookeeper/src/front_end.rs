@@ -60,7 +60,8 @@ impl FrontEnd for ZooKeeperFrontEnd {
         let settings: &ZooKeeperSettings = settings.values();
         let mut found = settings.tls.check(self.name());
         let is_encrypted = settings.tls.certificate.is_some();
-        let is_served = settings.tls_listen.is_some() || settings.options.tls_on_plain_port;
+        let ZooKeeperOptions { tls_on_plain_port, tls_required, .. } = settings.options;
+        let is_served = settings.tls_listen.is_some() || tls_on_plain_port || tls_required;
         if is_served && !is_encrypted {
             found.push(
                 "zookeeper.tls_certificate is missing: zookeeper.tls_listen and zookeeper.tls_on_plain_port require it"
@@ -120,6 +121,11 @@ impl FrontEnd for ZooKeeperFrontEnd {
             ProtocolCommand::follow(moving::follow),
             ProtocolCommand::export(moving::export),
         ]
+    }
+
+    fn is_original_data(&self, head: &[u8]) -> bool {
+        // A snapshot, or a transaction log.
+        head.starts_with(b"ZKSN") || head.starts_with(b"ZKLG")
     }
 }
 

@@ -98,6 +98,8 @@ pub struct ZooKeeperOptions {
     pub tls: Option<Arc<tls::Acceptor>>,
     /// Whether the plain port takes encrypted connections, too (`client.portUnification`). Off by default.
     pub tls_on_plain_port: bool,
+    /// Whether all ports take only encrypted connections (`secureClientPort` without `clientPort`). Off by default.
+    pub tls_required: bool,
     /// Where the member keeps its data, for reports only (`dataDir`).
     pub data_folder: String,
 }
@@ -133,6 +135,7 @@ impl Default for ZooKeeperOptions {
             keeper_answer_bytes: 64 * 1024 * 1024,
             tls: None,
             tls_on_plain_port: false,
+            tls_required: false,
             data_folder: String::new(),
         }
     }

@@ -202,6 +202,12 @@ const TABLE: &[SettingKey<ZooKeeperSettings>] = &[
         "Accept TLS on the plain port as well (`client.portUnification`).",
     ),
     key(
+        "zookeeper.tls_required",
+        Kind::Flag(|s| &mut s.options.tls_required),
+        Presence::Default,
+        "The port of `members.zookeeper` accepts only TLS, so no plain port is open (`secureClientPort` without `clientPort`).",
+    ),
+    key(
         "zookeeper.tls_certificate",
         Kind::OptionalText(|s| &mut s.tls.certificate),
         Presence::Default,

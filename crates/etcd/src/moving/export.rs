@@ -10,7 +10,7 @@ use state::State;
 
 use super::database;
 
-/// Convert a backup to a snapshot that `etcdctl snapshot restore` takes
+/// Convert a backup to a snapshot that `etcdutl snapshot restore` takes
 #[derive(clap::Parser)]
 #[command(name = "etcd")]
 pub(crate) struct ExportArguments {}

@@ -13,7 +13,7 @@ use state::{Lease, LeaseId, RowNumbers};
 use super::Contents;
 use super::schema::{
     ALARM, AUTH, AUTH_ENABLED, AUTH_REVISION, AUTH_ROLES, AUTH_USERS, FINISHED_COMPACTION, KEY, LEASE, LeaseRecord,
-    META, RecordRevision, SCHEDULED_COMPACTION,
+    MEMBERS, META, RecordRevision, SCHEDULED_COMPACTION,
 };
 use super::source::{self, Source};
 use crate::auth::accounts::{self, Settings, StoredUser};
@@ -28,6 +28,9 @@ use crate::wire::mvccpb::KeyValue;
 pub(crate) struct ImportArguments {
     /// File of `etcdctl snapshot save`, or the data folder of a stopped etcd member
     pub(super) source: PathBuf,
+    /// Folder of the member's write-ahead log (etcd's --wal-dir), to check that its database has all changes
+    #[arg(long, value_name = "DIR")]
+    pub(super) wal_dir: Option<PathBuf>,
 }
 
 /// Reads the source into rows, and returns them with a report.
@@ -36,7 +39,7 @@ pub(crate) fn import(arguments: &ImportArguments, import: Import) -> Result<(Imp
 }
 
 fn read(arguments: &ImportArguments, import: Import) -> anyhow::Result<(ImportedRows, String)> {
-    let Source { file, is_sealed, note } = source::open(&arguments.source)?;
+    let Source { file, is_sealed, note } = source::open(&arguments.source, arguments.wal_dir.as_deref())?;
     // Nothing else proves that etcd had stopped when its database was copied. Its log may have been copied earlier.
     let read = records(&file, import, !is_sealed).map_err(|error| {
         let is_of_file = error.is::<BoltError>() || matches!(error.downcast_ref(), Some(ImportError::Scratch(_)));
@@ -51,6 +54,13 @@ fn read(arguments: &ImportArguments, import: Import) -> anyhow::Result<(Imported
     let (rows, mut report) = read?;
     if let Some(note) = note {
         writeln!(report, "note: {note}")?;
+    }
+    let members = count(&file, MEMBERS)?;
+    if members > 1 {
+        writeln!(
+            report,
+            "note: these are the data of one of {members} members. If another member has a higher revision, import that one"
+        )?;
     }
     Ok((rows, report))
 }

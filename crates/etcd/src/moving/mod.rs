@@ -27,6 +27,7 @@ use std::fmt;
 pub(crate) use export::export;
 pub(crate) use follow::{follow, has_copied_all};
 pub(crate) use import::import;
+pub(crate) use source::is_database;
 
 /// How much was imported or exported.
 #[derive(Clone, Copy, Debug)]

@@ -7,7 +7,7 @@
 //! authUsers, authRoles     name → authpb.User, authpb.Role
 //! meta                     finishedCompactRev, scheduledCompactRev → revision; consistent_index, term → u64;
 //!                          storageVersion → text, from etcd 3.6 on
-//! alarm, members, cluster  not used here
+//! alarm, members           only counted here
 //!
 //! revision                 u64 main, "_", u64 sub, and "t" if the key was deleted
 //! ```
@@ -23,6 +23,7 @@ pub(super) const AUTH_USERS: &str = "authUsers";
 pub(super) const AUTH_ROLES: &str = "authRoles";
 pub(super) const META: &str = "meta";
 pub(super) const ALARM: &str = "alarm";
+pub(super) const MEMBERS: &str = "members";
 
 pub(super) const AUTH_ENABLED: &str = "authEnabled";
 pub(super) const AUTH_REVISION: &str = "authRevision";

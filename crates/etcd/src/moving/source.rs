@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, bail, ensure};
 use bolt::{BoltError, BoltFile, Order};
 use ring::digest::{Context, SHA256, SHA256_OUTPUT_LEN};
+use settings::packed;
 
 use super::schema::{CONSISTENT_INDEX, LEASE, META, STORAGE_VERSION};
 use super::wal;
@@ -34,15 +35,22 @@ pub(super) struct Source {
 /// The database in a data folder, and in the folders that people take for it.
 const DATABASES: [&str; 3] = ["member/snap/db", "snap/db", "db"];
 
-/// The beginnings of compressed files, with the programs that unpack them.
-const PACKED: [(&[u8], &str); 3] = [(b"\x1f\x8b", "gunzip"), (b"\x28\xb5\x2f\xfd", "unzstd"), (b"\xfd7zXZ", "unxz")];
+/// The number behind the header of a database's first page.
+const MAGIC: [u8; 4] = 0xED0C_DAED_u32.to_le_bytes();
+
+/// Whether a file with these first bytes is a snapshot or a database.
+pub(crate) fn is_database(head: &[u8]) -> bool {
+    head.get(16..20) == Some(&MAGIC[..])
+}
 
 /// Opens a snapshot, the database of a stopped member, or its data folder.
-pub(super) fn open(path: &Path) -> anyhow::Result<Source> {
+/// `log` is the folder of its write-ahead log, if that is another one.
+pub(super) fn open(path: &Path, log: Option<&Path>) -> anyhow::Result<Source> {
     let database = database_at(path)?;
     let shown = database.display();
-    if let Some(program) = packed_by(&database) {
-        bail!("{shown}: compressed file. Unpack it with `{program}`, and import the result");
+    // Opening a file that cannot be read tells why.
+    if let Some(advice) = packed::head(&database).ok().and_then(|head| packed::advice(&head)) {
+        bail!("{shown}: {advice}, and import the result");
     }
     let file = BoltFile::open(&database)?;
     let is_etcd = file.has_bucket(META.as_bytes())?;
@@ -63,7 +71,7 @@ pub(super) fn open(path: &Path) -> anyhow::Result<Source> {
             Ok(Source { file, is_sealed: true, note: None })
         }
         0 => {
-            let note = check_log(&file, &database)?;
+            let note = check_log(&file, &database, log)?;
             Ok(Source { file, is_sealed: false, note })
         }
         _ => bail!(
@@ -86,13 +94,6 @@ fn database_at(path: &Path) -> anyhow::Result<PathBuf> {
             DATABASES[0]
         )
     })
-}
-
-/// The program that unpacks a compressed file. `None` for one that is not compressed or cannot be read.
-fn packed_by(file: &Path) -> Option<&'static str> {
-    let mut begin = Vec::new();
-    File::open(file).ok()?.take(8).read_to_end(&mut begin).ok()?;
-    PACKED.iter().find(|(mark, _)| begin.starts_with(mark)).map(|(_, program)| *program)
 }
 
 /// Whether data of this version, as `3.6.0`, can be read.
@@ -121,20 +122,20 @@ fn check_sum(database: &Path, bytes: u64) -> anyhow::Result<()> {
 }
 
 /// Refuses the database of a member that has newer changes beside it. The text says that there was nothing to check.
-fn check_log(file: &BoltFile, database: &Path) -> anyhow::Result<Option<String>> {
+fn check_log(file: &BoltFile, database: &Path, log: Option<&Path>) -> anyhow::Result<Option<String>> {
     // People also run the command in the folder of the database.
     let database = &std::fs::canonicalize(database)?;
     let folder = database.parent().filter(|folder| folder.file_name() == Some(OsStr::new("snap")));
-    let log = folder.and_then(Path::parent).map(|member| member.join("wal")).filter(|log| log.is_dir());
-    let (Some(folder), Some(log)) = (folder, log) else {
+    let beside = || folder.and_then(Path::parent).map(|member| member.join("wal")).filter(|log| log.is_dir());
+    let Some(log) = log.map(Path::to_owned).or_else(beside) else {
         return Ok(Some(format!(
-            "no write-ahead log found beside {}: if etcd was killed, its last changes are missing",
+            "no write-ahead log found beside {}: if etcd was killed, its last changes are missing. --wal-dir names the folder of the log",
             database.display()
         )));
     };
     let index = value(file, META, CONSISTENT_INDEX)?;
     let index = index.and_then(|index| index.first_chunk().copied()).map_or(0, u64::from_be_bytes);
-    if let Some(waiting) = newer_snapshot(folder, index)? {
+    if let Some(waiting) = folder.map(|folder| newer_snapshot(folder, index)).transpose()?.flatten() {
         bail!("{}: a newer snapshot that etcd has not yet applied. {ADVICE}", waiting.display());
     }
     // Older versions do not count a change of a lease in the index, so the database may have it all the same.

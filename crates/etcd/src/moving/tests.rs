@@ -27,10 +27,13 @@ use crate::wire::etcdserverpb::{
 use crate::wire::mvccpb::KeyValue;
 
 fn imported(source: &Path) -> Result<Imported, String> {
+    imported_with(&ImportArguments { source: source.to_owned(), wal_dir: None })
+}
+
+fn imported_with(arguments: &ImportArguments) -> Result<Imported, String> {
     // Few records are in memory at a time.
     let scratch = Scratch::with_buffer(&std::env::temp_dir(), 5000);
-    let (rows, report) =
-        import(&ImportArguments { source: source.to_owned() }, Import::new(TABLES, &scratch).unwrap())?;
+    let (rows, report) = import(arguments, Import::new(TABLES, &scratch).unwrap())?;
     let mut restore = Restore::new(TABLES);
     rows.write(|block| restore.push(block).map_err(std::io::Error::other)).unwrap();
     Ok(Imported { state: restore.finish().unwrap(), report })
@@ -224,6 +227,20 @@ fn request(field: u8, message: &[u8]) -> Vec<u8> {
 }
 
 #[test]
+fn a_log_in_another_folder_is_checked_and_one_member_of_several_says_so() {
+    let folder = tempfile::tempdir().unwrap();
+    let (source, log) = (folder.path().join("db"), folder.path().join("log"));
+    let members = [b"a", b"b", b"c"].map(|id| (id.to_vec(), b"{}".to_vec()));
+    database(&source, &[(super::schema::MEMBERS, members.to_vec()), (META, vec![index(20)])]);
+    let report = imported(&source).unwrap().report;
+    assert!(report.contains("--wal-dir names the folder") && report.contains("one of 3 members"), "{report}");
+    fs::create_dir(&log).unwrap();
+    fs::write(log.join("0000000000000000-0000000000000000.wal"), log_file(&[(21, request(4, b""))])).unwrap();
+    let refused = imported_with(&ImportArguments { source, wal_dir: Some(log) }).err().unwrap();
+    assert!(refused.contains("has changes from entry 21 on"), "{refused}");
+}
+
+#[test]
 fn a_stopped_member_with_newer_changes_in_its_log_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     let member = folder.path().join("member");
@@ -306,7 +323,8 @@ fn memory_does_not_grow_with_the_keys() {
     let mut bytes = 0;
     let taken = allocation_counter::measure(|| {
         let import = Import::new(TABLES, &scratch).unwrap();
-        let (rows, _) = super::import::import(&ImportArguments { source: path.clone() }, import).unwrap();
+        let (rows, _) =
+            super::import::import(&ImportArguments { source: path.clone(), wal_dir: None }, import).unwrap();
         rows.write(|block| {
             bytes += block.len();
             Ok(())
@@ -335,5 +353,5 @@ fn files_as_people_have_them_are_found_or_refused_with_the_remedy() {
         assert_eq!(keys(&imported(path).unwrap().state).len(), 1, "{}", path.display());
     }
     fs::write(&db, b"\x1f\x8b and so on").unwrap();
-    assert!(refusal(&db).ends_with("db: compressed file. Unpack it with `gunzip`, and import the result"));
+    assert!(refusal(&db).ends_with("db: compressed file or archive. Unpack it with `gunzip`, and import the result"));
 }

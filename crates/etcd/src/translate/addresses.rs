@@ -42,12 +42,18 @@ pub(super) fn translate(settings: &SourceSettings, this: &Arguments, document: &
     let name = settings.value("name").unwrap_or("default").to_owned();
     let ensemble = settings.value("initial-cluster-token").unwrap_or("etcd-cluster");
     ensemble.clone_into(&mut document.ensemble);
-    document.data = match settings.value("data-dir") {
-        Some(folder) => format!("{}/conclave", folder.trim_end_matches('/')),
-        None => format!("{name}.conclave"),
+    document.data = match (&this.data, settings.value("data-dir")) {
+        (Some(stated), _) => stated.clone(),
+        (None, Some(folder)) => format!("{}/conclave", folder.trim_end_matches('/')),
+        (None, None) => format!("{name}.conclave"),
     };
     match settings.value("initial-cluster-state").map(str::to_lowercase).as_deref() {
         None | Some("new") => {}
+        Some("existing") if this.live => document.remarks.push(
+            "--initial-cluster-state=existing: ignored, because --live bootstraps a new cluster. --initial-cluster must list the \
+             same members in every translation"
+                .to_owned(),
+        ),
         Some("existing") => document.join = true,
         Some(other) => {
             document.problems.push(format!("--initial-cluster-state={other}: must be `new` or `existing`"));
@@ -74,6 +80,12 @@ pub(super) fn translate(settings: &SourceSettings, this: &Arguments, document: &
     let advertised = urls(settings, "advertise-client-urls", document);
     let own = own_peer(settings, &name, host.as_deref(), &advertised, document);
     let client = own_client(settings, host.as_deref(), &advertised, &own, document);
+    for (flag, kept) in [("advertise-client-urls", &client), ("initial-advertise-peer-urls", &own)] {
+        let stated = urls(settings, flag, &mut document.empty());
+        if let Some(setting) = settings.get(flag).filter(|_| stated.len() > 1) {
+            document.remark(setting, &format!("a member advertises only one address, {kept}"));
+        }
+    }
     let mut members = members(settings, &name, own, &client, document);
     number(&mut members, &name, this.id);
     document.members = members;

@@ -38,7 +38,8 @@ pub(super) fn clients(settings: &SourceSettings, document: &mut Document<'_>) {
     let is_encrypted = is_encrypted(settings, "listen-client-urls");
     if is_encrypted == Some(false) {
         let demand = settings.get("client-cert-auth").filter(|_| demands);
-        for setting in files.into_iter().flatten().chain(demand) {
+        let own = settings.get("auto-tls").filter(|_| makes_its_own);
+        for setting in files.into_iter().flatten().chain(demand).chain(own) {
             document.remark(
                 setting,
                 "ignored, because --listen-client-urls uses http://. Clients connect without TLS, as before",
@@ -71,13 +72,15 @@ pub(super) fn clients(settings: &SourceSettings, document: &mut Document<'_>) {
 
 /// Connections between members. Here both sides always know each other by certificates of one authority.
 pub(super) fn peers(settings: &SourceSettings, document: &mut Document<'_>) {
-    let says_anything = [says(settings, "peer-auto-tls", document), says(settings, "peer-client-cert-auth", document)];
+    let switches = ["peer-auto-tls", "peer-client-cert-auth"];
+    let switched_on: Vec<&SourceSetting> =
+        switches.iter().filter(|flag| says(settings, flag, document)).filter_map(|flag| settings.get(flag)).collect();
     let flags = ["peer-cert-file", "peer-key-file", "peer-trusted-ca-file"];
     let files: Vec<&SourceSetting> = flags.iter().filter_map(|flag| settings.get(flag)).collect();
     let urls = ["listen-peer-urls", "initial-advertise-peer-urls"];
     let is_encrypted = urls.iter().find_map(|flag| is_encrypted(settings, flag));
     if is_encrypted == Some(false) {
-        for setting in files {
+        for setting in files.into_iter().chain(switched_on) {
             document
                 .remark(setting, "ignored, because the peer URLs use http://. Members connect without TLS, as before");
         }
@@ -85,8 +88,7 @@ pub(super) fn peers(settings: &SourceSettings, document: &mut Document<'_>) {
         document.set("peers.tls_certificate", &certificate.value, certificate);
         document.set("peers.tls_key", &key.value, key);
         document.set("peers.tls_authorities", &authorities.value, authorities);
-    } else if !files.is_empty() || is_encrypted.is_some() || says_anything.contains(&true) {
-        let switches = ["peer-auto-tls", "peer-client-cert-auth"];
+    } else if !files.is_empty() || is_encrypted.is_some() || !switched_on.is_empty() {
         document.problems.push(format!(
             "{}: TLS between members needs certificates of one certificate authority (CA). Set --peer-cert-file, --peer-key-file and \
              --peer-trusted-ca-file",

@@ -33,6 +33,12 @@ pub(crate) struct Arguments {
     /// ID of this member in `conclave member list`, if it replaces a removed member
     #[arg(long)]
     id: Option<u64>,
+    /// Data folder of the member, such as /var/lib/conclave [default: `conclave` in etcd's data folder]
+    #[arg(long, value_name = "DIR")]
+    data: Option<String>,
+    /// Run beside etcd for `conclave import follow`: use another peer port, and keep the client port closed until the switch
+    #[arg(long)]
+    live: bool,
     /// The flags of `etcd`. They override variables. The file of --config-file is read
     #[arg(last = true)]
     flags: Vec<String>,
@@ -52,6 +58,9 @@ pub(crate) fn translate(arguments: &Arguments, schema: &dyn Schema) -> Result<St
     encryption::clients(settings, &mut document);
     encryption::peers(settings, &mut document);
     addresses::translate(settings, arguments, &mut document);
+    if arguments.live {
+        document.await_import("etcd");
+    }
     document.finish()
 }
 

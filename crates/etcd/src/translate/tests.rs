@@ -319,3 +319,37 @@ fn a_refusal_names_the_flag_that_it_is_about() {
         assert!(refused(flag).starts_with(name), "{flag}: {}", refused(flag));
     }
 }
+
+#[test]
+fn for_a_live_import_the_members_leave_the_ports_of_etcd_alone() {
+    let cluster =
+        "--initial-cluster a=http://h1:2380,b=http://h1:7271,c=http://h2:2380 --initial-cluster-state existing";
+    for (name, listened) in [("a", "0.0.0.0:7272"), ("b", "0.0.0.0:7273"), ("c", "0.0.0.0:7271")] {
+        let line = format!("--name {name} --listen-peer-urls http://0.0.0.0:2380 {cluster}");
+        let translated = attempt(&Arguments { live: true, ..of_flags(&line) }).unwrap();
+        assert_eq!(translated.members("peer"), ["h1:7272", "h1:7273", "h2:7271"]);
+        assert_eq!((translated.get("listen.peer").as_deref(), translated.get("join")), (Some(listened), None));
+        assert!(options(&translated).awaits_import);
+    }
+}
+
+#[test]
+fn a_data_folder_that_the_systemd_unit_cannot_write_is_named() {
+    let arguments = of_flags("--data-dir /var/lib/etcd");
+    let text = attempt(&arguments).unwrap().text;
+    assert!(text.contains("# data = /var/lib/etcd/conclave: the systemd unit cannot write there"), "{text}");
+    let translated = attempt(&Arguments { data: Some("/var/lib/conclave".to_owned()), ..arguments }).unwrap();
+    assert_eq!(translated.get("data").as_deref(), Some("/var/lib/conclave"));
+    assert!(!translated.text.contains("systemd"), "{}", translated.text);
+}
+
+#[test]
+fn switches_and_addresses_without_effect_are_named() {
+    let Translated { text, .. } = check(
+        "--listen-client-urls http://h:1 --listen-peer-urls http://h:2 --auto-tls --peer-client-cert-auth \
+         --advertise-client-urls http://h:1,http://other:1",
+    );
+    for named in ["# --auto-tls=true: ignored", "# --peer-client-cert-auth=true: ignored", "only one address, h:1"] {
+        assert!(text.contains(named), "{named} is missing in\n{text}");
+    }
+}

@@ -11,15 +11,13 @@ use super::flags::{FLAGS, SWITCHES};
 /// # Errors
 /// A sentence for the first word that is no flag, or a flag without its value.
 pub(super) fn read(words: &[String]) -> Result<Vec<(String, SourceSetting)>, String> {
-    let split: Vec<String>;
-    let words = match words {
-        // Somebody put quotes around the whole line.
-        [line] if line.trim_start().starts_with('-') && line.contains([' ', '\n']) => {
-            split = line.split_whitespace().map(|word| word.trim_matches(['"', '\'']).to_owned()).collect();
-            split.as_slice()
-        }
-        words => words,
+    // Somebody put quotes around the whole line, or around a flag and its value.
+    let is_line = |word: &str| {
+        let name = word.split('=').next().unwrap_or_default().trim();
+        words.len() == 1 || (name.starts_with('-') && name.contains(char::is_whitespace))
     };
+    let words: Vec<String> =
+        words.iter().flat_map(|word| if is_line(word) { split(word) } else { vec![word.clone()] }).collect();
     let mut found = Vec::new();
     let mut words = words.iter().enumerate().peekable();
     while let Some((number, written)) = words.next() {
@@ -59,6 +57,32 @@ pub(super) fn read(words: &[String]) -> Result<Vec<(String, SourceSetting)>, Str
     Ok(found)
 }
 
+/// The words of a line. A value ends only where the next flag begins, so it may contain blanks.
+fn split(line: &str) -> Vec<String> {
+    let line = plain_signs(line).replace("\\\r\n", " ").replace("\\\n", " ");
+    let mut flags: Vec<String> = Vec::new();
+    for word in line.split_inclusive(char::is_whitespace).filter(|word| word.trim() != "\\") {
+        match flags.last_mut() {
+            Some(flag) if !begins_flag(word) => flag.push_str(word),
+            _ => flags.push(word.to_owned()),
+        }
+    }
+    let words = flags.iter().flat_map(|flag| match flag.trim().split_once(char::is_whitespace) {
+        Some((name, value)) if !name.contains('=') => vec![name, value],
+        _ => vec![flag.as_str()],
+    });
+    words.map(|word| word.trim().trim_matches(['"', '\'']).to_owned()).collect()
+}
+
+fn begins_flag(word: &str) -> bool {
+    let name = word.trim().trim_matches(['"', '\'']).split('=').next().unwrap_or_default();
+    let is_name = |name: &str| {
+        name.starts_with(|sign: char| sign.is_ascii_alphabetic())
+            && name.chars().all(|sign| sign.is_ascii_alphanumeric() || sign == '-')
+    };
+    name.strip_prefix(['-', '\u{2013}', '\u{2014}']).is_some_and(|name| is_name(name.strip_prefix('-').unwrap_or(name)))
+}
+
 fn is_known(flag: &str) -> bool {
     FLAGS.iter().any(|(known, _)| *known == plain(flag))
 }
@@ -86,8 +110,18 @@ mod tests {
             &["/usr/bin/etcd", "--name", "a", "--auto-tls", "true"],
             &["\u{2014}name", "a", "\u{2013}auto-tls"],
             &["--name a --auto-tls"],
+            &["etcd --name='a' \\\n  --auto-tls"],
+            &["--name a", "--auto-tls true"],
         ] {
             assert_eq!(check(line), expected, "{line:?}");
+        }
+    }
+
+    #[test]
+    fn a_value_keeps_its_blanks() {
+        let file = "my  files - old/etcd.conf.yml";
+        for line in [format!("--config-file={file}"), format!("--config-file \"{file}\" --name a")] {
+            assert_eq!(check(&[&line]).unwrap()[0], ("config-file".to_owned(), file.to_owned()), "{line}");
         }
     }
 

@@ -3,12 +3,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
+use std::path::Path;
 
 use super::{Address, ClientPort, Schema, SourceSetting, SourceSettings, is_loopback};
 use crate::kind::read_bytes;
 
 /// The port for probes, metrics and people, which no original has.
 const ADMIN: ClientPort = ClientPort { name: "admin", title: "admin", port: 7281 };
+
+/// The port for other members, where the original still holds its own.
+const PEER_PORT: u16 = 7271;
+
+/// The only data folder to which the systemd unit lets a member write.
+const UNIT_FOLDER: &str = "/var/lib/conclave";
 
 /// This machine, where it is to be reached by itself alone.
 pub const THIS_MACHINE: &str = "127.0.0.1";
@@ -22,7 +29,8 @@ pub struct ListedMember {
     pub name: String,
     /// Its address for other members.
     pub peer: Address,
-    /// Its addresses for clients, as far as they are known, by the names of the protocols.
+    /// Its addresses for clients, as far as they are known, by the names of the protocols. The translation serves only
+    /// protocols for which some member has one.
     pub clients: BTreeMap<&'static str, Address>,
 }
 
@@ -123,6 +131,32 @@ impl<'a> Document<'a> {
         self.problems.push(format!("{}: {why}", setting.shown()));
     }
 
+    /// Lets the members run beside the original until a live import of `protocol` is over. Its ports stay closed until then,
+    /// and the members get a peer port of their own, the same in every file. To be called when all members are listed.
+    pub fn await_import(&mut self, protocol: &str) {
+        self.put(&format!("{protocol}.awaits_import"), "true");
+        let mut taken: Vec<Address> = self.members.iter().map(|member| member.peer.clone()).collect();
+        let mut order: Vec<&mut ListedMember> = self.members.iter_mut().collect();
+        // The files of the others do not list a member that joins.
+        order.sort_by_key(|member| self.join && member.name == self.member);
+        for member in order {
+            let peer = &mut member.peer;
+            let is_free =
+                |port: &u16| !taken.iter().any(|other| other.port == *port && on_one_machine(&other.host, &peer.host));
+            peer.port = (PEER_PORT..u16::MAX).find(is_free).unwrap_or(PEER_PORT);
+            taken.push(peer.clone());
+        }
+        let Some(own) = self.members.iter().find(|member| member.name == self.member) else { return };
+        let own = own.peer.clone();
+        if let Some(listened) = self.values.get("listen.peer").and_then(|listened| Address::read(listened)) {
+            self.put("listen.peer", &Address { port: own.port, ..listened }.to_string());
+        }
+        self.remarks.push(format!(
+            "--live: members.peer = {own}, because the old server still holds its port. Allow the new port in the firewall between members"
+        ));
+        self.remarks.push(format!("--live: the ports for clients stay closed until `conclave import open {protocol}`"));
+    }
+
     /// The configuration in TOML, checked, with the remarks as comments.
     ///
     /// # Errors
@@ -133,6 +167,13 @@ impl<'a> Document<'a> {
         }
         let addresses = self.addresses();
         self.keep_new_ports_closed(&addresses);
+        if !Path::new(&self.data).starts_with(UNIT_FOLDER) {
+            self.remarks.push(format!(
+                "data = {}: the systemd unit cannot write there. Use {UNIT_FOLDER}, or give the folder to the user conclave and add \
+                 it to ReadWritePaths=",
+                self.data
+            ));
+        }
         let text = self.text(&addresses);
         let checked = self.schema.check(&text);
         checked.map_err(|problems| format!("the translated configuration is invalid: {problems}"))?;
@@ -141,15 +182,17 @@ impl<'a> Document<'a> {
 
     /// The ports that a member has beside the one for its peers.
     fn ports(&self) -> impl Iterator<Item = ClientPort> + use<> {
-        [ADMIN].into_iter().chain(self.schema.client_ports())
+        [ADMIN].into_iter().chain(self.served())
+    }
+
+    /// The ports of the protocols that the original served.
+    fn served(&self) -> Vec<ClientPort> {
+        let is_served = |port: &ClientPort| self.members.iter().any(|member| member.clients.contains_key(port.name));
+        self.schema.client_ports().into_iter().filter(is_served).collect()
     }
 
     /// The addresses of all members. Where several are on one machine, each gets ports of its own, the same in every file.
     fn addresses(&self) -> Vec<BTreeMap<&'static str, Address>> {
-        let is_name = |host: &str| host.eq_ignore_ascii_case("localhost");
-        let on_one_machine = |one: &str, other: &str| {
-            one == other || (is_loopback(one) && is_loopback(other) && (is_name(one) || is_name(other)))
-        };
         let known = self.members.iter().flat_map(|member| member.clients.values().chain([&member.peer]));
         let mut taken: BTreeSet<Address> = known.cloned().collect();
         let mut addresses: Vec<BTreeMap<&str, Address>> = vec![BTreeMap::new(); self.members.len()];
@@ -206,7 +249,7 @@ impl<'a> Document<'a> {
         for (member, addresses) in self.members.iter().zip(addresses) {
             let _ = write!(text, "\n[[members]]\nid = {}\nname = {}\n", member.id, quoted(&member.name));
             let _ = writeln!(text, "peer = {}", quoted(&member.peer.to_string()));
-            for ClientPort { name, .. } in self.schema.client_ports().into_iter().chain([ADMIN]) {
+            for ClientPort { name, .. } in self.served().into_iter().chain([ADMIN]) {
                 let _ = writeln!(text, "{name} = {}", quoted(&addresses[name].to_string()));
             }
         }
@@ -221,6 +264,12 @@ impl<'a> Document<'a> {
         }
         text
     }
+}
+
+/// Whether two hosts share their ports.
+fn on_one_machine(one: &str, other: &str) -> bool {
+    let is_name = |host: &str| host.eq_ignore_ascii_case("localhost");
+    one == other || (is_loopback(one) && is_loopback(other) && (is_name(one) || is_name(other)))
 }
 
 fn quoted(text: &str) -> String {

@@ -33,7 +33,10 @@ fn holds_secret(name: &str, value: &str) -> bool {
     let name = name.to_lowercase().replace('_', "-");
     let secrets = ["password", "passwd", "secret", "superdigest", "discovery-user", "discovery-token", "credential"];
     let has_user = value.split_once("://").is_some_and(|(_, address)| address.contains('@'));
-    has_user || name.ends_with("discovery") || secrets.iter().any(|secret| name.contains(secret))
+    // A value may be a list of settings, or a key in PEM.
+    let value = value.to_lowercase().replace(' ', "");
+    let has_secret = ["password=", "secret=", "privatekey-----"].iter().any(|mark| value.contains(mark));
+    has_user || has_secret || name.ends_with("discovery") || secrets.iter().any(|secret| name.contains(secret))
 }
 
 /// The settings of an original, by their plain names.
@@ -83,5 +86,19 @@ impl SourceSettings {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.by_name.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_secret_within_a_value_is_not_shown() {
+        let shown = |value: &str| SourceSetting { place: String::new(), name: "a".into(), value: value.into() }.shown();
+        for value in ["Login required Password = \"x\";", "-----BEGIN PRIVATE KEY----- x", "http://u:x@h"] {
+            assert_eq!(shown(value), "a");
+        }
+        assert_eq!(shown("1"), "a=1");
     }
 }

@@ -53,6 +53,11 @@ fn describe(data: &ServerNodes, read: &NodesRead) -> String {
         Proof::Missing => "there was no digest to compare",
     };
     report += &format!("{nodes} nodes and {sessions} sessions up to zxid {zxid:#x}, from {from}; {proof}\n");
+    if matches!(data.origin, Origin::Leader(_)) {
+        report += "note: the servers still run, and their later writes are missing. `conclave import follow` copies those, too\n";
+    } else if data.epoch_zxid > 0 {
+        report += "note: these are the data of one server of an ensemble. If another server has a higher zxid, import that one\n";
+    }
     if read.ended > 0 {
         report += &format!("left out: {} ephemeral nodes of sessions that had ended\n", read.ended);
     }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use settings::translation::{Document, SYSTEM_AUTHORITIES, SourceSetting, SourceSettings, system_authorities};
 
-use super::is_on;
+use super::{is_on, open_port, says};
 
 /// The file in PEM that a store of keys or certificates is, or is to be converted to.
 fn pem(settings: &SourceSettings, store: &str, document: &mut Document<'_>) -> Option<String> {
@@ -31,7 +31,7 @@ fn stores<'a>(settings: &'a SourceSettings, prefix: &str) -> Vec<&'a SourceSetti
 
 /// Connections of clients. They must show a certificate unless `ssl.clientAuth` says otherwise.
 pub(super) fn clients(settings: &SourceSettings, document: &mut Document<'_>) {
-    let port = settings.get("secureClientPort");
+    let port = open_port(settings, "secureClientPort");
     if port.is_none() && !is_on(settings, "client.portUnification", document) {
         for setting in stores(settings, "ssl") {
             document.remark(
@@ -51,7 +51,12 @@ pub(super) fn clients(settings: &SourceSettings, document: &mut Document<'_>) {
     document.put("zookeeper.tls_certificate", &key);
     document.put("zookeeper.tls_key", &key);
     match settings.value("ssl.clientAuth").map(str::to_lowercase).as_deref() {
-        Some("none") => return,
+        Some("none") => {
+            if let Some(setting) = settings.get("ssl.trustStore.location") {
+                document.remark(setting, "ignored with ssl.clientAuth=none. Clients present no certificate, as before");
+            }
+            return;
+        }
         Some("want") => document.put("zookeeper.tls_client_optional", "true"),
         None | Some("need") => {}
         Some(other) => document.problems.push(format!("ssl.clientAuth={other}: must be `need`, `want` or `none`")),
@@ -90,7 +95,16 @@ pub(super) fn peers(settings: &SourceSettings, document: &mut Document<'_>) {
     document.put("peers.tls_certificate", &key);
     document.put("peers.tls_key", &key);
     document.put("peers.tls_authorities", &authorities);
-    if is_on(settings, "portUnification", document) {
+    let is_optional = is_on(settings, "portUnification", document);
+    if is_optional {
         document.put("peers.tls_optional", "true");
+    }
+    match settings.get("quorum.auth.serverRequireSasl").filter(|setting| says(setting, document)) {
+        Some(setting) if is_optional => document.refuse(
+            setting,
+            "SASL between members is not supported, and portUnification=true admits members without a certificate. Remove one of both",
+        ),
+        Some(setting) => document.remark(setting, "ignored: members authenticate by their certificates instead"),
+        None => {}
     }
 }

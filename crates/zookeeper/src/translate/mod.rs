@@ -24,7 +24,7 @@ const OPENING: [&str; 5] =
     ["skipACL", "ssl.clientAuth", "client.portUnification", "portUnification", "quorumListenOnAllIPs"];
 
 /// Convert a zoo.cfg to a Conclave configuration; lists unsupported settings
-#[derive(clap::Parser)]
+#[derive(Default, clap::Parser)]
 #[command(name = "from-zoo-cfg")]
 pub(crate) struct Arguments {
     /// The server's configuration file. Its dynamic file is read as well
@@ -35,6 +35,12 @@ pub(crate) struct Arguments {
     /// Host name or address of this server, if its line has 0.0.0.0
     #[arg(long)]
     host: Option<String>,
+    /// Data folder of the member, such as /var/lib/conclave [default: `conclave` in dataDir]
+    #[arg(long, value_name = "DIR")]
+    data: Option<String>,
+    /// Run beside ZooKeeper for `conclave import follow`: use another peer port, and keep the client ports closed until the switch
+    #[arg(long)]
+    live: bool,
 }
 
 /// The translation of a server's file, and of the dynamic one that it names.
@@ -61,7 +67,33 @@ pub(crate) fn translate(arguments: &Arguments, schema: &dyn Schema) -> Result<St
     let mut document = Document::new(schema, &settings);
     from_settings(&settings, &mut document);
     servers::translate(&settings, own, arguments.host.as_deref(), &mut document);
+    if let Some(data) = &arguments.data {
+        data.clone_into(&mut document.data);
+    }
+    if arguments.live {
+        live(&settings, &mut document);
+    }
     document.finish()
+}
+
+/// A live import joins the servers as an observer, without TLS.
+fn live(settings: &SourceSettings, document: &mut Document<'_>) {
+    const INSTEAD: &str = "Leave out --live, and use `conclave import zookeeper` with the data folder";
+    // The translation of the keys has named the values that are neither true nor false.
+    let is_set = |name: &str| is_on(settings, name, &mut document.empty());
+    let is_encrypted = is_set("sslQuorum") && !is_set("portUnification");
+    let servers = settings.iter().filter(|(name, _)| name.starts_with("server.")).count();
+    if servers == 0 || (servers == 1 && servers::may_stand_alone(settings)) {
+        document.problems.push(format!("--live: a standalone server has no live import. {INSTEAD}"));
+    } else if is_encrypted {
+        document.problems.push(format!("--live: sslQuorum=true: a live import does not support TLS. {INSTEAD}"));
+    }
+    document.await_import("zookeeper");
+}
+
+/// The setting of a port for clients, unless it is missing or 0: both turn the port off.
+fn open_port<'a>(settings: &'a SourceSettings, name: &str) -> Option<&'a SourceSetting> {
+    settings.get(name).filter(|setting| setting.value.parse() != Ok(0_u16))
 }
 
 /// The file of this name: as it stands, or in the folder of the file that names it.

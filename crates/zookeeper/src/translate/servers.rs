@@ -6,7 +6,7 @@ use settings::translation::{
     Address, Document, ListedMember, SourceSetting, SourceSettings, THIS_MACHINE, host_of, is_any,
 };
 
-use super::{is_on, number};
+use super::{is_on, number, open_port};
 
 const CLIENT_PORT: u16 = 2181;
 const PEER_PORT: u16 = 2888;
@@ -91,6 +91,12 @@ pub(super) fn translate(settings: &SourceSettings, own: Option<u64>, host: Optio
             });
         }
         if is_own {
+            // A line without a host does not open more than the key allows.
+            let stated =
+                listened_host(settings, "clientPortAddress", &mut document.empty()).filter(|host| !is_any(host));
+            if let (Some(client), Some(stated)) = (server.client.as_mut().filter(|client| client.is_any()), stated) {
+                client.host = stated;
+            }
             listen(settings, server, host.as_deref(), document);
         } else if server.peer.is_any() {
             let why = "members cannot connect to this address. Write the server's host name or IP address";
@@ -98,11 +104,15 @@ pub(super) fn translate(settings: &SourceSettings, own: Option<u64>, host: Optio
         }
     }
     // A single server does not listen for others there, unless it is told to.
-    let is_standalone = settings.value("standaloneEnabled").is_none_or(|value| !value.eq_ignore_ascii_case("false"));
-    if let ([only], true) = (&servers[..], is_standalone) {
+    if let ([only], true) = (&servers[..], may_stand_alone(settings)) {
         close_to_members(&only.peer, document);
     }
     list(&servers, number, reached_at(settings, client.as_ref()), document);
+}
+
+/// Whether a single server runs without an ensemble.
+pub(super) fn may_stand_alone(settings: &SourceSettings) -> bool {
+    settings.value("standaloneEnabled").is_none_or(|value| !value.eq_ignore_ascii_case("false"))
 }
 
 /// The port for other members is new where there are none, and so it is for this machine alone.
@@ -143,7 +153,7 @@ fn own_number(servers: &[Server], own: Option<u64>, document: &mut Document<'_>)
 
 /// Where this server listens for clients in plain text, by the keys for that.
 fn client_port(settings: &SourceSettings, document: &mut Document<'_>) -> Option<Address> {
-    let port = port(settings.get("clientPort")?, document)?;
+    let port = port(open_port(settings, "clientPort")?, document)?;
     let host = listened_host(settings, "clientPortAddress", document).unwrap_or_else(|| "0.0.0.0".to_owned());
     Some(Address { host, port })
 }
@@ -161,7 +171,7 @@ fn listened_host(settings: &SourceSettings, name: &str, document: &mut Document<
 fn port(setting: &SourceSetting, document: &mut Document<'_>) -> Option<u16> {
     let port = u16::try_from(number(setting, document)?).ok().filter(|port| *port > 0);
     if port.is_none() {
-        document.refuse(setting, "must be a port, 1 to 65535");
+        document.refuse(setting, "must be a port, 1 to 65535, or 0 for none");
     }
     port
 }
@@ -184,25 +194,36 @@ fn listen(settings: &SourceSettings, server: &mut Server, host: Option<&str>, do
     listen_for_clients(settings, server.client.as_ref(), &server.peer, document);
 }
 
-/// ZooKeeper may have no plain port, or none at all; here there always is one.
+/// ZooKeeper may have a plain port, an encrypted one, both or none; here there always is one.
 fn listen_for_clients(settings: &SourceSettings, plain: Option<&Address>, peer: &Address, document: &mut Document<'_>) {
-    match plain {
-        Some(client) => document.put("listen.zookeeper", &client.to_string()),
-        None => {
-            let secure = settings.value("secureClientPort");
-            let port = if secure == Some("2181") { CLIENT_PORT + 1 } else { CLIENT_PORT };
-            let closed = Address::on(THIS_MACHINE, port);
+    let secure = open_port(settings, "secureClientPort").and_then(|setting| port(setting, document)).map(|port| {
+        let host = listened_host(settings, "secureClientPortAddress", document);
+        let host = host.filter(|host| !is_any(host)).unwrap_or_else(|| every_interface(peer).to_owned());
+        Address { host, port }.to_string()
+    });
+    match (plain, secure) {
+        (Some(plain), secure) => {
+            document.put("listen.zookeeper", &plain.to_string());
+            if let Some(secure) = secure {
+                document.put("zookeeper.tls_listen", &secure);
+            }
+        }
+        (None, Some(secure)) => {
+            document.put("listen.zookeeper", &secure);
+            document.put("zookeeper.tls_required", "true");
+            if let Some(setting) = settings.get("client.portUnification") {
+                document.put("zookeeper.tls_on_plain_port", "false");
+                document.remark(setting, "ignored without clientPort. Only the port for TLS is open, as before");
+            }
+        }
+        (None, None) => {
+            let closed = Address::on(THIS_MACHINE, CLIENT_PORT);
             document.put("listen.zookeeper", &closed.to_string());
             document.remarks.push(format!(
-                "clientPort is not set, but Conclave always opens a port without TLS: listen.zookeeper = {closed}, open to this \
-                 machine only"
+                "clientPort and secureClientPort are not set: listen.zookeeper = {closed} is a new port, open to this machine only"
             ));
         }
     }
-    let Some(port) = settings.get("secureClientPort").and_then(|setting| port(setting, document)) else { return };
-    let host = listened_host(settings, "secureClientPortAddress", document);
-    let host = host.filter(|host| !is_any(host)).unwrap_or_else(|| every_interface(peer).to_owned());
-    document.put("zookeeper.tls_listen", &Address { host, port }.to_string());
 }
 
 /// A server without others. Its port for members is new.
@@ -214,8 +235,8 @@ fn alone(settings: &SourceSettings, host: Option<String>, document: &mut Documen
     listen_for_clients(settings, client.as_ref(), &peer, document);
     close_to_members(&peer, document);
     "m1".clone_into(&mut document.member);
-    let client = reached_at(settings, client.as_ref()).map(|port| Address::on(&peer.host, port));
-    document.members = vec![ListedMember { id: 1, name: "m1".to_owned(), peer, clients: clients(client) }];
+    let client = Address::on(&peer.host, reached_at(settings, client.as_ref()).unwrap_or(CLIENT_PORT));
+    document.members = vec![ListedMember { id: 1, name: "m1".to_owned(), peer, clients: clients(Some(client)) }];
 }
 
 /// The address for ZooKeeper's clients, if it is known.
@@ -225,7 +246,7 @@ fn clients(address: Option<Address>) -> BTreeMap<&'static str, Address> {
 
 /// The port at which clients reach a server: the encrypted one if there is no other.
 fn reached_at(settings: &SourceSettings, plain: Option<&Address>) -> Option<u16> {
-    let secure = || settings.value("secureClientPort")?.parse().ok();
+    let secure = || open_port(settings, "secureClientPort")?.value.parse().ok();
     plain.map(|client| client.port).or_else(secure)
 }
 
@@ -257,7 +278,8 @@ fn list(servers: &[Server], own: u64, port: Option<u16>, document: &mut Document
             if is_told { client } else { Address::on(&peer.host, client.port) }
         });
         // The others listen where this one does, unless they share its machine.
-        let guessed = || port.filter(|_| is_own || !is_shared).map(|port| Address::on(&peer.host, port));
+        let port = if is_own { port.or(Some(CLIENT_PORT)) } else { port.filter(|_| !is_shared) };
+        let guessed = || port.map(|port| Address::on(&peer.host, port));
         document.members.push(ListedMember {
             id: number.saturating_add(shift),
             name: format!("m{number}"),

@@ -13,13 +13,17 @@ use crate::FRONT_END;
 use crate::settings::ZooKeeperSettings;
 
 fn attempt(text: &str, member: Option<u64>, host: Option<&str>) -> Result<Translated, String> {
+    attempt_with(text, Arguments { member, host: host.map(str::to_owned), ..Arguments::default() })
+}
+
+fn attempt_with(text: &str, arguments: Arguments) -> Result<Translated, String> {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("zoo.cfg");
     std::fs::write(&file, text).unwrap();
     std::fs::write(folder.path().join("zoo.cfg.dynamic"), DYNAMIC).unwrap();
     let port = ClientPort { name: FRONT_END.name(), title: FRONT_END.title(), port: FRONT_END.port() };
     let schema = OneProtocol { port, section: FRONT_END.settings() };
-    schema.read(&translate(&Arguments { file, member, host: host.map(str::to_owned) }, &schema)?)
+    schema.read(&translate(&Arguments { file, ..arguments }, &schema)?)
 }
 
 const DYNAMIC: &str = "server.1 = 10.0.0.1:2888:3888:participant;0.0.0.0:2181\nserver.2 = 10.0.0.2:2888:3888:participant;2182\nversion=1\n";
@@ -222,7 +226,7 @@ fn encryption_is_taken_over_and_never_dropped() {
         let translated = check(&format!("{text}{mode}"), None);
         let files = zookeeper(&translated).tls.settings(Path::new("/")).unwrap();
         assert_eq!((files.certificate, files.clients), ("/k.pem".into(), clients));
-        assert_eq!(zookeeper(&translated).tls_listen.as_deref(), Some("0.0.0.0:2281"));
+        assert_eq!(stated(&translated, "listen.zookeeper"), "0.0.0.0:2281");
     }
     let translated = check(&text.replace(".pem", ".jks"), None);
     assert_eq!(zookeeper(&translated).tls.certificate.as_deref(), Some("/k.pem"));
@@ -242,17 +246,48 @@ fn encryption_is_taken_over_and_never_dropped() {
 }
 
 #[test]
-fn whoever_only_had_an_encrypted_port_is_not_given_a_plain_one_for_everybody() {
+fn a_server_with_only_an_encrypted_port_gets_no_plain_one() {
     let text = "dataDir=d\nsecureClientPort=2281\nssl.keyStore.location=/k.pem\nserver.1=one.example:2888:3888\n";
-    let translated = check(text, Some(1));
-    assert_eq!(stated(&translated, "listen.zookeeper"), "127.0.0.1:2181");
-    assert_eq!(translated.members("zookeeper"), ["one.example:2281"]);
-    assert!(translated.text.contains("# clientPort is not set"), "{}", translated.text);
-    for plain in ["clientPort=2181\n", "server.1=one.example:2888:3888;2181\n"] {
+    for closed in ["", "clientPort=0\n", "clientPort=0\nclient.portUnification=true\n"] {
+        let translated = check(&format!("{text}{closed}"), Some(1));
+        let keys = ["listen.zookeeper", "zookeeper.tls_required"].map(|key| stated(&translated, key));
+        assert_eq!(keys, ["0.0.0.0:2281", "true"], "{closed}");
+        assert_eq!(translated.members("zookeeper"), ["one.example:2281"]);
+        assert_eq!(FRONT_END.check(&translated.section), [""; 0], "{closed}");
+        assert_eq!(zookeeper(&translated).tls_listen, None);
+    }
+    for plain in ["clientPort=2181\n", "clientPort=0\nserver.1=one.example:2888:3888;2181\n"] {
         let translated = check(&format!("{text}{plain}"), Some(1));
-        assert_eq!(stated(&translated, "listen.zookeeper"), "0.0.0.0:2181", "{plain}");
+        let keys = ["listen.zookeeper", "zookeeper.tls_listen"].map(|key| stated(&translated, key));
+        assert_eq!(keys, ["0.0.0.0:2181", "0.0.0.0:2281"], "{plain}");
         assert_eq!(translated.members("zookeeper"), ["one.example:2181"]);
     }
+    let plain = check("dataDir=d\nclientPort=2181\nsecureClientPort=0\n", None);
+    assert_eq!((&zookeeper(&plain).tls_listen, &zookeeper(&plain).tls.certificate), (&None, &None));
+}
+
+#[test]
+fn for_a_live_import_the_members_leave_the_ports_of_the_servers_alone() {
+    let live = |text: &str| attempt_with(text, Arguments { member: Some(1), live: true, ..Arguments::default() });
+    let text = "dataDir=d\nclientPort=2181\nquorumListenOnAllIPs=true\nserver.1=h1:2888:3888\nserver.2=h2:2888:3888\n";
+    let translated = live(text).unwrap();
+    assert_eq!(addresses(&translated), [["h1:7271", "h2:7271"], ["h1:2181", "h2:2181"]]);
+    assert_eq!(stated(&translated, "listen.peer"), "0.0.0.0:7271");
+    assert!(zookeeper(&translated).awaits_import);
+    assert!(live("dataDir=d\nclientPort=2181\n").err().unwrap().contains("a standalone server has no live import"));
+    assert!(live(&format!("{text}sslQuorum=true\n")).err().unwrap().contains("a live import does not support TLS"));
+}
+
+#[test]
+fn a_guard_is_not_lost_beside_another_setting() {
+    let text = "dataDir=d\nsslQuorum=true\nssl.quorum.keyStore.location=/k.pem\nssl.quorum.trustStore.location=/t.pem\n\
+                quorum.auth.serverRequireSasl=true\n";
+    assert!(
+        check(text, None).text.contains("serverRequireSasl=true: ignored: members authenticate by their certificates")
+    );
+    assert!(refused(&format!("{text}portUnification=true\n"), None).contains("admits members without a certificate"));
+    let translated = check("dataDir=d\nclientPortAddress=127.0.0.1\nserver.1=10.0.0.1:2888:3888;2181\n", None);
+    assert_eq!(stated(&translated, "listen.zookeeper"), "127.0.0.1:2181");
 }
 
 #[test]

@@ -15,7 +15,7 @@ use crate::wire::authpb::{Role, User};
 
 /// The rows of the users, roles and settings in a snapshot, by their keys.
 pub(super) fn rows(snapshot: &Path) -> anyhow::Result<Vec<(Vec<u8>, Vec<u8>)>> {
-    let Source { file, .. } = source::open(snapshot)?;
+    let Source { file, .. } = source::open(snapshot, None)?;
     let enabled = source::value(&file, AUTH, AUTH_ENABLED)?.is_some_and(|enabled| enabled == [1]);
     let revision = source::value(&file, AUTH, AUTH_REVISION)?;
     let revision = revision.and_then(|revision| revision.first_chunk().copied()).map_or(1, u64::from_be_bytes).max(1);

@@ -86,7 +86,8 @@ impl Follower {
         ensure!(placed.changed == 0, "the copy differs from etcd: {}", placed.first);
         Ok(format!(
             "equal at revision {}: keys {}, leases {leases}\n\
-             Stop etcd and run `conclave import open etcd`. To go back to etcd instead, run `etcdctl alarm disarm`\n",
+             Stop etcd and run `conclave import open etcd`. To go back to etcd instead, run `etcdctl alarm disarm`. \
+             After that, `import open` loses etcd's newer writes unless --finish runs again\n",
             head.revision, head.keys
         ))
     }

@@ -249,7 +249,8 @@ impl Follower {
         };
         Ok(format!(
             "equal at zxid {:#x}: nodes {}, sessions {}; {proof}\n\
-             Run `conclave import open zookeeper`. To go back to ZooKeeper instead, start its servers\n",
+             Run `conclave import open zookeeper`. To go back to ZooKeeper instead, start its servers. \
+             After that, `import open` loses their newer writes unless --finish runs again\n",
             self.revision,
             mirror.nodes(),
             mirror.replay().tree().sessions.len()
