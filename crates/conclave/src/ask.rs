@@ -1,6 +1,7 @@
 //! Asks an admin address: for a page, or for something to be done, which may take a member's certificate. Knows nothing of
 //! what stands on a page.
 
+use std::io::ErrorKind;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
@@ -23,16 +24,33 @@ const PATIENCE_TO_DO: Duration = Duration::from_secs(30);
 /// The most bytes that are read of an answer: a whole diary with all its lines is smaller.
 const ANSWER_BYTES_MAX: usize = 16 << 20;
 
+/// The certificate of a member, for one admin address.
+#[derive(Clone, Copy)]
+pub(crate) struct Certified<'a> {
+    pub(crate) mutual: &'a Mutual,
+    /// The address in the list of members, if the member is reached at another one. Its certificate names that host.
+    pub(crate) listed: Option<&'a str>,
+}
+
 /// The JSON page at `path` of the member that listens on `address`.
 pub(crate) async fn ask<T: DeserializeOwned>(address: &str, path: &str) -> anyhow::Result<T> {
     let page = open(address, None, Request::get(path), String::new());
     decode(address, path, page, PATIENCE).await
 }
 
+/// The same for a page that the command cannot do without, and that may take a certificate.
+pub(crate) async fn insist<T: DeserializeOwned>(
+    address: &str,
+    certified: Option<Certified<'_>>,
+    path: &str,
+) -> anyhow::Result<T> {
+    decode(address, path, open(address, certified, Request::get(path), String::new()), PATIENCE_TO_DO).await
+}
+
 /// The answer in JSON to an order in JSON, given at `path` of the member that listens on `address`.
 pub(crate) async fn order<T: DeserializeOwned>(
     address: &str,
-    certified: Option<&Mutual>,
+    certified: Option<Certified<'_>>,
     path: &str,
     order: &impl Serialize,
 ) -> anyhow::Result<T> {
@@ -44,7 +62,7 @@ pub(crate) async fn order<T: DeserializeOwned>(
 /// Sends a request and returns the body of its answer, which is still on its way. An answer other than 200 is an error.
 pub(crate) async fn open(
     address: &str,
-    certified: Option<&Mutual>,
+    certified: Option<Certified<'_>>,
     request: Builder,
     body: String,
 ) -> anyhow::Result<Incoming> {
@@ -54,7 +72,7 @@ pub(crate) async fn open(
 /// The bytes that a member answers to these bytes at `path`.
 pub(crate) async fn exchange(
     address: &str,
-    certified: Option<&Mutual>,
+    certified: Option<Certified<'_>>,
     path: &str,
     body: Bytes,
 ) -> anyhow::Result<Bytes> {
@@ -67,7 +85,7 @@ pub(crate) async fn exchange(
 /// The same with the head of the answer.
 pub(crate) async fn respond(
     address: &str,
-    certified: Option<&Mutual>,
+    certified: Option<Certified<'_>>,
     request: Builder,
     body: impl Into<Bytes>,
 ) -> anyhow::Result<Response<Incoming>> {
@@ -88,14 +106,22 @@ pub(crate) async fn respond(
 }
 
 /// A connection to the admin address of a member, encrypted if there is a certificate to show.
-async fn connect(address: &str, certified: Option<&Mutual>) -> anyhow::Result<Wire> {
-    let socket = TcpStream::connect(address).await.with_context(|| format!("cannot connect to {address}"))?;
-    match certified {
-        None => Ok(Wire::Plain(socket)),
-        Some(mutual) => {
-            mutual.connect(address, socket).await.with_context(|| format!("TLS handshake with {address} failed"))
-        }
+async fn connect(address: &str, certified: Option<Certified<'_>>) -> anyhow::Result<Wire> {
+    let Some(Certified { mutual, listed }) = certified else { return Ok(Wire::Plain(dial(address).await?)) };
+    if let Some(listed) = listed
+        && let Ok(wire) = mutual.connect(listed, dial(address).await?).await
+    {
+        return Ok(wire);
     }
+    mutual.connect(address, dial(address).await?).await.with_context(|| format!("TLS handshake with {address} failed"))
+}
+
+async fn dial(address: &str) -> anyhow::Result<TcpStream> {
+    TcpStream::connect(address).await.map_err(|error| {
+        let is_refused = error.kind() == ErrorKind::ConnectionRefused;
+        let cause = if is_refused { " (the member is stopped, or its listen.admin is another address)" } else { "" };
+        anyhow::Error::new(error).context(format!("cannot connect to {address}{cause}"))
+    })
 }
 
 async fn read(address: &str, body: Incoming) -> anyhow::Result<Vec<u8>> {

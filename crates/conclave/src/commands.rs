@@ -89,7 +89,7 @@ impl<P: Place> OfProtocol<P> {
             CommandAction::Import(import) => moving::import(&import, &self.arguments)?,
             CommandAction::ImportRows(import) => moving::import_rows(&import, &self.arguments)?,
             CommandAction::Follow(follow) => live::follow(&self.name, &follow, &self.arguments)?,
-            CommandAction::Export(export) => moving::export(&export, &self.arguments)?,
+            CommandAction::Export(export) => moving::export(&self.name, &export, &self.arguments)?,
         };
         screen::print(&answer);
         Ok(())

@@ -1,7 +1,6 @@
 //! `conclave import follow` and `conclave import open`: data of another system come to the members while it still runs. A protocol reads
 //! the other system; this brings what it read to any member. Knows no row.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -14,23 +13,18 @@ use server::{FollowData, Work};
 
 use crate::admin::ImportLine;
 use crate::ask::{ask, exchange};
-use crate::config::{self, Configuration};
 use crate::protocols::FRONT_ENDS;
-use crate::why::sources::{self, Source};
+use crate::why::sources::{Cluster, Source};
 use crate::{late, screen};
 
 // What the program adds to each command of `conclave import follow`. A description here would replace that of the command.
 #[derive(clap::Args)]
 pub(crate) struct Members {
-    /// Admin address of a member of this cluster (repeatable). The other members are found through it
-    #[arg(long, value_name = "HOST:PORT")]
-    admin: Vec<String>,
-    /// Configuration file of a member. Required with peers.tls_certificate, for the client certificate
-    #[arg(long, value_name = "FILE")]
-    config: Option<PathBuf>,
-    /// Folder of `conclave dev` [default: conclave-data, without --admin and --config]
-    #[arg(long, value_name = "DIR")]
-    data: Option<PathBuf>,
+    #[command(flatten)]
+    cluster: Cluster,
+    /// Begin although the admin addresses of other members are closed (listen.admin). They must have awaits_import = true
+    #[arg(long)]
+    skip_unreachable: bool,
 }
 
 /// Opens the ports of a protocol.
@@ -43,15 +37,15 @@ pub(crate) struct OpenArguments {
     #[arg(long)]
     new_history: bool,
     #[command(flatten)]
-    members: Members,
+    cluster: Cluster,
 }
 
 /// Copies until both sides are equal, and returns a report.
 pub(crate) fn follow(name: &str, follow: &FollowData, arguments: &ArgMatches) -> anyhow::Result<String> {
     let members = Members::from_arg_matches(arguments)?;
     crate::runtime()?.block_on(async {
-        let (reached, sources) = reach(&members).await?;
-        closed_everywhere(name, &sources).await?;
+        let reached = reach(&members.cluster).await?;
+        closed_everywhere(name, &reached.members, members.skip_unreachable).await?;
         follow(arguments, Arc::new(reached)).await.map_err(Error::msg)
     })
 }
@@ -61,18 +55,21 @@ pub(crate) async fn open(arguments: &OpenArguments) -> anyhow::Result<()> {
     let name = &arguments.protocol;
     let front_end = FRONT_ENDS.iter().find(|front_end| front_end.name() == name);
     let front_end = front_end.with_context(|| format!("unknown protocol {name}"))?;
-    let (reached, _) = reach(&arguments.members).await?;
+    let reached = reach(&arguments.cluster).await?;
     let has_copied_all = |position: &[u8]| front_end.has_copied_all(position);
     let opened = live::open(&reached, late::number(*front_end), arguments.new_history, has_copied_all);
     let revision = opened.await.map_err(Error::msg)?;
     screen::print_line(&format!(
         "{name} clients are served from revision {revision} on. Each member opens its port as soon as the address is free"
     ));
+    if arguments.new_history {
+        screen::print_line("warning: --new-history: the last writes that the source acknowledged may be missing");
+    }
     Ok(())
 }
 
 /// Refuses to copy to members that would serve a part of the data.
-async fn closed_everywhere(name: &str, sources: &[Source]) -> anyhow::Result<()> {
+async fn closed_everywhere(name: &str, sources: &[Source], skip_unreachable: bool) -> anyhow::Result<()> {
     let mut silent = Vec::new();
     let mut is_begun = false;
     for Source { name: member, admin, .. } in sources {
@@ -91,38 +88,42 @@ async fn closed_everywhere(name: &str, sources: &[Source]) -> anyhow::Result<()>
         );
         is_begun |= line.stage != "none";
     }
-    if !silent.is_empty() && !is_begun {
-        bail!("start all members before the import begins: {}", silent.join("; "));
+    if silent.len() == sources.len() {
+        bail!("no member reachable:\n{}", silent.join("\n"));
+    }
+    if !silent.is_empty() && !is_begun && !skip_unreachable {
+        bail!(
+            "cannot check {name}.awaits_import on all members:\n{}\nStart all members before the import begins. If they run, open \
+             their listen.admin, or check the key yourself and add --skip-unreachable",
+            silent.join("\n")
+        );
     }
     Ok(())
 }
 
 /// The members that take the data.
 struct Reached {
-    admin: Vec<String>,
+    members: Vec<Source>,
     encryption: Option<Encryption>,
     /// Which of them answered last.
     place: AtomicUsize,
 }
 
-async fn reach(members: &Members) -> anyhow::Result<(Reached, Vec<Source>)> {
-    let sources = sources::find(&members.admin, members.config.as_deref(), members.data.as_deref()).await?;
-    let loaded = members.config.as_deref().map(config::load).transpose()?;
-    let encryption = loaded.as_ref().map(|loaded| Configuration::encryption(&loaded.configuration));
-    let encryption = encryption.transpose().context("peers.tls_*")?.flatten();
-    let admin = sources.iter().map(|source| source.admin.clone()).collect();
-    Ok((Reached { admin, encryption, place: AtomicUsize::new(0) }, sources))
+async fn reach(cluster: &Cluster) -> anyhow::Result<Reached> {
+    Ok(Reached { members: cluster.find().await?, encryption: cluster.encryption()?, place: AtomicUsize::new(0) })
 }
 
 impl Target for Reached {
     /// Asks one member after another until one answers.
     fn order(&self, order: Bytes) -> Work<'_, Result<Bytes, String>> {
-        let certified = self.encryption.as_ref().map(|encryption| &*encryption.mutual);
         Box::pin(async move {
             let mut reasons = Vec::new();
-            for _ in &self.admin {
-                let place = self.place.load(Ordering::Relaxed) % self.admin.len();
-                match exchange(&self.admin[place], certified, "/import", order.clone()).await {
+            for _ in &self.members {
+                let place = self.place.load(Ordering::Relaxed) % self.members.len();
+                let member = &self.members[place];
+                match exchange(&member.admin, member.certified(self.encryption.as_ref()), "/import", order.clone())
+                    .await
+                {
                     Ok(answer) => return Ok(answer),
                     Err(error) => reasons.push(format!("{error:#}")),
                 }

@@ -12,6 +12,7 @@
 //! | [`commands`] | the commands that protocols add |
 //! | [`snapshot`], [`restore`] | backups, at one moment and of every moment |
 //! | [`moving`] | data of other systems as a backup, and back |
+//! | [`owner`] | restored files belong to the user of the member |
 //! | [`live`], [`late`] | data of other systems while they still run; and the ports that open after that |
 //! | [`ask`] | asking a member by HTTP |
 //! | [`why`] | the members' diaries as one story: why did the leader change? |
@@ -36,6 +37,7 @@ mod logging;
 mod member;
 mod moment;
 mod moving;
+mod owner;
 mod preflight;
 mod protocols;
 mod restore;
@@ -195,7 +197,8 @@ fn runtime() -> anyhow::Result<tokio::runtime::Runtime> {
 
 fn check(path: &std::path::Path, member: Option<&str>) -> anyhow::Result<()> {
     let loaded = config::load_as(path, member)?;
-    for warning in &loaded.warnings {
+    let files = config::unreadable_files(&loaded.configuration);
+    for warning in loaded.warnings.iter().chain(files.iter().map(|(_, problem)| problem)) {
         screen::print_line(&format!("warning: {warning}"));
     }
     let configuration = loaded.configuration;

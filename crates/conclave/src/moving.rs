@@ -6,7 +6,7 @@ use std::io::{BufWriter, ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use anyhow::{Context as _, Error};
+use anyhow::{Context as _, Error, ensure};
 use backup::{backup_head, backup_pieces, check_backup};
 use clap::{ArgMatches, FromArgMatches as _};
 use node::{NodeId, View};
@@ -71,11 +71,17 @@ pub(crate) fn import_rows(read: &ImportRows, arguments: &ArgMatches) -> anyhow::
 }
 
 /// Writes the other system's data, and returns a report.
-pub(crate) fn export(write: &ExportData, arguments: &ArgMatches) -> anyhow::Result<String> {
+pub(crate) fn export(name: &str, write: &ExportData, arguments: &ArgMatches) -> anyhow::Result<String> {
     let ExportFiles { backup, output } = ExportFiles::from_arg_matches(arguments)?;
     into(&output, |unfinished| {
-        let backup = snapshot::read(&backup)?;
-        write(arguments, &backup.state, unfinished).map_err(Error::msg)
+        let read = snapshot::read(&backup)?;
+        ensure!(
+            !snapshot::unfinished_imports(&read).contains(&name),
+            "{} has only a part of the data, because the live import of {name} was not over. Save a backup after `conclave import \
+             open {name}`",
+            backup.display()
+        );
+        Ok(write(arguments, &read.state, unfinished).map_err(Error::msg)? + &snapshot::doubts(&backup, &read))
     })
 }
 

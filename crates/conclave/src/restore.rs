@@ -4,9 +4,10 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, anyhow, bail};
-use backup::{ArchiveState, FolderVault, RestoreError, Until};
+use backup::{ArchiveState, Backup, FolderVault, RestoreError, Until};
 
-use crate::{config, moment, protocols, screen};
+use crate::config::{self, Configuration};
+use crate::{moment, owner, protocols, screen, snapshot};
 
 /// Restores a member's folder from a continuous backup.
 #[derive(clap::Args)]
@@ -17,13 +18,16 @@ pub(crate) struct Arguments {
     /// Revision, or time as in 2026-03-01T12:30:00Z [default: the newest]
     #[arg(long, value_name = "REVISION|TIME")]
     at: Option<String>,
-    /// ID of the cluster, if the folder has backups of several [default: the newest]
+    /// ID of the cluster, if the folder has backups of several [default: the one that changed last]
     #[arg(long, value_name = "HEX", value_parser = parse_ensemble)]
     ensemble: Option<u64>,
     /// Configuration file of the new member. Its data folder must be empty. Run it for each member, with the same
     /// revision or time
     #[arg(long, value_name = "FILE", required_unless_present = "list")]
     config: Option<PathBuf>,
+    /// Folder to restore to [default: the key `data`]
+    #[arg(long, value_name = "DIR")]
+    data: Option<PathBuf>,
     /// Only list the content of the folder
     #[arg(long)]
     list: bool,
@@ -36,6 +40,9 @@ fn parse_ensemble(text: &str) -> Result<u64, String> {
 /// Does what was asked for.
 pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let shown = arguments.from.display();
+    if arguments.from.is_file() {
+        bail!("{shown} is a file: use the folder of backup.folder, or `conclave snapshot restore` for a single backup");
+    }
     let mut vault = FolderVault::look(&arguments.from).with_context(|| format!("cannot read {shown}"))?;
     let Some(config) = arguments.config.as_deref().filter(|_| !arguments.list) else {
         return list(&mut vault, &arguments.from);
@@ -46,24 +53,58 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
         .map_err(explain)
         .with_context(|| format!("cannot restore this moment from {shown}"))?;
     let (revision, time) = (restored.state.revision(), restored.state.time_milliseconds());
-    let options = configuration.node_options();
-    backup::found_with(&options, &protocols::all(), restored.state)
-        .with_context(|| format!("cannot restore to {}", options.data.display()))?;
-    screen::print_line(&format!(
+    let backup = Backup { taken_at: (restored.last.1, restored.last.0), state: restored.state };
+    let doubts = snapshot::doubts(&arguments.from, &backup);
+    let (folder, advice) = found(&configuration, arguments.data.as_deref(), backup)?;
+    screen::print(&format!(
         "restored revision {revision} to {} (last change at {}, entry {} of cluster {:016x}); the new cluster starts at \
-         revision {}. Restore the same moment for every member of {} before you start any",
-        options.data.display(),
+         revision {}. Restore the same moment for every member of {} before you start any\n{advice}{doubts}",
+        folder.display(),
         moment::date_and_time(time),
         restored.last.1,
         restored.ensemble_id,
         revision.saturating_add(backup::REVISIONS_AHEAD),
         configuration.ensemble
     ));
+    if until == Until::Newest {
+        screen::print_line(&format!(
+            "warning: the backup ends at {}. If the cluster acknowledged later writes, they are missing",
+            moment::date_and_time(time)
+        ));
+    }
     Ok(())
 }
 
-/// A hole in times of day, with the moments around it that can be had.
+/// Makes `data`, or else the member's data folder, the beginning of a new cluster. Returns the folder, and a line with what is
+/// left to do for it.
+pub(crate) fn found(
+    configuration: &Configuration,
+    data: Option<&Path>,
+    backup: Backup,
+) -> anyhow::Result<(PathBuf, String)> {
+    let own = configuration.data_folder();
+    let options = node::Options { data: data.unwrap_or(&own).to_owned(), ..configuration.node_options() };
+    owner::write_as_owner(&options.data, || Ok(backup::found_with(&options, &protocols::all(), backup.state)?))
+        .with_context(|| format!("cannot restore to {}", options.data.display()))?;
+    let folder = options.data.canonicalize().with_context(|| format!("cannot find {}", options.data.display()))?;
+    let advice = if own.canonicalize().is_ok_and(|own| own == folder) {
+        String::new()
+    } else {
+        format!("Before the start, set data = \"{}\", or move the folder to {}\n", folder.display(), own.display())
+    };
+    Ok((options.data, advice))
+}
+
+/// A gap or the end in times of day, with the nearest moments that can be had.
 fn explain(error: RestoreError) -> anyhow::Error {
+    if let RestoreError::Ended { end } = error {
+        return anyhow!(
+            "the backup ends at {} (revision {}), and later writes may be missing. Use --at {} for its last moment",
+            moment::date_and_time(end.unix_milliseconds),
+            end.revision,
+            end.revision
+        );
+    }
     let RestoreError::Hole { before, behind } = error else { return error.into() };
     let begins = moment::date_and_time(before.unix_milliseconds);
     let instead = format!("Use --at {} for the last moment before the gap", before.revision);

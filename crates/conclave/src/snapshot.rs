@@ -1,20 +1,20 @@
 //! `conclave snapshot`: backups of the state, taken from a running member, checked, and made the beginning of a new
 //! ensemble. It knows nothing of what stands in one.
 
+mod origin;
+mod save;
+
 use std::fs::File;
-use std::io::{ErrorKind, Write as _};
+use std::io::ErrorKind;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use backup::Backup;
-use http_body_util::BodyExt as _;
-use hyper::Request;
-use tls::Mutual;
-use tokio::time::timeout;
 
-use crate::{ask, config, protocols, screen};
+pub(crate) use self::origin::{check_format, doubts, unfinished_imports};
+use crate::why::sources::Cluster;
+use crate::{config, protocols, restore, screen};
 
 /// Saves, checks and restores backups.
 #[derive(clap::Args)]
@@ -25,14 +25,13 @@ pub(crate) struct Arguments {
 
 #[derive(clap::Subcommand)]
 enum Task {
-    /// Save a backup of a running member
+    /// Save a backup of a running cluster. It has every write that was acknowledged before the command began
     Save {
-        /// Admin address of the member
-        #[arg(long, value_name = "HOST:PORT")]
-        admin: String,
-        /// Configuration file of a member. Required with peers.tls_certificate, for the client certificate
-        #[arg(long, value_name = "FILE")]
-        config: Option<PathBuf>,
+        #[command(flatten)]
+        cluster: Cluster,
+        /// Accept the data of a member without a quorum. Newer acknowledged writes may be missing
+        #[arg(long)]
+        stale: bool,
         /// File to write. It appears when the backup is complete and checked
         file: PathBuf,
     },
@@ -49,33 +48,29 @@ enum Task {
         /// Configuration file of the new member
         #[arg(long, value_name = "FILE")]
         config: PathBuf,
+        /// Folder to restore to [default: the key `data`]
+        #[arg(long, value_name = "DIR")]
+        data: Option<PathBuf>,
     },
 }
-
-/// A member that sends nothing for this long is taken for gone.
-const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Does what was asked for.
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     match arguments.task {
-        Task::Save { admin, config, file } => {
-            let configuration = config.as_deref().map(config::load).transpose()?.map(|loaded| loaded.configuration);
-            let encryption = configuration.map(|configuration| configuration.encryption()).transpose();
-            let encryption = encryption.context("peers.tls_*")?.flatten();
-            save(&admin, encryption.as_ref().map(|encryption| &*encryption.mutual), &file).await
-        }
+        Task::Save { cluster, stale, file } => save::run(&cluster, stale, &file).await,
         Task::Verify { file } => {
             let backup = read(&file)?;
-            screen::print_line(&describe(&file, &backup));
+            screen::print(&format!("{}\n{}", describe(&file, &backup), doubts(&file, &backup)));
             Ok(())
         }
-        Task::Restore { file, config } => restore(&file, &config),
+        Task::Restore { file, config, data } => restore(&file, &config, data.as_deref()),
     }
 }
 
 /// Reads and checks a backup.
 pub(crate) fn read(file: &Path) -> anyhow::Result<Backup> {
-    backup::read_backup(file, &protocols::all()).with_context(|| format!("invalid backup {}", file.display()))
+    let read = check_format(file).and_then(|()| Ok(backup::read_backup(file, &protocols::all())?));
+    read.with_context(|| format!("invalid backup {}", file.display()))
 }
 
 /// A line about a backup that was read.
@@ -89,16 +84,6 @@ pub(crate) fn describe(file: &Path, backup: &Backup) -> String {
         state.bytes(),
         state.hash()
     )
-}
-
-/// Fetches the backup into a file beside the one that was asked for, checks it, and gives it its name.
-async fn save(admin: &str, certified: Option<&Mutual>, file: &Path) -> anyhow::Result<()> {
-    let unfinished = unfinished(file)?;
-    let bytes = fetch(admin, certified, &unfinished).await?;
-    let backup = read(&unfinished)?;
-    finish(&unfinished, file)?;
-    screen::print_line(&format!("{} ({bytes} bytes)", describe(file, &backup)));
-    Ok(())
 }
 
 /// Where a file or folder is written before it gets its name. The name must be free.
@@ -130,33 +115,15 @@ pub(crate) fn create(path: &Path) -> std::io::Result<File> {
     File::options().write(true).create_new(true).mode(0o600).open(path)
 }
 
-async fn fetch(admin: &str, certified: Option<&Mutual>, into: &Path) -> anyhow::Result<u64> {
-    let mut file = create(into).with_context(|| format!("cannot create {}", into.display()))?;
-    let late = || format!("{admin}: backup timed out");
-    let opened = timeout(PATIENCE, ask::open(admin, certified, Request::get("/snapshot"), String::new()));
-    let mut body = opened.await.with_context(late)??;
-    let mut written = 0;
-    while let Some(frame) = timeout(PATIENCE, body.frame()).await.with_context(late)? {
-        let frame = frame.with_context(|| format!("{admin} broke the backup off"))?;
-        let piece = frame.into_data().unwrap_or_default();
-        file.write_all(&piece).with_context(|| format!("cannot write {}", into.display()))?;
-        written += piece.len() as u64;
-    }
-    file.sync_all().with_context(|| format!("cannot sync {}", into.display()))?;
-    Ok(written)
-}
-
-fn restore(file: &Path, config: &Path) -> anyhow::Result<()> {
+fn restore(file: &Path, config: &Path, data: Option<&Path>) -> anyhow::Result<()> {
     let configuration = config::load(config)?.configuration;
     let backup = read(file)?;
-    let before = backup.state.revision();
-    let options = configuration.node_options();
-    backup::found_with(&options, &protocols::all(), backup.state)
-        .with_context(|| format!("cannot restore to {}", options.data.display()))?;
-    screen::print_line(&format!(
+    let (before, doubts) = (backup.state.revision(), doubts(file, &backup));
+    let (folder, advice) = restore::found(&configuration, data, backup)?;
+    screen::print(&format!(
         "restored revision {before} to {}; the new cluster starts at revision {}. Restore the same file for every member of {} \
-         before you start any",
-        options.data.display(),
+         before you start any\n{advice}{doubts}",
+        folder.display(),
         before.saturating_add(backup::REVISIONS_AHEAD),
         configuration.ensemble
     ));

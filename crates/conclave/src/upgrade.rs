@@ -42,7 +42,7 @@ enum Task {
 /// Asks the ensemble and shows what it answers.
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let found = sources::find(&arguments.admin, arguments.config.as_deref(), arguments.data.as_deref()).await?;
-    let (address, mut report) = newest(&found).await?;
+    let (source, mut report) = newest(&found).await?;
     if matches!(arguments.task, Task::Finish) {
         if let Some(why) = &report.waits {
             bail!("{why}");
@@ -50,8 +50,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
         let loaded = arguments.config.as_deref().map(config::load).transpose()?;
         let encryption = loaded.as_ref().map(|loaded| Configuration::encryption(&loaded.configuration));
         let encryption = encryption.transpose().context("peers.tls_*")?.flatten();
-        let certified = encryption.as_ref().map(|encryption| &*encryption.mutual);
-        report = order(&address, certified, "/upgrade", &UpgradeOrder::Finish).await?;
+        report = order(&source.admin, source.certified(encryption.as_ref()), "/upgrade", &UpgradeOrder::Finish).await?;
     }
     if arguments.json {
         screen::print_line(&serde_json::to_string(&report)?);
@@ -62,13 +61,13 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
 }
 
 /// The report of a member that knows of upgrades, which the first version does not; of one that can finish it, if there is one.
-async fn newest(sources: &[sources::Source]) -> anyhow::Result<(String, UpgradeReport)> {
+async fn newest(sources: &[sources::Source]) -> anyhow::Result<(&sources::Source, UpgradeReport)> {
     let mut problems = Vec::new();
     let mut waiting = None;
     for source in sources {
         match ask::<UpgradeReport>(&source.admin, "/upgrade").await {
-            Ok(report) if report.waits.is_none() => return Ok((source.admin.clone(), report)),
-            Ok(report) => waiting = waiting.or_else(|| Some((source.admin.clone(), report))),
+            Ok(report) if report.waits.is_none() => return Ok((source, report)),
+            Ok(report) => waiting = waiting.or(Some((source, report))),
             Err(problem) => problems.push(format!("{problem:#}")),
         }
     }

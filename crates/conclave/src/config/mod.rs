@@ -6,6 +6,7 @@
 mod advice;
 mod file;
 mod keys;
+mod named_files;
 mod reference;
 #[cfg(test)]
 mod tests;
@@ -16,6 +17,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 pub(crate) use keys::{Keyed, common, fitted, settable_on_all, written};
+pub(crate) use named_files::unreadable_files;
 pub(crate) use reference::{listing, page};
 pub(crate) use server::Listen;
 use server::{FrontEnd, TlsFiles};

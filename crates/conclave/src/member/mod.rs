@@ -4,11 +4,13 @@
 //! |---|---|
 //! | [`recover`] | a new ensemble from what is left when most members are lost |
 //! | [`show`] | the members as text, and the configuration of one that is new |
+//! | [`template`] | what a new member takes over from the file of another one |
 //!
 //! What may be changed, the leader decides; this only asks.
 
 mod recover;
 mod show;
+mod template;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -105,15 +107,14 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     }
     let found = sources::find(&arguments.admin, arguments.config.as_deref(), arguments.data.as_deref()).await?;
     let like = arguments.config.as_deref().map(config::load).transpose()?.map(|loaded| loaded.configuration);
-    let address = somebody(&found).await?;
+    let source = somebody(&found).await?;
     let added = matches!(arguments.task, Task::Add { .. });
     let report: MembersReport = match order_of(&arguments.task)? {
         Some(what) => {
             let encryption = like.as_ref().map(Configuration::encryption).transpose().context("peers.tls_*")?.flatten();
-            let certified = encryption.as_ref().map(|encryption| &*encryption.mutual);
-            order(&address, certified, "/members", &what).await?
+            order(&source.admin, source.certified(encryption.as_ref()), "/members", &what).await?
         }
-        None => ask(&address, "/members").await?,
+        None => ask(&source.admin, "/members").await?,
     };
     if arguments.json {
         screen::print_line(&show::json(&report, like.as_ref(), added));
@@ -123,14 +124,14 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The admin address of a member that answers; one that can commit, if there is one.
-async fn somebody(sources: &[sources::Source]) -> anyhow::Result<String> {
+/// A member that answers; one that can commit, if there is one.
+async fn somebody(sources: &[sources::Source]) -> anyhow::Result<&sources::Source> {
     let mut problems = Vec::new();
     let mut cut_off = None;
     for source in sources {
         match ask::<Report>(&source.admin, "/status").await {
-            Ok(report) if report.can_commit => return Ok(source.admin.clone()),
-            Ok(_) => cut_off = cut_off.or_else(|| Some(source.admin.clone())),
+            Ok(report) if report.can_commit => return Ok(source),
+            Ok(_) => cut_off = cut_off.or(Some(source)),
             Err(problem) => problems.push(format!("{problem:#}")),
         }
     }
@@ -180,6 +181,11 @@ impl Settings {
             if read.insert(key.trim().to_owned(), value.trim().to_owned()).is_some() {
                 bail!("duplicate --set {key}");
             }
+        }
+        for (key, value) in
+            read.iter().filter(|(key, value)| ports().any(|port| port.name == *key) && !value.is_empty())
+        {
+            settings::check_address(value).map_err(|problem| anyhow::anyhow!("--set {key}={value} {problem}"))?;
         }
         Ok(Settings(read))
     }
@@ -235,6 +241,7 @@ mod tests {
         assert_eq!(check(&add(&[all[0], all[3]])), one, "a protocol without an address is off");
         assert_eq!(check(&add(&[&all[..], &["priority=x"]].concat())), "invalid number: --set priority=x");
         assert_eq!(check(&add(&[&all[..], &["color=x"]].concat())), "unknown key: --set color");
+        assert_eq!(check(&add(&["peer=http://h:1"])), "--set peer=http://h:1 is a URL: use host:port, without http://");
         assert_eq!(check(&add(&["peer=a", "peer=b"])), "duplicate --set peer");
         let update = Task::Update { member: "m1".to_owned(), settings: vec!["priority=7".to_owned()] };
         let order = r#"{"update":{"member":"m1","name":null,"peer":null,"client":{},"priority":7}}"#;

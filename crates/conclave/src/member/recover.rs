@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, bail};
 use backup::Survivor;
 
-use crate::{config, moment, protocols, screen};
+use crate::{config, moment, owner, protocols, screen};
 
 /// Shows the survivors, asks, and makes the one whose configuration is given a new ensemble.
 pub(super) fn run(config: Option<&Path>, others: &[PathBuf], yes: bool) -> anyhow::Result<()> {
@@ -16,7 +16,7 @@ pub(super) fn run(config: Option<&Path>, others: &[PathBuf], yes: bool) -> anyho
         config.context("missing --config FILE: the configuration of the survivor that becomes the new cluster")?;
     let configuration = config::load(config)?.configuration;
     let options = configuration.node_options().numbered();
-    let finished = backup::finish_founding(&options);
+    let finished = owner::write_as_owner(&options.data, || Ok(backup::finish_founding(&options)?));
     if finished.with_context(|| format!("cannot finish the recovery of {}", options.data.display()))? {
         screen::print_line(&format!(
             "finished an interrupted recovery: {} is a cluster of its own now. Start it with `conclave serve --config {}`, then \
@@ -50,7 +50,8 @@ pub(super) fn run(config: Option<&Path>, others: &[PathBuf], yes: bool) -> anyho
     }
     let now = moment::now();
     let (name, revision) = (chosen.identity.name.clone(), chosen.new_revision());
-    let aside = backup::found_anew(&options, &protocols::all(), chosen, now)
+    let found = || Ok(backup::found_anew(&options, &protocols::all(), chosen, now)?);
+    let aside = owner::write_as_owner(&options.data, found)
         .with_context(|| format!("cannot make {} a new cluster", options.data.display()))?;
     screen::print_line(&format!(
         "{name} is a cluster of its own now, starting at revision {revision}. Start it with `conclave serve --config {}`, \
@@ -100,6 +101,12 @@ fn compare(chosen: &Survivor, others: &[Survivor]) -> anyhow::Result<()> {
             );
         }
     }
+    if chosen.last.1 == 0 {
+        bail!(
+            "{} holds no entry of its cluster; nothing was changed. Use another survivor, or restore a backup",
+            chosen.identity.name
+        );
+    }
     Ok(())
 }
 
@@ -111,7 +118,11 @@ fn what_may_be_lost(chosen: &Survivor, others: &[Survivor]) -> String {
     let majority = voters.len() / 2 + 1;
     let mut text = format!("\nMissing voters: {} of {} ({})\n", gone.len(), voters.len(), gone.join(", "));
     let doubts: Vec<String> = std::iter::once(chosen).chain(others).filter_map(|one| doubt(one, chosen)).collect();
-    if gone.len() < majority && !doubts.is_empty() {
+    if chosen.members.changing && !gone.is_empty() {
+        text.push_str(
+            "A change of the voters was in progress: the missing voters may have acknowledged later writes, which are lost.\n",
+        );
+    } else if gone.len() < majority && !doubts.is_empty() {
         text.push_str(&format!(
             "The missing voters are no majority ({majority}), but disks lost acknowledged writes, which may be missing:\n{}If the \
              missing members are only down, start them instead.\n",
@@ -185,9 +196,13 @@ mod tests {
         const WHOLE: &str = "no acknowledged write is lost";
         let folder = tempfile::tempdir().expect("there is a place for it");
         let (mut chosen, mut other) = (survivor(folder.path(), 1).await, survivor(folder.path(), 2).await);
+        assert!(compare(&chosen, &[]).unwrap_err().to_string().contains("m1 holds no entry"));
         (chosen.last, other.last) = ((2, 99), (2, 80));
         let told = |chosen: &Survivor, other: &Survivor| what_may_be_lost(chosen, std::slice::from_ref(other));
         assert!(told(&chosen, &other).contains(WHOLE), "{}", told(&chosen, &other));
+        chosen.members.changing = true;
+        assert!(!told(&chosen, &other).contains(WHOLE), "the new voters may have been a majority by themselves");
+        chosen.members.changing = false;
         // The chosen one holds what the other lost.
         other.missing = Some((2, 99));
         assert!(told(&chosen, &other).contains(WHOLE), "{}", told(&chosen, &other));

@@ -2,9 +2,9 @@
 
 use std::fmt::Write as _;
 
-use super::Task;
+use super::{Task, template};
 use crate::admin::{MemberLine, MembersReport};
-use crate::config::{Configuration, PEER, common, written};
+use crate::config::{Configuration, PEER};
 use crate::screen::{Paint, Style};
 
 /// What the ensemble answered, for people. A new member gets the keys of `like`, another member, that are not its own.
@@ -64,8 +64,8 @@ fn new_member(report: &MembersReport, member: &MemberLine, like: Option<&Configu
         _ => "a learner that becomes a voter when it has caught up",
     };
     format!(
-        "# {} was added with ID {}, as {standing}.\n# This is its configuration. Start it with `conclave serve --config \
-         FILE`.\n{}",
+        "# {} was added with ID {}, as {standing}.\n# This is its configuration. Check the lines marked FILL IN, then \
+         start it with `conclave serve --config FILE`.\n{}",
         member.name,
         member.id,
         configuration(report, member, like)
@@ -82,10 +82,10 @@ const ALONE: &str = "
 fn configuration(report: &MembersReport, member: &MemberLine, like: Option<&Configuration>) -> String {
     let quoted = |text: &str| toml::Value::String(text.to_owned()).to_string();
     let mut text = format!(
-        "ensemble = {}\nmember = {}\ndata = {}\njoin = true\n",
+        "ensemble = {}\nmember = {}\n{}join = true\n",
         quoted(&report.ensemble),
         quoted(&member.name),
-        quoted(&member.name)
+        template::data(member, like)
     );
     for member in &report.members {
         let _ = write!(text, "\n[[members]]\nid = {}\nname = {}\n", member.id, quoted(&member.name));
@@ -98,14 +98,7 @@ fn configuration(report: &MembersReport, member: &MemberLine, like: Option<&Conf
         }
     }
     let Some(like) = like else { return text + ALONE };
-    let sections = written(&common(like)).sections;
-    if !sections.is_empty() {
-        let _ = writeln!(text, "\n# Copied from {}. This member needs the files named here as well.", like.member);
-    }
-    for (section, lines) in sections {
-        let _ = write!(text, "\n[{section}]\n{lines}");
-    }
-    text
+    text + &template::sections(member, like)
 }
 
 #[cfg(test)]
@@ -113,6 +106,7 @@ mod tests {
     use std::path::Path;
 
     use super::*;
+    use crate::config::common;
 
     fn report() -> MembersReport {
         let line = |id: u64, standing: &str| MemberLine {
@@ -163,6 +157,48 @@ mod tests {
         assert_eq!((new.timing, new.limits, new.backup.keep), (like.timing, like.limits, like.backup.keep));
         assert_eq!(format!("{:?}", new.protocols), format!("{:?}", like.protocols));
         assert_eq!(common(&new).get("zookeeper.words").map(String::as_str), Some("mntr,ruok"));
+    }
+
+    /// The file of m4 at `host`, if m1 at `like_host` has these sections.
+    fn added(host: &str, like_host: &str, sections: &str) -> (String, Configuration) {
+        let mut report = report();
+        for (member, (host, shift)) in report.members.iter_mut().zip([(like_host, 0), (host, 1)]) {
+            member.peer = format!("{host}:{}", 7271 + shift);
+            let ports = [("etcd", 2379), ("zookeeper", 2181), ("admin", 7281)];
+            member.client = ports.map(|(name, port)| (name.to_owned(), format!("{host}:{}", port + shift))).into();
+        }
+        let parse = |text: &str| crate::config::parse(Path::new("m.toml"), text).unwrap().configuration;
+        let like = configuration(&report, &report.members[0], None).replace("data = \"m1\"", "data = \"/srv/m1\"");
+        let text = configuration(&report, &report.members[1], Some(&parse(&(like + sections))));
+        let new = parse(&text);
+        (text, new)
+    }
+
+    #[test]
+    fn a_new_member_listens_on_its_own_host_and_opens_nothing_that_was_closed() {
+        use crate::config::Keyed as _;
+        for (like_host, host, listened, expected) in [
+            ("127.0.0.1", "127.0.0.2", "127.0.0.1:2381", "127.0.0.2:2381"),
+            ("h1", "h4", "h1:2381,127.0.0.1:2381,0.0.0.0:9", "h4:2381,127.0.0.1:2381,0.0.0.0:9"),
+            ("h1", "h1", "h1:2381,h1:2382,0.0.0.0:2378", "h1:2383,h1:2384,0.0.0.0:2385"),
+        ] {
+            let (text, new) = added(host, like_host, &format!("[etcd]\nmetrics_listen = {listened:?}\n"));
+            assert_eq!(new.show("etcd.metrics_listen"), expected, "{text}");
+        }
+        let (text, new) = added("h4", "h1", "[listen]\nadmin = \"127.0.0.1:7281\"\netcd = \"h1:2379\"\n");
+        assert_eq!(new.listen, [("admin", "127.0.0.1:7282".to_owned())].into(), "{text}");
+    }
+
+    #[test]
+    fn the_data_folder_and_the_certificates_of_a_new_member_are_marked() {
+        let tls =
+            "[peers]\ntls_certificate = \"/tls/m1.pem\"\ntls_key = \"member.key\"\ntls_authorities = \"ca.pem\"\n";
+        let (text, _) = added("h4", "h1", tls);
+        for line in
+            ["data = \"/srv/m4\" # FILL IN", "\"/tls/m4.pem\" # FILL IN", "\"member.key\" # FILL IN", "\"ca.pem\"\n"]
+        {
+            assert!(text.contains(line), "{line} is missing in\n{text}");
+        }
     }
 
     #[test]

@@ -17,7 +17,7 @@ pub(super) enum Check {
     Address,
     /// A host name of a member cannot be resolved
     Names,
-    /// The data folder cannot be used, or belongs to another member
+    /// A folder or file cannot be used, or the data folder belongs to another member
     Folder,
     /// This member is not in the ensemble
     Ensemble,

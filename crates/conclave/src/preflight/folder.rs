@@ -1,16 +1,20 @@
-//! The check `folder`: whether the member can use its data folder. It reads the folder's `identity` and `lock` files, which
-//! are texts for people, and may not know the log.
+//! The check `folder`: whether the member can use its data folder, its backup folder and its files. It reads the data folder's
+//! `identity` and `lock` files, which are texts for people, and may not know the log.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
-use std::path::{Path, PathBuf};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
 
 use node::{LOG_FOLDER, NodeId, id_of};
 use rustix::fs::{Access, FlockOperation, access, flock};
 use rustix::io::Errno;
+use rustix::process::geteuid;
 
-use super::finding::{Check, Finding};
-use crate::config::Configuration;
+use super::finding::{Check, Finding, Severity};
+use crate::config::{Configuration, unreadable_files};
+use crate::owner::MEMBER_FOLDERS;
+pub(super) use crate::owner::existing;
 
 /// The member to which a data folder belongs.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,18 +25,20 @@ struct Owner {
 }
 
 pub(super) fn check(configuration: &Configuration) -> Vec<Finding> {
+    let backup = configuration.backup_options().and_then(|backup| unwritable(&backup.folder, "backup.folder"));
+    // The check `certificates` reads the others.
+    let files = unreadable_files(configuration).into_iter().filter(|(key, _)| !key.contains(".tls_"));
+    let files = files.map(|(_, problem)| Finding::error(Check::Folder, problem));
+    check_data(configuration).into_iter().chain(backup).chain(files).collect()
+}
+
+fn check_data(configuration: &Configuration) -> Vec<Finding> {
     let data = configuration.data_folder();
     let log = data.join(LOG_FOLDER);
-    let existing = existing(&data);
-    if !existing.is_dir() {
-        return vec![Finding::error(Check::Folder, format!("{} is not a folder: correct `data`", existing.display()))];
-    }
-    if let Err(problem) = access(&existing, Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK) {
-        let folder = existing.display();
-        let message = format!(
-            "cannot write to {folder}: {problem}. Change its owner, or run preflight as the user of the member"
-        );
-        return vec![Finding::error(Check::Folder, message)];
+    let within = || MEMBER_FOLDERS.iter().find_map(|folder| foreign(&data, &data.join(folder)));
+    let unusable = unwritable(&data, "data").or_else(within);
+    if unusable.as_ref().is_some_and(|finding| finding.severity == Severity::Error) {
+        return unusable.into_iter().collect();
     }
     let own = configuration.own();
     let own = Owner { ensemble: configuration.ensemble.clone(), id: own.id, name: own.name.clone() };
@@ -41,18 +47,50 @@ pub(super) fn check(configuration: &Configuration) -> Vec<Finding> {
     [belongs, used]
         .into_iter()
         .filter_map(|found| found.unwrap_or_else(|problem| Some(unread(&data, &problem))))
+        .chain(unusable)
         .collect()
 }
 
 fn unread(data: &Path, problem: &io::Error) -> Finding {
-    let message = format!("cannot read {}: {problem}. Run preflight as the user of the member", data.display());
-    Finding::skipped(Check::Folder, message)
+    Finding::error(Check::Folder, format!("cannot read {}: {problem}", data.display()))
 }
 
-/// The folder itself, or the nearest one above it that exists.
-pub(super) fn existing(folder: &Path) -> PathBuf {
-    let absolute = std::path::absolute(folder).unwrap_or_else(|_| folder.to_owned());
-    absolute.ancestors().find(|folder| folder.exists()).unwrap_or(Path::new("/")).to_owned()
+/// The error for a folder in which this user cannot create files, or that it cannot create.
+fn unwritable(folder: &Path, key: &str) -> Option<Finding> {
+    let existing = existing(folder);
+    let shown = existing.display();
+    if !existing.is_dir() {
+        return Some(Finding::error(Check::Folder, format!("{shown} is not a folder: correct `{key}`")));
+    }
+    let problem = access(&existing, Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK).err()?;
+    let message = format!(
+        "cannot write to {shown} (`{key}`): {problem}. Change its owner, or run preflight as the user of the member"
+    );
+    Some(Finding::error(Check::Folder, message))
+}
+
+/// The first of `folder` and its files that the member cannot open. Root opens all, so it compares their owners with that of `data`.
+fn foreign(data: &Path, folder: &Path) -> Option<Finding> {
+    let user = data.metadata().ok()?.uid();
+    let files = fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
+    std::iter::once(folder.to_owned()).chain(files).find_map(|path| {
+        let found = path.metadata().ok();
+        let (shown, remedy) = (path.display(), format!("`chown -R USER {}`", data.display()));
+        let search = if found.as_ref().is_some_and(fs::Metadata::is_dir) { Access::EXEC_OK } else { Access::empty() };
+        match access(&path, Access::READ_OK | Access::WRITE_OK | search) {
+            Err(Errno::NOENT) => None,
+            Err(problem) => {
+                let message = format!("cannot open {shown}: {problem}. Give it to the user of the member: {remedy}");
+                Some(Finding::error(Check::Folder, message))
+            }
+            Ok(()) if geteuid().is_root() && user != 0 && found.is_some_and(|found| found.uid() == 0) => {
+                let message =
+                    format!("{shown} belongs to root, its data folder to user {user}, who may not open it: {remedy}");
+                Some(Finding::warning(Check::Folder, message))
+            }
+            Ok(()) => None,
+        }
+    })
 }
 
 /// Whether a member has used the data folder.
@@ -135,12 +173,5 @@ mod tests {
         let held = File::open(&lock).unwrap();
         flock(&held, FlockOperation::NonBlockingLockExclusive).unwrap();
         assert_eq!(holder(&lock).unwrap().as_deref(), Some("process 812"));
-    }
-
-    #[test]
-    fn the_nearest_folder_that_exists_is_found() {
-        let folder = tempfile::tempdir().unwrap();
-        assert_eq!(existing(&folder.path().join("a/b")), folder.path());
-        assert_eq!(existing(folder.path()), folder.path());
     }
 }

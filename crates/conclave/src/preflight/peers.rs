@@ -95,7 +95,8 @@ async fn clock(admin: &str) -> anyhow::Result<u64> {
 fn judge_silence(name: &str, admin: &str, problem: &anyhow::Error) -> Finding {
     let refused = problem.root_cause().downcast_ref().map(io::Error::kind) == Some(ErrorKind::ConnectionRefused);
     if refused {
-        let message = format!("{name} does not run: nothing listens at {admin} (members.admin)");
+        let message =
+            format!("{name} does not run, or has another listen.admin: nothing listens at {admin} (members.admin)");
         return Finding::skipped(Check::Peers, message);
     }
     let message = format!("{name} does not answer: {problem:#}. Check members.admin, the network and the firewall");
@@ -191,7 +192,7 @@ mod tests {
             let problem = anyhow::Error::new(io::Error::from(kind)).context("cannot connect to h:1");
             judge_silence("m2", "h:1", &problem)
         };
-        let refused = "m2 does not run: nothing listens at h:1 (members.admin)";
+        let refused = "m2 does not run, or has another listen.admin: nothing listens at h:1 (members.admin)";
         assert_eq!(silence(ErrorKind::ConnectionRefused), Finding::skipped(Check::Peers, refused));
         let silent =
             "m2 does not answer: cannot connect to h:1: timed out. Check members.admin, the network and the firewall";

@@ -12,6 +12,8 @@ use tokio::net::{TcpSocket, lookup_host};
 use super::finding::{Check, Finding};
 use super::sockets::{self, Process};
 use crate::config::{Configuration, common, ports};
+use crate::late;
+use crate::protocols::FRONT_ENDS;
 
 /// An address of this member, and its key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,10 +44,26 @@ pub(super) async fn check(configuration: Arc<Configuration>) -> Vec<Finding> {
     for place in listens(&configuration) {
         if let Some((address, problem)) = try_to_bind(&place.address).await {
             let used = problem.kind() == ErrorKind::AddrInUse;
+            if used && is_awaited(&configuration, &place) {
+                let Place { address, key } = &place;
+                let message =
+                    format!("{address} ({key}) is taken. With awaits_import, the member waits until it is free");
+                findings.push(Finding::skipped(Check::Ports, message));
+                continue;
+            }
             findings.push(judge(&place, problem, used.then(|| sockets::listener(address)).flatten()));
         }
     }
     findings
+}
+
+/// Whether this port opens only after a live import. The old server has it until then.
+fn is_awaited(configuration: &Configuration, place: &Place) -> bool {
+    FRONT_ENDS.iter().filter(|front_end| late::awaits(configuration, **front_end)).any(|front_end| {
+        let name = front_end.name();
+        configuration.listen_on(name).is_some_and(|listen| listen.key == place.key)
+            || place.key.split('.').next() == Some(name)
+    })
 }
 
 /// The address that cannot be bound, and why. A name that cannot be resolved is told by the check `names`.

@@ -16,8 +16,6 @@ mod subject;
 mod tests;
 mod timeline;
 
-use std::path::PathBuf;
-
 use crate::moment;
 use crate::screen::{self, Style};
 
@@ -27,15 +25,8 @@ pub(crate) struct Arguments {
     /// Something of a protocol to explain instead, such as the Kafka partition `kafka/orders-0`
     #[arg(value_name = "PROTOCOL/SUBJECT")]
     subject: Option<String>,
-    /// Admin address of a member (repeatable). The other members are found through it
-    #[arg(long, value_name = "HOST:PORT")]
-    admin: Vec<String>,
-    /// Configuration file of a member on this machine
-    #[arg(long, value_name = "FILE")]
-    config: Option<PathBuf>,
-    /// Folder of `conclave dev` [default: conclave-data, without --admin and --config]
-    #[arg(long, value_name = "DIR")]
-    data: Option<PathBuf>,
+    #[command(flatten)]
+    cluster: sources::Cluster,
     /// Print JSON, with all details
     #[arg(long)]
     json: bool,
@@ -46,9 +37,9 @@ pub(crate) struct Arguments {
 
 /// Collects the diaries and tells the story.
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
-    let found = sources::find(&arguments.admin, arguments.config.as_deref(), arguments.data.as_deref()).await?;
+    let found = arguments.cluster.find().await?;
     if let Some(subject) = &arguments.subject {
-        let explanation = subject::explain(&found, subject).await?;
+        let explanation = subject::explain(&found, subject, || arguments.cluster.encryption()).await?;
         let shown = if arguments.json {
             format!("{}\n", serde_json::to_string(&explanation)?)
         } else {

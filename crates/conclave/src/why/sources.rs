@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
-use node::DiaryEntry;
+use node::{DiaryEntry, Encryption};
 use serde::Serialize;
+use settings::translation::{Address, THIS_MACHINE};
 
 use crate::admin::Report;
-use crate::ask::ask;
+use crate::ask::{Certified, ask};
 use crate::config::{self, ADMIN, Configuration};
 
 /// The folder of a development ensemble if nobody names one; the same as that of `conclave dev`.
@@ -22,11 +23,57 @@ const WHOLE_DIARY: &str = "/diary?limit=1000000";
 pub(crate) struct Source {
     /// Its name, or its address if only that is known.
     pub(crate) name: String,
+    /// Where it is asked.
     pub(crate) admin: String,
+    /// Its address in the list of members, if it is asked at another one.
+    pub(super) listed: Option<String>,
+    /// Whether `--admin` names it.
+    pub(crate) is_named: bool,
     /// The ensemble's name, if that is known.
     pub(super) ensemble: Option<String>,
     /// Its data folder, if it is on this machine.
     pub(super) data: Option<PathBuf>,
+}
+
+impl Source {
+    /// What to show this member, if the members use TLS.
+    pub(crate) fn certified<'a>(&'a self, encryption: Option<&'a Encryption>) -> Option<Certified<'a>> {
+        encryption.map(|encryption| Certified { mutual: &encryption.mutual, listed: self.listed.as_deref() })
+    }
+
+    /// Its status. Another member at its address is an error.
+    pub(crate) async fn status(&self) -> anyhow::Result<Report> {
+        let report = ask(&self.admin, "/status").await?;
+        is_who_was_asked(self, &report)?;
+        Ok(report)
+    }
+}
+
+// How commands find the members. A description here would replace that of the command.
+#[derive(clap::Args)]
+pub(crate) struct Cluster {
+    /// Admin address of a member (repeatable). The other members are found through it
+    #[arg(long, value_name = "HOST:PORT")]
+    admin: Vec<String>,
+    /// Configuration file of a member. Required with peers.tls_certificate, for the client certificate
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// Folder of `conclave dev` [default: conclave-data, without --admin and --config]
+    #[arg(long, value_name = "DIR")]
+    data: Option<PathBuf>,
+}
+
+impl Cluster {
+    /// All members that the arguments lead to.
+    pub(crate) async fn find(&self) -> anyhow::Result<Vec<Source>> {
+        find(&self.admin, self.config.as_deref(), self.data.as_deref()).await
+    }
+
+    /// The certificate of the member of `--config`, if it has one.
+    pub(crate) fn encryption(&self) -> anyhow::Result<Option<Encryption>> {
+        let Some(path) = &self.config else { return Ok(None) };
+        config::load(path)?.configuration.encryption().context("peers.tls_*")
+    }
 }
 
 /// Where a member's entries come from.
@@ -55,9 +102,19 @@ pub(super) struct Witness {
 
 /// All members that the arguments lead to.
 pub(crate) async fn find(admin: &[String], config: Option<&Path>, data: Option<&Path>) -> anyhow::Result<Vec<Source>> {
+    for address in admin {
+        if address.contains(',') {
+            bail!("--admin {address} has several addresses: repeat --admin for each");
+        }
+        settings::check_address(address).map_err(|problem| anyhow::anyhow!("--admin {address} {problem}"))?;
+    }
     let mut sources = Vec::new();
+    // Addresses in the list of members, each with another one of the same member.
+    let mut further: Vec<(String, String)> = Vec::new();
     if let Some(path) = config {
-        sources.extend(of_configuration(&config::load(path)?.configuration));
+        let configuration = config::load(path)?.configuration;
+        sources.extend(of_configuration(&configuration));
+        further.extend(listened(&configuration).map(|own| (configuration.own().addresses[ADMIN].clone(), own)));
     }
     let named = data.is_some() || config.is_some() || !admin.is_empty();
     let folder = data.or_else(|| (!named).then_some(Path::new(DEV_FOLDER)));
@@ -75,10 +132,29 @@ pub(crate) async fn find(admin: &[String], config: Option<&Path>, data: Option<&
             Ok(report) => of_report(&report),
             Err(_) => Vec::new(),
         };
-        let itself = Source { name: address.clone(), admin: address.clone(), ..Source::default() };
-        sources.extend(if others.is_empty() { vec![itself] } else { others });
+        let named = others.iter().find(|source| source.is_named);
+        further.extend(named.map(|named| (named.admin.clone(), address.clone())));
+        if named.is_none() {
+            sources.push(Source { name: address.clone(), admin: address.clone(), is_named: true, ..Source::default() });
+        }
+        sources.extend(others);
     }
-    Ok(merged(sources))
+    let mut sources = merged(sources);
+    for (listed, address) in further.into_iter().filter(|(listed, address)| listed != address) {
+        let Some(source) = sources.iter_mut().find(|source| source.admin == listed) else { continue };
+        let elsewhere = Source { admin: address, listed: Some(listed), ..source.clone() };
+        // The listed address comes first: a load balancer behind the other one may choose another member each time.
+        if source.status().await.is_err() && elsewhere.status().await.is_ok() {
+            *source = elsewhere;
+        }
+    }
+    Ok(sources)
+}
+
+/// Where a program on its machine reaches the member, if `listen.admin` is set.
+fn listened(configuration: &Configuration) -> Option<String> {
+    let address = Address::read(configuration.listen.get(ADMIN)?)?;
+    Some(if address.is_any() { Address::on(THIS_MACHINE, address.port) } else { address }.to_string())
 }
 
 /// One source for each address, with all that is known of it.
@@ -86,6 +162,7 @@ fn merged(sources: Vec<Source>) -> Vec<Source> {
     let mut by_address: BTreeMap<String, Source> = BTreeMap::new();
     for source in sources {
         let known = by_address.entry(source.admin.clone()).or_insert_with(|| source.clone());
+        known.is_named |= source.is_named;
         known.data = known.data.take().or(source.data);
         known.ensemble = known.ensemble.take().or(source.ensemble);
         if known.name == known.admin {
@@ -103,6 +180,7 @@ fn of_configuration(configuration: &Configuration) -> Vec<Source> {
         admin: member.addresses[ADMIN].clone(),
         ensemble: Some(configuration.ensemble.clone()),
         data: (member.name == configuration.member).then(|| configuration.data_folder()),
+        ..Source::default()
     };
     configuration.members.iter().map(source).collect()
 }
@@ -125,7 +203,8 @@ fn of_dev_folder(folder: &Path) -> anyhow::Result<Vec<Source>> {
 fn of_report(report: &Report) -> Vec<Source> {
     let source = |member: &crate::admin::MemberReport| {
         let admin = member.client.get(ADMIN)?.clone();
-        Some(Source { name: member.name.clone(), admin, ensemble: Some(report.ensemble.clone()), data: None })
+        let (name, ensemble) = (member.name.clone(), Some(report.ensemble.clone()));
+        Some(Source { is_named: name == report.name, name, admin, ensemble, ..Source::default() })
     };
     report.members.iter().filter_map(source).collect()
 }
@@ -159,9 +238,7 @@ async fn hear_one(source: Source) -> Witness {
 
 /// A member's standing and diary, in its own words.
 async fn question(source: &Source) -> anyhow::Result<(Report, Vec<DiaryEntry>)> {
-    let report: Report = ask(&source.admin, "/status").await?;
-    is_who_was_asked(source, &report)?;
-    Ok((report, ask(&source.admin, WHOLE_DIARY).await?))
+    Ok((source.status().await?, ask(&source.admin, WHOLE_DIARY).await?))
 }
 
 /// A port may belong to somebody else by now, of another ensemble, whose story must not be mixed into this one.
@@ -182,8 +259,8 @@ mod tests {
         let source = |name: &str, admin: &str, data: Option<&str>| Source {
             name: name.to_owned(),
             admin: admin.to_owned(),
-            ensemble: None,
             data: data.map(PathBuf::from),
+            ..Source::default()
         };
         let found = merged(vec![
             source("h:2", "h:2", None),
@@ -202,7 +279,7 @@ mod tests {
             name: "m1".to_owned(),
             admin: "127.0.0.1:1".to_owned(),
             data: Some(folder.path().into()),
-            ensemble: None,
+            ..Source::default()
         };
         let heard = hear(vec![lone.clone(), Source { data: None, name: "m2".to_owned(), ..lone }]).await;
         assert_eq!((heard[0].origin, heard[1].origin), (Origin::Files, Origin::Nothing));

@@ -6,13 +6,17 @@ use anyhow::{Context as _, bail};
 use server::{Explanation, ProtocolEvent};
 
 use super::sources::Source;
-use crate::ask::ask;
+use crate::ask::{ask, insist};
 use crate::moment::date_and_time;
 use crate::protocols::FRONT_ENDS;
 use crate::screen::{Paint, Style};
 
-/// The explanation of the first member that answers.
-pub(super) async fn explain(members: &[Source], subject: &str) -> anyhow::Result<Explanation> {
+/// The explanation of the first member that answers. The certificate is read only if no member answers without it.
+pub(super) async fn explain(
+    members: &[Source],
+    subject: &str,
+    encryption: impl FnOnce() -> anyhow::Result<Option<node::Encryption>>,
+) -> anyhow::Result<Explanation> {
     let names: Vec<&str> = FRONT_ENDS.iter().map(|front_end| front_end.name()).collect();
     let (protocol, of) =
         subject.split_once('/').filter(|(protocol, _)| names.contains(protocol)).with_context(|| {
@@ -27,6 +31,15 @@ pub(super) async fn explain(members: &[Source], subject: &str) -> anyhow::Result
         match ask(&member.admin, &path).await {
             Ok(explanation) => return Ok(explanation),
             Err(problem) => problems.push(format!("{problem:#}")),
+        }
+    }
+    if let Some(encryption) = encryption()? {
+        problems.clear();
+        for member in members {
+            match insist(&member.admin, member.certified(Some(&encryption)), &path).await {
+                Ok(explanation) => return Ok(explanation),
+                Err(problem) => problems.push(format!("{problem:#}")),
+            }
         }
     }
     bail!("no member explains {subject}:\n{}", problems.join("\n"));
@@ -69,7 +82,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_subject_without_a_protocol_is_refused() {
-        let refused = explain(&[], "orders-0").await.unwrap_err().to_string();
+        let refused = explain(&[], "orders-0", || Ok(None)).await.unwrap_err().to_string();
         assert!(refused.starts_with("invalid subject \"orders-0\": use PROTOCOL/SUBJECT"), "{refused}");
     }
 }

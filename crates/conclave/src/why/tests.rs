@@ -316,7 +316,7 @@ fn scripts_get_the_answer_the_sources_and_the_facts() {
 fn whoever_has_the_address_by_now_is_not_taken_for_the_member() {
     let asked = |name: &str, ensemble: Option<&str>| {
         let ensemble = ensemble.map(str::to_owned);
-        let source = Source { name: name.into(), admin: "h:1".into(), ensemble, data: None };
+        let source = Source { name: name.into(), admin: "h:1".into(), ensemble, ..Source::default() };
         is_who_was_asked(&source, &report("m2", 1, None)).map_err(|problem| problem.to_string())
     };
     assert_eq!(asked("m2", Some("e")), Ok(()));

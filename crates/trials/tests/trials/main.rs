@@ -4,6 +4,7 @@
 #![expect(clippy::unwrap_used, reason = "a test states what must hold; when it does not, a panic is the report")]
 
 mod admin;
+mod backups;
 mod bad_input;
 mod dev;
 mod disks;
@@ -28,6 +29,7 @@ mod recovery;
 mod rocketmq;
 mod storage;
 mod storm;
+mod translated;
 mod why;
 mod zookeeper;
 mod zookeeper_data;

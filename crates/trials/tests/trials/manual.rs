@@ -98,6 +98,8 @@ fn run_page(page: &Path, blocks: &[Block]) {
         drop(RealZooKeeper::start(&folder).unwrap());
     }
     for Block { line, commands, .. } in blocks {
+        // The machine of a new member has the usual ports, which the first member has here.
+        let commands = &commands.replace("10.0.0.4:", &format!("{HOST}3"));
         let commands = localised(commands, &mut known).replace(SERVICES, &format!("{}/", services.display()));
         let mut sh = Command::new("sh");
         sh.args(["-euc", &commands]).current_dir(ensemble.data()).env("PATH", &path);

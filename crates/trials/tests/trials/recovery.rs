@@ -122,6 +122,11 @@ fn any_moment_comes_back_from_the_continuous_backup() {
     std::fs::remove_dir_all(&target.data).unwrap();
     let beyond = restore("1000000");
     assert!(!beyond.success && beyond.errors.contains("is not in the backup"), "{}", beyond.errors);
+    let later = restore(&now());
+    assert!(!later.success && later.errors.contains("later writes may be missing. Use --at "), "{}", later.errors);
+    let beside = new.data().join("beside");
+    let newest = well(&["restore", "--from", text(&folder), "--config", text(&target.config), "--data", text(&beside)]);
+    assert!(newest.contains("warning: the backup ends at ") && beside.exists() && !target.data.exists(), "{newest}");
     let nonsense = restore("yesterday");
     assert!(!nonsense.success && nonsense.errors.contains("invalid --at yesterday"), "{}", nonsense.errors);
 }

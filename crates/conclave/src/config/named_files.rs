@@ -1,0 +1,60 @@
+//! The files that a configuration names, and whether they can be read. Knows no file's content.
+
+use std::fs::File;
+use std::io::{self, Read as _};
+use std::path::Path;
+
+use super::{Configuration, Keyed as _, section_of};
+use crate::protocols::FRONT_ENDS;
+
+/// Each key with a file that this member needs and this user cannot read, with a sentence about it.
+pub(crate) fn unreadable_files(configuration: &Configuration) -> Vec<(&'static str, String)> {
+    let default = Configuration::default();
+    let keys = Configuration::keys().iter().filter(|key| key.names_file());
+    let mut named: Vec<(&str, String)> = keys.map(|key| (key.name, configuration.show(key.name))).collect();
+    named.retain(|(key, file)| *file != default.show(key));
+    for &front_end in FRONT_ENDS {
+        named.extend(front_end.files_in_values(configuration.protocols.of(front_end)));
+        if configuration.listen_on(front_end.name()).is_none() {
+            named.retain(|(key, _)| section_of(key) != front_end.name());
+        }
+    }
+    let unreadable = |(key, file): (&'static str, String)| {
+        let path = configuration.base.join(file);
+        let problem = try_to_read(&path).err()?;
+        Some((key, format!("cannot read {} ({key}): {problem}. The member needs it to start", path.display())))
+    };
+    named.into_iter().filter_map(unreadable).collect()
+}
+
+/// A folder can be opened as well, so a byte is read.
+fn try_to_read(path: &Path) -> io::Result<usize> {
+    File::open(path)?.read(&mut [0])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_key_whose_text_begins_with_a_file_is_known_to_name_one() {
+        for key in Configuration::keys().iter().filter(|key| key.allowed == "text") {
+            let is_file = key.help.split([' ', '.', ',']).take(3).any(|word| word.eq_ignore_ascii_case("file"));
+            assert!(key.names_file() || !is_file, "{}: add its ending to `KeyDescription::names_file`", key.name);
+        }
+    }
+
+    #[test]
+    fn missing_files_of_served_protocols_are_named_with_their_keys() {
+        let folder = tempfile::tempdir().unwrap();
+        std::fs::write(folder.path().join("there.pem"), "x").unwrap();
+        let text = "ensemble = \"e\"\nmember = \"m1\"\ndata = \"d\"\n[[members]]\nid = 1\nname = \"m1\"\npeer = \"h:1\"\n\
+                    etcd = \"h:2\"\nzookeeper = \"h:3\"\nadmin = \"h:4\"\n\
+                    [peers]\ntls_certificate = \"there.pem\"\ntls_key = \"a\"\ntls_authorities = \".\"\n\
+                    [etcd]\ntokens = \"jwt,sign-method=HS256,priv-key=b\"\n[zookeeper]\nsasl_users = \"c\"\n\
+                    [rocketmq]\ntls_certificate = \"d\"\ntls_key = \"e\"\n";
+        let configuration = crate::config::parse(&folder.path().join("m1.toml"), text).unwrap().configuration;
+        let keys: Vec<&str> = unreadable_files(&configuration).into_iter().map(|(key, _)| key).collect();
+        assert_eq!(keys, ["peers.tls_key", "peers.tls_authorities", "zookeeper.sasl_users", "etcd.tokens"]);
+    }
+}

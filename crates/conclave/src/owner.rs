@@ -1,0 +1,85 @@
+//! Files that a command writes into a data folder belong to the user of the member, also if root runs the command. Knows no file's
+//! content.
+
+use std::io;
+use std::os::fd::{AsFd, BorrowedFd};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, bail};
+use node::{DIARY_FOLDER, LOG_FOLDER, PEERS_FOLDER, SNAPSHOT_FOLDER};
+use rustix::fs::{CWD, Dir, FileType, Mode, OFlags, fstat, openat};
+use rustix::io::Errno;
+use rustix::process::geteuid;
+
+/// The folders that a member writes within its data folder.
+pub(crate) const MEMBER_FOLDERS: [&str; 4] = [LOG_FOLDER, SNAPSHOT_FOLDER, PEERS_FOLDER, DIARY_FOLDER];
+
+/// The folder itself, or the nearest one above it that exists.
+pub(crate) fn existing(folder: &Path) -> PathBuf {
+    let absolute = std::path::absolute(folder).unwrap_or_else(|_| folder.to_owned());
+    absolute.ancestors().find(|folder| folder.exists()).unwrap_or(Path::new("/")).to_owned()
+}
+
+/// Has `write` change the data folder, and gives what it wrote to the folder's owner. A missing folder gets the owner of the one
+/// above it. Only root can give files away, so other users are refused for a folder of somebody else.
+pub(crate) fn write_as_owner<T>(data: &Path, write: impl FnOnce() -> anyhow::Result<T>) -> anyhow::Result<T> {
+    // A volume may belong to root, and only the log in it to the member.
+    let reference = existing(&data.join(LOG_FOLDER));
+    let found = reference.metadata().with_context(|| format!("cannot read {}", reference.display()))?;
+    let (user, group, own) = (found.uid(), found.gid(), geteuid());
+    let absolute = std::path::absolute(data).with_context(|| format!("invalid folder {}", data.display()))?;
+    let created = absolute.ancestors().take_while(|folder| !folder.exists()).last().map(Path::to_owned);
+    if user == 0 || user == own.as_raw() || (!own.is_root() && created.is_some()) {
+        return write();
+    }
+    if !own.is_root() {
+        bail!(
+            "{} belongs to user {user}, who could not open the new files: run the command as that user, or as root",
+            data.display()
+        );
+    }
+    let written = write();
+    // Also after a failure, so that the owner can run the command again.
+    let tops = created.map_or_else(|| MEMBER_FOLDERS.map(|folder| data.join(folder)).to_vec(), |top| vec![top]);
+    let given = tops.iter().try_for_each(|top| give(CWD, top, (user, group)));
+    let written = written?;
+    let shown = data.display();
+    given.with_context(|| format!("cannot give {shown} to its owner: run `chown -R {user}:{group} {shown}`"))?;
+    Ok(written)
+}
+
+/// Gives away what root owns at and below `name`. The new owner can change the folders meanwhile, so no link is followed.
+fn give(parent: BorrowedFd<'_>, name: &Path, owner: (u32, u32)) -> io::Result<()> {
+    let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+    let opened = match openat(parent, name, flags, Mode::empty()) {
+        Err(Errno::NOENT | Errno::LOOP) => return Ok(()),
+        opened => opened?,
+    };
+    let found = fstat(&opened)?;
+    let is_folder = FileType::from_raw_mode(found.st_mode) == FileType::Directory;
+    if is_folder {
+        for entry in Dir::read_from(&opened)? {
+            let name = entry?.file_name().to_string_lossy().into_owned();
+            if name != "." && name != ".." {
+                give(opened.as_fd(), Path::new(&name), owner)?;
+            }
+        }
+    }
+    if found.st_uid == 0 && (is_folder || found.st_nlink == 1) {
+        std::os::unix::fs::fchown(&opened, Some(owner.0), Some(owner.1))?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_nearest_folder_that_exists_is_found() {
+        let folder = tempfile::tempdir().unwrap();
+        assert_eq!(existing(&folder.path().join("a/b")), folder.path());
+        assert_eq!(existing(folder.path()), folder.path());
+    }
+}

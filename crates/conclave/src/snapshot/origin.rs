@@ -1,0 +1,65 @@
+//! Where a file comes from that is given as a backup: what it is if it is none, and what it lacks if it is one. Knows no protocol
+//! by name.
+
+use std::fmt::Write as _;
+use std::io::ErrorKind;
+use std::path::Path;
+
+use anyhow::bail;
+use backup::Backup;
+use node::{LOG_FOLDER, SNAPSHOT_FOLDER};
+use server::live::{Stage, standing};
+use settings::packed;
+
+use crate::late;
+use crate::protocols::FRONT_ENDS;
+
+/// Refuses a file that is evidently something else, with the next step. The error does not name the file.
+pub(crate) fn check_format(file: &Path) -> anyhow::Result<()> {
+    let head = match packed::head(file) {
+        Ok(head) => head,
+        Err(error) if error.kind() == ErrorKind::NotFound => bail!("no such file. Check the path"),
+        Err(error) if error.kind() == ErrorKind::IsADirectory => bail!(
+            "it is a folder. `conclave restore --from` reads a continuous backup, and `conclave import` the data folder of another \
+             system"
+        ),
+        Err(error) if error.kind() == ErrorKind::PermissionDenied => {
+            bail!("{error}. Run the command as the owner of the file, or as root")
+        }
+        Err(error) => return Err(error.into()),
+    };
+    if head.is_empty() {
+        bail!("the file is empty. Copy or save it again");
+    }
+    if let Some(advice) = packed::advice(&head) {
+        bail!("{advice}, and use the result");
+    }
+    if let Some(front_end) = FRONT_ENDS.iter().find(|front_end| front_end.is_original_data(&head)) {
+        let (title, name) = (front_end.title(), front_end.name());
+        bail!("it holds data of {title}. Convert them to a backup with `conclave import {name}`");
+    }
+    Ok(())
+}
+
+/// The protocols of which the backup holds only what a live import had copied so far.
+pub(crate) fn unfinished_imports(backup: &Backup) -> Vec<&'static str> {
+    let unfinished = FRONT_ENDS.iter().filter(|front_end| {
+        standing(&backup.state, late::number(**front_end)).is_some_and(|import| import.stage != Stage::Open)
+    });
+    unfinished.map(|front_end| front_end.name()).collect()
+}
+
+/// A line of warning for each reason why acknowledged data may be missing in this backup.
+pub(crate) fn doubts(file: &Path, backup: &Backup) -> String {
+    let mut lines = String::new();
+    let absolute = std::path::absolute(file).unwrap_or_else(|_| file.to_owned());
+    let folder = absolute.parent().filter(|folder| folder.ends_with(SNAPSHOT_FOLDER));
+    if folder.is_some_and(|folder| folder.with_file_name(LOG_FOLDER).is_dir()) {
+        lines += "warning: this snapshot lacks the later writes in the member's log. `conclave snapshot save` and `conclave member \
+                  recover-majority` include them\n";
+    }
+    for name in unfinished_imports(backup) {
+        let _ = writeln!(lines, "warning: the live import of {name} was not over, so its data are incomplete");
+    }
+    lines
+}

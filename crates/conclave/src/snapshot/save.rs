@@ -1,0 +1,181 @@
+//! `conclave snapshot save`: chooses a member, fetches its backup, and keeps it only if it has all acknowledged writes. Members of
+//! older versions send whatever they have applied, so this does not rely on their refusal. Knows nothing of what stands in a backup.
+
+use std::cmp::Reverse;
+use std::io::Write as _;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context as _, bail, ensure};
+use backup::Backup;
+use http_body_util::BodyExt as _;
+use hyper::Request;
+use hyper::body::Incoming;
+use node::Encryption;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::time::timeout;
+
+use super::{create, describe, doubts, finish, read, unfinished};
+use crate::admin::Report;
+use crate::why::sources::{Cluster, Source};
+use crate::{ask, screen};
+
+/// A member that sends nothing for this long is taken for gone.
+const PATIENCE: Duration = Duration::from_secs(30);
+
+/// A member, and its status if it told it.
+struct Candidate {
+    source: Source,
+    report: Option<Report>,
+}
+
+impl Candidate {
+    fn has_quorum(&self) -> bool {
+        self.report.as_ref().is_some_and(|report| report.can_read)
+    }
+
+    fn applied(&self) -> u64 {
+        self.report.as_ref().map_or(0, |report| report.applied)
+    }
+}
+
+/// What all attempts share.
+struct Saving<'a> {
+    encryption: Option<Encryption>,
+    stale: bool,
+    /// The newest entry that a member with a quorum knew to be committed when the command began.
+    acknowledged: u64,
+    unfinished: &'a Path,
+}
+
+/// Fetches the backup into a file beside the one that was asked for, checks it, and gives it its name. After a failure or a signal
+/// nothing is left.
+pub(super) async fn run(cluster: &Cluster, stale: bool, file: &Path) -> anyhow::Result<()> {
+    let unfinished = &unfinished(file)?;
+    let candidates = candidates(cluster.find().await?).await?;
+    let with_quorum = candidates.iter().filter(|candidate| candidate.has_quorum());
+    let acknowledged =
+        with_quorum.filter_map(|candidate| Some(candidate.report.as_ref()?.commit)).max().unwrap_or_default();
+    let saving = Saving { encryption: cluster.encryption()?, stale, acknowledged, unfinished };
+    let mut interrupted = signal(SignalKind::interrupt()).context("cannot handle SIGINT")?;
+    let mut terminated = signal(SignalKind::terminate()).context("cannot handle SIGTERM")?;
+    // A file that cannot be written is no fault of a member.
+    create(unfinished).with_context(|| format!("cannot create {}", unfinished.display()))?;
+    let saved = tokio::select! {
+        saved = saving.ask_each(&candidates) => saved,
+        _ = interrupted.recv() => Err(anyhow::anyhow!("SIGINT: no backup was saved")),
+        _ = terminated.recv() => Err(anyhow::anyhow!("SIGTERM: no backup was saved")),
+    };
+    let (name, backup, bytes) = saved.and_then(|saved| finish(unfinished, file).map(|()| saved)).inspect_err(|_| {
+        // The first error is the one to report, and the next run removes what is left.
+        let _ = std::fs::remove_file(unfinished);
+    })?;
+    screen::print(&format!("{} ({bytes} bytes from {name})\n{}", describe(file, &backup), doubts(file, &backup)));
+    if stale {
+        screen::print_line(&format!(
+            "warning: --stale: no leader confirmed the data of {name}, so newer acknowledged writes may be missing"
+        ));
+    }
+    Ok(())
+}
+
+/// The members of one cluster in the order in which they are asked: those with a quorum first, of them the named ones; and of
+/// the others the one with the most data.
+async fn candidates(sources: Vec<Source>) -> anyhow::Result<Vec<Candidate>> {
+    let asked = sources.into_iter().map(|source| tokio::spawn(async { (source.status().await, source) }));
+    let mut candidates = Vec::new();
+    let mut problems = Vec::new();
+    for asked in asked.collect::<Vec<_>>() {
+        match asked.await.expect("asking a member does not panic and is not cancelled") {
+            (Ok(report), source) => candidates.push(Candidate { source, report: Some(report) }),
+            // A busy member may be late with its status. It is asked last.
+            (Err(_), source) if source.is_named => candidates.push(Candidate { source, report: None }),
+            (Err(problem), _) => problems.push(format!("{problem:#}")),
+        }
+    }
+    ensure!(!candidates.is_empty(), "no member reachable:\n{}", problems.join("\n"));
+    // `--config` may be there only for its certificate, so `--admin` decides which cluster is meant.
+    let ensemble_of = |candidate: &Candidate| candidate.report.as_ref().map(|report| report.ensemble.clone());
+    let mut named = candidates.iter().filter(|candidate| candidate.source.is_named).filter_map(ensemble_of);
+    if let Some(meant) = named.next() {
+        if let Some(other) = named.find(|other| *other != meant) {
+            bail!("--admin names members of the ensembles {meant} and {other}: save each by itself");
+        }
+        candidates.retain(|candidate| ensemble_of(candidate).is_none_or(|ensemble| ensemble == meant));
+    }
+    candidates.sort_by_key(|candidate| {
+        let has_quorum = candidate.has_quorum();
+        Reverse((has_quorum, if has_quorum { u64::from(candidate.source.is_named) } else { candidate.applied() }))
+    });
+    Ok(candidates)
+}
+
+impl Saving<'_> {
+    /// The first whole backup, with the name of its member and its length in bytes.
+    async fn ask_each(&self, candidates: &[Candidate]) -> anyhow::Result<(String, Backup, u64)> {
+        let mut problems = Vec::new();
+        for candidate in candidates {
+            match self.ask_one(candidate).await {
+                Ok((backup, bytes)) => return Ok((candidate.source.name.clone(), backup, bytes)),
+                Err(problem) => problems.push(format!("{problem:#}")),
+            }
+        }
+        let lacks_quorum = candidates.iter().any(|candidate| candidate.report.is_some())
+            && !candidates.iter().any(Candidate::has_quorum);
+        if lacks_quorum && !self.stale {
+            problems
+                .push("--stale saves the data of a member without a quorum, which may lack newer writes".to_owned());
+        }
+        bail!("no backup was saved:\n{}", problems.join("\n"))
+    }
+
+    async fn ask_one(&self, candidate: &Candidate) -> anyhow::Result<(Backup, u64)> {
+        let Source { admin, name, .. } = &candidate.source;
+        let mut body = self.open(&candidate.source).await?;
+        let mut acknowledged = self.acknowledged;
+        if !self.stale && !candidate.has_quorum() {
+            // Either a leader was elected meanwhile, or the member has an older version.
+            drop(body);
+            let report: Report = ask::insist(admin, None, "/status").await?;
+            ensure!(
+                report.can_read,
+                "{name} has no quorum, so its data may lack acknowledged writes. Start the other members. If they are lost, use \
+                 `conclave member recover-majority`"
+            );
+            acknowledged = acknowledged.max(report.commit);
+            body = self.open(&candidate.source).await?;
+        }
+        let bytes = self.write(admin, body).await?;
+        let backup = read(self.unfinished).with_context(|| format!("from {name}"))?;
+        let index = backup.taken_at.0;
+        ensure!(
+            index >= acknowledged,
+            "{name} is behind: its backup ends at entry {index}, the cluster at {acknowledged}"
+        );
+        Ok((backup, bytes))
+    }
+
+    async fn open(&self, source: &Source) -> anyhow::Result<Incoming> {
+        let request = Request::get(if self.stale { "/snapshot?stale=true" } else { "/snapshot" });
+        let opened = ask::open(&source.admin, source.certified(self.encryption.as_ref()), request, String::new());
+        timeout(PATIENCE, opened).await.with_context(|| late(&source.admin))?
+    }
+
+    async fn write(&self, admin: &str, mut body: Incoming) -> anyhow::Result<u64> {
+        let shown = self.unfinished.display();
+        let mut file = create(self.unfinished).with_context(|| format!("cannot create {shown}"))?;
+        let mut written = 0;
+        while let Some(frame) = timeout(PATIENCE, body.frame()).await.with_context(|| late(admin))? {
+            let frame = frame.with_context(|| format!("{admin} broke the backup off"))?;
+            let piece = frame.into_data().unwrap_or_default();
+            file.write_all(&piece).with_context(|| format!("cannot write {shown}"))?;
+            written += piece.len() as u64;
+        }
+        file.sync_all().with_context(|| format!("cannot sync {shown}"))?;
+        Ok(written)
+    }
+}
+
+fn late(admin: &str) -> String {
+    format!("{admin}: backup timed out after {PATIENCE:?}")
+}

@@ -1,0 +1,134 @@
+//! Translated configurations with the commands of the manual: beside the old server, and with an admin address that only their own
+//! machine reaches.
+
+use std::fs;
+use std::io::{Read as _, Write as _};
+use std::net::{TcpListener, TcpStream};
+use std::path::Path;
+use std::process::Command;
+
+use conclave_trials::certificates::certificates;
+use conclave_trials::clients::etcdctl;
+use conclave_trials::ensemble::serve;
+use conclave_trials::etcd::server::RealServer;
+use conclave_trials::process::{Process, run};
+use conclave_trials::{admin, free_addresses};
+
+use crate::backups::{OF_THE_MACHINE, refused};
+use crate::storage::{text, well};
+
+/// An address of this machine that no other process of the tests uses, so the usual ports are free there.
+fn machine(number: u32) -> String {
+    let [_, high, middle, low] = ((number << 22) | (std::process::id() & 0x3F_FFFF)).to_be_bytes();
+    format!("127.{high}.{middle}.{low}")
+}
+
+fn start(config: &Path) -> Process {
+    serve(config, &config.with_extension("log")).unwrap()
+}
+
+fn wait_until_ready(address: &str) {
+    admin::wait_until(address, "a member that commits", |report| report["can_commit"] == true).unwrap();
+}
+
+#[test]
+fn a_live_move_on_the_same_machines_works_from_the_translated_files() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = |name: &str| folder.path().join(name);
+    let old = RealServer::start(folder.path()).unwrap();
+    etcdctl(&old.address, &["put", "key", "value"], "").unwrap();
+    let hosts = [1, 2].map(machine);
+    let _old_peer_port = TcpListener::bind((hosts[0].as_str(), 2380)).unwrap();
+    let (clients, admins) = ([old.address.clone(), format!("{}:2379", hosts[1])], free_addresses::<2>());
+    for (at, name) in ["m1", "m2"].into_iter().enumerate() {
+        let flags = format!(
+            "--name {name} --listen-peer-urls http://{}:2380 --listen-client-urls http://{client} --advertise-client-urls \
+             http://{client} --initial-cluster m1=http://{}:2380,m2=http://{}:2380",
+            hosts[at],
+            hosts[0],
+            hosts[1],
+            client = clients[at]
+        );
+        let translated = well(&["config", "from-etcd", "--live", "--data", text(&path(name)), "--", &flags]);
+        assert!(["zookeeper", "kafka", "rocketmq"].iter().all(|other| !translated.contains(other)), "{translated}");
+        // As on a machine whose address is not a loopback address.
+        let open = format!("[listen]\nadmin = \"{}:7281\"", hosts[at]);
+        assert!(translated.contains(&open), "{translated}");
+        let closed = translated.replace(&open, &format!("[listen]\nadmin = \"{}\"", admins[at]));
+        fs::write(path(&format!("{name}.toml")), closed).unwrap();
+    }
+    let config = path("m1.toml");
+    let own = ["--config", text(&config)];
+    assert!(well(&[&["preflight"], &own[..], &OF_THE_MACHINE].concat()).contains("the member waits until it is free"));
+    let _members = [start(&config), start(&path("m2.toml"))];
+    admins.iter().for_each(|address| wait_until_ready(address));
+    for command in [&["member", "list"][..], &["upgrade", "status"], &["why"]] {
+        for way in [own, ["--admin", &admins[0]]] {
+            assert!(well(&[command, &way].concat()).contains("m1"), "{command:?} {way:?}");
+        }
+    }
+
+    let follow = [&["import", "follow", "etcd", "--finish", "--endpoints", &old.address], &own[..]].concat();
+    let errors = refused(&follow);
+    assert!(errors.contains("listen.admin") && errors.contains("--skip-unreachable"), "{errors}");
+    assert!(well(&[&follow[..], &["--skip-unreachable"]].concat()).contains("equal at revision 2"));
+    let (early, exported) = (path("early.backup"), path("early.db"));
+    let saved = well(&[&["snapshot", "save", text(&early)], &own[..]].concat());
+    assert!(saved.contains("the live import of etcd was not over"), "{saved}");
+    let errors = refused(&["export", "etcd", text(&early), "--output", text(&exported)]);
+    assert!(errors.contains("has only a part of the data"), "{errors}");
+
+    drop(old);
+    well(&[&["import", "open", "etcd"], &own[..]].concat());
+    admin::ask_until(&admins[0], "the old address", |_| TcpStream::connect(&clients[0]).is_ok()).unwrap();
+    assert_eq!(etcdctl(&clients[0], &["get", "key"], "").unwrap(), "key\nvalue\n");
+}
+
+#[test]
+fn a_member_at_its_listen_address_is_known_by_the_certificate_for_its_listed_one() {
+    let folder = tempfile::tempdir().unwrap();
+    certificates(folder.path(), &[]).unwrap();
+    let ([peer, etcd, listed], listened) = (free_addresses(), format!("{}:7281", machine(3)));
+    let (config, backup) = (folder.path().join("m1.toml"), folder.path().join("backup"));
+    let file = format!(
+        "ensemble = \"e\"\nmember = \"m1\"\ndata = \"data\"\n[[members]]\nid = 1\nname = \"m1\"\npeer = {peer:?}\netcd = {etcd:?}\n\
+         admin = {listed:?}\n[listen]\nadmin = {listened:?}\n\
+         [peers]\ntls_certificate = \"server.crt\"\ntls_key = \"server.key\"\ntls_authorities = \"ca.crt\"\n"
+    );
+    fs::write(&config, file).unwrap();
+    let _member = start(&config);
+    wait_until_ready(&listened);
+    well(&["snapshot", "save", "--config", text(&config), text(&backup)]);
+    assert!(well(&["member", "update", "m1", "--set", "priority=3", "--config", text(&config)]).contains("priority 3"));
+    fs::remove_file(folder.path().join("server.key")).unwrap();
+    let checked = well(&["config", "check", "--config", text(&config)]);
+    assert!(checked.starts_with("warning: cannot read ") && checked.contains("(peers.tls_key)"), "{checked}");
+}
+
+#[test]
+fn a_zookeeper_server_for_encrypted_clients_becomes_a_member_without_a_plain_port() {
+    let folder = tempfile::tempdir().unwrap();
+    let (path, host) = (|name: &str| folder.path().join(name), machine(0));
+    certificates(folder.path(), &[]).unwrap();
+    fs::write(path("store.pem"), ["server.key", "server.crt"].map(|name| fs::read(path(name)).unwrap()).concat())
+        .unwrap();
+    let original = format!(
+        "dataDir=data\nclientPort=0\nsecureClientPort=2281\nsecureClientPortAddress={host}\nssl.keyStore.location=store.pem\n\
+         ssl.clientAuth=none\nstandaloneEnabled=false\nserver.1={host}:2888:3888\n"
+    );
+    fs::write(path("zoo.cfg"), original).unwrap();
+    let translated = well(&["config", "from-zoo-cfg", text(&path("zoo.cfg"))]);
+    assert!(!translated.contains(":2181") && !translated.contains("etcd"), "{translated}");
+    fs::write(path("m1.toml"), translated).unwrap();
+    let _member = start(&path("m1.toml"));
+    wait_until_ready(&format!("{host}:7281"));
+    let address = format!("{host}:2281");
+    let encrypted = run(Command::new("openssl").args(["s_client", "-quiet", "-connect", &address]), "srvr").unwrap();
+    assert!(encrypted.output.contains("Mode: "), "{encrypted:?}");
+    let mut plain = TcpStream::connect(&address).unwrap();
+    plain.write_all(b"srvr\n").unwrap();
+    let mut answer = Vec::new();
+    // The member may reset the connection.
+    let _ = plain.read_to_end(&mut answer);
+    assert!(!String::from_utf8_lossy(&answer).contains("Mode: "));
+}
