@@ -4,6 +4,7 @@
 #![expect(clippy::unwrap_used, reason = "a test states what must hold; when it does not, a panic is the report")]
 
 mod admin;
+mod backups;
 mod bad_input;
 mod dev;
 mod disks;
@@ -30,6 +31,7 @@ mod restarts;
 mod rocketmq;
 mod storage;
 mod storm;
+mod translated;
 mod why;
 mod zookeeper;
 mod zookeeper_data;
