@@ -96,8 +96,8 @@ pub(super) fn translate(settings: &SourceSettings, this: &Arguments, document: &
         let id = document.members.iter().find(|member| member.name == document.member).map_or(0, |member| member.id);
         document.remarks.push(format!(
             "--initial-cluster-state=existing: join = true, so this member waits until `etcdctl member add` or `conclave member add` \
-             adds it. Its ID is {id} if no member was removed before. Compare the ID with `conclave member list`, and set another \
-             one with --id. The key `ensemble` must be the same on all members. To bootstrap a new cluster from all of them, translate each with \
+             adds it. Its ID is {id} if no member was removed before. Otherwise it learns its ID from the cluster, by its peer \
+             address. The key `ensemble` must be the same on all members. To bootstrap a new cluster from all of them, translate each with \
              --initial-cluster-state=new"
         ));
     }
