@@ -10,13 +10,14 @@ use clap::Subcommand;
 
 use crate::long::must_succeed;
 use crate::screen::say;
+use crate::test::install::packages_named;
 
 /// The ways to install the program.
 #[derive(Subcommand)]
 pub(crate) enum Package {
-    /// Build a static program for every Linux, in `target/package`; needs musl-tools and the Rust target of musl
+    /// Build a static program for every Linux, in `target/package`; with musl if Rust has that target, else with glibc
     Static,
-    /// Build a Debian package with the static program, in `target/package`; also needs debhelper and help2man
+    /// Build a Debian package with the static program, in `target/package`
     Deb,
     /// Install the program by `cargo install`
     Install {
@@ -42,12 +43,33 @@ fn folder(root: &Path) -> anyhow::Result<PathBuf> {
     Ok(folder)
 }
 
+/// Installs those of these Debian packages that are missing.
+fn need(packages: &[&str]) -> anyhow::Result<()> {
+    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(packages_named(packages))
+}
+
+/// The target of the static program: that of musl, if Rust has its standard library. Only rustup offers it.
+fn static_target(root: &Path) -> anyhow::Result<String> {
+    let musl = format!("{}-unknown-linux-musl", std::env::consts::ARCH);
+    let mut ask = Command::new("rustc");
+    let library =
+        ask.args(["--print", "target-libdir", "--target", &musl]).current_dir(root).output().context("rustc")?;
+    if Path::new(String::from_utf8(library.stdout)?.trim()).is_dir() {
+        need(&["musl-tools"])?;
+        return Ok(musl);
+    }
+    say(&format!("  Rust has no target {musl}: linking glibc statically"));
+    Ok(format!("{}-unknown-linux-gnu", std::env::consts::ARCH))
+}
+
 /// The static program, with its debug symbols beside it.
 fn build_static(root: &Path) -> anyhow::Result<PathBuf> {
-    let target = format!("{}-unknown-linux-musl", std::env::consts::ARCH);
+    let target = static_target(root)?;
     let folder = folder(root)?;
     let mut build = Command::new("cargo");
     build.args(["build", "--release", "--locked", "--package", "conclave", "--target", &target]);
+    // Since version 2.34, glibc resolves names by /etc/hosts and DNS without loading a library.
+    build.args(["--config", &format!("target.{target}.rustflags = ['-C', 'target-feature=+crt-static']")]);
     // Other release builds have no line numbers, so this one has a folder of its own.
     let built = folder.join("build");
     build.env("CARGO_PROFILE_RELEASE_DEBUG", "line-tables-only").arg("--target-dir").arg(&built);
@@ -75,6 +97,7 @@ fn install(root: &Path, target: Option<&Path>) -> anyhow::Result<()> {
 
 /// Debian's own tools make the package, in a folder with everything that belongs into it.
 fn deb(root: &Path) -> anyhow::Result<()> {
+    need(&["build-essential", "debhelper", "help2man"])?;
     let program = build_static(root)?;
     let folder = folder(root)?;
     let source = folder.join("source");

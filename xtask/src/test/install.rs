@@ -16,7 +16,7 @@ struct Package {
     files: &'static [&'static str],
 }
 
-const PACKAGES: [Package; 14] = [
+const PACKAGES: [Package; 15] = [
     Package { name: "etcd-client", reason: "etcdctl", files: &["bin/etcdctl"] },
     Package { name: "etcd-server", reason: "the flags of the real etcd", files: &["bin/etcd"] },
     Package { name: "zookeeper", reason: "zkCli.sh", files: &["share/zookeeper/bin/zkCli.sh"] },
@@ -41,12 +41,21 @@ const PACKAGES: [Package; 14] = [
     Package { name: "maven", reason: "the jars of Kafka and RocketMQ", files: &["bin/mvn"] },
     Package { name: "haproxy", reason: "its checks of members", files: &["sbin/haproxy"] },
     Package { name: "strace", reason: "a disk that hangs", files: &["bin/strace"] },
+    Package { name: "iproute2", reason: "network namespaces", files: &["bin/ip"] },
     Package { name: "golang-go", reason: "the Go clients of both", files: &["bin/go"] },
     Package {
         name: "python3-venv",
         reason: "kazoo, etcd3 and etcd3gw",
         files: &["lib/python3*/ensurepip", "bin/python3"],
     },
+];
+
+/// What only `cargo xtask package` needs.
+const PACKAGING: [Package; 4] = [
+    Package { name: "build-essential", reason: "dpkg-buildpackage", files: &["share/build-essential/list"] },
+    Package { name: "debhelper", reason: "the Debian package", files: &["bin/dh"] },
+    Package { name: "help2man", reason: "the manual page", files: &["bin/help2man"] },
+    Package { name: "musl-tools", reason: "the C code of the static program", files: &["bin/musl-gcc"] },
 ];
 
 /// The clients of ZooKeeper and etcd that most Python programs use; versions, so that a test fails for our reasons only.
@@ -91,10 +100,10 @@ pub(super) async fn packages() -> anyhow::Result<()> {
 /// Installs those of these Debian packages that are missing.
 ///
 /// # Panics
-/// One of the names is not in the list above.
+/// One of the names is not in the lists above.
 pub(crate) async fn packages_named(names: &[&str]) -> anyhow::Result<()> {
-    let named =
-        |name: &&str| PACKAGES.iter().find(|package| package.name == *name).expect("the list has what is asked for");
+    let known = || PACKAGES.iter().chain(&PACKAGING);
+    let named = |name: &&str| known().find(|package| package.name == *name).expect("the lists have what is asked for");
     install(names.iter().map(named).collect()).await
 }
 
