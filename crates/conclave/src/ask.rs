@@ -25,7 +25,16 @@ const ANSWER_BYTES_MAX: usize = 16 << 20;
 
 /// The JSON page at `path` of the member that listens on `address`.
 pub(crate) async fn ask<T: DeserializeOwned>(address: &str, path: &str) -> anyhow::Result<T> {
-    let page = open(address, None, Request::get(path), String::new());
+    ask_as(address, None, path).await
+}
+
+/// The same for a page that may take a member's certificate.
+pub(crate) async fn ask_as<T: DeserializeOwned>(
+    address: &str,
+    certified: Option<&Mutual>,
+    path: &str,
+) -> anyhow::Result<T> {
+    let page = open(address, certified, Request::get(path), String::new());
     decode(address, path, page, PATIENCE).await
 }
 

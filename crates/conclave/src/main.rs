@@ -8,6 +8,7 @@
 //! | [`dev`] | a whole ensemble on this machine, as processes of this same binary |
 //! | [`member`] | who belongs to the ensemble, and changes of it |
 //! | [`preflight`] | what would keep a member from starting or running well |
+//! | [`health`] | the probes of the member on this machine |
 //! | [`upgrade`] | the versions of the members, and the end of a rolling upgrade |
 //! | [`commands`] | the commands that protocols add |
 //! | [`snapshot`], [`restore`] | backups, at one moment and of every moment |
@@ -28,6 +29,7 @@ mod commands;
 mod config;
 mod dev;
 mod files;
+mod health;
 mod inspect;
 mod late;
 mod life;
@@ -71,6 +73,8 @@ enum Command {
     Serve(serve::Arguments),
     /// Check the machine and the network before a member starts
     Preflight(preflight::Arguments),
+    /// Check that the member on this machine is ready
+    Health(health::Arguments),
     /// Show why the leader changed
     Why(why::Arguments),
     /// List and change the members of the cluster, or its leader
@@ -168,6 +172,7 @@ fn run(command: Command) -> anyhow::Result<()> {
             runtime.shutdown_background();
             result
         }
+        Command::Health(arguments) => runtime()?.block_on(health::run(arguments)),
         Command::Member(arguments) => runtime()?.block_on(member::run(arguments)),
         Command::Upgrade(arguments) => runtime()?.block_on(upgrade::run(arguments)),
         Command::OfProtocol(command) => command.run(),

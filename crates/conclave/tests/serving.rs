@@ -226,6 +226,13 @@ fn where_members_encrypt_orders_and_backups_take_a_certificate_of_theirs() {
     solo.start("true", Stdio::null());
     assert!(solo.get("/members").expect("it answers").starts_with("HTTP/1.0 200"));
     assert!(solo.get("/snapshot").expect("it answers").starts_with("HTTP/1.0 403"));
+    for name in ["dump", "%64ump", "cons", "connections", "stat", "wchc", "watches_by_path", "stat_reset", "crst"] {
+        let answer = solo.get(&format!("/commands/{name}")).expect("it answers");
+        assert!(answer.starts_with("HTTP/1.0 403") && answer.contains("client certificate required"), "{answer}");
+    }
+    for path in ["/commands", "/commands/ruok", "/commands/mntr", "/commands/srvr", "/metrics/zookeeper"] {
+        wait(path, || solo.get(path).is_some_and(|answer| answer.starts_with("HTTP/1.0 200")));
+    }
     let words: [&[&str]; 2] = [&["snapshot", "save", "backup"], &["member", "update", "m1", "--set", "priority=3"]];
     for words in words {
         let refused = solo.tell(words, false);

@@ -38,8 +38,9 @@ struct Subject {
 
 pub(crate) fn pages(served: &Served) -> Pages {
     let anywhere = Router::new().route("/metrics/kafka", get(metrics)).with_state(Arc::clone(served));
-    let guarded = Router::new().route("/kafka/cluster", get(cluster)).route("/kafka/why", get(why));
-    Pages { anywhere, guarded: guarded.with_state(Arc::clone(served)), index: INDEX }
+    let guarded = Router::new().route("/kafka/cluster", get(cluster)).with_state(Arc::clone(served));
+    let private = Router::new().route("/kafka/why", get(why)).with_state(Arc::clone(served));
+    Pages { anywhere, guarded, private, index: INDEX }
 }
 
 /// Asked for before brokers are served.

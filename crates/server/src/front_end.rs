@@ -120,6 +120,9 @@ pub struct Pages {
     pub anywhere: Router,
     /// Pages that other sites must not read: they answer only under the host names of the admin address.
     pub guarded: Router,
+    /// Pages that show users' data or change something. They are guarded too, and where members must use TLS, they answer only
+    /// clients with a certificate of the members.
+    pub private: Router,
     /// A line for each of them in the index: the path, at least two spaces, and what it shows.
     pub index: &'static str,
 }

@@ -1,7 +1,5 @@
 //! ZooKeeper as the program sees it: its names, settings, ports and pages. Reads the files that the settings name; knows no request.
 
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use node::{Handle, Protocol};
@@ -9,17 +7,19 @@ use server::{
     Ensemble, FrontEnd, FrontEndError, Listen, OpenedFrontEnd, Opening, Pages, ProtocolCommand, Work, bind_each,
 };
 use settings::Section;
-use tls::{Acceptor, TlsError};
+use tls::Acceptor;
 use tokio::net::TcpListener;
 use tokio::sync::watch::Receiver;
+use tracing::warn;
 
-use crate::moving;
+use crate::identity::DIGEST;
 use crate::options::ZooKeeperOptions;
 use crate::pages::{Served, pages};
 use crate::prepare::ZooKeeper;
 use crate::serve::ZooKeeperService;
 use crate::settings::{KEYS, ZooKeeperSettings};
 use crate::translate::translate;
+use crate::{moving, users};
 
 /// The description of ZooKeeper for the program's list of protocols.
 pub static FRONT_END: ZooKeeperFrontEnd = ZooKeeperFrontEnd;
@@ -27,17 +27,6 @@ pub static FRONT_END: ZooKeeperFrontEnd = ZooKeeperFrontEnd;
 /// See [`FRONT_END`].
 #[derive(Clone, Copy, Debug)]
 pub struct ZooKeeperFrontEnd;
-
-/// A file of the settings cannot be used.
-#[derive(Debug, thiserror::Error)]
-enum FileError {
-    #[error("zookeeper.tls_*: {0}")]
-    Tls(TlsError),
-    #[error("cannot read zookeeper.sasl_users = {}: {reason}", file.display())]
-    Users { file: PathBuf, reason: std::io::Error },
-    #[error("{}:{line}: invalid line in zookeeper.sasl_users: use `user:password`", file.display())]
-    User { file: PathBuf, line: usize },
-}
 
 impl FrontEnd for ZooKeeperFrontEnd {
     fn name(&self) -> &'static str {
@@ -60,18 +49,26 @@ impl FrontEnd for ZooKeeperFrontEnd {
         let settings: &ZooKeeperSettings = settings.values();
         let mut found = settings.tls.check(self.name());
         let is_encrypted = settings.tls.certificate.is_some();
-        let is_served = settings.tls_listen.is_some() || settings.options.tls_on_plain_port;
+        let ZooKeeperOptions { tls_on_plain_port, tls_required, .. } = settings.options;
+        let is_served = settings.tls_listen.is_some() || tls_on_plain_port || tls_required;
         if is_served && !is_encrypted {
             found.push(
-                "zookeeper.tls_certificate is missing: zookeeper.tls_listen and zookeeper.tls_on_plain_port require it"
+                "zookeeper.tls_certificate is missing: zookeeper.tls_required, tls_listen and tls_on_plain_port require it"
                     .to_owned(),
             );
         }
         if is_encrypted && !is_served {
             found.push(
-                "zookeeper.tls_certificate has no effect: set zookeeper.tls_listen, or zookeeper.tls_on_plain_port = true"
+                "zookeeper.tls_certificate has no effect: set zookeeper.tls_listen, or zookeeper.tls_on_plain_port = true, or \
+                 zookeeper.tls_required = true"
                     .to_owned(),
             );
+        }
+        if tls_required && tls_on_plain_port {
+            found.push("zookeeper.tls_required closes the plain port: remove zookeeper.tls_on_plain_port".to_owned());
+        }
+        if settings.digest_users.is_some() && !settings.options.required_schemes.contains(DIGEST) {
+            found.push("zookeeper.digest_users has no effect: add digest to zookeeper.required_schemes".to_owned());
         }
         found.extend(settings.options.check().err());
         found
@@ -98,11 +95,18 @@ impl FrontEnd for ZooKeeperFrontEnd {
             }
             let mut options = settings.options.clone();
             options.data_folder = opening.data.display().to_string();
+            options.encrypted_peers = opening.encrypted_peers;
             if let Some(files) = settings.tls.settings(opening.base) {
-                options.tls = Some(Arc::new(Acceptor::new(files).map_err(FileError::Tls)?));
+                options.tls =
+                    Some(Arc::new(Acceptor::new(files).map_err(|error| format!("zookeeper.tls_*: {error}"))?));
             }
             if let Some(file) = &settings.sasl_users {
-                options.sasl_users = read_users(&opening.base.join(file))?;
+                options.sasl_users = users::passwords(&opening.base.join(file))?;
+            }
+            if let Some(file) = &settings.digest_users {
+                options.digest_users = Some(users::digests(&opening.base.join(file))?);
+            } else if options.required_schemes.contains(DIGEST) {
+                warn!("zookeeper.required_schemes accepts any password for digest: set zookeeper.digest_users");
             }
             let ports = OpenPorts { options, plain: opening.listeners, secure, served: Served::default() };
             Ok(Box::new(ports) as Box<dyn OpenedFrontEnd>)
@@ -121,18 +125,6 @@ impl FrontEnd for ZooKeeperFrontEnd {
             ProtocolCommand::export(moving::export),
         ]
     }
-}
-
-/// The users in a file of lines `user:password`, with their passwords.
-fn read_users(file: &Path) -> Result<BTreeMap<String, String>, FileError> {
-    let text = std::fs::read_to_string(file).map_err(|reason| FileError::Users { file: file.to_owned(), reason })?;
-    let lines = (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty());
-    let users = lines.map(|(number, line)| {
-        let (user, password) =
-            line.split_once(':').ok_or_else(|| FileError::User { file: file.to_owned(), line: number })?;
-        Ok((user.to_owned(), password.to_owned()))
-    });
-    users.collect()
 }
 
 /// ZooKeeper's ports, before clients are served.

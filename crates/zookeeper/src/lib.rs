@@ -32,6 +32,7 @@ mod serve;
 mod settings;
 mod tables;
 mod translate;
+mod users;
 mod watch;
 mod wire;
 

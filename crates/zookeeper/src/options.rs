@@ -54,8 +54,14 @@ pub struct ZooKeeperOptions {
     /// (`znode.container.checkIntervalMs`). 60 s by default.
     pub container_check: Duration,
     /// The four-letter words that are answered (`4lw.commands.whitelist`), beside `srvr`, and `isro` where there is a
-    /// read-only mode, which always are. All by default.
+    /// read-only mode, which always are. `auto`, the default, stands for all words. With `encrypted_peers` or
+    /// `required_schemes`, it leaves out those that show paths or sessions, or change something.
     pub words: BTreeSet<String>,
+    /// Whether the members use TLS between each other.
+    pub encrypted_peers: bool,
+    /// The digests, as `user:hash`, that satisfy `required_schemes` beside `super_digest`. By default every digest does, as in
+    /// the real server.
+    pub digest_users: Option<BTreeSet<String>>,
     /// `user:hash` of who may do anything (`DigestAuthenticationProvider.superDigest`). Nobody by default.
     pub super_digest: Option<String>,
     /// The subject of a client's certificate who may do anything (`X509AuthenticationProvider.superUser`). Nobody by
@@ -98,6 +104,8 @@ pub struct ZooKeeperOptions {
     pub tls: Option<Arc<tls::Acceptor>>,
     /// Whether the plain port takes encrypted connections, too (`client.portUnification`). Off by default.
     pub tls_on_plain_port: bool,
+    /// Whether all ports take only encrypted connections (`secureClientPort` without `clientPort`). Off by default.
+    pub tls_required: bool,
     /// Where the member keeps its data, for reports only (`dataDir`).
     pub data_folder: String,
 }
@@ -117,7 +125,9 @@ impl Default for ZooKeeperOptions {
             handshake_timeout: Duration::from_secs(10),
             leaderless_patience: Duration::from_secs(10),
             container_check: Duration::from_secs(60),
-            words: crate::serve::WORDS.iter().map(|&word| word.to_owned()).collect(),
+            words: BTreeSet::from([crate::serve::AUTO.to_owned()]),
+            encrypted_peers: false,
+            digest_users: None,
             super_digest: None,
             super_x509: None,
             super_sasl: None,
@@ -133,6 +143,7 @@ impl Default for ZooKeeperOptions {
             keeper_answer_bytes: 64 * 1024 * 1024,
             tls: None,
             tls_on_plain_port: false,
+            tls_required: false,
             data_folder: String::new(),
         }
     }

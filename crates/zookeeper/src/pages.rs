@@ -22,13 +22,14 @@ const INDEX: &str = "\
 
 /// The pages of a front end.
 pub(crate) fn pages(served: &Served) -> Pages {
-    let commands = Router::new()
-        .route("/commands", get(list))
-        .route("/commands/", get(list))
-        .route("/commands/{name}", get(answer))
-        .with_state(Arc::clone(served));
+    let mut public = Router::new().route("/commands", get(list)).route("/commands/", get(list));
+    for name in Reports::public_names() {
+        public = public.route(&format!("/commands/{name}"), get(move |served| answer(served, Path(name.to_owned()))));
+    }
+    // Every other name is private, so no spelling of a name avoids the check of the certificate.
+    let private = Router::new().route("/commands/{name}", get(answer)).with_state(Arc::clone(served));
     let metrics = Router::new().route("/metrics/zookeeper", get(metrics)).with_state(Arc::clone(served));
-    Pages { anywhere: metrics, guarded: commands, index: INDEX }
+    Pages { anywhere: metrics, guarded: public.with_state(Arc::clone(served)), private, index: INDEX }
 }
 
 /// Asked for before the front end was there.

@@ -4,7 +4,7 @@ use server::TlsFiles;
 use settings::{GIB, KIB, Keys, Kind, MIB, Number, Presence, SettingKey, key, milliseconds, seconds};
 
 use crate::options::{Rules, ZooKeeperOptions};
-use crate::serve::WORDS;
+use crate::serve::WORD_CHOICES;
 
 /// The section `[zookeeper]` of a member's configuration.
 #[derive(Clone, Debug, Default)]
@@ -15,6 +15,8 @@ pub(crate) struct ZooKeeperSettings {
     pub(crate) rules: Rules,
     /// The file with the users of SASL.
     pub(crate) sasl_users: Option<String>,
+    /// The file with the users whose digests satisfy `required_schemes`.
+    pub(crate) digest_users: Option<String>,
     /// The files for encryption.
     pub(crate) tls: TlsFiles,
     /// Where connections are always encrypted: `host:port`, or several separated by commas.
@@ -113,9 +115,10 @@ const TABLE: &[SettingKey<ZooKeeperSettings>] = &[
     ),
     key(
         "zookeeper.words",
-        Kind::Words(|s| &mut s.options.words, &WORDS),
+        Kind::Words(|s| &mut s.options.words, &WORD_CHOICES),
         Presence::Default,
-        "Allowed four-letter words (`4lw.commands.whitelist`), separated by commas; `*` allows all.",
+        "Allowed four-letter words (`4lw.commands.whitelist`), separated by commas; `*` allows all. \
+         `auto` allows all, but with TLS between members or `required_schemes` not cons, crst, dump, srst, stmk, wchc and wchp.",
     ),
     key(
         "zookeeper.linearizable_reads",
@@ -152,6 +155,12 @@ const TABLE: &[SettingKey<ZooKeeperSettings>] = &[
         Kind::Words(|s| &mut s.options.required_schemes, &["digest", "sasl", "x509"]),
         Presence::Default,
         "Authentication schemes, one of which is mandatory (`enforce.auth.schemes`), separated by commas.",
+    ),
+    key(
+        "zookeeper.digest_users",
+        Kind::OptionalText(|s| &mut s.digest_users),
+        Presence::Default,
+        "File with a line `user:password` for each user that satisfies `required_schemes` by `digest`. Without it, any password does.",
     ),
     key(
         "zookeeper.ensemble_names",
@@ -200,6 +209,12 @@ const TABLE: &[SettingKey<ZooKeeperSettings>] = &[
         Kind::Flag(|s| &mut s.options.tls_on_plain_port),
         Presence::Default,
         "Accept TLS on the plain port as well (`client.portUnification`).",
+    ),
+    key(
+        "zookeeper.tls_required",
+        Kind::Flag(|s| &mut s.options.tls_required),
+        Presence::Default,
+        "The port of `members.zookeeper` accepts only TLS, so no plain port is open (`secureClientPort` without `clientPort`).",
     ),
     key(
         "zookeeper.tls_certificate",

@@ -1,5 +1,5 @@
 //! Who comes to the admin address: anybody in plain text, or encrypted whoever has a certificate of the members' authorities.
-//! Where members must encrypt, only the latter gives orders and takes backups. Knows no page.
+//! Where members must encrypt, only the latter gives orders and reads users' data. Knows no page.
 
 use std::io;
 use std::net::SocketAddr;
@@ -94,7 +94,7 @@ impl Connected<IncomingStream<'_, Door>> for IsTrusted {
     }
 }
 
-/// Lets a request through to what changes the ensemble or gives all its data, if whoever asks is trusted or need not be.
+/// Lets a request through to what changes something or shows users' data, if whoever asks is trusted or need not be.
 pub(super) async fn guard(
     State(is_guarded): State<bool>,
     ConnectInfo(IsTrusted(is_trusted)): ConnectInfo<IsTrusted>,
@@ -104,6 +104,7 @@ pub(super) async fn guard(
     if is_trusted || !is_guarded {
         return next.run(request).await;
     }
-    let why = "client certificate required: use `--config FILE` with the configuration of a member\n";
+    let why = "client certificate required: use `--config FILE` with the configuration of a member, or HTTPS with its \
+               peers.tls_certificate\n";
     (StatusCode::FORBIDDEN, why).into_response()
 }

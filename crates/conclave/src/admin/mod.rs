@@ -55,6 +55,8 @@ use crate::protocols::FRONT_ENDS;
 pub(crate) struct Admin {
     member: String,
     hosts: Hosts,
+    /// Whether members must use TLS. Then users' data and all changes are for clients with a certificate of the members.
+    needs_certificate: bool,
     /// Protocols whose ports open after a live import.
     awaiting: Vec<&'static str>,
     /// Empty until the member has recovered its log and is running.
@@ -68,6 +70,7 @@ impl Admin {
         Admin {
             member: configuration.member.clone(),
             hosts: Hosts::of(configuration),
+            needs_certificate: configuration.requires_peer_tls(),
             awaiting: awaiting.map(|front_end| front_end.name()).collect(),
             handle: OnceLock::new(),
             pages: ProtocolPages::default(),
@@ -81,7 +84,7 @@ impl Admin {
 
     /// Answers these pages of a protocol from now on.
     pub(crate) fn add_pages(&self, pages: Pages) {
-        self.pages.add(pages, &self.hosts);
+        self.pages.add(pages, &self.hosts, self.needs_certificate);
     }
 
     fn status(&self) -> Option<Arc<Status>> {
@@ -89,17 +92,16 @@ impl Admin {
     }
 }
 
-/// Answers until told to stop. Where members must encrypt, orders and backups are for those with a certificate of theirs.
+/// Answers until told to stop. Where members must encrypt, orders and users' data are for those with a certificate of theirs.
 pub(crate) async fn serve(
     listener: TcpListener,
     encryption: Option<Encryption>,
     admin: Arc<Admin>,
     mut told_to_stop: watch::Receiver<bool>,
 ) {
-    let is_guarded = encryption.as_ref().is_some_and(|encryption| !encryption.optional);
     let shared =
         Shared { admin, told_to_stop: told_to_stop.clone(), probe: Probe::default(), snapshots: snapshot::places() };
-    let router = router(&Arc::new(shared), is_guarded);
+    let router = router(&Arc::new(shared));
     let door = Door::open(listener, encryption);
     let stop = async move {
         // An error means that the sender is gone, which is the end as well.
@@ -130,14 +132,14 @@ impl Shared {
     }
 }
 
-fn router(shared: &Arc<Shared>, is_guarded: bool) -> Router {
+fn router(shared: &Arc<Shared>) -> Router {
     let hosts = shared.admin.hosts.clone();
     let router = Router::new().route("/snapshot", get(snapshot::send)).route("/members", post(members::order));
     let router = router.route("/upgrade", post(upgrade::order)).route("/import", post(import::order));
     #[cfg(debug_assertions)]
     let router = router.route("/debug/damage", post(debug::damage)).route("/debug/crash", post(debug::crash));
     let guarded = router
-        .route_layer(from_fn_with_state(is_guarded, door::guard))
+        .route_layer(from_fn_with_state(shared.admin.needs_certificate, door::guard))
         // These need no certificate.
         .route("/diary", get(diary))
         .route("/import", get(import::show))

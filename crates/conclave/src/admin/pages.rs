@@ -9,6 +9,7 @@ use axum::response::Response;
 use server::Pages;
 use tower_service::Service as _;
 
+use super::door;
 use super::site::{self, Hosts};
 
 /// The pages of all protocols that are open.
@@ -22,9 +23,12 @@ struct Added {
 }
 
 impl ProtocolPages {
-    /// Adds pages. The guarded ones answer only under these host names.
-    pub(super) fn add(&self, pages: Pages, hosts: &Hosts) {
-        let Pages { anywhere, mut guarded, index } = pages;
+    /// Adds pages. The guarded and the private ones answer only under these host names.
+    pub(super) fn add(&self, pages: Pages, hosts: &Hosts, needs_certificate: bool) {
+        let Pages { anywhere, mut guarded, private, index } = pages;
+        if private.has_routes() {
+            guarded = guarded.merge(private.route_layer(from_fn_with_state(needs_certificate, door::guard)));
+        }
         if guarded.has_routes() {
             guarded = guarded.route_layer(from_fn_with_state(hosts.clone(), site::guard));
         }

@@ -151,6 +151,11 @@ impl Configuration {
         })
     }
 
+    /// Whether this member refuses members without TLS.
+    pub(crate) fn requires_peer_tls(&self) -> bool {
+        self.peers_tls.certificate.is_some() && !self.peers_tls.client_optional
+    }
+
     /// How members speak with each other, with the certificates read.
     pub(crate) fn encryption(&self) -> Result<Option<node::Encryption>, tls::TlsError> {
         let Some(settings) = self.peers_tls.settings(&self.base) else { return Ok(None) };

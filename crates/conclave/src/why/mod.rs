@@ -48,7 +48,7 @@ pub(crate) struct Arguments {
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let found = sources::find(&arguments.admin, arguments.config.as_deref(), arguments.data.as_deref()).await?;
     if let Some(subject) = &arguments.subject {
-        let explanation = subject::explain(&found, subject).await?;
+        let explanation = subject::explain(&found, arguments.config.as_deref(), subject).await?;
         let shown = if arguments.json {
             format!("{}\n", serde_json::to_string(&explanation)?)
         } else {

@@ -1,18 +1,20 @@
 //! `conclave why PROTOCOL/SUBJECT`: the members that answer ask their protocol. Knows no protocol but by its name.
 
 use std::fmt::Write as _;
+use std::path::Path;
 
 use anyhow::{Context as _, bail};
 use server::{Explanation, ProtocolEvent};
 
 use super::sources::Source;
-use crate::ask::ask;
+use crate::ask::ask_as;
+use crate::config;
 use crate::moment::date_and_time;
 use crate::protocols::FRONT_ENDS;
 use crate::screen::{Paint, Style};
 
-/// The explanation of the first member that answers.
-pub(super) async fn explain(members: &[Source], subject: &str) -> anyhow::Result<Explanation> {
+/// The explanation of the first member that answers. It shows users' data, so it may take the certificate that `config` names.
+pub(super) async fn explain(members: &[Source], config: Option<&Path>, subject: &str) -> anyhow::Result<Explanation> {
     let names: Vec<&str> = FRONT_ENDS.iter().map(|front_end| front_end.name()).collect();
     let (protocol, of) =
         subject.split_once('/').filter(|(protocol, _)| names.contains(protocol)).with_context(|| {
@@ -22,9 +24,12 @@ pub(super) async fn explain(members: &[Source], subject: &str) -> anyhow::Result
             )
         })?;
     let path = format!("/{protocol}/why?of={}", encoded(of));
+    let own = config.map(config::load).transpose()?.filter(|own| own.configuration.requires_peer_tls());
+    let encryption = own.map(|own| own.configuration.encryption()).transpose().context("peers.tls_*")?.flatten();
+    let certified = encryption.as_ref().map(|encryption| &*encryption.mutual);
     let mut problems = Vec::new();
     for member in members {
-        match ask(&member.admin, &path).await {
+        match ask_as(&member.admin, certified, &path).await {
             Ok(explanation) => return Ok(explanation),
             Err(problem) => problems.push(format!("{problem:#}")),
         }
@@ -69,7 +74,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_subject_without_a_protocol_is_refused() {
-        let refused = explain(&[], "orders-0").await.unwrap_err().to_string();
+        let refused = explain(&[], None, "orders-0").await.unwrap_err().to_string();
         assert!(refused.starts_with("invalid subject \"orders-0\": use PROTOCOL/SUBJECT"), "{refused}");
     }
 }

@@ -27,30 +27,37 @@ struct Command {
     names: &'static [&'static str],
     /// Whether it has an answer only while clients are served. Probes go by the error that there is otherwise.
     needs_service: bool,
+    /// Whether it shows paths or sessions, or changes something.
+    is_private: bool,
     answer: fn(&Front) -> Value,
 }
 
 const fn command(names: &'static [&'static str], answer: fn(&Front) -> Value) -> Command {
-    Command { names, needs_service: true, answer }
+    Command { names, needs_service: true, is_private: false, answer }
+}
+
+/// A command that shows paths or sessions, or changes something.
+const fn private(names: &'static [&'static str], answer: fn(&Front) -> Value) -> Command {
+    Command { names, needs_service: true, is_private: true, answer }
 }
 
 /// A command that has an answer always.
 const fn steady(names: &'static [&'static str], answer: fn(&Front) -> Value) -> Command {
-    Command { names, needs_service: false, answer }
+    Command { names, needs_service: false, is_private: false, answer }
 }
 
 const COMMANDS: &[Command] = &[
     command(&["configuration", "conf", "config"], configuration),
-    command(&["connection_stat_reset", "crst"], |front| {
+    private(&["connection_stat_reset", "crst"], |front| {
         words::reset_connections(front);
         json!({})
     }),
-    command(&["connections", "cons"], connections),
+    private(&["connections", "cons"], connections),
     command(&["dirs"], |front| {
         let Sizes { snapshots, log } = sizes(front);
         json!({"datadir_size": snapshots, "logdir_size": log})
     }),
-    command(&["dump"], dump),
+    private(&["dump"], dump),
     steady(&["environment", "env", "envi"], |_| {
         json!({
             "zookeeper.version": words::VERSION,
@@ -77,7 +84,7 @@ const COMMANDS: &[Command] = &[
     }),
     command(&["leader", "lead"], leader),
     steady(&["monitor", "mntr"], monitor),
-    command(&["observer_connection_stat_reset", "orst"], |_| json!({})),
+    private(&["observer_connection_stat_reset", "orst"], |_| json!({})),
     command(&["observers", "obsr"], |front| {
         let status = front.handle.status();
         let observers = || status.members.iter().filter(|member| !member.voter);
@@ -90,11 +97,11 @@ const COMMANDS: &[Command] = &[
         &["set_trace_mask", "stmk"],
         |front| json!({"tracemask": front.counters.trace_mask.load(Ordering::Relaxed)}),
     ),
-    command(&["stat_reset", "srst"], |front| {
+    private(&["stat_reset", "srst"], |front| {
         front.counters.tally.reset();
         json!({})
     }),
-    command(&["stats", "stat"], |front| {
+    private(&["stats", "stat"], |front| {
         let mut answer = server_stats(front);
         let mut connected = connections(front);
         for kind in ["connections", "secure_connections"] {
@@ -108,8 +115,8 @@ const COMMANDS: &[Command] = &[
         let Watching { connections, paths, watches } = words::watching(front);
         json!({"num_connections": connections, "num_paths": paths, "num_total_watches": watches})
     }),
-    command(&["watches", "wchc"], |front| json!({"session_id_to_watched_paths": words::by_session(front)})),
-    command(&["watches_by_path", "wchp"], |front| json!({"path_to_session_ids": words::by_path(front)})),
+    private(&["watches", "wchc"], |front| json!({"session_id_to_watched_paths": words::by_session(front)})),
+    private(&["watches_by_path", "wchp"], |front| json!({"path_to_session_ids": words::by_path(front)})),
     steady(&["zabstate"], |front| {
         let status = front.handle.status();
         let own = status.member(status.id);
@@ -131,6 +138,11 @@ impl Reports {
     /// The first name of every command.
     pub fn commands(&self) -> impl Iterator<Item = &'static str> {
         COMMANDS.iter().map(|command| command.names[0])
+    }
+
+    /// All names of the commands that show no path and no session, and change nothing.
+    pub(crate) fn public_names() -> impl Iterator<Item = &'static str> {
+        COMMANDS.iter().filter(|command| !command.is_private).flat_map(|command| command.names).copied()
     }
 
     /// What a command answers; `None` if there is no such command.

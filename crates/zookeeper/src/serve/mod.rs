@@ -39,6 +39,7 @@ use front::Front;
 
 pub use commands::Reports;
 pub use words::WORDS;
+pub(crate) use words::{AUTO, WORD_CHOICES};
 
 /// The front end of one member, before it serves and while it does.
 #[derive(Clone)]
@@ -73,6 +74,11 @@ impl ZooKeeperService {
     /// their connections. Their sessions live on until their timeouts, so that clients can go on with another member.
     pub async fn serve(self, plain: Vec<TcpListener>, secure: Vec<TcpListener>, shutdown: watch::Receiver<bool>) {
         let front = self.front;
+        let (plain, secure) = if front.options.tls_required {
+            (Vec::new(), plain.into_iter().chain(secure).collect())
+        } else {
+            (plain, secure)
+        };
         if let Some(address) = secure.first().and_then(|secure| secure.local_addr().ok()) {
             front.secure_port.store(address.port().into(), Ordering::Relaxed);
         }

@@ -107,8 +107,16 @@ impl Client {
 
     /// Whether the client has proven to be somebody, by one of the schemes that are asked for here.
     pub(super) fn is_known_enough(&self) -> bool {
-        let required = &self.front.options.required_schemes;
-        required.is_empty() || self.identities.iter().any(|identity| required.contains(&identity.scheme))
+        let options = &self.front.options;
+        // Every password gives a digest, so only a list of users tells a right one from an invented one.
+        let is_listed = |digest: &String| {
+            options.digest_users.as_ref().is_none_or(|users| users.contains(digest))
+                || options.super_digest.as_ref() == Some(digest)
+        };
+        let counts = |Identity { scheme, id }: &Identity| {
+            options.required_schemes.contains(scheme) && (scheme != identity::DIGEST || is_listed(id))
+        };
+        options.required_schemes.is_empty() || self.identities.iter().any(counts)
     }
 }
 

@@ -20,6 +20,19 @@ pub const WORDS: [&str; 20] = [
     "srvr", "stat", "stmk", "wchc", "wchp", "wchs",
 ];
 
+/// The words that show paths or sessions, or change something. No client can authenticate before a word.
+const PRIVATE_WORDS: [&str; 7] = ["cons", "crst", "dump", "srst", "stmk", "wchc", "wchp"];
+
+/// In `zookeeper.words`: all words, but for the private ones on a member that is secured.
+pub(crate) const AUTO: &str = "auto";
+
+/// What `zookeeper.words` may list.
+pub(crate) const WORD_CHOICES: [&str; WORDS.len() + 1] = {
+    let mut choices = [AUTO; WORDS.len() + 1];
+    choices.split_at_mut(1).1.copy_from_slice(&WORDS);
+    choices
+};
+
 /// The word that eight more bytes follow: a mask.
 pub(super) const SET_MASK: [u8; 4] = *b"stmk";
 
@@ -43,7 +56,9 @@ pub(super) fn is_word(word: [u8; 4]) -> bool {
 /// Whether a word is answered here. As with the real server, two are answered on any whitelist: `zkServer.sh status` asks for
 /// `srvr`, and clients that allow a server which can only be read look for one that is more by `isro`.
 fn is_allowed(options: &ZooKeeperOptions, word: &str) -> bool {
-    word == "srvr" || (word == "isro" && options.read_only_mode) || options.words.contains(word)
+    let is_secured = options.encrypted_peers || !options.required_schemes.is_empty();
+    let is_automatic = options.words.contains(AUTO) && !(is_secured && PRIVATE_WORDS.contains(&word));
+    word == "srvr" || (word == "isro" && options.read_only_mode) || is_automatic || options.words.contains(word)
 }
 
 /// The report for a word. `mask` is what followed [`SET_MASK`].

@@ -90,6 +90,23 @@ async fn encrypted_and_plain_clients_share_the_plain_port() {
 }
 
 #[tokio::test]
+async fn where_tls_is_required_no_port_is_plain() {
+    let folder = tempfile::tempdir().unwrap();
+    write_certificates(folder.path());
+    let member =
+        Member::start(ZooKeeperOptions { tls_required: true, tls_on_plain_port: false, ..options(folder.path()) })
+            .await;
+    for address in [member.address, member.secure_address] {
+        let mut encrypted = connect(folder.path(), address, true).await;
+        assert_eq!(encrypted.call(CREATE, &create(&format!("/{}", address.port()), 0)).await.code, 0);
+        let mut unencrypted = Raw { socket: TcpStream::connect(address).await.unwrap() };
+        unencrypted.send(b"ruok").await;
+        assert_ne!(unencrypted.rest().await, b"imok");
+    }
+    assert_eq!(member.reports.answer("conf").unwrap()["secure_client_port"], member.address.port());
+}
+
+#[tokio::test]
 async fn a_certificate_is_an_identity() {
     let folder = tempfile::tempdir().unwrap();
     write_certificates(folder.path());

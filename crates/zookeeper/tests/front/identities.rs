@@ -42,7 +42,7 @@ async fn without_users_whoever_tries_sasl_is_told_to_give_up() {
 }
 
 /// The record of an authentication.
-fn auth(scheme: &str, credentials: &[u8]) -> Vec<u8> {
+pub(crate) fn auth(scheme: &str, credentials: &[u8]) -> Vec<u8> {
     [vec![0; 4], buffer(scheme.as_bytes()), buffer(credentials)].concat()
 }
 
