@@ -1,4 +1,4 @@
-# An image with one member. In the root of the repository: docker build --file packaging/Dockerfile --tag conclave .
+# An image with one member. In the root of the repository: docker build --file packaging/Dockerfile --tag localhost/conclave .
 # The member reads /etc/conclave/conclave.toml. Its data belongs into /var/lib/conclave, or into a folder that user 10001 owns.
 
 FROM rust:1.95-bookworm AS build
@@ -13,16 +13,12 @@ COPY . .
 RUN cargo xtask package static
 
 FROM debian:bookworm-slim
-# hadolint ignore=DL3008
-RUN apt-get update \
-    && apt-get install --yes --no-install-recommends curl \
-    && rm -rf /var/lib/apt/lists/* \
-    && useradd --uid 10001 --home-dir /var/lib/conclave --create-home conclave
+RUN useradd --uid 10001 --home-dir /var/lib/conclave --create-home conclave
 COPY --from=build /conclave/target/package/conclave /usr/local/bin/
 USER 10001
 VOLUME /var/lib/conclave
-EXPOSE 2379 2181 7271 7281
-# It needs an admin address that answers on 127.0.0.1: `admin = "0.0.0.0:7281"` under `[listen]`.
-HEALTHCHECK --start-period=30s CMD ["curl", "--fail", "--silent", "--max-time", "5", "http://127.0.0.1:7281/health/alive"]
+# etcd, ZooKeeper, Kafka, RocketMQ, the other members, the admin address.
+EXPOSE 2379 2181 9093 9876 7271 7281
+HEALTHCHECK --start-period=30s CMD ["conclave", "health", "--alive", "--config", "/etc/conclave/conclave.toml"]
 ENTRYPOINT ["conclave"]
 CMD ["serve", "--config", "/etc/conclave/conclave.toml"]

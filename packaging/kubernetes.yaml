@@ -1,5 +1,7 @@
 # An ensemble of three members on Kubernetes. One configuration file serves all pods: it leaves `member` out, and each pod takes
-# its name from CONCLAVE_MEMBER. Build the image with packaging/Dockerfile.
+# its name from CONCLAVE_MEMBER. Build the image with packaging/Dockerfile, push it to your registry, and name it under `image`.
+# Delete the addresses of protocols that you do not use. TLS and authentication are off: see docs/security.md.
+# Brokers and clients learn the members' addresses. If they run in other namespaces, write conclave-0.conclave.NAMESPACE.svc.
 # To add a fourth member, use `conclave member add` and a file of its own: more replicas alone add none.
 
 apiVersion: v1
@@ -16,6 +18,8 @@ data:
     peer = "conclave-0.conclave:7271"
     etcd = "conclave-0.conclave:2379"
     zookeeper = "conclave-0.conclave:2181"
+    kafka = "conclave-0.conclave:9093"
+    rocketmq = "conclave-0.conclave:9876"
     admin = "conclave-0.conclave:7281"
 
     [[members]]
@@ -24,6 +28,8 @@ data:
     peer = "conclave-1.conclave:7271"
     etcd = "conclave-1.conclave:2379"
     zookeeper = "conclave-1.conclave:2181"
+    kafka = "conclave-1.conclave:9093"
+    rocketmq = "conclave-1.conclave:9876"
     admin = "conclave-1.conclave:7281"
 
     [[members]]
@@ -32,6 +38,8 @@ data:
     peer = "conclave-2.conclave:7271"
     etcd = "conclave-2.conclave:2379"
     zookeeper = "conclave-2.conclave:2181"
+    kafka = "conclave-2.conclave:9093"
+    rocketmq = "conclave-2.conclave:9876"
     admin = "conclave-2.conclave:7281"
 
     # A pod does not find itself by its name before it runs.
@@ -39,6 +47,8 @@ data:
     peer = "0.0.0.0:7271"
     etcd = "0.0.0.0:2379"
     zookeeper = "0.0.0.0:2181"
+    kafka = "0.0.0.0:9093"
+    rocketmq = "0.0.0.0:9876"
     admin = "0.0.0.0:7281"
 ---
 apiVersion: v1
@@ -49,7 +59,13 @@ spec:
   # Members must find each other before any of them is ready.
   publishNotReadyAddresses: true
   selector: { app: conclave }
-  ports: [{ name: etcd, port: 2379 }, { name: zookeeper, port: 2181 }]
+  ports:
+    - { name: etcd, port: 2379 }
+    - { name: zookeeper, port: 2181 }
+    - { name: kafka, port: 9093 }
+    - { name: rocketmq, port: 9876 }
+    - { name: peer, port: 7271 }
+    - { name: admin, port: 7281 }
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -70,13 +86,30 @@ spec:
         fsGroup: 10001
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: { type: RuntimeDefault }
+      # Two members on one node fail together, and take the quorum with them. So this needs three nodes.
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - { topologyKey: kubernetes.io/hostname, labelSelector: { matchLabels: { app: conclave } } }
       containers:
         - name: conclave
-          image: conclave
+          # No registry can have this name. A name without a registry would be pulled from a public one.
+          image: registry.invalid/conclave:0.1.0
+          ports:
+            - { name: etcd, containerPort: 2379 }
+            - { name: zookeeper, containerPort: 2181 }
+            - { name: kafka, containerPort: 9093 }
+            - { name: rocketmq, containerPort: 9876 }
+            - { name: peer, containerPort: 7271 }
+            - { name: admin, containerPort: 7281 }
+          # The limit has room for the default quota: see Sizing in docs/operations.md. A CPU limit would delay heartbeats.
+          resources: { requests: { cpu: 500m, memory: 2Gi }, limits: { memory: 12Gi } }
           securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
           args: [serve, --config, /etc/conclave/conclave.toml]
           env: [{ name: CONCLAVE_MEMBER, valueFrom: { fieldRef: { fieldPath: metadata.name } } }]
-          livenessProbe: { httpGet: { path: /health/alive, port: 7281 } }
+          # Not /health: a member that waits for its quorum or for a snapshot must not be restarted.
+          startupProbe: { httpGet: { path: /health/alive, port: 7281 }, periodSeconds: 2, failureThreshold: 150 }
+          livenessProbe: { httpGet: { path: /health/alive, port: 7281 }, timeoutSeconds: 5 }
           readinessProbe: { httpGet: { path: /health, port: 7281 }, timeoutSeconds: 2 }
           volumeMounts: [{ name: data, mountPath: /data }, { name: configuration, mountPath: /etc/conclave }]
       volumes: [{ name: configuration, configMap: { name: conclave } }]

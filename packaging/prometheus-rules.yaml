@@ -1,5 +1,5 @@
 # Alerts of docs/operations.md for Prometheus. They expect one scrape job for each ensemble, with a name that begins with
-# `conclave` and the admin address and the etcd port of each member as targets.
+# `conclave` and the targets that the page lists.
 
 groups:
   - name: conclave
@@ -97,3 +97,46 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot write the continuous backup"
           action: Read the reason under `backup` in /status.
+  - name: conclave-kafka
+    interval: 10s
+    rules:
+      # There is no controller, and no epoch, until the first broker connects.
+      - alert: ConclaveKafkaNoController
+        expr: sum by (job) (kafka_controller_kafkacontroller_activecontrollercount{job=~"conclave.*"}) != 1
+          and max by (job) (kafka_server_raftmetrics_current_epoch) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.job }} has {{ $value }} active Kafka controllers"
+          action: Check that the ensemble has a leader.
+      - alert: ConclaveKafkaOfflinePartitions
+        expr: max by (job) (kafka_controller_kafkacontroller_offlinepartitionscount{job=~"conclave.*"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} Kafka partitions of {{ $labels.job }} have no leader"
+          action: Start their brokers. `conclave why kafka/TOPIC-PARTITION` names the cause.
+      - alert: ConclaveKafkaFencedBrokers
+        expr: max by (job) (kafka_controller_kafkacontroller_fencedbrokercount{job=~"conclave.*"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} Kafka brokers of {{ $labels.job }} are fenced"
+          action: Start the broker, or unregister it with `kafka-cluster.sh unregister`.
+  - name: conclave-rocketmq
+    interval: 10s
+    rules:
+      - alert: ConclaveRocketMQNoMaster
+        expr: max by (job, set) (rocketmq_has_master{job=~"conclave.*"}) == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The RocketMQ broker set {{ $labels.set }} has no master"
+          action: Start a broker that was in sync. `conclave why` names the cause.
+      - alert: ConclaveRocketMQSingleCopy
+        expr: max by (job, set) (rocketmq_in_sync_replicas{job=~"conclave.*"}) < 2
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The RocketMQ broker set {{ $labels.set }} has no slave in sync"
+          action: Start the slaves, or check their disks and network.

@@ -16,7 +16,7 @@ struct Package {
     files: &'static [&'static str],
 }
 
-const PACKAGES: [Package; 15] = [
+const PACKAGES: [Package; 16] = [
     Package { name: "etcd-client", reason: "etcdctl", files: &["bin/etcdctl"] },
     Package { name: "etcd-server", reason: "the flags of the real etcd", files: &["bin/etcd"] },
     Package { name: "zookeeper", reason: "zkCli.sh", files: &["share/zookeeper/bin/zkCli.sh"] },
@@ -41,6 +41,7 @@ const PACKAGES: [Package; 15] = [
     Package { name: "maven", reason: "the jars of Kafka and RocketMQ", files: &["bin/mvn"] },
     Package { name: "haproxy", reason: "its checks of members", files: &["sbin/haproxy"] },
     Package { name: "strace", reason: "a disk that hangs", files: &["bin/strace"] },
+    Package { name: "curl", reason: "the commands of the manual", files: &["bin/curl"] },
     Package { name: "iproute2", reason: "network namespaces", files: &["bin/ip"] },
     Package { name: "golang-go", reason: "the Go clients of both", files: &["bin/go"] },
     Package {
@@ -51,7 +52,12 @@ const PACKAGES: [Package; 15] = [
 ];
 
 /// What only `cargo xtask package` needs.
-const PACKAGING: [Package; 4] = [
+const PACKAGING: [Package; 5] = [
+    Package {
+        name: "systemd",
+        reason: "the user of the package, and the check of its unit",
+        files: &["bin/systemd-analyze"],
+    },
     Package { name: "build-essential", reason: "dpkg-buildpackage", files: &["share/build-essential/list"] },
     Package { name: "debhelper", reason: "the Debian package", files: &["bin/dh"] },
     Package { name: "help2man", reason: "the manual page", files: &["bin/help2man"] },
