@@ -68,7 +68,10 @@ struct Broker {
 }
 
 /// The jars of a release in the folder `CONCLAVE_KAFKA`, or where `cargo xtask test` puts them.
-fn jars() -> anyhow::Result<String> {
+///
+/// # Errors
+/// Fails if they are not there.
+pub fn jars() -> anyhow::Result<String> {
     let folder = chosen("CONCLAVE_KAFKA", "target/clients/kafka/jars");
     ensure!(folder.exists(), "{} is missing: cargo xtask test makes it", folder.display());
     Ok(format!("{}/*", folder.display()))

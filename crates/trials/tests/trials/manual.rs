@@ -3,7 +3,7 @@
 //!
 //! The pages name the ports that `conclave dev` takes if they are free. The test puts the ensemble's own in their place, and the port of a
 //! real etcd in that of the old cluster that the page on migration names. The data of a real ZooKeeper server is where pages name the
-//! folder of the Debian package.
+//! folder of the Debian package. The admin addresses of the members at 10.0.0.1 to 10.0.0.3 are replaced too.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::symlink;
@@ -27,18 +27,21 @@ const OLD_ETCD: &str = "127.0.0.1:12379";
 /// Debian's services keep their data here. Each page has a folder of its own in its place.
 const SERVICES: &str = "/var/lib/";
 
+/// The page that sets up machines of its own: see [`crate::secure_cluster`].
+const SECURITY: &str = "security.md";
+
 /// A block of commands on a page.
 #[derive(Debug, PartialEq, Eq)]
-struct Block {
+pub(crate) struct Block {
     /// The line of its first command, from 1 on.
     line: usize,
-    commands: String,
+    pub(crate) commands: String,
     /// Why it is not run.
     reason: Option<String>,
 }
 
 /// All `sh` blocks of a page.
-fn blocks(page: &str) -> Vec<Block> {
+pub(crate) fn blocks(page: &str) -> Vec<Block> {
     let lines: Vec<&str> = page.lines().collect();
     let mut found = Vec::new();
     for (place, _) in lines.iter().enumerate().filter(|(_, line)| line.trim() == "```sh") {
@@ -66,6 +69,10 @@ fn addresses(ensemble: &Ensemble) -> BTreeMap<String, String> {
 
 /// The commands with the addresses of this ensemble. Any other one is for a new member, and gets a port that is free.
 fn localised(commands: &str, known: &mut BTreeMap<String, String>) -> String {
+    let on_loopback = |text: String, place: u16| {
+        text.replace(&format!("10.0.0.{}:7281", place + 1), &format!("{HOST}{}", 7281 + place))
+    };
+    let commands = (0..3).fold(commands.to_owned(), on_loopback);
     let mut parts = commands.split(HOST);
     let mut text = parts.next().unwrap_or_default().to_owned();
     for part in parts {
@@ -115,6 +122,7 @@ fn the_commands_of_the_manual_work() {
     let docs = std::fs::read_dir(root.join("docs")).unwrap().map(|entry| entry.unwrap().path());
     let mut pages: Vec<PathBuf> = docs.filter(|path| path.extension().is_some_and(|kind| kind == "md")).collect();
     pages.push(root.join("README.md"));
+    pages.retain(|page| !page.ends_with(SECURITY));
     pages.sort();
     let mut count = 0;
     for page in pages {
@@ -146,4 +154,14 @@ fn commands_get_the_addresses_of_the_ensemble() {
     let text = localised("a 127.0.0.1:2379,127.0.0.1:7284/x\nb 127.0.0.1:7284\n", &mut known);
     let free = &known["127.0.0.1:7284"];
     assert_eq!(text, format!("a 127.0.0.1:4000,{free}/x\nb {free}\n"));
+}
+
+/// A member listens on its own address. Only those of `conclave dev` answer on the loopback address.
+#[test]
+fn the_page_on_operations_asks_a_member_at_its_own_address() {
+    let commands: String =
+        blocks(include_str!("../../../../docs/operations.md")).into_iter().map(|block| block.commands).collect();
+    assert!(commands.contains("10.0.0.1:7281") && !commands.contains(HOST), "{commands}");
+    let mut known = BTreeMap::from([("127.0.0.1:7282".to_owned(), "127.0.0.1:4000".to_owned())]);
+    assert_eq!(localised("curl 10.0.0.2:7281/health", &mut known), "curl 127.0.0.1:4000/health");
 }
