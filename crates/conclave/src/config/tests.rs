@@ -200,7 +200,7 @@ fn requests_that_another_limit_refuses_are_warned_of() {
 
 #[test]
 fn encryption_that_is_configured_and_not_in_force_is_refused() {
-    let plain = "has no effect: set zookeeper.tls_listen, or zookeeper.tls_on_plain_port = true";
+    let plain = "has no effect: set zookeeper.tls_listen, or zookeeper.tls_on_plain_port = true, or zookeeper.tls_required = true";
     let files = "tls_certificate = \"c\"\ntls_key = \"k\"";
     check(
         &file("", &format!("[zookeeper]\n{files}")),
