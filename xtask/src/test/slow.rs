@@ -1,7 +1,7 @@
 //! The list of the slow tests, which only `cargo xtask test --slow` runs. Each tries every case of something, or moves many data.
 
 /// Programs of tests, with the beginning of the names of their slow tests. An empty beginning stands for all tests.
-const SLOW: [(&str, &str); 12] = [
+const SLOW: &[(&str, &str)] = &[
     ("crash_sites", ""),
     ("corruption", ""),
     ("damage", ""),
@@ -13,6 +13,7 @@ const SLOW: [(&str, &str); 12] = [
     ("conclave_zookeeper", "moving::follow::"),
     ("trials", "backups::a_backup_comes"),
     ("trials", "live_import::"),
+    ("trials", "secure_cluster::"),
     ("trials", "storm::"),
 ];
 
@@ -44,7 +45,8 @@ mod tests {
         let both = |program| [Selection::Ordinary, Selection::Slow].map(|selection| selection.arguments(program));
         assert_eq!(both("healing"), [Some(vec![]), None]);
         assert_eq!(both("drill"), [None, Some(vec![""])]);
-        let skipped = vec!["--skip", "backups::a_backup_comes", "--skip", "live_import::", "--skip", "storm::"];
-        assert_eq!(both("trials"), [Some(skipped), Some(vec!["backups::a_backup_comes", "live_import::", "storm::"])]);
+        let slow = ["backups::a_backup_comes", "live_import::", "secure_cluster::", "storm::"];
+        let skipped = slow.iter().flat_map(|tests| ["--skip", tests]).collect();
+        assert_eq!(both("trials"), [Some(skipped), Some(slow.to_vec())]);
     }
 }

@@ -39,6 +39,7 @@ use front::Front;
 
 pub use commands::Reports;
 pub use words::WORDS;
+pub(crate) use words::{AUTO, WORD_CHOICES};
 
 /// The front end of one member, before it serves and while it does.
 #[derive(Clone)]
