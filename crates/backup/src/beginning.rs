@@ -6,12 +6,11 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use member::beginning::mark;
 use member::roster::Roster;
 use node::{LOG_FOLDER, Options, Protocol, SNAPSHOT_FOLDER};
 use state::State;
 
-use crate::founding::{found, specs};
+use crate::founding::{found, marked, specs};
 
 /// The folder in which the beginning is made.
 const UNFINISHED: &str = "founding.unfinished";
@@ -34,9 +33,7 @@ pub fn begin_at(revision: u64, options: &Options, protocols: &[Arc<dyn Protocol>
     if unfinished.exists() {
         fs::remove_dir_all(&unfinished)?;
     }
-    let mut membership = Roster::founding(&options.members);
-    let roster = Roster { identity: mark(revision), ..Roster::of(&membership) };
-    membership.notes = roster.encode();
+    let membership = marked(Roster::founding(&options.members), revision);
     let beginning = Options { data: unfinished.clone(), ..options.clone() };
     found(&beginning, membership, protocols, State::new(&specs(protocols)), revision - 1)?;
     take_place(&unfinished, data, SNAPSHOT_FOLDER)?;

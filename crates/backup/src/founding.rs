@@ -19,6 +19,7 @@ use state::snapshot::TableSize;
 use state::{State, TableId, TableSpec};
 
 use member::SnapshotOrder;
+use member::beginning::mark;
 use member::release::{Level, NEWEST_VERSION};
 use member::roster::Roster;
 use member::wire::GROUP;
@@ -100,7 +101,16 @@ pub fn read_backup(file: &Path, protocols: &[Arc<dyn Protocol>]) -> io::Result<B
 /// # Errors
 /// The folder is not empty, or cannot be written.
 pub fn found_with(options: &Options, protocols: &[Arc<dyn Protocol>], state: State) -> io::Result<()> {
-    found(options, Roster::founding(&options.members), protocols, state, REVISIONS_AHEAD)
+    // By the mark, members refuse those with another backup, with none, and of the old ensemble.
+    let content = u64::try_from(state.hash() >> 64).expect("64 bits are left");
+    let membership = marked(Roster::founding(&options.members), state.revision() ^ content);
+    found(options, membership, protocols, state, REVISIONS_AHEAD)
+}
+
+/// The membership of founders that begin with what this number stands for: see [`member::beginning`].
+pub(crate) fn marked(membership: Membership, beginning: u64) -> Membership {
+    let roster = Roster { identity: mark(beginning), ..Roster::of(&membership) };
+    Membership { notes: roster.encode(), ..membership }
 }
 
 /// The same, with another membership than the one of these options, and so many revisions ahead of the state.

@@ -6,7 +6,7 @@
 //!
 //! Invariant: **the founders begin at one revision.** Until the first leader gives the ensemble its number, a founder tells the
 //! *mark* of its revision in its place, and the lower half of the number repeats that of the mark. Members whose halves differ
-//! refuse each other.
+//! refuse each other. Members that begin with a restored backup have a mark of its content.
 
 /// The upper half of every mark.
 const MARK: u64 = 0xb391_5e7a << 32;

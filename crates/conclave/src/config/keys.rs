@@ -123,7 +123,7 @@ const LIMITS: &[SettingKey<Configuration>] = &[
         "bootstrap.require_all",
         Kind::Flag(|c| &mut c.limits.bootstrap_requires_all),
         Presence::Default,
-        "A new cluster is bootstrapped only after all listed members have answered. Then emptied disks never start a second cluster.",
+        "A new cluster is bootstrapped only after all listed members have answered. Emptied members then wait for those with data.",
     ),
     key(
         "admin.hosts",

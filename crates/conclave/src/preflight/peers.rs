@@ -139,7 +139,9 @@ fn judge_clock(name: &str, theirs: u64, own: u64) -> Option<Finding> {
 
 fn judge_membership(configuration: &Configuration, members: &MembersReport, has_data: bool) -> Option<Finding> {
     let own = configuration.own();
-    if members.members.iter().any(|member| member.id == own.id) {
+    // A member that joined may have got another ID than its file says.
+    let id = node::id_of(configuration.node_options().numbered().id);
+    if members.members.iter().any(|member| member.id == id) {
         return None;
     }
     let remedy = match (has_data, configuration.join) {

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use raft::{Message, NodeId};
 
 use super::Member;
-use crate::{Batch, DiaryKind, Now};
+use crate::{Batch, DiaryKind, Now, id_of};
 
 /// What the other members have said of themselves and of this member.
 pub(super) struct Bootstrap {
@@ -20,7 +20,7 @@ pub(super) struct Bootstrap {
     waits_until: Option<u64>,
     /// Members that were connected since the start.
     answered: BTreeSet<NodeId>,
-    /// Members that belong to an ensemble that exists.
+    /// The IDs of the members that have data. Their numbers may be others than the configuration says.
     have_data: BTreeSet<NodeId>,
     /// Why members that are not connected refuse this member.
     refusals: BTreeMap<NodeId, String>,
@@ -45,11 +45,12 @@ impl Bootstrap {
 }
 
 impl Member {
-    /// A listed member tells whether it belongs to an ensemble that exists.
+    /// A peer tells whether it has data. It need not be listed: it may have replaced a listed member.
     pub(super) fn surveyed(&mut self, peer: NodeId, has_data: bool) {
-        if !self.is_founder() || !self.raft.membership().contains(peer) {
+        if !self.is_founder() {
             return;
         }
+        let peer = NodeId(id_of(peer));
         self.status_due = true;
         if !has_data {
             self.bootstrap.have_data.remove(&peer);
@@ -59,10 +60,11 @@ impl Member {
         }
     }
 
-    /// A member that this one dials refuses it.
-    pub(super) fn refused_by(&mut self, peer: NodeId, why: String) {
-        self.status_due = true;
-        self.bootstrap.refusals.insert(peer, why);
+    /// A member that this one dials refuses it, or does not answer.
+    pub(super) fn dial_failed(&mut self, peer: NodeId, refusal: Option<String>) {
+        let before = self.bootstrap.refusals.remove(&peer);
+        self.status_due |= before != refusal;
+        self.bootstrap.refusals.extend(refusal.map(|why| (peer, why)));
     }
 
     /// Ends the wait for silent members when it is due.
@@ -101,18 +103,17 @@ impl Member {
         }
         let have_data = self.names(self.bootstrap.have_data.iter().copied());
         if !have_data.is_empty() {
-            return Some(format!(
-                "this member has no data, and waits for a leader of the existing ensemble of {have_data}"
-            ));
+            return Some(format!("this member has no data, and waits for a leader with the data of {have_data}"));
         }
         let key = if self.options.limits.bootstrap_requires_all { "bootstrap.require_all" } else { "bootstrap.wait" };
         Some(format!("the bootstrap of a new ensemble waits for {} ({key})", self.names(self.silent_members())))
     }
 
-    /// Whether this member's log holds no entry, and it knows of no ensemble.
+    /// Whether this member would begin an empty ensemble. A restored one has no log entry either, but it has data.
     fn is_founder(&self) -> bool {
         let marks = self.raft.marks();
-        marks.last == marks.base && self.membership.ensemble_id() == 0
+        let is_empty = marks.last == marks.base && self.membership.ensemble_id() == 0 && self.committed.bytes() == 0;
+        is_empty && self.raft.membership().contains(self.options.id) && !self.membership.waits()
     }
 
     fn is_known(&self, peer: NodeId) -> bool {

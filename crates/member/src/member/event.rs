@@ -41,19 +41,19 @@ pub enum Event {
         /// What it understands.
         release: Release,
     },
-    /// A peer's greeting or refusal tells whether it belongs to an ensemble that exists. Comes before [`Event::Connected`].
+    /// A peer's greeting or refusal tells whether it has data. Comes before [`Event::Connected`].
     Surveyed {
         /// Whose.
         peer: NodeId,
-        /// It knows the number of an ensemble, or another data folder of this member.
+        /// It was restored, or knows the number of an ensemble, or another data folder of this member.
         has_data: bool,
     },
-    /// A peer refuses this member's connection; for people.
-    RefusedBy {
+    /// No connection to a peer came about; for people.
+    DialFailed {
         /// Which.
         peer: NodeId,
-        /// What it says.
-        why: String,
+        /// What it says, if it was reached.
+        refusal: Option<String>,
     },
     /// Connections to this peer stand, in both directions. Whatever is sent from now on travels on them, or is lost
     /// with them.

@@ -225,7 +225,9 @@ impl Member {
     /// configuration says of it later changes nothing.
     pub(super) fn found_ensemble(&mut self, now: Now) {
         let unfounded = self.leading.is_some() && self.membership.settled && self.membership.members.ensemble_id == 0;
-        if !unfounded || now.nanoseconds < self.membership.found_at {
+        // A number that is in the log and not applied yet stays the number.
+        let is_proposed = || Members::of(self.raft.membership()).ensemble_id != 0;
+        if !unfounded || now.nanoseconds < self.membership.found_at || is_proposed() {
             return;
         }
         self.membership.found_at = now.nanoseconds.saturating_add(self.options.pacing().heartbeat);

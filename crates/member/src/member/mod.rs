@@ -283,7 +283,7 @@ impl Member {
             Event::Peer { from, message } => self.received(now, from, message),
             Event::Introduced { peer, release } => self.releases.met(peer, release),
             Event::Surveyed { peer, has_data } => self.surveyed(peer, has_data),
-            Event::RefusedBy { peer, why } => self.refused_by(peer, why),
+            Event::DialFailed { peer, refusal } => self.dial_failed(peer, refusal),
             Event::Connected(peer) => self.connection_made(peer),
             Event::ConnectionLost(peer) => self.connection_lost(peer),
             Event::Written(ticket) => {

@@ -124,8 +124,8 @@ pub(super) enum HandshakeError {
     )]
     OtherEnsemble { handshake: Box<Handshake>, own: u64 },
     #[error(
-        "first_revision mismatch with member {}: it must be the same on all members of a new cluster. Correct it, and start \
-         the wrong member with an empty data folder", id_of(*.0)
+        "backup or first_revision mismatch with member {}: all members of a new cluster need the same restored backup, or the \
+         same first_revision. Correct the wrong member, beginning with an empty data folder", id_of(*.0)
     )]
     OtherBeginning(NodeId),
     #[error(

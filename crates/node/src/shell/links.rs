@@ -295,8 +295,10 @@ impl Links {
         if handshake.from == self.own.id {
             return Err(HandshakeError::Itself(handshake.from));
         }
-        self.shared.inbox.post(Event::Surveyed { peer: handshake.from, has_data: handshake.knows_ensemble() });
         let own = self.circle.load().said.ensemble_id;
+        // A mark that this member lacks may be that of a restored backup.
+        let has_data = handshake.knows_ensemble() || (own == 0 && handshake.ensemble_id != 0);
+        self.shared.inbox.post(Event::Surveyed { peer: handshake.from, has_data });
         if beginning::differ(own, handshake.ensemble_id) {
             return Err(HandshakeError::OtherBeginning(handshake.from));
         }
@@ -391,7 +393,7 @@ impl Links {
                     self.say(&peer, lane, stream, release).await;
                 }
                 Err(problem) => {
-                    self.tell_of_refusal(peer.id, &problem);
+                    self.tell_of_failure(peer.id, &problem);
                     let problem =
                         format!("cannot connect to member {} at {}: {problem}", peer.address().name, route.address);
                     if problem != last_problem && lane == Lane::Control {
@@ -406,19 +408,18 @@ impl Links {
         }
     }
 
-    /// Tells the member if a peer was reached and refused it.
-    fn tell_of_refusal(&self, peer: NodeId, problem: &HandshakeError) {
+    /// Tells the member why a peer could not be dialled.
+    fn tell_of_failure(&self, peer: NodeId, problem: &HandshakeError) {
         let inbox = &self.shared.inbox;
-        match problem {
-            HandshakeError::Expelled(_) => inbox.post(Event::Expelled { by: peer }),
-            HandshakeError::Refused(why) => {
-                if why.starts_with(OTHER_FOLDER) {
-                    inbox.post(Event::Surveyed { peer, has_data: true });
-                }
-                inbox.post(Event::RefusedBy { peer, why: why.clone() });
-            }
-            _ => {}
+        let refusal = match problem {
+            HandshakeError::Expelled(_) => return inbox.post(Event::Expelled { by: peer }),
+            HandshakeError::Refused(why) => Some(why.clone()),
+            _ => None,
+        };
+        if refusal.as_ref().is_some_and(|why| why.starts_with(OTHER_FOLDER)) {
+            inbox.post(Event::Surveyed { peer, has_data: true });
         }
+        inbox.post(Event::DialFailed { peer, refusal });
     }
 
     /// A connection to a peer that welcomed this member, and what the peer understands.

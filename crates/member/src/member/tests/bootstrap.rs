@@ -52,14 +52,17 @@ fn a_bootstrap_that_requires_all_members_waits_for_the_last() {
 
 #[test]
 fn one_member_that_has_heard_of_data_is_enough_to_prevent_a_second_ensemble() {
-    for informed in &ALL[..2] {
+    // The third member may have been replaced, and have a number that no configuration lists.
+    for (informed, third) in [(&ALL[0], ALL[2]), (&ALL[1], NodeId(0x1_0003))] {
         let mut ensemble = two_of_three(false);
-        ensemble.step(*informed, Event::Surveyed { peer: ALL[2], has_data: true });
+        ensemble.step(*informed, Event::Surveyed { peer: third, has_data: true });
         ensemble.pass(WAIT * 10);
         assert!(!has_leader(&ensemble), "{informed} neither campaigns nor votes");
-        assert!(obstacle(&ensemble, *informed).ends_with("the existing ensemble of m3"));
-        ensemble.step(*informed, Event::RefusedBy { peer: ALL[2], why: "its disk was lost".into() });
+        assert!(obstacle(&ensemble, *informed).ends_with("with the data of m3"));
+        ensemble.step(*informed, Event::DialFailed { peer: ALL[2], refusal: Some("its disk was lost".into()) });
         assert_eq!(obstacle(&ensemble, *informed), "m3 refuses this member: its disk was lost");
+        ensemble.step(*informed, Event::DialFailed { peer: ALL[2], refusal: None });
+        assert!(obstacle(&ensemble, *informed).ends_with("with the data of m3"), "a stopped member refuses nothing");
         // The third member's disk is emptied as well.
         ensemble.step(*informed, Event::Surveyed { peer: ALL[2], has_data: false });
         ensemble.pass(WAIT);
