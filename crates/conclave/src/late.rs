@@ -31,29 +31,47 @@ pub(crate) fn number(front_end: &dyn FrontEnd) -> ProtocolId {
 }
 
 /// Has each protocol that awaits its import served from then on.
-///
-/// # Errors
-/// Another protocol would be served although its import is not over.
 pub(crate) fn start(
     configuration: &Configuration,
     member: &Handle,
     admin: &Arc<Admin>,
     stop: &Receiver<bool>,
     front_ends: &mut JoinSet<()>,
-) -> anyhow::Result<()> {
-    for &front_end in FRONT_ENDS.iter().filter(|front_end| configuration.listen_on(front_end.name()).is_some()) {
-        let name = front_end.name();
-        let is_open = is_open(&member.view(), number(front_end));
-        if awaits(configuration, front_end) {
-            if is_open != Some(true) {
-                info!("the port for {name} stays closed until `conclave import open {name}`");
-            }
-            front_ends.spawn(serve(front_end, configuration.clone(), member.clone(), Arc::clone(admin), stop.clone()));
-        } else if is_open == Some(false) {
+) {
+    for front_end in served(configuration).filter(|front_end| awaits(configuration, *front_end)) {
+        if is_open(&member.view(), number(front_end)) != Some(true) {
+            let name = front_end.name();
+            info!("the port for {name} stays closed until `conclave import open {name}`");
+        }
+        front_ends.spawn(serve(front_end, configuration.clone(), member.clone(), Arc::clone(admin), stop.clone()));
+    }
+}
+
+/// Checks the other protocols, if the member has caught up: before that, its state tells of the past.
+///
+/// # Errors
+/// One of them is served although its import is not over.
+pub(crate) fn check(configuration: &Configuration, member: &Handle) -> anyhow::Result<()> {
+    for front_end in served(configuration).filter(|front_end| !awaits(configuration, *front_end)) {
+        if member.has_caught_up() && is_open(&member.view(), number(front_end)) == Some(false) {
+            let name = front_end.name();
             bail!("the live import of {name} is not over: set {name}.awaits_import = true");
         }
     }
     Ok(())
+}
+
+/// Resolves if [`check`] fails once the member has caught up.
+pub(crate) async fn until_refused(configuration: &Configuration, member: Handle) -> Error {
+    member.clone().until_caught_up().await;
+    match check(configuration, &member) {
+        Ok(()) => std::future::pending().await,
+        Err(error) => error,
+    }
+}
+
+fn served(configuration: &Configuration) -> impl Iterator<Item = &'static dyn FrontEnd> {
+    FRONT_ENDS.iter().copied().filter(|front_end| configuration.listen_on(front_end.name()).is_some())
 }
 
 /// Whether the import of a protocol's data is over. `None`: there was none.

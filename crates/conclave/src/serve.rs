@@ -88,6 +88,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
         let signal = tokio::select! {
             _ = interrupted.recv() => "SIGINT",
             _ = terminated.recv() => "SIGTERM",
+            error = late::until_refused(&configuration, member.handle()) => return Err(error),
             reason = member.failed() => match reason {
                 node::Fatal::Numbered(given) => {
                     number = Some(given);
@@ -179,7 +180,8 @@ async fn start(
         // The caller hears of it again.
         _ = member.failed() => {}
     }
-    let serving = late::start(configuration, &handle, &admin, told_to_stop, &mut servers.front_ends).and_then(|()| {
+    let serving = late::check(configuration, &handle).and_then(|()| {
+        late::start(configuration, &handle, &admin, told_to_stop, &mut servers.front_ends);
         for opened in opened {
             servers.front_ends.spawn(opened.serve(handle.clone(), told_to_stop.clone())?);
         }

@@ -9,7 +9,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -85,6 +85,7 @@ pub(crate) struct Shared {
     pub(crate) traffic: Traffic,
     /// See [`Handle::has_caught_up`].
     pub(crate) caught_up: AtomicBool,
+    pub(crate) started: Instant,
     diary: Shelf,
     next_tag: AtomicU64,
     next_stream: AtomicU64,
@@ -102,6 +103,7 @@ impl Shared {
             timings: Timings::default(),
             traffic: Traffic::default(),
             caught_up: AtomicBool::new(false),
+            started: Instant::now(),
             diary,
             next_tag: AtomicU64::new(1),
             // Leaders remember streams that ended badly for a while, beyond the restart of a member.

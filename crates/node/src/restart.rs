@@ -7,16 +7,24 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use crate::{Failure, Handle, View};
-
-/// What an operator can do about a member that reaches no leader.
-const WITHOUT_QUORUM: &str = "Use another member, or start a majority of the members. If they are lost for good, run \
-                                  `conclave member recover-majority`";
+use crate::{Failure, Handle, Reason, View};
 
 /// A member cannot tell that its state has all acknowledged writes.
 #[derive(Debug, thiserror::Error)]
-#[error("this member may lack acknowledged writes: {}. {WITHOUT_QUORUM}", .0.reason())]
+#[error("this member may lack acknowledged writes: {}{}", .0.reason(), self.advice())]
 pub struct Unconfirmed(pub Failure);
+
+impl Unconfirmed {
+    fn advice(&self) -> &'static str {
+        match self.0.reason() {
+            Reason::NoLeader | Reason::LeaderLost | Reason::TimedOut { .. } => {
+                ". Use another member, or start a majority of the members. If they are lost for good, run \
+                 `conclave member recover-majority`"
+            }
+            _ => "",
+        }
+    }
+}
 
 impl Handle {
     /// Whether a leader has confirmed, since this member started, that its state has all that was committed before.
@@ -33,6 +41,19 @@ impl Handle {
         if self.has_caught_up() { Ok(()) } else { self.confirmed_view().await.map(drop) }
     }
 
+    /// The same, but it fails at once on a member that has been without a leader for longer than that. For clients that have other
+    /// addresses to try.
+    ///
+    /// # Errors
+    /// As [`Handle::caught_up`].
+    pub async fn caught_up_soon(&self) -> Result<(), Unconfirmed> {
+        let is_overdue = || self.shared.started.elapsed() > self.limits().request_timeout;
+        if !self.has_caught_up() && self.status().leader.is_none() && is_overdue() {
+            return Err(Unconfirmed(Failure::NotApplied(Reason::NoLeader)));
+        }
+        self.caught_up().await
+    }
+
     /// The state with every write that was acknowledged before this call, for a backup.
     ///
     /// # Errors
@@ -41,8 +62,8 @@ impl Handle {
         self.barrier().await.map_err(Unconfirmed)
     }
 
-    /// Catches up as soon as there is a leader, also if no client asks: the quorum may be gone again when one does.
-    pub(crate) async fn catch_up(self) {
+    /// Waits until [`Handle::has_caught_up`], however long that takes.
+    pub async fn until_caught_up(self) {
         let mut status = self.status_changes();
         while status.wait_for(|status| status.can_read).await.is_ok() {
             if self.caught_up().await.is_ok() || status.changed().await.is_err() {

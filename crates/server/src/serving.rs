@@ -97,7 +97,7 @@ async fn in_each_term<T, F: Future<Output = ()>>(
 pub async fn has_state_for(client: SocketAddr, member: &Handle, shutdown: &Receiver<bool>) -> bool {
     tokio::select! {
         biased;
-        caught_up = member.caught_up() => caught_up.inspect_err(|why| info!(%client, "connection closed: {why}")).is_ok(),
+        caught_up = member.caught_up_soon() => caught_up.inspect_err(|why| info!(%client, "connection closed: {why}")).is_ok(),
         () = told_to_stop(shutdown.clone()) => false,
     }
 }

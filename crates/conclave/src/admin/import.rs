@@ -28,6 +28,9 @@ pub(crate) struct ImportLine {
 
 pub(super) async fn show(State(shared): State<Arc<Shared>>) -> Response {
     let Some(handle) = shared.admin.handle.get() else { return starting(&shared.admin) };
+    if let Err(unconfirmed) = handle.caught_up_soon().await {
+        return (StatusCode::SERVICE_UNAVAILABLE, format!("{unconfirmed}\n")).into_response();
+    }
     let view = handle.view();
     let line = |front_end: &&dyn server::FrontEnd| {
         let found = standing(&view, late::number(*front_end));

@@ -243,7 +243,7 @@ impl Health {
                 alive: true,
                 can_read: false,
                 can_commit: false,
-                reason: "starting: reading the log".to_owned(),
+                reason: "starting: reading the log and catching up".to_owned(),
             };
         };
         Health { alive: true, can_read: status.can_read, can_commit: status.can_commit, reason: reason(status) }

@@ -70,7 +70,7 @@ fn health(status: Option<&Status>) -> (bool, bool, bool, String) {
 
 #[test]
 fn health_has_three_answers_and_a_reason() {
-    assert_eq!(health(None), (true, false, false, "starting: reading the log".to_owned()));
+    assert_eq!(health(None), (true, false, false, "starting: reading the log and catching up".to_owned()));
     assert_eq!(health(Some(&leading())), (true, true, true, "m2 leads in term 5".to_owned()));
     let isolated = Status { leader: None, role: MemberRole::Follower, can_read: false, can_commit: false, ..leading() };
     assert_eq!(health(Some(&isolated)), (true, false, false, "no leader in term 5; not connected: m1".to_owned()));

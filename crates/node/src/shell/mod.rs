@@ -200,7 +200,8 @@ pub async fn start_with(
 
     let listener = port.listen().map_err(cannot_listen)?;
     let (handle, mut tasks) = (Handle::new(shared.clone()), JoinSet::new());
-    tasks.spawn(handle.clone().catch_up());
+    // Also if no client asks: the quorum may be gone again when one does.
+    tasks.spawn(handle.clone().until_caught_up());
     links.follow(&tokio::runtime::Handle::current(), &member.peers());
     links.start(listener, &mut tasks);
     let (published, follow_published) = watch::channel(shared.view.load_full());

@@ -11,15 +11,11 @@ mod warden;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use node::Handle;
-use server::{
-    AcceptOptions, ConnectionLimits, Incoming, Places, TlsMode, serve_connections, told_to_stop, while_leading,
-};
+use server::{AcceptOptions, ConnectionLimits, Incoming, Places, TlsMode, serve_connections, while_leading};
 use tokio::net::TcpListener;
 use tokio::sync::watch::Receiver;
-use tokio::time::sleep;
 
 use crate::pages::Served;
 use crate::routes::Routes;
@@ -30,9 +26,6 @@ use presence::Presence;
 
 /// The key under which the addresses of members for this protocol stand.
 pub(crate) const PROTOCOL_NAME: &str = "rocketmq";
-
-/// The pause between attempts to reach the leader.
-const PAUSE: Duration = Duration::from_millis(100);
 
 /// What all connections share.
 pub(crate) struct Front {
@@ -47,13 +40,6 @@ pub(crate) struct Front {
     address: SocketAddr,
     /// Becomes true when the member stops.
     stopping: Receiver<bool>,
-}
-
-/// Waits until the member has applied what was committed before it started. Until then, topics that exist would seem unknown.
-async fn is_current(member: &Handle) {
-    while member.barrier().await.is_err() {
-        sleep(PAUSE).await;
-    }
 }
 
 /// Serves clients until `shutdown` becomes true. `served` gets what the pages read.
@@ -83,14 +69,11 @@ pub(crate) async fn serve(
         stopping: shutdown.clone(),
     });
     assert!(served.set(Arc::clone(&front)).is_ok(), "a front end is started once");
-    tokio::select! {
-        () = is_current(&front.member) => {}
-        () = told_to_stop(shutdown.clone()) => return,
-    }
     let served = serve_connections(Incoming::new(listeners, options), shutdown, |connection| {
         connection::serve(Arc::clone(&front), connection)
     });
     let chores = async {
+        front.member.clone().until_caught_up().await;
         tokio::join!(
             while_leading(&front.member, PROTOCOL_NAME, || warden::watch(Arc::clone(&front))),
             brokers::tell_of_masters(&front),

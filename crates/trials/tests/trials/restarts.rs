@@ -1,6 +1,6 @@
 //! Members that start again: without a quorum, with emptied disks, or only with new connections.
 
-use std::io::{Read as _, Write as _};
+use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::TcpStream;
 use std::process::Command;
 
@@ -8,10 +8,10 @@ use conclave_trials::clients::etcdctl;
 use conclave_trials::ensemble::{Ensemble, Member};
 use conclave_trials::process::run;
 use conclave_trials::relay::Relay;
-use conclave_trials::{admin, free_addresses};
+use conclave_trials::{PATIENCE, admin, free_addresses};
 use serde_json::Value;
 
-use crate::storage::{text, wait_for_same_state, wait_for_words};
+use crate::storage::{conclave, text, wait_for_same_state, wait_for_words, well};
 
 fn health(member: &Member) -> String {
     admin::get(&member.admin, "/health").unwrap().1
@@ -30,10 +30,13 @@ fn make_impatient(member: &Member) {
 /// What a port says to these bytes before it closes the connection.
 fn answer(address: &str, request: &[u8]) -> Vec<u8> {
     let mut stream = TcpStream::connect(address).unwrap();
+    stream.set_read_timeout(Some(PATIENCE)).unwrap();
     stream.write_all(request).unwrap();
     let mut answer = Vec::new();
-    // A connection that is closed with unread bytes is reset.
-    let _ = stream.read_to_end(&mut answer);
+    if let Err(error) = stream.read_to_end(&mut answer) {
+        // A connection that is closed with unread bytes is reset.
+        assert_eq!(error.kind(), ErrorKind::ConnectionReset, "{address}");
+    }
     answer
 }
 
@@ -52,7 +55,7 @@ fn a_member_that_restarts_without_a_quorum_hands_out_no_old_state() {
     make_impatient(&member);
     ensemble.bring_back("m1").unwrap();
     let names_the_way_out = |told: &str| assert!(told.contains("`conclave member recover-majority`"), "{told}");
-    for path in ["/snapshot", "/snapshot?stale=true"] {
+    for path in ["/snapshot", "/snapshot?stale=true", "/import"] {
         let (code, told) = admin::get(&member.admin, path).unwrap();
         assert_eq!(code, 503);
         names_the_way_out(&told);
@@ -102,6 +105,34 @@ fn members_with_emptied_disks_start_no_second_cluster_beside_one_with_data() {
         );
         assert_eq!(admin::status(&emptied.admin).unwrap()["term"], 0);
     }
+}
+
+#[test]
+fn a_restored_member_begins_a_cluster_only_with_others_that_have_its_backup() {
+    let mut ensemble = Ensemble::start_as_shipped(3, &["bootstrap.require_all=true"]).unwrap();
+    let [m1, m2, m3] = ["m1", "m2", "m3"].map(|name| ensemble.member(name).clone());
+    let backup = ensemble.data().join("backup");
+    let put = || admin::post(&m1.etcd, "/v3/kv/put", r#"{"key":"a2V5","value":"dmFsdWU="}"#).unwrap().1;
+    wait_for_words("a put", put, &["revision"]);
+    wait_for_words("a backup", || conclave(&["snapshot", "save", "--admin", &m1.admin, text(&backup)]).output, &["OK"]);
+    let restore = |member: &Member| well(&["snapshot", "restore", "--config", text(&member.config), text(&backup)]);
+    for member in [&m1, &m2, &m3] {
+        ensemble.kill(&member.name).unwrap();
+        std::fs::remove_dir_all(&member.data).unwrap();
+    }
+    restore(&m1);
+    ensemble.bring_back_together(&["m1", "m2", "m3"]).unwrap();
+    for empty in [&m2, &m3] {
+        wait_for_words("its log", || log(empty), &["does not bootstrap a new ensemble: m1 has the data of one"]);
+        wait_for_words("its health", || health(empty), &["need the same restored backup"]);
+    }
+
+    ["m2", "m3"].iter().for_each(|name| ensemble.kill(name).unwrap());
+    std::fs::remove_dir_all(&m2.data).unwrap();
+    restore(&m2);
+    ensemble.bring_back("m2").unwrap();
+    let read = || admin::post(&m2.etcd, "/v3/kv/range", r#"{"key":"a2V5"}"#).unwrap().1;
+    wait_for_words("a restored majority, which waits for no third member", read, &["dmFsdWU="]);
 }
 
 #[test]
