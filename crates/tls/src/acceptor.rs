@@ -36,7 +36,9 @@ impl Acceptor {
     }
 
     pub(crate) fn looking_every(settings: Settings, pause: Duration) -> Result<Acceptor, TlsError> {
-        Renewed::new(settings, pause, |settings| settings.load().map(Arc::new)).map(Acceptor)
+        Renewed::new(settings, pause, |settings| settings.load().map(Arc::new))
+            .map(Renewed::with_warnings)
+            .map(Acceptor)
     }
 
     /// Performs the handshake. How long it may take is the caller's to limit.

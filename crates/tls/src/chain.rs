@@ -3,8 +3,10 @@
 //! authority that has them signs for no client.
 
 use std::fmt;
+use std::sync::Arc;
 
 use tokio_rustls::rustls::pki_types::{CertificateDer, SignatureVerificationAlgorithm, UnixTime};
+use tokio_rustls::rustls::{self, CertificateError, OtherError};
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::ParsedExtension;
 use x509_parser::prelude::FromDer as _;
@@ -26,6 +28,8 @@ pub(crate) enum Refusal {
     Malformed,
     #[error("the certificate of {0} has expired or is not yet valid")]
     Time(String),
+    #[error("the CA certificate {0} has expired or is not yet valid")]
+    AuthorityTime(String),
     #[error("the certificate of {0} is not for clients: its extended key usage lacks clientAuth")]
     Usage(String),
     #[error("the certificate of {0} has a critical extension that is not supported")]
@@ -38,6 +42,12 @@ pub(crate) enum Refusal {
 impl fmt::Debug for Refusal {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, formatter)
+    }
+}
+
+impl From<Refusal> for rustls::Error {
+    fn from(refusal: Refusal) -> rustls::Error {
+        CertificateError::Other(OtherError(Arc::new(refusal))).into()
     }
 }
 

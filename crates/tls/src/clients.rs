@@ -9,22 +9,24 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, SubjectPublicKeyInfoDer, U
 use tokio_rustls::rustls::server::WebPkiClientVerifier;
 use tokio_rustls::rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use tokio_rustls::rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, PeerMisbehaved, RootCertStore,
-    SignatureScheme,
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error, PeerMisbehaved, RootCertStore, SignatureScheme,
 };
 
-use crate::{chain, der};
+use crate::authorities::Authorities;
+use crate::chain::{self, Refusal};
+use crate::der;
 
 /// The verifier of one listener.
 #[derive(Debug)]
 pub(crate) struct Clients {
-    /// The verifier of rustls. It lets each of its authorities sign for clients, so it gets only those that may sign.
-    usual: Option<Arc<dyn ClientCertVerifier>>,
+    /// rustls lets each of its authorities sign for clients, so it gets only those that may sign.
+    signing: Authorities,
     authorities: Vec<CertificateDer<'static>>,
     /// The names of all authorities. A client chooses its certificate by them.
     names: Vec<DistinguishedName>,
     is_required: bool,
     algorithms: WebPkiSupportedAlgorithms,
+    provider: Arc<CryptoProvider>,
 }
 
 impl Clients {
@@ -36,21 +38,14 @@ impl Clients {
         authorities: Vec<CertificateDer<'static>>,
         is_required: bool,
         provider: &Arc<CryptoProvider>,
-    ) -> Result<Clients, Box<dyn std::error::Error + Send + Sync>> {
-        let (mut all, mut signing) = (RootCertStore::empty(), RootCertStore::empty());
+    ) -> Result<Clients, Error> {
+        let mut all = RootCertStore::empty();
         for authority in &authorities {
             all.add(authority.clone())?;
-            if chain::may_sign(authority) {
-                signing.add(authority.clone())?;
-            }
         }
-        let usual = if signing.is_empty() {
-            None
-        } else {
-            Some(WebPkiClientVerifier::builder_with_provider(signing.into(), provider.clone()).build()?)
-        };
-        let algorithms = provider.signature_verification_algorithms;
-        Ok(Clients { usual, authorities, names: all.subjects(), is_required, algorithms })
+        let signing = Authorities::new(authorities.iter().filter(|authority| chain::may_sign(authority)))?;
+        let (algorithms, provider) = (provider.signature_verification_algorithms, Arc::clone(provider));
+        Ok(Clients { signing, authorities, names: all.subjects(), is_required, algorithms, provider })
     }
 }
 
@@ -69,17 +64,23 @@ impl ClientCertVerifier for Clients {
         others: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let refused = match self.usual.as_ref().map(|usual| usual.verify_client_cert(client, others, now)) {
-            Some(Ok(verified)) => return Ok(verified),
-            Some(Err(refused)) => refused,
-            None => CertificateError::UnknownIssuer.into(),
+        let valid = self.signing.valid_at(now).into();
+        let usual = WebPkiClientVerifier::builder_with_provider(valid, Arc::clone(&self.provider)).build();
+        let refused = match usual.map(|usual| usual.verify_client_cert(client, others, now)) {
+            Ok(Ok(verified)) => return Ok(verified),
+            Ok(Err(refused)) => refused,
+            // No authority is valid.
+            Err(_) => CertificateError::UnknownIssuer.into(),
         };
-        match chain::verify(&self.authorities, client, others, now, self.algorithms.all) {
-            Ok(()) => Ok(ClientCertVerified::assertion()),
-            // TLS has an alert for each of these reasons.
-            Err(_) if has_alert(&refused) => Err(refused),
-            Err(refusal) => Err(CertificateError::Other(OtherError(Arc::new(refusal))).into()),
+        let Err(refusal) = chain::verify(&self.authorities, client, others, now, self.algorithms.all) else {
+            return Ok(ClientCertVerified::assertion());
+        };
+        if matches!(refusal, Refusal::Issuer(..))
+            && let Some(out_of_date) = self.signing.out_of_date(client, others, now)
+        {
+            return Err(out_of_date.into());
         }
+        Err(if has_alert(&refused) { refused } else { refusal.into() })
     }
 
     fn verify_tls12_signature(

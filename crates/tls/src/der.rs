@@ -40,18 +40,30 @@ fn whole(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     Some(bytes.split_at(bytes.len() - rest.len()))
 }
 
-/// The fields of a certificate from its subject on.
-pub(crate) fn subject_onwards(certificate: &[u8]) -> Option<&[u8]> {
+/// The fields of a certificate from its issuer on.
+fn issuer_onwards(certificate: &[u8]) -> Option<&[u8]> {
     let (parts, _) = expect(certificate, SEQUENCE)?;
     let (mut fields, _) = expect(parts, SEQUENCE)?;
     if fields.first() == Some(&VERSION) {
         fields = element(fields)?.rest;
     }
-    // Serial number, algorithm, issuer, validity.
-    for _ in 0..4 {
-        fields = element(fields)?.rest;
-    }
-    Some(fields)
+    // Serial number, algorithm.
+    Some(element(element(fields)?.rest)?.rest)
+}
+
+/// The name of a certificate's issuer, without the tag and length around it, as rustls compares it.
+pub(crate) fn issuer_of(certificate: &[u8]) -> Option<&[u8]> {
+    Some(element(issuer_onwards(certificate)?)?.content)
+}
+
+/// The fields of a certificate from its dates on.
+pub(crate) fn validity_onwards(certificate: &[u8]) -> Option<&[u8]> {
+    Some(element(issuer_onwards(certificate)?)?.rest)
+}
+
+/// The fields of a certificate from its subject on.
+pub(crate) fn subject_onwards(certificate: &[u8]) -> Option<&[u8]> {
+    Some(element(validity_onwards(certificate)?)?.rest)
 }
 
 /// The public key of a certificate, as a `SubjectPublicKeyInfo`.

@@ -5,15 +5,19 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use tokio_rustls::rustls::client::Resumption;
 use tokio_rustls::rustls::crypto::CryptoProvider;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tokio_rustls::rustls::server::NoServerSessionStorage;
 use tokio_rustls::rustls::server::danger::ClientCertVerifier;
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
-use tokio_rustls::rustls::{ClientConfig, InconsistentKeys, RootCertStore, ServerConfig, SupportedProtocolVersion};
+use tokio_rustls::rustls::{ClientConfig, InconsistentKeys, ServerConfig, SupportedProtocolVersion};
 
+use crate::authorities::Authorities;
 use crate::clients::Clients;
 use crate::der;
+use crate::servers::Servers;
 use crate::signatures::provider;
 
 /// Whether clients show certificates.
@@ -103,6 +107,11 @@ impl Settings {
         let mut config = builder.with_cert_resolver(Arc::new(own));
         config.alpn_protocols =
             self.application_protocols.iter().map(|protocol| protocol.as_bytes().to_vec()).collect();
+        if self.clients != ClientCertificates::Ignored {
+            // A resumed session shows no certificate, so it would outlast the dates of the client's chain.
+            config.session_storage = Arc::new(NoServerSessionStorage {});
+            config.send_tls13_tickets = 0;
+        }
         Ok(config)
     }
 
@@ -112,12 +121,17 @@ impl Settings {
         provider: Arc<CryptoProvider>,
         versions: &[&'static SupportedProtocolVersion],
     ) -> Result<ClientConfig, TlsError> {
+        let servers =
+            Servers { authorities: self.authorities()?, algorithms: provider.signature_verification_algorithms };
         let builder = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(versions)
             .map_err(|error| self.unfit(&error))?
-            .with_root_certificates(self.authorities()?);
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(servers));
         let (chain, key) = self.own()?;
-        builder.with_client_auth_cert(chain, key).map_err(|error| self.unfit(&error))
+        let mut config = builder.with_client_auth_cert(chain, key).map_err(|error| self.unfit(&error))?;
+        config.resumption = Resumption::disabled();
+        Ok(config)
     }
 
     fn own(&self) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>), TlsError> {
@@ -134,13 +148,9 @@ impl Settings {
         TlsError::Unfit { certificate: self.certificate.clone(), reason: reason.to_string() }
     }
 
-    fn authorities(&self) -> Result<Arc<RootCertStore>, TlsError> {
+    fn authorities(&self) -> Result<Authorities, TlsError> {
         let file = self.client_authorities.as_ref().ok_or(TlsError::NoAuthorities)?;
-        let mut roots = RootCertStore::empty();
-        for certificate in certificates(file, AUTHORITY)? {
-            roots.add(certificate).map_err(|error| no_authority(file, &error))?;
-        }
-        Ok(Arc::new(roots))
+        Authorities::new(certificates(file, AUTHORITY)?.iter()).map_err(|error| no_authority(file, &error))
     }
 
     fn verifier(
@@ -151,17 +161,17 @@ impl Settings {
         let file = self.client_authorities.as_ref().ok_or(TlsError::NoAuthorities)?;
         let authorities = certificates(file, AUTHORITY)?;
         let clients = Clients::new(authorities, asked == ClientCertificates::Required, provider);
-        Ok(Arc::new(clients.map_err(|error| no_authority(file, error.as_ref()))?))
+        Ok(Arc::new(clients.map_err(|error| no_authority(file, &error))?))
     }
 }
 
-const AUTHORITY: &str = "CA certificate";
+pub(crate) const AUTHORITY: &str = "CA certificate";
 
 fn no_authority(file: &Path, reason: &dyn std::error::Error) -> TlsError {
     TlsError::File { file: file.to_owned(), what: AUTHORITY, reason: reason.to_string() }
 }
 
-fn certificates(file: &Path, what: &'static str) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+pub(crate) fn certificates(file: &Path, what: &'static str) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let refused = |reason: String| TlsError::File { file: file.to_owned(), what, reason };
     let read = CertificateDer::pem_file_iter(file).map_err(|error| refused(error.to_string()))?;
     let read: Vec<_> = read.collect::<Result<_, _>>().map_err(|error| refused(error.to_string()))?;

@@ -4,24 +4,29 @@
 //! - [`Acceptor`] turns accepted connections of clients into encrypted ones.
 //! - [`Mutual`] does that for both ends, which trust the same authorities.
 //! - [`Peer`] is what a client's certificate says of the client.
+//! - [`Dates`] are the times at which certificates begin and expire.
 //!
 //! It knows files and connections; it may not know a protocol, a port, or what an identity may do.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
 
 mod acceptor;
+mod authorities;
 mod chain;
 mod clients;
 mod der;
+mod expiry;
 mod files;
 mod mutual;
 mod peer;
 mod renewal;
+mod servers;
 mod signatures;
 #[cfg(test)]
 mod tests;
 
 pub use acceptor::{Acceptor, Encrypted, certificate_refusal, peer_of};
+pub use expiry::{Dates, WARNING_SECONDS};
 pub use files::{ClientCertificates, Settings, TlsError};
 pub use mutual::{Mutual, Speaker, Wire};
 pub use peer::Peer;

@@ -45,7 +45,7 @@ impl Mutual {
         let connecting = Renewed::new(settings, LOOK_PAUSE, |settings| {
             settings.load_connecting(endless(), &[&version::TLS13]).map(Arc::new)
         })?;
-        Ok(Mutual { accepting, connecting })
+        Ok(Mutual { accepting: accepting.with_warnings(), connecting })
     }
 
     /// The handshake of who was dialled. How long it may take is the caller's to limit.

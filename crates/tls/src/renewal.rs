@@ -3,8 +3,10 @@
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+use tokio::task::JoinSet;
 use tracing::{info, warn};
 
+use crate::expiry;
 use crate::files::{Settings, Stamp, TlsError};
 
 /// Files are looked at when a connection comes, but not more often than this.
@@ -17,6 +19,8 @@ pub(crate) struct Renewed<T> {
     make: fn(&Settings) -> Result<T, TlsError>,
     pause: Duration,
     current: Mutex<Current<T>>,
+    /// The task that warns of certificates that expire, if this value is to warn.
+    warnings: Option<JoinSet<()>>,
 }
 
 struct Current<T> {
@@ -36,7 +40,12 @@ impl<T: Clone> Renewed<T> {
         // Stamps before content: a change in between is seen as one later.
         let stamps = settings.stamps();
         let current = Mutex::new(Current { made: make(&settings)?, stamps, looked: Instant::now() });
-        Ok(Renewed { settings, make, pause, current })
+        Ok(Renewed { settings, make, pause, current, warnings: None })
+    }
+
+    /// Warns of certificates that expire: now, after each reload, and once a day.
+    pub(crate) fn with_warnings(self) -> Renewed<T> {
+        Renewed { warnings: Some(expiry::warn_daily(&self.settings)), ..self }
     }
 
     pub(crate) fn settings(&self) -> &Settings {
@@ -63,6 +72,9 @@ impl<T: Clone> Renewed<T> {
             Ok(made) => {
                 current.made = made;
                 info!(%certificate, "certificate reloaded");
+                if self.warnings.is_some() {
+                    expiry::warn_now(&self.settings);
+                }
             }
             Err(error) => warn!(%certificate, %error, "certificate not reloaded, the old one stays in use"),
         }

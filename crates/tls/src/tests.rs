@@ -16,6 +16,8 @@ use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
 use crate::{Acceptor, ClientCertificates, Peer, Settings, TlsError, peer_of};
 
+mod dates;
+
 /// An authority, and a folder for what it signs.
 struct Authority {
     folder: TempDir,

@@ -1,28 +1,20 @@
 //! The check `certificates`: whether the files fit together, are valid for this member's hosts, and for how long.
 
-use std::fs;
-use std::io;
-use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::Context as _;
 use server::TlsFiles;
-use tls::{Acceptor, Mutual};
+use tls::{Acceptor, Dates, Mutual, WARNING_SECONDS};
 use tokio::net::{TcpListener, TcpStream};
-use x509_parser::pem::Pem;
 
-use super::finding::{Check, Finding};
+use super::finding::{Check, Finding, Severity};
 use crate::config::{ADMIN, Configuration, PEER, common};
 use crate::moment;
-
-const DAY: u64 = 86_400_000;
-/// A certificate that ends within this time is told.
-const SOON: u64 = 14 * DAY;
 
 pub(super) async fn check(configuration: Arc<Configuration>) -> Vec<Finding> {
     let mut findings = check_files(&configuration, moment::now());
     // The handshake would tell the same once more.
-    if findings.is_empty() {
+    if findings.iter().all(|finding| finding.severity != Severity::Error) {
         findings.extend(check_peers(&configuration).await);
     }
     findings
@@ -38,17 +30,21 @@ fn check_files(configuration: &Configuration, now: u64) -> Vec<Finding> {
         if !is_authority && name != "tls_certificate" {
             continue;
         }
-        let ends = match ends(&configuration.base.join(file)) {
-            Ok(ends) => ends,
+        let dates = match Dates::in_file(&configuration.base.join(file)) {
+            Ok(dates) => dates,
             Err(problem) => {
                 let message = format!("{key} = {file:?}: {problem}. Correct the path or the file");
                 findings.push(Finding::error(Check::Certificates, message));
                 continue;
             }
         };
-        // With several authorities, the last one counts. A chain is as good as its first end.
-        let end = if is_authority { ends.iter().max() } else { ends.iter().min() };
-        findings.extend(end.and_then(|end| judge_end(key, file, *end, now)));
+        let place = format!("{key} = {file:?}");
+        if is_authority {
+            findings.extend(judge_authorities(&place, &dates, now));
+        } else {
+            // A chain is as good as its worst certificate.
+            findings.extend(dates.iter().filter_map(|dates| judge(&place, dates, now)).min());
+        }
         if name == "tls_certificate" && section != "peers" {
             let part = |name: &str| stated.get(&format!("{section}.{name}")).cloned();
             let (key, client_authorities) = (part("tls_key"), part("tls_client_authorities"));
@@ -62,25 +58,25 @@ fn check_files(configuration: &Configuration, now: u64) -> Vec<Finding> {
     findings
 }
 
-/// When each certificate of a file ends, in milliseconds since 1970.
-fn ends(file: &Path) -> io::Result<Vec<u64>> {
-    let text = fs::read(file)?;
-    let end = |pem: Pem| {
-        let certificate = pem.parse_x509().ok()?;
-        Some(u64::try_from(certificate.validity().not_after.timestamp()).unwrap_or(0).saturating_mul(1000))
-    };
-    let ends: Vec<u64> = Pem::iter_from_buffer(&text).flatten().filter_map(end).collect();
-    if ends.is_empty() { Err(io::Error::other("no certificate found")) } else { Ok(ends) }
+/// Each authority that is out of date locks its own clients out. That is only a warning while another one is valid.
+fn judge_authorities(place: &str, all: &[Dates], now: u64) -> Vec<Finding> {
+    let judged = |dates: &Dates| judge(&format!("{place} ({})", dates.subject), dates, now);
+    let is_valid = |dates: &Dates| judged(dates).is_none_or(|finding| finding.severity != Severity::Error);
+    let severity = if all.iter().any(is_valid) { Severity::Warning } else { Severity::Error };
+    all.iter().filter_map(judged).map(|finding| Finding { severity, ..finding }).collect()
 }
 
-fn judge_end(key: &str, file: &str, end: u64, now: u64) -> Option<Finding> {
+/// `now` is in milliseconds since 1970.
+fn judge(place: &str, dates: &Dates, now: u64) -> Option<Finding> {
+    let [begin, end] = [dates.begin_seconds, dates.end_seconds].map(|seconds| seconds.saturating_mul(1000));
     let date = moment::date(end);
     if end <= now {
-        let message = format!("{key} = {file:?} ended on {date}: renew the certificate");
+        Some(Finding::error(Check::Certificates, format!("{place} ended on {date}: renew the certificate")))
+    } else if now < begin {
+        let message = format!("{place} is not valid before {}: check the clock", moment::date(begin));
         Some(Finding::error(Check::Certificates, message))
-    } else if end - now <= SOON {
-        let left = moment::span(end - now);
-        let message = format!("{key} = {file:?} ends in {left}, on {date}: renew the certificate");
+    } else if end - now <= WARNING_SECONDS * 1000 {
+        let message = format!("{place} ends in {}, on {date}: renew the certificate", moment::span(end - now));
         Some(Finding::warning(Check::Certificates, message))
     } else {
         None
@@ -120,6 +116,9 @@ async fn shake_hands(mutual: &Mutual, address: &str) -> anyhow::Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+    use std::path::Path;
+
     use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, date_time_ymd};
 
     use super::*;
@@ -171,11 +170,27 @@ mod tests {
         assert!(findings.len() == 1 && findings[0].message.contains("No such file"), "{findings:?}");
     }
 
+    const NOW: u64 = 100 * 86_400_000;
+
+    fn days(subject: &str, begin: u64, end: u64) -> Dates {
+        Dates { subject: subject.to_owned(), begin_seconds: begin * 86_400, end_seconds: end * 86_400 }
+    }
+
+    #[test]
+    fn each_authority_is_judged_and_one_valid_authority_is_enough() {
+        let judged = |all: &[Dates]| judge_authorities("k", all, NOW);
+        let (old, early, valid) = (days("CN=old", 0, 99), days("CN=early", 101, 900), days("CN=valid", 0, 900));
+        let ended = "k (CN=old) ended on 1970-04-10: renew the certificate";
+        assert_eq!(judged(&[old.clone(), valid]), [Finding::warning(Check::Certificates, ended)]);
+        let not_yet = "k (CN=early) is not valid before 1970-04-12: check the clock";
+        assert_eq!(judged(&[old, early]), [ended, not_yet].map(|text| Finding::error(Check::Certificates, text)));
+    }
+
     #[test]
     fn an_end_that_is_near_is_a_warning() {
-        let judged = |end| judge_end("k", "f", end, 100 * DAY);
+        let judged = |end| judge("k = \"f\"", &days("", 0, end), NOW);
         let message = "k = \"f\" ends in 6 days 0 h, on 1970-04-17: renew the certificate";
-        assert_eq!(judged(106 * DAY), Some(Finding::warning(Check::Certificates, message)));
-        assert_eq!(judged(115 * DAY), None);
+        assert_eq!(judged(106), Some(Finding::warning(Check::Certificates, message)));
+        assert_eq!(judged(115), None);
     }
 }
