@@ -26,6 +26,9 @@ pub struct EtcdOptions {
     pub max_watched_key_bytes: usize,
     /// Most concurrent calls and streams on one connection; HTTP/2 makes a client wait for a free one.
     pub max_streams_per_connection: u32,
+    /// Bytes that may wait on one connection for calls that take no requests at present, such as watch streams whose responses are
+    /// not read. Beyond them, the calls with the most bytes are cancelled.
+    pub max_waiting_request_bytes: usize,
     /// Most events that one watch response gathers while a watch catches up with history. One revision is never torn:
     /// a revision with more events is one response all the same.
     pub watch_batch_events: usize,
@@ -84,6 +87,7 @@ impl Default for EtcdOptions {
             max_watches_per_stream: 100_000,
             max_watched_key_bytes: 64 * 1024 * 1024,
             max_streams_per_connection: 100_000,
+            max_waiting_request_bytes: 32 * 1024 * 1024,
             watch_batch_events: 1000,
             watch_batch_bytes: 1024 * 1024,
             watch_progress_interval: Duration::from_secs(600),

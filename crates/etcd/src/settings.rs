@@ -50,6 +50,12 @@ pub(crate) const KEYS: Keys<EtcdOptions> = &[&[
         "Maximum number of concurrent calls on one connection (`--max-concurrent-streams`). Further calls wait in the client.",
     ),
     key(
+        "etcd.max_waiting_request_bytes",
+        Kind::Bytes(Number::Word(|options| &mut options.max_waiting_request_bytes), 2 * MIB, 64 * GIB),
+        Presence::Default,
+        "Maximum size of the requests on one connection that wait behind unread responses. Beyond it, the calls with most of them are cancelled.",
+    ),
+    key(
         "etcd.watch_batch_events",
         Kind::Count(Number::Word(|options| &mut options.watch_batch_events), 1, 1_000_000),
         Presence::Default,
@@ -101,7 +107,7 @@ pub(crate) const KEYS: Keys<EtcdOptions> = &[&[
         "etcd.max_txn_answer_bytes",
         Kind::Bytes(Number::Word(|options| &mut options.max_txn_answer_bytes), KIB, 1024 * MIB),
         Presence::Default,
-        "Maximum size of the response to a transaction, or to a delete with previous values.",
+        "Maximum size of the response to a transaction, or to a delete with previous values. For writes, at most 62 MiB apply.",
     ),
     key(
         "etcd.max_gateway_answer_bytes",

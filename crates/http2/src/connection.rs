@@ -2,17 +2,20 @@
 //!
 //! Invariants:
 //! - A stream stands in `streams` from its request until either side resets it or the answer is written whole.
-//! - The client never has more bytes under way than the windows allow, and gets room back only for what was taken. So what it makes
-//!   the server hold is bounded by the window of the connection.
+//! - The window of the connection comes back when bytes arrive, so no request waits for another one. Only the window of a stream
+//!   waits until its bytes are taken.
+//! - `untaken` is the sum of the bytes that wait in all streams. [`Http2Connection::shed`] keeps it within its limit.
 //! - Parts of one answer leave in order, and never beyond the windows of the client.
+
+mod requests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
-use http::{HeaderMap, StatusCode};
 
-use crate::fields::{Decoder, Head, Refused, head_block};
+use crate::closed::Closed;
+use crate::fields::{Decoder, Head};
 use crate::frame::{self, ErrorCode, put_head, put_number};
 use crate::stream::{Part, Stream, put_part, without_table};
 
@@ -35,8 +38,10 @@ pub struct Http2Settings {
     pub streams: u32,
     /// Bytes of one request that may wait to be taken.
     pub stream_window: u32,
-    /// Bytes of all requests that may wait to be taken.
+    /// Bytes of all requests that may be on their way.
     pub connection_window: u32,
+    /// Bytes of all requests that may wait to be taken, see [`Http2Connection::shed`].
+    pub untaken_bytes: usize,
     /// Bytes of the fields of one request.
     pub header_bytes: u32,
 }
@@ -62,7 +67,7 @@ pub enum Http2Event {
         /// Nothing follows.
         is_complete: bool,
     },
-    /// The client does not want the answer any more.
+    /// The client does not want the answer any more, or broke a rule on this stream.
     Reset {
         /// The stream.
         stream: u32,
@@ -98,6 +103,7 @@ pub struct Http2Connection {
     freed: Vec<u32>,
     /// The newest stream that the client opened.
     newest: u32,
+    closed: Closed,
     block: Option<Block>,
     /// The client said what it allows.
     is_greeted: bool,
@@ -109,10 +115,10 @@ pub struct Http2Connection {
     window: i64,
     /// The window of a new stream.
     stream_window: i64,
-    /// Bytes that the client may still send on all streams together.
-    allowed: u32,
-    /// Bytes that were taken, and that the client was not told of.
-    taken: u32,
+    /// Bytes that came, and that the client has no window for again. At most half of the window, so no frame can exceed the rest.
+    arrived: u32,
+    /// Bytes of all requests that came and were not taken yet.
+    untaken: usize,
     output: BytesMut,
 }
 
@@ -142,14 +148,15 @@ impl Http2Connection {
             waiting: BTreeSet::new(),
             freed: Vec::new(),
             newest: 0,
+            closed: Closed::default(),
             block: None,
             is_greeted: false,
             is_closing: false,
             owes_table_size: false,
             window: i64::from(FIRST_WINDOW),
             stream_window: i64::from(FIRST_WINDOW),
-            allowed: settings.connection_window,
-            taken: 0,
+            arrived: 0,
+            untaken: 0,
             output,
         }
     }
@@ -210,8 +217,7 @@ impl Http2Connection {
         match kind {
             frame::HEADERS => {
                 let bytes = unpadded(flags, content)?;
-                let bytes = if flags & frame::WITH_PRIORITY == 0 { Some(bytes) } else { bytes.get(PRIORITY_BYTES..) };
-                let bytes = bytes.ok_or(size_error("HEADERS has no room for its priority"))?;
+                let bytes = if flags & frame::WITH_PRIORITY == 0 { bytes } else { behind_priority(stream, bytes)? };
                 self.head(
                     Block { stream, is_complete: flags & frame::END_STREAM != 0, bytes: Vec::new() },
                     flags,
@@ -225,13 +231,10 @@ impl Http2Connection {
             frame::RESET => {
                 number()?;
                 self.check_opened(stream)?;
+                self.closed.note_known(stream);
                 Ok(self.forget(stream).then_some(Http2Event::Reset { stream }))
             }
-            frame::WINDOW_UPDATE => {
-                let more = number()? & MAX;
-                self.widen(stream, more)?;
-                Ok(None)
-            }
+            frame::WINDOW_UPDATE => self.widen(stream, number()? & MAX),
             frame::SETTINGS => self.settle(frame, content).map(|()| None),
             frame::PING => {
                 if content.len() != 8 {
@@ -247,11 +250,9 @@ impl Http2Connection {
                 Ok(None)
             }
             frame::PRIORITY if stream == 0 => Err(protocol_error("PRIORITY belongs to no stream")),
-            frame::PRIORITY if content.len() != PRIORITY_BYTES => {
-                let was_open = self.streams.contains_key(&stream);
-                self.reset(stream, ErrorCode::FrameSizeError);
-                Ok(was_open.then_some(Http2Event::Reset { stream }))
-            }
+            frame::PRIORITY if content.len() == PRIORITY_BYTES => behind_priority(stream, content).map(|_| None),
+            frame::PRIORITY if self.streams.contains_key(&stream) => Ok(self.fail(stream, ErrorCode::FrameSizeError)),
+            frame::PRIORITY => Err(size_error("the content of PRIORITY is not 5 bytes")),
             frame::GO_AWAY if stream != 0 => Err(protocol_error("GOAWAY belongs to a stream")),
             frame::PUSH => Err(protocol_error("a client sends PUSH_PROMISE")),
             // The client will ask nothing more, or says something that is not known.
@@ -259,138 +260,24 @@ impl Http2Connection {
         }
     }
 
-    /// A part of a head came, the last one if the flags say so.
-    fn head(&mut self, mut block: Block, flags: u8, bytes: &[u8]) -> Result<Option<Http2Event>, Broken> {
-        if block.bytes.len() + bytes.len() > 2 * self.settings.header_bytes as usize + frame::CONTENT_MAX {
-            return Err(Broken { reason: ErrorCode::EnhanceYourCalm, rule: "a head is too long" });
-        }
-        if flags & frame::END_HEADERS == 0 {
-            block.bytes.extend_from_slice(bytes);
-            self.block = Some(block);
-            return Ok(None);
-        }
-        let Block { stream, is_complete, bytes: mut before } = block;
-        let bytes = if before.is_empty() {
-            bytes
-        } else {
-            before.extend_from_slice(bytes);
-            &before[..]
-        };
-        if stream <= self.newest || self.is_closing {
-            self.decoder.skip(bytes).map_err(|_| UNREADABLE)?;
-            return if stream <= self.newest { self.trailers(stream, is_complete) } else { Ok(None) };
-        }
-        if stream.is_multiple_of(2) {
-            return Err(protocol_error("a client opens a stream of the server"));
-        }
-        self.newest = stream;
-        let head = self.decoder.head(bytes).map_err(|_| UNREADABLE)?;
-        if self.streams.len() >= self.settings.streams as usize {
-            self.put_reset(stream, ErrorCode::RefusedStream);
-            return Ok(None);
-        }
-        match head {
-            Ok(head) => {
-                let opened = Stream::new(self.stream_window, self.settings.stream_window, is_complete);
-                self.streams.insert(stream, opened);
-                Ok(Some(Http2Event::Request { stream, head, is_complete }))
-            }
-            Err(Refused::Malformed) => {
-                self.put_reset(stream, ErrorCode::ProtocolError);
-                Ok(None)
-            }
-            Err(Refused::TooLarge) => {
-                let status = StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE;
-                self.streams.insert(stream, Stream::new(self.stream_window, self.settings.stream_window, is_complete));
-                self.send(stream, [Part::Last(head_block(status, &HeaderMap::new()))]);
-                Ok(None)
-            }
-        }
-    }
-
-    /// Fields behind the body of a request: they only end it.
-    fn trailers(&mut self, stream: u32, is_complete: bool) -> Result<Option<Http2Event>, Broken> {
-        self.check_opened(stream)?;
-        // The client may not have heard yet that the stream is over.
-        let Some(open) = self.streams.get_mut(&stream) else { return Ok(None) };
-        if open.is_asked {
-            return Err(Broken { reason: ErrorCode::StreamClosed, rule: "a request goes on behind its end" });
-        }
-        if !is_complete {
-            self.reset(stream, ErrorCode::ProtocolError);
-            return Ok(Some(Http2Event::Reset { stream }));
-        }
-        open.is_asked = true;
-        Ok(Some(Http2Event::Data { stream, data: Bytes::new(), is_complete }))
-    }
-
-    fn data(&mut self, frame: Frame, content: &Bytes) -> Result<Option<Http2Event>, Broken> {
-        let Frame { flags, stream, .. } = frame;
-        self.check_opened(stream)?;
-        let length = u32::try_from(content.len()).expect("the content of a frame is short");
-        self.allowed = self.allowed.checked_sub(length).ok_or(TOO_MUCH)?;
-        let data = content.slice_ref(unpadded(flags, content)?);
-        let Some(open) = self.streams.get_mut(&stream) else {
-            // The client may not have heard yet that the stream is over.
-            self.give_back(length);
-            return Ok(None);
-        };
-        if open.is_asked {
-            return Err(Broken { reason: ErrorCode::StreamClosed, rule: "a request goes on behind its end" });
-        }
-        open.allowed = open.allowed.checked_sub(length).ok_or(TOO_MUCH)?;
-        open.untaken += length;
-        open.is_asked = flags & frame::END_STREAM != 0;
-        let is_complete = open.is_asked;
-        if data.len() < content.len() {
-            // Nobody will take the padding.
-            self.take(stream, content.len() - data.len());
-        }
-        Ok(Some(Http2Event::Data { stream, data, is_complete }))
-    }
-
-    /// So many bytes of a request are not held any more: the client may send others.
-    pub fn take(&mut self, stream: u32, bytes: usize) {
-        let Some(open) = self.streams.get_mut(&stream) else { return };
-        let bytes = open.untaken.min(u32::try_from(bytes).unwrap_or(u32::MAX));
-        open.untaken -= bytes;
-        open.taken += bytes;
-        if !open.is_asked && open.taken > self.settings.stream_window / 2 {
-            put_number(&mut self.output, frame::WINDOW_UPDATE, stream, open.taken);
-            open.allowed += open.taken;
-            open.taken = 0;
-        }
-        self.give_back(bytes);
-    }
-
-    fn give_back(&mut self, bytes: u32) {
-        self.taken += bytes;
-        if self.taken > self.settings.connection_window / 2 {
-            put_number(&mut self.output, frame::WINDOW_UPDATE, 0, self.taken);
-            self.allowed += self.taken;
-            self.taken = 0;
-        }
-    }
-
     /// The client allows more bytes, on one stream or on all together.
-    fn widen(&mut self, stream: u32, more: u32) -> Result<(), Broken> {
+    fn widen(&mut self, stream: u32, more: u32) -> Result<Option<Http2Event>, Broken> {
         if stream == 0 {
             self.window += i64::from(more);
             if more == 0 || self.window > i64::from(MAX) {
                 return Err(window_error(more));
             }
             self.send_waiting();
-            return Ok(());
+            return Ok(None);
         }
         self.check_opened(stream)?;
-        let Some(open) = self.streams.get_mut(&stream) else { return Ok(()) };
+        let Some(open) = self.streams.get_mut(&stream) else { return Ok(None) };
         open.window += i64::from(more);
         if more == 0 || open.window > i64::from(MAX) {
-            // Of one stream alone, but no client that means well does so.
-            return Err(window_error(more));
+            return Ok(self.fail(stream, window_error(more).reason));
         }
         self.send_backlog(stream);
-        Ok(())
+        Ok(None)
     }
 
     /// The client says what it allows, or has heard what the server allows.
@@ -508,7 +395,14 @@ impl Http2Connection {
         }
     }
 
+    /// The client breaks a rule on an open stream, and the connection goes on.
+    fn fail(&mut self, stream: u32, reason: ErrorCode) -> Option<Http2Event> {
+        self.reset(stream, reason);
+        Some(Http2Event::Reset { stream })
+    }
+
     fn put_reset(&mut self, stream: u32, reason: ErrorCode) {
+        self.closed.note_reset(stream);
         put_number(&mut self.output, frame::RESET, stream, reason as u32);
     }
 
@@ -516,12 +410,12 @@ impl Http2Connection {
     fn forget(&mut self, stream: u32) -> bool {
         let Some(gone) = self.streams.remove(&stream) else { return false };
         self.waiting.remove(&stream);
-        self.give_back(gone.untaken);
+        self.untaken -= gone.untaken as usize;
         true
     }
 
     fn check_opened(&self, stream: u32) -> Result<(), Broken> {
-        if stream == 0 || stream > self.newest && !self.is_closing {
+        if stream.is_multiple_of(2) || stream > self.newest && !self.is_closing {
             return Err(protocol_error("a frame belongs to a stream that is not open"));
         }
         Ok(())
@@ -571,6 +465,12 @@ struct Frame {
     stream: u32,
 }
 
+/// What follows a priority. Priorities have no effect, but a stream cannot depend on itself.
+fn behind_priority(stream: u32, content: &[u8]) -> Result<&[u8], Broken> {
+    let (mut priority, rest) = content.split_at_checked(PRIORITY_BYTES).ok_or(size_error("a priority is too short"))?;
+    if priority.get_u32() & MAX == stream { Err(protocol_error("a stream depends on itself")) } else { Ok(rest) }
+}
+
 /// The content without its padding.
 fn unpadded(flags: u8, content: &[u8]) -> Result<&[u8], Broken> {
     if flags & frame::PADDED == 0 {
@@ -582,9 +482,6 @@ fn unpadded(flags: u8, content: &[u8]) -> Result<&[u8], Broken> {
     });
     within.ok_or(protocol_error("the padding is longer than its frame"))
 }
-
-const UNREADABLE: Broken = Broken { reason: ErrorCode::CompressionError, rule: "a head cannot be read" };
-const TOO_MUCH: Broken = Broken { reason: ErrorCode::FlowControlError, rule: "the client sends more than it may" };
 
 const fn protocol_error(rule: &'static str) -> Broken {
     Broken { reason: ErrorCode::ProtocolError, rule }

@@ -96,6 +96,8 @@ pub struct Head {
     pub path: Bytes,
     /// All other fields.
     pub headers: HeaderMap,
+    /// The bytes of the body, if `content-length` states them.
+    pub content_length: Option<u64>,
 }
 
 /// The block cannot be read, so the tables at both ends differ from now on: the connection has to end.
@@ -160,9 +162,10 @@ impl Decoder {
         Ok(Ok(head))
     }
 
-    /// Reads fields that nobody wants to know, for the table's sake.
-    pub(crate) fn skip(&mut self, block: &[u8]) -> Result<(), Unreadable> {
-        self.gather(block).map(|_| ())
+    /// Reads fields that nobody wants to know, for the table's sake. Says whether they may stand behind a body.
+    pub(crate) fn trailers(&mut self, block: &[u8]) -> Result<bool, Unreadable> {
+        let Gathered { method, path, scheme, authority, refused, .. } = self.gather(block)?;
+        Ok(refused != Some(Refused::Malformed) && [method, path, scheme, authority].iter().all(Option::is_none))
     }
 
     fn gather(&mut self, block: &[u8]) -> Result<Gathered, Unreadable> {
@@ -240,6 +243,9 @@ fn weight((name, value): &Field) -> usize {
 struct Gathered {
     method: Option<Bytes>,
     path: Option<Bytes>,
+    scheme: Option<Bytes>,
+    authority: Option<Bytes>,
+    content_length: Option<u64>,
     headers: HeaderMap,
     /// Bytes that further fields may have.
     left: usize,
@@ -267,7 +273,8 @@ impl Gathered {
             let place = match &name[..] {
                 b":method" => &mut self.method,
                 b":path" => &mut self.path,
-                b":scheme" | b":authority" => return self.headers.is_empty().then_some(()),
+                b":scheme" => &mut self.scheme,
+                b":authority" => &mut self.authority,
                 _ => return None,
             };
             // Once each, and before all others.
@@ -279,6 +286,13 @@ impl Gathered {
         if is_of_connection {
             return None;
         }
+        if name == http::header::CONTENT_LENGTH {
+            let digits = std::str::from_utf8(value).ok().filter(|text| !text.starts_with('+'))?;
+            let length = digits.parse().ok()?;
+            if self.content_length.replace(length).is_some_and(|other| other != length) {
+                return None;
+            }
+        }
         self.headers.append(name, HeaderValue::from_maybe_shared(value.clone()).ok()?);
         Some(())
     }
@@ -287,8 +301,10 @@ impl Gathered {
         if let Some(refused) = self.refused {
             return Err(refused);
         }
-        match (self.method, self.path) {
-            (Some(method), Some(path)) if !path.is_empty() => Ok(Head { method, path, headers: self.headers }),
+        match (self.method, self.scheme, self.path) {
+            (Some(method), Some(scheme), Some(path)) if !scheme.is_empty() && !path.is_empty() => {
+                Ok(Head { method, path, headers: self.headers, content_length: self.content_length })
+            }
             _ => Err(Refused::Malformed),
         }
     }
@@ -422,20 +438,26 @@ mod tests {
 
     #[test]
     fn requests_against_the_rules_are_refused() {
-        let mut decoder = Decoder::new(200);
-        let refused: [(&[u8], Refused); 7] = [
+        let mut decoder = Decoder::new(300);
+        let refused: [(&[u8], Refused); 13] = [
+            (b"\x83\x84", Refused::Malformed),
+            (b"\x83\x84\x86\x87", Refused::Malformed),
+            (b"\x83\x84\x86\x81\x81", Refused::Malformed),
+            (b"\x83\x84\x86\x0f\x0d\x02+1", Refused::Malformed),
+            (b"\x83\x84\x86\x0f\x0d\x00", Refused::Malformed),
+            (b"\x83\x84\x86\x0f\x0d\x011\x0f\x0d\x012", Refused::Malformed),
             (b"\x83\x86", Refused::Malformed),
-            (b"\x83\x83\x84", Refused::Malformed),
+            (b"\x83\x83\x84\x86", Refused::Malformed),
             (b"\x83\x84\x00\x01a\x01b\x86", Refused::Malformed),
-            (b"\x83\x84\x00\x01A\x01b", Refused::Malformed),
-            (b"\x83\x84\x88", Refused::Malformed),
-            (b"\x83\x84\x00\x02te\x04gzip", Refused::Malformed),
+            (b"\x83\x84\x86\x00\x01A\x01b", Refused::Malformed),
+            (b"\x83\x84\x86\x88", Refused::Malformed),
+            (b"\x83\x84\x86\x00\x02te\x04gzip", Refused::Malformed),
             (b"\x83\x84\x86\x82", Refused::Malformed),
         ];
         for (block, why) in refused {
             assert_eq!(decoder.head(block).unwrap(), Err(why), "{}", block.escape_ascii());
         }
-        let large = [&b"\x83\x84\x00\x01a\x64"[..], &[b'b'; 100]].concat();
+        let large = [&b"\x83\x84\x86\x81\x00\x01a\x78"[..], &[b'b'; 120]].concat();
         assert_eq!(decoder.head(&large).unwrap(), Err(Refused::TooLarge));
         for block in [&b"\x80"[..], b"\xbe", b"\x40", b"\x83\x20", b"\x3f\xe2\x1f", b"\xff\xff\xff\xff\xff\xff"] {
             assert_eq!(Decoder::new(100).head(block), Err(Unreadable), "{}", block.escape_ascii());
@@ -446,7 +468,7 @@ mod tests {
     fn the_table_forgets_the_oldest() {
         let mut decoder = Decoder::new(1 << 20);
         let field = |length: usize| {
-            let mut block = BytesMut::from(&b"\x83\x84\x40"[..]);
+            let mut block = BytesMut::from(&b"\x83\x86\x84\x40"[..]);
             put_text(&mut block, b"x");
             put_text(&mut block, &vec![b'v'; length]);
             block

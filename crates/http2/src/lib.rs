@@ -3,7 +3,16 @@
 //!
 //! It is made for many small calls on a connection: a request costs no task and no lock, its head is read once for all calls that
 //! repeat it, and the answers to all that came together lie in one buffer.
+//!
+//! It differs from RFC 9113 on purpose in these points. `cargo xtask h2spec` checks the rest.
+//! - `CONNECT` is refused as malformed: it has no path. Priorities have no effect, and nothing is pushed.
+//! - The value of `:authority` is not checked, nor are blanks around the values of fields. Clients of etcd send anything there.
+//! - Frames on a stream that the server has reset are ignored without a time limit: there is no clock. So are frames on any stream
+//!   that is older than the last 256 of these.
+//! - Some errors of one stream end the connection, as section 5.4.1 allows: frames behind the end of a request that is still being
+//!   answered, more data than the window of a stream allows, and a stream that depends on itself.
 
+mod closed;
 mod connection;
 mod fields;
 mod frame;

@@ -32,13 +32,22 @@ pub(crate) struct Stream {
     pub(crate) untaken: u32,
     /// Bytes that were taken, and that the client was not told of.
     pub(crate) taken: u32,
+    /// Bytes of the body that `content-length` announced, and that have not come yet.
+    pub(crate) announced: Option<u64>,
     /// The request is complete.
     pub(crate) is_asked: bool,
 }
 
 impl Stream {
     pub(crate) fn new(window: i64, allowed: u32, is_asked: bool) -> Stream {
-        Stream { window, backlog: VecDeque::new(), allowed, untaken: 0, taken: 0, is_asked }
+        Stream { window, backlog: VecDeque::new(), allowed, untaken: 0, taken: 0, announced: None, is_asked }
+    }
+
+    /// Counts bytes of the body. False if the body is longer than its `content-length`, or is complete and shorter.
+    pub(crate) fn fits_content_length(&mut self, bytes: usize) -> bool {
+        let Some(announced) = self.announced else { return true };
+        self.announced = announced.checked_sub(bytes as u64);
+        self.announced.is_some_and(|left| left == 0 || !self.is_asked)
     }
 }
 

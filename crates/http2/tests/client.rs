@@ -10,8 +10,13 @@ use http::{HeaderMap, Request, StatusCode};
 use proptest::prelude::*;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
 
-const SETTINGS: Http2Settings =
-    Http2Settings { streams: 4, stream_window: 70_000, connection_window: 100_000, header_bytes: 16_384 };
+const SETTINGS: Http2Settings = Http2Settings {
+    streams: 4,
+    stream_window: 70_000,
+    connection_window: 100_000,
+    untaken_bytes: 150_000,
+    header_bytes: 16_384,
+};
 
 /// Answers each request with its path, its body and the field `word` behind it. A path `/early` is answered before the body came.
 async fn serve(mut socket: DuplexStream) {
@@ -222,6 +227,120 @@ fn a_client_with_a_smaller_table_is_told_once_that_none_is_used() {
 fn a_call_whose_stream_is_reset_ends() {
     let frames = [frame(4, 0, 0, &[]), frame(1, 4, 1, b"\x83\x86\x84"), frame(2, 0, 1, &[0; 4])];
     assert_eq!(heard(&frames.concat(), usize::MAX).0.last(), Some(&Http2Event::Reset { stream: 1 }));
+}
+
+const REQUEST: &[u8] = b"\x83\x86\x84";
+
+/// A connection behind its greeting.
+struct Greeted(Http2Connection);
+
+impl Greeted {
+    fn new() -> Greeted {
+        let mut greeted = Greeted(Http2Connection::new(SETTINGS));
+        greeted.hear(&[frame(4, 0, 0, &[])]);
+        greeted
+    }
+
+    /// What the server sends by itself after these frames.
+    fn hear(&mut self, frames: &[Vec<u8>]) -> Vec<u8> {
+        let mut input = BytesMut::from(&frames.concat()[..]);
+        while let Ok(Some(_)) = self.0.read(&mut input) {}
+        self.0.output().split().to_vec()
+    }
+
+    fn answer(&mut self, stream: u32) {
+        self.0.send(stream, [Part::End]);
+        self.0.output().clear();
+    }
+}
+
+fn reset(stream: u32, reason: ErrorCode) -> Vec<u8> {
+    frame(3, 0, stream, &(reason as u32).to_be_bytes())
+}
+
+fn go_away(newest: u32, reason: ErrorCode) -> Vec<u8> {
+    frame(7, 0, 0, &[newest.to_be_bytes(), (reason as u32).to_be_bytes()].concat())
+}
+
+#[test]
+fn the_window_of_the_connection_comes_back_before_any_byte_is_taken() {
+    let mut server = Greeted::new();
+    let sent = [vec![frame(1, 4, 1, REQUEST)], vec![frame(0, 0, 1, &[0; 16_000]); 4]].concat();
+    assert_eq!(server.hear(&sent), frame(8, 0, 0, &64_000_u32.to_be_bytes()));
+    server.0.take(1, 64_000);
+    assert_eq!(server.hear(&[]), frame(8, 0, 1, &64_000_u32.to_be_bytes()), "that of the stream waits");
+}
+
+#[test]
+fn beyond_the_limit_the_streams_with_the_most_untaken_bytes_are_reset() {
+    let mut server = Greeted::new();
+    for (stream, frames) in [(1, 4), (3, 6), (5, 5)] {
+        server.hear(&[vec![frame(1, 4, stream, REQUEST)], vec![frame(0, 0, stream, &[0; 10_000]); frames]].concat());
+        assert_eq!(server.0.shed(), []);
+    }
+    server.hear(&[frame(1, 4, 7, REQUEST), frame(0, 0, 7, b"a")]);
+    assert_eq!(server.0.shed(), [3]);
+    assert_eq!(server.hear(&[frame(0, 0, 3, b"on its way")]), reset(3, ErrorCode::EnhanceYourCalm));
+    assert_eq!(server.0.shed(), []);
+}
+
+#[test]
+fn frames_on_closed_streams_are_errors_once_the_client_knows() {
+    let (data, head) = (frame(0, 1, 1, b"a"), frame(1, 5, 1, REQUEST));
+    for (late, expected) in [(data, reset(1, ErrorCode::StreamClosed)), (head, go_away(1, ErrorCode::StreamClosed))] {
+        let late = [late];
+        let mut answered = Greeted::new();
+        answered.hear(&[frame(1, 5, 1, REQUEST)]);
+        answered.answer(1);
+        assert_eq!(answered.hear(&[frame(8, 0, 1, &[0, 0, 0, 1]), frame(2, 0, 1, &[0; 5])]), []);
+        assert_eq!(answered.hear(&late), expected);
+
+        let mut early = Greeted::new();
+        early.hear(&[frame(1, 4, 1, REQUEST)]);
+        early.answer(1);
+        assert_eq!(early.hear(&late), [], "the reset of the server may be on its way");
+        assert_eq!(early.hear(&[reset(1, ErrorCode::Cancel)]), []);
+        assert_eq!(early.hear(&late), expected);
+    }
+}
+
+#[test]
+fn a_reset_that_the_server_has_forgotten_is_not_held_against_the_client() {
+    let mut server = Greeted::new();
+    for stream in (1..2000).step_by(2) {
+        server.hear(&[frame(1, 4, stream, REQUEST)]);
+        server.answer(stream);
+    }
+    assert_eq!(server.hear(&[frame(0, 0, 1, b"a"), frame(1, 5, 3, b""), frame(0, 1, 1999, b"")]), []);
+}
+
+#[test]
+fn numbers_of_streams_only_grow_and_are_odd() {
+    for wrong in [frame(1, 5, 3, REQUEST), frame(0, 0, 2, b"a"), frame(2, 0, 7, &[0, 0, 0, 7, 0])] {
+        assert_eq!(Greeted::new().hear(&[frame(1, 5, 5, REQUEST), wrong]), go_away(5, ErrorCode::ProtocolError));
+    }
+}
+
+#[test]
+fn a_malformed_request_ends_only_its_stream() {
+    let of_two = |flags| frame(1, flags, 1, b"\x83\x86\x84\x0f\x0d\x012");
+    let malformed = [
+        vec![frame(1, 5, 1, b"\x83\x84")],
+        vec![of_two(5)],
+        vec![of_two(4), frame(0, 1, 1, b"a")],
+        vec![of_two(4), frame(0, 0, 1, b"a"), frame(0, 0, 1, b"bc")],
+        vec![of_two(4), frame(0, 0, 1, b"a"), frame(1, 5, 1, b"")],
+        vec![frame(1, 4, 1, REQUEST), frame(1, 5, 1, b"\x83")],
+        vec![frame(1, 4, 1, REQUEST), frame(1, 4, 1, b"")],
+        vec![frame(1, 4, 1, REQUEST), frame(8, 0, 1, &[0; 4])],
+    ];
+    for (number, frames) in malformed.iter().enumerate() {
+        assert_eq!(Greeted::new().hear(frames), reset(1, ErrorCode::ProtocolError), "case {number}");
+    }
+    let too_wide = [frame(1, 4, 1, REQUEST), frame(8, 0, 1, &[0x7f, 0xff, 0xff, 0xff])];
+    assert_eq!(Greeted::new().hear(&too_wide), reset(1, ErrorCode::FlowControlError));
+    // Padding is no part of the body.
+    assert_eq!(Greeted::new().hear(&[of_two(4), frame(0, 8, 1, b"\x02a\0\0"), frame(0, 1, 1, b"b")]), []);
 }
 
 proptest! {

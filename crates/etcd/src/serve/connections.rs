@@ -1,6 +1,7 @@
 //! Connections of clients: with what their certificates say of them, and with their bytes counted. Knows no request.
 
 use std::io;
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -49,6 +50,11 @@ pub(super) fn connections(
 impl CountedConnection {
     pub(super) fn new(connection: Connection, counts: &Arc<Counts>) -> CountedConnection {
         CountedConnection { connection, counts: Arc::clone(counts), early: BytesMut::new() }
+    }
+
+    /// The client's address.
+    pub(super) fn client(&self) -> SocketAddr {
+        self.connection.client
     }
 
     /// Whether the client begins as HTTP/2 does, with knowledge of the server. That beginning is taken out.

@@ -8,6 +8,7 @@ mod authority;
 mod leader;
 mod limits;
 mod transport;
+mod windows;
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -1,5 +1,5 @@
-//! The body of a request on its way from the connection to a service, which may read it on another task. Bytes count against what the
-//! client may send until the service takes them.
+//! The body of a request on its way from the connection to a service, which may read it on another task. Bytes count against the
+//! window of their stream until the service takes them.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
 use axum::body::HttpBody;
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use http_body::Frame;
 use tonic::Status;
 
@@ -28,6 +28,8 @@ struct Shared {
 #[derive(Default)]
 struct Content {
     pieces: VecDeque<Bytes>,
+    /// Short pieces behind those, joined: each piece costs memory beside its bytes.
+    short: BytesMut,
     end: Option<End>,
     /// The service reads no more.
     is_dropped: bool,
@@ -72,6 +74,24 @@ fn wake(mut content: MutexGuard<'_, Content>) {
 /// Shorter pieces are copied: a slice keeps the whole buffer that it was read into.
 const COPIED_BYTES: usize = 4096;
 
+impl Content {
+    fn push(&mut self, piece: Bytes) {
+        let is_short = piece.len() < COPIED_BYTES;
+        if !self.short.is_empty() && (!is_short || self.short.len() >= COPIED_BYTES) {
+            self.pieces.push_back(std::mem::take(&mut self.short).freeze());
+        }
+        if is_short {
+            self.short.extend_from_slice(&piece);
+        } else {
+            self.pieces.push_back(piece);
+        }
+    }
+
+    fn pop(&mut self) -> Option<Bytes> {
+        self.pieces.pop_front().or_else(|| (!self.short.is_empty()).then(|| std::mem::take(&mut self.short).freeze()))
+    }
+}
+
 impl Pieces {
     pub(super) fn put(&self, piece: Bytes) {
         let mut content = self.0.lock();
@@ -79,8 +99,7 @@ impl Pieces {
             drop(content);
             self.0.ready.note_taken(self.0.stream, piece.len());
         } else if !piece.is_empty() {
-            let piece = if piece.len() < COPIED_BYTES { Bytes::copy_from_slice(&piece) } else { piece };
-            content.pieces.push_back(piece);
+            content.push(piece);
             wake(content);
         }
     }
@@ -103,7 +122,7 @@ impl HttpBody for Received {
 
     fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         let mut content = self.0.lock();
-        if let Some(piece) = content.pieces.pop_front() {
+        if let Some(piece) = content.pop() {
             drop(content);
             self.0.ready.note_taken(self.0.stream, piece.len());
             return Poll::Ready(Some(Ok(Frame::data(piece))));
@@ -120,7 +139,7 @@ impl HttpBody for Received {
 
     fn is_end_stream(&self) -> bool {
         let content = self.0.lock();
-        content.pieces.is_empty() && content.end == Some(End::Complete)
+        content.pieces.is_empty() && content.short.is_empty() && content.end == Some(End::Complete)
     }
 }
 
@@ -128,10 +147,27 @@ impl Drop for Received {
     fn drop(&mut self) {
         let mut content = self.0.lock();
         content.is_dropped = true;
-        let left: usize = content.pieces.drain(..).map(|piece| piece.len()).sum();
+        let left: usize = std::iter::from_fn(|| content.pop()).map(|piece| piece.len()).sum();
         drop(content);
         if left > 0 {
             self.0.ready.note_taken(self.0.stream, left);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn short_pieces_are_joined_and_keep_their_order() {
+        let lengths = [vec![1; COPIED_BYTES + 2], vec![COPIED_BYTES, 3]].concat();
+        let sent: Vec<Bytes> =
+            (0..=u8::MAX).cycle().zip(lengths).map(|(byte, length)| vec![byte; length].into()).collect();
+        let mut content = Content::default();
+        sent.iter().for_each(|piece| content.push(piece.clone()));
+        let taken: Vec<Bytes> = std::iter::from_fn(|| content.pop()).collect();
+        assert_eq!(taken.iter().map(Bytes::len).collect::<Vec<_>>(), [COPIED_BYTES, 2, COPIED_BYTES, 3]);
+        assert_eq!(taken.concat(), sent.concat());
     }
 }

@@ -30,7 +30,7 @@ use super::unary::{self, Answer};
 use crate::gate::Gate;
 use crate::serve::connections::{CertifiedName, CountedConnection};
 
-/// Bytes of requests that may wait for their services, of one call and of all together.
+/// Bytes of one call that may wait for its service, and bytes of all calls that may be on their way.
 const WINDOW: u32 = 1024 * 1024;
 
 /// Bytes of the fields of a request.
@@ -57,7 +57,8 @@ enum Call {
 
 /// A request that is not complete.
 enum Asking {
-    /// One that may be a small call, with what came of its body.
+    /// One that may be a small call, with what came of its body: one frame at most. That counts as taken, like the
+    /// beginning of a message in a service, because only the client can make it go on.
     Unary(unary::Method, Arc<Head>, Bytes),
     Service(Pieces),
 }
@@ -89,6 +90,7 @@ pub(super) async fn serve(socket: CountedConnection, service: Arc<Service>, shut
         streams: options.max_streams_per_connection,
         stream_window: WINDOW,
         connection_window: WINDOW,
+        untaken_bytes: options.max_waiting_request_bytes,
         header_bytes: HEADER_BYTES,
     };
     let mut task = Task {
@@ -231,11 +233,27 @@ impl Task {
                 }
             }
         }
+        self.shed();
         // Their answers waited for the client, and may go on.
         for stream in self.http2.freed() {
             self.go_on(stream);
         }
         Poll::Ready(Ok(()))
+    }
+
+    /// Cancels calls that take no requests, if too many bytes wait for them.
+    fn shed(&mut self) {
+        let streams = self.http2.shed();
+        if streams.is_empty() {
+            return;
+        }
+        let (client, limit) = (self.socket.client(), self.service.door.options.max_waiting_request_bytes);
+        tracing::warn!(
+            %client,
+            calls = streams.len(),
+            "calls cancelled: etcd.max_waiting_request_bytes = {limit} exceeded; the client must read its responses"
+        );
+        streams.into_iter().for_each(|stream| self.forget(stream));
     }
 
     fn take_in(&mut self, event: Http2Event) {
@@ -259,11 +277,12 @@ impl Task {
                 let message = (is_first || data.is_empty()).then(|| unary::message(whole)).flatten();
                 match message {
                     Some(message) if is_complete => {
-                        self.http2.take(stream, before.len() + data.len());
+                        self.http2.take(stream, data.len());
                         self.call_unary(stream, method, head, message);
                     }
                     // Its end comes by itself.
                     Some(_) if is_first => {
+                        self.http2.take(stream, data.len());
                         self.asking.insert(stream, Asking::Unary(method, head, data));
                     }
                     _ => {

@@ -1,0 +1,161 @@
+//! The requests of a connection: their heads, their bodies, and the windows for those. Knows no answer.
+
+use std::cmp::Reverse;
+
+use bytes::Bytes;
+use http::{HeaderMap, StatusCode};
+
+use super::{Block, Broken, Frame, Http2Connection, Http2Event, protocol_error, unpadded};
+use crate::closed::Closure;
+use crate::fields::{Refused, head_block};
+use crate::frame::{self, ErrorCode, put_number};
+use crate::stream::{Part, Stream};
+
+const UNREADABLE: Broken = Broken { reason: ErrorCode::CompressionError, rule: "a head cannot be read" };
+const TOO_MUCH: Broken = Broken { reason: ErrorCode::FlowControlError, rule: "the client sends more than it may" };
+const ENDED: Broken = Broken { reason: ErrorCode::StreamClosed, rule: "a request goes on behind its end" };
+
+impl Http2Connection {
+    /// A part of a head came, the last one if the flags say so.
+    pub(super) fn head(&mut self, mut block: Block, flags: u8, bytes: &[u8]) -> Result<Option<Http2Event>, Broken> {
+        if block.bytes.len() + bytes.len() > 2 * self.settings.header_bytes as usize + frame::CONTENT_MAX {
+            return Err(Broken { reason: ErrorCode::EnhanceYourCalm, rule: "a head is too long" });
+        }
+        if flags & frame::END_HEADERS == 0 {
+            block.bytes.extend_from_slice(bytes);
+            self.block = Some(block);
+            return Ok(None);
+        }
+        let Block { stream, is_complete, bytes: mut before } = block;
+        let bytes = if before.is_empty() {
+            bytes
+        } else {
+            before.extend_from_slice(bytes);
+            &before[..]
+        };
+        if stream <= self.newest || self.is_closing {
+            let is_sound = self.decoder.trailers(bytes).map_err(|_| UNREADABLE)?;
+            return if stream <= self.newest { self.trailers(stream, is_complete && is_sound) } else { Ok(None) };
+        }
+        if stream.is_multiple_of(2) {
+            return Err(protocol_error("a client opens a stream of the server"));
+        }
+        self.closed.note_opened(self.newest, stream);
+        self.newest = stream;
+        let head = self.decoder.head(bytes).map_err(|_| UNREADABLE)?;
+        if self.streams.len() >= self.settings.streams as usize {
+            self.put_reset(stream, ErrorCode::RefusedStream);
+            return Ok(None);
+        }
+        match head {
+            Ok(head) if !is_complete || head.content_length.is_none_or(|length| length == 0) => {
+                let opened = Stream::new(self.stream_window, self.settings.stream_window, is_complete);
+                self.streams.insert(stream, Stream { announced: head.content_length, ..opened });
+                Ok(Some(Http2Event::Request { stream, head, is_complete }))
+            }
+            Ok(_) | Err(Refused::Malformed) => {
+                self.put_reset(stream, ErrorCode::ProtocolError);
+                Ok(None)
+            }
+            Err(Refused::TooLarge) => {
+                let status = StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE;
+                self.streams.insert(stream, Stream::new(self.stream_window, self.settings.stream_window, is_complete));
+                self.send(stream, [Part::Last(head_block(status, &HeaderMap::new()))]);
+                Ok(None)
+            }
+        }
+    }
+
+    /// Fields behind the body of a request: they only end it.
+    fn trailers(&mut self, stream: u32, is_sound: bool) -> Result<Option<Http2Event>, Broken> {
+        self.check_opened(stream)?;
+        let Some(open) = self.streams.get_mut(&stream) else {
+            return match self.closed.closure(stream) {
+                Closure::Reset => Ok(None),
+                Closure::Known => Err(ENDED),
+                Closure::Skipped => Err(protocol_error("a new stream has a lower number than the one before")),
+            };
+        };
+        if open.is_asked {
+            return Err(ENDED);
+        }
+        open.is_asked = true;
+        if !is_sound || !open.fits_content_length(0) {
+            return Ok(self.fail(stream, ErrorCode::ProtocolError));
+        }
+        Ok(Some(Http2Event::Data { stream, data: Bytes::new(), is_complete: true }))
+    }
+
+    pub(super) fn data(&mut self, frame: Frame, content: &Bytes) -> Result<Option<Http2Event>, Broken> {
+        let Frame { flags, stream, .. } = frame;
+        self.check_opened(stream)?;
+        let length = u32::try_from(content.len()).expect("the content of a frame is short");
+        self.give_back(length);
+        let data = content.slice_ref(unpadded(flags, content)?);
+        let Some(open) = self.streams.get_mut(&stream) else {
+            if stream <= self.newest && self.closed.closure(stream) != Closure::Reset {
+                self.put_reset(stream, ErrorCode::StreamClosed);
+            }
+            return Ok(None);
+        };
+        if open.is_asked {
+            return Err(ENDED);
+        }
+        open.allowed = open.allowed.checked_sub(length).ok_or(TOO_MUCH)?;
+        open.untaken += length;
+        self.untaken += content.len();
+        open.is_asked = flags & frame::END_STREAM != 0;
+        let is_complete = open.is_asked;
+        if !open.fits_content_length(data.len()) {
+            return Ok(self.fail(stream, ErrorCode::ProtocolError));
+        }
+        if data.len() < content.len() {
+            // Nobody will take the padding.
+            self.take(stream, content.len() - data.len());
+        }
+        Ok(Some(Http2Event::Data { stream, data, is_complete }))
+    }
+
+    /// So many bytes of a request are not held any more: the client may send others.
+    pub fn take(&mut self, stream: u32, bytes: usize) {
+        let Some(open) = self.streams.get_mut(&stream) else { return };
+        let bytes = open.untaken.min(u32::try_from(bytes).unwrap_or(u32::MAX));
+        open.untaken -= bytes;
+        self.untaken -= bytes as usize;
+        open.taken += bytes;
+        if !open.is_asked && open.taken > self.settings.stream_window / 2 {
+            put_number(&mut self.output, frame::WINDOW_UPDATE, stream, open.taken);
+            open.allowed += open.taken;
+            open.taken = 0;
+        }
+    }
+
+    /// Resets the streams with the most bytes that wait to be taken, if all streams together exceed
+    /// [`Http2Settings::untaken_bytes`](super::Http2Settings::untaken_bytes), and returns them. Call it after each read.
+    /// To hold back the window of the connection instead would stop the calls that could go on.
+    pub fn shed(&mut self) -> Vec<u32> {
+        let (limit, mut shed) = (self.settings.untaken_bytes, Vec::new());
+        if self.untaken <= limit {
+            return shed;
+        }
+        let mut largest: Vec<_> = self.streams.iter().map(|(stream, open)| (Reverse(open.untaken), *stream)).collect();
+        largest.sort_unstable();
+        for (_, stream) in largest {
+            // Well below the limit, so that the next frames do not sort all streams again.
+            if self.untaken <= limit - limit / 4 {
+                break;
+            }
+            self.reset(stream, ErrorCode::EnhanceYourCalm);
+            shed.push(stream);
+        }
+        shed
+    }
+
+    /// Gives the window of the connection back, once half of it is used.
+    fn give_back(&mut self, bytes: u32) {
+        self.arrived += bytes;
+        if self.arrived > self.settings.connection_window / 2 {
+            put_number(&mut self.output, frame::WINDOW_UPDATE, 0, std::mem::take(&mut self.arrived));
+        }
+    }
+}
