@@ -17,9 +17,11 @@ use crate::codec::{Reader, Writer};
 pub const FIRST_VERSION: u16 = 3;
 /// The newest version of the peer protocol. A new one is due when members say or write something that older ones do not
 /// understand.
-pub const NEWEST_VERSION: u16 = 5;
+pub const NEWEST_VERSION: u16 = 6;
 /// From this version on, members understand [`PeerMessage::Held`](crate::PeerMessage::Held).
 pub(crate) const HELD_VERSION: u16 = 5;
+/// From this version on, members take rows up to [`state::MAX_LARGE_ROW_BYTES`].
+const LARGE_ROWS_VERSION: u16 = 6;
 
 /// What one release of the program understands.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -87,7 +89,11 @@ impl Level {
     /// The formats of deltas and snapshots at this level.
     #[must_use]
     pub fn formats(&self) -> Formats {
-        if self.version > FIRST_VERSION { Formats::Second } else { Formats::First }
+        match self.version {
+            ..=FIRST_VERSION => Formats::First,
+            LARGE_ROWS_VERSION.. => Formats::Third,
+            _ => Formats::Second,
+        }
     }
 
     /// Whether a member of this release can belong to an ensemble of this level.
@@ -129,6 +135,12 @@ fn read_tables(reader: &mut Reader) -> Option<BTreeSet<TableId>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn large_rows_wait_until_all_members_take_them() {
+        let formats = [3, 4, 5, 6].map(|version| Level { version, tables: BTreeSet::new() }.formats());
+        assert_eq!(formats, [Formats::First, Formats::Second, Formats::Second, Formats::Third]);
+    }
 
     #[test]
     fn a_release_is_refused_for_what_it_does_not_understand() {

@@ -1,6 +1,6 @@
 //! Putting a delta that somebody else prepared: checked as a whole, then applied as a whole.
 
-use crate::delta::{Delta, Edit, Edits, EditsMark, LAST_ADVANCE, MAX_ROW_BYTES, Malformed};
+use crate::delta::{Delta, Edit, Edits, EditsMark, LAST_ADVANCE, MAX_LARGE_ROW_BYTES, Malformed};
 use crate::feed::Pending;
 use crate::key::Key;
 use crate::lease::LeaseId;
@@ -65,7 +65,7 @@ impl State {
                 {
                     return Err(Malformed::Unclaimed);
                 }
-                Edit::Put { key, value, .. } if key.len() + value.len() > MAX_ROW_BYTES => {
+                Edit::Put { key, value, .. } if key.len() + value.len() > MAX_LARGE_ROW_BYTES => {
                     return Err(Malformed::Oversized(key.len() + value.len()));
                 }
                 Edit::Compact { revision: requested } => {

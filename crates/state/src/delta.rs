@@ -43,9 +43,12 @@ const VERSION_AT: usize = 0;
 const FLAGS_AT: usize = 1;
 const COUNT_AT: usize = 2;
 
-/// The most bytes a key and its value may have together. Protocols set far smaller limits of their own; this one
-/// bounds what a block of a snapshot can hold.
+/// The most bytes a key and its value may have together in all formats. Most protocols set far smaller limits of their own.
 pub const MAX_ROW_BYTES: usize = 16 << 20;
+
+/// The same from [`crate::Formats::Third`] on, see [`crate::State::max_row_bytes`]. Such a row fits into a message between members,
+/// and two of them fit into a block of a snapshot.
+pub const MAX_LARGE_ROW_BYTES: usize = 63 << 20;
 
 /// The last revision to which a delta can advance, so that there are always enough behind it.
 pub(crate) const LAST_ADVANCE: u64 = 1 << 62;
@@ -96,8 +99,8 @@ pub enum Malformed {
     /// A lease under the number that means none.
     #[error("the delta names lease 0, which means none")]
     NoLease,
-    /// A row above [`MAX_ROW_BYTES`].
-    #[error("the delta puts a row of {0} bytes, the limit is {MAX_ROW_BYTES}")]
+    /// A row above [`MAX_LARGE_ROW_BYTES`].
+    #[error("the delta puts a row of {0} bytes, the limit is {MAX_LARGE_ROW_BYTES}")]
     Oversized(usize),
     /// A row of a versioned table is changed without a revision.
     #[error("the delta changes a versioned row but claims no revision")]

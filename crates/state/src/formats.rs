@@ -10,20 +10,22 @@ pub enum Formats {
     /// Version 3 of deltas and version 2 of snapshots. Their layouts are the same. A release that knows only the first ones
     /// refuses them, and so does not misread what else such data may hold.
     Second,
+    /// The same versions, with rows up to [`crate::MAX_LARGE_ROW_BYTES`]. Older releases refuse such a row in a delta.
+    Third,
 }
 
 impl Formats {
     pub(crate) fn delta_version(self) -> u8 {
         match self {
             Formats::First => 2,
-            Formats::Second => 3,
+            Formats::Second | Formats::Third => 3,
         }
     }
 
     pub(crate) fn snapshot_version(self) -> u16 {
         match self {
             Formats::First => 1,
-            Formats::Second => 2,
+            Formats::Second | Formats::Third => 2,
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Rows that another system made: they keep their numbers, so that its clients find what they remember. It does not know where the rows
 //! come from.
 
-use crate::delta::MAX_ROW_BYTES;
+use crate::delta::{MAX_LARGE_ROW_BYTES, MAX_ROW_BYTES};
 use crate::lease::LeaseId;
 use crate::row::{Header, Row};
 use crate::state::FIRST_REVISION;
@@ -35,7 +35,7 @@ impl RowNumbers {
             return Err(ImportError::Numbers { created, modified, version });
         }
         let bytes = key.len() + value.iter().map(|part| part.len()).sum::<usize>();
-        if bytes > MAX_ROW_BYTES {
+        if bytes > MAX_LARGE_ROW_BYTES {
             return Err(ImportError::TooLarge(bytes));
         }
         Ok(Row::build(Header { created, modified, version, lease }, value))
@@ -58,8 +58,11 @@ pub enum ImportError {
         version: u64,
     },
     /// A row is larger than any row may be.
-    #[error("key and value have {0} bytes, the limit is {MAX_ROW_BYTES}")]
+    #[error("key and value have {0} bytes, the limit is {MAX_LARGE_ROW_BYTES}")]
     TooLarge(usize),
+    /// A row is larger than the formats in use allow.
+    #[error("key and value have {0} bytes, the limit is {MAX_ROW_BYTES} until `conclave upgrade finish`")]
+    NeedsUpgrade(usize),
     /// There is a lease with this ID, or it is the ID that means none.
     #[error("lease ID {0:?} is taken")]
     LeaseTaken(LeaseId),

@@ -74,7 +74,7 @@ pub mod tree;
 
 #[cfg(debug_assertions)]
 pub use damage::Damage;
-pub use delta::{Delta, Edit, Edits, MAX_ROW_BYTES, Malformed};
+pub use delta::{Delta, Edit, Edits, MAX_LARGE_ROW_BYTES, MAX_ROW_BYTES, Malformed};
 pub use feed::{Change, ChangeKind, Changes};
 pub use formats::Formats;
 pub use gradual::Gradual;

@@ -70,6 +70,11 @@ impl State {
         self.formats
     }
 
+    /// The most bytes that a key and its value may have together in a transaction on this state, by its formats.
+    pub fn max_row_bytes(&self) -> usize {
+        if self.formats == Formats::Third { crate::MAX_LARGE_ROW_BYTES } else { crate::MAX_ROW_BYTES }
+    }
+
     /// The declared tables, in order of their numbers.
     pub fn specs(&self) -> &[TableSpec] {
         self.catalog.specs()

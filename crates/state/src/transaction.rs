@@ -16,7 +16,7 @@ use std::thread;
 
 use bytes::Bytes;
 
-use crate::delta::{Draft, DraftMark, MAX_ROW_BYTES};
+use crate::delta::{Draft, DraftMark};
 use crate::feed::Pending;
 use crate::history::HistoryError;
 use crate::key::Key;
@@ -114,7 +114,7 @@ impl<'a> Transaction<'a> {
     /// Puts a row: creates it, or replaces its value and its lease.
     ///
     /// # Panics
-    /// If the table was not declared, or key and value together exceed [`MAX_ROW_BYTES`].
+    /// If the table was not declared, or key and value together exceed [`State::max_row_bytes`].
     pub fn put(&mut self, table: TableId, key: &[u8], value: &[u8], lease: LeaseId) {
         self.put_parts(table, key, &[value], lease);
     }
@@ -125,7 +125,8 @@ impl<'a> Transaction<'a> {
     /// As [`Transaction::put`].
     pub fn put_parts(&mut self, table: TableId, key: &[u8], value: &[&[u8]], lease: LeaseId) {
         let bytes = key.len() + value.iter().map(|part| part.len()).sum::<usize>();
-        assert!(bytes <= MAX_ROW_BYTES, "a row of {bytes} bytes, the limit is {MAX_ROW_BYTES}");
+        let limit = self.state.max_row_bytes();
+        assert!(bytes <= limit, "a row of {bytes} bytes, the limit is {limit}");
         debug_assert!(
             lease == LeaseId::NONE || self.state.lease(lease).is_some(),
             "a row is attached to lease {lease}, which does not exist"
