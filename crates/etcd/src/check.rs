@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-use state::MAX_ROW_BYTES;
+use state::MAX_LARGE_ROW_BYTES;
 
 use crate::refusal::Refusal;
 use crate::wire::etcdserverpb::range_request::{SortOrder, SortTarget};
@@ -36,7 +36,17 @@ pub(crate) fn put(request: &PutRequest) -> Result<(), Refusal> {
     if request.ignore_lease && request.lease != 0 {
         return Err(Refusal::LeaseProvided);
     }
-    if request.key.len() + request.value.len() > MAX_ROW_BYTES { Err(Refusal::RequestTooLarge) } else { Ok(()) }
+    if request.key.len() + request.value.len() > MAX_LARGE_ROW_BYTES { Err(Refusal::RequestTooLarge) } else { Ok(()) }
+}
+
+/// The bytes of the largest key with its value that a transaction may put.
+pub(crate) fn largest_row(request: &TxnRequest) -> usize {
+    let rows = request.success.iter().chain(&request.failure).map(|operation| match &operation.request {
+        Some(Request::RequestPut(request)) => request.key.len() + request.value.len(),
+        Some(Request::RequestTxn(request)) => largest_row(request),
+        _ => 0,
+    });
+    rows.max().unwrap_or(0)
 }
 
 /// A deletion needs a key.

@@ -73,6 +73,8 @@ pub enum Refusal {
     AnswerTooLarge = 57,
     TooManyKeys = 58,
     TooManyDeletions = 59,
+    /// Only for a put that members with an older version refuse themselves, so they need not know this number.
+    RowNeedsUpgrade = 60,
 }
 
 use Refusal::*;
@@ -154,6 +156,11 @@ const CONTRACT: &[(Refusal, Code, &str)] = &[
         Code::ResourceExhausted,
         "etcdserver: transaction uses keys that it deletes: etcd.max_deleted_keys exceeded, delete them alone",
     ),
+    (
+        RowNeedsUpgrade,
+        Code::InvalidArgument,
+        "etcdserver: request is too large: a key and its value may have 16 MiB until `conclave upgrade finish`",
+    ),
 ];
 
 impl Refusal {
@@ -219,7 +226,7 @@ pub(crate) fn refusal_of(failure: &Failure) -> Refusal {
 }
 
 /// The metadata that names the limit a request has met: the texts are a contract and cannot.
-const LIMIT: &str = "conclave-limit";
+pub(crate) const LIMIT: &str = "conclave-limit";
 
 /// The status a client is sent when the member could not answer.
 pub(crate) fn status_of(failure: &Failure) -> Status {
@@ -245,16 +252,21 @@ pub(crate) fn status_of_question(failure: &Failure) -> Status {
 
 /// What a client is told whose message is longer than may be: the code and the words of gRPC's own server, for the code that the
 /// reader of messages gives says in this API that a revision is compacted. `None` if that is not what a status says.
-pub(crate) fn too_long(status: &Status) -> Option<Status> {
+pub(crate) fn too_long(status: &Status, max_request_bytes: usize) -> Option<Status> {
     let (_, sizes) = status.message().split_once("decoded message length too large: ")?;
     let mut sizes = sizes.split(|letter: char| !letter.is_ascii_digit()).filter(|digits| !digits.is_empty());
     let (found, limit) = (sizes.next().unwrap_or("?"), sizes.next().unwrap_or("?"));
-    Some(Status::resource_exhausted(format!("grpc: received message larger than max ({found} vs. {limit})")))
+    let status = Status::resource_exhausted(format!("grpc: received message larger than max ({found} vs. {limit})"));
+    Some(naming_limit(status, "etcd.max_request_bytes", max_request_bytes as u64))
 }
 
 /// A refusal that names the limit behind it.
 pub(crate) fn limited(refusal: Refusal, limit: &'static str, value: u64) -> Status {
-    let mut status = Status::from(refusal);
+    naming_limit(refusal.into(), limit, value)
+}
+
+/// The same for any status.
+pub(crate) fn naming_limit(mut status: Status, limit: &'static str, value: u64) -> Status {
     if let Ok(named) = format!("{limit} = {value}").parse() {
         status.metadata_mut().insert(LIMIT, named);
     }

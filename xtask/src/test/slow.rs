@@ -1,7 +1,7 @@
 //! The list of the slow tests, which only `cargo xtask test --slow` runs. Each tries every case of something, or moves many data.
 
 /// Programs of tests, with the beginning of the names of their slow tests. An empty beginning stands for all tests.
-const SLOW: [(&str, &str); 11] = [
+const SLOW: [(&str, &str); 12] = [
     ("crash_sites", ""),
     ("corruption", ""),
     ("damage", ""),
@@ -11,6 +11,7 @@ const SLOW: [(&str, &str); 11] = [
     ("conclave_backup", "archive::tests::faults::"),
     ("conclave_kafka", "testing::replication::"),
     ("conclave_zookeeper", "moving::follow::"),
+    ("trials", "large_values::"),
     ("trials", "live_import::"),
     ("trials", "storm::"),
 ];
@@ -43,7 +44,7 @@ mod tests {
         let both = |program| [Selection::Ordinary, Selection::Slow].map(|selection| selection.arguments(program));
         assert_eq!(both("healing"), [Some(vec![]), None]);
         assert_eq!(both("drill"), [None, Some(vec![""])]);
-        let skipped = vec!["--skip", "live_import::", "--skip", "storm::"];
-        assert_eq!(both("trials"), [Some(skipped), Some(vec!["live_import::", "storm::"])]);
+        let skipped = vec!["--skip", "large_values::", "--skip", "live_import::", "--skip", "storm::"];
+        assert_eq!(both("trials"), [Some(skipped), Some(vec!["large_values::", "live_import::", "storm::"])]);
     }
 }

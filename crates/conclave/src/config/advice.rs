@@ -187,6 +187,12 @@ fn refused_all_the_same(configuration: &Configuration) -> Vec<String> {
             ));
         }
     }
+    if limits.queue_bytes < limits.request_bytes {
+        found.push(format!(
+            "limits.request_bytes = {} exceeds limits.queue_bytes = {}, which applies",
+            limits.request_bytes, limits.queue_bytes
+        ));
+    }
     if limits.change_bytes < limits.request_bytes {
         found.push(format!(
             "limits.request_bytes = {} exceeds limits.change_bytes = {}, which applies to writes",

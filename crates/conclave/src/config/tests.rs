@@ -196,6 +196,8 @@ fn requests_that_another_limit_refuses_are_warned_of() {
     let more = "[limits]\nsegment_bytes = \"128MiB\"\nrequest_bytes = \"5MiB\"\nchange_bytes = \"4MiB\"";
     let warning = "limits.request_bytes = 5242880 exceeds limits.change_bytes = 4194304, which applies to writes";
     assert_eq!(warnings(more), [warning]);
+    let warning = "limits.request_bytes = 2097152 exceeds limits.queue_bytes = 1048576, which applies";
+    assert_eq!(warnings("[limits]\nqueue_bytes = \"1MiB\""), [warning]);
 }
 
 #[test]

@@ -11,7 +11,7 @@ mod transaction;
 
 use bytes::Bytes;
 use node::{Context, Protocol, ProtocolId};
-use state::{LeaseId, TableSpec, Transaction};
+use state::{LeaseId, State, TableSpec, Transaction};
 
 pub(crate) use effort::Effort;
 pub(crate) use transaction::{is_read_only, is_serializable, newest_revision, read};
@@ -24,6 +24,9 @@ use crate::options::EtcdOptions;
 use crate::refusal::Refusal;
 use crate::table::{PROTOCOL, TABLES, signed};
 use crate::wire::etcdserverpb::ResponseHeader;
+
+/// Bytes of keys and values in the reply to a write. The leader sends it to the client's member in one message, of 64 MiB at most.
+const REPLY_BYTES_MAX: usize = 62 << 20;
 
 /// The decisions of the etcd protocol.
 #[derive(Clone, Debug)]
@@ -42,7 +45,7 @@ impl Etcd {
         Etcd {
             max_txn_operations: options.max_txn_operations,
             lease_min_ttl_seconds: options.lease_min_ttl_seconds,
-            max_answer_bytes: options.max_txn_answer_bytes,
+            max_answer_bytes: options.max_txn_answer_bytes.min(REPLY_BYTES_MAX),
             max_read_keys: options.max_txn_keys,
             max_deleted_keys: options.max_deleted_keys,
         }
@@ -65,6 +68,7 @@ impl Protocol for Etcd {
         };
         let allowed = self
             .check(&request)
+            .and_then(|()| rows_fit(transaction.state(), &request))
             .and_then(|()| alarms::admit(transaction.state(), &request))
             .and_then(|()| authorize::request(transaction.state(), &caller, &request));
         match allowed {
@@ -118,6 +122,16 @@ impl Etcd {
             Request::Alarm(request) => encode_reply(&Ok(alarms::set(transaction, request))),
         }
     }
+}
+
+/// No member may get a row that its version cannot take.
+fn rows_fit(state: &State, request: &Request) -> Result<(), Refusal> {
+    let largest = match request {
+        Request::Put(request) => request.key.len() + request.value.len(),
+        Request::Txn(request) => check::largest_row(request),
+        _ => 0,
+    };
+    if largest > state.max_row_bytes() { Err(Refusal::RowNeedsUpgrade) } else { Ok(()) }
 }
 
 /// A header that says only the revision. The member that answers the client adds who it is.

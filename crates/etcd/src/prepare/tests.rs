@@ -1,6 +1,8 @@
 //! The leader's decisions against a real state. What a case expects was seen at a real etcd 3.4 unless it says
 //! otherwise.
 
+mod large;
+
 use bytes::Bytes;
 use node::NodeId;
 use proptest::prelude::*;

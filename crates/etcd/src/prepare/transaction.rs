@@ -80,7 +80,8 @@ pub(super) fn write(
     effort.verify(limits)?;
     let chosen = Chosen::new(transaction.state(), request);
     chosen.verify(transaction.state())?;
-    chosen.verify_size(transaction.state(), limits.max_answer_bytes)?;
+    let room = super::REPLY_BYTES_MAX.checked_sub(chosen.replaced_weight(transaction.state()));
+    chosen.verify_size(transaction.state(), limits.max_answer_bytes.min(room.ok_or(Refusal::AnswerTooLarge)?))?;
     if !chosen.touches_deleted(&mut Vec::new()) {
         transaction.look_away();
     } else if effort.deleted > limits.max_deleted_keys {
@@ -180,6 +181,18 @@ impl<'r> Chosen<'r> {
             }
         }
         bytes
+    }
+
+    /// Bytes of the keys and values that its puts replace and show.
+    fn replaced_weight(&self, state: &State) -> usize {
+        let weight = |step: &Step<'r>| match step {
+            Step::Put(put) if put.prev_kv => {
+                state.get(crate::table::KEYS, &put.key).map_or(0, |row| put.key.len() + row.value().len())
+            }
+            Step::Nested(nested) => nested.replaced_weight(state),
+            _ => 0,
+        };
+        self.steps.iter().map(weight).sum()
     }
 
     /// `before` is the state before the transaction, there if any step reads an old revision.

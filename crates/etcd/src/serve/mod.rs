@@ -29,7 +29,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::body::Body;
-use axum::extract::Request;
+use axum::extract::{Request, State};
 use axum::http::{HeaderMap, Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
@@ -170,9 +170,9 @@ fn routes(door: &Door) -> Routes {
     let services = services(door, limit)
         .into_axum_router()
         .layer(axum::middleware::from_fn(large::unfold))
-        .layer(axum::middleware::from_fn(speak))
+        .layer(axum::middleware::from_fn_with_state(door.options.max_request_bytes, speak))
         .layer(axum::middleware::from_fn_with_state(door.clone(), leader::required));
-    let gateway = gateway::router(&Routes::from(services.clone()), limit, door.options.max_gateway_answer_bytes);
+    let gateway = gateway::router(&Routes::from(services.clone()), limit, &door.options);
     let counted = services.layer(axum::middleware::from_fn_with_state(door.clone(), calls::count));
     Routes::from(counted.merge(gateway).merge(pages(door)).fallback(nowhere))
 }
@@ -216,14 +216,14 @@ fn services(door: &Door, limit: usize) -> Routes {
 
 /// Speaks as etcd does where our gRPC library speaks otherwise: a client that does not compress its requests gets answers that
 /// are not compressed, and a message that is too long is refused in gRPC's own words.
-async fn speak(mut request: Request, next: Next) -> Response {
+async fn speak(State(max_request_bytes): State<usize>, mut request: Request, next: Next) -> Response {
     let encoding = request.headers().get(ENCODING);
     if encoding.is_none_or(|encoding| encoding == "identity") {
         request.headers_mut().remove(ACCEPTED_ENCODINGS);
     }
     let mut response = next.run(request).await;
     if let Some(status) = Status::from_header_map(response.headers())
-        && let Some(status) = too_long(&status)
+        && let Some(status) = too_long(&status, max_request_bytes)
     {
         // Digits and letters can stand in a header.
         let _ = status.add_header(response.headers_mut());

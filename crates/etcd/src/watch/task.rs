@@ -81,7 +81,7 @@ pub(crate) async fn serve_stream(
                     if unreadable.code() != Code::Cancelled {
                         Counts::add(&door.counts.watches_broken);
                     }
-                    return responses.end(too_long(&unreadable).unwrap_or(unreadable));
+                    return responses.end(too_long(&unreadable, door.options.max_request_bytes).unwrap_or(unreadable));
                 }
                 Rare::Tick => session.tick().await,
                 Rare::Accounts(changes) => {

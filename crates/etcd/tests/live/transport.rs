@@ -64,6 +64,27 @@ async fn plain_requests_are_answered_as_load_balancers_expect() {
 }
 
 #[tokio::test]
+async fn the_gateway_names_the_key_behind_a_request_that_is_too_large() {
+    let options = EtcdOptions { max_request_bytes: 1024, ..EtcdOptions::default() };
+    let live = Live::start_with(options, node::Limits::default()).await;
+    let address = live.url.strip_prefix("http://").unwrap();
+    // Only its last byte is too much, so the server reads all of it before it closes.
+    let endless = format!(r#"{{"key":"{}"#, "A".repeat(1_050_624 - 7));
+    let named = "etcdserver: request is too large: etcd.max_request_bytes = 1024 allows 1050624 bytes of JSON";
+    for (path, expected) in [("/v3/kv/put", 400), ("/v3/watch", 200), ("/v3/lease/keepalive", 200)] {
+        let (code, answer) = ask(address, "POST", path, &endless).await;
+        assert!(code == expected && answer.contains(named), "{path}: {code} {answer}");
+    }
+    // Smaller ones get the texts of etcd, and the key in a header.
+    for (length, text) in [(4000, r#""etcdserver: request is too large""#), (800_000, "message larger than max")] {
+        let (_, answer) = ask(address, "POST", "/v3/kv/put", &format!(r#"{{"key":"{}"}}"#, "A".repeat(length))).await;
+        let header = "grpc-metadata-conclave-limit: etcd.max_request_bytes = 1024\r\n";
+        assert!(answer.contains(text) && answer.contains(header), "{answer}");
+    }
+    live.stop().await;
+}
+
+#[tokio::test]
 async fn pages_for_probes_are_served_on_a_port_of_their_own_and_nothing_else() {
     let live = Live::start().await;
     let address = ports::free_address();

@@ -17,6 +17,7 @@ mod failover;
 mod flags;
 mod full_disk;
 mod kafka;
+mod large_values;
 mod live_import;
 mod manual;
 mod membership;

@@ -101,13 +101,18 @@ impl Splitter {
         }
         self.unread.drain(..read);
         self.looked_at -= read;
-        if self.unread.len() > self.max_bytes {
+        if self.is_overfull() {
             let (bytes, limit) = (self.unread.len(), self.max_bytes);
             return Err(Status::invalid_argument(format!(
                 "request too large: at least {bytes} bytes, the limit is {limit}"
             )));
         }
         Ok(values)
+    }
+
+    /// Whether the value that has begun is too long.
+    pub(super) fn is_overfull(&self) -> bool {
+        self.unread.len() > self.max_bytes
     }
 
     /// Whether the next byte closes the last open bracket. Which kind of bracket closes which is for the reader to say.

@@ -11,25 +11,31 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::Router;
-use axum::body::{Body, Bytes, to_bytes};
+use axum::body::{Body, Bytes};
 use axum::extract::State;
-use axum::http::{HeaderMap, Method, StatusCode, Uri, header};
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use prost_reflect::{DescriptorPool, MethodDescriptor};
-use tokio_stream::StreamExt;
+use tokio::sync::mpsc::{Sender, channel};
 use tokio_stream::wrappers::ReceiverStream;
+use tokio_stream::{Stream, StreamExt, once};
 use tonic::metadata::{AsciiMetadataKey, MetadataMap};
 use tonic::service::Routes;
-use tonic::{Code, Request, Status, Streaming};
+use tonic::{Code, Request, Status};
 
 use codec::Raw;
 use json::Splitter;
 use paths::{PATHS, PREFIXES};
 
+use crate::options::EtcdOptions;
+use crate::refusal::{LIMIT, naming_limit};
 use crate::wire::DESCRIPTIONS;
 
 /// Headers with this prefix become metadata of the call.
 const METADATA_PREFIX: &str = "grpc-metadata-";
+
+/// The header with the metadata that names the limit behind a refusal.
+const LIMIT_HEADER: &str = "grpc-metadata-conclave-limit";
 
 /// Bytes as base64 in JSON are a third larger; the rest is room for names and spaces.
 const JSON_GROWTH: usize = 2;
@@ -38,8 +44,8 @@ const JSON_GROWTH: usize = 2;
 const REQUESTS_AHEAD: usize = 16;
 
 /// Adds the gateway's paths to those of the gRPC services, which it calls.
-pub(super) fn router(services: &Routes, max_message_bytes: usize, max_answer_bytes: usize) -> Router {
-    let gateway = Arc::new(Gateway::new(services.clone(), max_message_bytes, max_answer_bytes));
+pub(super) fn router(services: &Routes, max_message_bytes: usize, options: &EtcdOptions) -> Router {
+    let gateway = Arc::new(Gateway::new(services.clone(), max_message_bytes, options));
     let router = PREFIXES
         .iter()
         .fold(Router::new(), |router, prefix| router.route(&format!("{prefix}/{{*path}}"), axum::routing::any(call)));
@@ -50,12 +56,13 @@ struct Gateway {
     services: Routes,
     /// By path behind the prefix.
     methods: BTreeMap<&'static str, MethodDescriptor>,
+    max_request_bytes: usize,
     max_body_bytes: usize,
     max_answer_bytes: usize,
 }
 
 impl Gateway {
-    fn new(services: Routes, max_message_bytes: usize, max_answer_bytes: usize) -> Gateway {
+    fn new(services: Routes, max_message_bytes: usize, options: &EtcdOptions) -> Gateway {
         let pool = DescriptorPool::decode(DESCRIPTIONS).expect("the descriptions were compiled with the program");
         let find = |name: &str| {
             let (service, method) = name.rsplit_once('.').expect("names in the table are qualified");
@@ -67,7 +74,8 @@ impl Gateway {
             services,
             methods: methods.collect(),
             max_body_bytes: max_message_bytes * JSON_GROWTH,
-            max_answer_bytes,
+            max_request_bytes: options.max_request_bytes,
+            max_answer_bytes: options.max_gateway_answer_bytes,
         }
     }
 }
@@ -107,41 +115,79 @@ fn behind_prefix(path: &str) -> &str {
 impl Gateway {
     /// One request; one response or a stream of them.
     async fn ask(&self, method: &MethodDescriptor, metadata: MetadataMap, body: Body) -> Result<Response, Status> {
-        let body =
-            to_bytes(body, self.max_body_bytes).await.map_err(|error| Status::invalid_argument(error.to_string()))?;
-        let message = json::read(method.input(), &body)?;
+        let message = json::read(method.input(), &self.read_body(body).await?)?;
         let mut request = Request::new(message);
         *request.metadata_mut() = metadata;
         let (mut client, path) = self.client(method).await?;
         if method.is_server_streaming() {
             let responses = client.server_streaming(request, path, Raw).await?;
-            return Ok(lines(method, responses.into_inner()));
+            return Ok(self.lines(method, responses.into_inner()));
         }
-        let response = client.unary(request, path, Raw).await.map_err(|status| self.name_limit(status))?.into_inner();
+        let response = client
+            .unary(request, path, Raw)
+            .await
+            .map_err(|status| name_limit(status, self.max_answer_bytes))?
+            .into_inner();
         let text = json::write(method.output(), response)?;
         Ok(([(header::CONTENT_TYPE, "application/json")], text).into_response())
     }
 
     /// A stream of requests and a stream of responses.
     async fn converse(&self, method: &MethodDescriptor, metadata: MetadataMap, body: Body) -> Result<Response, Status> {
-        let (sender, messages) = tokio::sync::mpsc::channel(REQUESTS_AHEAD);
-        tokio::spawn(read_requests(method.clone(), body, Splitter::new(self.max_body_bytes), sender));
+        let ((sender, messages), (refuse, refusals)) = (channel(REQUESTS_AHEAD), channel(2));
+        let (input, mut splitter, too_large) = (method.clone(), Splitter::new(self.max_body_bytes), self.too_large());
+        tokio::spawn(async move {
+            read_requests(&input, body, &mut splitter, &sender).await;
+            if splitter.is_overfull() {
+                // There is room for both, and a client that is gone needs neither.
+                let _ = (refuse.try_send(Some(Err(too_large))), refuse.try_send(None));
+            }
+        });
         let mut request = Request::new(ReceiverStream::new(messages));
         *request.metadata_mut() = metadata;
         let (mut client, path) = self.client(method).await?;
-        let responses = client.streaming(request, path, Raw).await?;
-        Ok(lines(method, responses.into_inner()))
+        let responses = client.streaming(request, path, Raw).await?.into_inner();
+        // Either of the two ends the answer, by `None`.
+        let both = responses.map(Some).chain(once(None)).merge(ReceiverStream::new(refusals));
+        Ok(self.lines(method, both.map_while(|response| response)))
     }
 
-    /// An answer that is too long is found to be by its first bytes, and refused in words that name no limit of ours.
-    fn name_limit(&self, status: Status) -> Status {
-        if !status.message().contains("decoded message length too large") {
-            return status;
+    async fn read_body(&self, body: Body) -> Result<Vec<u8>, Status> {
+        let (mut chunks, mut whole) = (body.into_data_stream(), Vec::new());
+        while let Some(chunk) = chunks.next().await {
+            let chunk = chunk.map_err(|error| Status::invalid_argument(error.to_string()))?;
+            if whole.len() + chunk.len() > self.max_body_bytes {
+                return Err(self.too_large());
+            }
+            whole.extend_from_slice(&chunk);
         }
-        Status::resource_exhausted(format!(
-            "etcdserver: response too large: etcd.max_gateway_answer_bytes = {} exceeded; request fewer keys, or use gRPC",
-            self.max_answer_bytes
-        ))
+        Ok(whole)
+    }
+
+    /// The refusal of a request with more text than the largest one needs.
+    fn too_large(&self) -> Status {
+        let (limit, text) = (self.max_request_bytes, self.max_body_bytes);
+        let status = Status::invalid_argument(format!(
+            "etcdserver: request is too large: etcd.max_request_bytes = {limit} allows {text} bytes of JSON; send less, or raise it"
+        ));
+        naming_limit(status, "etcd.max_request_bytes", limit as u64)
+    }
+
+    /// One line of JSON a response, and one for the error if there is one.
+    fn lines(
+        &self,
+        method: &MethodDescriptor,
+        responses: impl Stream<Item = Result<Bytes, Status>> + Send + 'static,
+    ) -> Response {
+        let (output, limit) = (method.output(), self.max_answer_bytes);
+        let lines = responses.map(move |response| {
+            let line = response.and_then(|message| json::write(output.clone(), message));
+            Ok::<_, std::convert::Infallible>(match line {
+                Ok(text) => format!("{{\"result\":{text}}}\n"),
+                Err(status) => stream_error(&name_limit(status, limit)).to_string() + "\n",
+            })
+        });
+        ([(header::CONTENT_TYPE, "application/json")], Body::from_stream(lines)).into_response()
     }
 
     async fn client(
@@ -158,12 +204,7 @@ impl Gateway {
 }
 
 /// Passes requests on as they come. A malformed one ends the asking; what was asked before is still answered.
-async fn read_requests(
-    method: MethodDescriptor,
-    body: Body,
-    mut splitter: Splitter,
-    messages: tokio::sync::mpsc::Sender<Bytes>,
-) {
+async fn read_requests(method: &MethodDescriptor, body: Body, splitter: &mut Splitter, messages: &Sender<Bytes>) {
     let mut chunks = body.into_data_stream();
     while let Some(Ok(chunk)) = chunks.next().await {
         let Ok(texts) = splitter.push(&chunk) else { return };
@@ -176,17 +217,15 @@ async fn read_requests(
     }
 }
 
-/// One line of JSON a response, and one for the error if there is one.
-fn lines(method: &MethodDescriptor, responses: Streaming<Bytes>) -> Response {
-    let output = method.output();
-    let lines = responses.map(move |response| {
-        let line = response.and_then(|message| json::write(output.clone(), message));
-        Ok::<_, std::convert::Infallible>(match line {
-            Ok(text) => format!("{{\"result\":{text}}}\n"),
-            Err(status) => stream_error(&status).to_string() + "\n",
-        })
-    });
-    ([(header::CONTENT_TYPE, "application/json")], Body::from_stream(lines)).into_response()
+/// An answer that is too long is found to be by its first bytes, and refused in words that name no limit of ours.
+fn name_limit(status: Status, limit: usize) -> Status {
+    if !status.message().contains("decoded message length too large") {
+        return status;
+    }
+    let status = Status::resource_exhausted(format!(
+        "etcdserver: response too large: etcd.max_gateway_answer_bytes = {limit} exceeded; request fewer keys, or use gRPC"
+    ));
+    naming_limit(status, "etcd.max_gateway_answer_bytes", limit as u64)
 }
 
 /// With the names of 3.6 (`code`) and those of before.
@@ -204,7 +243,11 @@ fn stream_error(status: &Status) -> serde_json::Value {
 fn error_response(status: &Status) -> Response {
     let (message, code) = (status.message(), i32::from(status.code()));
     let body = serde_json::json!({ "error": message, "code": code, "message": message }).to_string();
-    (http_status(status.code()), [(header::CONTENT_TYPE, "application/json")], body).into_response()
+    let mut response = (http_status(status.code()), [(header::CONTENT_TYPE, "application/json")], body).into_response();
+    if let Some(limit) = status.metadata().get(LIMIT).and_then(|limit| HeaderValue::from_bytes(limit.as_bytes()).ok()) {
+        response.headers_mut().insert(LIMIT_HEADER, limit);
+    }
+    response
 }
 
 /// How the public gateway spells gRPC codes.
@@ -248,7 +291,7 @@ mod tests {
 
     #[test]
     fn every_path_leads_to_a_method() {
-        let gateway = Gateway::new(Routes::default(), 1, 1);
+        let gateway = Gateway::new(Routes::default(), 1, &EtcdOptions::default());
         assert_eq!(gateway.methods.len(), PATHS.len(), "no path stands twice");
         assert!(gateway.methods["/watch"].is_client_streaming());
         assert!(gateway.methods["/maintenance/snapshot"].is_server_streaming());
