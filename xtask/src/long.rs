@@ -46,6 +46,7 @@ pub(crate) fn clickhouse(root: &Path) -> anyhow::Result<ExitCode> {
 /// `cargo xtask clients`: clients that take minutes to install, or that the tests have in another version.
 pub(crate) fn clients(root: &Path, names: &[OsString]) -> anyhow::Result<ExitCode> {
     let mut run_it = built(root, "clients")?;
+    run_it.env("CONCLAVE_NODE_ETCD", pinned::node_etcd(root)?);
     run_it.env("CONCLAVE_GO_CLIENTS", pinned::go_clients(root)?).env("CONCLAVE_KAZOO", pinned::kazoo(root)?);
     run_it.env("CONCLAVE_OLD_ZOOKEEPERS", pinned::old_zookeepers(root)?);
     run_it.env("CONCLAVE_JARS", pinned::jars(root)?).env("CONCLAVE_KAFKA", pinned::kafka(root)?);
@@ -63,6 +64,11 @@ pub(crate) fn rocketmq(root: &Path) -> anyhow::Result<ExitCode> {
 
 fn install_rocketmq(root: &Path) -> anyhow::Result<()> {
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(install::rocketmq(root))
+}
+
+/// `cargo xtask h2spec`: the conformance tests of HTTP/2 against the etcd port.
+pub(crate) fn h2spec(root: &Path) -> anyhow::Result<ExitCode> {
+    run(root, built(root, "h2spec")?.env("CONCLAVE_H2SPEC", pinned::h2spec(root)?))
 }
 
 /// `cargo xtask kubernetes`: the API server of Kubernetes and its controllers on three members.

@@ -88,6 +88,8 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
+    /// Test the HTTP/2 of the etcd port with h2spec, which is installed below `target/`
+    H2spec,
     /// Add the example protocol to a copy of this tree by two lines, and use it
     Example,
     /// Build what users install, below `target/package`
@@ -128,6 +130,7 @@ fn main() -> ExitCode {
         Command::Oracle { protocol, arguments } => long::trial(&root(), &format!("oracle_{protocol}"), &arguments),
         Command::Storm { protocol, arguments } => long::trial(&root(), &format!("storm_{protocol}"), &arguments),
         Command::Clients { arguments } => long::clients(&root(), &arguments),
+        Command::H2spec => long::h2spec(&root()),
         Command::Example => example::run(&root()),
         Command::Package(package) => package::run(&root(), &package),
         Command::Upgrade => long::upgrade(&root()),

@@ -1,5 +1,5 @@
 //! Real clients and servers of pinned versions, for `cargo xtask clients`, `cargo xtask kubernetes` and the oracles: Go
-//! modules, jars, Python environments, and Kubernetes from conda-forge. All of it lies below `target/clients`.
+//! modules, jars, Python environments, npm packages, and programs from conda-forge. All of it lies below `target/clients`.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -76,6 +76,20 @@ const ROCKETMQ: [(&str, Jar); 3] = [
 const LIBRDKAFKA: &str = "confluent-kafka==2.16.1";
 
 const KUBERNETES: [&str; 2] = ["kubernetes-server=1.34.3", "kubernetes-client=1.34.3"];
+
+/// h2spec has no `go.mod`, so the modules that it is built from are pinned here.
+const H2SPEC: [&str; 4] = [
+    "github.com/summerwind/h2spec v2.2.1+incompatible",
+    "github.com/fatih/color v1.19.0",
+    "github.com/spf13/cobra v1.10.2",
+    "golang.org/x/net v0.65.0",
+];
+
+const NODE: &str = "nodejs=20.20.2";
+
+/// Node's client of etcd on the oldest gRPC that is supported, and the linter of our script.
+const NODE_PACKAGES: [&str; 5] =
+    ["etcd3@1.1.2", "@grpc/grpc-js@1.12.6", "@grpc/proto-loader@0.7.15", "eslint@9.39.1", "@eslint/js@9.39.1"];
 
 fn folder(root: &Path) -> PathBuf {
     root.join("target/clients")
@@ -193,17 +207,67 @@ pub(crate) fn project(wanted: &[Jar]) -> String {
 
 /// The folder with kube-apiserver, kube-controller-manager and kubectl.
 pub(crate) fn kubernetes(root: &Path) -> anyhow::Result<PathBuf> {
-    let folder = folder(root).join("kubernetes");
-    let mark = Mark { file: folder.join("installed"), content: KUBERNETES.join(" ") };
+    conda(&folder(root).join("kubernetes"), &KUBERNETES)
+}
+
+/// The folder with the programs of these packages of conda-forge.
+fn conda(folder: &Path, packages: &[&str]) -> anyhow::Result<PathBuf> {
+    let mark = Mark { file: folder.join("installed"), content: packages.join(" ") };
     if !mark.stands() {
-        say(&format!("  installing {} from conda-forge with micromamba", KUBERNETES.join(" and ")));
+        say(&format!("  installing {} from conda-forge with micromamba", packages.join(" and ")));
         let mut install = Command::new("micromamba");
         install.env("MAMBA_ROOT_PREFIX", folder.with_extension("cache"));
-        install.args(["create", "-q", "-y", "-c", "conda-forge", "-p"]).arg(&folder);
-        must_succeed(install.args(KUBERNETES))?;
+        install.args(["create", "-q", "-y", "-c", "conda-forge", "-p"]).arg(folder);
+        must_succeed(install.args(packages))?;
         mark.set()?;
     }
     Ok(folder.join("bin"))
+}
+
+/// The folder with Node.js (in `node`), its client of etcd, and our script, which is linted.
+pub(crate) fn node_etcd(root: &Path) -> anyhow::Result<PathBuf> {
+    let folder = folder(root).join("node-etcd");
+    let programs = conda(&folder.join("node"), &[NODE])?;
+    let path = format!("{}:{}", programs.display(), std::env::var("PATH")?);
+    let in_folder = |program: PathBuf, arguments: &[&str]| {
+        must_succeed(Command::new(program).args(arguments).env("PATH", &path).current_dir(&folder))
+    };
+    let mark = Mark { file: folder.join("installed"), content: NODE_PACKAGES.join(" ") };
+    if !mark.stands() {
+        say(&format!("  installing {} with npm", mark.content));
+        std::fs::write(folder.join("package.json"), "{}")?;
+        let install = ["install", "--save-exact", "--ignore-scripts", "--no-audit", "--no-fund"];
+        in_folder(programs.join("npm"), &[&install[..], &NODE_PACKAGES].concat())?;
+        mark.set()?;
+    }
+    for file in ["many_calls.mjs", "eslint.config.mjs"] {
+        std::fs::copy(root.join("crates/trials/scripts/node").join(file), folder.join(file))?;
+    }
+    in_folder(folder.join("node_modules/.bin/eslint"), &["--max-warnings", "0", "many_calls.mjs"])?;
+    Ok(folder)
+}
+
+/// The program h2spec.
+pub(crate) fn h2spec(root: &Path) -> anyhow::Result<PathBuf> {
+    let folder = folder(root);
+    let scratch = folder.join("h2spec");
+    let mark = Mark { file: scratch.join("built"), content: H2SPEC.join("\n") };
+    if !mark.stands() {
+        say(&format!("  building {}", H2SPEC[0]));
+        std::fs::create_dir_all(&scratch).with_context(|| format!("{} cannot be made", scratch.display()))?;
+        std::fs::write(
+            scratch.join("go.mod"),
+            format!("module scratch\n\ngo 1.21\n\nrequire (\n{}\n)\n", mark.content),
+        )?;
+        let mut build = Command::new("go");
+        build
+            .args(["build", "-mod=mod", "-modcacherw", "github.com/summerwind/h2spec/cmd/h2spec"])
+            .current_dir(&scratch);
+        build.env("GOMODCACHE", folder.join("modules")).env("GOCACHE", folder.join("cache"));
+        must_succeed(build.env("CGO_ENABLED", "0"))?;
+        mark.set()?;
+    }
+    Ok(scratch.join("h2spec"))
 }
 
 /// The Python interpreters with each version of kazoo, separated by colons.

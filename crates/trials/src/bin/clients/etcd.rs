@@ -1,4 +1,4 @@
-//! etcd's own clients: watches that insist on a leader while leaders are killed, and etcdctl with authentication on.
+//! Clients of etcd: watches that insist on a leader while leaders are killed, etcdctl with authentication on, and an old gRPC of Node.js.
 
 use std::path::Path;
 use std::process::Command;
@@ -6,9 +6,9 @@ use std::process::Command;
 use anyhow::ensure;
 use conclave_trials::clients::etcdctl_at;
 use conclave_trials::ensemble::Ensemble;
-use conclave_trials::process::Process;
+use conclave_trials::process::{Printed, Process, run};
 
-use crate::go_client;
+use crate::{go_client, told};
 
 /// Clients, each with one watch: so many that some of them reconnect before the others have elected.
 const CLIENTS: &str = "30";
@@ -57,5 +57,16 @@ pub(crate) fn administration_by_a_user(program: &Path) -> anyhow::Result<()> {
     by_root(&["alarm", "list"])?;
     by_root(&["defrag"])?;
     by_root(&["auth", "disable"])?;
+    ensemble.stop()
+}
+
+/// Node's `etcd3` on a gRPC that ends a request only while it has a window: many puts at once, then gets, a watch and a lease.
+pub(crate) fn many_calls_from_node() -> anyhow::Result<()> {
+    let ensemble = Ensemble::start(3)?;
+    let folder = told("CONCLAVE_NODE_ETCD")?;
+    let mut node = Command::new(Path::new(&folder).join("node/bin/node"));
+    node.arg("many_calls.mjs").arg(&ensemble.members()[0].etcd).current_dir(folder);
+    let Printed { success, output, errors, .. } = run(&mut node, "")?;
+    ensure!(success && output == "puts\ngets\nwatch\nlease\n", "many_calls.mjs:\n{output}{errors}");
     ensemble.stop()
 }

@@ -19,12 +19,13 @@ use conclave_trials::zookeeper::live::{Finish, take_over};
 /// A name on the command line, and what it runs.
 type Trial = (&'static str, fn() -> anyhow::Result<()>);
 
-const TRIALS: [Trial; 20] = [
+const TRIALS: [Trial; 21] = [
     ("watches-3.5.0", || etcd::watches_over_killed_leaders("watchers-3.5.0")),
     ("watches-3.6", || etcd::watches_over_killed_leaders("watchers-3.6")),
     ("etcdctl-3.4", || etcd::administration_by_a_user(&PathBuf::from("etcdctl"))),
     ("etcdctl-3.5", || etcd::administration_by_a_user(&go_client("etcdctl-3.5")?)),
     ("etcdctl-3.6", || etcd::administration_by_a_user(&go_client("etcdctl-3.6")?)),
+    ("grpc-js-1.12", etcd::many_calls_from_node),
     ("kazoo-oldest", || zookeeper::limits(0)),
     ("kazoo-newest", || zookeeper::limits(1)),
     ("curator", zookeeper::mapped_ports),
