@@ -36,6 +36,8 @@ pub(super) struct Blocks {
     /// Where the snapshot stands.
     pub(super) meta: SnapshotMeta,
     at: u64,
+    /// Where the last block ends whose header was read.
+    block_end: u64,
     block: Vec<u8>,
 }
 
@@ -54,6 +56,10 @@ impl Blocks {
         end: u64,
     ) -> io::Result<Option<(u64, &[u8])>> {
         let at = self.at;
+        if end < self.block_end {
+            // Otherwise each piece of a long block would have all before it read again.
+            return Err(of_kind(at, &io::ErrorKind::UnexpectedEof.into()));
+        }
         self.follow(&mut Rest { storage, file, at, end })
     }
 
@@ -82,7 +88,7 @@ impl Blocks {
         let mut reader = Reader::new(rest.into());
         let meta = reader.snapshot_meta().and_then(|meta| reader.end(meta));
         let meta = meta.ok_or_else(|| unknown("its head is whole, and says what this version does not know"))?;
-        Ok(Blocks { meta, at: (FIXED_BYTES + length + CHECKSUM_BYTES) as u64, block: Vec::new() })
+        Ok(Blocks { meta, at: (FIXED_BYTES + length + CHECKSUM_BYTES) as u64, block_end: 0, block: Vec::new() })
     }
 
     /// The next block of the stream.
@@ -95,6 +101,7 @@ impl Blocks {
         source.read_exact(&mut self.block[1..]).map_err(|problem| of_kind(begin, &problem))?;
         let header = self.block.first_chunk().expect("it was just given this length");
         let bytes = block_bytes(header).map_err(|problem| at(begin, &problem))?;
+        self.block_end = begin + bytes as u64;
         self.block.resize(bytes, 0);
         source.read_exact(&mut self.block[HEADER_BYTES..]).map_err(|problem| of_kind(begin, &problem))?;
         self.at += bytes as u64;

@@ -320,6 +320,25 @@ fn carry(
 }
 
 #[test]
+fn a_long_block_is_not_read_before_all_of_it_is_there() {
+    let mut long = order(10, 0);
+    let mut transaction = long.state.begin(1);
+    transaction.put(TABLE, b"key", &vec![1; 100_000], LeaseId::NONE);
+    transaction.finish();
+    let mut sender = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
+    sender.save(&long).expect("saves");
+    let storage = MemoryStorage::default();
+    let mut receiver = Snapshots::open(storage.clone(), specs()).expect("opens");
+    // Any read between these two pieces would end the transfer.
+    let (target, length, _) = carry(&mut sender, &mut receiver, |piece, _, _| match piece {
+        10 => storage.fail_next(Operation::Read, io::ErrorKind::Other),
+        90 => storage.fail_nothing(),
+        _ => {}
+    });
+    assert_eq!(receiver.finish_receiving(target, length).expect("it is whole").1.hash(), long.state.hash());
+}
+
+#[test]
 fn a_snapshot_whose_connection_breaks_again_and_again_is_kept_as_it_was_sent() {
     let mut sender = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
     sender.save(&order(10, 10_000)).expect("saves");
