@@ -102,6 +102,9 @@ const WINDOW_BYTES: usize = 8 << 20;
 /// What one message between members may carry: 64 MiB, but for what stands around it.
 const MESSAGE_BYTES: usize = 63 << 20;
 
+/// The largest write that fits into a row in every protocol.
+const WRITE_BYTES: usize = 61 << 20;
+
 /// More members than this make every write wait for more disks than they add safety.
 const MEMBERS_MOST: usize = 9;
 
@@ -185,6 +188,8 @@ fn refused_all_the_same(configuration: &Configuration) -> Vec<String> {
                 "{key} = {bytes} exceeds limits.request_bytes = {}, which applies",
                 limits.request_bytes
             ));
+        } else if let Some((key, bytes)) = largest.filter(|(_, bytes)| *bytes > WRITE_BYTES) {
+            found.push(format!("{key} = {bytes} exceeds {WRITE_BYTES}: larger writes can be refused"));
         }
     }
     if limits.queue_bytes < limits.request_bytes {

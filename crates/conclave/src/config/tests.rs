@@ -198,6 +198,9 @@ fn requests_that_another_limit_refuses_are_warned_of() {
     assert_eq!(warnings(more), [warning]);
     let warning = "limits.request_bytes = 2097152 exceeds limits.queue_bytes = 1048576, which applies";
     assert_eq!(warnings("[limits]\nqueue_bytes = \"1MiB\""), [warning]);
+    let most = "[zookeeper]\npacket_limit = \"62MiB\"\n[limits]\nrequest_bytes = \"62MiB\"\nchange_bytes = \"62MiB\"\n\
+                segment_bytes = \"1GiB\"\npeer_queue_bytes = \"1GiB\"";
+    assert_eq!(warnings(most), ["zookeeper.packet_limit = 65011712 exceeds 63963136: larger writes can be refused"]);
 }
 
 #[test]

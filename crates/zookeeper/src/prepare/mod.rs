@@ -31,8 +31,8 @@ use crate::wire::{
 /// This protocol's number, the owner of its leases.
 pub const PROTOCOL: ProtocolId = ProtocolId(2);
 
-/// The largest record that is decided, whatever the packet limit: what comes of it must fit into one row of a table.
-const BODY_BYTES_MAX: usize = state::MAX_ROW_BYTES / 2;
+/// What a row may hold beyond the record that it comes of, generously: a node's numbers, or an access list of 1 MiB.
+const ROW_GROWTH_BYTES: usize = 2 << 20;
 
 /// The ZooKeeper protocol's decisions, to be given to the member.
 #[derive(Clone, Debug, Default)]
@@ -95,7 +95,7 @@ impl ZooKeeper {
             }
             Request::Operate { hold, opcode, identities, body } => {
                 session::check_hold(Tree(transaction.state()), hold)?;
-                if body.len() > BODY_BYTES_MAX {
+                if body.len() + ROW_GROWTH_BYTES > transaction.state().max_row_bytes() {
                     return Err(Code::BadArguments);
                 }
                 let opcode = OpCode::from_number(opcode).ok_or(Code::Unimplemented)?;

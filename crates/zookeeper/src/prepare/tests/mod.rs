@@ -3,6 +3,7 @@
 mod bench;
 mod golden;
 mod keeper;
+mod large;
 mod quotas;
 mod random;
 mod sessions;
