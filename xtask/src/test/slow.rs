@@ -12,6 +12,7 @@ const SLOW: &[(&str, &str)] = &[
     ("conclave_kafka", "testing::replication::"),
     ("conclave_zookeeper", "moving::follow::"),
     ("trials", "backups::a_backup_comes"),
+    ("trials", "large_values::"),
     ("trials", "live_import::"),
     ("trials", "secure_cluster::"),
     ("trials", "storm::"),
@@ -45,7 +46,7 @@ mod tests {
         let both = |program| [Selection::Ordinary, Selection::Slow].map(|selection| selection.arguments(program));
         assert_eq!(both("healing"), [Some(vec![]), None]);
         assert_eq!(both("drill"), [None, Some(vec![""])]);
-        let slow = ["backups::a_backup_comes", "live_import::", "secure_cluster::", "storm::"];
+        let slow = ["backups::a_backup_comes", "large_values::", "live_import::", "secure_cluster::", "storm::"];
         let skipped = slow.iter().flat_map(|tests| ["--skip", tests]).collect();
         assert_eq!(both("trials"), [Some(skipped), Some(slow.to_vec())]);
     }
