@@ -52,11 +52,11 @@ const TRIALS: &[Trial] = &[
 fn main() -> anyhow::Result<ExitCode> {
     let wanted: Vec<String> = std::env::args().skip(1).collect();
     for name in &wanted {
-        let names = TRIALS.map(|(name, _)| name);
+        let names: Vec<_> = TRIALS.iter().map(|(name, _)| *name).collect();
         ensure!(names.contains(&name.as_str()), "{name} is unknown; there are: {}", names.join(", "));
     }
     let mut failed = 0;
-    for (name, trial) in TRIALS {
+    for &(name, trial) in TRIALS {
         if !wanted.is_empty() && !wanted.iter().any(|wanted| wanted == name) {
             continue;
         }
