@@ -57,7 +57,7 @@ pub(super) fn read(words: &[String]) -> Result<Vec<(String, SourceSetting)>, Str
     Ok(found)
 }
 
-/// The words of a line. A value ends only where the next flag begins, so it may contain blanks.
+/// The words of a line. A value may contain blanks if its flag is the only one, or if it stands in quotes.
 fn split(line: &str) -> Vec<String> {
     let line = plain_signs(line).replace("\\\r\n", " ").replace("\\\n", " ");
     let mut flags: Vec<String> = Vec::new();
@@ -68,6 +68,8 @@ fn split(line: &str) -> Vec<String> {
         }
     }
     let words = flags.iter().flat_map(|flag| match flag.trim().split_once(char::is_whitespace) {
+        // What follows a value may stand for further flags, as `$TLS_FLAGS` does.
+        _ if flags.len() > 1 && !flag.trim().ends_with(['"', '\'']) => flag.split_whitespace().collect(),
         Some((name, value)) if !name.contains('=') => vec![name, value],
         _ => vec![flag.as_str()],
     });
@@ -78,7 +80,7 @@ fn begins_flag(word: &str) -> bool {
     let name = word.trim().trim_matches(['"', '\'']).split('=').next().unwrap_or_default();
     let is_name = |name: &str| {
         name.starts_with(|sign: char| sign.is_ascii_alphabetic())
-            && name.chars().all(|sign| sign.is_ascii_alphanumeric() || sign == '-')
+            && name.chars().all(|sign| sign.is_ascii_alphanumeric() || ['-', '_'].contains(&sign))
     };
     name.strip_prefix(['-', '\u{2013}', '\u{2014}']).is_some_and(|name| is_name(name.strip_prefix('-').unwrap_or(name)))
 }
@@ -122,6 +124,15 @@ mod tests {
         let file = "my  files - old/etcd.conf.yml";
         for line in [format!("--config-file={file}"), format!("--config-file \"{file}\" --name a")] {
             assert_eq!(check(&[&line]).unwrap()[0], ("config-file".to_owned(), file.to_owned()), "{line}");
+        }
+    }
+
+    #[test]
+    fn a_value_in_a_line_of_flags_does_not_take_the_words_behind_it() {
+        assert_eq!(check(&["--name a --client_cert_auth"]).unwrap()[1].0, "client_cert_auth");
+        for word in ["$TLS_FLAGS", "#", ">log"] {
+            let refused = check(&[&format!("--name a --data-dir=/d {word}")]).unwrap_err();
+            assert!(refused.contains(word) && refused.contains("is not a flag"), "{refused}");
         }
     }
 
