@@ -8,8 +8,8 @@ use anyhow::{Context as _, Error, bail, ensure};
 use clap::{ArgMatches, FromArgMatches as _};
 use hyper::body::Bytes;
 use node::Encryption;
-use server::live::{self, Target};
-use server::{FollowData, Work};
+use server::live::{self, Batch, Placer, Stage, Target};
+use server::{FollowData, FrontEnd, Work};
 
 use crate::admin::ImportLine;
 use crate::ask::{ask, exchange};
@@ -55,17 +55,45 @@ pub(crate) async fn open(arguments: &OpenArguments) -> anyhow::Result<()> {
     let name = &arguments.protocol;
     let front_end = FRONT_ENDS.iter().find(|front_end| front_end.name() == name);
     let front_end = front_end.with_context(|| format!("unknown protocol {name}"))?;
-    let reached = reach(&arguments.cluster).await?;
+    let reached = Arc::new(reach(&arguments.cluster).await?);
+    let checked = if arguments.new_history {
+        Some("warning: --new-history: the last writes that the source acknowledged may be missing".to_owned())
+    } else {
+        check_source(*front_end, &reached).await?
+    };
     let has_copied_all = |position: &[u8]| front_end.has_copied_all(position);
-    let opened = live::open(&reached, late::number(*front_end), arguments.new_history, has_copied_all);
+    let opened = live::open(&*reached, late::number(*front_end), arguments.new_history, has_copied_all);
     let revision = opened.await.map_err(Error::msg)?;
     screen::print_line(&format!(
         "{name} clients are served from revision {revision} on. Each member opens its port as soon as the address is free"
     ));
-    if arguments.new_history {
-        screen::print_line("warning: --new-history: the last writes that the source acknowledged may be missing");
+    if let Some(line) = checked {
+        screen::print_line(&line);
     }
     Ok(())
+}
+
+/// Refuses a finished import whose source went on. Otherwise returns a line that says how far its data reach.
+async fn check_source(front_end: &dyn FrontEnd, reached: &Arc<Reached>) -> anyhow::Result<Option<String>> {
+    let protocol = late::number(front_end);
+    let standing = live::look(&**reached, protocol).await.map_err(Error::msg)?;
+    let Some(finished) = standing.filter(|standing| standing.stage == Stage::Equal) else { return Ok(None) };
+    let why = match front_end.check_source(&finished).await {
+        Ok(line) => return Ok(Some(line)),
+        Err(why) => {
+            format!("{why}. Nothing was opened: run `conclave import follow {} --finish` again", front_end.name())
+        }
+    };
+    // The members note it, because a source that is stopped later cannot tell it again.
+    let noted = async {
+        let mut placer = Placer::begin(reached.clone(), protocol).await?;
+        if placer.standing() == Some(&finished) {
+            placer.place(&Batch::new(protocol), finished.revision, &finished.position, false).await?;
+        }
+        Ok::<(), String>(())
+    };
+    noted.await.map_err(Error::msg).with_context(|| why.clone())?;
+    bail!(why)
 }
 
 /// Refuses to copy to members that would serve a part of the data.

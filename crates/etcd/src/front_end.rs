@@ -75,6 +75,10 @@ impl FrontEnd for EtcdFrontEnd {
         moving::has_copied_all(position)
     }
 
+    fn check_source<'a>(&'a self, finished: &'a server::live::Standing) -> Work<'a, Result<String, String>> {
+        Box::pin(moving::check_source(finished))
+    }
+
     fn is_original_data(&self, head: &[u8]) -> bool {
         moving::is_database(head)
     }

@@ -77,6 +77,12 @@ pub trait FrontEnd: Send + Sync {
         true
     }
 
+    /// Asks the source of a finished live import whether it went on. Returns a line that says how far the data reach, and what
+    /// was checked. The error says why the source may have newer writes.
+    fn check_source<'a>(&'a self, _finished: &'a crate::live::Standing) -> Work<'a, Result<String, String>> {
+        Box::pin(std::future::ready(Ok("note: writes that the source took after --finish are missing".to_owned())))
+    }
+
     /// Whether a file with these first bytes holds data of the original, which `conclave import NAME` converts.
     fn is_original_data(&self, _head: &[u8]) -> bool {
         false

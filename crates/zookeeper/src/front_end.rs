@@ -123,6 +123,10 @@ impl FrontEnd for ZooKeeperFrontEnd {
         ]
     }
 
+    fn check_source<'a>(&'a self, finished: &'a server::live::Standing) -> Work<'a, Result<String, String>> {
+        Box::pin(moving::check_source(finished))
+    }
+
     fn is_original_data(&self, head: &[u8]) -> bool {
         // A snapshot, or a transaction log.
         head.starts_with(b"ZKSN") || head.starts_with(b"ZKLG")

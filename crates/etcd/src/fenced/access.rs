@@ -55,6 +55,16 @@ pub(crate) struct Member {
 }
 
 impl Access {
+    /// The way to one endpoint, with nothing else stated.
+    pub(crate) fn to(endpoint: &str) -> Access {
+        Access { endpoints: vec![endpoint.to_owned()], ..Access::default() }
+    }
+
+    /// The endpoints, each with its scheme.
+    pub(crate) fn urls(&self) -> Vec<String> {
+        self.endpoints.iter().map(|endpoint| url(endpoint, self.cacert.is_some())).collect()
+    }
+
     /// What the command line leaves open is taken from etcdctl's variables.
     pub(crate) fn or_variables(mut self, variable: impl Fn(&str) -> Option<String>) -> Access {
         if self.endpoints.is_empty() {

@@ -73,17 +73,26 @@ pub async fn open(
     new_history: bool,
     has_copied_all: impl FnOnce(&[u8]) -> bool,
 ) -> Result<u64, String> {
-    let ask = async |task| {
-        let answer = target.order(Order { protocol, task }.encode()).await?;
-        match Reply::read(&answer).ok_or(order::UNREADABLE)? {
-            Reply::Standing(standing) => Ok(standing),
-            Reply::Refused(why) => Err(why),
-            _ => Err(order::UNREADABLE.to_owned()),
-        }
-    };
-    let following = ask(Task::Look).await?.filter(|standing| standing.stage == Stage::Following);
+    let following = look(target, protocol).await?.filter(|standing| standing.stage == Stage::Following);
     if following.is_some_and(|standing| !has_copied_all(&standing.position)) {
         return Err(decide::INCOMPLETE.to_owned());
     }
-    Ok(ask(Task::Open { new_history }).await?.ok_or(order::UNREADABLE)?.revision)
+    Ok(ask(target, protocol, Task::Open { new_history }).await?.ok_or(order::UNREADABLE)?.revision)
+}
+
+/// How far the import is, as the leader tells it. `None`: there was none.
+///
+/// # Errors
+/// The members do not answer, or cannot import.
+pub async fn look(target: &dyn Target, protocol: ProtocolId) -> Result<Option<Standing>, String> {
+    ask(target, protocol, Task::Look).await
+}
+
+async fn ask(target: &dyn Target, protocol: ProtocolId, task: Task<'_>) -> Result<Option<Standing>, String> {
+    let answer = target.order(Order { protocol, task }.encode()).await?;
+    match Reply::read(&answer).ok_or(order::UNREADABLE)? {
+        Reply::Standing(standing) => Ok(standing),
+        Reply::Refused(why) => Err(why),
+        _ => Err(order::UNREADABLE.to_owned()),
+    }
 }

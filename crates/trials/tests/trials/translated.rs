@@ -78,10 +78,21 @@ fn a_live_move_on_the_same_machines_works_from_the_translated_files() {
     let errors = refused(&["export", "etcd", text(&early), "--output", text(&exported)]);
     assert!(errors.contains("has only a part of the data"), "{errors}");
 
+    // The operator goes back to etcd, and later forgets that.
+    let open = [&["import", "open", "etcd"], &own[..]].concat();
+    etcdctl(&old.address, &["alarm", "disarm"], "").unwrap();
+    assert!(refused(&open).contains("takes writes again"));
+    well(&follow);
+    etcdctl(&old.address, &["alarm", "disarm"], "").unwrap();
+    etcdctl(&old.address, &["put", "key", "newer"], "").unwrap();
+    assert!(refused(&open).contains("is at revision 3, and the copy at 2"));
+    assert!(refused(&open).contains("the last changes of the source may be missing"), "the members noted it");
+    well(&follow);
+
     drop(old);
-    well(&[&["import", "open", "etcd"], &own[..]].concat());
+    assert!(well(&open).contains("at etcd's revision 3. etcd is stopped or did not answer"));
     admin::ask_until(&admins[0], "the old address", |_| TcpStream::connect(&clients[0]).is_ok()).unwrap();
-    assert_eq!(etcdctl(&clients[0], &["get", "key"], "").unwrap(), "key\nvalue\n");
+    assert_eq!(etcdctl(&clients[0], &["get", "key"], "").unwrap(), "key\nnewer\n");
 }
 
 #[test]

@@ -10,5 +10,5 @@ mod rows;
 mod tests;
 
 pub(crate) use export::export;
-pub(crate) use follow::follow;
+pub(crate) use follow::{check_source, follow};
 pub(crate) use import::import;

@@ -87,7 +87,7 @@ impl Follower {
         Ok(format!(
             "equal at revision {}: keys {}, leases {leases}\n\
              Stop etcd and run `conclave import open etcd`. To go back to etcd instead, run `etcdctl alarm disarm`. \
-             After that, `import open` loses etcd's newer writes unless --finish runs again\n",
+             After that, a switch needs --finish again\n",
             head.revision, head.keys
         ))
     }

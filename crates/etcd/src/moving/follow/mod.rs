@@ -10,11 +10,13 @@
 //! | [`rows`] | keys and leases as rows, in orders that are not too large |
 //! | [`accounts`] | users and roles |
 //! | [`finish`] | the comparison, and the last changes |
+//! | [`recheck`] | whether etcd went on after that |
 //! | [`progress`] | the lines that show progress and lag |
 
 mod accounts;
 mod finish;
 mod progress;
+mod recheck;
 mod rows;
 mod source;
 
@@ -29,9 +31,11 @@ use server::live::{Batch, Placer, Stage, Target};
 use tokio::time::{interval, sleep, timeout};
 
 use self::progress::Progress;
+pub(crate) use self::recheck::check_source;
 use self::rows::{Page, Step};
 use self::source::{Accounts, Source, SourceError, Watch};
 use crate::fenced::access::Access;
+use crate::fenced::variable;
 use crate::table::PROTOCOL;
 use crate::wire::mvccpb::Event;
 
@@ -65,6 +69,9 @@ struct Position {
     /// Only keys before this one are copied. `None`: all are.
     #[prost(bytes = "vec", optional, tag = "3")]
     copied: Option<Vec<u8>>,
+    /// The URLs at which the last follower asked etcd.
+    #[prost(string, repeated, tag = "4")]
+    endpoints: Vec<String>,
 }
 
 /// Whether the copy has reached the last key at this position.
@@ -95,10 +102,11 @@ async fn run(arguments: &FollowArguments, target: Arc<dyn Target>) -> anyhow::Re
     // An address that is wrong is told at once; later, a silent one may come back.
     let mut source = Source::reach(&arguments.access).await?;
     let position = match placer.standing() {
-        None => Position { cluster: source.head().await?.cluster, revision: 0, copied: Some(Vec::new()) },
+        None => Position { cluster: source.head().await?.cluster, copied: Some(Vec::new()), ..Position::default() },
         Some(standing) if standing.stage == Stage::Open => bail!("the import is over: etcd clients are served"),
         Some(standing) => Position::decode(&standing.position[..]).context("cannot read how far the import is")?,
     };
+    let position = Position { endpoints: arguments.access.clone().or_variables(variable).urls(), ..position };
     let (leases, progress) = (HashMap::new(), Progress::begin());
     let mut follower = Follower { placer, position, leases, accounts: None, page_keys: rows::FIRST_PAGE, progress };
     loop {
@@ -233,7 +241,8 @@ mod tests {
 
     #[test]
     fn a_copy_is_incomplete_until_its_last_page() {
-        let at = |copied: Option<&[u8]>| Position { cluster: 1, revision: 9, copied: copied.map(<[u8]>::to_vec) };
+        let at =
+            |copied: Option<&[u8]>| Position { revision: 9, copied: copied.map(<[u8]>::to_vec), ..Position::default() };
         let is_whole = |copied| FRONT_END.has_copied_all(&at(copied).encode_to_vec());
         assert_eq!([Some(&b""[..]), Some(b"key"), None].map(is_whole), [false, false, true]);
     }

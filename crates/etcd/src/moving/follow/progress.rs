@@ -56,7 +56,7 @@ mod tests {
 
     #[test]
     fn a_line_has_position_lag_and_rates() {
-        let mut position = Position { cluster: 1, revision: 90, copied: Some(Vec::new()) };
+        let mut position = Position { revision: 90, copied: Some(Vec::new()), ..Position::default() };
         let mut progress = Progress::begin();
         progress.head = Head { cluster: 1, revision: 100, keys: 5000 };
         (progress.keys, progress.changes, progress.bytes) = (4000, 20, 8 * MIB);

@@ -23,8 +23,8 @@ use crate::wire::etcdserverpb::watch_client::WatchClient;
 use crate::wire::etcdserverpb::watch_request::RequestUnion;
 use crate::wire::etcdserverpb::{
     AlarmRequest, AlarmType, AuthRoleListRequest, AuthStatusRequest, AuthUserListRequest, LeaseLeasesRequest,
-    LeaseTimeToLiveRequest, RangeRequest, RangeResponse, SnapshotRequest, WatchCreateRequest, WatchRequest,
-    WatchResponse,
+    LeaseTimeToLiveRequest, RangeRequest, RangeResponse, SnapshotRequest, StatusRequest, WatchCreateRequest,
+    WatchRequest, WatchResponse,
 };
 use crate::wire::mvccpb::{Event, KeyValue};
 
@@ -74,6 +74,14 @@ pub(super) struct Head {
     pub(super) keys: u64,
 }
 
+/// What one member says of itself. It needs no quorum for that.
+pub(super) struct MemberStatus {
+    pub(super) cluster: u64,
+    pub(super) revision: u64,
+    /// Whether it has the alarm of [`Source::freeze`].
+    pub(super) is_frozen: bool,
+}
+
 /// What tells that users or roles changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Accounts {
@@ -117,6 +125,13 @@ impl Source {
         let RangeResponse { header, count, .. } = self.range(all).await?;
         let header = header.unwrap_or_default();
         Ok(Head { cluster: header.cluster_id, revision: header.revision.unsigned_abs(), keys: count.unsigned_abs() })
+    }
+
+    pub(super) async fn status(&self) -> Asked<MemberStatus> {
+        let status = client!(MaintenanceClient, self).status(self.0.request(StatusRequest {})).await?.into_inner();
+        let header = status.header.unwrap_or_default();
+        let is_frozen = status.errors.iter().any(|error| error.contains("CORRUPT"));
+        Ok(MemberStatus { cluster: header.cluster_id, revision: header.revision.unsigned_abs(), is_frozen })
     }
 
     /// The keys from this one on as they were at a revision, at most so many; and whether there are more.

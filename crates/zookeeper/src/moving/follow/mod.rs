@@ -10,10 +10,12 @@
 //! |---|---|
 //! | [`source`] | the connection to the leader, and whether the servers are stopped |
 //! | [`mirror`] | the tree as rows: all of them in parts, or those that changed |
+//! | [`recheck`] | whether the servers were started again after the end |
 //! | [`progress`] | the lines that show progress and lag |
 
 mod mirror;
 mod progress;
+mod recheck;
 mod source;
 #[cfg(test)]
 mod tests;
@@ -29,6 +31,7 @@ use zkdata::{Proof, Replay, ServerFolder};
 
 use self::mirror::{Cursor, Mirror};
 use self::progress::Progress;
+pub(crate) use self::recheck::check_source;
 use self::source::{Event, QuorumServer};
 use crate::prepare::PROTOCOL;
 
@@ -76,6 +79,8 @@ struct Follower {
     pass: Option<Pass>,
     /// With `--finish`: the folder of the server that stops last.
     folder: Option<ServerFolder>,
+    /// The position at the end, which tells where the servers were.
+    last_position: Vec<u8>,
     progress: Progress,
 }
 
@@ -86,8 +91,11 @@ pub(crate) fn follow(arguments: FollowArguments, target: Arc<dyn Target>) -> Fol
 
 async fn run(arguments: FollowArguments, target: Arc<dyn Target>) -> anyhow::Result<String> {
     let FollowArguments { quorum, finish, log_dir } = arguments;
-    let folder = finish.map(|data| ServerFolder::open(&data, log_dir.as_deref())).transpose()?;
-    let follower = Follower::begin(target, folder).await?;
+    let folder = finish.as_deref().map(|data| ServerFolder::open(data, log_dir.as_deref())).transpose()?;
+    let mut follower = Follower::begin(target, folder).await?;
+    if let Some(data) = &finish {
+        follower.last_position = recheck::position(&quorum, data, log_dir.as_deref());
+    }
     let events = source::start(quorum, follower.folder.is_some()).context("cannot start a thread")?;
     follower.follow(events).await
 }
@@ -101,7 +109,8 @@ impl Follower {
             }
             standing => standing.map_or(1, |standing| standing.revision),
         };
-        Ok(Follower { placer, revision, mirror: None, pass: None, folder, progress: Progress::begin() })
+        let (last_position, progress) = (WHOLE.to_vec(), Progress::begin());
+        Ok(Follower { placer, revision, mirror: None, pass: None, folder, last_position, progress })
     }
 
     /// Ends with a report once the servers are stopped and both sides are equal.
@@ -241,7 +250,8 @@ impl Follower {
     /// Has the members note that nothing is missing.
     async fn end(mut self) -> anyhow::Result<String> {
         let mirror = self.mirror.as_ref().expect("the stopped server has given a tree");
-        let placed = self.placer.place(&mirror.counts(), self.revision, WHOLE, true).await.map_err(Error::msg)?;
+        let placed = self.placer.place(&mirror.counts(), self.revision, &self.last_position, true).await;
+        let placed = placed.map_err(Error::msg)?;
         ensure!(placed.changed == 0, "the copy differs from ZooKeeper: {}. Run the command again", placed.first);
         let proof = match mirror.replay().proof()? {
             Proof::Digest(_) => "the digest of the server matches",
@@ -250,7 +260,7 @@ impl Follower {
         Ok(format!(
             "equal at zxid {:#x}: nodes {}, sessions {}; {proof}\n\
              Run `conclave import open zookeeper`. To go back to ZooKeeper instead, start its servers. \
-             After that, `import open` loses their newer writes unless --finish runs again\n",
+             After that, a switch needs --finish again\n",
             self.revision,
             mirror.nodes(),
             mirror.replay().tree().sessions.len()

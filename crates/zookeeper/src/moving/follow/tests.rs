@@ -182,6 +182,13 @@ async fn copied(leader: &Arc<Leader>, servers: &Servers) -> Follower {
     follower
 }
 
+/// An import of an empty tree that ended with this position.
+pub(super) async fn finished_at(last_position: Vec<u8>) -> live::Standing {
+    let leader = Leader::new();
+    Follower { last_position, ..copied(&leader, &Servers::new(0)).await }.end().await.unwrap();
+    live::standing(&leader.state(), PROTOCOL).unwrap()
+}
+
 /// Followers are killed at random, also within a pass, and the servers go on meanwhile.
 #[tokio::test]
 async fn rows_that_are_called_whole_are_those_of_the_servers() {
