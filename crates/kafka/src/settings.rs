@@ -1,9 +1,12 @@
 //! The keys of the section `[kafka]`, and the values that they fill. Reads no file and opens no port.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use server::TlsFiles;
 use settings::{GIB, KIB, Keys, Kind, MIB, Number, Presence, SettingKey, key, milliseconds, seconds};
+
+use crate::sasl::MECHANISM_NAMES;
 
 /// The section `[kafka]` of a member's configuration.
 #[derive(Clone, Debug)]
@@ -18,6 +21,8 @@ pub(crate) struct Settings {
     pub(crate) first_controller_id: u32,
     /// The most connections at a time.
     pub(crate) connections: usize,
+    /// The most connections from one address.
+    pub(crate) connections_per_address: usize,
     /// The largest request.
     pub(crate) request_bytes: usize,
     /// The size at which the log is replaced by a snapshot.
@@ -28,8 +33,20 @@ pub(crate) struct Settings {
     pub(crate) fast_fencing: bool,
     /// The file with the users of SASL. With it, clients must authenticate.
     pub(crate) sasl_users: Option<String>,
+    /// `sasl.enabled.mechanisms`. With any of them, clients must authenticate.
+    pub(crate) sasl_mechanisms: BTreeSet<String>,
+    /// The file with the SCRAM users that a new cluster begins with.
+    pub(crate) first_scram_users: Option<String>,
     /// The files for encryption.
     pub(crate) tls: TlsFiles,
+    /// `ssl.principal.mapping.rules`
+    pub(crate) tls_principal_rules: Option<String>,
+    /// `metadata.max.idle.interval.ms`. Zero: a quiet log gets no records.
+    pub(crate) idle_interval: Duration,
+    /// `controller.quota.window.size.seconds`
+    pub(crate) mutation_quota_window: Duration,
+    /// `controller.quota.window.num`
+    pub(crate) mutation_quota_windows: u32,
 }
 
 /// The settings that the leader decides by. The same on all members.
@@ -46,11 +63,18 @@ pub(crate) struct Rules {
     /// `unclean.leader.election.enable`
     pub(crate) unclean_elections: bool,
     /// Whether ACLs apply: `authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer`.
-    pub(crate) authorization: bool,
+    /// `None`: they apply to clients if the cluster has any.
+    pub(crate) authorization: Option<bool>,
     /// `super.users`, separated by semicolons as in `User:admin;User:broker`.
     pub(crate) super_users: Option<String>,
     /// `allow.everyone.if.no.acl.found`
     pub(crate) allow_without_acl: bool,
+    /// `min.insync.replicas`
+    pub(crate) min_in_sync: u32,
+    /// `delete.topic.enable`
+    pub(crate) delete_topics: bool,
+    /// Bounds for the settings of groups, as in `group.consumer.max.session.timeout.ms=90000`, separated by commas.
+    pub(crate) group_limits: Option<String>,
 }
 
 /// A setting of a member under its name in Kafka, as tools show it.
@@ -74,17 +98,25 @@ impl Settings {
         fixed.into_iter().chain(shared).collect()
     }
 
-    fn shared(&self) -> [(&'static str, String); 9] {
+    fn shared(&self) -> [(&'static str, String); 14] {
         let rules = &self.rules;
-        let authorizer =
-            if rules.authorization { "org.apache.kafka.metadata.authorizer.StandardAuthorizer" } else { "" };
+        let authorizer = if rules.authorization == Some(true) {
+            "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+        } else {
+            ""
+        };
         [
             ("authorizer.class.name", authorizer.to_owned()),
             ("auto.leader.rebalance.enable", rules.rebalance_leaders.to_string()),
             ("broker.session.timeout.ms", rules.session_timeout.as_millis().to_string()),
             ("controller.listener.names", self.listener_name.clone()),
+            ("controller.quota.window.num", self.mutation_quota_windows.to_string()),
+            ("controller.quota.window.size.seconds", self.mutation_quota_window.as_secs().to_string()),
             ("default.replication.factor", rules.replication_factor.to_string()),
+            ("delete.topic.enable", rules.delete_topics.to_string()),
             ("leader.imbalance.check.interval.seconds", self.rebalance_interval.as_secs().to_string()),
+            ("metadata.max.idle.interval.ms", self.idle_interval.as_millis().to_string()),
+            ("min.insync.replicas", rules.min_in_sync.to_string()),
             ("num.partitions", rules.partitions.to_string()),
             ("socket.request.max.bytes", self.request_bytes.to_string()),
             ("unclean.leader.election.enable", rules.unclean_elections.to_string()),
@@ -100,9 +132,12 @@ impl Default for Rules {
             replication_factor: 1,
             rebalance_leaders: true,
             unclean_elections: false,
-            authorization: false,
+            authorization: None,
             super_users: None,
             allow_without_acl: false,
+            min_in_sync: 1,
+            delete_topics: true,
+            group_limits: None,
         }
     }
 }
@@ -115,12 +150,19 @@ impl Default for Settings {
             listener_name: "CONTROLLER".to_owned(),
             first_controller_id: 3000,
             connections: 10_000,
+            connections_per_address: 0,
             request_bytes: 2 << 20,
             log_bytes: 64 << 20,
             rebalance_interval: Duration::from_secs(300),
             fast_fencing: true,
             sasl_users: None,
+            sasl_mechanisms: BTreeSet::new(),
+            first_scram_users: None,
             tls: TlsFiles::default(),
+            tls_principal_rules: None,
+            idle_interval: Duration::ZERO,
+            mutation_quota_window: Duration::from_secs(1),
+            mutation_quota_windows: 11,
         }
     }
 }
@@ -154,6 +196,12 @@ const PORT: &[SettingKey<Settings>] = &[
         "Maximum number of connections. 0 means no limit. A broker has about five.",
     ),
     key(
+        "kafka.connections_per_address",
+        Kind::Count(Number::Word(|s| &mut s.connections_per_address), 0, 10_000_000),
+        Presence::Default,
+        "Maximum number of connections from one address (`max.connections.per.ip`). 0 means no limit.",
+    ),
+    key(
         "kafka.request_bytes",
         Kind::Bytes(Number::Word(|s| &mut s.request_bytes), 64 * KIB, 64 * MIB),
         Presence::Default,
@@ -170,6 +218,24 @@ const PORT: &[SettingKey<Settings>] = &[
         Kind::Time(|s| &mut s.rebalance_interval, seconds(1), seconds(86_400)),
         Presence::Default,
         "Interval at which preferred leaders and unclean elections are checked (`leader.imbalance.check.interval.seconds`).",
+    ),
+    key(
+        "kafka.idle_interval",
+        Kind::Time(|s| &mut s.idle_interval, Duration::ZERO, seconds(86_400)),
+        Presence::Default,
+        "Interval at which a quiet metadata log gets an empty record (`metadata.max.idle.interval.ms`). 0ms means never.",
+    ),
+    key(
+        "kafka.mutation_quota_window",
+        Kind::Time(|s| &mut s.mutation_quota_window, seconds(1), seconds(86_400)),
+        Presence::Default,
+        "Length of a window of the quota `controller_mutation_rate` (`controller.quota.window.size.seconds`).",
+    ),
+    key(
+        "kafka.mutation_quota_windows",
+        Kind::Count(Number::Half(|s| &mut s.mutation_quota_windows), 1, 1_000_000),
+        Presence::Default,
+        "Number of windows whose unused `controller_mutation_rate` a client can spend at once (`controller.quota.window.num`).",
     ),
     key(
         "kafka.fast_fencing",
@@ -197,10 +263,28 @@ const PORT: &[SettingKey<Settings>] = &[
         "Client certificates are optional (`ssl.client.auth=requested`).",
     ),
     key(
+        "kafka.tls_principal_rules",
+        Kind::OptionalText(|s| &mut s.tls_principal_rules),
+        Presence::Default,
+        "Rules that map the subject of a client certificate to a user (`ssl.principal.mapping.rules`). Without them, the user is the subject.",
+    ),
+    key(
         "kafka.sasl_users",
         Kind::OptionalText(|s| &mut s.sasl_users),
         Presence::Default,
         "File with a line `user:password` for each SASL user. With it, brokers and tools must authenticate by PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512.",
+    ),
+    key(
+        "kafka.sasl_mechanisms",
+        Kind::Words(|s| &mut s.sasl_mechanisms, &MECHANISM_NAMES),
+        Presence::Default,
+        "SASL mechanisms by which brokers and tools must authenticate (`sasl.enabled.mechanisms`). With none, `kafka.sasl_users` enables all.",
+    ),
+    key(
+        "kafka.first_scram_users",
+        Kind::OptionalText(|s| &mut s.first_scram_users),
+        Presence::Default,
+        "File with a line `user:password` for each SCRAM user of a new cluster (`kafka-storage format --add-scram`).",
     ),
 ];
 
@@ -224,6 +308,24 @@ const RULES: &[SettingKey<Settings>] = &[
         "Replicas of a new topic that names no number (`default.replication.factor`). The same on all members.",
     ),
     key(
+        "kafka.min_in_sync_replicas",
+        Kind::Count(Number::Half(|s| &mut s.rules.min_in_sync), 1, 32_767),
+        Presence::Default,
+        "Cluster-wide `min.insync.replicas` that a new cluster begins with. It overrides the value in the brokers' files. The same on all members.",
+    ),
+    key(
+        "kafka.delete_topics",
+        Kind::Flag(|s| &mut s.rules.delete_topics),
+        Presence::Default,
+        "Clients can delete topics (`delete.topic.enable`). The same on all members.",
+    ),
+    key(
+        "kafka.group_limits",
+        Kind::OptionalText(|s| &mut s.rules.group_limits),
+        Presence::Default,
+        "Bounds for the settings of groups, separated by commas, as in `group.consumer.max.session.timeout.ms=90000`. The same on all members.",
+    ),
+    key(
         "kafka.rebalance_leaders",
         Kind::Flag(|s| &mut s.rules.rebalance_leaders),
         Presence::Default,
@@ -237,9 +339,9 @@ const RULES: &[SettingKey<Settings>] = &[
     ),
     key(
         "kafka.authorization",
-        Kind::Flag(|s| &mut s.rules.authorization),
+        Kind::OptionalFlag(|s| &mut s.rules.authorization, "auto"),
         Presence::Default,
-        "Check requests by ACLs, as `StandardAuthorizer` does (`authorizer.class.name`). The same on all members.",
+        "Check requests by ACLs, as `StandardAuthorizer` does (`authorizer.class.name`). Without the key, clients are checked if the cluster has ACLs. The same on all members.",
     ),
     key(
         "kafka.super_users",

@@ -30,6 +30,8 @@ pub enum Kind<T> {
     OptionalText(fn(&mut T) -> &mut Option<String>),
     /// Yes or no.
     Flag(fn(&mut T) -> &mut bool),
+    /// Yes or no, or nothing, for which the text stands in.
+    OptionalFlag(fn(&mut T) -> &mut Option<bool>, &'static str),
     /// A number of bytes as above, or nothing, for which the text stands in.
     OptionalBytes(fn(&mut T) -> &mut Option<usize>, u64, u64, &'static str),
     /// Some of these words, separated by commas; `*` for all of them.
@@ -102,9 +104,9 @@ impl<T> Kind<T> {
             }
             Kind::Words(field, known) => *field(target) = read_words(text, known)?,
             Kind::OptionalText(field) => *field(target) = Some(text.to_owned()),
-            Kind::Flag(field) => {
-                *field(target) = text.trim().parse().map_err(|_| "is invalid: use true or false".to_owned())?;
-            }
+            Kind::Flag(field) => *field(target) = read_flag(text)?,
+            Kind::OptionalFlag(field, without) if text.trim() == *without => *field(target) = None,
+            Kind::OptionalFlag(field, _) => *field(target) = Some(read_flag(text)?),
             Kind::Bytes(field, least, most) => {
                 field.set(target, within(read_bytes(text)?, *least, *most, show_bytes)?)?;
             }
@@ -160,6 +162,9 @@ impl<T> Kind<T> {
             }
             Kind::OptionalText(field) => field(target).clone().unwrap_or_else(|| "none".to_owned()),
             Kind::Flag(field) => field(target).to_string(),
+            Kind::OptionalFlag(field, without) => {
+                field(target).map_or_else(|| (*without).to_owned(), |flag| flag.to_string())
+            }
             Kind::Bytes(field, ..) => show_bytes(field.get(target)),
             Kind::Count(field, ..) => field.get(target).to_string(),
         }
@@ -174,7 +179,7 @@ impl<T> Kind<T> {
             Kind::Addresses(_) => "host:port, separated by commas".to_owned(),
             Kind::Listen(..) => "host:port, or several separated by commas".to_owned(),
             Kind::OptionalText(_) => "text".to_owned(),
-            Kind::Flag(_) => "true or false".to_owned(),
+            Kind::Flag(_) | Kind::OptionalFlag(..) => "true or false".to_owned(),
             Kind::Time(_, least, most) | Kind::OptionalTime(_, least, most, _) => {
                 format!("{} to {}", show_time(*least), show_time(*most))
             }
@@ -188,8 +193,12 @@ impl<T> Kind<T> {
 
     /// Whether a value of this kind is written between quotes in TOML.
     pub fn quoted(&self) -> bool {
-        !matches!(self, Kind::Count(..) | Kind::Flag(_))
+        !matches!(self, Kind::Count(..) | Kind::Flag(_) | Kind::OptionalFlag(..))
     }
+}
+
+fn read_flag(text: &str) -> Result<bool, String> {
+    text.trim().parse().map_err(|_| "is invalid: use true or false".to_owned())
 }
 
 fn read_words(text: &str, known: &[&str]) -> Result<BTreeSet<String>, String> {

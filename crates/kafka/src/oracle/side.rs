@@ -44,7 +44,7 @@ pub(super) struct OurController {
 impl OurController {
     pub(super) fn new() -> OurController {
         let super_users = Some(format!("User:{ANONYMOUS}"));
-        let rules = Rules { authorization: true, super_users, ..Rules::default() };
+        let rules = Rules { authorization: Some(true), super_users, ..Rules::default() };
         OurController { leader: Leader::new(rules, CLUSTER), next: 0 }
     }
 }

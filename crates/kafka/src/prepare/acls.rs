@@ -74,7 +74,7 @@ impl Decision<'_> {
     fn check_authorizer(&self) -> Result<(), Refusal> {
         let message = "No Authorizer is configured: set kafka.authorization = true";
         let refusal = || Refusal::new(ResponseError::SecurityDisabled, message);
-        self.cluster.rules.authorization.then_some(()).ok_or_else(refusal)
+        (self.cluster.rules.authorization == Some(true)).then_some(()).ok_or_else(refusal)
     }
 }
 

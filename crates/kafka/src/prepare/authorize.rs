@@ -41,7 +41,7 @@ impl Decision<'_> {
         let rules = self.cluster.rules;
         let principal = &self.request.principal;
         let mut super_users = rules.super_users.as_deref().unwrap_or_default().split(';');
-        if !rules.authorization || super_users.any(|user| user.trim() == principal) {
+        if rules.authorization != Some(true) || super_users.any(|user| user.trim() == principal) {
             return true;
         }
         let entries = self.cluster.tables.access_entries();

@@ -14,7 +14,7 @@ pub(crate) fn is_allowed_on_cluster(
     host: &str,
     operation: Operation,
 ) -> bool {
-    if !rules.authorization {
+    if rules.authorization != Some(true) {
         return true;
     }
     let request = Request { principal: principal.to_owned(), host: host.to_owned(), ..Request::default() };

@@ -277,7 +277,7 @@ fn the_log_is_trimmed_but_for_its_last_batch() {
 
 #[test]
 fn rights_are_checked() {
-    let rules = Rules { authorization: true, super_users: Some("User:admin".into()), ..Rules::default() };
+    let rules = Rules { authorization: Some(true), super_users: Some("User:admin".into()), ..Rules::default() };
     let mut leader = Leader::new(rules, CLUSTER);
     leader.start(1);
     let request = creation("orders", &[1], &[]);

@@ -27,6 +27,9 @@ pub(crate) const MECHANISMS: [(&str, Mechanism); 3] = [
     ("SCRAM-SHA-512", Mechanism::Scram(Hash::Sha512)),
 ];
 
+/// Their names alone.
+pub(crate) const MECHANISM_NAMES: [&str; 3] = [MECHANISMS[0].0, MECHANISMS[1].0, MECHANISMS[2].0];
+
 /// The longest token that is looked at. Names and passwords have 255 bytes at most in other servers.
 const TOKEN_BYTES: usize = 4096;
 

@@ -24,7 +24,7 @@ pub(super) async fn heartbeat(
         observer.applied_offset = Some(request.current_metadata_offset);
     }
     // With ACLs, the leader checks the principal of each heartbeat.
-    let known = (front.is_active() && !front.settings.rules.authorization)
+    let known = (front.is_active() && front.settings.rules.authorization != Some(true))
         .then(|| heartbeat_answer(Tables(&front.member.view()), request))
         .flatten();
     let answer = match known {
