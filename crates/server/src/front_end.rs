@@ -40,6 +40,11 @@ pub trait FrontEnd: Send + Sync {
         Vec::new()
     }
 
+    /// What is wrong with the files that the settings name, relative to `base`, in sentences. `conclave config check` fails by them.
+    fn check_files(&self, _settings: &Section, _base: &Path) -> Vec<String> {
+        Vec::new()
+    }
+
     /// The key that bounds a client's request, and its value: the program warns if another limit is lower.
     fn largest_request(&self, _settings: &Section) -> Option<(&'static str, usize)> {
         None
