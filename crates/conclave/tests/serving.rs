@@ -259,6 +259,24 @@ fn a_web_page_of_another_site_gets_neither_members_nor_data() {
 }
 
 #[test]
+fn a_check_of_the_configuration_reads_the_users_beside_it() {
+    let solo = Solo::new();
+    let text = std::fs::read_to_string(solo.config()).expect("it was written");
+    std::fs::write(solo.config(), text + "\n[kafka]\nsasl_users = \"users\"\n").expect("it can be written");
+    let check = |users: &str| {
+        std::fs::write(solo.config().with_file_name("users"), users).expect("it can be written");
+        let mut command = Command::new(env!("CARGO_BIN_EXE_conclave"));
+        command.args(["config", "check", "--member", "m1", "--config"]).arg(solo.config()).output().expect("it runs")
+    };
+    assert!(check("# brokers\nbroker:secret\n").status.success());
+    let refused = check("broker=secret\n");
+    assert!(
+        !refused.status.success() && String::from_utf8_lossy(&refused.stderr).contains("users: line 1 is invalid"),
+        "{refused:?}"
+    );
+}
+
+#[test]
 fn the_environment_says_who_a_member_is_where_its_file_does_not() {
     let solo = Solo::new();
     let check = |member: &str| {

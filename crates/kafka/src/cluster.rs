@@ -22,10 +22,11 @@ pub(crate) fn directory_id(ensemble: &str, controller: i32) -> Uuid {
     Uuid::from_bytes(derived(&["directory", ensemble, &controller.to_string()]))
 }
 
-/// Why this is no cluster ID, if it is none.
+/// Why this is no cluster ID, if it is none. Kafka formats folders with any text, so clusters have IDs that are no UUID.
 pub(crate) fn check(cluster_id: &str) -> Result<(), String> {
-    let decoded = URL_SAFE_NO_PAD.decode(cluster_id);
-    if decoded.is_ok_and(|bytes| bytes.len() == 16) {
+    if (1..=255).contains(&cluster_id.len())
+        && !cluster_id.contains(|sign: char| sign.is_whitespace() || sign.is_control())
+    {
         return Ok(());
     }
     Err(format!(
@@ -53,7 +54,8 @@ mod tests {
         assert_eq!(check(&made), Ok(()));
         let stated = Settings { cluster_id: Some("hYv6ErMhQUC93bEqWBO0Sw".to_owned()), ..settings };
         assert_eq!(cluster_id(&stated, "production"), "hYv6ErMhQUC93bEqWBO0Sw");
-        assert!(check("hYv6ErMhQUC93bEqWBO0").is_err() && check("no cluster ID at all!!").is_err());
+        assert_eq!((check("MkU3OEVBNTcwNTJENDM2Qk"), check("my-cluster")), (Ok(()), Ok(())));
+        assert!(check("").is_err() && check("no cluster ID at all!!").is_err());
     }
 
     #[test]

@@ -4,8 +4,8 @@
 use bytes::Bytes;
 use uuid::Uuid;
 
-use crate::records::Endpoint;
 use crate::records::fields::{Field, Malformed, structure};
+use crate::records::{Endpoint, UserScramCredentialRecord};
 
 structure! {
     /// A member of the ensemble as brokers see it: a controller.
@@ -28,11 +28,41 @@ structure! {
     }
     tagged {
         0 read_offset: i64 = i64::MIN;
+        1 terms: Terms = Terms::default();
     }
 }
 
 structure! {
     Begun { leader: i32; voters: Vec<Voter>; cluster_id: String; }
+    tagged {
+        0 first_users: Vec<UserScramCredentialRecord> = Vec::new();
+    }
+}
+
+structure! {
+    /// How a request is decided and answered. A leader of a release without this field ignores it.
+    Terms {
+        /// The reply is [`Reply::Reported`].
+        wants_report: bool;
+        /// The client's `controller_mutation_rate`, in partitions per second. 0: it has no quota.
+        rate: f64;
+        /// The partitions that the client may still create or delete. Below 0, it is throttled.
+        tokens: f64;
+        /// A throttled client is refused. Older clients do not know that error, and are only told to wait.
+        is_strict: bool;
+    }
+}
+
+structure! {
+    /// What a decision tells the member that asked, for its log and for the quota.
+    Report {
+        /// The partitions that count against the client's quota.
+        mutations: u64;
+        /// The first operation that ACLs denied, with its resource. Empty: none.
+        denied: String;
+        /// The names of deleted topics.
+        deleted: Vec<String>;
+    }
 }
 
 /// Why a broker is fenced without a request of its own.
@@ -60,23 +90,28 @@ pub(crate) enum Command {
         /// The offset below which all living brokers have read the metadata log, by their heartbeats. `i64::MIN`: unknown. A
         /// broker that stops waits until the others know its partitions' new leaders.
         read_offset: i64,
+        terms: Terms,
     },
     /// This member leads now, or the members or their addresses changed. The first one begins the metadata log; each one in a new
-    /// term begins an epoch. The same again changes nothing.
-    Begin { leader: i32, voters: Vec<Voter>, cluster_id: String },
+    /// term begins an epoch. The same again changes nothing. A cluster without SCRAM users and topics gets `first_users`.
+    Begin { leader: i32, voters: Vec<Voter>, cluster_id: String, first_users: Vec<UserScramCredentialRecord> },
     /// Signs show that a broker is dead. Nothing happens if it has another epoch or is fenced already.
     Fence { broker: i32, epoch: i64, reason: FenceReason },
     /// Drops the batches that end below an offset. The last batch always stays.
     Trim { before: i64 },
     /// Periodic work: preferred leaders, unclean elections where they are allowed.
     Tick,
+    /// The log is quiet: it gets a record without content.
+    Idle,
 }
 
 /// What comes back.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Reply {
     /// The answer to a request, behind its header.
     Answer(Bytes),
+    /// The same with a report, for a member that asked for one.
+    Reported(Bytes, Report),
     /// Another command is done, or there was nothing to do.
     Done,
     /// The bytes are no such request in this version, or the leader does not know the request. The connection closes.
@@ -89,16 +124,28 @@ impl Command {
     pub(crate) fn encode(&self) -> Bytes {
         let mut out = Vec::new();
         match self {
-            Command::Request { principal, host, key, version, body, read_offset } => {
+            Command::Request { principal, host, key, version, body, read_offset, terms } => {
                 out.push(0);
                 let (principal, host) = (principal.clone(), host.clone());
-                let asked = Asked { principal, host, key: *key, version: *version, read_offset: *read_offset };
+                let asked = Asked {
+                    principal,
+                    host,
+                    key: *key,
+                    version: *version,
+                    read_offset: *read_offset,
+                    terms: terms.clone(),
+                };
                 asked.write(&mut out, 0);
                 out.extend_from_slice(body);
             }
-            Command::Begin { leader, voters, cluster_id } => {
+            Command::Begin { leader, voters, cluster_id, first_users } => {
                 out.push(1);
-                let begun = Begun { leader: *leader, voters: voters.clone(), cluster_id: cluster_id.clone() };
+                let begun = Begun {
+                    leader: *leader,
+                    voters: voters.clone(),
+                    cluster_id: cluster_id.clone(),
+                    first_users: first_users.clone(),
+                };
                 begun.write(&mut out, 0);
             }
             Command::Fence { broker, epoch, reason } => {
@@ -115,6 +162,7 @@ impl Command {
                 before.write(&mut out, 0);
             }
             Command::Tick => out.push(4),
+            Command::Idle => out.push(5),
         }
         out.into()
     }
@@ -125,12 +173,12 @@ impl Command {
             0 => {
                 let asked = Asked::read(input, 0)?;
                 let body = Bytes::copy_from_slice(std::mem::take(input));
-                let Asked { principal, host, key, version, read_offset } = asked;
-                Command::Request { principal, host, key, version, body, read_offset }
+                let Asked { principal, host, key, version, read_offset, terms } = asked;
+                Command::Request { principal, host, key, version, body, read_offset, terms }
             }
             1 => {
-                let Begun { leader, voters, cluster_id } = Begun::read(input, 0)?;
-                Command::Begin { leader, voters, cluster_id }
+                let Begun { leader, voters, cluster_id, first_users } = Begun::read(input, 0)?;
+                Command::Begin { leader, voters, cluster_id, first_users }
             }
             2 => {
                 let (broker, epoch) = (i32::read(input, 0)?, i64::read(input, 0)?);
@@ -143,6 +191,7 @@ impl Command {
             }
             3 => Command::Trim { before: i64::read(input, 0)? },
             4 => Command::Tick,
+            5 => Command::Idle,
             _ => return Err(Malformed),
         };
         if input.is_empty() { Ok(command) } else { Err(Malformed) }
@@ -156,6 +205,12 @@ impl Reply {
             Reply::Done => (1, &[]),
             Reply::Malformed => (2, &[]),
             Reply::Refused(reason) => (3, reason.as_bytes()),
+            Reply::Reported(answer, report) => {
+                let mut out = vec![4];
+                report.write(&mut out, 0);
+                out.extend_from_slice(answer);
+                return out.into();
+            }
         };
         [&[kind], rest].concat().into()
     }
@@ -166,6 +221,11 @@ impl Reply {
             1 => Reply::Done,
             2 => Reply::Malformed,
             3 => Reply::Refused(String::from_utf8_lossy(&bytes[1..]).into_owned()),
+            4 => {
+                let mut rest = &bytes[1..];
+                let report = Report::read(&mut rest, 0)?;
+                Reply::Reported(bytes.slice(bytes.len() - rest.len()..), report)
+            }
             _ => return Err(Malformed),
         })
     }
@@ -188,11 +248,18 @@ mod tests {
                 version: 4,
                 body: Bytes::from_static(b"body"),
                 read_offset: 12,
+                terms: Terms { wants_report: true, rate: 1.5, tokens: -2.0, is_strict: true },
             },
-            Command::Begin { leader: 3001, voters: vec![voter], cluster_id: "cluster".into() },
+            Command::Begin {
+                leader: 3001,
+                voters: vec![voter],
+                cluster_id: "cluster".into(),
+                first_users: vec![UserScramCredentialRecord::default()],
+            },
             Command::Fence { broker: 1, epoch: 30, reason: FenceReason::Unreachable },
             Command::Trim { before: 100 },
             Command::Tick,
+            Command::Idle,
         ];
         for command in commands {
             let bytes = command.encode();
@@ -203,7 +270,13 @@ mod tests {
                 assert!(part.is_err() || matches!(command, Command::Request { .. }), "{length} bytes of {command:?}");
             }
         }
-        for reply in [Reply::Answer(b"answer"[..].into()), Reply::Done, Reply::Malformed, Reply::Refused("no".into())] {
+        let reported = Reply::Reported(
+            b"answer"[..].into(),
+            Report { mutations: 3, denied: "no".into(), deleted: vec!["a".into()] },
+        );
+        for reply in
+            [Reply::Answer(b"answer"[..].into()), reported, Reply::Done, Reply::Malformed, Reply::Refused("no".into())]
+        {
             assert_eq!(Reply::decode(&reply.encode()), Ok(reply));
         }
     }

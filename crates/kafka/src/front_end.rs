@@ -1,5 +1,6 @@
 //! What the program knows of this protocol: its names, its settings, and how it is started. Knows no request.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use node::Protocol;
@@ -7,10 +8,12 @@ use server::{Ensemble, FrontEnd, FrontEndError, OpenedFrontEnd, Opening, Protoco
 use settings::Section;
 use tls::Acceptor;
 
+use crate::access::Access;
 use crate::cluster;
 use crate::moving;
-use crate::prepare::Kafka;
-use crate::sasl::Users;
+use crate::prepare::{GroupLimits, Kafka};
+use crate::principal::PrincipalRules;
+use crate::sasl::MECHANISM_NAMES;
 use crate::serve::{PROTOCOL_NAME, Service};
 use crate::settings::{KEYS, Settings};
 
@@ -42,7 +45,16 @@ impl FrontEnd for KafkaFrontEnd {
         let settings: &Settings = settings.values();
         let mut found = settings.tls.check(self.name());
         found.extend(settings.cluster_id.as_deref().and_then(|id| cluster::check(id).err()));
+        found.extend(PrincipalRules::parse(settings.tls_principal_rules.as_deref()).err());
+        found.extend(GroupLimits::parse(settings.rules.group_limits.as_deref()).err());
+        if settings.sasl_mechanisms.contains("PLAIN") && settings.sasl_users.is_none() {
+            found.push("PLAIN in kafka.sasl_mechanisms requires kafka.sasl_users".to_owned());
+        }
         found
+    }
+
+    fn check_files(&self, settings: &Section, base: &Path) -> Vec<String> {
+        Access::read(settings.values(), base).err().into_iter().collect()
     }
 
     fn largest_request(&self, settings: &Section) -> Option<(&'static str, usize)> {
@@ -63,8 +75,8 @@ impl FrontEnd for KafkaFrontEnd {
                 }
                 None => TlsMode::Off,
             };
-            let users = settings.sasl_users.as_ref().map(|file| Users::read(&opening.base.join(file))).transpose()?;
-            Ok(Box::new(Service::new(opening.listeners, tls, settings, users)) as Box<dyn OpenedFrontEnd>)
+            let access = Access::read(&settings, opening.base)?;
+            Ok(Box::new(Service::new(opening.listeners, tls, settings, access)) as Box<dyn OpenedFrontEnd>)
         })
     }
 
@@ -72,19 +84,23 @@ impl FrontEnd for KafkaFrontEnd {
     fn example(&self, ensemble: &Ensemble<'_>) -> String {
         let settings: &Settings = ensemble.settings.values();
         let (listener, addresses) = (&settings.listener_name, ensemble.addresses);
-        let (security, authentication) = match (settings.tls.certificate.is_some(), settings.sasl_users.is_some()) {
+        let (security, authentication) = match (settings.tls.certificate.is_some(), settings.has_sasl()) {
             (false, false) => ("PLAINTEXT", String::new()),
             (true, false) => ("SSL", String::new()),
-            (false, true) => ("SASL_PLAINTEXT", authentication(listener)),
-            (true, true) => ("SASL_SSL", authentication(listener)),
+            (false, true) => ("SASL_PLAINTEXT", authentication(settings)),
+            (true, true) => ("SASL_SSL", authentication(settings)),
         };
         let id = cluster::cluster_id(settings, ensemble.name);
         format!(
             "process.roles=broker\n\
+             node.id=1\n\
              controller.quorum.bootstrap.servers={addresses}\n\
              controller.listener.names={listener}\n\
              listener.security.protocol.map={listener}:{security},PLAINTEXT:PLAINTEXT\n{authentication}\
-             kafka-storage.sh format -t {id} -c broker.properties"
+             listeners=PLAINTEXT://:9092\n\
+             log.dirs=/var/lib/kafka\n\
+             # min.insync.replicas does not count here: set kafka.min_in_sync_replicas on the members.\n\
+             # Once, before the first start: kafka-storage.sh format -t {id} -c broker.properties"
         )
     }
 
@@ -98,11 +114,12 @@ impl FrontEnd for KafkaFrontEnd {
 }
 
 /// The lines by which a broker authenticates to its controllers.
-fn authentication(listener: &str) -> String {
-    let listener = listener.to_lowercase();
+fn authentication(settings: &Settings) -> String {
+    let strongest = MECHANISM_NAMES.into_iter().rfind(|name| settings.has_mechanism(name)).unwrap_or_default();
+    let module = if strongest == "PLAIN" { "plain.PlainLoginModule" } else { "scram.ScramLoginModule" };
+    let prefix = format!("listener.name.{}.{strongest}", settings.listener_name).to_lowercase();
     format!(
-        "sasl.mechanism.controller.protocol=SCRAM-SHA-512\n\
-         listener.name.{listener}.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule \
-         required username=\"USER\" password=\"PASSWORD\";\n"
+        "sasl.mechanism.controller.protocol={strongest}\n\
+         {prefix}.sasl.jaas.config=org.apache.kafka.common.security.{module} required username=\"USER\" password=\"PASSWORD\";\n"
     )
 }

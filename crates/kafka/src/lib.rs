@@ -10,11 +10,13 @@
 //! | [`snapshot`] | the tables as a snapshot of the metadata log |
 //! | [`moving`] | clusters from and to Kafka's own controllers |
 //! | [`wire`], [`serve`] | frames and connections of brokers |
-//! | [`sasl`] | users and the proofs of their passwords |
+//! | [`access`], [`sasl`], [`principal`] | users, the proofs of their passwords, and the users of certificates |
+//! | [`pattern`] | regular expressions as Java reads them |
 //! | [`pages`], [`explain`] | pages on the admin address |
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
 
+mod access;
 mod cluster;
 mod command;
 mod explain;
@@ -23,7 +25,9 @@ mod moving;
 #[cfg(any(test, feature = "oracle"))]
 pub mod oracle;
 mod pages;
+mod pattern;
 mod prepare;
+mod principal;
 mod records;
 mod sasl;
 mod serve;

@@ -86,6 +86,16 @@ pub(crate) struct ControllerSetting {
 }
 
 impl Settings {
+    /// Whether clients must authenticate by SASL.
+    pub(crate) fn has_sasl(&self) -> bool {
+        self.sasl_users.is_some() || !self.sasl_mechanisms.is_empty()
+    }
+
+    /// Whether clients can choose this mechanism of SASL.
+    pub(crate) fn has_mechanism(&self, name: &str) -> bool {
+        self.sasl_mechanisms.is_empty() || self.sasl_mechanisms.contains(name)
+    }
+
     /// The settings of the member with this controller ID that Kafka's controllers have as well.
     pub(crate) fn of_controller(&self, id: i32) -> Vec<ControllerSetting> {
         let fixed = [("node.id", id.to_string()), ("process.roles", "controller".to_owned())];
@@ -175,7 +185,7 @@ const PORT: &[SettingKey<Settings>] = &[
         "kafka.cluster_id",
         Kind::OptionalText(|s| &mut s.cluster_id),
         Presence::Default,
-        "Cluster ID of the brokers: 22 characters, as `kafka-storage random-uuid` prints them. Without it, the ID follows from `ensemble`.",
+        "Cluster ID of the brokers, as in their `meta.properties`. Without it, the ID follows from `ensemble`.",
     ),
     key(
         "kafka.listener_name",

@@ -330,6 +330,15 @@ impl<'s> Tables<'s> {
         self.rows(ACCESS, &[])
     }
 
+    pub(crate) fn has_access_entries(self) -> bool {
+        self.0.len(ACCESS) > 0
+    }
+
+    /// Whether the cluster has neither a SCRAM user nor a topic.
+    pub(crate) fn is_unused(self) -> bool {
+        self.0.len(SCRAM) == 0 && self.0.len(TOPICS) == 0
+    }
+
     pub(crate) fn quotas(self) -> Vec<ClientQuotaRecord> {
         self.rows(QUOTAS, &[])
     }

@@ -70,7 +70,7 @@ impl Decision<'_> {
 }
 
 impl Decision<'_> {
-    /// Entries that nobody applies would be a false comfort.
+    /// Entries that nobody applies would be a false comfort. And without the key, deleting the last entry would end all checks.
     fn check_authorizer(&self) -> Result<(), Refusal> {
         let message = "No Authorizer is configured: set kafka.authorization = true";
         let refusal = || Refusal::new(ResponseError::SecurityDisabled, message);

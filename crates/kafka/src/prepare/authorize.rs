@@ -1,7 +1,11 @@
 //! Rights of principals by ACLs, as Kafka's `StandardAuthorizer` grants them.
 
+use std::net::IpAddr;
+
 use super::Decision;
 use crate::records::AccessControlEntryRecord;
+use crate::settings::Rules;
+use crate::tables::Tables;
 
 /// Kinds of resources, by their numbers in records.
 pub(super) const TOPIC: i8 = 2;
@@ -31,7 +35,45 @@ pub(crate) enum Operation {
     AlterConfigs = 11,
 }
 
+/// The longest name of a resource in a line of the log, in characters.
+const SHOWN_NAME: usize = 249;
+
+/// Whether ACLs decide about this operation. Without `kafka.authorization`, a cluster that has ACLs keeps its clients to them. Its
+/// brokers go on unchecked: they are usually super users, which only the configuration can tell.
+pub(super) fn applies(tables: Tables<'_>, rules: &Rules, operation: Operation) -> bool {
+    rules.authorization.unwrap_or_else(|| operation != Operation::ClusterAction && tables.has_access_entries())
+}
+
+/// A host as brokers compare it with ACLs: Java writes all eight groups of an IPv6 address.
+fn as_in_java(host: &str) -> String {
+    match host.parse().map(|address: IpAddr| address.to_canonical()) {
+        Ok(IpAddr::V6(address)) => address.segments().map(|group| format!("{group:x}")).join(":"),
+        Ok(IpAddr::V4(address)) => address.to_string(),
+        Err(_) => host.to_owned(),
+    }
+}
+
 impl Decision<'_> {
+    pub(super) fn demand_on_cluster(&self, operation: Operation) -> bool {
+        self.demand(operation, CLUSTER, CLUSTER_NAME)
+    }
+
+    /// Like [`Decision::is_allowed`], for a right without which the request is refused. The report tells of a denial.
+    pub(super) fn demand(&self, operation: Operation, resource_type: i8, name: &str) -> bool {
+        let is_allowed = self.is_allowed(operation, resource_type, name);
+        if !is_allowed {
+            self.denied.borrow_mut().get_or_insert_with(|| {
+                let kind = match resource_type {
+                    TOPIC => "topic",
+                    GROUP => "group",
+                    _ => "cluster",
+                };
+                format!("{operation:?} on {kind} {:?}", name.chars().take(SHOWN_NAME).collect::<String>())
+            });
+        }
+        is_allowed
+    }
+
     pub(super) fn is_allowed_on_cluster(&self, operation: Operation) -> bool {
         self.is_allowed(operation, CLUSTER, CLUSTER_NAME)
     }
@@ -41,7 +83,7 @@ impl Decision<'_> {
         let rules = self.cluster.rules;
         let principal = &self.request.principal;
         let mut super_users = rules.super_users.as_deref().unwrap_or_default().split(';');
-        if rules.authorization != Some(true) || super_users.any(|user| user.trim() == principal) {
+        if !applies(self.cluster.tables, rules, operation) || super_users.any(|user| user.trim() == principal) {
             return true;
         }
         let entries = self.cluster.tables.access_entries();
@@ -50,8 +92,9 @@ impl Decision<'_> {
         if of_resource.peek().is_none() {
             return rules.allow_without_acl;
         }
+        let host = as_in_java(&self.request.host);
         let mut is_allowed = false;
-        for entry in of_resource.filter(|entry| self.is_meant(entry) && grants(entry, operation)) {
+        for entry in of_resource.filter(|entry| self.is_meant(entry, &host) && grants(entry, operation)) {
             if entry.permission_type == DENY {
                 return false;
             }
@@ -60,9 +103,9 @@ impl Decision<'_> {
         is_allowed
     }
 
-    fn is_meant(&self, entry: &AccessControlEntryRecord) -> bool {
+    fn is_meant(&self, entry: &AccessControlEntryRecord, host: &str) -> bool {
         (entry.principal == self.request.principal || entry.principal == "User:*")
-            && (entry.host == "*" || entry.host == self.request.host)
+            && (entry.host == "*" || entry.host == host)
     }
 }
 

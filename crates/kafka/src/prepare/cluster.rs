@@ -110,7 +110,7 @@ impl<'s> Cluster<'s> {
         let min_in_sync = self.topic_setting(&name, MIN_IN_SYNC).and_then(|value| value.trim().parse().ok());
         let unclean = self.topic_setting(&name, UNCLEAN_ELECTIONS);
         let rules = TopicRules {
-            min_in_sync: min_in_sync.unwrap_or(1).min(replicas),
+            min_in_sync: min_in_sync.unwrap_or(self.rules.min_in_sync as usize).min(replicas),
             unclean_elections: unclean.map_or(self.rules.unclean_elections, |value| value.eq_ignore_ascii_case("true")),
         };
         *self.topic.borrow_mut() = Some((topic, rules));
@@ -128,6 +128,11 @@ impl<'s> Cluster<'s> {
     pub(super) fn leader(&self) -> String {
         self.tables.quorum().map_or_else(String::new, |quorum| quorum.leader.to_string())
     }
+}
+
+/// The cluster-wide `min.insync.replicas`, which overrides the value in each broker's file.
+pub(crate) fn cluster_min_in_sync(tables: Tables<'_>) -> Option<u32> {
+    tables.setting(BROKER, "", MIN_IN_SYNC)?.trim().parse().ok()
 }
 
 /// The directory of a broker's replica.

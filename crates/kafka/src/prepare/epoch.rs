@@ -8,6 +8,7 @@ use super::cluster::{BROKER, MIN_IN_SYNC};
 use super::journal::{append, append_epoch, append_voters};
 use crate::command::Voter;
 use crate::records::{ConfigRecord, FeatureLevelRecord, ProducerIdsRecord, Record};
+use crate::settings::Rules;
 use crate::tables::{
     ELIGIBLE_REPLICAS, LOG, METADATA_VERSION, PARTITIONS, PRODUCERS, QUORUM, Quorum, Tables, partition_key, row_value,
 };
@@ -57,6 +58,7 @@ const IS_RAISING: &str = "the epochs of the partitions in the restored backup ar
 pub(super) fn begin(
     context: &Context,
     transaction: &mut Transaction<'_>,
+    rules: &Rules,
     leader: i32,
     voters: Vec<Voter>,
     cluster_id: String,
@@ -64,7 +66,7 @@ pub(super) fn begin(
     let Some(mut quorum) = Tables(transaction.state()).quorum() else {
         let mut quorum = Quorum { cluster_id, leader, voters, epoch: 1, term: context.term, ..Quorum::default() };
         append_epoch(transaction, &mut quorum);
-        append(transaction, &mut quorum, &first_records());
+        append(transaction, &mut quorum, &first_records(rules));
         return Ok(());
     };
     let is_restored = transaction.state().revision() - quorum.revision >= RESTORED;
@@ -85,7 +87,7 @@ pub(super) fn begin(
     Ok(())
 }
 
-fn first_records() -> Vec<Record> {
+fn first_records(rules: &Rules) -> Vec<Record> {
     let features = FIRST_FEATURES.map(|(name, level)| FeatureLevelRecord { name: name.to_owned(), level }.into());
     let mut records = Vec::from(features);
     records.push(
@@ -93,7 +95,7 @@ fn first_records() -> Vec<Record> {
             resource_type: BROKER,
             resource_name: String::new(),
             name: MIN_IN_SYNC.to_owned(),
-            value: Some("1".to_owned()),
+            value: Some(rules.min_in_sync.to_string()),
         }
         .into(),
     );

@@ -133,7 +133,7 @@ impl Decision<'_> {
         };
         let mut records = Vec::new();
         if tables.setting(BROKER, "", MIN_IN_SYNC).is_none() {
-            records.push(setting("", Some("1")));
+            records.push(setting("", Some(&self.cluster.rules.min_in_sync.to_string())));
         }
         let settings = tables.all_settings().into_iter();
         let own = settings.filter(|setting| setting.resource_type == BROKER && setting.name == MIN_IN_SYNC);

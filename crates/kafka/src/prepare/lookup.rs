@@ -4,8 +4,8 @@ use bytes::Bytes;
 use kafka_protocol::messages::ApiKey;
 
 use super::authorize::Operation;
-use super::cluster::Cluster;
-use super::{Decision, Random, Request};
+use super::{Decision, Request};
+use crate::command::Report;
 use crate::settings::{ControllerSetting, Rules};
 use crate::tables::Tables;
 use crate::wire::Frame;
@@ -24,22 +24,17 @@ pub(crate) fn look_up(
     controller: &Controller,
     (principal, host): (&str, &str),
     frame: &Frame,
-) -> Option<Bytes> {
+) -> Option<(Bytes, Report)> {
     let (principal, host) = (principal.to_owned(), host.to_owned());
-    let mut decision = Decision {
-        cluster: Cluster::new(tables, rules),
-        request: Request { principal, host, version: frame.version, ..Request::default() },
-        next_offset: 0,
-        random: Random::new(0),
-        records: Vec::new(),
-        session: None,
-    };
-    match frame.key {
+    let request = Request { principal, host, version: frame.version, ..Request::default() };
+    let mut decision = Decision::new(tables, rules, request);
+    let answer = match frame.key {
         ApiKey::DescribeAcls => decision.reply(&frame.body, Some(Operation::Describe), Decision::describe_acls),
         // It checks rights by resource.
         ApiKey::DescribeConfigs => {
             decision.reply(&frame.body, None, |decision, request| decision.describe_configs(request, controller))
         }
         _ => None,
-    }
+    };
+    Some((answer?, decision.report()))
 }

@@ -16,6 +16,7 @@ mod features;
 mod fencing;
 mod journal;
 mod lookup;
+mod mutations;
 mod partition;
 mod placement;
 mod quotas;
@@ -29,6 +30,8 @@ mod sessions;
 mod tests;
 mod topics;
 
+use std::cell::RefCell;
+
 use bytes::Bytes;
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::ApiKey;
@@ -39,19 +42,22 @@ use uuid::Uuid;
 
 pub(crate) use self::authorize::Operation;
 pub(crate) use self::brokers::heartbeat_answer;
+pub(crate) use self::cluster::cluster_min_in_sync;
+pub(crate) use self::configs::GroupLimits;
 pub(crate) use self::elections::ELECTIONS;
 pub(crate) use self::epoch::{SUPPORTED_FEATURES, skip_ahead};
 pub(crate) use self::journal::{control, kraft_version, voters};
 pub(crate) use self::lookup::{Controller, look_up};
 pub(crate) use self::replay::replay;
 
-pub(crate) use self::rights::is_allowed_on_cluster;
+pub(crate) use self::rights::{is_allowed_on_cluster, may_forward};
 
 use self::cluster::Cluster;
+use self::mutations::Mutations;
 use self::refusal::{Refusal, Refused};
 use self::sessions::SessionChange;
-use crate::command::{Command, Reply};
-use crate::records::Record;
+use crate::command::{Command, Reply, Report, Terms};
+use crate::records::{NoOpRecord, Record};
 use crate::settings::Rules;
 use crate::tables::{PROTOCOL, SPECS, Tables};
 use crate::wire::decode;
@@ -106,7 +112,11 @@ impl Protocol for Kafka {
 
     /// Brokers and their partitions go on when the quota is used up, and clients can make room.
     fn is_essential(&self, request: &[u8]) -> bool {
-        let Ok(Command::Request { key, .. }) = Command::decode(request) else { return true };
+        let key = match Command::decode(request) {
+            Ok(Command::Request { key, .. }) => key,
+            Ok(Command::Idle) => return false,
+            _ => return true,
+        };
         let adds = [
             ApiKey::CreateTopics,
             ApiKey::CreatePartitions,
@@ -124,17 +134,25 @@ impl Kafka {
     fn decide(&self, context: &Context, transaction: &mut Transaction<'_>, command: Command) -> Reply {
         let obstacle = epoch::obstacle(Tables(transaction.state()));
         match command {
-            Command::Begin { leader, voters, cluster_id } => {
-                if let Err(cause) = epoch::begin(context, transaction, leader, voters, cluster_id) {
+            Command::Begin { leader, voters, cluster_id, first_users } => {
+                if let Err(cause) = epoch::begin(context, transaction, &self.rules, leader, voters, cluster_id) {
                     return Reply::Refused(cause.to_owned());
                 }
                 self.begin_sessions(context, transaction);
+                // Later, this would bring back users that were deleted on purpose.
+                if Tables(transaction.state()).is_unused() {
+                    self.write(context, transaction, first_users.into_iter().map(Record::from));
+                }
             }
             _ if let Some(cause) = obstacle => return Reply::Refused(cause.to_owned()),
-            Command::Request { principal, host, key, version, body, read_offset } => {
-                let request = Request { principal, host, version, read_offset };
-                let answer = self.change(context, transaction, request, |decision| decision.answer(key, &body));
-                return answer.map_or(Reply::Malformed, Reply::Answer);
+            Command::Request { principal, host, key, version, body, read_offset, terms } => {
+                let wants_report = terms.wants_report;
+                let request = Request { principal, host, version, read_offset, terms };
+                return self.change(context, transaction, request, |decision| match decision.answer(key, &body) {
+                    None => Reply::Malformed,
+                    Some(answer) if wants_report => Reply::Reported(answer, decision.report()),
+                    Some(answer) => Reply::Answer(answer),
+                });
             }
             Command::Fence { broker, epoch, reason: _ } => {
                 let tables = Tables(transaction.state());
@@ -151,6 +169,7 @@ impl Kafka {
                 });
                 epoch::stay(transaction);
             }
+            Command::Idle => self.write(context, transaction, [NoOpRecord::default().into()]),
         }
         Reply::Done
     }
@@ -165,7 +184,7 @@ impl Kafka {
         })
     }
 
-    /// Imported brokers have no sessions. Without one, nobody would notice their death.
+    /// Gives each unfenced broker a session: imported ones have none. Without one, nobody would notice their death.
     fn begin_sessions(&self, context: &Context, transaction: &mut Transaction<'_>) {
         let tables = Tables(transaction.state());
         let living = tables.brokers().into_iter().filter(|broker| !broker.fenced);
@@ -174,6 +193,10 @@ impl Kafka {
         for broker in without {
             sessions::change(context, transaction, SessionChange::Begin(broker), self.rules.session_timeout, 0);
         }
+    }
+
+    fn write(&self, context: &Context, transaction: &mut Transaction<'_>, records: impl IntoIterator<Item = Record>) {
+        self.change(context, transaction, Request::default(), |decision| decision.records.extend(records));
     }
 
     /// Makes a decision, and carries it out.
@@ -187,18 +210,19 @@ impl Kafka {
         let tables = Tables(transaction.state());
         let mut quorum = tables.quorum().expect("the log has begun before anything else is decided");
         let mut decision = Decision {
-            cluster: Cluster::new(tables, &self.rules),
-            request,
             next_offset: quorum.end_offset,
             random: Random::new(context.random),
-            records: Vec::new(),
-            session: None,
+            ..Decision::new(tables, &self.rules, request)
         };
         let decided = decide(&mut decision);
         let Decision { records, session, .. } = decision;
         journal::append(transaction, &mut quorum, &records);
         if let Some(change) = session {
             sessions::change(context, transaction, change, self.rules.session_timeout, quorum.end_offset - 1);
+        }
+        // Invariant: a broker that is not fenced has a session. A decision that was cut has no change of its own for that.
+        if records.iter().any(|record| matches!(record, Record::BrokerRegistrationChange(_))) {
+            self.begin_sessions(context, transaction);
         }
         decided
     }
@@ -213,6 +237,7 @@ struct Request {
     version: i16,
     /// The offset below which all other living brokers know the log.
     read_offset: i64,
+    terms: Terms,
 }
 
 /// A decision in the making.
@@ -224,9 +249,35 @@ struct Decision<'s> {
     random: Random,
     records: Vec<Record>,
     session: Option<SessionChange>,
+    mutations: Mutations,
+    /// The first right that the request needed and did not have.
+    denied: RefCell<Option<String>>,
 }
 
-impl Decision<'_> {
+impl<'s> Decision<'s> {
+    /// A decision that writes nothing needs no more than this.
+    fn new(tables: Tables<'s>, rules: &'s Rules, request: Request) -> Decision<'s> {
+        Decision {
+            cluster: Cluster::new(tables, rules),
+            mutations: Mutations::new(&request.terms),
+            request,
+            next_offset: 0,
+            random: Random::new(0),
+            records: Vec::new(),
+            session: None,
+            denied: RefCell::default(),
+        }
+    }
+
+    fn report(&self) -> Report {
+        let deleted = self.records.iter().filter_map(|record| match record {
+            Record::RemoveTopic(removed) => self.cluster.tables.topic_name(removed.topic_id),
+            _ => None,
+        });
+        let denied = self.denied.take().unwrap_or_default();
+        Report { mutations: self.mutations.count(), denied, deleted: deleted.collect() }
+    }
+
     /// `None` if the leader does not know the request, or if its body is none.
     fn answer(&mut self, key: i16, body: &Bytes) -> Option<Bytes> {
         use Operation::{Alter, AlterConfigs, ClusterAction, Describe};
@@ -269,7 +320,7 @@ impl Decision<'_> {
             let text = format!("The request names too many items: the limit is {RECORDS}.");
             return encode(&A::refused(&message, &Refusal::new(ResponseError::PolicyViolation, text)), version);
         }
-        let is_allowed = right.is_none_or(|operation| self.is_allowed_on_cluster(operation));
+        let is_allowed = right.is_none_or(|operation| self.demand_on_cluster(operation));
         let decided = if is_allowed {
             decide(self, &message)
         } else {

@@ -115,8 +115,6 @@ by_item! {
         topic -> CreatableTopicResult::default().with_name(topic.name.clone());
     CreatePartitionsRequest.topics => CreatePartitionsResponse.with_results,
         topic -> CreatePartitionsTopicResult::default().with_name(topic.name.clone());
-    DeleteTopicsRequest.topics => DeleteTopicsResponse.with_responses,
-        topic -> DeletableTopicResult::default().with_name(topic.name.clone()).with_topic_id(topic.topic_id);
     IncrementalAlterConfigsRequest.resources => IncrementalAlterConfigsResponse.with_responses,
         resource -> AlterConfigsResourceResponse::default()
             .with_resource_type(resource.resource_type)
@@ -150,5 +148,22 @@ impl Refused<AlterUserScramCredentialsRequest> for AlterUserScramCredentialsResp
                 .with_error_message(refusal.message())
         });
         AlterUserScramCredentialsResponse::default().with_results(results.collect())
+    }
+}
+
+impl Refused<DeleteTopicsRequest> for DeleteTopicsResponse {
+    fn items(request: &DeleteTopicsRequest) -> usize {
+        request.topic_names.len() + request.topics.len()
+    }
+
+    fn refused(request: &DeleteTopicsRequest, refusal: &Refusal) -> DeleteTopicsResponse {
+        let result = || {
+            DeletableTopicResult::default().with_error_code(refusal.code.code()).with_error_message(refusal.message())
+        };
+        // Old clients send names alone.
+        let by_name = request.topic_names.iter().map(|name| result().with_name(Some(name.clone())));
+        let others =
+            request.topics.iter().map(|topic| result().with_name(topic.name.clone()).with_topic_id(topic.topic_id));
+        DeleteTopicsResponse::default().with_responses(by_name.chain(others).collect())
     }
 }

@@ -1,8 +1,7 @@
 //! Rights for the requests that a member answers without a decision of the leader.
 
-use super::authorize::Operation;
-use super::cluster::Cluster;
-use super::{Decision, Random, Request};
+use super::authorize::{Operation, applies};
+use super::{Decision, Request};
 use crate::settings::Rules;
 use crate::tables::Tables;
 
@@ -14,17 +13,16 @@ pub(crate) fn is_allowed_on_cluster(
     host: &str,
     operation: Operation,
 ) -> bool {
-    if rules.authorization != Some(true) {
+    if !applies(tables, rules, operation) {
         return true;
     }
     let request = Request { principal: principal.to_owned(), host: host.to_owned(), ..Request::default() };
-    let decision = Decision {
-        cluster: Cluster::new(tables, rules),
-        request,
-        next_offset: 0,
-        random: Random::new(0),
-        records: Vec::new(),
-        session: None,
-    };
-    decision.is_allowed_on_cluster(operation)
+    Decision::new(tables, rules, request).is_allowed_on_cluster(operation)
+}
+
+/// Whether a principal may forward requests, on a port that tells brokers from other clients. A forwarded request names any
+/// principal, so this needs the right of brokers wherever clients are checked.
+pub(crate) fn may_forward(tables: Tables<'_>, rules: &Rules, principal: &str, host: &str) -> bool {
+    let authorization = Some(applies(tables, rules, Operation::Alter));
+    is_allowed_on_cluster(tables, &Rules { authorization, ..rules.clone() }, principal, host, Operation::ClusterAction)
 }

@@ -29,6 +29,9 @@ const NAME_BYTES: usize = 249;
 /// In place of a number that the client leaves to the controller.
 const BY_DEFAULT: i32 = -1;
 
+/// From this version on, clients know the error for `delete.topic.enable=false`.
+const KNOWS_DISABLED_DELETION: i16 = 3;
+
 impl Decision<'_> {
     pub(super) fn create_topics(&mut self, request: &CreateTopicsRequest) -> Result<CreateTopicsResponse, Refusal> {
         self.check_partitions(request.topics.iter().map(|topic| match topic.num_partitions {
@@ -43,7 +46,7 @@ impl Decision<'_> {
             if !names.is_first(&topic.name, &answers) {
                 continue;
             }
-            let allowed = may_create_all || self.is_allowed(Operation::Create, TOPIC, &topic.name);
+            let allowed = may_create_all || self.demand(Operation::Create, TOPIC, &topic.name);
             let created = match () {
                 () if names.repeated.contains(&*topic.name.0) => {
                     Err(Refusal::new(ResponseError::InvalidRequest, "Duplicate topic name."))
@@ -62,7 +65,9 @@ impl Decision<'_> {
         if request.validate_only {
             self.records.clear();
         }
-        Ok(CreateTopicsResponse::default().with_topics(answers))
+        Ok(CreateTopicsResponse::default()
+            .with_topics(answers)
+            .with_throttle_time_ms(self.mutations.throttle_milliseconds()))
     }
 
     fn create_topic(&mut self, topic: &CreatableTopic) -> Result<CreatableTopicResult, Refusal> {
@@ -73,6 +78,7 @@ impl Decision<'_> {
         let name = topic.name.to_string();
         let configs = self.configs_of_new_topic(&name, settings.collect())?;
         let partitions = self.new_partitions(topic)?;
+        self.mutations.spend(partitions.len())?;
         let topic_id = self.random.uuid();
         let replicas = i16::try_from(partitions[0].replicas.len()).unwrap_or(i16::MAX);
         let answer = CreatableTopicResult::default()
@@ -200,7 +206,7 @@ impl Decision<'_> {
             }
             let created = if names.repeated.contains(&*topic.name.0) {
                 Err(Refusal::new(ResponseError::InvalidRequest, "Duplicate topic name."))
-            } else if self.is_allowed(Operation::Alter, TOPIC, &topic.name) {
+            } else if self.demand(Operation::Alter, TOPIC, &topic.name) {
                 self.add_partitions(topic)
             } else {
                 Err(ResponseError::TopicAuthorizationFailed.into())
@@ -213,7 +219,9 @@ impl Decision<'_> {
         if request.validate_only {
             self.records.clear();
         }
-        Ok(CreatePartitionsResponse::default().with_results(answers))
+        Ok(CreatePartitionsResponse::default()
+            .with_results(answers)
+            .with_throttle_time_ms(self.mutations.throttle_milliseconds()))
     }
 
     fn add_partitions(&mut self, topic: &CreatePartitionsTopic) -> Result<Vec<PartitionRecord>, Refusal> {
@@ -248,6 +256,7 @@ impl Decision<'_> {
             }
         };
         let partitions = self.partitions_on(present, placed, error)?;
+        self.mutations.spend(additional)?;
         Ok(partitions.into_iter().map(|partition| PartitionRecord { topic_id, ..partition }).collect())
     }
 
@@ -261,14 +270,15 @@ impl Decision<'_> {
     }
 
     pub(super) fn delete_topics(&mut self, request: &DeleteTopicsRequest) -> Result<DeleteTopicsResponse, Refusal> {
+        if !self.cluster.rules.delete_topics {
+            let is_known = self.request.version >= KNOWS_DISABLED_DELETION;
+            let error = if is_known { ResponseError::TopicDeletionDisabled } else { ResponseError::InvalidRequest };
+            return Err(Refusal::new(error, "Topic deletion is disabled."));
+        }
         // Old clients send names alone.
         let by_name = request.topic_names.iter().map(|name| (Some(name.clone()), Uuid::nil()));
         let wanted: Vec<(Option<TopicName>, Uuid)> =
             by_name.chain(request.topics.iter().map(|topic| (topic.name.clone(), topic.topic_id))).collect();
-        if wanted.len() > RECORDS {
-            let text = format!("The request names too many topics: the limit is {RECORDS}.");
-            return Err(Refusal::new(ResponseError::PolicyViolation, text));
-        }
         let mut counts: BTreeMap<(Option<&str>, Uuid), usize> = BTreeMap::new();
         for (name, id) in &wanted {
             *counts.entry((name.as_ref().map(|name| &*name.0), *id)).or_default() += 1;
@@ -296,7 +306,8 @@ impl Decision<'_> {
                 }
                 // That is the answer for this topic.
                 Ok((name, _)) if text.is_none() && count(Some(&name.0), Uuid::nil()) == 1 => continue,
-                found => found,
+                Ok((name, id)) => self.mutations.spend(self.cluster.tables.partition_count(id)).map(|()| (name, id)),
+                refused => refused,
             };
             let (code, message) = outcome(&found);
             let answer = DeletableTopicResult::default().with_error_code(code).with_error_message(message);
@@ -308,7 +319,9 @@ impl Decision<'_> {
                 Err(_) => answer.with_name(name.clone()).with_topic_id(*id),
             });
         }
-        Ok(DeleteTopicsResponse::default().with_responses(answers))
+        Ok(DeleteTopicsResponse::default()
+            .with_responses(answers)
+            .with_throttle_time_ms(self.mutations.throttle_milliseconds()))
     }
 
     fn deletable_by_name(&self, name: &TopicName) -> Result<(TopicName, Uuid), Refusal> {
@@ -329,7 +342,7 @@ impl Decision<'_> {
     }
 
     fn may_delete(&self, name: &str) -> bool {
-        self.is_allowed_on_cluster(Operation::Delete) || self.is_allowed(Operation::Delete, TOPIC, name)
+        self.is_allowed_on_cluster(Operation::Delete) || self.demand(Operation::Delete, TOPIC, name)
     }
 
     /// The settings of a new topic as records.

@@ -12,6 +12,7 @@ use tokio_stream::StreamExt as _;
 use tokio_util::codec::{FramedRead, LengthDelimitedCodec};
 use tracing::{debug, warn};
 
+use super::epoch::found;
 use super::front::Front;
 use super::login::{self, log_in};
 use super::quorum::api_versions;
@@ -35,10 +36,14 @@ pub(super) async fn serve(front: Arc<Front>, connection: Connection, shutdown: R
 
 async fn serve_until_closed(front: &Arc<Front>, connection: Connection, shutdown: Receiver<bool>) -> io::Result<()> {
     let client = connection.client;
-    let mut caller = Caller::new(&connection);
+    let Some(mut caller) = Caller::new(front, &connection) else { return Ok(()) };
     let (input, mut output) = split(connection);
     let mut input = FramedRead::new(input, LengthDelimitedCodec::new());
-    if let Some(users) = &front.users {
+    if let Some(users) = &front.access.users {
+        // The first broker may be one of the first users, which come with the log.
+        if !front.access.first_users.is_empty() && front.quorum().is_none() {
+            found(front).await;
+        }
         input.decoder_mut().set_max_frame_length(login::REQUEST_BYTES);
         let user = tokio::select! {
             user = log_in(front, users, &mut input, &mut output, client) => user?,

@@ -8,6 +8,7 @@ use node::Interest;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 use tracing::{debug, info, warn};
 
+use super::advice;
 use super::front::{Front, Undecided};
 use crate::cluster::{cluster_id, directory_id};
 use crate::command::{Command, Voter};
@@ -78,6 +79,21 @@ pub(super) async fn lead(front: &Arc<Front>) {
     }
 }
 
+/// Gives a quiet log records without content, for as long as this future lives. Brokers measure their lag by the last record.
+pub(super) async fn fill_silence(front: &Front) {
+    let end = || front.quorum().map(|quorum| quorum.end_offset);
+    while !front.settings.idle_interval.is_zero() {
+        let before = end();
+        sleep(front.settings.idle_interval).await;
+        if front.is_active()
+            && end() == before
+            && let Err(error) = front.submit(&Command::Idle).await
+        {
+            debug!("no record for the quiet Kafka metadata log: {error}");
+        }
+    }
+}
+
 /// Has periodic work done. After a full round of elections there may be more.
 async fn work(front: &Front, command: &Command) {
     let end = || front.quorum().map_or(0, |quorum| quorum.end_offset);
@@ -100,7 +116,8 @@ async fn wait_for_log(front: &Front) {
 
 async fn begin(front: &Front, leader: i32, voters: Vec<Voter>) -> Result<(), Undecided> {
     let cluster_id = cluster_id(&front.settings, &front.member.status().ensemble);
-    front.submit(&Command::Begin { leader, voters, cluster_id }).await.map(|_| ())
+    let first_users = front.access.first_users.clone();
+    front.submit(&Command::Begin { leader, voters, cluster_id, first_users }).await.map(|_| ())
 }
 
 /// Tells the connections that this member is the active controller.
@@ -111,6 +128,7 @@ impl Leading {
         front.active.send_replace(true);
         let epoch = front.quorum().map_or(0, |quorum| quorum.epoch);
         info!(epoch, "active controller of the Kafka brokers");
+        advice::log_for_epoch(front);
         Leading(Arc::clone(front))
     }
 }

@@ -11,10 +11,12 @@ use node::{Failure, Handle, NodeId, StreamId};
 use tokio::sync::{Notify, watch};
 use uuid::Uuid;
 
+use super::fenced::Causes;
 use super::presence::Presences;
 use super::snapshots::Snapshots;
-use crate::command::{Command, Reply, Voter};
-use crate::sasl::Users;
+use super::throttle::Buckets;
+use crate::access::Access;
+use crate::command::{Command, Reply, Report, Voter};
 use crate::settings::Settings;
 use crate::tables::{PROTOCOL, Quorum, Tables};
 
@@ -22,14 +24,16 @@ use crate::tables::{PROTOCOL, Quorum, Tables};
 pub(super) struct Front {
     pub(super) member: Handle,
     pub(super) settings: Settings,
-    /// The users of `kafka.sasl_users`, if clients must authenticate.
-    pub(super) users: Option<Users>,
+    pub(super) access: Access,
     /// Whether this member is the active controller: its epoch has begun and another one has not.
     pub(super) active: watch::Sender<bool>,
     pub(super) presences: Arc<Presences>,
     pub(super) snapshots: Snapshots,
     /// Told when a decision left elections for periodic work.
     pub(super) unfinished: Notify,
+    /// Locked from before a request with a quota is decided until it is paid for.
+    pub(super) buckets: tokio::sync::Mutex<Buckets>,
+    pub(super) fence_causes: Causes,
     observers: Mutex<BTreeMap<i32, Observer>>,
 }
 
@@ -58,15 +62,17 @@ pub(super) enum Undecided {
 }
 
 impl Front {
-    pub(super) fn new(member: Handle, settings: Settings, users: Option<Users>) -> Front {
+    pub(super) fn new(member: Handle, settings: Settings, access: Access) -> Front {
         Front {
             member,
             settings,
-            users,
+            access,
             active: watch::Sender::new(false),
             presences: Arc::default(),
             snapshots: Snapshots::default(),
             unfinished: Notify::new(),
+            buckets: tokio::sync::Mutex::default(),
+            fence_causes: Causes::default(),
             observers: Mutex::default(),
         }
     }
@@ -96,11 +102,12 @@ impl Front {
     }
 
     /// Has the leader decide a request; the answer is the one behind its header.
-    pub(super) async fn submit(&self, command: &Command) -> Result<bytes::Bytes, Undecided> {
+    pub(super) async fn submit(&self, command: &Command) -> Result<(bytes::Bytes, Report), Undecided> {
         let reply = self.member.submit(PROTOCOL, StreamId::NONE, command.encode()).await?;
         match Reply::decode(&reply.bytes) {
-            Ok(Reply::Answer(answer)) => Ok(answer),
-            Ok(Reply::Done) => Ok(bytes::Bytes::new()),
+            Ok(Reply::Answer(answer)) => Ok((answer, Report::default())),
+            Ok(Reply::Reported(answer, report)) => Ok((answer, report)),
+            Ok(Reply::Done) => Ok(Default::default()),
             Ok(Reply::Refused(reason)) => Err(Undecided::Refused(reason)),
             Ok(Reply::Malformed) | Err(_) => Err(Undecided::Malformed),
         }

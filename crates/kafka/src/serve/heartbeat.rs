@@ -5,8 +5,10 @@ use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 use kafka_protocol::protocol::Decodable as _;
 
+use super::fenced::Cause;
 use super::front::Front;
 use super::requests::decide;
+use crate::command::Terms;
 use crate::prepare::heartbeat_answer;
 use crate::tables::Tables;
 use crate::wire::{Frame, encode};
@@ -31,20 +33,31 @@ pub(super) async fn heartbeat(
         Some(answer) => encode(&answer, frame.version).ok_or(ResponseError::UnsupportedVersion)?,
         None => {
             let read_offset = if request.want_shut_down { read_offset(front, broker) } else { i64::MIN };
-            decide(front, principal, host, frame, read_offset).await?
+            note_wish(front, request);
+            decide(front, principal, host, frame, read_offset, Terms::default()).await?.0
         }
     };
     let code =
         BrokerHeartbeatResponse::decode(&mut answer.clone(), frame.version).map_or(-1, |answer| answer.error_code);
-    if code == ResponseError::RequestTimedOut.code() {
+    let is_cut = code == ResponseError::RequestTimedOut.code();
+    if is_cut {
         front.unfinished.notify_one();
     }
-    if code == 0
+    if (code == 0 || is_cut)
         && let Some(session) = Tables(&front.member.view()).session(broker)
     {
         front.member.touch(session);
     }
     Ok(answer)
+}
+
+/// Remembers that a broker asks to be fenced. One that starts asks for it too, but is fenced already.
+fn note_wish(front: &Front, request: &BrokerHeartbeatRequest) {
+    let (broker, epoch) = (request.broker_id.0, request.broker_epoch);
+    let known = Tables(&front.member.view()).broker(broker).filter(|known| known.broker_epoch == epoch);
+    if known.is_some_and(|known| request.want_shut_down || request.want_fence && !known.fenced) {
+        front.fence_causes.note(broker, epoch, Cause::Asked);
+    }
 }
 
 /// The offset below which all living brokers but this one know the metadata log. `i64::MIN`: one has not told yet.

@@ -1,4 +1,4 @@
-//! The beginning of a connection where `kafka.sasl_users` is set: the client learns the versions, chooses a mechanism, and proves
+//! The beginning of a connection on a port with SASL: the client learns the versions, chooses a mechanism, and proves
 //! its password. Anything else closes the connection.
 
 use std::io;
@@ -120,10 +120,11 @@ impl Login<'_> {
 
     fn choose(&mut self, frame: &Frame) -> Option<Next> {
         let request: SaslHandshakeRequest = body(frame);
-        let chosen = MECHANISMS.iter().find(|(name, _)| *name == &*request.mechanism);
+        let enabled = MECHANISMS.iter().filter(|(name, _)| self.front.settings.has_mechanism(name));
+        let chosen = enabled.clone().find(|(name, _)| *name == &*request.mechanism);
         self.exchange = chosen.map(|&(name, mechanism)| (name, Exchange::Begun(mechanism)));
         let error = if chosen.is_some() { 0 } else { ResponseError::UnsupportedSaslMechanism.code() };
-        let names = MECHANISMS.iter().map(|(name, _)| StrBytes::from_static_str(name));
+        let names = enabled.map(|(name, _)| StrBytes::from_static_str(name));
         let response = SaslHandshakeResponse::default().with_error_code(error).with_mechanisms(names.collect());
         let answer = frame.answer(&encode(&response, frame.version)?);
         Some(match chosen {

@@ -1,7 +1,9 @@
 //! Connections of brokers and tools, and the work of the active controller. Decides nothing: the leader decides.
 
+mod advice;
 mod connection;
 mod epoch;
+mod fenced;
 mod fetch;
 mod front;
 mod heartbeat;
@@ -12,6 +14,7 @@ mod registration;
 mod requests;
 mod signs;
 mod snapshots;
+mod throttle;
 
 use std::sync::Arc;
 
@@ -23,9 +26,9 @@ use server::{
 use tokio::net::TcpListener;
 use tokio::sync::watch::Receiver;
 
+use crate::access::Access;
 use crate::cluster::cluster_id;
 use crate::pages::{Reports, Served, pages};
-use crate::sasl::Users;
 use crate::settings::Settings;
 use front::Front;
 
@@ -37,13 +40,13 @@ pub(crate) struct Service {
     listeners: Vec<TcpListener>,
     tls: TlsMode,
     settings: Settings,
-    users: Option<Users>,
+    access: Access,
     served: Served,
 }
 
 impl Service {
-    pub(crate) fn new(listeners: Vec<TcpListener>, tls: TlsMode, settings: Settings, users: Option<Users>) -> Service {
-        Service { listeners, tls, settings, users, served: Served::default() }
+    pub(crate) fn new(listeners: Vec<TcpListener>, tls: TlsMode, settings: Settings, access: Access) -> Service {
+        Service { listeners, tls, settings, access, served: Served::default() }
     }
 }
 
@@ -53,11 +56,14 @@ impl OpenedFrontEnd for Service {
     }
 
     fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Work<'static, ()> {
-        let Service { listeners, tls, settings, users, served } = *self;
-        let limits = ConnectionLimits { connections: settings.connections, ..ConnectionLimits::default() };
+        let Service { listeners, tls, settings, access, served } = *self;
+        let limits = ConnectionLimits {
+            connections: settings.connections,
+            connections_per_address: settings.connections_per_address,
+        };
         let options = AcceptOptions { tls, places: Places::new(limits), ..AcceptOptions::default() };
         let cluster_id = cluster_id(&settings, &member.status().ensemble);
-        let front = Arc::new(Front::new(member.clone(), settings, users));
+        let front = Arc::new(Front::new(member.clone(), settings, access));
         let reports = Reports { member, cluster_id, active: front.active.subscribe() };
         assert!(served.set(reports).is_ok(), "a front end is started once");
         let (connected, stopping) = (Arc::clone(&front), shutdown.clone());
@@ -66,7 +72,12 @@ impl OpenedFrontEnd for Service {
         });
         Box::pin(async move {
             let leading = while_leading(&front.member, PROTOCOL_NAME, || async {
-                tokio::join!(epoch::lead(&front), signs::fence_the_dead(&front));
+                tokio::join!(
+                    epoch::lead(&front),
+                    epoch::fill_silence(&front),
+                    signs::fence_the_dead(&front),
+                    fenced::log_fencing(&front)
+                );
             });
             tokio::select! {
                 () = served => {}

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::{Buf as _, Bytes};
 use kafka_protocol::error::ResponseError;
@@ -16,8 +16,9 @@ use kafka_protocol::protocol::Decodable;
 use node::{Failure, Reason};
 use server::Connection;
 use tokio::time::sleep;
-use tracing::{debug, warn};
+use tracing::{debug, info, warn};
 
+use super::advice;
 use super::fetch::{broker_of, fetch};
 use super::front::{Front, Undecided};
 use super::heartbeat::heartbeat;
@@ -25,8 +26,9 @@ use super::presence::Presence;
 use super::quorum::{api_versions, describe_cluster, describe_quorum};
 use super::registration::explain_refusal;
 use super::snapshots::fetch_snapshot;
-use crate::command::Command;
-use crate::prepare::{Controller, Operation, is_allowed_on_cluster, look_up};
+use super::throttle::{Quota, strict_since};
+use crate::command::{Command, Report, Terms};
+use crate::prepare::{Controller, Operation, cluster_min_in_sync, is_allowed_on_cluster, look_up, may_forward};
 use crate::tables::Tables;
 use crate::wire::{Frame, decode, encode};
 
@@ -41,18 +43,29 @@ pub(super) struct Caller {
     presence: Option<Presence>,
     /// Whether it was told that it belongs to another cluster.
     is_stranger: bool,
+    /// Whether the log has a denial for this connection. A broker without rights asks again without a pause.
+    was_denied: bool,
 }
 
 impl Caller {
-    /// The principal is the subject of the client's certificate, as in Kafka.
-    pub(super) fn new(connection: &Connection) -> Caller {
-        let subject = connection.wire.peer().map_or_else(|| "ANONYMOUS".to_owned(), |peer| peer.subject);
-        Caller {
-            principal: format!("User:{subject}"),
+    /// The principal follows from the subject of the client's certificate, as in Kafka, unless SASL names it later. `None`: no rule
+    /// has a user for the subject.
+    pub(super) fn new(front: &Front, connection: &Connection) -> Option<Caller> {
+        let user = match connection.wire.peer().filter(|_| !front.settings.has_sasl()) {
+            None => "ANONYMOUS".to_owned(),
+            Some(peer) => front.access.principals.user(&peer.subject).or_else(|| {
+                let (client, subject) = (connection.client, &peer.subject);
+                warn!(%client, subject, "authentication failed: no rule of kafka.tls_principal_rules matches the subject");
+                None
+            })?,
+        };
+        Some(Caller {
+            principal: format!("User:{user}"),
             address: connection.client.ip(),
             presence: None,
             is_stranger: false,
-        }
+            was_denied: false,
+        })
     }
 
     /// The broker belongs to another cluster. It asks again without a pause, so all answers but the first one come late.
@@ -98,8 +111,8 @@ pub(super) async fn answer(front: &Arc<Front>, caller: &mut Caller, frame: &Fram
         ApiKey::DescribeAcls | ApiKey::DescribeConfigs => describe(front, caller, frame),
         // Authentication is over, or there is none.
         ApiKey::SaslHandshake | ApiKey::SaslAuthenticate => {
-            if front.users.is_none() {
-                warn!(host = %caller.address, "authentication refused: kafka.sasl_users is not set");
+            if !front.settings.has_sasl() {
+                warn!(host = %caller.address, "authentication refused: neither kafka.sasl_users nor kafka.sasl_mechanisms is set");
             }
             refusal(frame, ResponseError::IllegalSaslState)
         }
@@ -110,7 +123,7 @@ pub(super) async fn answer(front: &Arc<Front>, caller: &mut Caller, frame: &Fram
                 caller.is_broker(front, request.broker_id.0);
                 heartbeat(front, &caller.principal, &host, frame, &request).await
             } else {
-                decide(front, &caller.principal, &host, frame, i64::MIN).await
+                decide_within_quota(front, &caller.principal, &host, frame, false).await
             };
             answered.map_or_else(|error| refusal(frame, error), Some)
         }
@@ -118,14 +131,41 @@ pub(super) async fn answer(front: &Arc<Front>, caller: &mut Caller, frame: &Fram
 }
 
 /// Whether ACLs allow this caller the requests that are answered here. The leader checks the others.
-fn may_ask(front: &Front, caller: &Caller, key: ApiKey) -> bool {
+fn may_ask(front: &Front, caller: &mut Caller, key: ApiKey) -> bool {
     let operation = match key {
         ApiKey::Fetch | ApiKey::FetchSnapshot | ApiKey::Envelope => Operation::ClusterAction,
         // Kafka's controllers ask for more than its brokers do.
         ApiKey::DescribeCluster => Operation::Alter,
         _ => return true,
     };
-    has_right(front, &caller.principal, &caller.address.to_string(), operation)
+    let (settings, host) = (&front.settings, caller.address.to_string());
+    let is_allowed = if key == ApiKey::Envelope && (settings.has_sasl() || settings.tls.client_authorities.is_some()) {
+        may_forward(Tables(&front.member.view()), &settings.rules, &caller.principal, &host)
+    } else {
+        has_right(front, &caller.principal, &host, operation)
+    };
+    if !is_allowed && !std::mem::replace(&mut caller.was_denied, true) {
+        log_denial(front, &caller.principal, &host, key, &format!("{operation:?} on the cluster"));
+    }
+    is_allowed
+}
+
+/// `right` is the operation with its resource.
+fn log_denial(front: &Front, principal: &str, host: &str, key: ApiKey, right: &str) {
+    let hint = match front.settings.rules.authorization {
+        None => ". kafka.authorization is not set, and the cluster has ACLs: set it, and kafka.super_users",
+        Some(_) => "",
+    };
+    info!(principal, host, request = ?key, "request denied by ACLs: {right}{hint}");
+}
+
+fn log_report(front: &Front, principal: &str, host: &str, key: ApiKey, report: &Report) {
+    if !report.denied.is_empty() {
+        log_denial(front, principal, host, key, &report.denied);
+    }
+    for topic in &report.deleted {
+        info!(topic, principal, host, "topic deleted");
+    }
 }
 
 fn has_right(front: &Front, principal: &str, host: &str, operation: Operation) -> bool {
@@ -137,12 +177,45 @@ fn describe(front: &Front, caller: &Caller, frame: &Frame) -> Option<Bytes> {
     let id = front.controller_id(front.member.status().id);
     let controller = Controller { id, settings: front.settings.of_controller(id) };
     let (view, host) = (front.member.view(), caller.address.to_string());
-    look_up(Tables(&view), &front.settings.rules, &controller, (&caller.principal, &host), frame)
+    let (answer, report) =
+        look_up(Tables(&view), &front.settings.rules, &controller, (&caller.principal, &host), frame)?;
+    log_report(front, &caller.principal, &host, frame.key, &report);
+    Some(answer)
 }
 
 /// The request in a frame that was checked when it was read.
 pub(super) fn body<T: Decodable>(frame: &Frame) -> T {
     T::decode(&mut frame.body.clone(), frame.version).expect("a frame holds the request that its header names")
+}
+
+/// Has the leader decide a request, and takes the partitions that it creates or deletes from the client's quota.
+async fn decide_within_quota(
+    front: &Arc<Front>,
+    principal: &str,
+    host: &str,
+    frame: &Frame,
+    is_forwarded: bool,
+) -> Result<Bytes, ResponseError> {
+    let Some(strict_since) = strict_since(frame.key) else {
+        return Ok(decide(front, principal, host, frame, i64::MIN, Terms::default()).await?.0);
+    };
+    // A broker makes an old client wait for the throttle time. Nothing does that for a client of this port.
+    let is_strict = frame.version >= strict_since || !is_forwarded;
+    let (front, principal, host, frame) = (Arc::clone(front), principal.to_owned(), host.to_owned(), frame.clone());
+    // A task of its own: a client that leaves before the answer still pays, and its deletions are logged.
+    let decided = tokio::spawn(async move {
+        let quota = Quota::find(Tables(&front.member.view()), &front.settings, &principal, &frame.client_id);
+        let Some(quota) = quota else {
+            return decide(&front, &principal, &host, &frame, i64::MIN, Terms::default()).await;
+        };
+        let mut buckets = front.buckets.lock().await;
+        let now = Instant::now();
+        let terms = Terms { rate: quota.rate, tokens: buckets.tokens(&quota, now), is_strict, ..Terms::default() };
+        let (answer, report) = decide(&front, &principal, &host, &frame, i64::MIN, terms).await?;
+        buckets.spend(&quota, report.mutations, now);
+        Ok((answer, report))
+    });
+    Ok(decided.await.map_err(|_| ResponseError::NotController)??.0)
 }
 
 /// Has the leader decide a request.
@@ -152,7 +225,8 @@ pub(super) async fn decide(
     host: &str,
     frame: &Frame,
     read_offset: i64,
-) -> Result<Bytes, ResponseError> {
+    terms: Terms,
+) -> Result<(Bytes, Report), ResponseError> {
     if !front.is_active() {
         return Err(ResponseError::NotController);
     }
@@ -160,9 +234,10 @@ pub(super) async fn decide(
         let answer = if has_right(front, principal, host, Operation::Describe) {
             describe_quorum(front, &body(frame), frame.version)
         } else {
+            log_denial(front, principal, host, frame.key, "Describe on the cluster");
             DescribeQuorumResponse::default().with_error_code(ResponseError::ClusterAuthorizationFailed.code())
         };
-        return encode(&answer, frame.version).ok_or(ResponseError::UnsupportedVersion);
+        return Ok((encode(&answer, frame.version).ok_or(ResponseError::UnsupportedVersion)?, Report::default()));
     }
     let command = Command::Request {
         principal: principal.to_owned(),
@@ -171,8 +246,10 @@ pub(super) async fn decide(
         version: frame.version,
         body: frame.body.clone(),
         read_offset,
+        terms: Terms { wants_report: true, ..terms },
     };
-    let answer = front.submit(&command).await.map_err(|error| {
+    let min_in_sync = cluster_min_in_sync(Tables(&front.member.view()));
+    let (answer, report) = front.submit(&command).await.map_err(|error| {
         let code = code_of(&error);
         if code == ResponseError::NotController {
             debug!(key = ?frame.key, "request not decided: {error}");
@@ -181,10 +258,13 @@ pub(super) async fn decide(
         }
         code
     })?;
-    if frame.key == ApiKey::BrokerRegistration {
-        explain_refusal(front, host, &body(frame), &answer, frame.version);
+    log_report(front, principal, host, frame.key, &report);
+    match frame.key {
+        ApiKey::BrokerRegistration => explain_refusal(front, host, &body(frame), &answer, frame.version),
+        ApiKey::UpdateFeatures => advice::log_for_features(front, min_in_sync),
+        _ => {}
     }
-    Ok(answer)
+    Ok((answer, report))
 }
 
 /// NotController has the broker repeat the request. That does no harm, also if the first one was decided.
@@ -224,7 +304,7 @@ fn refusal(frame: &Frame, error: ResponseError) -> Option<Bytes> {
 }
 
 /// Answers a request that a broker forwards for a client.
-async fn forwarded(front: &Front, envelope: &EnvelopeRequest) -> EnvelopeResponse {
+async fn forwarded(front: &Arc<Front>, envelope: &EnvelopeRequest) -> EnvelopeResponse {
     let refused = |error: ResponseError| EnvelopeResponse::default().with_error_code(error.code());
     let frame = match Frame::read(envelope.request_data.clone()) {
         Ok(frame) => frame,
@@ -242,7 +322,7 @@ async fn forwarded(front: &Front, envelope: &EnvelopeRequest) -> EnvelopeRespons
         );
         return refused(ResponseError::PrincipalDeserializationFailure);
     };
-    match decide(front, &principal, &host, &frame, i64::MIN).await {
+    match decide_within_quota(front, &principal, &host, &frame, true).await {
         Ok(answer) => EnvelopeResponse::default().with_response_data(Some(frame.answer(&answer))),
         Err(error) => refused(error),
     }

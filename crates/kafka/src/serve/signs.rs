@@ -12,6 +12,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
+use super::fenced::Cause;
 use super::front::Front;
 use super::presence::Gone;
 use crate::command::{Command, FenceReason};
@@ -123,11 +124,15 @@ async fn refuses(target: SocketAddr) -> bool {
 async fn fence(front: &Front, gone: Gone, broker: &RegisterBrokerRecord) {
     let command = Command::Fence { broker: gone.broker, epoch: broker.broker_epoch, reason: FenceReason::Refused };
     let milliseconds = gone.since.elapsed().as_millis();
+    front.fence_causes.note(gone.broker, broker.broker_epoch, Cause::Gone);
     match front.submit(&command).await {
         Ok(_) => info!(
             broker = gone.broker,
             "broker fenced {milliseconds} ms after its last connection: all its ports refuse connections"
         ),
-        Err(error) => warn!(broker = gone.broker, "cannot fence a dead broker, its session decides: {error}"),
+        Err(error) => {
+            front.fence_causes.take(gone.broker, broker.broker_epoch);
+            warn!(broker = gone.broker, "cannot fence a dead broker, its session decides: {error}");
+        }
     }
 }

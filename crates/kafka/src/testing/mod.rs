@@ -13,7 +13,7 @@ use node::{Context, NodeId, Protocol as _};
 use state::State;
 use uuid::Uuid;
 
-use crate::command::{Command, FenceReason, Reply, Voter};
+use crate::command::{Command, FenceReason, Reply, Terms, Voter};
 use crate::prepare::{Kafka, SUPPORTED_FEATURES};
 use crate::settings::Rules;
 use crate::tables::{SPECS, Tables};
@@ -56,12 +56,15 @@ impl Leader {
 
     pub(crate) fn begin(&mut self, leader: i32, cluster_id: &str) {
         let voters = vec![Voter { id: 3001, ..Voter::default() }];
-        assert_eq!(self.command(&Command::Begin { leader, voters, cluster_id: cluster_id.into() }), Reply::Done);
+        assert_eq!(
+            self.command(&Command::Begin { leader, voters, cluster_id: cluster_id.into(), first_users: Vec::new() }),
+            Reply::Done
+        );
     }
 
     pub(crate) fn request(&mut self, principal: &str, key: i16, version: i16, body: Bytes, read_offset: i64) -> Reply {
         let (principal, host) = (principal.into(), "127.0.0.1".into());
-        self.command(&Command::Request { principal, host, key, version, body, read_offset })
+        self.command(&Command::Request { principal, host, key, version, body, read_offset, terms: Terms::default() })
     }
 
     /// Fences a broker by signs of its death.

@@ -6,14 +6,14 @@ mod careful;
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::{ApiKey, ApiVersionsResponse, RequestHeader};
-use kafka_protocol::protocol::Encodable;
+use kafka_protocol::protocol::{Encodable, StrBytes};
 use tracing::error;
 
 pub(crate) use apis::{APIS, Api};
 pub(crate) use careful::decode;
 
 /// A request behind its length.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Frame {
     pub(crate) key: ApiKey,
     pub(crate) version: i16,
@@ -21,6 +21,8 @@ pub(crate) struct Frame {
     pub(crate) is_forwardable: bool,
     /// The answer has the same one.
     pub(crate) correlation_id: i32,
+    /// Empty if the client has none.
+    pub(crate) client_id: StrBytes,
     pub(crate) body: Bytes,
 }
 
@@ -58,6 +60,7 @@ impl Frame {
             version,
             is_forwardable: api.is_forwardable,
             correlation_id: header.correlation_id,
+            client_id: header.client_id.unwrap_or_default(),
             body: bytes,
         })
     }

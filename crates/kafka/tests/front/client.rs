@@ -1,23 +1,26 @@
 //! A member in this process, and connections that send requests as brokers do.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
 use conclave_kafka::FRONT_END;
 use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
+use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::{
     ApiKey, BrokerHeartbeatRequest, BrokerHeartbeatResponse, BrokerId, BrokerRegistrationRequest,
-    BrokerRegistrationResponse, FetchRequest, RequestHeader,
+    BrokerRegistrationResponse, CreateTopicsRequest, DefaultPrincipalData, EnvelopeRequest, FetchRequest,
+    RequestHeader, TopicName,
 };
 use kafka_protocol::protocol::{Decodable as _, Encodable as _, Request, StrBytes};
 use node::{Limits, MemberAddress, NodeId, Options, Running, Timing, start};
 use server::{FrontEnd as _, Opening};
 use settings::Section;
 use tempfile::TempDir;
+use tls::{Mutual, Wire};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
@@ -32,15 +35,26 @@ pub(crate) const CLUSTER_ID: &str = "hYv6ErMhQUC93bEqWBO0Sw";
 /// A lone member that serves brokers.
 pub(crate) struct Member {
     pub(crate) address: SocketAddr,
-    _running: Running,
-    _shutdown: watch::Sender<bool>,
-    _folder: TempDir,
+    peer: String,
+    running: Running,
+    shutdown: watch::Sender<bool>,
+    folder: TempDir,
 }
 
 impl Member {
     /// With these settings beside the cluster ID.
     pub(crate) async fn start(further: &[(&str, &str)]) -> Member {
-        let folder = tempfile::tempdir().unwrap();
+        Member::start_in(tempfile::tempdir().unwrap(), ports::free_address(), further).await
+    }
+
+    /// Stops the member, and starts it on its data with other settings.
+    pub(crate) async fn restart(self, further: &[(&str, &str)]) -> Member {
+        self.shutdown.send_replace(true);
+        self.running.stop().await;
+        Member::start_in(self.folder, self.peer, further).await
+    }
+
+    async fn start_in(folder: TempDir, peer: String, further: &[(&str, &str)]) -> Member {
         let mut settings: Section = FRONT_END.settings();
         settings.read("kafka.cluster_id", CLUSTER_ID).unwrap();
         further.iter().for_each(|(key, value)| settings.read(key, value).unwrap());
@@ -49,7 +63,7 @@ impl Member {
         let member = MemberAddress {
             id: NodeId(1),
             name: "m1".into(),
-            peer: ports::free_address(),
+            peer: peer.clone(),
             client: BTreeMap::from([("kafka".to_owned(), address.to_string())]),
             priority: 0,
         };
@@ -70,17 +84,28 @@ impl Member {
         let running = start(options, vec![FRONT_END.protocol(&settings)]).await.unwrap();
         let shutdown = watch::Sender::new(false);
         tokio::spawn(opened.serve(running.handle(), shutdown.subscribe()));
-        Member { address, _running: running, _shutdown: shutdown, _folder: folder }
+        Member { address, peer, running, shutdown, folder }
+    }
+
+    pub(crate) async fn wait_until_it_leads(&self) {
+        let mut status = self.running.handle().status_changes();
+        timeout(PATIENCE, status.wait_for(|status| status.leader.is_some())).await.unwrap().unwrap();
     }
 
     pub(crate) async fn connect(&self) -> Client {
-        Client { socket: TcpStream::connect(self.address).await.unwrap(), number: 0 }
+        Client { socket: Wire::Plain(TcpStream::connect(self.address).await.unwrap()), number: 0 }
+    }
+
+    /// Connects by TLS, with the certificate of `client`.
+    pub(crate) async fn connect_as(&self, client: &Mutual) -> Client {
+        let socket = TcpStream::connect(self.address).await.unwrap();
+        Client { socket: client.connect(&self.address.to_string(), socket).await.unwrap(), number: 0 }
     }
 }
 
 /// A connection.
 pub(crate) struct Client {
-    pub(crate) socket: TcpStream,
+    socket: Wire,
     number: i32,
 }
 
@@ -88,6 +113,7 @@ impl Client {
     pub(crate) async fn send(&mut self, frame: &[u8]) {
         self.socket.write_u32(frame.len().try_into().unwrap()).await.unwrap();
         self.socket.write_all(frame).await.unwrap();
+        self.socket.flush().await.unwrap();
     }
 
     /// The next answer without its length. `None`: the connection is closed.
@@ -103,23 +129,32 @@ impl Client {
 
     /// Sends a request and returns its answer.
     pub(crate) async fn ask<R: Request>(&mut self, request: &R, version: i16) -> R::Response {
-        let key = ApiKey::try_from(R::KEY).unwrap();
         self.number += 1;
-        let header = RequestHeader::default()
-            .with_request_api_key(R::KEY)
-            .with_request_api_version(version)
-            .with_correlation_id(self.number)
-            .with_client_id(Some(StrBytes::from_static_str("test")));
-        let mut frame = Vec::new();
-        header.encode(&mut frame, key.request_header_version(version)).unwrap();
-        request.encode(&mut frame, version).unwrap();
-        self.send(&frame).await;
-        let mut answer = self.receive().await.expect("the connection stays");
-        assert_eq!(answer.get_i32(), self.number);
-        if key.response_header_version(version) > 0 {
-            assert_eq!(answer.get_u8(), 0);
+        self.send(&framed(request, version, self.number)).await;
+        let answer = self.receive().await.expect("the connection stays");
+        unframed::<R>(answer, version, self.number)
+    }
+
+    /// Forwards the request of a user at `[::1]`, as a broker does. The error is the code for the envelope.
+    pub(crate) async fn forward<R: Request>(
+        &mut self,
+        user: &str,
+        request: &R,
+        version: i16,
+    ) -> Result<R::Response, i16> {
+        let mut principal = vec![0, 0];
+        let named = DefaultPrincipalData::default().with_type("User".into()).with_name(user.to_owned().into());
+        named.encode(&mut principal, 0).unwrap();
+        let envelope = EnvelopeRequest::default()
+            .with_request_data(framed(request, version, 0).into())
+            .with_request_principal(Some(principal.into()))
+            .with_client_host_address(Ipv6Addr::LOCALHOST.octets().to_vec().into());
+        let answer = self.ask(&envelope, 0).await;
+        if answer.error_code == 0 {
+            Ok(unframed::<R>(answer.response_data.unwrap(), version, 0))
+        } else {
+            Err(answer.error_code)
         }
-        R::Response::decode(&mut answer, version).unwrap()
     }
 
     /// Reads the metadata log as broker `broker` from `offset` on, and finds the epoch by itself as brokers do.
@@ -193,4 +228,30 @@ pub(crate) fn registration(cluster_id: &str, broker: i32, address: SocketAddr) -
         .with_features(features.collect())
         .with_log_dirs(vec![Uuid::from_u128(2000 + u128::from(broker.unsigned_abs()))])
         .with_previous_broker_epoch(-1)
+}
+
+/// A request behind its header.
+fn framed<R: Request>(request: &R, version: i16, number: i32) -> Vec<u8> {
+    let header = RequestHeader::default()
+        .with_request_api_key(R::KEY)
+        .with_request_api_version(version)
+        .with_correlation_id(number)
+        .with_client_id(Some(StrBytes::from_static_str("test")));
+    let mut frame = Vec::new();
+    header.encode(&mut frame, ApiKey::try_from(R::KEY).unwrap().request_header_version(version)).unwrap();
+    request.encode(&mut frame, version).unwrap();
+    frame
+}
+
+fn unframed<R: Request>(mut answer: Bytes, version: i16, number: i32) -> R::Response {
+    assert_eq!(answer.get_i32(), number);
+    if ApiKey::try_from(R::KEY).unwrap().response_header_version(version) > 0 {
+        assert_eq!(answer.get_u8(), 0);
+    }
+    R::Response::decode(&mut answer, version).unwrap()
+}
+
+pub(crate) fn creation(topic: &str, partitions: i32) -> CreateTopicsRequest {
+    let topic = CreatableTopic::default().with_name(TopicName(topic.to_owned().into()));
+    CreateTopicsRequest::default().with_topics(vec![topic.with_num_partitions(partitions).with_replication_factor(1)])
 }

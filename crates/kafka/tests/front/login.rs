@@ -79,7 +79,8 @@ impl Scram {
 async fn choose(client: &mut Client, mechanism: &'static str) -> Result<(), i16> {
     let request = SaslHandshakeRequest::default().with_mechanism(StrBytes::from_static_str(mechanism));
     let answer = client.ask(&request, 1).await;
-    assert_eq!(answer.mechanisms.len(), if answer.error_code == ILLEGAL_STATE { 0 } else { 3 });
+    assert_eq!(answer.mechanisms.is_empty(), answer.error_code == ILLEGAL_STATE);
+    assert_eq!(answer.mechanisms.contains(&request.mechanism), answer.error_code == 0);
     if answer.error_code == 0 { Ok(()) } else { Err(answer.error_code) }
 }
 
@@ -90,7 +91,7 @@ async fn prove(client: &mut Client, token: &[u8]) -> Result<String, i16> {
     if answer.error_code == 0 { Ok(text) } else { Err(answer.error_code) }
 }
 
-async fn plain(client: &mut Client, user: &str, password: &str) -> Result<(), i16> {
+pub(crate) async fn plain(client: &mut Client, user: &str, password: &str) -> Result<(), i16> {
     choose(client, "PLAIN").await?;
     prove(client, format!("\0{user}\0{password}").as_bytes()).await.map(|_| ())
 }
@@ -187,4 +188,21 @@ async fn a_member_without_users_refuses_authentication_and_stays_open() {
     let mut client = member.connect().await;
     assert_eq!(choose(&mut client, "PLAIN").await, Err(ILLEGAL_STATE));
     assert_eq!(client.ask(&fetch(CLUSTER_ID, 1, 0, 0), 17).await.error_code, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_first_users_of_a_new_cluster_log_in_by_the_enabled_mechanism_alone() {
+    let folder = tempfile::tempdir().unwrap();
+    let users = folder.path().join("users");
+    std::fs::write(&users, "broker:secret\n").unwrap();
+    let settings = [("kafka.first_scram_users", users.to_str().unwrap()), ("kafka.sasl_mechanisms", "SCRAM-SHA-512")];
+    let member = Member::start(&settings).await;
+    member.wait_until_it_leads().await;
+    let mut broker = member.connect().await;
+    assert_eq!(SCRAM_SHA_512.log_in(&mut broker, "broker", "secret").await, Ok(()));
+    let records = broker.fetch(1, 0).await.records.unwrap();
+    assert_eq!(records.windows(6).filter(|bytes| bytes == b"broker").count(), 2, "brokers learn both credentials");
+    for mechanism in ["PLAIN", "SCRAM-SHA-256"] {
+        assert_eq!(choose(&mut member.connect().await, mechanism).await, Err(UNSUPPORTED_MECHANISM));
+    }
 }

@@ -3,6 +3,8 @@
 
 mod client;
 mod described;
+mod guards;
+mod logged;
 mod login;
 mod refusals;
 mod signs;

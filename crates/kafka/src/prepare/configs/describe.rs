@@ -11,16 +11,15 @@ use kafka_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use kafka_protocol::protocol::StrBytes;
 
 use super::super::authorize::{self, Operation};
-use super::super::cluster::{BROKER, TOPIC, UNCLEAN_ELECTIONS};
+use super::super::cluster::{BROKER, MIN_IN_SYNC, TOPIC, UNCLEAN_ELECTIONS};
 use super::super::refusal::{Refusal, Refused, outcome};
 use super::super::{Controller, Decision};
 use super::schema::{GROUP_SETTINGS, Known, TOPIC_SETTINGS, Values};
-use super::{CLIENT_METRICS, DEFAULT, GROUP, SET_ON_TOPIC, check_name};
+use super::{CLIENT_METRICS, CONFIGURED, DEFAULT, GROUP, SET_ON_TOPIC, check_name};
 
 /// Where a value comes from, by the numbers in answers. `DEFAULT` and `SET_ON_TOPIC` are others of them.
 const SET_ON_BROKER: i8 = 2;
 const SET_ON_ALL_BROKERS: i8 = 3;
-const CONFIGURED: i8 = 4;
 const SET_ON_METRICS: i8 = 7;
 const SET_ON_GROUP: i8 = 8;
 
@@ -169,7 +168,7 @@ impl Decision<'_> {
             if set.contains(setting) {
                 hidden(described)
             } else {
-                described.with_read_only(setting != UNCLEAN_ELECTIONS)
+                described.with_read_only(![UNCLEAN_ELECTIONS, MIN_IN_SYNC].contains(&setting.as_str()))
             }
         });
         described.collect()
@@ -195,9 +194,9 @@ impl Decision<'_> {
     fn may_describe(&self, kind: i8, name: &str) -> Result<(), Refusal> {
         let right = Operation::DescribeConfigs;
         let (is_allowed, error) = match kind {
-            TOPIC => (self.is_allowed(right, authorize::TOPIC, name), ResponseError::TopicAuthorizationFailed),
-            GROUP => (self.is_allowed(right, authorize::GROUP, name), ResponseError::GroupAuthorizationFailed),
-            _ => (self.is_allowed_on_cluster(right), ResponseError::ClusterAuthorizationFailed),
+            TOPIC => (self.demand(right, authorize::TOPIC, name), ResponseError::TopicAuthorizationFailed),
+            GROUP => (self.demand(right, authorize::GROUP, name), ResponseError::GroupAuthorizationFailed),
+            _ => (self.demand_on_cluster(right), ResponseError::ClusterAuthorizationFailed),
         };
         if is_allowed { Ok(()) } else { Err(error.into()) }
     }
@@ -247,7 +246,7 @@ fn hidden(mut setting: DescribeConfigsResourceResult) -> DescribeConfigsResource
 }
 
 /// The broker setting that holds for topics and groups without a setting of their own. `None`: nothing but the default does.
-fn inherited(setting: &str) -> Option<String> {
+pub(super) fn inherited(setting: &str) -> Option<String> {
     let begins = |parts: &[&str]| parts.iter().any(|part| setting.starts_with(part));
     Some(match setting {
         "segment.ms" => "log.roll.ms".to_owned(),

@@ -1,6 +1,8 @@
 //! Settings of topics, brokers, groups and subscriptions of client metrics.
 
 mod describe;
+mod limits;
+mod period;
 mod schema;
 mod synonyms;
 
@@ -16,11 +18,12 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
+pub(crate) use self::limits::GroupLimits;
 use self::schema::{GROUP_SETTINGS, Known, METRICS_SETTINGS, TOPIC_SETTINGS, list_default};
 use self::synonyms::from_node;
 use super::Decision;
 use super::authorize::{self, Operation};
-use super::cluster::{BROKER, MIN_IN_SYNC, TOPIC};
+use super::cluster::{BROKER, MIN_IN_SYNC, TOPIC, UNCLEAN_ELECTIONS};
 use super::refusal::{Refusal, outcome};
 use super::topics::check_name;
 use crate::records::{ClearElrRecord, ConfigRecord, Record};
@@ -39,6 +42,7 @@ const VALUE_BYTES: usize = i16::MAX as usize;
 const SET_ON_TOPIC: i8 = 1;
 const SET_ON_NODE: i8 = 2;
 const SET_ON_CLUSTER: i8 = 3;
+const CONFIGURED: i8 = 4;
 const DEFAULT: i8 = 5;
 
 /// What has settings: a topic, say. An empty name of a broker stands for all brokers.
@@ -136,14 +140,14 @@ impl Decision<'_> {
         let right = Operation::AlterConfigs;
         let (is_allowed, error) = match resource.kind {
             TOPIC => {
-                let is_allowed = self.is_allowed(right, authorize::TOPIC, &resource.name);
+                let is_allowed = self.demand(right, authorize::TOPIC, &resource.name);
                 (is_allowed, ResponseError::TopicAuthorizationFailed)
             }
             GROUP => {
-                let is_allowed = self.is_allowed(right, authorize::GROUP, &resource.name);
+                let is_allowed = self.demand(right, authorize::GROUP, &resource.name);
                 (is_allowed, ResponseError::GroupAuthorizationFailed)
             }
-            BROKER | CLIENT_METRICS => (self.is_allowed_on_cluster(right), ResponseError::ClusterAuthorizationFailed),
+            BROKER | CLIENT_METRICS => (self.demand_on_cluster(right), ResponseError::ClusterAuthorizationFailed),
             BROKER_LOGGER => {
                 let message = "The controllers have no loggers that clients can change.";
                 return Err(Refusal::new(ResponseError::InvalidRequest, message));
@@ -219,9 +223,8 @@ impl Decision<'_> {
                 continue;
             }
             self.check_min_in_sync(resource, &name, value.as_deref())?;
-            if resource.kind == BROKER && name == CORDONED_DIRECTORIES {
-                let message = format!("{name} needs metadata.version 4.3-IV0.");
-                return Err(Refusal::new(ResponseError::InvalidConfig, message));
+            if resource.kind == BROKER {
+                check_broker_setting(&name, value.as_deref())?;
             }
             match &value {
                 Some(value) if value.len() > VALUE_BYTES => {
@@ -238,7 +241,9 @@ impl Decision<'_> {
             let (resource_type, resource_name) = (resource.kind, resource.name.clone());
             records.push(ConfigRecord { resource_type, resource_name, name, value }.into());
         }
-        check_settings(resource, &all)?;
+        // The configuration was checked when it was read.
+        let limits = GroupLimits::parse(self.cluster.rules.group_limits.as_deref()).unwrap_or_default();
+        check_settings(resource, &all, &limits)?;
         if !is_new {
             self.check_exists(resource)?;
         }
@@ -295,13 +300,23 @@ impl Decision<'_> {
         let described = TOPIC_SETTINGS.iter().map(|(name, _, default)| {
             let on_node = || nodes.iter().find_map(|(settings, source)| Some((from_node(name, settings)?, *source)));
             let value = set(name).map(|value| (value, SET_ON_TOPIC)).or_else(on_node);
-            let (value, source) = value.unwrap_or_else(|| (default.to_string(), DEFAULT));
+            let configured = || self.configured(name).filter(|value| value != default).map(|value| (value, CONFIGURED));
+            let (value, source) = value.or_else(configured).unwrap_or_else(|| (default.to_string(), DEFAULT));
             CreatableTopicConfigs::default()
                 .with_name(StrBytes::from_static_str(name))
                 .with_value(Some(StrBytes::from_string(value)))
                 .with_config_source(source)
         });
         described.collect()
+    }
+
+    /// The default of a topic setting, if the members have a key for it.
+    fn configured(&self, name: &str) -> Option<String> {
+        match name {
+            MIN_IN_SYNC => Some(self.cluster.rules.min_in_sync.to_string()),
+            UNCLEAN_ELECTIONS => Some(self.cluster.rules.unclean_elections.to_string()),
+            _ => None,
+        }
     }
 }
 
@@ -315,7 +330,23 @@ fn known(kind: i8) -> &'static [Known] {
     }
 }
 
-fn check_settings(resource: &Resource, settings: &BTreeMap<String, String>) -> Result<(), Refusal> {
+/// Brokers check their own settings, but never see those of `--bootstrap-controller`. The defaults of topics are known here.
+fn check_broker_setting(name: &str, value: Option<&str>) -> Result<(), Refusal> {
+    let invalid = |message: String| Refusal::new(ResponseError::InvalidConfig, message);
+    if name == CORDONED_DIRECTORIES {
+        return Err(invalid(format!("{name} needs metadata.version 4.3-IV0.")));
+    }
+    let known = TOPIC_SETTINGS.iter().find(|(known, ..)| describe::inherited(known).as_deref() == Some(name));
+    let (Some((_, values, _)), Some(value)) = (known, value) else { return Ok(()) };
+    schema::check(*values, value)
+        .map_err(|cause| invalid(format!("Invalid value {value} for configuration {name}: {cause}")))
+}
+
+fn check_settings(
+    resource: &Resource,
+    settings: &BTreeMap<String, String>,
+    limits: &GroupLimits,
+) -> Result<(), Refusal> {
     let invalid = |message: String| Refusal::new(ResponseError::InvalidConfig, message);
     match resource.kind {
         TOPIC | GROUP | CLIENT_METRICS if resource.name.is_empty() => {
@@ -334,7 +365,7 @@ fn check_settings(resource: &Resource, settings: &BTreeMap<String, String>) -> R
             };
             Refusal::new(error, format!("Unknown config name: {name}"))
         })?;
-        schema::check(*values, value).map_err(|cause| {
+        schema::check(limits.apply(name, *values), value).map_err(|cause| {
             // Kafka checks this limit by itself, and not as one of the setting.
             let is_limit = name == "interval.ms" && value.trim().parse::<i32>().is_ok();
             let error = if is_limit { ResponseError::InvalidRequest } else { ResponseError::InvalidConfig };
@@ -347,6 +378,12 @@ fn check_settings(resource: &Resource, settings: &BTreeMap<String, String>) -> R
     if shortest > longest {
         let message = format!("min.compaction.lag.ms ({shortest}) must not exceed max.compaction.lag.ms ({longest})");
         return Err(invalid(message));
+    }
+    for kind in ["consumer", "share", "streams"].into_iter().filter(|_| resource.kind == GROUP) {
+        let (heartbeat, session) = (format!("{kind}.heartbeat.interval.ms"), format!("{kind}.session.timeout.ms"));
+        if number(&session, 45_000) <= number(&heartbeat, 5_000) {
+            return Err(invalid(format!("{session} must be greater than {heartbeat}")));
+        }
     }
     if settings.get("remote.storage.enable").is_some_and(|value| value.trim().eq_ignore_ascii_case("true")) {
         return Err(invalid("Tiered storage is not supported: leave out remote.storage.enable.".to_owned()));

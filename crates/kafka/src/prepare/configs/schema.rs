@@ -3,6 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use super::period::is_period;
+use crate::pattern;
 use crate::prepare::cluster::{BROKER, TOPIC};
 
 /// What a value can be.
@@ -84,7 +86,7 @@ pub(super) const TOPIC_SETTINGS: &[Known] = &[
     ("unclean.leader.election.enable", Values::Boolean, "false"),
 ];
 
-/// The limits are those that brokers have by default.
+/// The limits are those that brokers have by default. `kafka.group_limits` has others.
 pub(super) const GROUP_SETTINGS: &[Known] = &[
     ("consumer.assignment.interval.ms", Values::Whole(0, 15_000), "1000"),
     ("consumer.assignor.offload.enable", Values::Boolean, "true"),
@@ -165,7 +167,7 @@ const PATTERNS: [&str; 6] = [
 
 /// Why a value is not valid, if it is not. Blanks around a value do not count.
 pub(super) fn check(values: Values, value: &str) -> Result<(), String> {
-    let value = value.trim();
+    let value = trimmed(value);
     let within = |lowest: i64, highest: i64| {
         let number: i64 = value.parse().map_err(|_| "Not a whole number".to_owned())?;
         let is_valid = (lowest..=highest).contains(&number);
@@ -190,18 +192,11 @@ pub(super) fn check(values: Values, value: &str) -> Result<(), String> {
         }
         Values::Replicas => check_replicas(value),
         Values::OffsetReset => {
-            let is_period = value.strip_prefix("by_duration:").is_some_and(|period| period.starts_with('P'));
+            let is_period = value.strip_prefix("by_duration:").is_some_and(is_period);
             let is_valid = is_period || matches!(value, "latest" | "earliest");
             is_valid.then_some(()).ok_or_else(|| "Use latest, earliest or by_duration:PnDTnHnMn.nS".to_owned())
         }
-        Values::Patterns => {
-            let is_valid = |part: &str| {
-                part.split_once('=')
-                    .is_some_and(|(name, pattern)| PATTERNS.contains(&name.trim()) && is_pattern(pattern.trim()))
-            };
-            let wrong = parts(value).find(|part| !is_valid(part));
-            wrong.map_or(Ok(()), |part| Err(format!("Illegal client matching pattern: {part}")))
-        }
+        Values::Patterns => parts(value).try_for_each(check_pattern),
         Values::List | Values::Set if parts(value).any(str::is_empty) => Err("Values must not be empty".to_owned()),
         Values::Set if parts(value).collect::<BTreeSet<_>>().len() < parts(value).count() => {
             Err("Values must not be duplicated".to_owned())
@@ -212,28 +207,24 @@ pub(super) fn check(values: Values, value: &str) -> Result<(), String> {
     }
 }
 
-/// Whether a text can be a regular expression: each bracket is closed, and nothing is left to escape. Brokers read the rest.
-fn is_pattern(text: &str) -> bool {
-    let (mut open, mut is_set, mut is_escaped) = (0_i32, false, false);
-    for character in text.chars() {
-        match character {
-            _ if is_escaped => is_escaped = false,
-            '\\' => is_escaped = true,
-            '[' => is_set = true,
-            ']' => is_set = false,
-            '(' if !is_set => open += 1,
-            ')' if !is_set => open -= 1,
-            _ => {}
+/// `name=pattern`
+fn check_pattern(part: &str) -> Result<(), String> {
+    let illegal = format!("Illegal client matching pattern: {part}");
+    match part.split_once('=').map(|(name, text)| (trimmed(name), trimmed(text))) {
+        Some((name, text)) if PATTERNS.contains(&name) && !text.is_empty() && !text.contains('=') => {
+            pattern::check(text).map_err(|cause| format!("{illegal} ({cause})"))
         }
-        if open < 0 {
-            return false;
-        }
+        _ => Err(illegal),
     }
-    !text.is_empty() && !text.contains('=') && !is_set && !is_escaped && open == 0
+}
+
+/// A text without the blanks that Java removes. A no-break space, for instance, stays.
+fn trimmed(text: &str) -> &str {
+    text.trim_matches(|character| character <= ' ')
 }
 
 fn check_replicas(value: &str) -> Result<(), String> {
-    let is_number = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
+    let is_number = |part: &str| part.parse::<i32>().is_ok() && part.bytes().all(|byte| byte.is_ascii_digit());
     let is_pair =
         |part: &str| part.split_once(':').is_some_and(|(partition, broker)| is_number(partition) && is_number(broker));
     let is_valid = value == "*" || parts(value).all(is_pair);
@@ -244,5 +235,5 @@ fn check_replicas(value: &str) -> Result<(), String> {
 
 /// The items of a list. An empty text is an empty list.
 pub(super) fn parts(value: &str) -> impl Iterator<Item = &str> {
-    value.split(',').map(str::trim).filter(move |_| !value.trim().is_empty())
+    value.split(',').map(trimmed).filter(move |_| !trimmed(value).is_empty())
 }

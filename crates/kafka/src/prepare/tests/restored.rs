@@ -20,7 +20,7 @@ impl Leader {
     /// One step towards an epoch of another leader.
     fn step(&mut self, leader: i32) -> Reply {
         let voters = vec![Voter { id: 3001, ..Voter::default() }];
-        self.command(&Command::Begin { leader, voters, cluster_id: CLUSTER.into() })
+        self.command(&Command::Begin { leader, voters, cluster_id: CLUSTER.into(), first_users: Vec::new() })
     }
 
     fn epochs(&self) -> Epochs {

@@ -1,0 +1,43 @@
+//! How clients of the port become users: what the keys and their files say, read once at the start. Knows no connection.
+
+use std::path::Path;
+
+use crate::principal::PrincipalRules;
+use crate::records::UserScramCredentialRecord;
+use crate::sasl::Users;
+use crate::settings::Settings;
+
+/// The most users of `kafka.first_scram_users`. Each start derives their credentials.
+const FIRST_USERS: usize = 100;
+
+/// The users that the configuration names.
+pub(crate) struct Access {
+    /// The users of `kafka.sasl_users`, if clients must authenticate by SASL. Those of the cluster count beside them.
+    pub(crate) users: Option<Users>,
+    pub(crate) principals: PrincipalRules,
+    /// The credentials that a new cluster begins with.
+    pub(crate) first_users: Vec<UserScramCredentialRecord>,
+}
+
+impl Access {
+    /// Reads the files, which are relative to `base`.
+    ///
+    /// # Errors
+    /// A sentence that names the key.
+    pub(crate) fn read(settings: &Settings, base: &Path) -> Result<Access, String> {
+        let read = |key: &str, file: Option<&String>| file.map(|file| Users::read(key, &base.join(file))).transpose();
+        let users = read("kafka.sasl_users", settings.sasl_users.as_ref())?;
+        let first = read("kafka.first_scram_users", settings.first_scram_users.as_ref())?.unwrap_or_default();
+        if first.len() > FIRST_USERS {
+            return Err(format!(
+                "kafka.first_scram_users has {} users: the limit is {FIRST_USERS}. Create the others with `kafka-configs`",
+                first.len()
+            ));
+        }
+        Ok(Access {
+            users: settings.has_sasl().then(|| users.unwrap_or_default()),
+            principals: PrincipalRules::parse(settings.tls_principal_rules.as_deref())?,
+            first_users: first.credentials(),
+        })
+    }
+}
