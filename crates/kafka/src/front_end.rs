@@ -93,14 +93,11 @@ impl FrontEnd for KafkaFrontEnd {
         let id = cluster::cluster_id(settings, ensemble.name);
         format!(
             "process.roles=broker\n\
-             node.id=1\n\
              controller.quorum.bootstrap.servers={addresses}\n\
              controller.listener.names={listener}\n\
              listener.security.protocol.map={listener}:{security},PLAINTEXT:PLAINTEXT\n{authentication}\
-             listeners=PLAINTEXT://:9092\n\
-             log.dirs=/var/lib/kafka\n\
              # min.insync.replicas does not count here: set kafka.min_in_sync_replicas on the members.\n\
-             # Once, before the first start: kafka-storage.sh format -t {id} -c broker.properties"
+             kafka-storage.sh format -t {id} -c broker.properties"
         )
     }
 
