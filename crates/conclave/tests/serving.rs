@@ -260,9 +260,8 @@ fn a_web_page_of_another_site_gets_neither_members_nor_data() {
 
 #[test]
 fn a_check_of_the_configuration_reads_the_users_beside_it() {
-    let solo = Solo::new();
-    let text = std::fs::read_to_string(solo.config()).expect("it was written");
-    std::fs::write(solo.config(), text + "\n[kafka]\nsasl_users = \"users\"\n").expect("it can be written");
+    let mut solo = Solo::new();
+    solo.sections += "[kafka]\nsasl_users = \"users\"\n";
     let check = |users: &str| {
         std::fs::write(solo.config().with_file_name("users"), users).expect("it can be written");
         let mut command = Command::new(env!("CARGO_BIN_EXE_conclave"));

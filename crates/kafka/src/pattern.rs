@@ -90,7 +90,13 @@ impl<'p> Rewriter<'p> {
         match self.next().ok_or("a backslash ends the pattern")? {
             'Q' => {
                 let quoted = self.until(r"\E").unwrap_or_else(|| std::mem::take(&mut self.rest));
+                if quoted.is_empty() {
+                    return Err(r"`\Q` quotes nothing".to_owned());
+                }
                 self.rewritten += &regex_lite::escape(quoted);
+            }
+            'x' if self.rest.bytes().take(2).filter(u8::is_ascii_hexdigit).count() < 2 => {
+                return Err(r"`\x` needs two hexadecimal digits".to_owned());
             }
             'p' | 'P'
                 if !self.is_exact && self.take("{") && self.until("}").is_some_and(|name| CLASSES.contains(&name)) =>
@@ -195,6 +201,8 @@ mod tests {
             r"\y",
             r"\u{41}",
             r"\xZ",
+            r"\x4\Q1",
+            r"a+\Q\E*",
             r"\p{Nothing}",
             "(?P<name>a)",
             "(?<a_b>a)",

@@ -351,7 +351,7 @@ const RULES: &[SettingKey<Settings>] = &[
         "kafka.authorization",
         Kind::OptionalFlag(|s| &mut s.rules.authorization, "auto"),
         Presence::Default,
-        "Check requests by ACLs, as `StandardAuthorizer` does (`authorizer.class.name`). Without the key, clients are checked if the cluster has ACLs. The same on all members.",
+        "Check requests by ACLs, as `StandardAuthorizer` does (`authorizer.class.name`). If unset, any ACLs hold for clients. The same on all members.",
     ),
     key(
         "kafka.super_users",

@@ -32,7 +32,7 @@ pub(super) struct Front {
     /// Told when a decision left elections for periodic work.
     pub(super) unfinished: Notify,
     /// Locked from before a request with a quota is decided until it is paid for.
-    pub(super) buckets: tokio::sync::Mutex<Buckets>,
+    pub(super) buckets: Arc<tokio::sync::Mutex<Buckets>>,
     pub(super) fence_causes: Causes,
     observers: Mutex<BTreeMap<i32, Observer>>,
 }
@@ -71,7 +71,7 @@ impl Front {
             presences: Arc::default(),
             snapshots: Snapshots::default(),
             unfinished: Notify::new(),
-            buckets: tokio::sync::Mutex::default(),
+            buckets: Arc::default(),
             fence_causes: Causes::default(),
             observers: Mutex::default(),
         }

@@ -201,14 +201,17 @@ async fn decide_within_quota(
     };
     // A broker makes an old client wait for the throttle time. Nothing does that for a client of this port.
     let is_strict = frame.version >= strict_since || !is_forwarded;
+    let quota = Quota::find(Tables(&front.member.view()), &front.settings, principal, &frame.client_id);
+    let limited = match quota {
+        Some(quota) => Some((quota, Arc::clone(&front.buckets).lock_owned().await)),
+        None => None,
+    };
     let (front, principal, host, frame) = (Arc::clone(front), principal.to_owned(), host.to_owned(), frame.clone());
     // A task of its own: a client that leaves before the answer still pays, and its deletions are logged.
     let decided = tokio::spawn(async move {
-        let quota = Quota::find(Tables(&front.member.view()), &front.settings, &principal, &frame.client_id);
-        let Some(quota) = quota else {
+        let Some((quota, mut buckets)) = limited else {
             return decide(&front, &principal, &host, &frame, i64::MIN, Terms::default()).await;
         };
-        let mut buckets = front.buckets.lock().await;
         let now = Instant::now();
         let terms = Terms { rate: quota.rate, tokens: buckets.tokens(&quota, now), is_strict, ..Terms::default() };
         let (answer, report) = decide(&front, &principal, &host, &frame, i64::MIN, terms).await?;
