@@ -116,7 +116,7 @@ impl fmt::Display for Reason {
             }
             Reason::Stopping => write!(formatter, "shutting down"),
             Reason::UnknownProtocol(id) => {
-                write!(formatter, "the leader does not support protocol {id}: upgrade all members to one version")
+                write!(formatter, "the cluster does not support protocol {id} yet: start all members, with one version")
             }
         }
     }
