@@ -16,6 +16,7 @@ use crate::principal::PrincipalRules;
 use crate::sasl::MECHANISM_NAMES;
 use crate::serve::{PROTOCOL_NAME, Service};
 use crate::settings::{KEYS, Settings};
+use crate::translate::translate;
 
 /// The protocol, for the program's list.
 pub static FRONT_END: KafkaFrontEnd = KafkaFrontEnd;
@@ -105,7 +106,9 @@ impl FrontEnd for KafkaFrontEnd {
     }
 
     fn commands(&self) -> Vec<ProtocolCommand> {
-        moving::commands()
+        let mut commands = moving::commands();
+        commands.push(ProtocolCommand::translation(translate));
+        commands
     }
 
     fn facts(&self, ensemble: &Ensemble<'_>) -> Vec<(&'static str, String)> {

@@ -8,7 +8,7 @@
 //! | [`tables`], [`records`] | rows and metadata records |
 //! | [`prepare`] | the decisions, as functions of state and request |
 //! | [`snapshot`] | the tables as a snapshot of the metadata log |
-//! | [`moving`] | clusters from and to Kafka's own controllers |
+//! | [`moving`], [`translate`] | clusters from and to Kafka's own controllers, and their configuration |
 //! | [`wire`], [`serve`] | frames and connections of brokers |
 //! | [`access`], [`sasl`], [`principal`] | users, the proofs of their passwords, and the users of certificates |
 //! | [`pattern`] | regular expressions as Java reads them |
@@ -36,6 +36,7 @@ mod snapshot;
 mod tables;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
+mod translate;
 mod wire;
 
 pub use front_end::{FRONT_END, KafkaFrontEnd};

@@ -44,6 +44,7 @@ pub(crate) use self::authorize::Operation;
 pub(crate) use self::brokers::heartbeat_answer;
 pub(crate) use self::cluster::cluster_min_in_sync;
 pub(crate) use self::configs::GroupLimits;
+pub(crate) use self::configs::imported::{Unfit, unfit};
 pub(crate) use self::elections::ELECTIONS;
 pub(crate) use self::epoch::{SUPPORTED_FEATURES, skip_ahead};
 pub(crate) use self::journal::{control, kraft_version, voters};

@@ -1,6 +1,7 @@
 //! Settings of topics, brokers, groups and subscriptions of client metrics.
 
 mod describe;
+pub(super) mod imported;
 mod limits;
 mod period;
 mod schema;
