@@ -1,6 +1,7 @@
 //! Real Kafka brokers that an ensemble or Kafka's own controllers coordinate, and programs with the Java client.
 
 mod controllers;
+mod guarded;
 mod tools;
 
 use std::fmt::Write as _;
@@ -15,6 +16,7 @@ use rustix::process::Signal;
 use tempfile::TempDir;
 
 pub use self::controllers::{Controllers, KafkaControllers};
+pub use self::guarded::{Layout, move_with_guards};
 pub use self::tools::{Tools, administer};
 use crate::ensemble::Ensemble;
 use crate::process::{Printed, Process, run};

@@ -9,6 +9,7 @@ import java.util.Map;
 import java.util.Properties;
 import java.util.Set;
 import java.util.concurrent.ConcurrentSkipListSet;
+import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
 import java.util.stream.Collectors;
 import org.apache.kafka.clients.admin.Admin;
@@ -70,6 +71,8 @@ public final class Client {
                 return read(words[1]);
             case "transactions":
                 return transactions(words[1], Integer.parseInt(words[2]));
+            case "once":
+                return once(words[1]);
             case "describe":
                 return describe(words[1]);
             default:
@@ -144,6 +147,16 @@ public final class Client {
             long milliseconds = TimeUnit.NANOSECONDS.toMillis(longest);
             longest = 0;
             return milliseconds;
+        }
+    }
+
+    /** Sends one record with acks=all and without a retry. Returns the name of the error, if there is one. */
+    private String once(String topic) throws InterruptedException {
+        try (KafkaProducer<Long, Long> producer = producer("enable.idempotence", "false", "retries", "0", "acks", "all")) {
+            producer.send(new ProducerRecord<>(topic, 0L, 0L)).get();
+            return "acknowledged";
+        } catch (ExecutionException failure) {
+            return failure.getCause().getClass().getSimpleName();
         }
     }
 

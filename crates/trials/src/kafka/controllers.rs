@@ -24,7 +24,7 @@ const AS_SHIPPED: [&str; 8] = [
 ];
 
 /// Any IDs do.
-const CLUSTER_ID: &str = "hYv6ErMhQUC93bEqWBO0Sw";
+pub(super) const CLUSTER_ID: &str = "hYv6ErMhQUC93bEqWBO0Sw";
 const DIRECTORIES: [&str; 3] = ["JEXY6aqzQY-32P5TStzaFg", "MvDxzVmcRsaTz33bUuRU6A", "07R5amHmR32VDA6jHkGbTA"];
 
 /// A quorum of controllers, as brokers are told of it.
@@ -46,6 +46,15 @@ impl Controllers {
         let cluster_id = ensemble.fact("kafka_cluster_id")?.to_owned();
         Ok(Controllers { addresses: addresses.join(","), cluster_id })
     }
+}
+
+/// Runs `kafka-storage format` for the node with these properties.
+pub(super) fn format_storage(jars: &str, properties: &Path, options: &[&str]) -> anyhow::Result<()> {
+    let mut format = Command::new("java");
+    format.args(&JAVA[..2]).args(["-cp", jars, "kafka.tools.StorageTool", "format", "-t", CLUSTER_ID]);
+    let Printed { success, output, errors, .. } = run(format.args(options).arg("-c").arg(properties), "")?;
+    ensure!(success, "kafka-storage format:\n{output}{errors}");
+    Ok(())
 }
 
 /// Three of Kafka's own controllers with the IDs from 3001 on. All are killed when this is dropped.
@@ -90,11 +99,7 @@ impl KafkaControllers {
                 folder.path().join(format!("data{id}")).display()
             );
             std::fs::write(&properties, text)?;
-            let mut format = Command::new("java");
-            format.args(&JAVA[..2]).args(["-cp", &jars, "kafka.tools.StorageTool", "format", "-t", CLUSTER_ID]);
-            format.args(["--initial-controllers", &initial, "-c"]).arg(&properties);
-            let Printed { success, output, errors, .. } = run(&mut format, "")?;
-            ensure!(success, "kafka-storage format:\n{output}{errors}");
+            format_storage(&jars, &properties, &["--initial-controllers", &initial])?;
             all.push(properties);
         }
         let controllers = Controllers { addresses: listed, cluster_id: CLUSTER_ID.to_owned() };

@@ -52,14 +52,14 @@ impl Tools {
     }
 
     /// Runs a tool that must print this.
-    fn says(&mut self, wanted: &str, name: &str, arguments: &[&str]) -> anyhow::Result<()> {
+    pub(super) fn says(&mut self, wanted: &str, name: &str, arguments: &[&str]) -> anyhow::Result<()> {
         let output = self.run(name, arguments)?;
         ensure!(output.contains(wanted), "{name} {} does not say {wanted:?}:\n{output}", arguments.join(" "));
         Ok(())
     }
 
     /// Runs a tool that must fail with these words.
-    fn refuses(&mut self, wanted: &str, name: &str, arguments: &[&str]) -> anyhow::Result<()> {
+    pub(super) fn refuses(&mut self, wanted: &str, name: &str, arguments: &[&str]) -> anyhow::Result<()> {
         let (succeeded, output) = self.try_run(name, arguments)?;
         let is_right = !succeeded && output.contains(wanted);
         ensure!(is_right, "{name} {} does not fail with {wanted:?}:\n{output}", arguments.join(" "));
@@ -67,7 +67,7 @@ impl Tools {
     }
 
     /// Repeats a tool until it prints this.
-    fn comes_to_say(&mut self, wanted: &str, name: &str, arguments: &[&str]) -> anyhow::Result<()> {
+    pub(super) fn comes_to_say(&mut self, wanted: &str, name: &str, arguments: &[&str]) -> anyhow::Result<()> {
         let deadline = Instant::now() + PATIENCE;
         loop {
             let said = self.says(wanted, name, arguments);

@@ -53,10 +53,10 @@ pub(crate) fn there_and_back() -> anyhow::Result<()> {
     ask(&mut client, "start numbers")?;
     ask(&mut client, "advance 300")?;
 
-    let leader = leader(&mut tools, &server)?;
     kafka.kill();
     ask(&mut client, "advance 300")?;
-    conclave(&["import", "kafka"], &[&kafka.metadata(leader)], &["--output"], &moving)?;
+    let folders = [3001, 3002, 3003].map(|id| kafka.metadata(id));
+    conclave(&["import", "kafka"], &folders.each_ref().map(|folder| &**folder), &["--output"], &moving)?;
     let ensemble = restored(&moving, &kafka.controllers, &addresses)?;
     check(&mut brokers, &mut client, &mut tools, "there")?;
 
@@ -79,13 +79,6 @@ fn conclave(command: &[&str], files: &[&Path], arguments: &[&str], output: &Path
         run(conclave.args(command).args(files).args(arguments).arg(output), "")?;
     ensure!(success, "conclave {command:?}:\n{output}{errors}");
     Ok(())
-}
-
-/// The ID of the active controller.
-fn leader(tools: &mut Tools, server: &str) -> anyhow::Result<usize> {
-    let status = tools.run("kafka-metadata-quorum", &["--bootstrap-server", server, "describe", "--status"])?;
-    let leader = status.lines().find_map(|line| line.strip_prefix("LeaderId:")).context("no leader")?;
-    leader.trim().parse().with_context(|| format!("the leader is {leader}"))
 }
 
 /// An ensemble that begins with this backup, at these addresses.

@@ -14,12 +14,13 @@ use std::time::Instant;
 
 use anyhow::{Context as _, ensure};
 use conclave_trials::command_line::say;
+use conclave_trials::kafka::{Layout, move_with_guards};
 use conclave_trials::zookeeper::live::{Finish, take_over};
 
 /// A name on the command line, and what it runs.
 type Trial = (&'static str, fn() -> anyhow::Result<()>);
 
-const TRIALS: [Trial; 20] = [
+const TRIALS: [Trial; 22] = [
     ("watches-3.5.0", || etcd::watches_over_killed_leaders("watchers-3.5.0")),
     ("watches-3.6", || etcd::watches_over_killed_leaders("watchers-3.6")),
     ("etcdctl-3.4", || etcd::administration_by_a_user(&PathBuf::from("etcdctl"))),
@@ -40,6 +41,8 @@ const TRIALS: [Trial; 20] = [
     ("kafka-oldest", || kafka::tools_and_clients("CONCLAVE_KAFKA_OLDEST")),
     ("kafka-newest", || kafka::tools_and_clients("CONCLAVE_KAFKA")),
     ("kafka-move", kafka::there_and_back),
+    ("kafka-combined", || move_with_guards(Layout::Combined)),
+    ("kafka-static", || move_with_guards(Layout::StaticVoter)),
     ("rocketmq-tools", rocketmq::tools),
     ("rocketmq-4.9", rocketmq::old_client),
     ("rocketmq-proxy", rocketmq::grpc_proxy),
