@@ -21,8 +21,7 @@ pub(super) fn judge(
 ) -> Result<Vec<String>, String> {
     let voters = &newest.voters;
     let whole = all.iter().filter(|replica| replica.cut.is_none());
-    let proven: BTreeSet<i32> =
-        whole.filter_map(|replica| replica.folder.identity.node_id).filter(|id| voters.contains(id)).collect();
+    let proven: BTreeSet<i32> = whole.filter_map(|replica| newest.voter_of(replica)).collect();
     let mut lines = Vec::new();
     if proven.len() > voters.len() / 2 {
         lines.push(format!(
@@ -69,7 +68,7 @@ fn sign_of_loss(replica: &Replica<'_>) -> Option<String> {
         return replica.cut.clone();
     }
     let (folder, node) = (replica.folder, replica.folder.identity.node_id?);
-    if !replica.voters.is_empty() && !replica.voters.contains(&node) {
+    if !replica.voters.is_empty() && replica.voter_of(replica).is_none() {
         return Some(format!("{folder} belongs to node {node}, which is a broker or an observer and may lag"));
     }
     let leader = replica.leader.filter(|leader| *leader != node)?;

@@ -5,11 +5,14 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use rustix::fs::{FlockOperation, fcntl_lock};
 use rustix::io::Errno;
 use serde::Deserialize;
 use settings::text;
 use settings::translation::properties;
+use uuid::Uuid;
 
 /// The name of the folder within a log directory.
 pub(crate) const METADATA_FOLDER: &str = "__cluster_metadata-0";
@@ -22,6 +25,8 @@ const NAMED_BY_OFFSET: [&str; 3] = ["index", "timeindex", "snapshot"];
 pub(crate) struct Identity {
     pub(crate) cluster_id: Option<String>,
     pub(crate) node_id: Option<i32>,
+    /// New each time the directory is formatted.
+    pub(super) directory_id: Option<Uuid>,
 }
 
 impl Identity {
@@ -32,6 +37,10 @@ impl Identity {
         for (setting, _) in properties::read(&file.display().to_string(), &text_of(&file)?.unwrap_or_default()) {
             match &*setting.name {
                 "cluster.id" => identity.cluster_id = Some(setting.value).filter(|id| !id.is_empty()),
+                "directory.id" => {
+                    let bytes = URL_SAFE_NO_PAD.decode(&setting.value).ok();
+                    identity.directory_id = bytes.and_then(|bytes| Uuid::from_slice(&bytes).ok());
+                }
                 "node.id" => {
                     let id = setting.value.parse().map_err(|_| format!("{}: must be a number", setting.shown()))?;
                     identity.node_id = Some(id);

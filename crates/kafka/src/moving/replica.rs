@@ -1,10 +1,11 @@
 //! The metadata in one folder: its newest snapshot and the log behind it, without a gap. Does not know what other folders hold.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use kafka_protocol::messages::{LeaderChangeMessage, VotersRecord};
 use state::State;
+use uuid::Uuid;
 
 use super::batches;
 use super::folder::{Folder, Snapshot};
@@ -29,6 +30,8 @@ pub(super) struct Replica<'f> {
     pub(super) timestamp: Option<i64>,
     /// Empty if they are not known.
     pub(super) voters: BTreeSet<i32>,
+    /// The directory IDs of the voters of a dynamic quorum.
+    directories: BTreeMap<i32, Uuid>,
     /// The last leader that the node knew.
     pub(super) leader: Option<i32>,
     /// Why the log may have been longer than it is.
@@ -47,6 +50,7 @@ impl<'f> Replica<'f> {
             epoch: 0,
             timestamp: None,
             voters: folder.voters.clone(),
+            directories: BTreeMap::new(),
             leader: None,
             cut: None,
             pending: None,
@@ -74,6 +78,14 @@ impl<'f> Replica<'f> {
     /// Whether the node itself is the last leader that it knew.
     pub(super) fn has_led(&self) -> bool {
         self.leader.is_some() && self.leader == self.folder.identity.node_id
+    }
+
+    /// The node of another folder, if it is one of the voters of this log. A formatted disk has not stored what the node acknowledged.
+    pub(super) fn voter_of(&self, other: &Replica<'_>) -> Option<i32> {
+        let identity = &other.folder.identity;
+        let node = identity.node_id.filter(|node| self.voters.contains(node) && other.end_offset > 0)?;
+        let listed = self.directories.get(&node).filter(|directory| !directory.is_nil());
+        listed.zip(identity.directory_id).is_none_or(|(listed, own)| *listed == own).then_some(node)
     }
 
     fn read_snapshot(&mut self, snapshot: &Snapshot) -> Result<(), String> {
@@ -152,6 +164,10 @@ impl<'f> Replica<'f> {
                 change.voters.iter().map(|voter| voter.voter_id).collect()
             } else if is_of(record, VOTERS) {
                 let list: VotersRecord = decode(&record.value, version).map_err(unknown)?;
+                if is_new {
+                    self.directories =
+                        list.voters.iter().map(|voter| (voter.voter_id.0, voter.voter_directory_id)).collect();
+                }
                 list.voters.iter().map(|voter| voter.voter_id.0).collect()
             } else {
                 continue;

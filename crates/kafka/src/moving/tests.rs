@@ -15,8 +15,8 @@ use uuid::Uuid;
 
 use super::export::{Export, ahead, controller, export};
 use super::{Import, METADATA_FOLDER, import, voters_in};
-use crate::command::Reply;
-use crate::prepare::{Kafka, control};
+use crate::command::{Reply, Voter};
+use crate::prepare::{Kafka, control, voters};
 use crate::records::{
     AccessControlEntryRecord, Batch, BatchRecord, BeginTransactionRecord, ConfigRecord, DelegationTokenRecord,
     EndTransactionRecord, FeatureLevelRecord, FeatureRange, Record, RegisterBrokerRecord, TopicRecord, encode_batch,
@@ -209,6 +209,21 @@ fn the_folder_of_a_follower_or_a_broker_alone_is_refused() {
     let accepted = attempt(&[&log.at(2)], true).unwrap();
     assert_eq!(topics(&accepted), ["orders"]);
     assert_says(&accepted, "WARNING: acknowledged changes may be missing");
+}
+
+#[test]
+fn a_voter_whose_disk_was_formatted_is_no_part_of_the_majority() {
+    let voter = |id: i32| Voter { id, directory: Uuid::from_u128(id.unsigned_abs().into()), ..Voter::default() };
+    let log = Log::new(&[1, 2, 3]).append(true, voters(&[1, 2, 3].map(voter)));
+    let (follower, other) = (log.at(2), log.at(3));
+    other.write("../meta.properties", "node.id=3\ncluster.id=cluster\ndirectory.id=AAAAAAAAAAAAAAAAAAAAAw\n");
+    assert_says(&attempt(&[&follower, &other], false).unwrap(), "has every acknowledged change");
+    other.write("../meta.properties", "node.id=3\ncluster.id=cluster\ndirectory.id=3Db5QLSqSZieL3rJBUUegA\n");
+    let empty = Node::new(3, "cluster");
+    empty.write(FIRST_SEGMENT, "");
+    for formatted in [&other, &empty] {
+        assert_refused(&[&follower, formatted], "acknowledged changes may be missing");
+    }
 }
 
 #[test]

@@ -29,7 +29,10 @@ impl Listener {
         };
         let roles = needed("process.roles")?;
         if !items(&roles.value).any(|role| role == "controller") {
-            return Err(format!("{}: this node is no controller. Translate the file of a controller", roles.shown()));
+            return Err(format!(
+                "{}: the role `controller` is missing. Translate the file of a controller",
+                roles.shown()
+            ));
         }
         let names = needed("controller.listener.names")?;
         let name = items(&names.value).next().unwrap_or_default().to_uppercase();

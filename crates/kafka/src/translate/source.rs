@@ -55,7 +55,7 @@ pub(super) fn read(path: &Path) -> Result<SourceSettings, String> {
         let name = setting.name.clone();
         // A part of a key or a password on a line of its own looks like a name, and names become comments.
         let is_name = |sign: char| sign.is_ascii_lowercase() || sign.is_ascii_digit() || "._-".contains(sign);
-        if !(name.contains('.') && name.chars().all(is_name)) {
+        if !((is_known || name.contains('.')) && name.chars().all(is_name)) {
             "this line".clone_into(&mut setting.name);
         }
         settings.insert(&name, setting);

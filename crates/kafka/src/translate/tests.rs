@@ -214,9 +214,9 @@ fn lines_that_kafka_reads_otherwise_open_nothing() {
     assert_states(&check("super.users=User:a\nsuper.users=\n"), &[("kafka.super_users", "")]);
     assert_states(&check("listener.name.controller.super.users=User:a\n"), &[("kafka.super_users", "")]);
     for (lines, words) in [
-        ("process.roles=broker", "no controller"),
+        ("process.roles=broker", "role `controller` is missing"),
         ("process.roles=", "process.roles is missing"),
-        ("listeners=OTHER://:1", "listener of"),
+        ("listeners=OTHER://:1", "listeners=OTHER://:1: the listener of"),
         ("listener.security.protocol.map=OTHER:SSL", "map CONTROLLER"),
         ("node.id=4", "none of these voters"),
         ("controller.quorum.voters=20@0.0.0.0:9093", "ID@HOST:PORT"),
