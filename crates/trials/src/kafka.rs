@@ -15,7 +15,7 @@ use anyhow::{Context as _, ensure};
 use rustix::process::Signal;
 use tempfile::TempDir;
 
-pub use self::controllers::{Controllers, KafkaControllers};
+pub use self::controllers::{Controllers, KafkaControllers, controller_addresses};
 pub use self::guarded::{Layout, move_with_guards};
 pub use self::tools::{Tools, administer};
 use crate::ensemble::Ensemble;

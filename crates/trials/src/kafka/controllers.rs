@@ -48,6 +48,13 @@ impl Controllers {
     }
 }
 
+/// Free addresses on a loopback host of this process alone. A translation gives members the standard ports of their controller's host.
+#[must_use]
+pub fn controller_addresses<const N: usize>() -> [String; N] {
+    let [_, high, middle, low] = (std::process::id() | 0x40_0000).to_be_bytes();
+    free_addresses().map(|free| format!("127.{high}.{middle}.{low}:{}", free.rsplit(':').next().unwrap_or_default()))
+}
+
 /// Runs `kafka-storage format` for the node with these properties.
 pub(super) fn format_storage(jars: &str, properties: &Path, options: &[&str]) -> anyhow::Result<()> {
     let mut format = Command::new("java");
@@ -124,6 +131,12 @@ impl KafkaControllers {
     /// Kills all. Their folders stay.
     pub fn kill(&mut self) {
         self.processes.clear();
+    }
+
+    /// Their files, in the order of their IDs.
+    #[must_use]
+    pub fn properties(&self) -> &[PathBuf] {
+        &self.properties
     }
 
     /// The metadata log of the controller with this ID.

@@ -10,7 +10,7 @@ use anyhow::{Context as _, ensure};
 use rustix::process::Signal;
 use tempfile::TempDir;
 
-use super::controllers::{CLUSTER_ID, format_storage};
+use super::controllers::{CLUSTER_ID, controller_addresses, format_storage};
 use super::{JAVA, SERVES, Tools, ask, jars, program, server};
 use crate::ensemble::serve;
 use crate::process::{Printed, Process, run};
@@ -34,7 +34,7 @@ const GUARDS: &str = "\
     sasl.enabled.mechanisms=SCRAM-SHA-256\n\
     listener.name.controller.sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256\n\
     listener.name.controller.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required \\\n\
-    \x20   username=\"broker\" password=\"its own\" user_broker=\"its own\";\n\
+    \x20   username=\"broker\" password=\"its-own\" user_broker=\"its-own\";\n\
     listener.name.controller.scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;\n\
     listener.name.users.scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;\n\
     authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n\
@@ -81,10 +81,7 @@ pub fn move_with_guards(layout: Layout) -> anyhow::Result<()> {
 
 impl Cluster {
     fn start(layout: Layout) -> anyhow::Result<Cluster> {
-        // The translation gives the member the standard ports, so it gets a loopback address of its own.
-        let [_, high, middle, low] = (std::process::id() | 0x40_0000).to_be_bytes();
-        let [free] = free_addresses::<1>();
-        let controller = format!("127.{high}.{middle}.{low}:{}", free.rsplit(':').next().unwrap_or_default());
+        let [controller] = controller_addresses();
         let (plain, users, folder) = (free_addresses(), free_addresses(), tempfile::tempdir()?);
         let mut cluster = Cluster { layout, jars: jars()?, controller, plain, users, nodes: BTreeMap::new(), folder };
         let (ids, options): (&[usize], &[&str]) = match layout {
@@ -173,7 +170,7 @@ impl Cluster {
     fn move_to_member(&mut self) -> anyhow::Result<Process> {
         let id = self.controller_id();
         let translated = self.conclave(&format!("config from-kafka node{id}.properties --users-file kafka.users"))?;
-        ensure!(!translated.contains("its own"), "the translation has a password:\n{translated}");
+        ensure!(!translated.contains("its-own"), "the translation has a password:\n{translated}");
         fs::write(self.file("m1.toml"), translated.replace("\"/var/lib/conclave\"", "\"member\""))?;
         self.conclave("config check --config m1.toml")?;
 
@@ -242,9 +239,10 @@ impl Cluster {
         let broker = format!("--bootstrap-server {}", self.users.join(","));
         let controller = format!("--bootstrap-controller {}", self.controller);
         tools.says("Created topic", "kafka-topics", &words(&format!("{broker} {hers} --create --topic {topic}")))?;
-        tools.says("metadata.version", "kafka-features", &words(&format!("{controller} {hers} describe")))?;
+        let its = self.login("PLAIN", "broker", "its-own")?;
+        tools.says("metadata.version", "kafka-features", &words(&format!("{controller} {its} describe")))?;
         let (deleter, deletion) = match self.layout {
-            Layout::Combined => (format!("--bootstrap-server {}", self.plain[1]), "TopicDeletionDisabled"),
+            Layout::Combined => (format!("--bootstrap-server {}", self.plain[1]), "Topic deletion is disabled"),
             Layout::StaticVoter => (format!("{broker} {hers}"), "uthoriz"),
         };
         let password = "--entity-type users --entity-name broker --alter --add-config SCRAM-SHA-256=[password=new]";
@@ -258,6 +256,8 @@ impl Cluster {
                 "kafka-acls",
                 format!("{broker} {hers} --add --allow-principal User:alice --operation All --cluster"),
             ),
+            // She has logged in, and lacks the right.
+            ("ClusterAuthorization", "kafka-features", format!("{controller} {hers} describe")),
             ("uthentication failed", "kafka-topics", format!("{broker} {wrong} --list")),
             ("uthentication failed", "kafka-features", format!("{controller} {wrong} describe")),
             ("uthentication failed", "kafka-features", format!("{controller} {guessed} describe")),

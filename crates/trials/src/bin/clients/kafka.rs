@@ -4,13 +4,13 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
+use conclave_trials::binary;
 use conclave_trials::clients::script_by;
-use conclave_trials::ensemble::Ensemble;
+use conclave_trials::ensemble::{Ensemble, serve};
 use conclave_trials::kafka::{
-    Brokers, Controllers, KafkaControllers, Setup, Tools, administer, ask, wait_for_replicas,
+    Brokers, Controllers, KafkaControllers, Setup, Tools, administer, ask, controller_addresses, wait_for_replicas,
 };
 use conclave_trials::process::{Printed, Process, run};
-use conclave_trials::{binary, free_addresses};
 
 use crate::{go_client, told};
 
@@ -39,7 +39,7 @@ pub(crate) fn tools_and_clients(jars: &str) -> anyhow::Result<()> {
 /// A running cluster goes from Kafka's own controllers to an ensemble, and back, while a client writes. The members get the addresses of
 /// the controllers, so the brokers find them without a restart.
 pub(crate) fn there_and_back() -> anyhow::Result<()> {
-    let (folder, addresses) = (tempfile::tempdir()?, free_addresses::<3>());
+    let (folder, addresses) = (tempfile::tempdir()?, controller_addresses::<3>());
     let [moving, saved, exported] = ["moving", "saved", "exported"].map(|name| folder.path().join(name));
     let mut kafka = KafkaControllers::formatted(&addresses)?;
     kafka.run()?;
@@ -57,13 +57,14 @@ pub(crate) fn there_and_back() -> anyhow::Result<()> {
     ask(&mut client, "advance 300")?;
     let folders = [3001, 3002, 3003].map(|id| kafka.metadata(id));
     conclave(&["import", "kafka"], &folders.each_ref().map(|folder| &**folder), &["--output"], &moving)?;
-    let ensemble = restored(&moving, &kafka.controllers, &addresses)?;
+    let members = restored(&moving, &kafka)?;
     check(&mut brokers, &mut client, &mut tools, "there")?;
 
     // The backup is older than the last changes, as backups are.
-    conclave(&["snapshot", "save", "--admin", &ensemble.members()[0].admin], &[], &[], &saved)?;
+    let (host, _) = addresses[0].rsplit_once(':').context("an address has a port")?;
+    conclave(&["snapshot", "save", "--admin", &format!("{host}:7281")], &[], &[], &saved)?;
     ask(&mut client, "create late 3 3 2")?;
-    ensemble.stop()?;
+    drop(members);
     let initial = ["--initial-controllers", &*kafka.initial, "--output"];
     conclave(&["export", "kafka"], &[&saved], &initial, &exported)?;
     let mut kafka = KafkaControllers::formatted(&addresses)?;
@@ -72,31 +73,26 @@ pub(crate) fn there_and_back() -> anyhow::Result<()> {
     check(&mut brokers, &mut client, &mut tools, "back")
 }
 
-/// Runs a command of the binary with these arguments, files and further arguments, and a file that it writes.
-fn conclave(command: &[&str], files: &[&Path], arguments: &[&str], output: &Path) -> anyhow::Result<()> {
+/// Runs a command of the binary with these arguments, files and further arguments, and a last file. Returns its output.
+fn conclave(command: &[&str], files: &[&Path], arguments: &[&str], last: &Path) -> anyhow::Result<String> {
     let mut conclave = Command::new(binary());
     let Printed { success, output, errors, .. } =
-        run(conclave.args(command).args(files).args(arguments).arg(output), "")?;
+        run(conclave.args(command).args(files).args(arguments).arg(last), "")?;
     ensure!(success, "conclave {command:?}:\n{output}{errors}");
-    Ok(())
+    Ok(output)
 }
 
-/// An ensemble that begins with this backup, at these addresses.
-fn restored(backup: &Path, controllers: &Controllers, addresses: &[String; 3]) -> anyhow::Result<Ensemble> {
-    let mut ensemble = Ensemble::start_with(3, &[&format!("kafka.cluster_id={}", controllers.cluster_id)])?;
-    let members = ensemble.members().to_vec();
-    for member in &members {
-        ensemble.kill(&member.name)?;
-        std::fs::remove_dir_all(&member.data)?;
-        let mut text = std::fs::read_to_string(&member.config)?;
-        for (member, address) in members.iter().zip(addresses) {
-            text = text.replace(&format!("{:?}", member.kafka), &format!("{address:?}"));
-        }
-        std::fs::write(&member.config, text)?;
-        conclave(&["snapshot", "restore"], &[backup], &["--config"], &member.config)?;
+/// A member for each controller, from its translated file and this backup.
+fn restored(backup: &Path, kafka: &KafkaControllers) -> anyhow::Result<Vec<Process>> {
+    let mut members = Vec::new();
+    for (id, properties) in (1..).zip(kafka.properties()) {
+        let translated = conclave(&["config", "from-kafka"], &[], &[], properties)?;
+        let config = backup.with_file_name(format!("m{id}.toml"));
+        std::fs::write(&config, translated.replace("\"/var/lib/conclave\"", &format!("\"m{id}\"")))?;
+        conclave(&["snapshot", "restore"], &[backup], &["--config"], &config)?;
+        members.push(serve(&config, &config.with_extension("log"))?);
     }
-    ensemble.bring_back_together(&members.iter().map(|member| &*member.name).collect::<Vec<_>>())?;
-    Ok(ensemble)
+    Ok(members)
 }
 
 /// The new controllers decide, the brokers can be restarted one after the other, and every record and setting is there.
