@@ -169,7 +169,7 @@ fn users_of_plain_go_into_a_file_of_their_own() {
     let to_file = || Arguments { users_file: Some(file.clone()), ..Arguments::default() };
     let lines = format!("{SASL}{PLAIN}user_a=\"hidden;=x y\" user_b = 'hid\\\\'den' user_c=hidden;\n");
     assert_refused(&lines, "--users-file");
-    for wrong in ["user_a=\"hidden", "user_a=\" hidden\";", "user_a=\"${file:hidden}\";", "user_a=\"hidden #\";", ";"] {
+    for wrong in ["user_a=\"hidden", "user_a=\"\";", "user_a=\"${file:hidden}\";", "user_a=\"hidden #\";", ";"] {
         let error = attempt(&format!("{SASL}{PLAIN}{wrong}\n"), to_file()).err().unwrap();
         assert!(error.contains("plain.sasl.jaas.config"), "{error}");
     }
@@ -177,7 +177,8 @@ fn users_of_plain_go_into_a_file_of_their_own() {
     for _ in 0..2 {
         let translated = attempt(&lines, to_file()).unwrap();
         assert_states(&translated, &[("kafka.sasl_users", file.to_str().unwrap()), ("kafka.sasl_mechanisms", "PLAIN")]);
-        assert_eq!(fs::read_to_string(&file).unwrap(), "a:hidden;=x y\nb:hid'den\nc:hidden\n");
+        assert_eq!(fs::read_to_string(&file).unwrap(), "a:\"hidden;=x y\"\nb:\"hid'den\"\nc:hidden\n");
+        assert_eq!(FRONT_END.check_files(&translated.section, folder.path()), [""; 0]);
     }
     assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
 }

@@ -69,23 +69,32 @@ fn lines(jaas: &str) -> Result<String, String> {
             users.insert(name, password);
         }
     }
-    let is_plain = |text: &str| {
-        let is_special = text.starts_with(['#', '"', '\'']) || text.contains(" #") || text.contains(char::is_control);
-        !text.is_empty() && text.trim() == text && !is_special
-    };
     let mut text = String::new();
     for (name, password) in users {
         if password.contains("${") {
             return Err(format!("the password of {name:?} comes from a config provider"));
         }
-        if !is_plain(name) || name.contains(':') || !is_plain(password) {
-            return Err(format!(
-                "the name or password of {name:?} is empty, or has blanks, quotes or # where the file cannot"
-            ));
+        match (written(name).filter(|_| !name.contains(':')), written(password)) {
+            (Some(name), Some(password)) => text.extend([&*name, ":", &*password, "\n"]),
+            _ => {
+                return Err(format!(
+                    "the name or password of {name:?} is empty, or has signs that the file cannot hold"
+                ));
+            }
         }
-        text.extend([name, ":", password, "\n"]);
     }
     if text.is_empty() { Err("it has no option user_NAME".to_owned()) } else { Ok(text) }
+}
+
+/// A name or a password as the file has it: in quotes, unless it is a plain word.
+fn written(text: &str) -> Option<String> {
+    if text.is_empty() || text.contains(char::is_control) {
+        return None;
+    }
+    if text.chars().all(|sign| sign.is_ascii_graphic() && !"#\"'".contains(sign)) {
+        return Some(text.to_owned());
+    }
+    ['"', '\''].into_iter().find(|quote| !text.contains(*quote)).map(|quote| format!("{quote}{text}{quote}"))
 }
 
 enum Token {
