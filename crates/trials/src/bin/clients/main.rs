@@ -14,6 +14,7 @@ use std::time::Instant;
 
 use anyhow::{Context as _, ensure};
 use conclave_trials::command_line::say;
+use conclave_trials::kafka::{Layout, move_with_guards};
 use conclave_trials::zookeeper::live::{Finish, take_over};
 
 /// A name on the command line, and what it runs.
@@ -41,6 +42,8 @@ const TRIALS: &[Trial] = &[
     ("kafka-oldest", || kafka::tools_and_clients("CONCLAVE_KAFKA_OLDEST")),
     ("kafka-newest", || kafka::tools_and_clients("CONCLAVE_KAFKA")),
     ("kafka-move", kafka::there_and_back),
+    ("kafka-combined", || move_with_guards(Layout::Combined)),
+    ("kafka-static", || move_with_guards(Layout::StaticVoter)),
     ("rocketmq-tools", rocketmq::tools),
     ("rocketmq-4.9", rocketmq::old_client),
     ("rocketmq-proxy", rocketmq::grpc_proxy),
