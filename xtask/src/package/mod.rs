@@ -110,7 +110,8 @@ fn install(root: &Path, target: Option<&Path>) -> anyhow::Result<()> {
 
 /// Debian's own tools make the package, in a folder with everything that belongs into it.
 fn deb(root: &Path) -> anyhow::Result<()> {
-    need(&["build-essential", "debhelper", "help2man"])?;
+    need(&["build-essential", "debhelper", "help2man", "shellcheck"])?;
+    must_succeed(Command::new("shellcheck").arg("packaging/debian/conclave.postinst").current_dir(root))?;
     let program = build_static(root)?;
     let folder = folder(root)?;
     let source = folder.join("source");

@@ -16,7 +16,7 @@ struct Package {
     files: &'static [&'static str],
 }
 
-const PACKAGES: [Package; 16] = [
+const PACKAGES: [Package; 17] = [
     Package { name: "etcd-client", reason: "etcdctl", files: &["bin/etcdctl"] },
     Package { name: "etcd-server", reason: "the flags of the real etcd", files: &["bin/etcd"] },
     Package { name: "zookeeper", reason: "zkCli.sh", files: &["share/zookeeper/bin/zkCli.sh"] },
@@ -42,6 +42,7 @@ const PACKAGES: [Package; 16] = [
     Package { name: "haproxy", reason: "its checks of members", files: &["sbin/haproxy"] },
     Package { name: "strace", reason: "a disk that hangs", files: &["bin/strace"] },
     Package { name: "curl", reason: "the commands of the manual", files: &["bin/curl"] },
+    Package { name: "openssl", reason: "the certificates of the manual", files: &["bin/openssl"] },
     Package { name: "iproute2", reason: "network namespaces", files: &["bin/ip"] },
     Package { name: "golang-go", reason: "the Go clients of both", files: &["bin/go"] },
     Package {
@@ -52,7 +53,7 @@ const PACKAGES: [Package; 16] = [
 ];
 
 /// What only `cargo xtask package` needs.
-const PACKAGING: [Package; 5] = [
+const PACKAGING: [Package; 6] = [
     Package {
         name: "systemd",
         reason: "the user of the package, and the check of its unit",
@@ -60,6 +61,7 @@ const PACKAGING: [Package; 5] = [
     },
     Package { name: "build-essential", reason: "dpkg-buildpackage", files: &["share/build-essential/list"] },
     Package { name: "debhelper", reason: "the Debian package", files: &["bin/dh"] },
+    Package { name: "shellcheck", reason: "the lints of the package's script", files: &["bin/shellcheck"] },
     Package { name: "help2man", reason: "the manual page", files: &["bin/help2man"] },
     Package { name: "musl-tools", reason: "the C code of the static program", files: &["bin/musl-gcc"] },
 ];
