@@ -18,7 +18,7 @@ use crate::{PATIENCE, admin, binary, free_addresses};
 const REMOVED: i32 = 4;
 
 /// Settings with which no stall of a busy machine makes another member the leader. Who is killed is missed as soon as ever.
-const STEADY: [&str; 2] = ["timing.election_min=4s", "timing.election_max=6s"];
+pub const STEADY: [&str; 2] = ["timing.election_min=4s", "timing.election_max=6s"];
 
 /// One member, as `conclave dev --json` describes it.
 #[derive(Clone, Debug)]

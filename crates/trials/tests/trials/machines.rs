@@ -6,6 +6,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 
 use conclave_trials::binary;
+use conclave_trials::ensemble::STEADY;
 use conclave_trials::process::{Printed, Process, run};
 use tempfile::TempDir;
 
@@ -25,7 +26,7 @@ for top in /etc /var/lib; do
     mount -t overlay -o lowerdir=$top,upperdir=/run/upper$top,workdir=/run/work$top machines $top
 done
 mkdir -p /etc/conclave /var/lib/conclave
-id conclave || useradd --system --user-group conclave
+id conclave || useradd --no-log-init --system --user-group conclave
 touch /run/bin/conclave
 mount --bind "$BINARY" /run/bin/conclave
 ip link set lo up
@@ -114,6 +115,8 @@ impl Machines {
 
 impl Drop for Machines {
     fn drop(&mut self) {
+        // The holder ends after all other processes, so no member writes while the folder is removed. Otherwise it is killed.
+        let _ = self.holder.ended();
         for host in HOSTS.iter().filter(|_| std::thread::panicking()) {
             let log = std::fs::read_to_string(self.folder.path().join(host).join("log")).unwrap_or_default();
             // A report that cannot be written is lost; the test fails all the same.
@@ -122,12 +125,14 @@ impl Drop for Machines {
     }
 }
 
-/// In the place of systemd: the command of the unit, as its user.
+/// In the place of systemd: the command of the unit, as its user. The member gets the election timeouts of all other trials.
 fn start_of_the_unit() -> String {
     let value = |key: &str| UNIT.lines().find_map(|line| line.strip_prefix(key)).unwrap();
     let (user, command) = (value("User="), value("ExecStart=").replace("/usr/local/bin", "/run/bin"));
+    let steady = STEADY.map(|setting| format!("-e '1i {}\"'", setting.replace('=', " = \""))).join(" ");
     format!(
         "test \"$*\" = 'enable --now conclave'\n\
+         sed --in-place {steady} /etc/conclave/conclave.toml\n\
          setsid --fork setpriv --reuid {user} --regid {user} --init-groups {command} < /dev/null > \"$MACHINES/$host/log\" 2>&1"
     )
 }

@@ -9,11 +9,8 @@ use crate::manual::blocks;
 
 const PAGE: &str = include_str!("../../../../docs/security.md");
 
-const JAVA: &str = "java -Xmx128m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC";
-
-/// Debian's `zkCli.sh` lacks two jars that TLS needs.
-const ZOOKEEPER: &str =
-    "/usr/share/java/zookeeper.jar:/usr/share/java/netty-resolver.jar:/usr/share/java/netty-codec.jar";
+/// A quick start, and no files outside the workstation's folder: Java does not take its home from the variable.
+const JAVA_FLAGS: &str = "-Xmx128m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData -Duser.home=$HOME";
 
 /// Kafka's request Fetch in version 16, for no topic. Its answer has the correlation ID `last`.
 const FETCH: &str = "\0\x01\0\x10last\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x01\x01\x01\0";
@@ -27,13 +24,7 @@ const GET_GREETING: &str = r#"{"code":101,"opaque":1,"extFields":{"namespace":"e
 #[test]
 fn the_page_on_security_leads_to_a_secure_cluster() {
     let machines = Machines::start();
-    for (tool, jars, class) in [
-        ("zkCli.sh", format!("{ZOOKEEPER} $CLIENT_JVMFLAGS"), "org.apache.zookeeper.ZooKeeperMain"),
-        ("kafka-acls.sh", format!("'{}'", kafka::jars().unwrap()), "org.apache.kafka.tools.AclCommand"),
-        ("mqadmin", format!("'{}'", rocketmq_jars()), "org.apache.rocketmq.tools.command.MQAdminStartup"),
-    ] {
-        machines.install(tool, &format!("ROCKETMQ_HOME=\"$HOME\" exec {JAVA} -cp {jars} {class} \"$@\""));
-    }
+    install_tools(&machines);
     let commands: String = blocks(PAGE).into_iter().map(|block| block.commands).collect();
     // A busy machine takes longer than etcdctl waits. Later shells get the variables that the page exports.
     let patient = "export ETCDCTL_DIAL_TIMEOUT=60s ETCDCTL_COMMAND_TIMEOUT=60s";
@@ -57,6 +48,17 @@ fn the_page_on_security_leads_to_a_secure_cluster() {
     etcd_applies_roles(&machines);
     zookeeper_applies_access_lists(&machines);
     kafka_checks_passwords(&machines);
+}
+
+fn install_tools(machines: &Machines) {
+    let debian = "/usr/share/zookeeper/bin/zkCli.sh";
+    machines.install("zkCli.sh", &format!("JVMFLAGS=\"$JVMFLAGS {JAVA_FLAGS}\" exec {debian} \"$@\""));
+    let java = |jars: &str, class: &str| format!("java {JAVA_FLAGS} -cp '{jars}' {class} \"$@\"");
+    let acls = java(&kafka::jars().unwrap(), "org.apache.kafka.tools.AclCommand");
+    machines.install("kafka-acls.sh", &format!("exec {acls}"));
+    // mqadmin has 5 s for its handshake and its request, and no option for more. So other processes must not delay it.
+    let mqadmin = java(&rocketmq_jars(), "org.apache.rocketmq.tools.command.MQAdminStartup");
+    machines.install("mqadmin", &format!("ROCKETMQ_HOME=\"$HOME\" exec nice -n -20 {mqadmin}"));
 }
 
 #[track_caller]
@@ -132,6 +134,7 @@ fn ports_answer_no_request_without_tls(machines: &Machines, host: &str) {
         assert!(!plain.output.contains(answer) && plain.code != Some(TIMED_OUT), "{host}:{port}: {plain:?}");
     }
     shows(&machines.shell(&over_tls(host, 2281, Some("app")), "dump").output, &["not in the whitelist"]);
+    shows(&machines.shell(&over_tls(host, 2281, Some("app")), "stat").output, &["Clients:\n /10.0.0.100:"]);
 }
 
 fn the_admin_address_tells_strangers_no_data(machines: &Machines, host: &str) {
@@ -144,7 +147,7 @@ fn the_admin_address_tells_strangers_no_data(machines: &Machines, host: &str) {
         assert_eq!(code(&format!("'http://{host}:7281{path}'")), "403", "{path}");
     }
     for path in ["/members", "/upgrade", "/import"] {
-        assert_eq!(code(&format!("--json {{}} http://{host}:7281{path}")), "403", "{path}");
+        assert_eq!(code(&format!("--data {{}} http://{host}:7281{path}")), "403", "{path}");
     }
     for path in [
         "/health/alive",
@@ -171,6 +174,8 @@ fn etcd_applies_roles(machines: &Machines) {
     shows(&machines.succeeds(&format!("{as_app} get /app/greeting")), &["hello"]);
     fails(machines, &format!("{as_app} put /other value"), "permission denied");
     fails(machines, &format!("{as_app} auth disable"), "permission denied");
+    fails(machines, &format!("{as_app} member remove 1"), "permission denied");
+    shows(&machines.succeeds(&format!("{as_app} member list")), &["https://10.0.0.3:7271"]);
 }
 
 fn zookeeper_applies_access_lists(machines: &Machines) {
