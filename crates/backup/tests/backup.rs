@@ -10,6 +10,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use conclave_backup::{REVISIONS_AHEAD, backup_pieces, found_with, read_backup};
 use log::Folder;
+use member::beginning::is_mark;
+use member::roster::Roster;
 use node::{
     Context, Limits, MemberAddress, NodeId, Options, Protocol, ProtocolId, Timing, View, inspect_log, recover_from,
 };
@@ -98,9 +100,12 @@ fn every_member_begins_with_the_same_rows_in_a_new_history() {
         assert_eq!(state.compacted(), state.revision());
         assert_eq!(state.get(TABLE, &7_u32.to_be_bytes()).unwrap().value(), 407_u32.to_le_bytes());
         assert!(matches!(state.changes(view.revision()).err(), Some(HistoryError::Compacted { .. })));
-        assert_eq!(consensus.membership(), &founder.initial_membership());
+        let roster = Roster::of(consensus.membership());
+        assert_eq!(consensus.membership().voters, founder.initial_membership().voters);
+        assert_eq!(Roster { identity: 0, ..roster.clone() }, Roster::of(&founder.initial_membership()));
+        assert!(is_mark(roster.identity), "members with other data are refused");
         assert_eq!((consensus.last(), consensus.missing), (consensus.base.last, None));
-        hashes.push(state.hash());
+        hashes.push((state.hash(), roster.identity));
         let mut lines = Vec::new();
         let summary = inspect_log(&options.data, &protocols(), |line| lines.push(line)).unwrap();
         assert_eq!((summary.refusal, summary.records), (None, 1));

@@ -9,7 +9,7 @@ use tokio::net::{TcpListener, TcpSocket, lookup_host};
 /// Connections that wait to be accepted. The system lowers it to `net.core.somaxconn`.
 const BACKLOG: u32 = 4096;
 
-/// A socket that is bound and does not listen yet. No other socket can bind its address.
+/// A socket that is bound and does not listen yet.
 #[derive(Debug)]
 pub struct BoundPort(TcpSocket);
 
@@ -31,11 +31,12 @@ impl BoundPort {
 
     fn at(address: SocketAddr) -> io::Result<BoundPort> {
         let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
-        // The option lets a member start while closed connections of its last process linger. But Linux lets all sockets with it
-        // share an address for as long as none of them listens.
-        socket.set_reuseaddr(true)?;
-        socket.bind(address)?;
-        socket.set_reuseaddr(false)?;
+        // Linux lets sockets with `SO_REUSEADDR` share an address for as long as none of them listens. So the option is set only if
+        // closed connections of the last process may be in the way. A second socket is then found by `listen`.
+        if socket.bind(address).is_err() {
+            socket.set_reuseaddr(true)?;
+            socket.bind(address)?;
+        }
         Ok(BoundPort(socket))
     }
 
