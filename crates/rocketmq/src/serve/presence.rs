@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use tokio::net::TcpStream;
+use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tracing::info;
 
@@ -33,8 +34,8 @@ const BROKERS_MAX: usize = 64;
 pub(super) struct Presence {
     /// The number of connections, by the address of the broker.
     connected: Arc<Mutex<BTreeMap<String, usize>>>,
-    /// Held while the leader is told of a broker, so that an objection never overtakes the later suspicion of the same member.
-    telling: Arc<tokio::sync::Mutex<()>>,
+    /// Suspicions share it and objections hold it alone, so that an objection never overtakes the later suspicion of the same member.
+    telling: Arc<tokio::sync::RwLock<()>>,
 }
 
 /// A connection that brokers use.
@@ -120,7 +121,7 @@ async fn suspect(front: &Front, address: &str) {
         "the connection of broker {address} broke, and it does not answer: its route ends in {time:?} unless a member has another"
     );
     let timeout_milliseconds = u64::try_from(time.as_millis()).expect("the key has a limit");
-    let _turn = front.presence.telling.lock().await;
+    let _turn = front.presence.telling.read().await;
     report(front, address, Kind::Suspect(Suspect { address: address.to_owned(), timeout_milliseconds })).await;
 }
 
@@ -136,7 +137,7 @@ async fn report(front: &Front, address: &str, kind: Kind) {
 
 /// Objects whenever a suspected broker has a connection to this member. Runs on every member.
 pub(super) async fn trust_connected(front: &Front) {
-    let (mut changes, mut suspected) = (0, Vec::new());
+    let (mut changes, mut suspected) = (0, Vec::<String>::new());
     loop {
         sleep(PAUSE).await;
         let view = front.member.view();
@@ -146,11 +147,19 @@ pub(super) async fn trust_connected(front: &Front) {
             suspected = brokers.filter(|broker| broker.is_suspected).map(|broker| broker.address).collect();
         }
         drop(view);
-        for address in &suspected {
-            let _turn = front.presence.telling.lock().await;
-            if front.presence.is_connected(address) {
-                decide(&front.member, Kind::Trust(Trust { address: address.clone() })).await;
-            }
+        if suspected.iter().any(|address| front.presence.is_connected(address)) {
+            object(front, &suspected).await;
         }
     }
+}
+
+/// All objections go at once. One after the other, the last of many would come after the end of its lease.
+async fn object(front: &Front, suspected: &[String]) {
+    let _turn = front.presence.telling.write().await;
+    let mut objections = JoinSet::new();
+    for address in suspected.iter().filter(|address| front.presence.is_connected(address)) {
+        let (member, objection) = (front.member.clone(), Kind::Trust(Trust { address: address.clone() }));
+        objections.spawn(async move { decide(&member, objection).await.0 });
+    }
+    objections.join_all().await;
 }
