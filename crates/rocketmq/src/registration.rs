@@ -92,11 +92,13 @@ impl Announcement {
         }
         let timeout: Option<i64> = frame.optional_number("heartbeatTimeoutMillis").map_err(invalid)?;
         let timeout = timeout.map_or(TIMEOUT_MILLISECONDS, |timeout| timeout.max(0).cast_unsigned());
+        let zone = frame.field(ZONE_NAME).or_else(|| frame.field("zoneName"));
         let broker = Broker {
             cluster: name("clusterName")?,
             address: name("brokerAddr")?,
             replication_address: frame.field("haServerAddr").unwrap_or_default().to_owned(),
-            zone: frame.field(ZONE_NAME).or_else(|| frame.field("zoneName")).map(str::to_owned),
+            zone: zone.map(str::to_owned),
+            has_no_zone: zone.is_none(),
             acting_master: frame.field("enableActingMaster").map(|_| frame.is_true("enableActingMaster")),
             timeout_milliseconds: timeout.clamp(TIMEOUT_MIN_MILLISECONDS, TIMEOUT_MAX_MILLISECONDS),
             ..Broker::default()

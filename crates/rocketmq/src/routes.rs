@@ -35,6 +35,8 @@ struct BrokerData {
     enable_acting_master: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     zone_name: Option<String>,
+    #[serde(skip)]
+    has_no_zone: bool,
 }
 
 #[derive(Serialize)]
@@ -74,8 +76,9 @@ impl BrokerData {
         self.broker_addrs.contains_key(&MASTER.cast_signed())
     }
 
+    /// A set whose zone is unknown is in every zone. Otherwise clients would lose their routes while members are upgraded.
     fn is_in(&self, zone: &str) -> bool {
-        self.zone_name.as_ref().is_some_and(|own| own.to_lowercase() == zone.to_lowercase())
+        self.zone_name.as_ref().map_or(!self.has_no_zone, |own| own.to_lowercase() == zone.to_lowercase())
     }
 
     /// Shows the slave with the lowest ID as the master.
@@ -97,6 +100,7 @@ fn broker_data(state: &State, set: &str) -> Option<BrokerData> {
         cluster: first.cluster,
         enable_acting_master: first.acting_master == Some(true),
         zone_name: first.zone,
+        has_no_zone: first.has_no_zone,
     })
 }
 

@@ -72,6 +72,9 @@ pub(crate) struct Broker {
     /// A member lost its connection and got no answer. The lease is short, until a member with a connection objects.
     #[prost(bool, tag = "9")]
     pub(crate) is_suspected: bool,
+    /// The broker names no zone. Older members do not read zones: their rows have neither this nor a zone.
+    #[prost(bool, tag = "10")]
+    pub(crate) has_no_zone: bool,
 }
 
 /// The version of a broker's topics.

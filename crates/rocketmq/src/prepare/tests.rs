@@ -163,6 +163,20 @@ fn a_suspicion_shortens_the_lease_until_a_member_objects_or_the_broker_registers
 }
 
 #[test]
+fn a_set_that_an_older_member_registered_is_in_every_zone() {
+    let mut ensemble = Ensemble::new();
+    let form = routes::Form { zone: Some("east"), ..routes::Form::default() };
+    for (has_no_zone, expected) in [(false, 1), (true, 0)] {
+        let mut registration = register(0, "one", 1, &["T", "U"]);
+        registration.broker.has_no_zone = has_no_zone;
+        ensemble.decide(Kind::Register(registration));
+        let route = Routes::default().of_topic(&ensemble.state, "T", form).body;
+        let route: Value = serde_json::from_slice(&route).unwrap();
+        assert_eq!(route["brokerDatas"].as_array().unwrap().len(), expected);
+    }
+}
+
+#[test]
 fn a_single_topic_changes_a_known_broker_alone() {
     let mut ensemble = Ensemble::new();
     assert_eq!(ensemble.code(Kind::Register(register(0, "one", 1, &["T"]))), code::SYSTEM_ERROR);

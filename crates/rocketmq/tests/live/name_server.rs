@@ -228,11 +228,11 @@ async fn a_silent_broker_stays_while_another_member_has_its_connection() {
 #[tokio::test(flavor = "multi_thread")]
 async fn routes_tell_zones_and_a_client_may_ask_for_one() {
     let (ensemble, mut client) = start(&[]).await;
-    for (set, id, zone) in [("s", 0, "east"), ("t", 0, "west"), ("u", 1, "west")] {
+    for (set, id, zone) in [("s", 0, "east"), ("t", 0, "west"), ("u", 1, "west"), ("v", 0, "")] {
         Broker::new(set, id).await.with("__ZONE_NAME", json!(zone)).register(&mut client).await;
     }
     assert_eq!(route(&mut client, "a").await["brokerDatas"][0]["zoneName"], "east");
-    for (mode, expected) in [(true, "su"), (false, "stu")] {
+    for (mode, expected) in [(true, "su"), (false, "stuv")] {
         let fields = json!({"topic": "a", "__ZONE_MODE": mode.to_string(), "__ZONE_NAME": "East"});
         let route = client.ask(105, fields, Value::Null).await.body;
         for list in ["brokerDatas", "queueDatas"] {
