@@ -9,7 +9,7 @@ use crate::tables::{Broker, Queues};
 /// A request to the leader. Members of different versions talk to each other: numbers are never given twice.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Command {
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 20, 21, 22, 23, 24, 25")]
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 20, 21, 22, 23, 24, 25, 34, 35, 36")]
     pub(crate) kind: Option<Kind>,
 }
 
@@ -42,6 +42,12 @@ pub(crate) enum Kind {
     Clean(Clean),
     #[prost(message, tag = "25")]
     Revive(Revive),
+    #[prost(message, tag = "34")]
+    Import(Import),
+    #[prost(message, tag = "35")]
+    Adopt(Adopt),
+    #[prost(message, tag = "36")]
+    Report(Report),
 }
 
 /// A broker says what it is and has: code 103.
@@ -230,5 +236,51 @@ pub(crate) struct Revive {
     #[prost(uint64, tag = "4")]
     pub(crate) timeout_milliseconds: u64,
     #[prost(message, repeated, tag = "5")]
+    pub(crate) candidates: Vec<Candidate>,
+}
+
+/// A set as the previous controllers know it.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Import {
+    #[prost(string, tag = "1")]
+    pub(crate) set: String,
+    /// The addresses of all replicas, by their IDs.
+    #[prost(btree_map = "uint64, string", tag = "2")]
+    pub(crate) replicas: BTreeMap<u64, String>,
+    #[prost(uint64, optional, tag = "3")]
+    pub(crate) master: Option<u64>,
+    #[prost(sint32, tag = "4")]
+    pub(crate) master_epoch: i32,
+    #[prost(uint64, repeated, tag = "5")]
+    pub(crate) in_sync: Vec<u64>,
+    #[prost(sint32, tag = "6")]
+    pub(crate) in_sync_epoch: i32,
+}
+
+/// A broker starts with an ID that the asked member does not know: code 1003.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Adopt {
+    #[prost(string, tag = "1")]
+    pub(crate) cluster: String,
+    #[prost(message, required, tag = "2")]
+    pub(crate) join: Join,
+}
+
+/// A heartbeat whose content the log needs, from a new replica or in a set that waits: code 904.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Report {
+    #[prost(string, tag = "1")]
+    pub(crate) cluster: String,
+    #[prost(string, tag = "2")]
+    pub(crate) address: String,
+    /// How long it may be silent.
+    #[prost(uint64, tag = "3")]
+    pub(crate) timeout_milliseconds: u64,
+    #[prost(message, required, tag = "4")]
+    pub(crate) heard: Candidate,
+    /// The member has heard it for longer than that.
+    #[prost(bool, tag = "5")]
+    pub(crate) is_settled: bool,
+    #[prost(message, repeated, tag = "6")]
     pub(crate) candidates: Vec<Candidate>,
 }

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use node::{Handle, Protocol};
-use server::{Ensemble, FrontEnd, FrontEndError, OpenedFrontEnd, Opening, Pages, TlsMode, Work};
+use server::{Ensemble, FrontEnd, FrontEndError, OpenedFrontEnd, Opening, Pages, ProtocolCommand, TlsMode, Work};
 use settings::Section;
+use settings::translation::Address;
 use tls::{Acceptor, TlsError};
 use tokio::net::TcpListener;
 use tokio::sync::watch::Receiver;
@@ -49,7 +50,14 @@ impl FrontEnd for RocketMqFrontEnd {
         if settings.tls_required && settings.tls.certificate.is_none() {
             found.push("rocketmq.tls_certificate is missing: rocketmq.tls_required requires it".to_owned());
         }
+        for address in settings.previous_controllers().filter(|address| Address::read(address).is_none()) {
+            found.push(format!("rocketmq.previous_controllers has the invalid address {address:?}: write host:port"));
+        }
         found
+    }
+
+    fn commands(&self) -> Vec<ProtocolCommand> {
+        vec![ProtocolCommand::translation(crate::translate::translate)]
     }
 
     fn protocol(&self, _: &Section) -> Arc<dyn Protocol> {

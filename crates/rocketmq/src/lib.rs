@@ -10,6 +10,8 @@
 //! | `registration` | what a broker says of itself and its topics |
 //! | `prepare` | the decisions, as functions of state and request |
 //! | `routes`, `replicas` | what name servers and controllers answer, read from the state |
+//! | `takeover` | which replica may be the master of a set that comes from other controllers |
+//! | `translate` | `conclave config from-rocketmq` |
 //! | `serve` | connections, signs of life of brokers, and messages to them |
 //! | `front_end`, `settings`, `pages` | the description of the protocol for the program |
 
@@ -27,6 +29,8 @@ mod routes;
 mod serve;
 mod settings;
 mod tables;
+mod takeover;
+mod translate;
 mod wire;
 
 pub use front_end::{FRONT_END, RocketMqFrontEnd};

@@ -36,7 +36,9 @@ pub(crate) fn of_set(state: &State, name: &str) -> Answer {
     let Some(set) = tables::replica_set(state, name) else {
         return Answer::refused(code::CONTROLLER_BROKER_METADATA_NOT_EXIST, "Broker metadata is not existed");
     };
-    let mut answer = Answer::body(&in_sync(&set)).with("masterEpoch", set.master_epoch);
+    // A running broker that saw a newer epoch would ask for a master, and pass for one without a role.
+    let epoch = if set.takeover.is_some() { 0 } else { set.master_epoch };
+    let mut answer = Answer::body(&in_sync(&set)).with("masterEpoch", epoch);
     answer.fields.extend(master_fields(&set));
     answer.fields.remove("syncStateSetEpoch");
     answer

@@ -20,6 +20,8 @@ pub(crate) struct RocketMqSettings {
     pub(crate) delete_topics_with_registration: bool,
     pub(crate) list_all_topics: bool,
     pub(crate) list_topics: bool,
+    pub(crate) previous_controllers: Option<String>,
+    pub(crate) probe_after: Duration,
     pub(crate) tls: TlsFiles,
     pub(crate) tls_required: bool,
 }
@@ -38,9 +40,19 @@ impl Default for RocketMqSettings {
             delete_topics_with_registration: false,
             list_all_topics: true,
             list_topics: true,
+            previous_controllers: None,
+            probe_after: Duration::ZERO,
             tls: TlsFiles::default(),
             tls_required: false,
         }
+    }
+}
+
+impl RocketMqSettings {
+    /// The addresses of `rocketmq.previous_controllers`.
+    pub(crate) fn previous_controllers(&self) -> impl Iterator<Item = &str> {
+        let addresses = self.previous_controllers.iter().flat_map(|addresses| addresses.split([';', ',']));
+        addresses.map(str::trim).filter(|address| !address.is_empty())
     }
 }
 
@@ -111,6 +123,18 @@ pub(crate) const KEYS: Keys<RocketMqSettings> = &[&[
         Kind::Flag(|s| &mut s.list_topics),
         Presence::Default,
         "Clients may list the topics of a cluster, and unit topics (`enableTopicList`).",
+    ),
+    key(
+        "rocketmq.previous_controllers",
+        Kind::OptionalText(|s| &mut s.previous_controllers),
+        Presence::Default,
+        "Addresses of RocketMQ's own controllers during a move, separated by semicolons. The leader imports their broker sets.",
+    ),
+    key(
+        "rocketmq.probe_after",
+        Kind::Time(|s| &mut s.probe_after, seconds(0), seconds(120)),
+        Presence::Default,
+        "Time without a heartbeat after which a broker must answer within 1 s. 0 waits for its `controllerHeartBeatTimeoutMills`.",
     ),
     key(
         "rocketmq.tls_certificate",

@@ -122,6 +122,9 @@ pub(crate) struct ReplicaSet {
     /// Why the master changed last, for people.
     #[prost(string, tag = "8")]
     pub(crate) cause: String,
+    /// The set waits for its replicas. Meanwhile it has no master and no replicas in sync.
+    #[prost(message, optional, tag = "9")]
+    pub(crate) takeover: Option<crate::takeover::Takeover>,
 }
 
 /// A replica of a set.
@@ -129,11 +132,22 @@ pub(crate) struct ReplicaSet {
 pub(crate) struct Replica {
     #[prost(string, tag = "1")]
     pub(crate) address: String,
+    /// Empty if other controllers gave the ID.
     #[prost(string, tag = "2")]
     pub(crate) check_code: String,
+    /// It took its ID here, and may have brought messages from elsewhere.
+    #[prost(bool, tag = "3")]
+    pub(crate) is_new: bool,
+    #[prost(message, optional, tag = "4")]
+    pub(crate) arrival: Option<crate::takeover::Arrival>,
 }
 
 impl ReplicaSet {
+    /// Whether it waits for its replicas, or has never had a master.
+    pub(crate) fn is_open(&self) -> bool {
+        self.takeover.is_some() || self.master_epoch == 0
+    }
+
     /// The master's ID and address.
     pub(crate) fn master_address(&self) -> Option<(u64, &str)> {
         let id = self.master?;

@@ -1,5 +1,7 @@
 //! Real brokers of RocketMQ, its other servers, our programs with its clients, and `mqadmin`.
 
+pub mod moving;
+
 use std::fs::File;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;

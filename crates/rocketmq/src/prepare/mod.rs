@@ -2,6 +2,9 @@
 
 mod names;
 mod replicas;
+mod takeover;
+#[cfg(test)]
+mod takeover_tests;
 #[cfg(test)]
 mod tests;
 
@@ -46,7 +49,7 @@ impl Protocol for RocketMq {
     /// Brokers must come back and get masters when the quota is used up. Their rows are small, and routes end with them.
     fn is_essential(&self, request: &[u8]) -> bool {
         let kind = Command::decode(request).ok().and_then(|command| command.kind);
-        !matches!(kind, None | Some(Kind::ApplyId(_) | Kind::RegisterTopic(_) | Kind::Configure(_)))
+        !matches!(kind, None | Some(Kind::ApplyId(_) | Kind::Adopt(_) | Kind::RegisterTopic(_) | Kind::Configure(_)))
     }
 
     fn expire(&self, _: &Context, transaction: &mut Transaction<'_>, lease: LeaseId) {
@@ -76,6 +79,9 @@ fn decide(context: &Context, transaction: &mut Transaction<'_>, kind: Kind) -> A
         Kind::AlterInSync(alter) => replicas::alter_in_sync(transaction, alter),
         Kind::Clean(clean) => replicas::clean(transaction, &clean),
         Kind::Revive(revive) => replicas::revive(context, transaction, &revive),
+        Kind::Import(import) => takeover::import(transaction, &import),
+        Kind::Adopt(adopt) => takeover::adopt(context, transaction, adopt),
+        Kind::Report(report) => takeover::report(context, transaction, &report),
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! A new master has every message that the old one acknowledged: it is one of the replicas in sync, and a set whose replicas in sync
 //! are all dead waits for one of them. Epochs only rise, also above those that brokers know and the state does not, as after a
-//! restored backup.
+//! restored backup. A set whose brokers know more than the state waits for all of them: see [`crate::takeover`].
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -12,19 +12,21 @@ use prost::Message as _;
 use serde_json::json;
 use state::{LeaseId, State, Transaction};
 
+use super::takeover::{begin, forget_former_id, hear};
 use super::{PROTOCOL, unused_lease};
 use crate::answer::{Answer, code};
 use crate::command::{AlterInSync, ApplyId, Candidate, Clean, Elect, Join, Lost, Revive};
 use crate::replicas::{in_sync, master_fields};
-use crate::tables::{self, ALIVE, Replica, ReplicaSet, SETS, key, life};
+use crate::tables::{self, ALIVE, Replica, ReplicaSet, SETS, key, life, life_at};
+use crate::takeover::{self, EPOCH_GAP};
 
 /// How long a replica may be silent before its first heartbeat tells its own time.
 const FIRST_TIMEOUT_MILLISECONDS: u64 = 10_000;
 
 /// The most replicas of a set, which share a row. `mqadmin cleanBrokerMetadata` deletes those that are gone.
-const REPLICAS_MAX: usize = 1024;
+pub(super) const REPLICAS_MAX: usize = 1024;
 
-fn put(transaction: &mut Transaction<'_>, name: &str, set: &ReplicaSet) {
+pub(super) fn put(transaction: &mut Transaction<'_>, name: &str, set: &ReplicaSet) {
     transaction.put(SETS, name.as_bytes(), &set.encode_to_vec(), LeaseId::NONE);
 }
 
@@ -46,27 +48,41 @@ pub(super) fn apply_id(transaction: &mut Transaction<'_>, apply: ApplyId) -> Ans
         return Answer::refused(code::CONTROLLER_BROKER_ID_INVALID, remark);
     }
     let address = check_code.split(';').next().unwrap_or_default().to_owned();
-    set.replicas.insert(id, Replica { address, check_code });
+    forget_former_id(transaction.state(), &name, &mut set, &address);
+    set.replicas.insert(id, Replica { address, check_code, is_new: true, arrival: None });
     set.next_id = set.next_id.max(id.saturating_add(1));
     put(transaction, &name, &set);
     answer
 }
 
-/// A broker starts, perhaps at a new address. It learns the master, if there is a living one.
+/// A broker starts, perhaps at a new address. It learns the master, if there is a living one. A new replica asks for it after its
+/// first heartbeat: a slave drops the messages that its master lacks.
 pub(super) fn join(context: &Context, transaction: &mut Transaction<'_>, join: Join) -> Answer {
     let Join { set: name, id, address } = join;
     let known = tables::replica_set(transaction.state(), &name);
     let Some(mut set) = known.filter(|set| set.replicas.contains_key(&id)) else {
-        let remark = format!("BrokerId: {id} hasn't been registered in broker-set: {name}");
+        let remark = format!(
+            "BrokerId: {id} hasn't been registered in broker-set: {name}. The set got its master without this broker. Delete the \
+             broker's file brokerIdentity to add it as a new replica"
+        );
         return Answer::refused(code::CONTROLLER_BROKER_NEED_TO_BE_REGISTERED, remark);
     };
+    if let Some((_, other)) = life_at(transaction.state(), &name, id).filter(|(_, other)| *other != address) {
+        let remark = format!(
+            "BrokerId: {id} of broker-set: {name} belongs to the living broker {other}. If both brokers run, delete the file \
+             brokerIdentity of this one"
+        );
+        return Answer::refused(code::CONTROLLER_BROKER_ID_INVALID, remark);
+    }
     let replica = set.replicas.get_mut(&id).expect("the set has this replica");
-    if replica.address != address {
+    let is_new = replica.is_new;
+    if replica.address != address || replica.arrival.is_some() {
         replica.address.clone_from(&address);
+        replica.arrival = None;
         put(transaction, &name, &set);
     }
     let mut answer = Answer::body(&in_sync(&set)).with("clusterName", &set.cluster).with("brokerName", &name);
-    if set.master.is_some_and(|master| life(transaction.state(), &name, master).is_some()) {
+    if !is_new && set.master.is_some_and(|master| life(transaction.state(), &name, master).is_some()) {
         answer.fields.extend(master_fields(&set));
     }
     live(context, transaction, &name, id, &address, FIRST_TIMEOUT_MILLISECONDS);
@@ -74,7 +90,14 @@ pub(super) fn join(context: &Context, transaction: &mut Transaction<'_>, join: J
 }
 
 /// Notes that a replica lives, as long as it is heard.
-fn live(context: &Context, transaction: &mut Transaction<'_>, set: &str, id: u64, address: &str, timeout: u64) {
+pub(super) fn live(
+    context: &Context,
+    transaction: &mut Transaction<'_>,
+    set: &str,
+    id: u64,
+    address: &str,
+    timeout: u64,
+) {
     let key = key(set, &id.to_be_bytes());
     let row = transaction.state().get(ALIVE, &key);
     let known = row.map(|row| (row.lease(), row.value() == address.as_bytes()));
@@ -128,6 +151,8 @@ enum Elected {
     /// The master lives, and nothing changed.
     Same(ReplicaSet),
     Nobody,
+    /// The set waits for its replicas, for this reason.
+    Later(String),
 }
 
 /// Chooses the master of a set.
@@ -141,16 +166,28 @@ fn choose(
 ) -> Elected {
     let candidates: Vec<&Candidate> = candidates.iter().filter(|candidate| candidate.set == name).collect();
     let newest = candidates.iter().map(|candidate| candidate.epoch).max().unwrap_or(0);
+    if matches!(asker, Asker::Designated(id) if !set.replicas.contains_key(&id)) {
+        return Elected::Nobody;
+    }
+    if set.takeover.is_none() && newest > set.master_epoch {
+        let is_heard = |id: &u64| candidates.iter().any(|heard| heard.id == *id);
+        let is_foreign = |heard: &&Candidate| {
+            heard.epoch > set.master_epoch && set.replicas.get(&heard.id).is_none_or(|replica| replica.is_new)
+        };
+        let is_complete = set.master_epoch > 0 && !candidates.iter().any(is_foreign);
+        if !is_complete || !set.replicas.keys().all(is_heard) {
+            begin(&mut set, is_complete, "the brokers know newer epochs than the ensemble");
+            put(transaction, name, &set);
+        }
+    }
+    if set.takeover.is_some() {
+        return take_over(transaction, name, set, asker);
+    }
     match preferred(transaction.state(), name, &set, asker, &candidates) {
         Some(master) if set.master == Some(master) && newest <= set.master_epoch => Elected::Same(set),
         Some(master) => {
-            set.master = Some(master);
-            set.master_epoch = set.master_epoch.max(newest).saturating_add(1);
-            set.in_sync = vec![master];
-            set.in_sync_epoch = set.in_sync_epoch.saturating_add(1);
-            cause.clone_into(&mut set.cause);
-            put(transaction, name, &set);
-            Elected::New(set)
+            set.master_epoch = set.master_epoch.max(newest);
+            appoint(transaction, name, set, master, 1, cause)
         }
         None => {
             if set.master.is_some_and(|master| life(transaction.state(), name, master).is_none()) {
@@ -164,11 +201,50 @@ fn choose(
     }
 }
 
+/// Ends the wait of a set, if a replica may be its master.
+fn take_over(transaction: &mut Transaction<'_>, name: &str, mut set: ReplicaSet, asker: Asker) -> Elected {
+    let designated = if let Asker::Designated(id) = asker { Some(id) } else { None };
+    let master = match takeover::master(transaction.state(), name, &set, designated) {
+        Ok(master) => master,
+        Err(cause) => return Elected::Later(cause),
+    };
+    set.takeover = None;
+    for replica in set.replicas.values_mut() {
+        set.master_epoch = set.master_epoch.max(replica.position().map_or(0, |position| position.epoch));
+        (replica.is_new, replica.arrival) = (false, None);
+    }
+    let cause = format!("{}; all replicas are there, and this one has the newest messages", set.cause);
+    appoint(transaction, name, set, master, EPOCH_GAP, &cause)
+}
+
+/// Makes a replica the master. Both epochs rise by `step`.
+fn appoint(
+    transaction: &mut Transaction<'_>,
+    name: &str,
+    mut set: ReplicaSet,
+    master: u64,
+    step: i32,
+    cause: &str,
+) -> Elected {
+    set.master = Some(master);
+    set.master_epoch = set.master_epoch.saturating_add(step);
+    set.in_sync_epoch = set.in_sync_epoch.saturating_add(step);
+    set_in_sync(&mut set, vec![master]);
+    cause.clone_into(&mut set.cause);
+    put(transaction, name, &set);
+    Elected::New(set)
+}
+
+/// Replicas in sync have the messages of this set and no others.
+fn set_in_sync(set: &mut ReplicaSet, in_sync: Vec<u64>) {
+    for (_, replica) in set.replicas.iter_mut().filter(|(id, _)| in_sync.contains(id)) {
+        (replica.is_new, replica.arrival) = (false, None);
+    }
+    set.in_sync = in_sync;
+}
+
 /// The replica that is to be the master.
 fn preferred(state: &State, name: &str, set: &ReplicaSet, asker: Asker, candidates: &[&Candidate]) -> Option<u64> {
-    if matches!(asker, Asker::Designated(id) if !set.replicas.contains_key(&id)) {
-        return None;
-    }
     let rank = |id: u64| {
         let heard = candidates.iter().find(|candidate| candidate.id == id);
         let heard = heard.map(|heard| (heard.epoch, heard.max_offset, Reverse(heard.priority)));
@@ -201,7 +277,7 @@ fn preferred(state: &State, name: &str, set: &ReplicaSet, asker: Asker, candidat
 pub(super) fn elect(transaction: &mut Transaction<'_>, elect: &Elect) -> Answer {
     let Elect { set: name, id, is_designated, candidates, cause } = elect;
     let known = tables::replica_set(transaction.state(), name);
-    let Some(set) = known.filter(|set| *is_designated || id.is_none_or(|id| set.replicas.contains_key(&id))) else {
+    let Some(mut set) = known.filter(|set| *is_designated || id.is_none_or(|id| set.replicas.contains_key(&id))) else {
         return Answer::refused(code::CONTROLLER_BROKER_NEED_TO_BE_REGISTERED, "Broker hasn't been registered");
     };
     let asker = match *id {
@@ -209,6 +285,14 @@ pub(super) fn elect(transaction: &mut Transaction<'_>, elect: &Elect) -> Answer 
         Some(id) => Asker::Replica(id),
         None => Asker::Member,
     };
+    if let Asker::Replica(id) = asker {
+        note_question(transaction, name, &mut set, id, candidates);
+        if set.takeover.is_none() && set.replicas[&id].is_held_back() {
+            let remark =
+                format!("the new replica {id} has messages, and waits until the heartbeats of a master arrive");
+            return Answer::refused(code::CONTROLLER_ELECT_MASTER_FAILED, remark);
+        }
+    }
     let described = |set: &ReplicaSet| {
         let addresses: std::collections::BTreeMap<_, _> =
             set.replicas.iter().map(|(id, replica)| (id, &replica.address)).collect();
@@ -224,6 +308,7 @@ pub(super) fn elect(transaction: &mut Transaction<'_>, elect: &Elect) -> Answer 
                 format!("The old master {master} is still alive, not need to elect new master for broker {name}");
             Answer { code: code::CONTROLLER_MASTER_STILL_EXIST, remark: Some(remark), ..described(&set) }
         }
+        (Elected::Later(cause), _) => Answer::refused(code::CONTROLLER_ELECT_MASTER_FAILED, cause),
         (Elected::Nobody, Some(_)) => {
             Answer::refused(code::CONTROLLER_ELECT_MASTER_FAILED, "Failed to elect a new master")
         }
@@ -231,6 +316,27 @@ pub(super) fn elect(transaction: &mut Transaction<'_>, elect: &Elect) -> Answer 
             let remark = "Old master has down and failed to elect a new broker master";
             Answer::refused(code::CONTROLLER_MASTER_NOT_AVAILABLE, remark)
         }
+    }
+}
+
+/// A replica asks for a master. In a set that waits, only a broker without a role does so.
+fn note_question(
+    transaction: &mut Transaction<'_>,
+    name: &str,
+    set: &mut ReplicaSet,
+    id: u64,
+    candidates: &[Candidate],
+) {
+    let before = set.clone();
+    // Members of an earlier version report no heartbeats.
+    if let Some(heard) = candidates.iter().find(|heard| heard.id == id && set.replicas[&id].is_new) {
+        hear(set, heard, candidates);
+    }
+    if let Some(replica) = set.replicas.get_mut(&id).filter(|_| set.takeover.is_some()) {
+        replica.arrival.get_or_insert_default().has_asked = true;
+    }
+    if *set != before {
+        put(transaction, name, set);
     }
 }
 
@@ -277,7 +383,7 @@ pub(super) fn alter_in_sync(transaction: &mut Transaction<'_>, alter: AlterInSyn
             "Rejecting alter syncStateSet request because the newSyncStateSet don't contains origin leader {{{master}}}"
         ));
     }
-    set.in_sync = wanted.into_iter().collect();
+    set_in_sync(&mut set, wanted.into_iter().collect());
     set.in_sync_epoch = set.in_sync_epoch.saturating_add(1);
     put(transaction, &name, &set);
     Answer::body(&in_sync(&set)).with("newSyncStateSetEpoch", set.in_sync_epoch)

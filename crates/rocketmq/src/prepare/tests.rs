@@ -282,7 +282,9 @@ fn epochs_rise_above_those_of_the_brokers() {
     ensemble.decide(apply(1, "one;0"));
     ensemble.decide(join(1, "one"));
     ensemble.decide(elect(Some(1), false, vec![heard(1, 8, 90)]));
-    assert_eq!(ensemble.master(), (Some(1), 9, vec![1]));
+    assert_eq!(ensemble.master().0, None, "another broker may have newer messages");
+    ensemble.decide(elect(Some(1), true, vec![heard(1, 8, 90)]));
+    assert_eq!(ensemble.master(), (Some(1), 8 + crate::takeover::EPOCH_GAP, vec![1]));
 }
 
 #[test]

@@ -45,14 +45,16 @@ async fn send(stream: &mut TcpStream, frame: &Frame) -> io::Result<()> {
     stream.write_all(&bytes).await
 }
 
-/// Tells the living replicas of each new master. Every member does so: brokers ignore an epoch that they know, and the death of a
+/// Tells the living replicas and the former master of each new master. Every member does so: brokers ignore an epoch that they know, and the death of a
 /// member loses no message.
 pub(super) async fn tell_of_masters(front: &Arc<Front>) {
     let mailbox = front.member.mailbox();
     let mut messages = JoinSet::new();
     mailbox.watch(SETS, Interest::Prefix(Bytes::new()), 0);
     let mut told: BTreeMap<String, i32> = BTreeMap::new();
+    let mut masters: BTreeMap<String, String> = BTreeMap::new();
     for (name, set) in tables::replica_sets(&front.member.view()) {
+        masters.extend(set.master_address().map(|(_, address)| (name.clone(), address.to_owned())));
         told.insert(name, set.master_epoch);
     }
     loop {
@@ -70,13 +72,17 @@ pub(super) async fn tell_of_masters(front: &Arc<Front>) {
             }
         };
         for (name, set) in sets {
+            if set.takeover.is_some() {
+                continue;
+            }
+            let former = set.master_address().and_then(|(_, address)| masters.insert(name.clone(), address.to_owned()));
             // The epochs of a set that was deleted and made again begin anew.
             if told.insert(name.clone(), set.master_epoch) == Some(set.master_epoch) || set.master_epoch == 0 {
                 continue;
             }
             describe(front, &name, &set);
             let message = message(&set);
-            for (_, _, address, _) in tables::living(&front.member.view()).into_iter().filter(|(of, ..)| *of == name) {
+            for address in recipients(&front.member.view(), &name, &set, former) {
                 while messages.len() >= MESSAGES_MAX {
                     messages.join_next().await;
                 }
@@ -85,6 +91,19 @@ pub(super) async fn tell_of_masters(front: &Arc<Front>) {
         }
         while messages.try_join_next().is_some() {}
     }
+}
+
+/// A former master that hangs finds the message when it wakes up. The message names no set, so an address that a broker of another
+/// set has taken gets none.
+fn recipients(state: &state::State, name: &str, set: &ReplicaSet, former: Option<String>) -> Vec<String> {
+    let is_held_back = |id: &u64| set.replicas.get(id).is_some_and(tables::Replica::is_held_back);
+    let living = tables::living(state).into_iter().filter(|(of, id, ..)| of == name && !is_held_back(id));
+    let is_taken = |address: &String| {
+        let has_route = |other: &String| other != name && tables::broker_at(state, other, address).is_some();
+        tables::living(state).iter().any(|(_, _, known, _)| known == address)
+            || tables::sets(state).iter().any(has_route)
+    };
+    living.map(|(_, _, address, _)| address).chain(former.filter(|former| !is_taken(former))).collect()
 }
 
 /// Tells people of the change: in the log of the program, and in the diary.

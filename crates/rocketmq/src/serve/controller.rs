@@ -1,26 +1,31 @@
 //! The requests of brokers and tools to a controller. Knows no connection.
 
+use std::str::FromStr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use node::View;
 use serde::Deserialize;
+use tokio::time::{sleep, timeout};
+use tracing::warn;
 
-use super::requests::{Reply, name, with_leader};
-use super::{Front, PROTOCOL_NAME};
+use super::requests::{Reply, decide, name, with_leader};
+use super::{Front, PROTOCOL_NAME, previous};
 use crate::answer::{Answer, code};
-use crate::command::{AlterInSync, ApplyId, Candidate, Clean, Elect, Join, Kind, Revive};
+use crate::command::{Adopt, AlterInSync, ApplyId, Candidate, Clean, Elect, Join, Kind, Report, Revive};
+use crate::takeover::Position;
 use crate::wire::Frame;
 use crate::{json, replicas, tables};
 
 /// The codes of requests, by the names of the real server.
-mod request {
+pub(super) mod request {
     pub(super) const BROKER_HEARTBEAT: i32 = 904;
     pub(super) const CONTROLLER_ALTER_SYNC_STATE_SET: i32 = 1001;
     pub(super) const CONTROLLER_ELECT_MASTER: i32 = 1002;
     pub(super) const CONTROLLER_REGISTER_BROKER: i32 = 1003;
     pub(super) const CONTROLLER_GET_REPLICA_INFO: i32 = 1004;
     pub(super) const CONTROLLER_GET_METADATA_INFO: i32 = 1005;
-    pub(super) const CONTROLLER_GET_SYNC_STATE_DATA: i32 = 1006;
+    pub(crate) const CONTROLLER_GET_SYNC_STATE_DATA: i32 = 1006;
     pub(super) const UPDATE_CONTROLLER_CONFIG: i32 = 1009;
     pub(super) const GET_CONTROLLER_CONFIG: i32 = 1010;
     pub(super) const CLEAN_BROKER_DATA: i32 = 1011;
@@ -30,29 +35,32 @@ mod request {
 
 /// The lowest and the highest time that a replica may be silent.
 const TIMEOUT_MILLISECONDS: std::ops::RangeInclusive<u64> = 1000..=119_999;
+/// Also the lowest time of a broker without a master, which sends a heartbeat only every five seconds.
 const DEFAULT_TIMEOUT_MILLISECONDS: u64 = 10_000;
 /// The priority of a broker that does not tell one: the lowest.
-const DEFAULT_PRIORITY: i64 = i32::MAX as i64;
+const DEFAULT_PRIORITY: i32 = i32::MAX;
+/// How long the last order of the previous controllers may take to reach a broker, and that broker to register its role.
+const LAST_ORDER: Duration = Duration::from_secs(3);
+/// How long an election waits for the first heartbeat of its replica, and how often the member looks. Brokers wait three seconds.
+const HEARTBEAT_PATIENCE: Duration = Duration::from_secs(2);
+const PAUSE: Duration = Duration::from_millis(10);
 
 /// Answers a request to a controller; none if it is another one.
 pub(super) fn reply(front: &Arc<Front>, view: &View, frame: &Frame) -> Option<Reply> {
     let field = |name: &str| frame.field(name).unwrap_or_default();
     let kind = match frame.code {
-        request::BROKER_HEARTBEAT => return heartbeat(front, view, frame),
+        request::BROKER_HEARTBEAT => {
+            return heartbeat(front, view, frame).unwrap_or_else(|refusal| Some(Reply::Now(refusal)));
+        }
         request::CONTROLLER_GET_METADATA_INFO => return Some(Reply::Now(metadata(front))),
         request::CONTROLLER_GET_REPLICA_INFO => return Some(Reply::Now(replicas::of_set(view, field("brokerName")))),
-        request::CONTROLLER_GET_NEXT_BROKER_ID => {
-            return Some(Reply::Now(replicas::next_id(view, field("clusterName"), field("brokerName"))));
-        }
-        request::CONTROLLER_GET_SYNC_STATE_DATA => {
-            let sets: Vec<String> = json::read(&frame.body).unwrap_or_default();
-            return Some(Reply::Now(replicas::of_sets(view, &sets)));
-        }
+        request::CONTROLLER_GET_NEXT_BROKER_ID => return Some(next_id(front, view, frame).unwrap_or_else(Reply::Now)),
+        request::CONTROLLER_GET_SYNC_STATE_DATA => return Some(Reply::Now(sets(view, frame))),
         request::GET_CONTROLLER_CONFIG => return Some(Reply::Now(super::requests::configuration(front))),
         request::UPDATE_CONTROLLER_CONFIG => return Some(Reply::Now(super::requests::no_configuration())),
         request::CONTROLLER_APPLY_BROKER_ID => apply_id(frame),
-        request::CONTROLLER_REGISTER_BROKER => join(frame),
-        request::CONTROLLER_ELECT_MASTER => elect(front, view, frame),
+        request::CONTROLLER_REGISTER_BROKER => return Some(join(front, view, frame).unwrap_or_else(Reply::Now)),
+        request::CONTROLLER_ELECT_MASTER => return Some(elect(front, frame).unwrap_or_else(Reply::Now)),
         request::CONTROLLER_ALTER_SYNC_STATE_SET => alter_in_sync(frame),
         request::CLEAN_BROKER_DATA => clean(frame),
         _ => return None,
@@ -60,42 +68,107 @@ pub(super) fn reply(front: &Arc<Front>, view: &View, frame: &Frame) -> Option<Re
     Some(with_leader(front, kind))
 }
 
-/// A number in a field.
-fn number<T: std::str::FromStr>(frame: &Frame, field: &str) -> Result<T, Answer> {
-    frame.field(field).and_then(|text| text.parse().ok()).ok_or_else(|| {
-        let remark = format!("invalid request: the field {field} is missing or no number");
-        Answer::refused(code::CONTROLLER_INVALID_REQUEST, remark)
-    })
+fn invalid(what: &str) -> Answer {
+    Answer::refused(code::CONTROLLER_INVALID_REQUEST, format!("invalid request: {what}"))
 }
 
-/// A heartbeat of a replica. One without an ID is for name servers alone.
-fn heartbeat(front: &Arc<Front>, view: &View, frame: &Frame) -> Option<Reply> {
-    let id: u64 = number(frame, "brokerId").ok()?;
-    let (set, address) = (frame.field("brokerName")?.to_owned(), frame.field("brokerAddr")?.to_owned());
-    if !tables::replica_set(view, &set).is_some_and(|known| known.replicas.contains_key(&id)) {
-        return None;
+/// A number that may be missing. `T` is its type in Java.
+fn optional<T: FromStr>(frame: &Frame, field: &str) -> Result<Option<T>, Answer> {
+    frame.optional_number(field).map_err(|remark| invalid(&remark))
+}
+
+fn number<T: FromStr>(frame: &Frame, field: &str) -> Result<T, Answer> {
+    frame.number(field).map_err(|remark| invalid(&remark))
+}
+
+/// A number as the ID of a replica. Those start at 1, so a lower one is refused with the code for an unknown replica.
+fn replica_id(id: i64, unknown: i32) -> Result<u64, Answer> {
+    let known = u64::try_from(id).ok().filter(|id| *id > 0);
+    known.ok_or_else(|| Answer::refused(unknown, format!("no replica has the ID {id}: IDs start at 1")))
+}
+
+/// A heartbeat of a replica. None if it is left to the name server, which gets heartbeats without an ID.
+fn heartbeat(front: &Arc<Front>, view: &View, frame: &Frame) -> Result<Option<Reply>, Answer> {
+    let (name, address) = (name(frame, "brokerName")?, name(frame, "brokerAddr")?);
+    let Some(id) = optional::<i64>(frame, "brokerId")? else {
+        let has_route = tables::broker_at(view, &name, &address).is_some();
+        let refusal = || Answer::refused(code::CONTROLLER_INVALID_REQUEST, "Heart beat with empty brokerId");
+        return if has_route { Ok(None) } else { Err(refusal()) };
+    };
+    let epoch: Option<i32> = optional(frame, "epoch")?;
+    let max_offset = optional(frame, "maxOffset")?.unwrap_or(-1);
+    let priority = optional(frame, "electionPriority")?.unwrap_or(DEFAULT_PRIORITY).into();
+    optional::<i64>(frame, "confirmOffset")?;
+    let own_timeout = optional::<i64>(frame, "heartbeatTimeoutMills")?;
+    let own_timeout = own_timeout.map_or(DEFAULT_TIMEOUT_MILLISECONDS, |timeout| timeout.max(0).unsigned_abs());
+    let (Ok(id @ 1..), Some(set)) = (u64::try_from(id), tables::replica_set(view, &name)) else { return Ok(None) };
+    let (replica, waits) = (set.replicas.get(&id), set.takeover.is_some());
+    if replica.is_none() && !(waits && epoch.is_some()) {
+        return Ok(None);
     }
-    front.heard.note(
-        view,
-        Candidate {
-            set: set.clone(),
-            id,
-            epoch: number(frame, "epoch").unwrap_or(-1),
-            max_offset: number(frame, "maxOffset").unwrap_or(0),
-            priority: number(frame, "electionPriority").unwrap_or(DEFAULT_PRIORITY),
-        },
-    );
-    let timeout = number(frame, "heartbeatTimeoutMills").unwrap_or(DEFAULT_TIMEOUT_MILLISECONDS);
-    let timeout_milliseconds = timeout.clamp(*TIMEOUT_MILLISECONDS.start(), *TIMEOUT_MILLISECONDS.end());
-    if let Some((lease, known)) = tables::life_at(view, &set, id)
-        && known == address
-        && view.lease(lease).is_some_and(|lease| lease.ttl_milliseconds == timeout_milliseconds)
-    {
+    let heard = Candidate { set: name.clone(), id, epoch: epoch.unwrap_or(-1), max_offset, priority };
+    let is_settled = front.heard.note(view, heard.clone()) >= Duration::from_millis(own_timeout) + LAST_ORDER;
+    let lowest = if waits { DEFAULT_TIMEOUT_MILLISECONDS } else { *TIMEOUT_MILLISECONDS.start() };
+    let timeout_milliseconds = own_timeout.clamp(lowest, *TIMEOUT_MILLISECONDS.end());
+    let lease = tables::life_at(view, &name, id).filter(|(lease, known)| {
+        *known == address && view.lease(*lease).is_some_and(|lease| lease.ttl_milliseconds == timeout_milliseconds)
+    });
+    if let Some((lease, _)) = lease {
         front.member.touch(lease);
-        return None;
     }
-    let candidates = front.heard.candidates(view, &set);
-    Some(with_leader(front, Ok(Kind::Revive(Revive { set, id, address, timeout_milliseconds, candidates }))))
+    let is_reported = match replica {
+        Some(replica) if waits => replica.arrival.is_some_and(|arrival| {
+            arrival.position == Some(Position::of(&heard)) && (arrival.is_settled || !is_settled) && lease.is_some()
+        }),
+        Some(replica) => !replica.is_new,
+        None => false,
+    };
+    if is_reported && lease.is_some() {
+        return Ok(None);
+    }
+    let candidates = front.heard.candidates(view, &name);
+    // A leader of an earlier version knows no report, so the life of a replica never depends on one.
+    let kind = if !waits && lease.is_none() {
+        Kind::Revive(Revive { set: name, id, address, timeout_milliseconds, candidates })
+    } else {
+        let cluster = self::name(frame, "clusterName")?;
+        Kind::Report(Report { cluster, address, timeout_milliseconds, heard, is_settled, candidates })
+    };
+    Ok(Some(with_leader(front, Ok(kind))))
+}
+
+/// The next free ID. The previous controllers are asked first: they may have given IDs of this set.
+fn next_id(front: &Arc<Front>, view: &View, frame: &Frame) -> Result<Reply, Answer> {
+    let (cluster, set) = (name(frame, "clusterName")?, name(frame, "brokerName")?);
+    if tables::replica_set(view, &set).is_some() || front.settings.previous_controllers().next().is_none() {
+        return Ok(Reply::Now(replicas::next_id(view, &cluster, &set)));
+    }
+    let front = Arc::clone(front);
+    Ok(Reply::Later(Box::pin(async move {
+        match previous::import(&front, std::slice::from_ref(&set)).await {
+            Ok(()) => replicas::next_id(&front.member.view(), &cluster, &set),
+            Err(problem) => logged(&front, &format!("of set {set}"), Answer::refused(code::SYSTEM_ERROR, problem)),
+        }
+    })))
+}
+
+/// Logs a refusal that keeps a broker from starting.
+fn logged(front: &Front, broker: &str, answer: Answer) -> Answer {
+    if let Some(remark) = answer.remark.as_ref().filter(|_| front.heard.is_refusal_news(broker)) {
+        warn!(code = answer.code, "refuses RocketMQ broker {broker}: {remark}");
+    }
+    answer
+}
+
+fn sets(view: &View, frame: &Frame) -> Answer {
+    if frame.field(previous::ASKED_BY_MEMBER).is_some() {
+        return invalid("rocketmq.previous_controllers names a member of Conclave");
+    }
+    match json::read::<Vec<String>>(&frame.body) {
+        Ok(names) => replicas::of_sets(view, &names),
+        Err(_) if frame.body.is_empty() => replicas::of_sets(view, &[]),
+        Err(error) => invalid(&format!("the body is no list of broker names: {error}")),
+    }
 }
 
 /// The ensemble as a group of controllers. A broker asks the leader's address alone, until it asks for the group again.
@@ -121,45 +194,77 @@ fn apply_id(frame: &Frame) -> Result<Kind, Answer> {
     Ok(Kind::ApplyId(ApplyId {
         cluster: name(frame, "clusterName")?,
         set: name(frame, "brokerName")?,
-        id: number(frame, "appliedBrokerId")?,
+        id: replica_id(number(frame, "appliedBrokerId")?, code::CONTROLLER_BROKER_ID_INVALID)?,
         check_code: name(frame, "registerCheckCode")?,
     }))
 }
 
-fn join(frame: &Frame) -> Result<Kind, Answer> {
+fn join(front: &Arc<Front>, view: &View, frame: &Frame) -> Result<Reply, Answer> {
     let (set, address) = (name(frame, "brokerName")?, name(frame, "brokerAddress")?);
-    Ok(Kind::Join(Join { set, id: number(frame, "brokerId")?, address }))
+    let id = replica_id(number(frame, "brokerId")?, code::CONTROLLER_BROKER_NEED_TO_BE_REGISTERED)?;
+    front.heard.forget(&set, id);
+    let is_known = tables::replica_set(view, &set).is_some_and(|set| set.replicas.contains_key(&id));
+    let join = Join { set, id, address: address.clone() };
+    let kind =
+        if is_known { Kind::Join(join) } else { Kind::Adopt(Adopt { cluster: name(frame, "clusterName")?, join }) };
+    let front = Arc::clone(front);
+    Ok(Reply::Later(Box::pin(async move { logged(&front, &address, decide(&front.member, kind).await.0) })))
 }
 
-fn elect(front: &Front, view: &View, frame: &Frame) -> Result<Kind, Answer> {
+fn elect(front: &Arc<Front>, frame: &Frame) -> Result<Reply, Answer> {
     let set = name(frame, "brokerName")?;
     // Tools leave the ID out, or send -1, if any replica may be the master.
-    let id: Option<u64> = frame.field("brokerId").and_then(|id| id.parse().ok());
-    let is_designated = frame.field("designateElect") == Some("true");
+    let id = optional::<i64>(frame, "brokerId")?.filter(|id| *id != -1);
+    let id = id.map(|id| replica_id(id, code::CONTROLLER_ELECT_MASTER_FAILED)).transpose()?;
+    let is_designated = frame.is_true("designateElect");
     let cause = match id {
         Some(id) if is_designated => format!("a tool chose replica {id}"),
         Some(id) => format!("replica {id} asked for a master"),
         None => "a tool asked for a master".to_owned(),
     };
-    let candidates = front.heard.candidates(view, &set);
-    Ok(Kind::Elect(Elect { set, id, is_designated, candidates, cause }))
+    let front = Arc::clone(front);
+    Ok(Reply::Later(Box::pin(async move {
+        if let Some(id) = id
+            && timeout(HEARTBEAT_PATIENCE, first_heartbeat(&front, &set, id)).await.is_err()
+        {
+            let remark = "no heartbeat tells whether the broker has messages. Its controllerAddr must name the members";
+            let refusal = Answer::refused(code::CONTROLLER_ELECT_MASTER_FAILED, remark);
+            return logged(&front, &format!("{id} of set {set}"), refusal);
+        }
+        let candidates = front.heard.candidates(&front.member.view(), &set);
+        decide(&front.member, Kind::Elect(Elect { set, id, is_designated, candidates, cause })).await.0
+    })))
+}
+
+/// Waits until a new replica has told the end of its log. A broker sends that heartbeat and its election at the same time.
+async fn first_heartbeat(front: &Front, name: &str, id: u64) {
+    let is_unheard = || {
+        let view = front.member.view();
+        let replica = tables::replica_set(&view, name).and_then(|mut set| set.replicas.remove(&id));
+        replica.is_some_and(|replica| replica.is_new && replica.position().is_none())
+            && front.heard.candidates(&view, name).iter().all(|heard| heard.id != id)
+    };
+    while is_unheard() {
+        sleep(PAUSE).await;
+    }
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct InSync {
-    sync_state_set: Vec<u64>,
+    sync_state_set: Vec<i64>,
     sync_state_set_epoch: i32,
 }
 
 fn alter_in_sync(frame: &Frame) -> Result<Kind, Answer> {
     let body: InSync = json::read(&frame.body)
         .map_err(|error| Answer::refused(code::CONTROLLER_INVALID_REQUEST, format!("invalid syncStateSet: {error}")))?;
+    let in_sync = body.sync_state_set.iter().map(|id| replica_id(*id, code::CONTROLLER_INVALID_REPLICAS));
     Ok(Kind::AlterInSync(AlterInSync {
         set: name(frame, "brokerName")?,
-        master: number(frame, "masterBrokerId")?,
+        master: replica_id(number(frame, "masterBrokerId")?, code::CONTROLLER_INVALID_MASTER)?,
         master_epoch: number(frame, "masterEpoch")?,
-        in_sync: body.sync_state_set,
+        in_sync: in_sync.collect::<Result<_, _>>()?,
         in_sync_epoch: body.sync_state_set_epoch,
     }))
 }
@@ -167,12 +272,12 @@ fn alter_in_sync(frame: &Frame) -> Result<Kind, Answer> {
 fn clean(frame: &Frame) -> Result<Kind, Answer> {
     let ids = frame.field("brokerControllerIdsToClean").unwrap_or_default();
     let ids = ids.split(';').map(str::trim).filter(|id| !id.is_empty()).map(|id| {
-        id.parse().map_err(|_| {
+        id.parse::<i64>().ok().and_then(|id| u64::try_from(id).ok()).ok_or_else(|| {
             let remark = format!("invalid broker ID {id:?}: use numbers, separated by semicolons");
             Answer::refused(code::CONTROLLER_INVALID_CLEAN_BROKER_METADATA, remark)
         })
     });
     let ids = ids.collect::<Result<Vec<u64>, Answer>>()?;
-    let with_living = frame.field("isCleanLivingBroker") == Some("true");
+    let with_living = frame.is_true("isCleanLivingBroker");
     Ok(Kind::Clean(Clean { set: name(frame, "brokerName")?, ids, with_living }))
 }

@@ -10,25 +10,62 @@ use state::State;
 use crate::command::Candidate;
 use crate::tables;
 
+/// A broker that waits for a master sends a heartbeat every five seconds. After a longer silence it may have been elsewhere.
+const GAP: Duration = Duration::from_secs(12);
+/// How long the refusal of a broker is not logged again. It repeats its request several times a second.
+const QUIET: Duration = Duration::from_secs(60);
+/// The most refusals that are logged in that time.
+const REFUSALS_MAX: usize = 256;
+
 /// Replicas by set and ID.
 #[derive(Default)]
-pub(super) struct Heard(Mutex<BTreeMap<(String, u64), (Instant, Candidate)>>);
+pub(super) struct Heard {
+    replicas: Mutex<BTreeMap<(String, u64), Heartbeats>>,
+    /// When each broker's refusal was logged, by its address.
+    refused: Mutex<BTreeMap<String, Instant>>,
+}
+
+/// Heartbeats without a gap.
+struct Heartbeats {
+    first: Instant,
+    last: Instant,
+    candidate: Candidate,
+}
 
 impl Heard {
-    /// A replica that the state knows sent a heartbeat.
-    pub(super) fn note(&self, state: &State, candidate: Candidate) {
+    /// A replica sent a heartbeat. Returns for how long this member has heard it.
+    pub(super) fn note(&self, state: &State, candidate: Candidate) -> Duration {
         let mut heard = self.lock();
         let key = (candidate.set.clone(), candidate.id);
         if !heard.contains_key(&key) {
             // Replicas that are gone make room for the new one, so there are never more than the state has, and this one.
             heard.retain(|(set, id), _| tables::life(state, set, *id).is_some());
         }
-        heard.insert(key, (Instant::now(), candidate));
+        let last = Instant::now();
+        let first = heard.get(&key).filter(|known| last - known.last < GAP).map_or(last, |known| known.first);
+        heard.insert(key, Heartbeats { first, last, candidate });
+        last - first
+    }
+
+    /// A replica starts: its earlier heartbeats tell nothing of its log.
+    pub(super) fn forget(&self, set: &str, id: u64) {
+        self.lock().remove(&(set.to_owned(), id));
+    }
+
+    /// Whether the refusal of this broker is to be logged.
+    pub(super) fn is_refusal_news(&self, address: &str) -> bool {
+        let mut refused = self.refused.lock().unwrap_or_else(PoisonError::into_inner);
+        refused.retain(|_, logged| logged.elapsed() < QUIET);
+        let is_news = refused.len() < REFUSALS_MAX && !refused.contains_key(address);
+        if is_news {
+            refused.insert(address.to_owned(), Instant::now());
+        }
+        is_news
     }
 
     /// Whether this member heard a replica within this time.
     pub(super) fn is_recent(&self, set: &str, id: u64, time: Duration) -> bool {
-        self.lock().get(&(set.to_owned(), id)).is_some_and(|(heard, _)| heard.elapsed() < time)
+        self.lock().get(&(set.to_owned(), id)).is_some_and(|heard| heard.last.elapsed() < time)
     }
 
     /// What the living replicas of a set said last.
@@ -36,10 +73,10 @@ impl Heard {
         let heard = self.lock();
         let of_set = heard.range((set.to_owned(), 0)..=(set.to_owned(), u64::MAX));
         let living = of_set.filter(|((set, id), _)| tables::life(state, set, *id).is_some());
-        living.map(|(_, (_, candidate))| candidate.clone()).collect()
+        living.map(|(_, heard)| heard.candidate.clone()).collect()
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<(String, u64), (Instant, Candidate)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<(String, u64), Heartbeats>> {
+        self.replicas.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

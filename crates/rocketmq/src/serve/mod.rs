@@ -6,6 +6,7 @@ mod controller;
 mod heard;
 mod metrics;
 mod presence;
+mod previous;
 mod requests;
 mod warden;
 
@@ -93,7 +94,9 @@ pub(crate) async fn serve(
     let chores = async {
         tokio::join!(
             while_leading(&front.member, PROTOCOL_NAME, || warden::watch(Arc::clone(&front))),
+            while_leading(&front.member, PROTOCOL_NAME, || previous::follow(Arc::clone(&front))),
             brokers::tell_of_masters(&front),
+            previous::tell_of_waiting(&front),
         )
     };
     tokio::select! {

@@ -1,5 +1,5 @@
-//! Finds masters that are dead or missing, on one member at a time. A silent broker is asked before it loses its office: heartbeats
-//! may have been lost on their way.
+//! Finds masters that are dead or missing, on one member at a time. A silent broker has the time that it names in its heartbeats. With
+//! `rocketmq.probe_after` it is asked earlier, and stays if it answers: heartbeats may have been lost on their way.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,11 +14,10 @@ use super::requests::decide;
 use super::{Front, brokers};
 use crate::command::{Candidate, Elect, Kind, Lost};
 use crate::tables::{self, ReplicaSet, life};
+use crate::takeover;
 
 /// How often the state is looked at.
 const PAUSE: Duration = Duration::from_millis(250);
-/// Three heartbeats. After such a silence a broker is asked.
-const SILENCE: Duration = Duration::from_secs(3);
 /// How long a working broker may take to answer.
 const PATIENCE: Duration = Duration::from_secs(1);
 
@@ -26,13 +25,14 @@ const PATIENCE: Duration = Duration::from_secs(1);
 pub(super) async fn watch(front: Arc<Front>) {
     let mut examined: BTreeMap<LeaseId, Instant> = BTreeMap::new();
     let mut examinations = JoinSet::new();
+    let silence = front.settings.probe_after;
     loop {
         sleep(PAUSE).await;
         let view = front.member.view();
-        examined.retain(|_, since| since.elapsed() < SILENCE);
+        examined.retain(|_, since| since.elapsed() < silence.max(PATIENCE));
         while examinations.try_join_next().is_some() {}
         for (set, id, address, lease) in tables::living(&view) {
-            if !front.heard.is_recent(&set, id, SILENCE) && !examined.contains_key(&lease) {
+            if !silence.is_zero() && !front.heard.is_recent(&set, id, silence) && !examined.contains_key(&lease) {
                 examined.insert(lease, Instant::now());
                 examinations.spawn(examine(Arc::clone(&front), set, address, lease));
             }
@@ -52,6 +52,9 @@ pub(super) async fn watch(front: Arc<Front>) {
 
 /// Why a set needs an election; none if it needs none.
 fn reason(state: &State, name: &str, set: &ReplicaSet, candidates: &[Candidate]) -> Option<String> {
+    if set.takeover.is_some() {
+        return takeover::master(state, name, set, None).ok().map(|_| "all replicas are there".to_owned());
+    }
     let is_alive = |id: &u64| life(state, name, *id).is_some();
     if let Some(newer) = candidates.iter().find(|heard| heard.epoch > set.master_epoch && set.master_epoch > 0) {
         return Some(format!("replica {} knows epoch {}, which is newer than the ensemble's", newer.id, newer.epoch));
@@ -66,7 +69,7 @@ fn reason(state: &State, name: &str, set: &ReplicaSet, candidates: &[Candidate])
 async fn is_silent(front: &Front, lease: LeaseId) -> bool {
     let Ok(Some(left)) = front.member.remaining(lease).await else { return false };
     let silence = left.granted_milliseconds.saturating_sub(left.ttl_milliseconds);
-    Duration::from_millis(silence) >= SILENCE
+    Duration::from_millis(silence) >= front.settings.probe_after
 }
 
 /// This member does not hear a broker. Others may.
@@ -74,7 +77,8 @@ async fn examine(front: Arc<Front>, set: String, address: String, lease: LeaseId
     if !is_silent(&front, lease).await || brokers::works(&address, PATIENCE).await || !is_silent(&front, lease).await {
         return;
     }
-    let cause = format!("broker {address} sent no heartbeat for {} seconds and does not answer", SILENCE.as_secs());
+    let seconds = front.settings.probe_after.as_secs_f64();
+    let cause = format!("broker {address} sent no heartbeat for {seconds} seconds and does not answer");
     info!(set, "broker is dead: {cause}");
     let candidates = front.heard.candidates(&front.member.view(), &set);
     decide(&front.member, Kind::Lost(Lost { address, cause, candidates })).await;

@@ -24,6 +24,7 @@ const LEASE_MILLISECONDS: u64 = 110_000;
 pub(crate) struct Broker {
     id: u64,
     address: String,
+    lease_milliseconds: u64,
     client: Option<Client>,
     heartbeats: Vec<JoinHandle<()>>,
     port: JoinHandle<()>,
@@ -35,14 +36,28 @@ pub(crate) struct Broker {
 
 impl Broker {
     pub(crate) async fn start(id: u64, ensemble: &Ensemble) -> Broker {
+        Broker::start_for(id, ensemble, LEASE_MILLISECONDS).await
+    }
+
+    /// The same with another timeout of heartbeats.
+    pub(crate) async fn start_for(id: u64, ensemble: &Ensemble, lease_milliseconds: u64) -> Broker {
         let address = ports::free_address();
         let listener = TcpListener::bind(&address).await.unwrap();
         let hangs = Arc::new(AtomicBool::new(false));
         let (told, messages) = mpsc::unbounded_channel();
         let (examined, examinations) = mpsc::unbounded_channel();
         let port = tokio::spawn(listen(listener, hangs.clone(), told, examined));
-        let mut broker =
-            Broker { id, address, client: None, heartbeats: Vec::new(), port, hangs, messages, examinations };
+        let mut broker = Broker {
+            id,
+            address,
+            lease_milliseconds,
+            client: None,
+            heartbeats: Vec::new(),
+            port,
+            hangs,
+            messages,
+            examinations,
+        };
         broker.connect(ensemble).await;
         broker
     }
@@ -52,7 +67,7 @@ impl Broker {
         for address in ensemble.addresses() {
             let mut client = Client::of(&address).await;
             let fields =
-                json!({"epoch": "0", "maxOffset": "0", "heartbeatTimeoutMills": LEASE_MILLISECONDS.to_string()});
+                json!({"epoch": "0", "maxOffset": "0", "heartbeatTimeoutMills": self.lease_milliseconds.to_string()});
             let heartbeat = frame(904, 2, &self.fields(fields), b"");
             let hangs = self.hangs.clone();
             self.heartbeats.push(tokio::spawn(async move {
@@ -127,6 +142,11 @@ impl Broker {
     pub(crate) fn hangs(&self) {
         self.hangs.store(true, Ordering::Relaxed);
     }
+
+    /// The process goes on, and reads the connections that came meanwhile.
+    pub(crate) fn wakes_up(&self) {
+        self.hangs.store(false, Ordering::Relaxed);
+    }
 }
 
 async fn listen(
@@ -135,12 +155,12 @@ async fn listen(
     told: mpsc::UnboundedSender<Answer>,
     examined: mpsc::UnboundedSender<()>,
 ) {
-    let mut held = Vec::new();
     loop {
         let (mut stream, _) = listener.accept().await.unwrap();
-        if hangs.load(Ordering::Relaxed) {
-            held.push(stream);
-            continue;
+        // The system queues further connections meanwhile.
+        let mut look = interval(Duration::from_millis(20));
+        while hangs.load(Ordering::Relaxed) {
+            look.tick().await;
         }
         match request(&mut stream).await {
             Some(request) if request.code == NOTIFY_BROKER_ROLE_CHANGED => told.send(request).unwrap(),

@@ -7,6 +7,7 @@ use std::time::Duration;
 use conclave_rocketmq::FRONT_END;
 use node::{Limits, MemberAddress, NodeId, Options, Running, Timing, start};
 use server::{FrontEnd as _, Opening};
+use settings::Section;
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -35,11 +36,21 @@ pub(crate) struct Ensemble {
     folder: TempDir,
     addresses: Vec<MemberAddress>,
     members: Vec<Member>,
+    settings: Section,
 }
 
 impl Ensemble {
     /// Starts members and waits for a leader.
     pub(crate) async fn start(members: u64) -> Ensemble {
+        Ensemble::start_with(members, &[]).await
+    }
+
+    /// The same with these keys and their values.
+    pub(crate) async fn start_with(members: u64, keys: &[(&str, &str)]) -> Ensemble {
+        let mut settings = FRONT_END.settings();
+        for (key, value) in keys {
+            settings.read(key, value).unwrap();
+        }
         let address = |id| MemberAddress {
             id: NodeId(id),
             name: format!("m{id}"),
@@ -48,14 +59,14 @@ impl Ensemble {
             priority: 0,
         };
         let addresses = (1..=members).map(address).collect();
-        let mut ensemble = Ensemble { folder: tempfile::tempdir().unwrap(), addresses, members: Vec::new() };
+        let mut ensemble = Ensemble { folder: tempfile::tempdir().unwrap(), addresses, members: Vec::new(), settings };
         ensemble.run().await;
         ensemble
     }
 
     async fn run(&mut self) {
         for address in &self.addresses {
-            self.members.push(member(self.folder.path(), &self.addresses, address).await);
+            self.members.push(member(self.folder.path(), &self.addresses, address, &self.settings).await);
         }
         for member in &self.members {
             let others = self.members.len() - 1;
@@ -105,7 +116,7 @@ impl Ensemble {
     }
 }
 
-async fn member(data: &Path, members: &[MemberAddress], address: &MemberAddress) -> Member {
+async fn member(data: &Path, members: &[MemberAddress], address: &MemberAddress, settings: &Section) -> Member {
     let options = Options {
         ensemble: "test".into(),
         id: address.id,
@@ -117,11 +128,10 @@ async fn member(data: &Path, members: &[MemberAddress], address: &MemberAddress)
         timing: STEADY,
         limits: Limits::default(),
     };
-    let settings = FRONT_END.settings();
     let listeners = vec![TcpListener::bind(&address.client["rocketmq"]).await.unwrap()];
-    let opening = Opening { settings: &settings, base: data, data, listeners, encrypted_peers: false };
+    let opening = Opening { settings, base: data, data, listeners, encrypted_peers: false };
     let opened = FRONT_END.open(opening).await.unwrap();
-    let running = start(options, vec![FRONT_END.protocol(&settings)]).await.unwrap();
+    let running = start(options, vec![FRONT_END.protocol(settings)]).await.unwrap();
     let shutdown = watch::Sender::new(false);
     let served = tokio::spawn(opened.serve(running.handle(), shutdown.subscribe()));
     Member { running, shutdown, served }

@@ -3,6 +3,7 @@
 #![allow(clippy::needless_pass_by_value, reason = "JSON is written where it is used")]
 
 mod broker;
+mod controller;
 mod ensemble;
 mod recorded;
 
@@ -168,7 +169,7 @@ async fn a_dead_master_is_replaced_and_a_reset_connection_replaces_nobody() {
 /// The system accepts connections for a stopped process, so only an answer proves that a broker works.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_master_that_accepts_connections_and_answers_nothing_is_replaced() {
-    let ensemble = Ensemble::start(3).await;
+    let ensemble = Ensemble::start_with(3, &[("rocketmq.probe_after", "3s")]).await;
     let (mut one, mut two) = (Broker::start(1, &ensemble).await, Broker::start(2, &ensemble).await);
     one.joins().await;
     two.joins().await;

@@ -17,7 +17,8 @@ import org.apache.rocketmq.common.message.Message;
  * "failed" with the cause for each other one. After the line "enough" on standard input it waits for all acknowledged numbers, and
  * prints "all well". It compiles with the clients of RocketMQ 4.9 and 5.
  *
- * Arguments: the name servers, and the topic.
+ * Arguments: the name servers, and the topic. With a third one, the consumer starts after "enough", so it gets only what the brokers
+ * still have then.
  */
 public class Messages {
     /** How long clients keep a route, and brokers a silent consumer, in milliseconds. */
@@ -48,6 +49,7 @@ public class Messages {
         producer.start();
 
         BufferedReader input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
+        boolean readsLater = arguments.length > 2;
         Set<Integer> sent = new TreeSet<>();
         for (int number = 0; !input.ready(); number++) {
             try {
@@ -59,7 +61,7 @@ public class Messages {
                 }
                 sent.add(number);
                 System.out.println("sent " + sent.size());
-                if (sent.size() == 1) {
+                if (sent.size() == 1 && !readsLater) {
                     // The first message makes the topic.
                     consumer.start();
                 }
@@ -68,6 +70,9 @@ public class Messages {
                 System.out.println("failed " + error.toString().lines().findFirst().orElse(""));
                 Thread.sleep(100);
             }
+        }
+        if (readsLater) {
+            consumer.start();
         }
         long deadline = System.currentTimeMillis() + PATIENCE;
         while (!received.containsAll(sent) && System.currentTimeMillis() < deadline) {

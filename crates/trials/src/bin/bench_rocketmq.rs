@@ -27,7 +27,7 @@ fn main() -> anyhow::Result<()> {
     let [names, control] = free_addresses();
     let real_names = name_server(&folder.path().join("names"), &names)?;
     let _real_control = controller(&folder.path().join("control"), &control)?;
-    let ensemble = Ensemble::start_as_shipped(3, &[])?;
+    let ensemble = Ensemble::start_as_shipped(3, &["rocketmq.probe_after=3s"])?;
     let leader = ensemble.leader_known_by("m1")?;
     let follower = ensemble.members().iter().find(|member| member.name != leader).context("three members")?;
 

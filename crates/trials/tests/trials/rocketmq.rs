@@ -9,7 +9,7 @@ use crate::why::why;
 
 #[test]
 fn rocketmq_loses_no_message_while_masters_and_members_die() {
-    let mut ensemble = Ensemble::start(3).unwrap();
+    let mut ensemble = Ensemble::start_with(3, &["rocketmq.probe_after=3s"]).unwrap();
     let folder = tempfile::tempdir().unwrap();
     let servers = ensemble.rocketmq();
     let mut brokers = BrokerSet::start(folder.path(), &servers, &servers).unwrap();

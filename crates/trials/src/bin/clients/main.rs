@@ -5,6 +5,7 @@
 mod etcd;
 mod kafka;
 mod rocketmq;
+mod rocketmq_move;
 mod zookeeper;
 mod zookeeper_data;
 
@@ -19,7 +20,7 @@ use conclave_trials::zookeeper::live::{Finish, take_over};
 /// A name on the command line, and what it runs.
 type Trial = (&'static str, fn() -> anyhow::Result<()>);
 
-const TRIALS: [Trial; 20] = [
+const TRIALS: [Trial; 23] = [
     ("watches-3.5.0", || etcd::watches_over_killed_leaders("watchers-3.5.0")),
     ("watches-3.6", || etcd::watches_over_killed_leaders("watchers-3.6")),
     ("etcdctl-3.4", || etcd::administration_by_a_user(&PathBuf::from("etcdctl"))),
@@ -40,6 +41,9 @@ const TRIALS: [Trial; 20] = [
     ("kafka-oldest", || kafka::tools_and_clients("CONCLAVE_KAFKA_OLDEST")),
     ("kafka-newest", || kafka::tools_and_clients("CONCLAVE_KAFKA")),
     ("kafka-move", kafka::there_and_back),
+    ("rocketmq-move", rocketmq_move::by_restarts),
+    ("rocketmq-move-bare", rocketmq_move::without_import_and_ids),
+    ("rocketmq-move-live", rocketmq_move::while_brokers_run),
     ("rocketmq-tools", rocketmq::tools),
     ("rocketmq-4.9", rocketmq::old_client),
     ("rocketmq-proxy", rocketmq::grpc_proxy),

@@ -1,0 +1,179 @@
+//! Reads the broker sets of RocketMQ's own controllers (`rocketmq.previous_controllers`), and tells people why a set waits. Changes
+//! nothing at those controllers, and elects nobody.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::BytesMut;
+use serde::Deserialize;
+use state::State;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+use tracing::warn;
+
+use super::Front;
+use super::controller::request::CONTROLLER_GET_SYNC_STATE_DATA;
+use super::requests::decide;
+use crate::answer::code;
+use crate::command::{Import, Kind};
+use crate::tables::{self, is_name};
+use crate::wire::Frame;
+use crate::{json, takeover};
+
+/// The field by which a member knows the question of a member. Its own list of replicas must not pass for a complete one.
+pub(super) const ASKED_BY_MEMBER: &str = "askedByConclave";
+
+/// How often the controllers are asked, and the sets looked at.
+const PAUSE: Duration = Duration::from_secs(1);
+/// How long a controller may take. A broker waits three seconds for its ID.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Sets {
+    replicas_info_table: BTreeMap<String, Set>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Set {
+    master_broker_id: Option<u64>,
+    master_epoch: i32,
+    sync_state_set_epoch: i32,
+    in_sync_replicas: Vec<Replica>,
+    not_in_sync_replicas: Vec<Replica>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Replica {
+    broker_id: u64,
+    broker_address: String,
+}
+
+/// Keeps the sets that have a route or wait up to date with the previous controllers. Runs on the leader.
+pub(super) async fn follow(front: Arc<Front>) {
+    let mut told = Ok(());
+    loop {
+        let names = unfinished(&front.member.view());
+        let outcome = if names.is_empty() { Ok(()) } else { import(&front, &names).await };
+        if let Err(problem) = &outcome
+            && told.is_ok()
+        {
+            warn!("{problem}");
+        }
+        told = outcome;
+        sleep(PAUSE).await;
+    }
+}
+
+/// The known sets that have no master from the ensemble yet.
+fn unfinished(state: &State) -> Vec<String> {
+    let mut names: BTreeSet<String> = tables::sets(state).into_iter().collect();
+    for (name, set) in tables::replica_sets(state) {
+        if set.is_open() {
+            names.insert(name);
+        } else {
+            names.remove(&name);
+        }
+    }
+    names.into_iter().collect()
+}
+
+/// Imports those of these sets that the previous controllers know. Without such controllers, there is nothing to do.
+///
+/// # Errors
+/// No controller answers, or the leader does not take a set.
+pub(super) async fn import(front: &Front, names: &[String]) -> Result<(), String> {
+    let Some(sets) = ask_all(front, names).await? else { return Ok(()) };
+    let mut outcome = Ok(());
+    for (name, set) in sets.replicas_info_table.into_iter().filter(|(name, _)| names.contains(name)) {
+        let in_sync: BTreeSet<u64> = set.in_sync_replicas.iter().map(|replica| replica.broker_id).collect();
+        let replicas = set.in_sync_replicas.into_iter().chain(set.not_in_sync_replicas);
+        let import = Import {
+            set: name.clone(),
+            replicas: replicas.map(|replica| (replica.broker_id, replica.broker_address)).collect(),
+            master: set.master_broker_id,
+            master_epoch: set.master_epoch,
+            in_sync: in_sync.into_iter().collect(),
+            in_sync_epoch: set.sync_state_set_epoch,
+        };
+        let refusal = if import.replicas.values().all(|address| is_name(address)) {
+            decide(&front.member, Kind::Import(import)).await.0.remark
+        } else {
+            Some("the address of a replica is empty or too long".to_owned())
+        };
+        if let Some(refusal) = refusal {
+            outcome = Err(format!("cannot import RocketMQ broker set {name}: {refusal}"));
+        }
+    }
+    outcome
+}
+
+/// The answer of the controller that leads. The others refuse.
+async fn ask_all(front: &Front, names: &[String]) -> Result<Option<Sets>, String> {
+    let mut request = Frame::request(CONTROLLER_GET_SYNC_STATE_DATA);
+    request.fields.insert(ASKED_BY_MEMBER.to_owned(), true.to_string());
+    request.body = json::write(&names);
+    let mut questions = JoinSet::new();
+    for address in front.settings.previous_controllers() {
+        let (address, request, limit) = (address.to_owned(), request.clone(), front.settings.frame_bytes);
+        questions.spawn(async move {
+            let answer = timeout(PATIENCE, ask(&address, &request, limit)).await;
+            let answer = answer.unwrap_or_else(|_| Err("the request timed out".into()));
+            answer.map_err(|problem| format!("{address}: {problem}"))
+        });
+    }
+    let mut problems = Vec::new();
+    while let Some(Ok(answer)) = questions.join_next().await {
+        match answer {
+            Ok(sets) => return Ok(Some(sets)),
+            Err(problem) => problems.push(problem),
+        }
+    }
+    if problems.is_empty() {
+        return Ok(None);
+    }
+    problems.sort();
+    Err(format!(
+        "no controller of rocketmq.previous_controllers answers ({}). Start them, or remove the key if all broker sets have moved",
+        problems.join("; ")
+    ))
+}
+
+async fn ask(address: &str, request: &Frame, limit: usize) -> Result<Sets, Box<dyn std::error::Error + Send + Sync>> {
+    let mut stream = TcpStream::connect(address).await?;
+    let mut bytes = BytesMut::new();
+    request.encode(&mut bytes);
+    stream.write_all_buf(&mut bytes).await?;
+    loop {
+        match Frame::take(&mut bytes, limit)? {
+            Some(answer) if answer.code == code::SUCCESS => return Ok(json::read(&answer.body)?),
+            Some(answer) => return Err(format!("refused with code {}", answer.code).into()),
+            None if stream.read_buf(&mut bytes).await? == 0 => return Err("the connection was closed".into()),
+            None => {}
+        }
+    }
+}
+
+/// Tells why each set waits and what to do, whenever that changes: in the log of the program, and in the diary.
+pub(super) async fn tell_of_waiting(front: &Front) {
+    let mut told: BTreeMap<String, String> = BTreeMap::new();
+    loop {
+        sleep(PAUSE).await;
+        let view = front.member.view();
+        let waiting = tables::replica_sets(&view).into_iter().filter(|(_, set)| set.takeover.is_some());
+        let causes =
+            waiting.filter_map(|(name, set)| Some((name.clone(), takeover::master(&view, &name, &set, None).err()?)));
+        let causes: BTreeMap<String, String> = causes.collect();
+        for (name, cause) in causes.iter().filter(|(name, cause)| told.get(*name) != Some(cause)) {
+            let text = format!("elects no master for the RocketMQ brokers of set {name} yet: {cause}");
+            warn!("{text}");
+            front.member.tell(text);
+        }
+        told = causes;
+    }
+}

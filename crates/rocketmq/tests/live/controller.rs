@@ -1,0 +1,83 @@
+//! What the controller makes of numbers, of silence, and of brokers that come with messages.
+
+use serde_json::{Value, json};
+
+use super::broker::Broker;
+use super::ensemble::Ensemble;
+use super::frame;
+
+fn fields(more: Value) -> Value {
+    let mut fields = json!({
+        "clusterName": "C", "brokerName": "b", "brokerAddr": "127.0.0.1:1", "brokerAddress": "127.0.0.1:1",
+        "registerCheckCode": "127.0.0.1:1;1",
+    });
+    fields.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+    fields
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn numbers_of_the_controller_have_the_sign_and_range_of_java() {
+    const BEYOND_LONG: &str = "9223372036854775808";
+    let ensemble = Ensemble::start(1).await;
+    let mut client = ensemble.clients().await.remove(0);
+    for (code, more, expected) in [
+        (904, json!({}), 2005),
+        (904, json!({"brokerId": "one"}), 2005),
+        (904, json!({"brokerId": BEYOND_LONG}), 2005),
+        (904, json!({"brokerId": "1", "epoch": "2147483648"}), 2005),
+        (904, json!({"brokerId": "1", "maxOffset": "1.5"}), 2005),
+        (904, json!({"brokerId": "1", "electionPriority": "2147483648"}), 2005),
+        (904, json!({"brokerId": "1", "heartbeatTimeoutMills": "10s"}), 2005),
+        (904, json!({"brokerId": "-1", "epoch": "-1", "maxOffset": "-1", "heartbeatTimeoutMills": "-1"}), 0),
+        (1001, json!({"masterBrokerId": "1"}), 2005),
+        (1001, json!({"masterBrokerId": "-1", "masterEpoch": "1"}), 2002),
+        (1002, json!({"brokerId": "one", "designateElect": "true"}), 2005),
+        (1003, json!({}), 2005),
+        (1003, json!({"brokerId": "-1"}), 2010),
+        (1006, json!({}), 2005),
+        (1011, json!({"brokerControllerIdsToClean": BEYOND_LONG}), 2009),
+        (1013, json!({"appliedBrokerId": BEYOND_LONG}), 2005),
+        (1013, json!({"appliedBrokerId": "-1"}), 2014),
+    ] {
+        let answer = client.ask(code, fields(more.clone()), json!({"syncStateSet": [1], "syncStateSetEpoch": 1})).await;
+        assert_eq!(answer.code, expected, "{code} {more}: {answer:?}");
+    }
+    ensemble.stop().await;
+}
+
+/// A broker sends its first heartbeat and its election from two threads.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_election_that_overtakes_the_first_heartbeat_does_not_take_the_broker_for_empty() {
+    let ensemble = Ensemble::start(1).await;
+    let mut client = ensemble.clients().await.remove(0);
+    let own = fields(json!({"brokerId": "1", "appliedBrokerId": "1", "epoch": "4", "maxOffset": "300"}));
+    for code in [1013, 1003] {
+        assert_eq!(client.ask(code, own.clone(), Value::Null).await.code, 0);
+    }
+    client.send(&frame(1002, 0, &own, b"")).await;
+    client.send(&frame(904, 2, &own, b"")).await;
+    assert_eq!(client.hear().await.unwrap().code, 2012);
+    ensemble.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_silent_master_has_its_own_time_and_is_told_of_its_successor() {
+    let ensemble = Ensemble::start(3).await;
+    let (mut one, mut two) = (Broker::start_for(1, &ensemble, 6000).await, Broker::start(2, &ensemble).await);
+    one.joins().await;
+    two.joins().await;
+    one.ask(1002, json!({}), Value::Null).await;
+    for broker in [&mut one, &mut two] {
+        assert_eq!(broker.is_told_of_master().await.0, "1");
+    }
+    let in_sync = json!({"syncStateSet": [1, 2], "syncStateSetEpoch": 1});
+    assert_eq!(one.ask(1001, json!({"masterBrokerId": "1", "masterEpoch": "1"}), in_sync).await.code, 0);
+    let silent = std::time::Instant::now();
+    one.ask(904, json!({"epoch": "0", "heartbeatTimeoutMills": "6000"}), Value::Null).await;
+    one.hangs();
+    assert_eq!(two.is_told_of_master().await.0, "2");
+    assert!(silent.elapsed().as_millis() > 5000, "{:?}", silent.elapsed());
+    one.wakes_up();
+    assert_eq!(one.is_told_of_master().await, ("2".to_owned(), "2".to_owned()));
+    ensemble.stop().await;
+}
