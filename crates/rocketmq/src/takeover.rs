@@ -130,7 +130,9 @@ impl<'a> Arrived<'a> {
         let (id, own, theirs) = (self.id, self.position, other.position);
         // A slave's heartbeat may be later than its master's.
         let follows = self.role == Role::Master && other.role == Role::Slave && theirs.epoch <= own.epoch;
-        if theirs > own && !follows && !other.may_write() {
+        // A log without epochs, as after the loss of their file, can be compared by its length alone.
+        let is_newer = if own.epoch.min(theirs.epoch) <= 0 { theirs.offset > own.offset } else { theirs > own };
+        if is_newer && !follows && !other.may_write() {
             let step =
                 if self.may_write() { format!("Restart broker {}", self.address) } else { "Elect that one".into() };
             return Some(format!("replica {} has newer messages than replica {id}. {step}", other.id));

@@ -138,7 +138,7 @@ const ORDERS: [[usize; 3]; 6] = [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2,
 /// The import comes before the start with this number, or never. Bit N of `deleted` deletes `brokerIdentity` of broker N.
 fn moves(brokers: [Broker; 3], order: [usize; 3], import: Option<usize>, deleted: u8) {
     let case = format!("{brokers:?} in order {order:?}, import {import:?}, deleted {deleted:03b}");
-    let (mut ensemble, mut had_conflict) = (Ensemble::new(), false);
+    let mut ensemble = Ensemble::new();
     for (step, place) in order.into_iter().enumerate() {
         if import == Some(step) {
             ensemble.import(&brokers);
@@ -150,7 +150,6 @@ fn moves(brokers: [Broker; 3], order: [usize; 3], import: Option<usize>, deleted
             // A broker without an identity has taken its ID. The operator does what the refusal says.
             assert!(answer.remark.unwrap().contains("brokerIdentity"), "{case}");
             ensemble.start(brokers[place], false);
-            had_conflict = true;
         }
     }
     if import == Some(3) {
@@ -166,7 +165,7 @@ fn moves(brokers: [Broker; 3], order: [usize; 3], import: Option<usize>, deleted
         }
         assert_eq!(ensemble.elect(Some(newest), true).code, code::SUCCESS, "{case}");
     }
-    assert_eq!(ensemble.master().as_deref(), Some(NEWEST), "{case}, conflict: {had_conflict}");
+    assert_eq!(ensemble.master().as_deref(), Some(NEWEST), "{case}");
     let set = ensemble.set();
     assert_eq!((set.master_epoch, set.replicas.len()), (brokers[1].1 + EPOCH_GAP, 3), "{case}");
     assert!(
@@ -236,6 +235,17 @@ fn an_empty_broker_that_starts_first_becomes_the_master_of_no_broker_with_messag
     assert_eq!(ensemble.start(Broker(1, 1, 300), true).code, code::CONTROLLER_BROKER_ID_INVALID);
     let answer = ensemble.start(Broker(2, 1, 400), false);
     assert_eq!((answer.code, ensemble.master()), (code::CONTROLLER_ELECT_MASTER_FAILED, None));
+}
+
+#[test]
+fn a_longer_log_without_epochs_is_not_passed_over() {
+    let brokers = [Broker(1, 5, 300), Broker(2, -1, 400)];
+    let mut ensemble = Ensemble::new();
+    ensemble.import(&brokers);
+    ensemble.start(brokers[0], true);
+    assert!(ensemble.start(brokers[1], true).remark.unwrap().contains("replica 2 has newer messages"));
+    ensemble.elect(Some(2), true);
+    assert_eq!(ensemble.master().unwrap(), NEWEST);
 }
 
 #[test]

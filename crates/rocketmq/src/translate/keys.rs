@@ -13,7 +13,7 @@ pub(super) enum Translation {
     /// To this key of ours, a number of bytes.
     Bytes(&'static str),
     /// Handled with others, and becomes this.
-    Elsewhere(&'static str),
+    Elsewhere(#[cfg_attr(not(test), expect(dead_code, reason = "a test compares the manual with it"))] &'static str),
     /// It has no effect here, because of this.
     Needless(&'static str),
     /// It has no counterpart, and users see this.
