@@ -4,9 +4,11 @@ use std::sync::Arc;
 
 use node::{Handle, Protocol};
 use server::{
-    Ensemble, FrontEnd, FrontEndError, ListenError, OpenedFrontEnd, Opening, Pages, Port, TlsMode, Work, listen_on,
+    Ensemble, FrontEnd, FrontEndError, ListenError, OpenedFrontEnd, Opening, Pages, Port, ProtocolCommand, TlsMode,
+    Work, listen_on,
 };
 use settings::Section;
+use settings::translation::Address;
 use tls::{Acceptor, TlsError};
 use tokio::sync::watch::Receiver;
 
@@ -50,7 +52,14 @@ impl FrontEnd for RocketMqFrontEnd {
         if settings.tls_required && settings.tls.certificate.is_none() {
             found.push("rocketmq.tls_certificate is missing: rocketmq.tls_required requires it".to_owned());
         }
+        for address in settings.previous_controllers().filter(|address| Address::read(address).is_none()) {
+            found.push(format!("rocketmq.previous_controllers has the invalid address {address:?}: write host:port"));
+        }
         found
+    }
+
+    fn commands(&self) -> Vec<ProtocolCommand> {
+        vec![ProtocolCommand::translation(crate::translate::translate)]
     }
 
     fn protocol(&self, _: &Section) -> Arc<dyn Protocol> {

@@ -1,6 +1,7 @@
 //! Real brokers of RocketMQ, its other servers, our programs with its clients, and `mqadmin`.
 
 pub mod classic;
+pub mod moving;
 
 use std::fs::File;
 use std::io::{Read as _, Write as _};

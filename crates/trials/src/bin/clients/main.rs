@@ -5,6 +5,7 @@
 mod etcd;
 mod kafka;
 mod rocketmq;
+mod rocketmq_move;
 mod zookeeper;
 mod zookeeper_data;
 
@@ -44,6 +45,9 @@ const TRIALS: &[Trial] = &[
     ("kafka-move", kafka::there_and_back),
     ("kafka-combined", || move_with_guards(Layout::Combined)),
     ("kafka-static", || move_with_guards(Layout::StaticVoter)),
+    ("rocketmq-move", rocketmq_move::by_restarts),
+    ("rocketmq-move-bare", rocketmq_move::without_import_and_ids),
+    ("rocketmq-move-live", rocketmq_move::while_brokers_run),
     ("rocketmq-tools", rocketmq::tools),
     ("rocketmq-4.9", rocketmq::old_client),
     ("rocketmq-proxy", rocketmq::grpc_proxy),
