@@ -42,24 +42,29 @@ impl Causes {
 pub(super) async fn log_fencing(front: &Front) {
     let mailbox = front.member.mailbox();
     mailbox.watch(LOG, Interest::Prefix(Bytes::new()), 0);
-    let mut next = front.quorum().map_or(0, |quorum| quorum.end_offset);
+    let (term, mut next) = (front.member.status().term, front.quorum().map_or(0, |quorum| quorum.end_offset));
     loop {
         mailbox.recv().await;
-        let view = front.member.view();
-        for batch in Tables(&view).log_from(next) {
-            next = batch.last_offset() + 1;
-            for (broker, epoch) in fenced_in(&batch) {
-                match front.fence_causes.take(broker, epoch) {
-                    Some(Cause::Asked) => info!(broker, "broker fenced at its own request"),
-                    Some(Cause::Gone) => {}
-                    None => {
-                        let timeout = front.settings.rules.session_timeout;
-                        warn!(broker, "broker fenced: no heartbeat within kafka.session_timeout = {timeout:?}");
-                    }
+        for (broker, epoch) in fenced_since(Tables(&front.member.view()), term, &mut next) {
+            match front.fence_causes.take(broker, epoch) {
+                Some(Cause::Asked) => info!(broker, "broker fenced at its own request"),
+                Some(Cause::Gone) => {}
+                None => {
+                    let timeout = front.settings.rules.session_timeout;
+                    warn!(broker, "broker fenced: no heartbeat within kafka.session_timeout = {timeout:?}");
                 }
             }
         }
     }
+}
+
+/// The brokers that the epoch of `term` has fenced from the offset `next` on, which moves to the end of the log. A new leader may
+/// still apply records of earlier epochs, and does not know their causes.
+fn fenced_since(tables: Tables<'_>, term: u64, next: &mut i64) -> Vec<(i32, i64)> {
+    let Some(quorum) = tables.quorum() else { return Vec::new() };
+    let batches = tables.log_from(std::mem::replace(next, quorum.end_offset));
+    let own = batches.filter(|batch| quorum.term >= term && batch.epoch() == quorum.epoch);
+    own.flat_map(|batch| fenced_in(&batch)).collect()
 }
 
 /// The brokers that a batch fences, with their epochs.
@@ -71,4 +76,37 @@ fn fenced_in(batch: &LogBatch) -> impl Iterator<Item = (i32, i64)> + use<> {
         }
         _ => None,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use kafka_protocol::messages::{BrokerHeartbeatRequest, BrokerRegistrationRequest};
+    use kafka_protocol::protocol::{Message as _, Request as _};
+
+    use super::*;
+    use crate::settings::Rules;
+    use crate::testing::{Leader, encoded, heartbeat, registration};
+
+    const CLUSTER: &str = "cluster";
+
+    #[test]
+    fn a_new_leader_tells_only_of_the_brokers_that_it_fences() {
+        let mut leader = Leader::new(Rules::default(), CLUSTER);
+        let fence = |leader: &mut Leader, broker| {
+            let body = encoded(&registration(broker, CLUSTER, 1, -1));
+            leader.request("", BrokerRegistrationRequest::KEY, BrokerRegistrationRequest::VERSIONS.max, body, 0);
+            let epoch = leader.tables().broker(broker).unwrap().broker_epoch;
+            let body = encoded(&heartbeat(broker, epoch, false, false));
+            leader.request("", BrokerHeartbeatRequest::KEY, BrokerHeartbeatRequest::VERSIONS.max, body, 0);
+            leader.kill(broker);
+            (broker, epoch)
+        };
+        fence(&mut leader, 1);
+        assert_eq!(fenced_since(leader.tables(), 2, &mut 0), [], "its epoch has not begun");
+        leader.term = 2;
+        leader.begin(3001, CLUSTER);
+        let (own, mut next) = (fence(&mut leader, 2), 0);
+        assert_eq!(fenced_since(leader.tables(), 2, &mut next), [own]);
+        assert_eq!(fenced_since(leader.tables(), 2, &mut next), []);
+    }
 }
