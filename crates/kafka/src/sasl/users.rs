@@ -55,7 +55,10 @@ impl Users {
             }
         }
         if users.is_empty() {
-            return Err("the file has no user: add a line `user:password`".to_owned());
+            // Removing the key alone would open the port.
+            let other =
+                "To accept only the SCRAM users of the cluster, replace kafka.sasl_users by kafka.sasl_mechanisms";
+            return Err(format!("the file has no user: add a line `user:password`. {other}"));
         }
         Ok(Users(users))
     }
@@ -165,7 +168,7 @@ mod tests {
             ("bob:“secret”".as_bytes(), "line 1 has typographic quotes"),
             (b"bob:secret\nbob:other", "line 2 names the user \"bob\" again"),
             (b"bob:secret\xE9", "line 1: invalid UTF-8"),
-            (b"", "has no user"),
+            (b"", "replace kafka.sasl_users by kafka.sasl_mechanisms"),
             (b"# bob:secret\n", "has no user"),
         ];
         for (bytes, cause) in refused {
