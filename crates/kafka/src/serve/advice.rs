@@ -18,8 +18,8 @@ pub(super) fn log_for_epoch(front: &Front) {
             "the Kafka cluster has ACLs, but kafka.authorization = false: any client of a broker can delete topics and set SCRAM passwords"
         ),
         None if tables.has_access_entries() => warn!(
-            "the Kafka cluster has ACLs, but kafka.authorization is not set: clients are checked, brokers are not. \
-             Set it to true, and kafka.super_users as in the brokers' files"
+            "the Kafka cluster has ACLs, but kafka.authorization is not set: any client of this port can act as a broker and read all \
+             metadata. Set it to true, and kafka.super_users as in the brokers' files"
         ),
         _ => {}
     }

@@ -86,7 +86,7 @@ async fn a_start_with_keys_that_the_metadata_contradicts_has_warnings() {
     line_with(&["WARN", "kafka.min_in_sync_replicas = 3 does not apply"]).await;
 
     let member = member.restart(&[("kafka.sasl_users", users.to_str().unwrap())]).await;
-    line_with(&["WARN", "has ACLs, but kafka.authorization is not set"]).await;
+    line_with(&["WARN", "has ACLs, but kafka.authorization is not set", "can act as a broker"]).await;
     let mut guest = member.connect().await;
     plain(&mut guest, "guest", "guest").await.unwrap();
     assert_eq!(guest.forward("root", &creation("mine", 1), 7).await.err(), Some(31), "only brokers forward");
