@@ -208,10 +208,7 @@ fn check(path: &std::path::Path, member: Option<&str>) -> anyhow::Result<()> {
         screen::print_line(&format!("warning: {warning}"));
     }
     let configuration = loaded.configuration;
-    let problems = protocols::FRONT_ENDS
-        .iter()
-        .flat_map(|&front_end| front_end.check_files(configuration.protocols.of(front_end), &configuration.base));
-    let problems: Vec<String> = problems.collect();
+    let problems = config::invalid_files(&configuration, &files);
     anyhow::ensure!(problems.is_empty(), "{}", problems.join("\n"));
     screen::print_line(&format!(
         "{}: OK (member {} of ensemble {}, {} members)",

@@ -271,12 +271,15 @@ fn a_web_page_of_another_site_gets_neither_members_nor_data() {
 #[test]
 fn a_check_of_the_configuration_reads_the_users_beside_it() {
     let mut solo = Solo::new();
-    solo.sections += "[kafka]\nsasl_users = \"users\"\n";
+    solo.sections += "kafka = \"127.0.0.1:9093\"\n[kafka]\nsasl_users = \"users\"\n";
     let check = |users: &str| {
-        std::fs::write(solo.config().with_file_name("users"), users).expect("it can be written");
+        if !users.is_empty() {
+            std::fs::write(solo.config().with_file_name("users"), users).expect("it can be written");
+        }
         let mut command = Command::new(env!("CARGO_BIN_EXE_conclave"));
         command.args(["config", "check", "--member", "m1", "--config"]).arg(solo.config()).output().expect("it runs")
     };
+    assert!(check("").status.success(), "the file may be on another machine");
     assert!(check("# brokers\nbroker:secret\n").status.success());
     let refused = check("broker=secret\n");
     assert!(

@@ -7,6 +7,7 @@
 //! | [`key`] | one key, and tables of them |
 //! | [`section`] | the settings of one protocol, for a program that does not know their type |
 //! | [`text`] | configuration files as editors save them |
+//! | [`users`] | files of users and passwords |
 //! | [`packed`] | compressed files and archives |
 //! | [`translation`] | configurations of other systems as ours |
 //!
@@ -18,6 +19,7 @@ pub mod packed;
 pub mod section;
 pub mod text;
 pub mod translation;
+pub mod users;
 
 pub use key::{GIB, KIB, Keys, MIB, Presence, SettingKey, key, milliseconds, seconds};
 pub use kind::{Addresses, Kind, Number, check_address};

@@ -1,5 +1,6 @@
 //! ZooKeeper as the program sees it: its names, settings, ports and pages. Reads the files that the settings name; knows no request.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use node::{Handle, Protocol};
@@ -43,6 +44,13 @@ impl FrontEnd for ZooKeeperFrontEnd {
 
     fn settings(&self) -> Section {
         Section::new(KEYS)
+    }
+
+    fn check_files(&self, settings: &Section, base: &Path) -> Vec<String> {
+        let ZooKeeperSettings { sasl_users, digest_users, .. } = settings.values();
+        let sasl = sasl_users.as_ref().and_then(|file| users::passwords(&base.join(file)).err());
+        let digest = digest_users.as_ref().and_then(|file| users::digests(&base.join(file)).err());
+        sasl.into_iter().chain(digest).collect()
     }
 
     fn check(&self, settings: &Section) -> Vec<String> {

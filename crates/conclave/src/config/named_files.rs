@@ -27,6 +27,18 @@ pub(crate) fn unreadable_files(configuration: &Configuration) -> Vec<(&'static s
     named.into_iter().filter_map(unreadable).collect()
 }
 
+/// What is wrong with the content of the files that this member needs. A protocol with an `unreadable` file is skipped: the
+/// configuration may be checked on another machine.
+pub(crate) fn invalid_files(configuration: &Configuration, unreadable: &[(&str, String)]) -> Vec<String> {
+    let is_readable = |name: &str| unreadable.iter().all(|(key, _)| section_of(key) != name);
+    let checked = FRONT_ENDS
+        .iter()
+        .filter(|front_end| configuration.listen_on(front_end.name()).is_some() && is_readable(front_end.name()));
+    checked
+        .flat_map(|&front_end| front_end.check_files(configuration.protocols.of(front_end), &configuration.base))
+        .collect()
+}
+
 /// A folder can be opened as well, so a byte is read.
 fn try_to_read(path: &Path) -> io::Result<usize> {
     File::open(path)?.read(&mut [0])

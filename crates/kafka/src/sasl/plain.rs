@@ -29,7 +29,8 @@ mod tests {
 
     #[test]
     fn the_right_password_is_accepted_and_nothing_else() {
-        let users = Users::parse("alice:secret\nbob:with:colon\n").unwrap();
+        let users = [("alice", "secret"), ("bob", "with:colon")].map(|(name, password)| (name.into(), password.into()));
+        let users = Users::new(users.into()).unwrap();
         assert_eq!(verify(b"\0alice\0secret", &users), Ok("alice".to_owned()));
         assert_eq!(verify(b"bob\0bob\0with:colon", &users), Ok("bob".to_owned()));
         let refused: [&[u8]; 9] = [

@@ -80,10 +80,11 @@ async fn files_that_cannot_be_used_are_named() {
     let folder = tempfile::tempdir().unwrap();
     let missing = section(&[("zookeeper.sasl_users", "users")]);
     let refusal = open(&missing, folder.path(), Vec::new()).await.err().unwrap();
-    assert!(refusal.starts_with("cannot read zookeeper.sasl_users = "), "{refusal}");
+    assert!(refusal.starts_with("zookeeper.sasl_users = ") && refusal.contains("cannot read"), "{refusal}");
     fs::write(folder.path().join("users"), "ada:secret\n\nbob\n").unwrap();
     let refusal = open(&missing, folder.path(), Vec::new()).await.err().unwrap();
-    assert!(refusal.ends_with("users:3: invalid line in zookeeper.sasl_users: use `user:password`"), "{refusal}");
+    assert!(refusal.ends_with("users: line 3 is invalid: use `user:password`"), "{refusal}");
+    assert_eq!(FRONT_END.check_files(&missing, folder.path()), [refusal], "`config check` reads the file too");
     let encrypted = section(&[("zookeeper.tls_certificate", "a.pem"), ("zookeeper.tls_key", "a.pem")]);
     let refusal = open(&encrypted, folder.path(), Vec::new()).await.err().unwrap();
     assert!(refusal.starts_with("zookeeper.tls_*: ") && refusal.contains("a.pem"), "{refusal}");

@@ -1,0 +1,137 @@
+//! Files with a line `user:password` for each user, as people type them. No error shows a password. Knows no key.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use crate::text;
+
+/// One line of such a file. Deliberately without `Debug`: nothing prints it.
+pub struct UserLine {
+    /// The number of the line, from 1.
+    pub number: usize,
+    /// The user's name.
+    pub name: String,
+    /// The password, without outer blanks and quotes.
+    pub password: String,
+}
+
+/// The lines of a file that name users. Blank lines and those that begin with `#` are skipped.
+///
+/// # Errors
+/// A sentence without the file's name: the file cannot be read, or a line can be read in two ways or in none.
+pub fn read(file: &Path) -> Result<Vec<UserLine>, String> {
+    // The reader quotes the text before a wrong byte, which may be a password.
+    let text = text::read(file).map_err(|cause| match cause.split_once(" after \"") {
+        Some((cause, _)) => format!("{cause}. Save the file as UTF-8"),
+        None => cause,
+    })?;
+    let lines = (1..).zip(text.lines().map(trimmed)).filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
+    let user = |(number, line)| {
+        let (name, password) = split(line).map_err(|cause| format!("line {number} {cause}"))?;
+        Ok(UserLine { number, name: name.to_owned(), password: password.to_owned() })
+    };
+    lines.map(user).collect()
+}
+
+/// The password of each user in a file.
+///
+/// # Errors
+/// As [`read`], or a user has two lines.
+pub fn passwords(file: &Path) -> Result<BTreeMap<String, String>, String> {
+    let mut passwords = BTreeMap::new();
+    for UserLine { number, name, password } in read(file)? {
+        if passwords.contains_key(&name) {
+            return Err(format!("line {number} names the user {name:?} again: remove one of its lines"));
+        }
+        passwords.insert(name, password);
+    }
+    Ok(passwords)
+}
+
+/// A text without blanks and invisible marks around it.
+fn trimmed(text: &str) -> &str {
+    text.trim_matches(|character: char| character.is_whitespace() || matches!(character, '\u{FEFF}' | '\u{200B}'))
+}
+
+/// The user and the password in a line. Where a line can be read in two ways, it is refused.
+fn split(line: &str) -> Result<(&str, &str), &'static str> {
+    let invalid = "is invalid: use `user:password`";
+    let (name, password) = line.split_once(':').ok_or(invalid)?;
+    let (name, password) = (trimmed(name), trimmed(password));
+    if [name, password].iter().any(|part| part.starts_with(['“', '”', '„', '‘', '’', '«'])) {
+        return Err("has typographic quotes: use straight ones, or none");
+    }
+    let name = match quoted(name) {
+        None if name.starts_with(['"', '\'']) => return Err(invalid),
+        quoted => quoted.unwrap_or(name),
+    };
+    let password = match quoted(password) {
+        None if password.split(char::is_whitespace).skip(1).any(|word| word.starts_with('#')) => {
+            return Err(
+                "has a blank and `#` in its password: put the password in quotes, or the comment on its own line",
+            );
+        }
+        quoted => quoted.unwrap_or(password),
+    };
+    if name.is_empty() || password.is_empty() { Err(invalid) } else { Ok((name, password)) }
+}
+
+/// The text between quotes, if no more than a comment follows them.
+fn quoted(text: &str) -> Option<&str> {
+    let quote = text.chars().next().filter(|first| matches!(first, '"' | '\''))?;
+    let (inner, rest) = text[1..].split_once(quote)?;
+    (rest.is_empty() || rest.starts_with(char::is_whitespace) && rest.trim_start().starts_with('#')).then_some(inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(bytes: &[u8]) -> Result<BTreeMap<String, String>, String> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, bytes).unwrap();
+        passwords(file.path())
+    }
+
+    #[test]
+    fn a_file_as_people_type_it_has_the_users_of_the_clean_file() {
+        let typed = [
+            "\u{FEFF}broker:pw\r\n",
+            "# users: all of them\n\n  broker : pw \t\n",
+            "broker:\u{A0}pw\rother:x",
+            "broker:\"pw\"",
+            "'broker': 'pw' # it's the first",
+        ];
+        let utf_16: Vec<u8> = "\u{FEFF}broker:pw\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for bytes in typed.map(str::as_bytes).into_iter().chain([&utf_16[..]]) {
+            assert_eq!(read(bytes).unwrap()["broker"], "pw", "{bytes:?}");
+        }
+    }
+
+    #[test]
+    fn a_password_can_have_any_sign() {
+        for (written, password) in
+            [("a:b#c d", "a:b#c d"), ("#a", "#a"), ("\" a #b \"", " a #b "), ("'\"a\"'", "\"a\""), ("\"a\"b", "\"a\"b")]
+        {
+            assert_eq!(read(format!("bob:{written}").as_bytes()).unwrap()["bob"], password);
+        }
+    }
+
+    #[test]
+    fn a_doubtful_file_is_refused_with_its_line_and_without_a_password() {
+        let refused: [(&[u8], &str); 8] = [
+            (b"a:b\nbob=secret", "line 2 is invalid"),
+            (b":secret", "line 1 is invalid"),
+            (b"bob: ", "line 1 is invalid"),
+            (b"\"bob:secret\"", "line 1 is invalid"),
+            (b"bob:secret # note", "line 1 has a blank and `#`"),
+            ("bob:“secret”".as_bytes(), "line 1 has typographic quotes"),
+            (b"bob:secret\nbob:other", "line 2 names the user \"bob\" again"),
+            (b"bob:secret\xE9", "line 1: invalid UTF-8"),
+        ];
+        for (bytes, cause) in refused {
+            let error = read(bytes).err().unwrap();
+            assert!(error.contains(cause) && !error.contains("secret"), "{error}");
+        }
+    }
+}
