@@ -58,7 +58,9 @@ fn utf_8(bytes: &[u8]) -> Result<String, String> {
             let before = String::from_utf8_lossy(&line[..error.valid_up_to()]).into_owned();
             let is_comment = before.trim_start().starts_with(['#', '!', ';']) || before.contains(" #");
             if !is_comment {
-                return Err(format!("line {number}: invalid UTF-8 after {:?}. Save the file as UTF-8", before.trim()));
+                // Without the text: it may be a password.
+                let column = before.chars().count() + 1;
+                return Err(format!("line {number}: invalid UTF-8 in column {column}. Save the file as UTF-8"));
             }
         }
         text.push_str(&String::from_utf8_lossy(line));
@@ -122,7 +124,8 @@ mod tests {
 
     #[test]
     fn what_is_no_text_is_refused_with_its_line() {
-        assert!(decode(b"a = 1\nb = \"\xE9\"\n").unwrap_err().contains("line 2: invalid UTF-8"));
+        assert!(decode(b"a = 1\nb = \"\xE9\"\n").unwrap_err().contains("line 2: invalid UTF-8 in column 6"));
+        assert!(!decode(b"password = hidden\xE9\n").unwrap_err().contains("hidden"));
         assert_eq!(decode(b"# caf\xE9\na = 1 # \xE9\n").unwrap().lines().count(), 2);
         assert!(decode(b"\x7FELF\x02\x01\x00\x00\x00").unwrap_err().contains("not a text file"));
         assert!(decode(b"\xFF\xFEa\x00b").unwrap_err().contains("UTF-16"));

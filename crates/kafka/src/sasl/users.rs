@@ -27,11 +27,7 @@ impl Users {
     /// # Errors
     /// A sentence with key, file and line. It has no password.
     pub(crate) fn read(key: &str, file: &Path) -> Result<Users, String> {
-        // The reader quotes the text before a wrong byte, which may be a password.
-        let text = settings::text::read(file).map_err(|cause| match cause.split_once(" after \"") {
-            Some((cause, _)) => format!("{cause}. Save the file as UTF-8"),
-            None => cause,
-        });
+        let text = settings::text::read(file);
         text.and_then(|text| Users::parse(&text)).map_err(|cause| format!("{key} = {}: {cause}", file.display()))
     }
 
