@@ -70,8 +70,15 @@ pub(super) const KEYS: &[(&str, Translation)] = &[
     ("allow.everyone.if.no.acl.found", Flag("kafka.allow_without_acl")),
     ("sasl.enabled.mechanisms", Elsewhere(&["kafka.sasl_mechanisms"])),
     ("sasl.jaas.config", Elsewhere(&["kafka.sasl_users"])),
-    ("ssl.keystore.* ssl.key.password", Elsewhere(&["kafka.tls_certificate", "kafka.tls_key"])),
-    ("ssl.client.auth ssl.truststore.*", Elsewhere(&["kafka.tls_client_authorities", "kafka.tls_client_optional"])),
+    (
+        "ssl.keystore.location ssl.keystore.type ssl.keystore.password ssl.keystore.key ssl.keystore.certificate.chain \
+         ssl.key.password",
+        Elsewhere(&["kafka.tls_certificate", "kafka.tls_key"]),
+    ),
+    (
+        "ssl.client.auth ssl.truststore.location ssl.truststore.type ssl.truststore.password ssl.truststore.certificates",
+        Elsewhere(&["kafka.tls_client_authorities", "kafka.tls_client_optional"]),
+    ),
     ("ssl.principal.mapping.rules", Text("kafka.tls_principal_rules")),
     (
         "create.topic.policy.class.name alter.config.policy.class.name",

@@ -11,8 +11,14 @@ use super::keys::{self, Translation};
 /// What stands before the name of a listener in its own settings.
 pub(super) const LISTENER: &str = "listener.name.";
 
-/// Kafka reads quotes and notes as part of these values, and starts all the same. Without them they would let more clients in.
-const LITERAL: [&str; 4] = ["super.users", "allow.everyone.if.no.acl.found", "ssl.client.auth", "sasl.jaas.config"];
+/// Values that decide which clients get in, so they count exactly as Kafka reads them: with quotes and notes, and in ISO 8859-1.
+const LITERAL: [&str; 5] = [
+    "super.users",
+    "allow.everyone.if.no.acl.found",
+    "ssl.client.auth",
+    "ssl.principal.mapping.rules",
+    "sasl.jaas.config",
+];
 
 /// The beginnings of the settings that a listener can have for itself.
 const OF_LISTENERS: [&str; 7] = [
@@ -33,6 +39,8 @@ pub(super) fn read(path: &Path) -> Result<SourceSettings, String> {
     let shown = path.display().to_string();
     let text = text::read(path).map_err(|problem| format!("{shown}: {problem}"))?;
     let all = properties::read(&shown, &text);
+    let literal = properties::read(&shown, &as_latin_1(&text)).into_iter();
+    let literal: BTreeMap<_, _> = literal.map(|(setting, _)| (setting.named(), setting.value)).collect();
     // An empty value takes back all earlier ones.
     let emptied = all.iter().enumerate().filter(|(_, (setting, _))| setting.value.is_empty());
     let emptied: BTreeMap<_, _> = emptied.map(|(at, (empty, _))| (empty.name.clone(), at)).collect();
@@ -49,6 +57,11 @@ pub(super) fn read(path: &Path) -> Result<SourceSettings, String> {
                 setting.named()
             ));
         }
+        if LITERAL.contains(&plain_name(&lower)) {
+            let ignored =
+                || format!("{}: Kafka ignores this line. Remove the invisible characters from it", setting.named());
+            setting.value = literal.get(&setting.named()).cloned().ok_or_else(ignored)?;
+        }
         if emptied.get(&setting.name).is_some_and(|last| *last > at) {
             continue;
         }
@@ -61,6 +74,12 @@ pub(super) fn read(path: &Path) -> Result<SourceSettings, String> {
         settings.insert(&name, setting);
     }
     Ok(settings)
+}
+
+/// Kafka takes each byte of the file for a character, so brokers send a password `ä` as `Ã¤`. Escapes keep these characters as they are.
+fn as_latin_1(text: &str) -> String {
+    let sign = |byte: u8| if byte.is_ascii() { char::from(byte).to_string() } else { format!("\\u{byte:04x}") };
+    text.bytes().map(sign).collect()
 }
 
 /// Whether a controller's file may have this setting in a way that matters to the translation.

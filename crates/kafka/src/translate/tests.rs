@@ -184,6 +184,22 @@ fn users_of_plain_go_into_a_file_of_their_own() {
 }
 
 #[test]
+fn the_users_are_exactly_those_that_kafka_let_in() {
+    let users = |lines: &str| {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("kafka.users");
+        attempt(&format!("{SASL}{lines}"), Arguments { users_file: Some(file.clone()), ..Arguments::default() })?;
+        Ok::<_, String>(fs::read_to_string(file).unwrap())
+    };
+    let written = users(&format!("{PLAIN}user_a=\"xä\" user_b=\"x\\u00e4\";\n")).unwrap();
+    assert_eq!(written.replace('"', ""), "a:xÃ¤\nb:xä\n");
+    let provided = users(&format!("{PLAIN}user_a=\"hidden\" ${{env:OTHERS}};\n")).unwrap_err();
+    assert!(provided.contains("config providers"), "{provided}");
+    let ignored = users("sasl.enabled.mechanisms=PLAIN\nplain.sasl.jaas.config=a.B required user_a=\"hidden\";\n");
+    assert!(ignored.is_err_and(|error| error.contains("is missing")));
+}
+
+#[test]
 fn a_guard_without_a_counterpart_ends_the_translation() {
     let secured = format!("{TLS}{SASL}listener.security.protocol.map=CONTROLLER:SASL_SSL\n");
     for (names, translation) in KEYS {
@@ -212,6 +228,10 @@ fn a_guard_without_a_counterpart_ends_the_translation() {
 fn lines_that_kafka_reads_otherwise_open_nothing() {
     assert_refused("Allow.Everyone.If.No.Acl.Found=true\n", "Kafka ignores this name");
     assert_refused("super.users=User:a;User:b # not yet\n", "part of the value");
+    assert_refused("allow.everyone.if.no.acl.found=true\u{200B}\n", "true or false");
+    assert_refused("\u{A0}super.users=User:a\n", "Kafka ignores this line");
+    assert_states(&check("super.users=User:ä\n"), &[("kafka.super_users", "User:Ã¤")]);
+    assert!(check(&format!("{TLS}ssl.truststore.file=a\n")).text.contains("ssl.truststore.file: ignored: unknown"));
     assert_states(&check("super.users=User:a\nsuper.users=\n"), &[("kafka.super_users", "")]);
     assert_states(&check("listener.name.controller.super.users=User:a\n"), &[("kafka.super_users", "")]);
     for (lines, words) in [

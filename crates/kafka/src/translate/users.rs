@@ -8,6 +8,8 @@ use std::path::{Path, PathBuf};
 
 use settings::translation::{Document, SourceSettings};
 
+use super::source::LISTENER;
+
 /// A file that is to be written once the translation has succeeded.
 pub(super) struct UsersFile {
     path: PathBuf,
@@ -29,7 +31,8 @@ pub(super) fn translate(
     wanted: Option<&Path>,
     document: &mut Document<'_>,
 ) -> Result<Option<UsersFile>, String> {
-    let line = settings.get("plain.sasl.jaas.config");
+    // Kafka ignores the line without the name of the listener, so its users could not log in.
+    let line = settings.get("plain.sasl.jaas.config").filter(|line| line.name.starts_with(LISTENER));
     let by_hand = "Write a line user:password for each user into a file, and name it with --users-file";
     let Some(wanted) = wanted else {
         return Err(match line {
@@ -37,7 +40,9 @@ pub(super) fn translate(
                 format!("{}: members read these users from a file. Add --users-file FILE to write it", line.named())
             }
             None => {
-                format!("sasl.enabled.mechanisms has PLAIN, but its sasl.jaas.config is not in this file. {by_hand}")
+                format!(
+                    "sasl.enabled.mechanisms has PLAIN, but the listener has no sasl.jaas.config in this file. {by_hand}"
+                )
             }
         });
     };
@@ -59,6 +64,10 @@ pub(super) fn translate(
 
 /// A line for each option `user_NAME="PASSWORD"`.
 fn lines(jaas: &str) -> Result<String, String> {
+    // A provider can stand for a password, a name or any number of options.
+    if jaas.contains("${") {
+        return Err("config providers are not supported".to_owned());
+    }
     let tokens =
         tokens(jaas).ok_or("cannot read the line: a quote is open, or it has a comment or an unusual escape")?;
     let mut users = BTreeMap::new();
@@ -71,9 +80,6 @@ fn lines(jaas: &str) -> Result<String, String> {
     }
     let mut text = String::new();
     for (name, password) in users {
-        if password.contains("${") {
-            return Err(format!("the password of {name:?} comes from a config provider"));
-        }
         match (written(name).filter(|_| !name.contains(':')), written(password)) {
             (Some(name), Some(password)) => text.extend([&*name, ":", &*password, "\n"]),
             _ => {
