@@ -12,7 +12,7 @@ use super::replica::Replica;
 /// Lines for the report.
 ///
 /// # Errors
-/// There is a sign that changes are missing, and that is not allowed.
+/// Changes may be missing, and that is not allowed.
 pub(super) fn judge(
     newest: &Replica<'_>,
     all: &[Replica<'_>],
@@ -30,6 +30,8 @@ pub(super) fn judge(
             proven.len(),
             voters.len()
         ));
+    } else if newest.is_export && newest.cut.is_none() {
+        lines.push(format!("{} is an export: it lacks all changes after its backup", newest.folder));
     } else {
         let wanted = match voters.len() {
             0 => "Name the folders of all controllers".to_owned(),
@@ -42,7 +44,7 @@ pub(super) fn judge(
                 ));
             }
             (Some(sign), true) => sign,
-            (None, _) => format!("another controller may have led after the one of {}", newest.folder),
+            (None, _) => format!("no meta.properties shows that {} belongs to the only voter", newest.folder),
         };
         lines.push(format!("WARNING: acknowledged changes may be missing: {doubt}. {wanted}"));
     }
@@ -63,14 +65,20 @@ pub(super) fn judge(
     Ok(lines)
 }
 
+/// Why a log without a majority may lack changes. `None`: the quorum has one voter, and the folder may be its own.
 fn sign_of_loss(replica: &Replica<'_>) -> Option<String> {
     if replica.cut.is_some() {
         return replica.cut.clone();
     }
-    let (folder, node) = (replica.folder, replica.folder.identity.node_id?);
+    let folder = replica.folder;
+    let Some(node) = folder.identity.node_id else {
+        return (replica.voters.len() != 1).then(|| format!("no meta.properties beside {folder} names its node"));
+    };
     if !replica.voters.is_empty() && replica.voter_of(replica).is_none() {
         return Some(format!("{folder} belongs to node {node}, which is a broker or an observer and may lag"));
     }
-    let leader = replica.leader.filter(|leader| *leader != node)?;
-    Some(format!("{folder} belongs to node {node}, which followed controller {leader} and may lag"))
+    Some(match replica.leader.filter(|leader| *leader != node) {
+        Some(leader) => format!("{folder} belongs to node {node}, which followed controller {leader} and may lag"),
+        None => format!("another controller may have led after node {node} of {folder}"),
+    })
 }

@@ -36,6 +36,8 @@ pub(super) struct Replica<'f> {
     pub(super) leader: Option<i32>,
     /// Why the log may have been longer than it is.
     pub(super) cut: Option<String>,
+    /// Whether `conclave export kafka` wrote the folder, so that no log follows its snapshot.
+    pub(super) is_export: bool,
     /// Records of a transaction that has not ended.
     pub(super) pending: Option<Vec<Record>>,
 }
@@ -53,6 +55,7 @@ impl<'f> Replica<'f> {
             directories: BTreeMap::new(),
             leader: None,
             cut: None,
+            is_export: false,
             pending: None,
         };
         if let Some(snapshot) = &folder.snapshot {
@@ -68,7 +71,8 @@ impl<'f> Replica<'f> {
             replica.cut = Some(format!("the log ends at offset {end}, but {file} shows that it had reached {reached}"));
         }
         // Each node that has run has a segment, even if it is empty. An export has none, and knows no election.
-        if folder.segments.is_empty() && folder.leader.is_some() {
+        replica.is_export &= folder.segments.is_empty() && folder.leader.is_none();
+        if folder.segments.is_empty() && !replica.is_export {
             replica.cut = Some(format!("{folder} has a snapshot, but no segment of the log"));
         }
         replica.leader = folder.leader.or(replica.leader);
@@ -92,6 +96,8 @@ impl<'f> Replica<'f> {
         let (mut next, mut has_footer) = (0, false);
         let is_cut = batches::for_each(&snapshot.file, |batch| {
             next = end_of(&batch, next)?;
+            // Kafka's own snapshots have the time at which they were written.
+            self.is_export = batch.timestamp == 0;
             has_footer = batch.is_control && batch.records.iter().any(|record| is_of(record, FOOTER));
             // `kafka-storage format` writes the snapshot at offset 0. Its records count only once a leader has put them into the log.
             if batch.is_control || snapshot.end_offset > 0 { self.apply(&batch) } else { Ok(()) }

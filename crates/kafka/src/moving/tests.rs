@@ -19,10 +19,11 @@ use crate::command::{Reply, Voter};
 use crate::prepare::{Kafka, control, voters};
 use crate::records::{
     AccessControlEntryRecord, Batch, BatchRecord, BeginTransactionRecord, ConfigRecord, DelegationTokenRecord,
-    EndTransactionRecord, FeatureLevelRecord, FeatureRange, Record, RegisterBrokerRecord, TopicRecord, encode_batch,
+    EndTransactionRecord, FeatureLevelRecord, FeatureRange, Record, RegisterBrokerRecord, TopicRecord, decode_batch,
+    encode_batch,
 };
 use crate::settings::Rules;
-use crate::snapshot::{for_each_record, snapshot};
+use crate::snapshot::{for_each_record, snapshot, snapshot_for};
 use crate::tables::{METADATA_VERSION, Tables};
 use crate::testing::requests::configure;
 use crate::testing::{CAUGHT_UP, Leader, decoded, encoded};
@@ -191,8 +192,11 @@ fn the_newest_log_of_a_majority_is_imported() {
         assert_says(&imported, "The last record is 7 s old");
     }
     for nodes in [&[&deposed][..], &[&deposed, &deposed], &[&deposed, &common.at(7)]] {
-        assert_says(&attempt(nodes, false).unwrap(), "WARNING: acknowledged changes may be missing");
+        assert_refused(nodes, "another controller may have led after node 1");
+        assert_says(&attempt(nodes, true).unwrap(), "WARNING: acknowledged changes may be missing");
     }
+    fs::remove_file(deposed.0.path().join("meta.properties")).unwrap();
+    assert!(import_from(&deposed.folder()).is_err_and(|error| error.contains("no meta.properties beside")));
 }
 
 #[test]
@@ -272,7 +276,7 @@ fn no_changed_byte_of_a_log_loses_a_record_without_a_word() {
 #[test]
 fn gaps_behind_a_snapshot_and_a_cut_snapshot_are_refused() {
     let front = Log::new(&[1]).topic("one");
-    let whole = snapshot(&attempt(&[&front.at(1)], false).unwrap().state);
+    let whole = snapshot_for(&attempt(&[&front.at(1)], false).unwrap().state, &[Voter { id: 1, ..Voter::default() }]);
     let log = front.topic("two").topic("three");
     let node = |snapshot: &[u8], segments: &[(usize, usize)]| {
         let node = Node::new(1, "cluster");
@@ -290,6 +294,14 @@ fn gaps_behind_a_snapshot_and_a_cut_snapshot_are_refused() {
         assert_refused(&[&node(&whole, segments)], "the records from offset 3 to 3 are missing");
     }
     assert_refused(&[&node(&whole, &[])], "no segment of the log");
+    // A snapshot of Kafka, copied without any other file of its folder.
+    let (mut rest, mut dated) = (&whole[..], Vec::new());
+    while !rest.is_empty() {
+        dated.extend(encode_batch(&Batch { timestamp: 5, ..decode_batch(&mut rest).unwrap() }));
+    }
+    let lone = node(&dated, &[]);
+    fs::remove_file(lone.folder().join("quorum-state")).unwrap();
+    assert_refused(&[&lone], "no segment of the log");
     for length in 0..whole.len() {
         assert_refused(&[&node(&whole[..length], &[(3, 5)])], "the end of the snapshot is missing");
     }
