@@ -20,11 +20,7 @@ pub struct UserLine {
 /// # Errors
 /// A sentence without the file's name: the file cannot be read, or a line can be read in two ways or in none.
 pub fn read(file: &Path) -> Result<Vec<UserLine>, String> {
-    // The reader quotes the text before a wrong byte, which may be a password.
-    let text = text::read(file).map_err(|cause| match cause.split_once(" after \"") {
-        Some((cause, _)) => format!("{cause}. Save the file as UTF-8"),
-        None => cause,
-    })?;
+    let text = text::read(file)?;
     let lines = (1..).zip(text.lines().map(trimmed)).filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
     let user = |(number, line)| {
         let (name, password) = split(line).map_err(|cause| format!("line {number} {cause}"))?;
