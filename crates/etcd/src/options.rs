@@ -27,7 +27,7 @@ pub struct EtcdOptions {
     /// Most concurrent calls and streams on one connection; HTTP/2 makes a client wait for a free one.
     pub max_streams_per_connection: u32,
     /// Bytes that may wait on one connection for calls that take no requests at present, such as watch streams whose responses are
-    /// not read. Beyond them, the calls with the most bytes are cancelled.
+    /// not read, or calls that wait for a leader. Beyond them the client waits, and the unread calls with the most bytes are cancelled.
     pub max_waiting_request_bytes: usize,
     /// Most events that one watch response gathers while a watch catches up with history. One revision is never torn:
     /// a revision with more events is one response all the same.

@@ -53,7 +53,7 @@ pub(crate) const KEYS: Keys<EtcdOptions> = &[&[
         "etcd.max_waiting_request_bytes",
         Kind::Bytes(Number::Word(|options| &mut options.max_waiting_request_bytes), 2 * MIB, 64 * GIB),
         Presence::Default,
-        "Maximum size of the requests on one connection that wait behind unread responses. Beyond it, the calls with most of them are cancelled.",
+        "Maximum size of the waiting requests of one connection. Beyond it, the client waits, and streams whose responses it does not read can be cancelled.",
     ),
     key(
         "etcd.watch_batch_events",

@@ -2,9 +2,10 @@
 //!
 //! Invariants:
 //! - A stream stands in `streams` from its request until either side resets it or the answer is written whole.
-//! - The window of the connection comes back when bytes arrive, so no request waits for another one. Only the window of a stream
-//!   waits until its bytes are taken.
-//! - `untaken` is the sum of the bytes that wait in all streams. [`Http2Connection::shed`] keeps it within its limit.
+//! - `untaken` is the sum of the bytes that wait in all streams. It exceeds its limit by one frame and one window at most.
+//! - Within that limit, the window of the connection comes back when bytes arrive, so no request waits for another one. Only the
+//!   window of a stream waits until its bytes are taken.
+//! - Beyond it, the client waits. [`Http2Connection::shed`] makes sure that it waits for the server, and never for itself.
 //! - Parts of one answer leave in order, and never beyond the windows of the client.
 
 mod requests;
@@ -115,7 +116,7 @@ pub struct Http2Connection {
     window: i64,
     /// The window of a new stream.
     stream_window: i64,
-    /// Bytes that came, and that the client has no window for again. At most half of the window, so no frame can exceed the rest.
+    /// Bytes that came, and that the client has no window for again.
     arrived: u32,
     /// Bytes of all requests that came and were not taken yet.
     untaken: usize,
@@ -411,6 +412,7 @@ impl Http2Connection {
         let Some(gone) = self.streams.remove(&stream) else { return false };
         self.waiting.remove(&stream);
         self.untaken -= gone.untaken as usize;
+        self.give_back();
         true
     }
 

@@ -271,17 +271,47 @@ fn the_window_of_the_connection_comes_back_before_any_byte_is_taken() {
     assert_eq!(server.hear(&[]), frame(8, 0, 1, &64_000_u32.to_be_bytes()), "that of the stream waits");
 }
 
-#[test]
-fn beyond_the_limit_the_streams_with_the_most_untaken_bytes_are_reset() {
+/// A connection with as many untaken bytes as its limit allows, and whose client gives answers no window.
+fn full() -> Greeted {
     let mut server = Greeted::new();
+    server.hear(&[frame(4, 0, 0, &[0, 4, 0, 0, 0, 0])]);
     for (stream, frames) in [(1, 4), (3, 6), (5, 5)] {
         server.hear(&[vec![frame(1, 4, stream, REQUEST)], vec![frame(0, 0, stream, &[0; 10_000]); frames]].concat());
-        assert_eq!(server.0.shed(), []);
     }
+    server
+}
+
+#[test]
+fn beyond_the_limit_the_unread_streams_with_the_most_untaken_bytes_are_reset() {
+    let mut server = full();
+    for stream in [1, 3, 5] {
+        server.0.send(stream, [Part::Data(Bytes::from("unread"))]);
+    }
+    assert_eq!(server.0.shed(), []);
     server.hear(&[frame(1, 4, 7, REQUEST), frame(0, 0, 7, b"a")]);
     assert_eq!(server.0.shed(), [3]);
     assert_eq!(server.hear(&[frame(0, 0, 3, b"on its way")]), reset(3, ErrorCode::EnhanceYourCalm));
     assert_eq!(server.0.shed(), []);
+}
+
+#[test]
+fn beyond_the_limit_calls_that_wait_for_the_server_make_the_client_wait() {
+    let beyond = || {
+        let mut server = full();
+        server.0.send(3, [Part::Data(Bytes::from("unread"))]);
+        assert_eq!(server.hear(&[vec![frame(1, 4, 7, REQUEST)], vec![frame(0, 0, 7, &[0; 10_000]); 4]].concat()), []);
+        assert_eq!(server.0.shed(), []);
+        server
+    };
+    let window = frame(8, 0, 0, &70_000_u32.to_be_bytes());
+    let mut taken = beyond();
+    taken.0.take(1, 20_000);
+    assert_eq!(taken.hear(&[]), []);
+    taken.0.take(5, 20_000);
+    assert_eq!(taken.hear(&[]), window);
+    assert_eq!(beyond().hear(&[reset(5, ErrorCode::Cancel)]), window, "a cancelled call makes room too");
+    let too_much = [vec![frame(0, 0, 7, &[0; 10_000]); 3], vec![frame(0, 0, 1, b"a")]].concat();
+    assert_eq!(beyond().hear(&too_much), go_away(7, ErrorCode::FlowControlError));
 }
 
 #[test]

@@ -90,7 +90,11 @@ impl Http2Connection {
         let Frame { flags, stream, .. } = frame;
         self.check_opened(stream)?;
         let length = u32::try_from(content.len()).expect("the content of a frame is short");
-        self.give_back(length);
+        self.arrived += length;
+        if self.arrived > self.settings.connection_window {
+            return Err(TOO_MUCH);
+        }
+        self.give_back();
         let data = content.slice_ref(unpadded(flags, content)?);
         let Some(open) = self.streams.get_mut(&stream) else {
             if stream <= self.newest && self.closed.closure(stream) != Closure::Reset {
@@ -128,33 +132,36 @@ impl Http2Connection {
             open.allowed += open.taken;
             open.taken = 0;
         }
+        self.give_back();
     }
 
-    /// Resets the streams with the most bytes that wait to be taken, if all streams together exceed
-    /// [`Http2Settings::untaken_bytes`](super::Http2Settings::untaken_bytes), and returns them. Call it after each read.
-    /// To hold back the window of the connection instead would stop the calls that could go on.
+    /// Resets streams whose answers the client does not read, if the requests behind them take up most of
+    /// [`Http2Settings::untaken_bytes`](super::Http2Settings::untaken_bytes), and returns them. Call it before each wait for the client.
+    /// Such streams would hold the window of the connection for good. All others wait only for the server, which frees it by itself.
     pub fn shed(&mut self) -> Vec<u32> {
         let (limit, mut shed) = (self.settings.untaken_bytes, Vec::new());
         if self.untaken <= limit {
             return shed;
         }
-        let mut largest: Vec<_> = self.streams.iter().map(|(stream, open)| (Reverse(open.untaken), *stream)).collect();
-        largest.sort_unstable();
-        for (_, stream) in largest {
-            // Well below the limit, so that the next frames do not sort all streams again.
-            if self.untaken <= limit - limit / 4 {
+        let unread = self.waiting.iter().filter_map(|stream| Some((self.streams.get(stream)?.untaken, *stream)));
+        let mut unread: Vec<_> = unread.map(|(bytes, stream)| (Reverse(bytes as usize), stream)).collect();
+        unread.sort_unstable();
+        let mut held: usize = unread.iter().map(|(Reverse(bytes), _)| bytes).sum();
+        for (Reverse(bytes), stream) in unread {
+            // Well below the limit, so that the other calls have room.
+            if held <= limit - limit / 4 {
                 break;
             }
+            held -= bytes;
             self.reset(stream, ErrorCode::EnhanceYourCalm);
             shed.push(stream);
         }
         shed
     }
 
-    /// Gives the window of the connection back, once half of it is used.
-    fn give_back(&mut self, bytes: u32) {
-        self.arrived += bytes;
-        if self.arrived > self.settings.connection_window / 2 {
+    /// Gives the window of the connection back once half of it is used, unless too many bytes wait to be taken.
+    pub(super) fn give_back(&mut self) {
+        if self.arrived > self.settings.connection_window / 2 && self.untaken <= self.settings.untaken_bytes {
             put_number(&mut self.output, frame::WINDOW_UPDATE, 0, std::mem::take(&mut self.arrived));
         }
     }

@@ -164,6 +164,7 @@ impl Task {
                     Poll::Pending => {}
                 }
             }
+            self.shed();
             if !goes_on {
                 // What is written may make room for what was held up.
                 let was_full = !self.has_room();
@@ -233,7 +234,6 @@ impl Task {
                 }
             }
         }
-        self.shed();
         // Their answers waited for the client, and may go on.
         for stream in self.http2.freed() {
             self.go_on(stream);
@@ -241,7 +241,7 @@ impl Task {
         Poll::Ready(Ok(()))
     }
 
-    /// Cancels calls that take no requests, if too many bytes wait for them.
+    /// Cancels calls whose responses are not read, if too many bytes of requests wait for them.
     fn shed(&mut self) {
         let streams = self.http2.shed();
         if streams.is_empty() {
