@@ -39,11 +39,11 @@ pub(crate) fn put(request: &PutRequest) -> Result<(), Refusal> {
     if request.key.len() + request.value.len() > MAX_LARGE_ROW_BYTES { Err(Refusal::RequestTooLarge) } else { Ok(()) }
 }
 
-/// The bytes of the largest key with its value that a transaction may put.
-pub(crate) fn largest_row(request: &TxnRequest) -> usize {
+/// The largest row that a transaction may put, by the size that `row_bytes` gives for each put.
+pub(crate) fn largest_row(request: &TxnRequest, row_bytes: &impl Fn(&PutRequest) -> usize) -> usize {
     let rows = request.success.iter().chain(&request.failure).map(|operation| match &operation.request {
-        Some(Request::RequestPut(request)) => request.key.len() + request.value.len(),
-        Some(Request::RequestTxn(request)) => largest_row(request),
+        Some(Request::RequestPut(request)) => row_bytes(request),
+        Some(Request::RequestTxn(request)) => largest_row(request, row_bytes),
         _ => 0,
     });
     rows.max().unwrap_or(0)

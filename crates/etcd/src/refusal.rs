@@ -73,7 +73,7 @@ pub enum Refusal {
     AnswerTooLarge = 57,
     TooManyKeys = 58,
     TooManyDeletions = 59,
-    /// Only for a put that members with an older version refuse themselves, so they need not know this number.
+    /// Only for a row that no cluster of an older version can write, so its members need not know this number.
     RowNeedsUpgrade = 60,
 }
 

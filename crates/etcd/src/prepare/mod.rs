@@ -22,8 +22,8 @@ use crate::check;
 use crate::envelope::{Request, encode_refusal, encode_reply};
 use crate::options::EtcdOptions;
 use crate::refusal::Refusal;
-use crate::table::{PROTOCOL, TABLES, signed};
-use crate::wire::etcdserverpb::ResponseHeader;
+use crate::table::{KEYS, PROTOCOL, TABLES, signed};
+use crate::wire::etcdserverpb::{PutRequest, ResponseHeader};
 
 /// Bytes of keys and values in the reply to a write. The leader sends it to the client's member in one message, of 64 MiB at most.
 const REPLY_BYTES_MAX: usize = 62 << 20;
@@ -68,9 +68,9 @@ impl Protocol for Etcd {
         };
         let allowed = self
             .check(&request)
-            .and_then(|()| rows_fit(transaction.state(), &request))
             .and_then(|()| alarms::admit(transaction.state(), &request))
-            .and_then(|()| authorize::request(transaction.state(), &caller, &request));
+            .and_then(|()| authorize::request(transaction.state(), &caller, &request))
+            .and_then(|()| rows_fit(transaction.state(), &request));
         match allowed {
             Ok(()) => self.decide(context, transaction, &request),
             Err(refusal) => encode_refusal(refusal),
@@ -126,9 +126,14 @@ impl Etcd {
 
 /// No member may get a row that its version cannot take.
 fn rows_fit(state: &State, request: &Request) -> Result<(), Refusal> {
+    // `ignore_value` writes the stored value again. A restored backup can hold a larger one than the cluster may write yet.
+    let row_bytes = |put: &PutRequest| {
+        let kept = put.ignore_value.then(|| state.get(KEYS, &put.key)).flatten();
+        put.key.len() + kept.map_or(put.value.len(), |row| row.value().len())
+    };
     let largest = match request {
-        Request::Put(request) => request.key.len() + request.value.len(),
-        Request::Txn(request) => check::largest_row(request),
+        Request::Put(request) => row_bytes(request),
+        Request::Txn(request) => check::largest_row(request, &row_bytes),
         _ => 0,
     };
     if largest > state.max_row_bytes() { Err(Refusal::RowNeedsUpgrade) } else { Ok(()) }
