@@ -4,9 +4,13 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
+use tokio_rustls::rustls::RootCertStore;
+use tokio_rustls::rustls::pki_types::pem::PemObject as _;
+use tokio_rustls::rustls::pki_types::{CertificateDer, TrustAnchor};
 use tonic::metadata::{Ascii, MetadataValue};
-use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};
+use tonic::transport::{Channel, ClientTlsConfig, Endpoint, Identity};
 use tonic::{Code, Request, Status};
+use x509_parser::parse_x509_certificate;
 
 use crate::Refusal;
 use crate::wire::etcdserverpb::auth_client::AuthClient;
@@ -116,7 +120,8 @@ impl Access {
             ensure!(identity.is_none(), "missing CA: set --cacert FILE or ETCDCTL_CACERT");
             return Ok(None);
         };
-        let tls = ClientTlsConfig::new().ca_certificate(Certificate::from_pem(read(cacert)?));
+        let authorities = valid_authorities(&read(cacert)?).with_context(|| format!("cannot use CA file {cacert}"))?;
+        let tls = ClientTlsConfig::new().trust_anchors(authorities);
         Ok(Some(match identity {
             Some(identity) => tls.identity(identity),
             None => tls,
@@ -159,6 +164,25 @@ impl Member {
     pub(super) async fn write(&mut self, transaction: TxnRequest) -> anyhow::Result<TxnResponse> {
         let answered = KvClient::new(self.channel()).txn(self.request(transaction)).await;
         Ok(answered.map_err(|status| in_words(&self.endpoint, &status))?.into_inner())
+    }
+}
+
+/// The certificates of a PEM file that are valid now. rustls does not check the dates of an authority.
+fn valid_authorities(pem: &[u8]) -> anyhow::Result<Vec<TrustAnchor<'static>>> {
+    let (mut valid, mut out_of_date) = (RootCertStore::empty(), None);
+    for certificate in CertificateDer::pem_slice_iter(pem) {
+        let certificate = certificate.context("invalid PEM")?;
+        let Ok((_, parsed)) = parse_x509_certificate(&certificate) else { continue };
+        if parsed.validity().is_valid() {
+            valid.add_parsable_certificates([certificate.clone()]);
+        } else {
+            out_of_date = Some(parsed.subject().to_string());
+        }
+    }
+    match out_of_date {
+        _ if !valid.is_empty() => Ok(valid.roots),
+        Some(subject) => bail!("the CA certificate {subject} has expired or is not yet valid"),
+        None => bail!("it contains no valid certificate"),
     }
 }
 
@@ -225,6 +249,28 @@ mod tests {
         );
         let half = Access { cert: Some("c".to_owned()), ..Access::default() };
         assert!(half.tls().unwrap_err().to_string().contains("--cert and --key are required together"));
+    }
+
+    #[test]
+    fn an_authority_that_is_out_of_date_is_not_trusted() {
+        let authority = |name: &str, years: [i32; 2]| {
+            let mut parameters = rcgen::CertificateParams::default();
+            parameters.distinguished_name.push(rcgen::DnType::CommonName, name);
+            [parameters.not_before, parameters.not_after] = years.map(|year| rcgen::date_time_ymd(year, 1, 1));
+            parameters.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap().pem()
+        };
+        let (past, future) = (authority("past", [2011, 2021]), authority("future", [4000, 4010]));
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let access = Access { cacert: Some(file.path().display().to_string()), ..Access::default() };
+        for (pem, reason) in [(&*past, "CN=past has expired"), (&future, "not yet valid"), ("", "no valid certificate")]
+        {
+            std::fs::write(&file, pem).unwrap();
+            let refused = format!("{:#}", access.tls().unwrap_err());
+            assert!(refused.contains(reason), "{refused}");
+        }
+        let all = [past, authority("present", [2011, 4000]), future].concat();
+        let trusted = valid_authorities(all.as_bytes()).unwrap();
+        assert!(matches!(&trusted[..], [only] if only.subject.ends_with(b"present")), "{trusted:?}");
     }
 
     #[test]
