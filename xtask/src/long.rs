@@ -46,7 +46,10 @@ pub(crate) fn clickhouse(root: &Path) -> anyhow::Result<ExitCode> {
 /// `cargo xtask clients`: clients that take minutes to install, or that the tests have in another version.
 pub(crate) fn clients(root: &Path, names: &[OsString]) -> anyhow::Result<ExitCode> {
     let mut run_it = built(root, "clients")?;
-    run_it.env("CONCLAVE_NODE_ETCD", pinned::node_etcd(root)?);
+    // The other cases run without Node.js.
+    if names.is_empty() || names.iter().any(|name| name.as_encoded_bytes().starts_with(b"grpc-js")) {
+        run_it.env("CONCLAVE_NODE_ETCD", pinned::node_etcd(root)?);
+    }
     run_it.env("CONCLAVE_GO_CLIENTS", pinned::go_clients(root)?).env("CONCLAVE_KAZOO", pinned::kazoo(root)?);
     run_it.env("CONCLAVE_OLD_ZOOKEEPERS", pinned::old_zookeepers(root)?);
     run_it.env("CONCLAVE_JARS", pinned::jars(root)?).env("CONCLAVE_KAFKA", pinned::kafka(root)?);

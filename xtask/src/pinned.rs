@@ -1,5 +1,5 @@
 //! Real clients and servers of pinned versions, for `cargo xtask clients`, `cargo xtask kubernetes` and the oracles: Go
-//! modules, jars, Python environments, npm packages, and programs from conda-forge. All of it lies below `target/clients`.
+//! modules, jars, Python environments, npm packages, and Kubernetes from conda-forge. All of it lies below `target/clients`.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -84,8 +84,6 @@ const H2SPEC: [&str; 4] = [
     "github.com/spf13/cobra v1.10.2",
     "golang.org/x/net v0.65.0",
 ];
-
-const NODE: &str = "nodejs=20.20.2";
 
 /// Node's client of etcd on the oldest gRPC that is supported, and the linter of our script.
 const NODE_PACKAGES: [&str; 5] =
@@ -207,37 +205,33 @@ pub(crate) fn project(wanted: &[Jar]) -> String {
 
 /// The folder with kube-apiserver, kube-controller-manager and kubectl.
 pub(crate) fn kubernetes(root: &Path) -> anyhow::Result<PathBuf> {
-    conda(&folder(root).join("kubernetes"), &KUBERNETES)
-}
-
-/// The folder with the programs of these packages of conda-forge.
-fn conda(folder: &Path, packages: &[&str]) -> anyhow::Result<PathBuf> {
-    let mark = Mark { file: folder.join("installed"), content: packages.join(" ") };
+    let folder = folder(root).join("kubernetes");
+    let mark = Mark { file: folder.join("installed"), content: KUBERNETES.join(" ") };
     if !mark.stands() {
-        say(&format!("  installing {} from conda-forge with micromamba", packages.join(" and ")));
+        say(&format!("  installing {} from conda-forge with micromamba", KUBERNETES.join(" and ")));
         let mut install = Command::new("micromamba");
         install.env("MAMBA_ROOT_PREFIX", folder.with_extension("cache"));
-        install.args(["create", "-q", "-y", "-c", "conda-forge", "-p"]).arg(folder);
-        must_succeed(install.args(packages))?;
+        install.args(["create", "-q", "-y", "-c", "conda-forge", "-p"]).arg(&folder);
+        must_succeed(install.args(KUBERNETES))?;
         mark.set()?;
     }
     Ok(folder.join("bin"))
 }
 
-/// The folder with Node.js (in `node`), its client of etcd, and our script, which is linted.
+/// The folder with Node's client of etcd, and our script, which is linted. Node.js and npm are those on the `PATH`.
 pub(crate) fn node_etcd(root: &Path) -> anyhow::Result<PathBuf> {
     let folder = folder(root).join("node-etcd");
-    let programs = conda(&folder.join("node"), &[NODE])?;
-    let path = format!("{}:{}", programs.display(), std::env::var("PATH")?);
+    std::fs::create_dir_all(&folder).with_context(|| format!("{} cannot be made", folder.display()))?;
     let in_folder = |program: PathBuf, arguments: &[&str]| {
-        must_succeed(Command::new(program).args(arguments).env("PATH", &path).current_dir(&folder))
+        must_succeed(Command::new(program).args(arguments).current_dir(&folder))
+            .context("this case needs Node.js 18.18 or newer, and npm")
     };
     let mark = Mark { file: folder.join("installed"), content: NODE_PACKAGES.join(" ") };
     if !mark.stands() {
         say(&format!("  installing {} with npm", mark.content));
         std::fs::write(folder.join("package.json"), "{}")?;
         let install = ["install", "--save-exact", "--ignore-scripts", "--no-audit", "--no-fund"];
-        in_folder(programs.join("npm"), &[&install[..], &NODE_PACKAGES].concat())?;
+        in_folder("npm".into(), &[&install[..], &NODE_PACKAGES].concat())?;
         mark.set()?;
     }
     for file in ["many_calls.mjs", "eslint.config.mjs"] {

@@ -64,7 +64,7 @@ pub(crate) fn administration_by_a_user(program: &Path) -> anyhow::Result<()> {
 pub(crate) fn many_calls_from_node() -> anyhow::Result<()> {
     let ensemble = Ensemble::start(3)?;
     let folder = told("CONCLAVE_NODE_ETCD")?;
-    let mut node = Command::new(Path::new(&folder).join("node/bin/node"));
+    let mut node = Command::new("node");
     node.arg("many_calls.mjs").arg(&ensemble.members()[0].etcd).current_dir(folder);
     let Printed { success, output, errors, .. } = run(&mut node, "")?;
     ensure!(success && output == "puts\ngets\nwatch\nlease\n", "many_calls.mjs:\n{output}{errors}");
