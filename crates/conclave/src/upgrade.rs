@@ -66,12 +66,20 @@ async fn newest(sources: &[sources::Source]) -> anyhow::Result<(&sources::Source
     let mut waiting = None;
     for source in sources {
         match ask::<UpgradeReport>(&source.admin, "/upgrade").await {
+            Ok(report) if is_of_older_member(&report) => {
+                problems.push(format!("{} runs an older version", source.name))
+            }
             Ok(report) if report.waits.is_none() => return Ok((source, report)),
             Ok(report) => waiting = waiting.or(Some((source, report))),
             Err(problem) => problems.push(format!("{problem:#}")),
         }
     }
     waiting.with_context(|| format!("no member of the new version reachable:\n{}", problems.join("\n")))
+}
+
+/// A member of the version before sees nothing to finish, although others run a newer one.
+fn is_of_older_member(report: &UpgradeReport) -> bool {
+    report.finished && report.members.iter().any(|member| member.newest_peer_protocol > Some(report.peer_protocol))
 }
 
 fn text(report: &UpgradeReport, style: Style) -> String {
@@ -113,6 +121,13 @@ mod tests {
         };
         let members = (1..).zip(versions).map(line).collect();
         UpgradeReport { ensemble: "e".to_owned(), peer_protocol: 3, finished: false, waits: None, members }
+    }
+
+    #[test]
+    fn an_older_member_is_not_believed_that_the_upgrade_is_finished() {
+        let finished = |newest| UpgradeReport { finished: true, ..report([Some(("0.1.0", 3)), newest]) };
+        assert!(is_of_older_member(&finished(Some(("0.2.0", 4)))));
+        assert!(!is_of_older_member(&finished(Some(("0.1.0", 3)))) && !is_of_older_member(&finished(None)));
     }
 
     #[test]

@@ -152,7 +152,10 @@ async fn requests_are_refused_until_all_members_have_the_protocol() {
     }
     let mut client = Client::of(&one).await;
     let refused = client.ask("add apples 3").await;
-    assert!(refused.starts_with("error: not applied") && refused.contains("all members, with one version"), "{refused}");
+    assert!(
+        refused.starts_with("error: not applied") && refused.contains("all members, with one version"),
+        "{refused}"
+    );
 
     old.stop().await;
     let new = Member::start(folder.path(), &addresses, 3, true).await;
