@@ -121,7 +121,7 @@ pub(crate) fn found(
     mut state: State,
     revisions_ahead: u64,
 ) -> io::Result<()> {
-    let membership = using_tables_of(&state, membership);
+    let membership = using_tables_of(&state, protocols, membership);
     let own = options.members.iter().find(|member| member.id == options.id);
     let name = own.ok_or_else(|| io::Error::other("the member is not in [[members]]"))?.name.clone();
     check_empty(&options.data)?;
@@ -156,10 +156,14 @@ pub(crate) fn found(
     Ok(())
 }
 
-/// The membership of an ensemble that uses the optional tables with rows: releases without them are not let in.
-fn using_tables_of(state: &State, membership: Membership) -> Membership {
-    let used = |table: &TableId| table.is_optional() && !state.is_empty(*table);
-    let tables: BTreeSet<TableId> = state.specs().iter().map(|spec| spec.id).filter(used).collect();
+/// The membership of an ensemble that uses the optional tables of each protocol with rows: releases without them are not let in.
+/// Its empty tables count too, or the protocol would wait for all members before it is served.
+fn using_tables_of(state: &State, protocols: &[Arc<dyn Protocol>], membership: Membership) -> Membership {
+    let optional = |protocol: &Arc<dyn Protocol>| -> Vec<TableId> {
+        protocol.tables().iter().map(|spec| spec.id).filter(|table| table.is_optional()).collect()
+    };
+    let used = protocols.iter().map(optional).filter(|tables| tables.iter().any(|table| !state.is_empty(*table)));
+    let tables: BTreeSet<TableId> = used.flatten().collect();
     if tables.is_empty() {
         return membership;
     }
@@ -201,5 +205,46 @@ mod tests {
         let view = View { state: State::new(&[]), index: 0, term: 0, members: Arc::default() };
         std::fs::write(&file, backup_pieces(&view, NodeId(1)).flatten().collect::<Vec<u8>>()).unwrap();
         assert!(refusal().contains("its member had no quorum"), "{}", refusal());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use node::{Context, ProtocolId};
+    use state::{History, LeaseId, Transaction};
+
+    use super::*;
+
+    struct Tables(&'static [TableSpec]);
+
+    impl Protocol for Tables {
+        fn id(&self) -> ProtocolId {
+            ProtocolId(self.0[0].id.0)
+        }
+
+        fn tables(&self) -> &'static [TableSpec] {
+            self.0
+        }
+
+        fn prepare(&self, _: &Context, _: &mut Transaction<'_>, _: &[u8]) -> Bytes {
+            Bytes::new()
+        }
+
+        fn expire(&self, _: &Context, _: &mut Transaction<'_>, _: LeaseId) {}
+    }
+
+    #[test]
+    fn a_restored_protocol_has_all_its_tables_in_use() {
+        const fn spec(id: u8, name: &'static str) -> TableSpec {
+            TableSpec { id: TableId(id), name, history: History::Kept }
+        }
+        static SPECS: [TableSpec; 3] = [spec(0x80, "full"), spec(0x81, "empty"), spec(0x90, "other")];
+        let protocols: [Arc<dyn Protocol>; 2] = [Arc::new(Tables(&SPECS[..2])), Arc::new(Tables(&SPECS[2..]))];
+        let mut state = State::new(&SPECS);
+        let mut transaction = state.begin(0);
+        transaction.put(TableId(0x80), b"key", b"", LeaseId::NONE);
+        transaction.finish();
+        let membership = using_tables_of(&state, &protocols, Roster::founding(&[]));
+        assert_eq!(Roster::of(&membership).level.tables, [TableId(0x80), TableId(0x81)].into());
     }
 }
