@@ -5,7 +5,7 @@
 //!
 //! 1. The list of its replicas is complete: the previous controllers told it, or an operator chooses the master.
 //! 2. Every replica has left the previous controllers. It asked the ensemble for a master, or its time there has run out.
-//! 3. No replica has newer messages than the chosen one, by epoch and offset.
+//! 3. No replica has newer messages than the chosen one, by epoch and offset. No replica in sync seems to have lost its store.
 //! 4. No other replica can acknowledge a message. It has no role, or is a slave, or its successor has a newer epoch.
 //!
 //! So only one group of controllers elects at any time. The previous ones may elect and change the replicas in sync as long as they
@@ -35,7 +35,7 @@ pub(crate) struct Takeover {
     /// The last known master. It is preferred among replicas with the same messages.
     #[prost(uint64, optional, tag = "3")]
     pub(crate) master: Option<u64>,
-    /// The last known replicas in sync, for the operator who gives up a replica.
+    /// The last known replicas in sync. They may be out of date, so they only ever make a set wait.
     #[prost(uint64, repeated, tag = "4")]
     pub(crate) in_sync: Vec<u64>,
 }
@@ -130,8 +130,9 @@ impl<'a> Arrived<'a> {
         let (id, own, theirs) = (self.id, self.position, other.position);
         // A slave's heartbeat may be later than its master's.
         let follows = self.role == Role::Master && other.role == Role::Slave && theirs.epoch <= own.epoch;
-        // A log without epochs, as after the loss of their file, can be compared by its length alone.
-        let is_newer = if own.epoch.min(theirs.epoch) <= 0 { theirs.offset > own.offset } else { theirs > own };
+        // Epochs and messages are in separate files. After the loss of either, only the lengths of the logs can be compared.
+        let lacks_files = own.epoch.min(theirs.epoch) <= 0 || own.offset.min(theirs.offset) <= 0;
+        let is_newer = if lacks_files { theirs.offset > own.offset } else { theirs > own };
         if is_newer && !follows && !other.may_write() {
             let step =
                 if self.may_write() { format!("Restart broker {}", self.address) } else { "Elect that one".into() };
@@ -177,6 +178,13 @@ pub(crate) fn master(state: &State, name: &str, set: &ReplicaSet, designated: Op
     {
         return Err(conflict);
     }
+    if let Some(empty) = emptied(takeover, &arrived).filter(|_| designated.is_none()) {
+        return Err(format!(
+            "broker {empty} has no messages, and no broker that has some was last seen in sync. Start it with its former store. If \
+             that is lost for good, run `mqadmin electMaster -a MEMBER -c {} -bn {name} -b {}`",
+            set.cluster, chosen.id
+        ));
+    }
     if takeover.is_complete || designated.is_some() {
         return Ok(chosen.id);
     }
@@ -189,6 +197,14 @@ pub(crate) fn master(state: &State, name: &str, set: &ReplicaSet, designated: Op
         set.cluster,
         id = chosen.id
     ))
+}
+
+/// The address of a broker without messages that may have been the only one in sync, as after a start without its disk.
+fn emptied<'a>(takeover: &Takeover, arrived: &[Arrived<'a>]) -> Option<&'a str> {
+    let (filled, empty): (Vec<_>, Vec<_>) = arrived.iter().partition(|replica| replica.position.offset > 0);
+    let is_known = !takeover.in_sync.is_empty() && !filled.is_empty();
+    let is_behind = is_known && filled.iter().all(|replica| !takeover.in_sync.contains(&replica.id));
+    empty.first().filter(|_| is_behind).map(|replica| replica.address)
 }
 
 /// Why the set waits for this replica, and the next step.

@@ -4,7 +4,7 @@ use node::{Context, NodeId};
 use state::State;
 
 use crate::answer::{Answer, code};
-use crate::command::{Adopt, AlterInSync, ApplyId, Candidate, Elect, Import, Join, Kind, Lost, Report};
+use crate::command::{Adopt, AlterInSync, ApplyId, Candidate, Clean, Elect, Import, Join, Kind, Lost, Report};
 use crate::tables::{self, BROKERS, DataVersion, ReplicaSet, SPECS};
 use crate::takeover::EPOCH_GAP;
 
@@ -246,6 +246,33 @@ fn a_longer_log_without_epochs_is_not_passed_over() {
     assert!(ensemble.start(brokers[1], true).remark.unwrap().contains("replica 2 has newer messages"));
     ensemble.elect(Some(2), true);
     assert_eq!(ensemble.master().unwrap(), NEWEST);
+}
+
+#[test]
+fn a_broker_that_starts_without_its_messages_gives_none_up() {
+    let (master, behind) = (Broker(1, 6, 400), Broker(2, 5, 300));
+    // Without its whole store, and without the folder of its messages.
+    for (emptied, has_identity, cause) in
+        [(Broker(1, -1, 0), false, "broker-1 has no messages"), (Broker(1, 6, 0), true, "replica 2 has newer messages")]
+    {
+        let mut ensemble = Ensemble::new();
+        let replicas = [master, behind].map(|broker| (broker.0, broker.address())).into();
+        ensemble.decide(Kind::Import(Import { set: "b".to_owned(), replicas, in_sync: vec![1], ..Import::default() }));
+        ensemble.start(behind, true);
+        let remark = ensemble.start(emptied, has_identity).remark.unwrap_or_default();
+        assert_eq!(ensemble.master(), None);
+        assert!(remark.contains(cause), "{remark}");
+        let without_store = ensemble.state.clone();
+
+        ensemble.decide(Kind::Lost(Lost { address: master.address(), ..Lost::default() }));
+        // The ID that it took without its store.
+        ensemble.decide(Kind::Clean(Clean { set: "b".to_owned(), ids: vec![3], with_living: false }));
+        ensemble.start(master, true);
+        assert_eq!(ensemble.master().unwrap(), "broker-1", "{emptied:?}");
+
+        ensemble.state = without_store;
+        assert_eq!(ensemble.elect(Some(2), true).code, code::SUCCESS, "the operator gives the store up");
+    }
 }
 
 #[test]
