@@ -96,8 +96,9 @@ pub(super) async fn tell_of_masters(front: &Arc<Front>) {
 /// A former master that hangs finds the message when it wakes up. The message names no set, so an address that a broker of another
 /// set has taken gets none.
 fn recipients(state: &state::State, name: &str, set: &ReplicaSet, former: Option<String>) -> Vec<String> {
-    let is_held_back = |id: &u64| set.replicas.get(id).is_some_and(tables::Replica::is_held_back);
-    let living = tables::living(state).into_iter().filter(|(of, id, ..)| of == name && !is_held_back(id));
+    // A new replica asks for the master itself. Told before its first heartbeat, it would drop the messages that it brings.
+    let is_new = |id: &u64| set.replicas.get(id).is_some_and(|replica| replica.is_new);
+    let living = tables::living(state).into_iter().filter(|(of, id, ..)| of == name && !is_new(id));
     let is_taken = |address: &String| {
         let has_route = |other: &String| other != name && tables::broker_at(state, other, address).is_some();
         tables::living(state).iter().any(|(_, _, known, _)| known == address)

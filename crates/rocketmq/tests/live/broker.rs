@@ -41,25 +41,30 @@ impl Broker {
 
     /// The same with another timeout of heartbeats.
     pub(crate) async fn start_for(id: u64, ensemble: &Ensemble, lease_milliseconds: u64) -> Broker {
+        let mut broker = Broker { lease_milliseconds, ..Broker::start_silent(id, ensemble).await };
+        broker.connect(ensemble).await;
+        broker
+    }
+
+    /// A broker that sends no heartbeats by itself.
+    pub(crate) async fn start_silent(id: u64, ensemble: &Ensemble) -> Broker {
         let address = ports::free_address();
         let listener = TcpListener::bind(&address).await.unwrap();
         let hangs = Arc::new(AtomicBool::new(false));
         let (told, messages) = mpsc::unbounded_channel();
         let (examined, examinations) = mpsc::unbounded_channel();
         let port = tokio::spawn(listen(listener, hangs.clone(), told, examined));
-        let mut broker = Broker {
+        Broker {
             id,
             address,
-            lease_milliseconds,
-            client: None,
+            lease_milliseconds: LEASE_MILLISECONDS,
+            client: Some(Client::of(&ensemble.addresses()[0]).await),
             heartbeats: Vec::new(),
             port,
             hangs,
             messages,
             examinations,
-        };
-        broker.connect(ensemble).await;
-        broker
+        }
     }
 
     /// Connects with all members and sends them heartbeats from now on.
@@ -98,10 +103,12 @@ impl Broker {
         self.client.as_mut().unwrap().ask(code, fields, body).await
     }
 
-    /// Takes its ID and registers.
+    /// Takes its ID and registers. Then a heartbeat tells its timeout, and another one that it has no messages.
     pub(crate) async fn joins(&mut self) {
-        for code in [1013, 1003] {
-            assert_eq!(self.ask(code, json!({}), Value::Null).await.code, 0);
+        let fields =
+            json!({"epoch": "0", "maxOffset": "0", "heartbeatTimeoutMills": self.lease_milliseconds.to_string()});
+        for code in [1013, 1003, 904, 904] {
+            assert_eq!(self.ask(code, fields.clone(), Value::Null).await.code, 0);
         }
     }
 

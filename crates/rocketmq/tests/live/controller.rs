@@ -60,6 +60,25 @@ async fn an_election_that_overtakes_the_first_heartbeat_does_not_take_the_broker
     ensemble.stop().await;
 }
 
+/// As a slave, it would drop the messages that it may have brought.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_replica_is_told_of_no_master_before_its_first_heartbeat() {
+    let ensemble = Ensemble::start(3).await;
+    let (mut one, mut two) = (Broker::start(1, &ensemble).await, Broker::start_silent(2, &ensemble).await);
+    one.joins().await;
+    for code in [1013, 1003] {
+        assert_eq!(two.ask(code, json!({}), Value::Null).await.code, 0);
+    }
+    one.ask(1002, json!({}), Value::Null).await;
+    assert_eq!(one.is_told_of_master().await.0, "1");
+    two.joins().await;
+    let in_sync = json!({"syncStateSet": [1, 2], "syncStateSetEpoch": 1});
+    assert_eq!(one.ask(1001, json!({"masterBrokerId": "1", "masterEpoch": "1"}), in_sync).await.code, 0);
+    assert_eq!(two.ask(1002, json!({"designateElect": "true"}), Value::Null).await.code, 0);
+    assert_eq!(two.is_told_of_master().await.0, "2", "the first message names the second master");
+    ensemble.stop().await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_silent_master_has_its_own_time_and_is_told_of_its_successor() {
     let ensemble = Ensemble::start(3).await;
