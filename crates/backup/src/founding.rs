@@ -194,6 +194,9 @@ pub(crate) fn specs(protocols: &[Arc<dyn Protocol>]) -> Vec<TableSpec> {
 
 #[cfg(test)]
 mod tests {
+    use node::{Context, ProtocolId};
+    use state::{History, LeaseId, Transaction};
+
     use super::*;
 
     #[test]
@@ -206,14 +209,6 @@ mod tests {
         std::fs::write(&file, backup_pieces(&view, NodeId(1)).flatten().collect::<Vec<u8>>()).unwrap();
         assert!(refusal().contains("its member had no quorum"), "{}", refusal());
     }
-}
-
-#[cfg(test)]
-mod tests {
-    use node::{Context, ProtocolId};
-    use state::{History, LeaseId, Transaction};
-
-    use super::*;
 
     struct Tables(&'static [TableSpec]);
 

@@ -67,7 +67,7 @@ async fn newest(sources: &[sources::Source]) -> anyhow::Result<(&sources::Source
     for source in sources {
         match ask::<UpgradeReport>(&source.admin, "/upgrade").await {
             Ok(report) if is_of_older_member(&report) => {
-                problems.push(format!("{} runs an older version", source.name))
+                problems.push(format!("{} runs an older version", source.name));
             }
             Ok(report) if report.waits.is_none() => return Ok((source, report)),
             Ok(report) => waiting = waiting.or(Some((source, report))),

@@ -94,7 +94,7 @@ impl Connected<IncomingStream<'_, Door>> for IsTrusted {
     }
 }
 
-/// Lets a request through to what changes something or shows users' data, if whoever asks is trusted or need not be.
+/// Lets a request through to what changes something or shows users' data, if the client is trusted or need not be.
 pub(super) async fn guard(
     State(is_guarded): State<bool>,
     ConnectInfo(IsTrusted(is_trusted)): ConnectInfo<IsTrusted>,
