@@ -149,19 +149,25 @@ async fn clients_that_come_during_an_election_wait_for_its_end() {
 }
 
 #[tokio::test]
-async fn who_waited_in_vain_is_told_so_if_he_insists() {
+async fn a_watch_that_waited_in_vain_for_the_first_leader_is_refused() {
     let limits = node::Limits { request_timeout: Duration::from_millis(100), ..node::Limits::default() };
     let pair = Pair::begin(EtcdOptions::default(), limits).await;
     let channel = pair.connect().await;
-    let refused = within(open_watch(channel.clone(), true)).await.unwrap_err();
-    assert_eq!((refused.code(), refused.message()), (Code::Unavailable, "etcdserver: no leader"));
-    assert!(within(open_watch(channel, false)).await.unwrap().created);
+    for insists in [true, false] {
+        let refused = within(open_watch(channel.clone(), insists)).await.unwrap_err();
+        assert_eq!((refused.code(), refused.message()), (Code::Unavailable, "etcdserver: no leader"));
+    }
     pair.first.stop().await;
 }
 
 #[tokio::test]
 async fn a_call_that_takes_longer_than_its_client_allows_is_late_and_not_cancelled() {
     let pair = Pair::begin(EtcdOptions::default(), patient()).await;
+    let second = pair.second().await;
+    within(pair.first.handle().until_caught_up()).await;
+    second.stop().await;
+    pair.knows_a_leader(false).await;
+    assert!(within(open_watch(pair.connect().await, false)).await.unwrap().created, "a watch needs no leader");
     let put = PutRequest { key: "a".into(), ..PutRequest::default() }.encode_to_vec();
     let length = u8::try_from(put.len()).unwrap();
     let head =

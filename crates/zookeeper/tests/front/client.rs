@@ -54,30 +54,28 @@ impl Member {
 
     /// One member of an ensemble of so many, none of the others of which will ever come.
     pub(crate) async fn of(members: u64, options: ZooKeeperOptions, limits: Limits) -> Member {
-        let folder = TempDir::new().unwrap();
-        let mut addresses = Vec::new();
-        for number in 1..=members {
-            // The others will never come: nobody listens at these.
-            let (id, name, peer) = (NodeId(number), format!("m{number}"), format!("127.0.0.1:{number}"));
-            addresses.push(MemberAddress { id, name, peer, client: BTreeMap::new(), priority: 0 });
-        }
-        let node_options = node::Options {
-            ensemble: "front".to_owned(),
-            id: NodeId(1),
-            members: addresses,
-            join: false,
-            listen_peer: Some("127.0.0.1:0".to_owned()),
-            encryption: None,
-            data: folder.path().to_owned(),
-            timing: Timing::default(),
-            limits,
-        };
-        let options = ZooKeeperOptions { data_folder: folder.path().display().to_string(), ..options };
-        let running = node::start(node_options, vec![Arc::new(ZooKeeper::default())]).await.unwrap();
+        let (folder, peers) = (TempDir::new().unwrap(), peers(members));
+        let running = start(&peers, 0, &folder, limits).await;
         if members == 1 {
             // However slow this machine is: clients are sent away from a member that has been without a leader for long.
             running.handle().status_changes().wait_for(|status| status.can_read).await.unwrap();
         }
+        Member::serve(running, folder, options).await
+    }
+
+    /// One member of two, which had a leader until the other one stopped.
+    pub(crate) async fn left_alone(options: ZooKeeperOptions) -> Member {
+        let (folder, other_folder, peers) = (TempDir::new().unwrap(), TempDir::new().unwrap(), peers(2));
+        let running = start(&peers, 0, &folder, Limits::default()).await;
+        let other = start(&peers, 1, &other_folder, Limits::default()).await;
+        running.handle().until_caught_up().await;
+        other.stop().await;
+        running.handle().status_changes().wait_for(|status| !status.can_read).await.unwrap();
+        Member::serve(running, folder, options).await
+    }
+
+    async fn serve(running: Running, folder: TempDir, options: ZooKeeperOptions) -> Member {
+        let options = ZooKeeperOptions { data_folder: folder.path().display().to_string(), ..options };
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let secure = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -111,6 +109,29 @@ impl Member {
         let raw = self.raw().await;
         Client::establish(raw, 40_000, session, password).await
     }
+}
+
+fn peers(members: u64) -> Vec<MemberAddress> {
+    let member = |number| {
+        let (id, name, peer) = (NodeId(number), format!("m{number}"), ports::free_address());
+        MemberAddress { id, name, peer, client: BTreeMap::new(), priority: 0 }
+    };
+    (1..=members).map(member).collect()
+}
+
+async fn start(peers: &[MemberAddress], place: usize, folder: &TempDir, limits: Limits) -> Running {
+    let options = node::Options {
+        ensemble: "front".to_owned(),
+        id: peers[place].id,
+        members: peers.to_vec(),
+        join: false,
+        listen_peer: None,
+        encryption: None,
+        data: folder.path().to_owned(),
+        timing: Timing::default(),
+        limits,
+    };
+    node::start(options, vec![Arc::new(ZooKeeper::default())]).await.unwrap()
 }
 
 /// A connection.

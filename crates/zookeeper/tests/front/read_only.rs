@@ -13,11 +13,13 @@ use crate::client::{
 
 const NOT_READ_ONLY: i32 = -119;
 
-/// One member of three, alone, and believing it.
+fn options() -> ZooKeeperOptions {
+    ZooKeeperOptions { read_only_mode: true, tick: Duration::from_millis(100), ..ZooKeeperOptions::default() }
+}
+
+/// A member that has lost its quorum, and believes it.
 async fn alone() -> Member {
-    let options =
-        ZooKeeperOptions { read_only_mode: true, tick: Duration::from_millis(100), ..ZooKeeperOptions::default() };
-    let member = Member::of(3, options, Limits::default()).await;
+    let member = Member::left_alone(options()).await;
     let limit = Instant::now() + Duration::from_secs(180);
     while member.reports.answer("isro").unwrap()["read_only"] != true {
         assert!(Instant::now() < limit, "the member does not notice that it is alone");
@@ -100,4 +102,15 @@ async fn words_tell_that_a_member_can_only_be_read() {
         let report = String::from_utf8(raw.rest().await).unwrap();
         assert!(report.contains(expected), "{word}: {report}");
     }
+}
+
+#[tokio::test]
+async fn a_member_that_has_had_no_leader_since_its_start_is_not_read() {
+    let member = Member::of(3, options(), Limits::default()).await;
+    // The member closes all connections when it would turn read-only.
+    assert!(member.raw().await.frame().await.is_none());
+    assert_ne!(member.reports.answer("isro").unwrap()["read_only"], true);
+    let mut raw = member.raw().await;
+    raw.send_frame(&request(0)).await;
+    assert!(raw.frame().await.is_none());
 }
