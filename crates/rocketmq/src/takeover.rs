@@ -5,7 +5,8 @@
 //!
 //! 1. The list of its replicas is complete: the previous controllers told it, or an operator chooses the master.
 //! 2. Every replica has left the previous controllers. It asked the ensemble for a master, or its time there has run out.
-//! 3. No replica has newer messages than the chosen one, by epoch and offset. No replica in sync seems to have lost its store.
+//! 3. No replica has newer messages than the chosen one, by epoch and offset. Where the last known replicas in sync speak against
+//!    that choice, an operator decides.
 //! 4. No other replica can acknowledge a message. It has no role, or is a slave, or its successor has a newer epoch.
 //!
 //! So only one group of controllers elects at any time. The previous ones may elect and change the replicas in sync as long as they
@@ -102,10 +103,12 @@ struct Arrived<'a> {
     address: &'a str,
     position: Position,
     role: Role,
+    /// Whether it was last seen in sync; none if it has its ID from the ensemble.
+    was_in_sync: Option<bool>,
 }
 
 impl<'a> Arrived<'a> {
-    fn of(id: u64, replica: &'a Replica, route: &[(u64, Broker)]) -> Option<Arrived<'a>> {
+    fn of(id: u64, replica: &'a Replica, route: &[(u64, Broker)], takeover: &Takeover) -> Option<Arrived<'a>> {
         let arrival = replica.arrival.filter(|arrival| arrival.has_asked || arrival.is_settled)?;
         let position = arrival.position?;
         // A registration from an earlier epoch tells nothing of the present role.
@@ -118,7 +121,16 @@ impl<'a> Arrived<'a> {
             Some(_) => Role::Slave,
             None => Role::Unknown,
         };
-        Some(Arrived { id, address: &replica.address, position, role })
+        let was_in_sync = replica.check_code.is_empty().then(|| takeover.in_sync.contains(&id));
+        Some(Arrived { id, address: &replica.address, position, role, was_in_sync })
+    }
+
+    /// Whether the other's longer log may be that of a deposed master. A broker notes no new epoch after one without messages, so two
+    /// masters can write different messages under one epoch.
+    fn may_have_deposed(&self, other: &Arrived<'_>) -> bool {
+        let (own, theirs) = (self.position, other.position);
+        let is_longer = theirs.epoch == own.epoch && theirs.offset > own.offset && own.offset > 0;
+        is_longer && other.role != Role::Slave && (self.was_in_sync, other.was_in_sync) == (Some(true), Some(false))
     }
 
     fn may_write(&self) -> bool {
@@ -133,7 +145,7 @@ impl<'a> Arrived<'a> {
         // Epochs and messages are in separate files. After the loss of either, only the lengths of the logs can be compared.
         let lacks_files = own.epoch.min(theirs.epoch) <= 0 || own.offset.min(theirs.offset) <= 0;
         let is_newer = if lacks_files { theirs.offset > own.offset } else { theirs > own };
-        if is_newer && !follows && !other.may_write() {
+        if is_newer && !follows && !other.may_write() && !self.may_have_deposed(other) {
             let step =
                 if self.may_write() { format!("Restart broker {}", self.address) } else { "Elect that one".into() };
             return Some(format!("replica {} has newer messages than replica {id}. {step}", other.id));
@@ -157,7 +169,7 @@ pub(crate) fn master(state: &State, name: &str, set: &ReplicaSet, designated: Op
     let route = tables::brokers(state, name);
     let mut arrived = Vec::new();
     for (id, replica) in &set.replicas {
-        let living = tables::life(state, name, *id).and_then(|_| Arrived::of(*id, replica, &route));
+        let living = tables::life(state, name, *id).and_then(|_| Arrived::of(*id, replica, &route, takeover));
         arrived.push(living.ok_or_else(|| missing(state, name, set, *id))?);
     }
     if let Some((_, broker)) = route.iter().find(|(_, broker)| arrived.iter().all(|own| own.address != broker.address))
@@ -173,6 +185,9 @@ pub(crate) fn master(state: &State, name: &str, set: &ReplicaSet, designated: Op
     };
     let chosen = arrived.iter().filter(|replica| designated.is_none_or(|id| id == replica.id)).max_by_key(rank);
     let chosen = chosen.ok_or("the set has no such replica. `mqadmin getSyncStateSet` lists the IDs")?;
+    if let Some(cause) = doubt(&arrived, chosen.position.epoch).filter(|_| designated.is_none()) {
+        return Err(format!("{cause}: `mqadmin electMaster -a MEMBER -c {} -bn {name} -b ID`", set.cluster));
+    }
     if let Some(conflict) =
         arrived.iter().filter(|other| other.id != chosen.id).find_map(|other| chosen.conflict(other))
     {
@@ -196,6 +211,18 @@ pub(crate) fn master(state: &State, name: &str, set: &ReplicaSet, designated: Op
         arrived.len(),
         set.cluster,
         id = chosen.id
+    ))
+}
+
+/// Why the logs of the newest epoch do not tell which has all acknowledged messages; none if they do.
+fn doubt(arrived: &[Arrived<'_>], epoch: i32) -> Option<String> {
+    let newest = || arrived.iter().filter(|replica| replica.position.epoch == epoch);
+    let in_sync = newest().filter(|replica| replica.was_in_sync == Some(true));
+    let in_sync = in_sync.max_by_key(|replica| replica.position)?;
+    let longer = newest().find(|other| in_sync.may_have_deposed(other))?;
+    Some(format!(
+        "replica {} has the longer log, but replica {} was last seen in sync. Elect the one that was the master last",
+        longer.id, in_sync.id
     ))
 }
 

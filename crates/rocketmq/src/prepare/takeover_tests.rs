@@ -275,6 +275,21 @@ fn a_broker_that_starts_without_its_messages_gives_none_up() {
     }
 }
 
+/// The successor of a master that wrote the first messages of its epoch alone writes under the same epoch.
+#[test]
+fn the_longer_log_of_a_deposed_master_does_not_win_within_an_epoch() {
+    let (deposed, successor) = (Broker(1, 6, 500), Broker(2, 6, 450));
+    let mut ensemble = Ensemble::new();
+    let replicas = [deposed, successor].map(|broker| (broker.0, broker.address())).into();
+    ensemble.decide(Kind::Import(Import { set: "b".to_owned(), replicas, in_sync: vec![2], ..Import::default() }));
+    ensemble.start(deposed, true);
+    let remark = ensemble.start(successor, true).remark.unwrap_or_default();
+    assert_eq!(ensemble.master(), None);
+    assert!(remark.contains("replica 1 has the longer log, but replica 2 was last seen in sync"), "{remark}");
+    ensemble.elect(Some(2), true);
+    assert_eq!(ensemble.master().unwrap(), NEWEST);
+}
+
 #[test]
 fn a_new_replica_follows_a_master_that_has_its_messages() {
     let mut ensemble = Ensemble::new();
