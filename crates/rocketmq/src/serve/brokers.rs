@@ -52,9 +52,9 @@ pub(super) async fn tell_of_masters(front: &Arc<Front>) {
     let mut messages = JoinSet::new();
     mailbox.watch(SETS, Interest::Prefix(Bytes::new()), 0);
     let mut told: BTreeMap<String, i32> = BTreeMap::new();
-    let mut masters: BTreeMap<String, String> = BTreeMap::new();
+    let mut masters: BTreeMap<String, Master> = BTreeMap::new();
     for (name, set) in tables::replica_sets(&front.member.view()) {
-        masters.extend(set.master_address().map(|(_, address)| (name.clone(), address.to_owned())));
+        masters.extend(Master::of(&set).map(|master| (name.clone(), master)));
         told.insert(name, set.master_epoch);
     }
     loop {
@@ -75,7 +75,8 @@ pub(super) async fn tell_of_masters(front: &Arc<Front>) {
             if set.takeover.is_some() {
                 continue;
             }
-            let former = set.master_address().and_then(|(_, address)| masters.insert(name.clone(), address.to_owned()));
+            let former = Master::of(&set).and_then(|master| masters.insert(name.clone(), master));
+            let former = former.filter(|former| former.may_hang(front, &name, &set)).map(|former| former.address);
             // The epochs of a set that was deleted and made again begin anew.
             if told.insert(name.clone(), set.master_epoch) == Some(set.master_epoch) || set.master_epoch == 0 {
                 continue;
@@ -90,6 +91,25 @@ pub(super) async fn tell_of_masters(front: &Arc<Front>) {
             }
         }
         while messages.try_join_next().is_some() {}
+    }
+}
+
+/// The master of a set in one epoch.
+struct Master {
+    id: u64,
+    address: String,
+    epoch: i32,
+}
+
+impl Master {
+    fn of(set: &ReplicaSet) -> Option<Master> {
+        set.master_address().map(|(id, address)| Master { id, address: address.to_owned(), epoch: set.master_epoch })
+    }
+
+    /// Whether this member heard it, and it lost its office only now. Otherwise it may be starting again, and a broker that is told of a
+    /// master before it has read its own ID never connects to that master.
+    fn may_hang(&self, front: &Front, name: &str, set: &ReplicaSet) -> bool {
+        self.epoch.saturating_add(1) == set.master_epoch && front.heard.is_recent(name, self.id, Duration::MAX)
     }
 }
 

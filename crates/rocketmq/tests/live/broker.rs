@@ -112,6 +112,14 @@ impl Broker {
         }
     }
 
+    /// Every member answers a heartbeat.
+    pub(crate) async fn is_heard_by_all(&self, ensemble: &Ensemble) {
+        let fields = self.fields(json!({"epoch": "0", "heartbeatTimeoutMills": self.lease_milliseconds.to_string()}));
+        for mut client in ensemble.clients().await {
+            assert_eq!(client.ask(904, fields.clone(), Value::Null).await.code, 0);
+        }
+    }
+
     /// The next new master that a member tells: its ID and its epoch. Every member tells it, and a broker heeds the first.
     pub(crate) async fn is_told_of_master(&mut self) -> (String, String) {
         let text = |value: &Value| value.as_str().unwrap().to_owned();

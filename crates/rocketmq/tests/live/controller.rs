@@ -79,6 +79,34 @@ async fn a_new_replica_is_told_of_no_master_before_its_first_heartbeat() {
     ensemble.stop().await;
 }
 
+/// It may be starting, and not know its own ID yet.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_master_that_was_lost_earlier_is_not_told_of_its_successor() {
+    let ensemble = Ensemble::start(3).await;
+    let (mut one, mut two) = (Broker::start_silent(1, &ensemble).await, Broker::start_silent(2, &ensemble).await);
+    one.joins().await;
+    two.joins().await;
+    one.ask(1002, json!({}), Value::Null).await;
+    let both = |epoch: i32| json!({"syncStateSet": [1, 2], "syncStateSetEpoch": epoch});
+    assert_eq!(one.ask(1001, json!({"masterBrokerId": "1", "masterEpoch": "1"}), both(1)).await.code, 0);
+    for (broker, place) in [(&mut two, 1), (&mut one, 0)] {
+        assert_eq!(broker.is_told_of_master().await.0, "1");
+        broker.ask(904, json!({"heartbeatTimeoutMills": "1000"}), Value::Null).await;
+        let alive = format!("/replicasInfoTable/b/inSyncReplicas/{place}/alive");
+        while broker.ask(1006, json!({}), json!(["b"])).await.body.pointer(&alive).unwrap() == true {
+            tokio::time::sleep(std::time::Duration::from_millis(50)).await;
+        }
+    }
+    assert_eq!(one.ask(1002, json!({"brokerId": "-1"}), Value::Null).await.code, 2004);
+    two.joins().await;
+    assert_eq!(two.is_told_of_master().await, ("2".to_owned(), "3".to_owned()));
+    one.joins().await;
+    assert_eq!(two.ask(1001, json!({"masterBrokerId": "2", "masterEpoch": "3"}), both(3)).await.code, 0);
+    assert_eq!(one.ask(1002, json!({"designateElect": "true"}), Value::Null).await.code, 0);
+    assert_eq!(one.is_told_of_master().await, ("1".to_owned(), "4".to_owned()));
+    ensemble.stop().await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_silent_master_has_its_own_time_and_is_told_of_its_successor() {
     let ensemble = Ensemble::start(3).await;
@@ -92,7 +120,7 @@ async fn a_silent_master_has_its_own_time_and_is_told_of_its_successor() {
     let in_sync = json!({"syncStateSet": [1, 2], "syncStateSetEpoch": 1});
     assert_eq!(one.ask(1001, json!({"masterBrokerId": "1", "masterEpoch": "1"}), in_sync).await.code, 0);
     let silent = std::time::Instant::now();
-    one.ask(904, json!({"epoch": "0", "heartbeatTimeoutMills": "6000"}), Value::Null).await;
+    one.is_heard_by_all(&ensemble).await;
     one.hangs();
     assert_eq!(two.is_told_of_master().await.0, "2");
     assert!(silent.elapsed().as_millis() > 5000, "{:?}", silent.elapsed());
