@@ -1,9 +1,11 @@
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.nio.charset.StandardCharsets;
+import java.util.List;
 import java.util.Set;
 import java.util.TreeSet;
 import java.util.concurrent.ConcurrentHashMap;
+import org.apache.rocketmq.client.consumer.AllocateMessageQueueStrategy;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
@@ -11,6 +13,7 @@ import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.client.producer.SendStatus;
 import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.Message;
+import org.apache.rocketmq.common.message.MessageQueue;
 
 /**
  * Sends numbers and reads them back, while brokers and members of the ensemble die. Prints "sent N" for each acknowledged number, and
@@ -26,6 +29,19 @@ public class Messages {
     /** How long the consumer may take for what was acknowledged, in milliseconds. */
     private static final long PATIENCE = 170_000;
 
+    /** A broker that hung can count the one consumer twice for two minutes. By default, half of the queues are not read meanwhile. */
+    private static final class AllQueues implements AllocateMessageQueueStrategy {
+        @Override
+        public List<MessageQueue> allocate(String group, String own, List<MessageQueue> queues, List<String> consumers) {
+            return queues;
+        }
+
+        @Override
+        public String getName() {
+            return "ALL";
+        }
+    }
+
     public static void main(String[] arguments) throws Exception {
         // By default, a consumer misses for two minutes that a request for messages got lost with its broker.
         System.setProperty("rocketmq.client.pull.pullMaxIdleTime", "40000");
@@ -37,6 +53,7 @@ public class Messages {
         // A new master answers a consumer after the next heartbeat.
         consumer.setHeartbeatBrokerInterval(INTERVAL);
         consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
+        consumer.setAllocateMessageQueueStrategy(new AllQueues());
         consumer.subscribe(arguments[1], "*");
         consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
             messages.forEach(message -> received.add(Integer.parseInt(new String(message.getBody(), StandardCharsets.UTF_8))));
