@@ -166,8 +166,7 @@ fn built(root: &Path, program: &str) -> anyhow::Result<Command> {
     let exists = source.join("main.rs").exists() || source.with_extension("rs").exists();
     anyhow::ensure!(exists, "there is no such program: {} is missing", source.display());
     let packages: Vec<&str> = install::BUILT_WITH.into_iter().chain(peer_of(program)).collect();
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(install::packages_named(&packages))?;
+    install::need(&packages)?;
     if std::env::var_os("CONCLAVE_BINARY").is_some() {
         cargo(root, ["build", "--package", "conclave-trials", "--features", "long", "--bin", program])?;
         return Ok(Command::new(root.join("target/debug").join(program)));

@@ -5,6 +5,7 @@
 mod bench;
 mod example;
 mod guard;
+mod lint;
 mod long;
 mod mutants;
 mod package;
@@ -90,6 +91,8 @@ enum Command {
     },
     /// Test the HTTP/2 of the etcd port with h2spec, which is installed below `target/`
     H2spec,
+    /// Run ShellCheck, `go vet` and ESLint on the scripts in other languages
+    Lint,
     /// Add the example protocol to a copy of this tree by two lines, and use it
     Example,
     /// Build what users install, below `target/package`
@@ -131,6 +134,7 @@ fn main() -> ExitCode {
         Command::Storm { protocol, arguments } => long::trial(&root(), &format!("storm_{protocol}"), &arguments),
         Command::Clients { arguments } => long::clients(&root(), &arguments),
         Command::H2spec => long::h2spec(&root()),
+        Command::Lint => lint::run(&root()),
         Command::Example => example::run(&root()),
         Command::Package(package) => package::run(&root(), &package),
         Command::Upgrade => long::upgrade(&root()),

@@ -74,7 +74,12 @@ const ROCKETMQ: [(&str, Jar); 4] = [
 ];
 
 /// Our producer with RocketMQ's Go client, by name and version. 2.1.1 is the last one that needs broker IDs without quotes.
-const ROCKETMQ_GO: [(&str, &str); 2] = [("rocketmq-go-2.1.1", "v2.1.1"), ("rocketmq-go-2.1.2", "v2.1.2")];
+const ROCKETMQ_GO: [GoProgram; 2] =
+    [rocketmq_producer("rocketmq-go-2.1.1", "v2.1.1"), rocketmq_producer("rocketmq-go-2.1.2", "v2.1.2")];
+
+const fn rocketmq_producer(name: &'static str, version: &'static str) -> GoProgram {
+    GoProgram { name, module: "github.com/apache/rocketmq-client-go/v2", version, source: Some("rocketmq") }
+}
 
 /// Kafka's C client, for Python.
 const LIBRDKAFKA: &str = "confluent-kafka==2.16.1";
@@ -145,14 +150,18 @@ pub(crate) fn old_zookeepers(root: &Path) -> anyhow::Result<String> {
     Ok(OLD_ZOOKEEPERS.iter().map(|jar| class_path(root, jar)).collect::<anyhow::Result<Vec<_>>>()?.join(":"))
 }
 
+/// Runs `go vet` on our producer with RocketMQ's Go client.
+pub(crate) fn vet_rocketmq_producer(root: &Path) -> anyhow::Result<()> {
+    let (program, folder, mut vet) = (&ROCKETMQ_GO[0], folder(root), Command::new("go"));
+    go(root, program)?;
+    vet.arg("vet").current_dir(folder.join(program.name)).env("CGO_ENABLED", "0");
+    must_succeed(vet.env("GOMODCACHE", folder.join("modules")).env("GOCACHE", folder.join("cache")))
+}
+
 /// The class paths of RocketMQ's proxy, old broker and further clients, by their variables. Its Go clients join [`go_clients`].
 pub(crate) fn rocketmq(root: &Path) -> anyhow::Result<Vec<(&'static str, String)>> {
-    for (name, version) in ROCKETMQ_GO {
-        let module = "github.com/apache/rocketmq-client-go/v2";
-        go(root, &GoProgram { name, module, version, source: Some("rocketmq") })?;
-        let (folder, mut vet) = (folder(root), Command::new("go"));
-        vet.arg("vet").current_dir(folder.join(name)).env("CGO_ENABLED", "0");
-        must_succeed(vet.env("GOMODCACHE", folder.join("modules")).env("GOCACHE", folder.join("cache")))?;
+    for program in &ROCKETMQ_GO {
+        go(root, program)?;
     }
     ROCKETMQ.iter().map(|(variable, jar)| Ok((*variable, class_path(root, jar)?))).collect()
 }
@@ -229,26 +238,22 @@ pub(crate) fn kubernetes(root: &Path) -> anyhow::Result<PathBuf> {
     Ok(folder.join("bin"))
 }
 
-/// The folder with Node's client of etcd, and our script, which is linted. Node.js and npm are those on the `PATH`.
+/// The folder with Node's client of etcd, our script and its linter. Node.js and npm are those on the `PATH`.
 pub(crate) fn node_etcd(root: &Path) -> anyhow::Result<PathBuf> {
     let folder = folder(root).join("node-etcd");
     std::fs::create_dir_all(&folder).with_context(|| format!("{} cannot be made", folder.display()))?;
-    let in_folder = |program: PathBuf, arguments: &[&str]| {
-        must_succeed(Command::new(program).args(arguments).current_dir(&folder))
-            .context("this case needs Node.js 18.18 or newer, and npm")
-    };
     let mark = Mark { file: folder.join("installed"), content: NODE_PACKAGES.join(" ") };
     if !mark.stands() {
         say(&format!("  installing {} with npm", mark.content));
         std::fs::write(folder.join("package.json"), "{}")?;
         let install = ["install", "--save-exact", "--ignore-scripts", "--no-audit", "--no-fund"];
-        in_folder("npm".into(), &[&install[..], &NODE_PACKAGES].concat())?;
+        must_succeed(Command::new("npm").args(install).args(NODE_PACKAGES).current_dir(&folder))
+            .context("Node.js 18.18 or newer and npm are needed")?;
         mark.set()?;
     }
     for file in ["many_calls.mjs", "eslint.config.mjs"] {
         std::fs::copy(root.join("crates/trials/scripts/node").join(file), folder.join(file))?;
     }
-    in_folder(folder.join("node_modules/.bin/eslint"), &["--max-warnings", "0", "many_calls.mjs"])?;
     Ok(folder)
 }
 

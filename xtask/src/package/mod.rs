@@ -12,7 +12,7 @@ use clap::Subcommand;
 
 use crate::long::must_succeed;
 use crate::screen::say;
-use crate::test::install::packages_named;
+use crate::test::install::need;
 
 /// The ways to install the program.
 #[derive(Subcommand)]
@@ -51,11 +51,6 @@ fn folder(root: &Path) -> anyhow::Result<PathBuf> {
     let folder = root.join("target/package");
     fs::create_dir_all(&folder).with_context(|| format!("cannot make {}", folder.display()))?;
     Ok(folder)
-}
-
-/// Installs those of these Debian packages that are missing.
-fn need(packages: &[&str]) -> anyhow::Result<()> {
-    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(packages_named(packages))
 }
 
 /// The target of the static program: that of musl, if Rust has its standard library. Only rustup offers it.
@@ -110,8 +105,7 @@ fn install(root: &Path, target: Option<&Path>) -> anyhow::Result<()> {
 
 /// Debian's own tools make the package, in a folder with everything that belongs into it.
 fn deb(root: &Path) -> anyhow::Result<()> {
-    need(&["build-essential", "debhelper", "help2man", "shellcheck"])?;
-    must_succeed(Command::new("shellcheck").arg("packaging/debian/conclave.postinst").current_dir(root))?;
+    need(&["build-essential", "debhelper", "help2man"])?;
     let program = build_static(root)?;
     let folder = folder(root)?;
     let source = folder.join("source");

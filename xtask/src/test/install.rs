@@ -52,8 +52,14 @@ const PACKAGES: [Package; 17] = [
     },
 ];
 
+/// What only `cargo xtask lint` needs.
+const LINTERS: [Package; 2] = [
+    Package { name: "shellcheck", reason: "the lints of shell scripts", files: &["bin/shellcheck"] },
+    Package { name: "npm", reason: "ESLint", files: &["bin/npm"] },
+];
+
 /// What only `cargo xtask package` needs.
-const PACKAGING: [Package; 6] = [
+const PACKAGING: [Package; 5] = [
     Package {
         name: "systemd",
         reason: "the user of the package, and the check of its unit",
@@ -61,7 +67,6 @@ const PACKAGING: [Package; 6] = [
     },
     Package { name: "build-essential", reason: "dpkg-buildpackage", files: &["share/build-essential/list"] },
     Package { name: "debhelper", reason: "the Debian package", files: &["bin/dh"] },
-    Package { name: "shellcheck", reason: "the lints of the package's script", files: &["bin/shellcheck"] },
     Package { name: "help2man", reason: "the manual page", files: &["bin/help2man"] },
     Package { name: "musl-tools", reason: "the C code of the static program", files: &["bin/musl-gcc"] },
 ];
@@ -110,9 +115,14 @@ pub(super) async fn packages() -> anyhow::Result<()> {
 /// # Panics
 /// One of the names is not in the lists above.
 pub(crate) async fn packages_named(names: &[&str]) -> anyhow::Result<()> {
-    let known = || PACKAGES.iter().chain(&PACKAGING);
+    let known = || PACKAGES.iter().chain(&LINTERS).chain(&PACKAGING);
     let named = |name: &&str| known().find(|package| package.name == *name).expect("the lists have what is asked for");
     install(names.iter().map(named).collect()).await
+}
+
+/// The same outside a runtime.
+pub(crate) fn need(names: &[&str]) -> anyhow::Result<()> {
+    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(packages_named(names))
 }
 
 async fn install(wanted: Vec<&Package>) -> anyhow::Result<()> {

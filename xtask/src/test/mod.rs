@@ -114,6 +114,9 @@ impl Run<'_> {
             }
         };
         self.step(step).await?;
+        if self.selection == Selection::Slow {
+            self.step(step::cargo(&["xtask", "lint"]).titled("lints of other languages")).await?;
+        }
         let simulator = self.root.join("target/debug/conclave-sim");
         self.step(step::command(&simulator, &["--seeds", seeds, "--simulate", SECONDS]).titled("simulation")).await
     }
