@@ -92,7 +92,11 @@ pub(crate) fn verdict(surveys: &[&Survey], released: u64) -> Result<Extent, Open
     let begin = surveys.iter().take_while(|survey| survey.generation < oldest).count();
     let live = &surveys[begin..];
     let outlines = readable(live)?;
-    let end = find_end(live, &outlines, oldest)?;
+    let end = find_end(live, &outlines, oldest).map_err(|error| match error {
+        // A damaged or lost end hides the releases in it, so segments that were given back seem to be missing.
+        OpenError::MissingSegment { .. } => damage_at_end(live, &outlines).unwrap_or(error),
+        error => error,
+    })?;
     judge(&live[end].file, outlines[end], &outlines[end + 1..])?;
     Ok(Extent { begin, end: begin + end })
 }
@@ -134,6 +138,14 @@ fn find_end(live: &[&Survey], outlines: &[&Outline], oldest: u64) -> Result<usiz
         due += 1;
     }
     Err(OpenError::MissingSegment { file: segment_name(due) })
+}
+
+/// What is wrong with the end of the log, if anything is: the first segment without a seal is damaged, or there is none.
+fn damage_at_end(live: &[&Survey], outlines: &[&Outline]) -> Option<OpenError> {
+    let Some(end) = outlines.iter().position(|outline| outline.stop != Stop::Sealed) else {
+        return Some(OpenError::MissingSegment { file: segment_name(outlines.last()?.header.generation + 1) });
+    };
+    judge(&live[end].file, outlines[end], &outlines[end + 1..]).err()
 }
 
 /// An error if the record due at the end was acknowledged, as far as anything behind it tells.
