@@ -67,7 +67,7 @@ impl Clients {
         let _silent = self.crowd.stop()?;
         let told = self.watched.stop().await?;
         say(&format!("no session ended, all ephemeral nodes are there, a node's watch told of {told} changes"))?;
-        // Not judged: the Rust clients send requests to a member that is still reading its log, and wait for it.
+        // Not judged: the Rust clients wait for a member of the old version that is still reading its log.
         let (waited, protocol) = self.load.longest();
         say(&format!("the longest write of a Rust client took {:.1} s ({protocol:?})", waited.as_secs_f64()))?;
         let promised = self.load.stop().await?;
