@@ -77,9 +77,10 @@ async fn newest(sources: &[sources::Source]) -> anyhow::Result<(&sources::Source
     waiting.with_context(|| format!("no member of the new version reachable:\n{}", problems.join("\n")))
 }
 
-/// A member of the version before sees nothing to finish, although others run a newer one.
+/// Where versions differ, only a member of the older one sees nothing to wait for.
 fn is_of_older_member(report: &UpgradeReport) -> bool {
-    report.finished && report.members.iter().any(|member| member.newest_peer_protocol > Some(report.peer_protocol))
+    let versions = || report.members.iter().filter_map(|member| member.newest_peer_protocol);
+    report.waits.is_none() && versions().min() != versions().max()
 }
 
 fn text(report: &UpgradeReport, style: Style) -> String {
@@ -126,7 +127,9 @@ mod tests {
     #[test]
     fn an_older_member_is_not_believed_that_the_upgrade_is_finished() {
         let finished = |newest| UpgradeReport { finished: true, ..report([Some(("0.1.0", 3)), newest]) };
-        assert!(is_of_older_member(&finished(Some(("0.2.0", 4)))));
+        let mixed = finished(Some(("0.2.0", 4)));
+        assert!(is_of_older_member(&mixed) && is_of_older_member(&UpgradeReport { finished: false, ..mixed.clone() }));
+        assert!(!is_of_older_member(&UpgradeReport { finished: false, waits: Some("m1 is old".to_owned()), ..mixed }));
         assert!(!is_of_older_member(&finished(Some(("0.1.0", 3)))) && !is_of_older_member(&finished(None)));
     }
 
