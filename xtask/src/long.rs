@@ -79,13 +79,16 @@ pub(crate) fn kubernetes(root: &Path) -> anyhow::Result<ExitCode> {
     run(root, built(root, "kubernetes")?.env("CONCLAVE_KUBERNETES", pinned::kubernetes(root)?))
 }
 
-/// The oldest version whose members are replaced without downtime.
-const OLD_VERSION: &str = "82c7595";
+/// The versions whose members are replaced without downtime.
+const OLD_VERSIONS: [&str; 2] = ["82c7595", "00e08fa"];
 
-/// `cargo xtask upgrade`: members of [`OLD_VERSION`] are replaced by those of this tree.
+/// `cargo xtask upgrade`: members of each of [`OLD_VERSIONS`] are replaced by those of this tree.
 pub(crate) fn upgrade(root: &Path) -> anyhow::Result<ExitCode> {
-    let old = built_at(root, OLD_VERSION, "dev")?.join("debug/conclave");
-    run(root, built(root, "upgrade")?.env("CONCLAVE_OLD_BINARY", old))
+    for version in OLD_VERSIONS {
+        let old = built_at(root, version, "dev")?.join("debug/conclave");
+        must_succeed(built(root, "upgrade")?.env("CONCLAVE_OLD_BINARY", old).current_dir(root))?;
+    }
+    Ok(ExitCode::SUCCESS)
 }
 
 /// `cargo xtask compare`: members beside the real servers, or beside members of another commit.

@@ -98,7 +98,7 @@ enum Command {
     /// Build what users install, below `target/package`
     #[command(subcommand)]
     Package(package::Package),
-    /// Replace the members of a running ensemble one by one: from the oldest supported version to this tree, and back
+    /// Replace the members of a running ensemble one by one: from each supported version to this tree, and back
     Upgrade,
     /// Test a real kube-apiserver with its controllers (conda-forge, 250 MB) on three members while leaders are killed
     Kubernetes,

@@ -103,7 +103,9 @@ impl Rolling {
         let (config, log) = (&self.ensemble.member(name).config, self.ensemble.data().join("refused.log"));
         let refused = serve_by(&self.old, config, &log)?;
         wait_until(&format!("{name} was refused"), || {
-            Ok(std::fs::read_to_string(&log)?.contains("Upgrade that member"))
+            // A version that knows of levels finds the new one in its own log.
+            let told = std::fs::read_to_string(&log)?;
+            Ok(told.contains("Upgrade that member") || told.contains("Start a newer version"))
         })?;
         drop(refused);
         say(&format!("the upgrade is finished, and {name} was refused with the old version"))?;
