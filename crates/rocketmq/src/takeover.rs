@@ -12,6 +12,9 @@
 //! So only one group of controllers elects at any time. The previous ones may elect and change the replicas in sync as long as they
 //! have a broker: the choice rests on the brokers' own logs. Each master has all acknowledged messages of earlier epochs, so the newest
 //! log has them all. The new epochs are [`EPOCH_GAP`] above the known ones, so brokers ignore late orders of the previous controllers.
+//!
+//! One loss is outside this reach. A master of 5.5.0 drops a slave that disconnects without waiting for its controller. If the previous
+//! controllers depose it after it has left them, it acknowledges alone. So the manual moves a running master last.
 
 use std::cmp::Reverse;
 

@@ -10,7 +10,7 @@ use crate::command::{Adopt, Candidate, Import, Report};
 use crate::tables::{self, Replica, ReplicaSet, life, life_at};
 use crate::takeover::{Position, Takeover};
 
-/// From now on the set waits for its replicas. A running master stays one, but cannot drop a slave from the replicas in sync.
+/// From now on the set waits for its replicas. A running master stays one, but gets no change of its replicas in sync.
 pub(super) fn begin(set: &mut ReplicaSet, is_complete: bool, cause: &str) {
     if set.takeover.is_none() {
         let (master, in_sync) = (set.master.take(), std::mem::take(&mut set.in_sync));

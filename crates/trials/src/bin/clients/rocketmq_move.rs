@@ -102,8 +102,12 @@ impl Cluster {
     }
 }
 
+fn all_replicas(set: &Value) -> impl Iterator<Item = &Value> {
+    ["inSyncReplicas", "notInSyncReplicas"].iter().filter_map(|list| set[list].as_array()).flatten()
+}
+
 fn ids(set: &Value) -> Vec<(String, String)> {
-    let all = ["inSyncReplicas", "notInSyncReplicas"].iter().filter_map(|list| set[list].as_array()).flatten();
+    let all = all_replicas(set);
     let mut ids: Vec<_> =
         all.map(|replica| (replica["brokerId"].to_string(), replica["brokerAddress"].to_string())).collect();
     ids.sort();
@@ -150,22 +154,20 @@ pub(crate) fn without_import_and_ids() -> anyhow::Result<()> {
     cluster.has_moved()
 }
 
-/// No broker restarts. Each reads its new `controllerAddr` within two minutes.
+/// No broker restarts. Each reads its new `controllerAddr` within two minutes. The master goes once the real controller cannot elect
+/// its slave any more.
 pub(crate) fn while_brokers_run() -> anyhow::Result<()> {
     let cluster = Cluster::start(true)?;
-    for broker in [&cluster.slave, &cluster.master] {
-        let arguments = [
-            "updateBrokerConfig",
-            "-n",
-            &cluster.servers,
-            "-b",
-            broker,
-            "-k",
-            "controllerAddr",
-            "-v",
-            &cluster.servers,
-        ];
-        mqadmin(cluster.folder.path(), &arguments)?;
-    }
+    let servers = cluster.servers.as_str();
+    let update = |broker: &str| {
+        let arguments = ["updateBrokerConfig", "-n", servers, "-b", broker, "-k", "controllerAddr", "-v", servers];
+        mqadmin(cluster.folder.path(), &arguments)
+    };
+    update(&cluster.slave)?;
+    let has_left = |replica: &Value| replica["brokerAddress"] == cluster.slave && replica["alive"] == false;
+    wait_for(&cluster.previous, "a slave that is not alive", |set| all_replicas(set).any(has_left))?;
+    update(&cluster.master)?;
+    let after = wait_for_both(&cluster.member)?;
+    ensure!(after["masterAddress"] == cluster.master, "{} has lost its office: {after}", cluster.master);
     cluster.has_moved()
 }
