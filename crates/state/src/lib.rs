@@ -64,6 +64,7 @@ mod row;
 mod state;
 mod table;
 mod transaction;
+mod work;
 
 #[cfg(test)]
 mod tests;
@@ -88,3 +89,4 @@ pub use state::State;
 pub use table::{History, TableId, TableSpec};
 pub use transaction::{Savepoint, Transaction};
 pub use tree::{Range, Tree};
+pub use work::{OverBudget, Work};

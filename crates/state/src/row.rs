@@ -49,6 +49,10 @@ impl Value for Row {
     fn touch(&self) -> usize {
         self.0.touch()
     }
+
+    fn bytes_read(&self) -> usize {
+        self.encoded().len()
+    }
 }
 
 impl Row {

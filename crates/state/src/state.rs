@@ -19,7 +19,8 @@ use crate::lease::{Lease, LeaseId, LeaseIter, LeaseRows, Leases};
 use crate::row::Row;
 use crate::table::{Catalog, History, Table, TableId, TableSpec};
 use crate::transaction::Transaction;
-use crate::tree::Range;
+use crate::tree::{Range, Value};
+use crate::work;
 
 /// The revision of a state in which nothing happened yet.
 pub(crate) const FIRST_REVISION: u64 = 1;
@@ -149,26 +150,32 @@ impl State {
 
     /// One row as it is now.
     pub fn get(&self, table: TableId, key: &[u8]) -> Option<&Row> {
-        self.table(table).rows.get(key)
+        let row = self.table(table).rows.get(key);
+        work::read(row.map_or(0, Row::bytes_read));
+        row
     }
 
     /// The row that has so many others before it, in order of their keys, without visiting these.
     pub fn nth(&self, table: TableId, before: usize) -> Option<(Vec<u8>, &Row)> {
+        work::read(0);
         self.table(table).rows.nth(before)
     }
 
     /// Rows between two bounds, in order, from either end.
     pub fn range(&self, table: TableId, from: Bound<&[u8]>, to: Bound<&[u8]>) -> Range<'_, Row> {
+        work::read(0);
         self.table(table).rows.range(from, to)
     }
 
     /// Rows whose keys begin with `prefix`, in order, from either end.
     pub fn prefix(&self, table: TableId, prefix: &[u8]) -> Range<'_, Row> {
+        work::read(0);
         self.table(table).rows.prefix(prefix)
     }
 
     /// How many rows lie between two bounds, without visiting them.
     pub fn count(&self, table: TableId, from: Bound<&[u8]>, to: Bound<&[u8]>) -> usize {
+        work::read(0);
         self.table(table).rows.count(from, to)
     }
 
@@ -188,7 +195,9 @@ impl State {
     /// If the table keeps no history and the revision is not the present one.
     pub fn get_at(&self, table: TableId, key: &[u8], revision: u64) -> Result<Option<&Row>, HistoryError> {
         let table = self.readable_at(table, revision)?;
-        Ok(history::row_at(table, key, revision))
+        let row = history::row_at(table, key, revision);
+        work::read(row.map_or(0, Row::bytes_read));
+        Ok(row)
     }
 
     /// Rows between two bounds as they were at `revision`, in order.

@@ -23,6 +23,7 @@ use crate::key::Key;
 use crate::lease::LeaseId;
 use crate::state::State;
 use crate::table::TableId;
+use crate::work::{self, Work};
 
 /// One change in the making, of any number of rows.
 #[must_use = "a transaction that wrote must be finished"]
@@ -39,6 +40,10 @@ pub struct Transaction<'a> {
     postponed: bool,
     /// There is a delta even if it changes nothing.
     is_marked: bool,
+    /// The work of this thread when the transaction began.
+    began: Work,
+    /// The cost and the written bytes at which one step should end.
+    budget: (u64, u64),
 }
 
 /// A transaction as it was at one point, to go back to. Holding one makes later writes copy what they touch.
@@ -63,7 +68,25 @@ impl<'a> Transaction<'a> {
             looks_away: false,
             postponed: false,
             is_marked: false,
+            began: Work::so_far(),
+            budget: (u64::MAX, u64::MAX),
         }
+    }
+
+    /// What was read and written since the transaction began.
+    pub fn work(&self) -> Work {
+        Work::since(self.began)
+    }
+
+    /// Sets the budget of one step: its [cost](Work::cost), and the bytes that it puts. There is none by default.
+    pub fn set_budget(&mut self, cost: u64, bytes_written: u64) {
+        self.budget = (cost, bytes_written);
+    }
+
+    /// Whether the budget is used up. Work that can go on in a later step stops here.
+    pub fn is_spent(&self) -> bool {
+        let work = self.work();
+        work.cost() >= self.budget.0 || work.bytes_written >= self.budget.1
     }
 
     /// Lets deletions of more than so many rows be postponed, once nobody looks at the rows any more: see
@@ -87,6 +110,7 @@ impl<'a> Transaction<'a> {
     fn postpones(&mut self, rows: usize) -> bool {
         let postpones = self.looks_away && rows > self.deleted_at_once;
         self.postponed |= postpones;
+        work::write(if postpones { 1 } else { rows.max(1) }, 0);
         postpones
     }
 
@@ -131,6 +155,7 @@ impl<'a> Transaction<'a> {
             lease == LeaseId::NONE || self.state.lease(lease).is_some(),
             "a row is attached to lease {lease}, which does not exist"
         );
+        work::write(1, bytes);
         self.open_for(table);
         self.draft.put(table, key, value, lease);
         self.state.edit_put(&mut self.pending, table, key, value, lease);
@@ -144,6 +169,7 @@ impl<'a> Transaction<'a> {
         if self.state.get(table, key).is_none() {
             return false;
         }
+        work::write(1, key.len());
         self.open_for(table);
         self.draft.delete(table, key);
         self.state.edit_delete(&mut self.pending, table, key);
@@ -176,6 +202,7 @@ impl<'a> Transaction<'a> {
     /// If the lease is [`LeaseId::NONE`].
     pub fn grant(&mut self, lease: LeaseId, ttl_milliseconds: u64, owner: u8) {
         assert_ne!(lease, LeaseId::NONE, "lease 0 means none");
+        work::write(1, 0);
         self.open();
         self.draft.grant(lease, ttl_milliseconds, owner);
         self.state.edit_grant(lease, ttl_milliseconds, owner);

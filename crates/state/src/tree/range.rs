@@ -37,7 +37,7 @@ impl<'a, V: Value> Range<'a, V> {
             self.ends = None;
         }
         let front = &self.ends.as_ref()?.front;
-        Some((front.key(), front.leaf()?))
+        Some((front.key(), counted(front.leaf()?)))
     }
 
     /// The next entry from the back.
@@ -46,7 +46,7 @@ impl<'a, V: Value> Range<'a, V> {
             self.ends = None;
         }
         let back = &self.ends.as_ref()?.back;
-        Some((back.key(), back.leaf()?))
+        Some((back.key(), counted(back.leaf()?)))
     }
 
     /// Moves the front forward so that the next entry is the first one left whose key is `key` or greater. Never moves
@@ -56,6 +56,11 @@ impl<'a, V: Value> Range<'a, V> {
             self.ends = None;
         }
     }
+}
+
+fn counted<V: Value>(value: &V) -> &V {
+    crate::work::read(value.bytes_read());
+    value
 }
 
 impl<'a, V: Value> Ends<'a, V> {

@@ -17,6 +17,11 @@ pub trait Value: Clone {
     fn touch(&self) -> usize {
         0
     }
+
+    /// The bytes that count as [work](crate::Work) when it is read.
+    fn bytes_read(&self) -> usize {
+        0
+    }
 }
 
 impl<T: ?Sized> Value for Arc<T> {
