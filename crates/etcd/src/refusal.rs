@@ -215,7 +215,7 @@ pub(crate) fn refusal_of(failure: &Failure) -> Refusal {
             Reason::OverQuota { .. } | Reason::NoSpace { .. } => NoSpace,
             Reason::Diverged | Reason::Behind => Unhealthy,
             Reason::Stopping => Stopped,
-            Reason::UnknownProtocol(_) => Unreadable,
+            Reason::UnknownProtocol(_) | Reason::Panicked => Unreadable,
         },
         Failure::Unknown(reason) => match reason {
             Reason::LeaderLost | Reason::NoLeader | Reason::StreamBroken => TimedOutLeaderFailed,

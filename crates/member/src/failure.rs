@@ -82,6 +82,8 @@ pub enum Reason {
     Behind,
     /// The request names a protocol that the leader does not have (an older version, perhaps).
     UnknownProtocol(u8),
+    /// The protocol's code panicked while it decided the request. The decision was rolled back.
+    Panicked,
 }
 
 impl fmt::Display for Reason {
@@ -114,6 +116,7 @@ impl fmt::Display for Reason {
             Reason::Behind => {
                 write!(formatter, "this member is far behind and receives a snapshot: use another member")
             }
+            Reason::Panicked => write!(formatter, "internal error: the request was rolled back, see the leader's log"),
             Reason::Stopping => write!(formatter, "shutting down"),
             Reason::UnknownProtocol(id) => {
                 write!(formatter, "the cluster does not support protocol {id} yet: start all members, with one version")

@@ -47,7 +47,7 @@ pub use member::{
 pub use message::{Decline, Outcome, PeerMessage, Question, Remaining, Room, StreamId};
 pub use numbering::id_of;
 pub use options::{Limits, MemberAddress, MemberOptions, Timing};
-pub use protocol::{Context, Protocol, ProtocolId};
+pub use protocol::{Context, Protocol, ProtocolId, Step};
 pub use raft::{Lane, NodeId};
 pub use record::{Logged, Promise, decode_logged, decode_record, encode_missing, encode_records};
 pub use roster::{MemberEntry, Members};

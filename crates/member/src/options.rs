@@ -100,6 +100,10 @@ pub struct Limits {
     pub queue_items: usize,
     /// Bytes of those requests; more are refused (`Reason::Overloaded`).
     pub queue_bytes: usize,
+    /// Bytes that requests, answers and watches of all clients may hold. At the limit, the member stops reading or refuses.
+    pub client_memory_bytes: usize,
+    /// The [cost](state::Work::cost) of one step of a decision. A decision that costs four times as much runs in the background.
+    pub step_rows: usize,
     /// Bytes of entries the leader prepared that are not committed yet; at the bound requests wait in the queue.
     pub uncommitted_bytes: usize,
     /// Entries in flight from which on requests wait for a commit and then share an entry, unless they fill a quarter of one.
@@ -171,6 +175,8 @@ impl Default for Limits {
             request_timeout: Duration::from_secs(7),
             queue_items: 64 * 1024,
             queue_bytes: 128 * 1024 * 1024,
+            client_memory_bytes: 192 * 1024 * 1024,
+            step_rows: 8192,
             uncommitted_bytes: 64 * 1024 * 1024,
             entries_in_flight: 2,
             entry_bytes: 1024 * 1024,

@@ -20,7 +20,19 @@ pub struct Context {
     pub term: u64,
 }
 
-/// A protocol's decisions. The leader's core thread is the only caller, one request at a time.
+/// How far [`Protocol::step`] came with a request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Step {
+    /// The request is decided, and this is the encoded reply.
+    Done(Bytes),
+    /// The writes of this step go into the log. The leader calls again with this cursor, which is not empty.
+    More(Bytes),
+}
+
+/// A protocol's decisions. The leader calls for one request at a time.
+///
+/// A call that costs far more than its budget is interrupted, and made again on another thread. A call that panics fails its request.
+/// Both drop what the call wrote, so implementations keep no state outside the tables.
 ///
 /// Implementations do no input or output, read no clock and no random source of their own, and answer the
 /// same way on every member and in every version of the program that can lead the same ensemble.
@@ -36,6 +48,24 @@ pub trait Protocol: Send + Sync {
     /// A refusal writes nothing. `request` may be garbage only if the protocol's own front end sent garbage;
     /// even then the answer is an encoded refusal, never a panic.
     fn prepare(&self, context: &Context, transaction: &mut Transaction<'_>, request: &[u8]) -> Bytes;
+
+    /// Decides a request that need not be atomic, up to [`Transaction::is_spent`]. The leader calls this and not `prepare`; the first
+    /// cursor is empty. Other requests are decided between the steps, but no later one of the same stream.
+    ///
+    /// The cursor lives in the leader's memory. If the leader changes, the steps so far stay and the outcome is unknown.
+    fn step(&self, context: &Context, transaction: &mut Transaction<'_>, request: &[u8], _cursor: &[u8]) -> Step {
+        Step::Done(self.prepare(context, transaction, request))
+    }
+
+    /// Whether a request is a small sign of life, such as a heartbeat. It waits behind no data, except that of its own stream.
+    fn is_urgent(&self, _request: &[u8]) -> bool {
+        false
+    }
+
+    /// Whether it writes the tables of other protocols. Its decisions bound their own work, and never run beside another one.
+    fn writes_other_tables(&self) -> bool {
+        false
+    }
 
     /// Whether a request must be let through though the quota is used up, because clients need it to make room again: to
     /// open a session, for instance. What it adds must be small and end by itself. Asked only about requests that were

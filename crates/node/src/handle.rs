@@ -17,6 +17,7 @@ use state::{LeaseId, State, TableId};
 use tokio::sync::{oneshot, watch};
 
 use crate::hub::{Hub, Mailbox};
+use crate::memory::{Memory, Share};
 use crate::shell::diary::Shelf;
 use crate::shell::inbox::{Inbox, Posted};
 use crate::timings::Timings;
@@ -86,6 +87,9 @@ pub(crate) struct Shared {
     /// See [`Handle::has_caught_up`].
     pub(crate) caught_up: AtomicBool,
     pub(crate) started: Instant,
+    /// Until when this member may act as leader, in nanoseconds since `started`.
+    pub(crate) confirmed_until: AtomicU64,
+    pub(crate) memory: Arc<Memory>,
     diary: Shelf,
     next_tag: AtomicU64,
     next_stream: AtomicU64,
@@ -104,6 +108,8 @@ impl Shared {
             traffic: Traffic::default(),
             caught_up: AtomicBool::new(false),
             started: Instant::now(),
+            confirmed_until: AtomicU64::new(0),
+            memory: Memory::new(limits.client_memory_bytes),
             diary,
             next_tag: AtomicU64::new(1),
             // Leaders remember streams that ended badly for a while, beyond the restart of a member.
@@ -123,6 +129,7 @@ impl Shared {
 #[derive(Clone)]
 pub struct Handle {
     pub(crate) shared: Arc<Shared>,
+    share: Share,
 }
 
 impl Handle {
@@ -139,7 +146,33 @@ impl Handle {
     }
 
     pub(crate) fn new(shared: Arc<Shared>) -> Handle {
-        Handle { shared }
+        let share = shared.memory.share(ProtocolId(0));
+        Handle { shared, share }
+    }
+
+    /// The handle of a new connection. It has its own share of the memory, and its requests take turns with those of the others.
+    #[must_use]
+    pub fn connection(&self, protocol: ProtocolId) -> Handle {
+        Handle { shared: Arc::clone(&self.shared), share: self.shared.memory.share(protocol) }
+    }
+
+    /// This connection's share of `limits.client_memory_bytes`.
+    #[must_use]
+    pub fn share(&self) -> &Share {
+        &self.share
+    }
+
+    /// The budget of memory for all connections.
+    #[must_use]
+    pub fn memory(&self) -> &Arc<Memory> {
+        &self.shared.memory
+    }
+
+    /// Whether this member leads, and a majority has confirmed that within `timing.election_max`. It goes by the caller's clock, so
+    /// it becomes false while the core thread stands still.
+    #[must_use]
+    pub fn is_confirmed_leader(&self) -> bool {
+        self.shared.started.elapsed().as_nanos() < self.shared.confirmed_until.load(Ordering::Acquire).into()
     }
 
     /// The newest committed state this member has applied. Not a linearizable read: see [`Handle::barrier`]. After a start it is
@@ -164,7 +197,7 @@ impl Handle {
             return Pending::failed(Failure::NotApplied(Reason::TooLarge { bytes, limit }));
         }
         let weight = request.len();
-        let event = |tag| Event::Submit { tag, protocol, stream, request };
+        let event = |tag| Event::Submit { tag, protocol, client: self.share.number(), stream, request };
         let pending = self.post(weight, event, |answer, view| match answer {
             Answer::Decided(bytes) => Reply { bytes, view },
             other => unreachable!("a submission is answered with a decision, not {other:?}"),

@@ -7,6 +7,7 @@ mod applied;
 mod handle;
 mod hub;
 mod inspect;
+mod memory;
 mod numbering;
 mod options;
 mod port;
@@ -26,9 +27,10 @@ pub use member::{
     MemberAddress, MemberEffects, MemberEntry, MemberOptions, MemberRole, MemberStatus, Members, MembershipChange,
     NodeId, Now, Outcome, PeerFacts, PeerMessage, Peers, Promise, Protocol, ProtocolId, Published, Question, Reason,
     Refused, Remaining, RequestTag, RoleChange, Room, Rot, ScrubStatus, SharedHistogram, ShortageStatus, SnapshotOrder,
-    Status, StreamId, Timing, TransferStatus, TransferStep, decode_frame, decode_logged, decode_record, encode_frame,
-    encode_missing, encode_records, id_of,
+    Status, Step, StreamId, Timing, TransferStatus, TransferStep, decode_frame, decode_logged, decode_record,
+    encode_frame, encode_missing, encode_records, id_of,
 };
+pub use memory::{Charge, Memory, MemoryUse, Share};
 pub use numbering::NumberError;
 pub use options::{Encryption, Options};
 pub use port::BoundPort;

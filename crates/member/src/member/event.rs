@@ -75,6 +75,8 @@ pub enum Event {
         tag: RequestTag,
         /// Whose request.
         protocol: ProtocolId,
+        /// The connection that it came on. Connections take turns.
+        client: u64,
         /// What it must stay in order with.
         stream: StreamId,
         /// As the protocol encoded it.

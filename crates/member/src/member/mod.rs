@@ -254,6 +254,12 @@ impl Member {
         }
     }
 
+    /// Until when this member may act as leader towards other processes, in nanoseconds. 0 if it does not lead.
+    #[must_use]
+    pub fn confirmed_until(&self) -> u64 {
+        if self.standing.role == Role::Leader { u64::MAX } else { 0 }
+    }
+
     /// The consensus core, to look at.
     #[must_use]
     pub fn raft(&self) -> &Raft<Batch> {
@@ -292,7 +298,7 @@ impl Member {
                 self.raft.step(Input::Written(ticket));
             }
             Event::Synced { newest, worst } => self.story.synced(newest, worst),
-            Event::Submit { tag, protocol, stream, request } => {
+            Event::Submit { tag, protocol, stream, request, .. } => {
                 self.post(now, tag, stream, Question::Decide { protocol, stream, request });
             }
             Event::Barrier { tag } => {

@@ -80,7 +80,13 @@ impl Lone {
         let request = [first.to_le_bytes(), count.to_le_bytes(), ttl_milliseconds.to_le_bytes()].concat();
         self.asked += 1;
         let tag = RequestTag(self.asked);
-        self.step(Event::Submit { tag, protocol: PROTOCOL, stream: StreamId::NONE, request: request.into() });
+        self.step(Event::Submit {
+            tag,
+            protocol: PROTOCOL,
+            client: 0,
+            stream: StreamId::NONE,
+            request: request.into(),
+        });
         assert_eq!(self.answered, self.asked, "a lone member decides at once");
     }
 

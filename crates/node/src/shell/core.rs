@@ -111,6 +111,7 @@ impl Core {
                 self.member.step(now, Event::Tick);
             }
             let effects = self.member.drain(now);
+            self.shared.confirmed_until.store(self.member.confirmed_until(), Ordering::Release);
             going_on &= self.carry_out(effects, &mut waiting);
             self.shared.timings.turns.note(began.elapsed());
         }

@@ -197,6 +197,7 @@ impl Ensemble {
                         Event::Submit {
                             tag: RequestTag(request),
                             protocol: PROTOCOL,
+                            client: 0,
                             stream: StreamId::NONE,
                             request: bytes.into(),
                         },

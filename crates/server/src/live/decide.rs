@@ -50,6 +50,10 @@ impl Protocol for LiveImport {
         &TABLES
     }
 
+    fn writes_other_tables(&self) -> bool {
+        true
+    }
+
     fn prepare(&self, _context: &Context, transaction: &mut Transaction<'_>, request: &[u8]) -> Bytes {
         let before = transaction.savepoint();
         let decided =

@@ -375,12 +375,13 @@ impl World {
         self.post(id, Waiter::Request { client, request }, |tag| Event::Submit {
             tag,
             protocol,
+            client: 0,
             stream,
             request: bytes,
         });
         if twice {
             let waiter = Waiter::Request { client, request };
-            self.post(id, waiter, |tag| Event::Submit { tag, protocol, stream, request: copy });
+            self.post(id, waiter, |tag| Event::Submit { tag, protocol, client: 0, stream, request: copy });
         }
     }
 

@@ -24,7 +24,8 @@ fn filled() -> Ensemble {
 
 /// Posts a request without letting anything happen.
 fn post(ensemble: &mut Ensemble, through: NodeId, tag: u64, ask: &Ask<'_>) {
-    let event = Event::Submit { tag: RequestTag(tag), protocol: SHELF, stream: STREAM, request: ask.encode() };
+    let event =
+        Event::Submit { tag: RequestTag(tag), protocol: SHELF, client: 0, stream: STREAM, request: ask.encode() };
     let now = ensemble.now;
     ensemble.seats.get_mut(&through).expect("it is a member").member.step(now, event);
 }

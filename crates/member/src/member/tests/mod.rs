@@ -456,7 +456,7 @@ impl Ensemble {
     fn ask(&mut self, through: NodeId, ask: &Ask<'_>) -> Option<Result<Answer, Failure>> {
         self.asked += 1;
         let tag = RequestTag(self.asked);
-        self.step(through, Event::Submit { tag, protocol: SHELF, stream: STREAM, request: ask.encode() });
+        self.step(through, Event::Submit { tag, protocol: SHELF, client: 0, stream: STREAM, request: ask.encode() });
         self.answers.remove(&self.asked)
     }
 

@@ -37,7 +37,10 @@ pub(super) fn introduce(ensemble: &mut Ensemble, old: Option<NodeId>) {
 fn ask_annex(ensemble: &mut Ensemble, through: NodeId, key: &'static [u8]) -> u64 {
     ensemble.asked += 1;
     let tag = RequestTag(ensemble.asked);
-    ensemble.step(through, Event::Submit { tag, protocol: ANNEX, stream: STREAM, request: Bytes::from_static(key) });
+    ensemble.step(
+        through,
+        Event::Submit { tag, protocol: ANNEX, client: 0, stream: STREAM, request: Bytes::from_static(key) },
+    );
     tag.0
 }
 

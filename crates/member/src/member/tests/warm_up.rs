@@ -70,7 +70,7 @@ fn what_is_asked_of_a_leader_before_it_can_decide_is_decided_later_in_order() {
         asked += 1;
         let request = Ask::Put(b"last", asked).encode();
         let tag = RequestTag(1_000_000 + asked as u64);
-        let event = Event::Submit { tag, protocol: SHELF, stream: STREAM, request };
+        let event = Event::Submit { tag, protocol: SHELF, client: 0, stream: STREAM, request };
         ensemble.seats.get_mut(&through).expect("it is a member").member.step(ensemble.now, event);
     }
     ensemble.pass(std::time::Duration::from_secs(1));
