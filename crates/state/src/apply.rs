@@ -36,7 +36,7 @@ impl State {
     }
 
     /// Whether a delta can be applied, without applying any of it.
-    fn check_delta(&self, delta: &Delta<'_>) -> Result<(), Malformed> {
+    pub(crate) fn check_delta(&self, delta: &Delta<'_>) -> Result<(), Malformed> {
         if delta.prepared_on() != self.revision {
             return Err(Malformed::OtherRevision { prepared_on: delta.prepared_on(), revision: self.revision });
         }
@@ -92,7 +92,7 @@ impl State {
 }
 
 /// Rows that are being deleted without being named, and how many are left.
-enum Bulk {
+pub(crate) enum Bulk {
     Following { table: TableId, first: Key, rows: u64 },
     Attached { lease: LeaseId, rows: u64 },
 }
@@ -120,6 +120,13 @@ impl Applying {
 
     /// Goes on with so many edits and deleted rows. Once it is through it gives how many more there might have been.
     pub(crate) fn go_on(&mut self, state: &mut State, delta: &[u8], most: u64) -> Option<u64> {
+        let left = self.edit(state, delta, most)?;
+        state.seal(self.time_milliseconds, std::mem::take(&mut self.pending));
+        Some(left)
+    }
+
+    /// The same, but the changes do not enter the feed before [`Applying::seal`].
+    pub(crate) fn edit(&mut self, state: &mut State, delta: &[u8], most: u64) -> Option<u64> {
         let mut left = most;
         let mut edits = Edits::go_on(delta, self.edits);
         while left > 0 {
@@ -127,11 +134,8 @@ impl Applying {
                 left -= self.delete_some(state, bulk, left);
                 continue;
             }
-            let Some(edit) = edits.next() else {
-                state.seal(self.time_milliseconds, std::mem::take(&mut self.pending));
-                return Some(left);
-            };
-            self.put(state, edit.expect("every edit was decoded once before"));
+            let Some(edit) = edits.next() else { return Some(left) };
+            self.bulk = state.edit(&mut self.pending, edit.expect("every edit was decoded once before"));
             left -= 1;
         }
         self.edits = edits.mark();
@@ -140,31 +144,9 @@ impl Applying {
         None
     }
 
-    fn put(&mut self, state: &mut State, edit: Edit<'_>) {
-        let pending = &mut self.pending;
-        match edit {
-            Edit::Put { table, key, value, lease } => state.edit_put(pending, table, key, &[value], lease),
-            Edit::Delete { table, key } => state.edit_delete(pending, table, key),
-            Edit::DeleteMany { table, first, rows } => {
-                let rows = state.at_most(table, rows);
-                self.bulk = Some(Bulk::Following { table, first: Key::from(first), rows });
-            }
-            Edit::DeleteAttached { lease, rows } => {
-                let rows = rows.min(state.lease_row_count(lease) as u64);
-                self.bulk = Some(Bulk::Attached { lease, rows });
-            }
-            Edit::Grant { lease, ttl_milliseconds, owner } => state.edit_grant(lease, ttl_milliseconds, owner),
-            Edit::Checkpoint { lease, remaining_milliseconds } => state.edit_checkpoint(lease, remaining_milliseconds),
-            Edit::Revoke { lease } => {
-                if state.edit_end_lease(lease) {
-                    self.bulk = Some(Bulk::Attached { lease, rows: state.lease_row_count(lease) as u64 });
-                }
-            }
-            Edit::Compact { revision } => state.edit_compact(revision),
-            Edit::Place { table, key, value, numbers } => state.edit_place(table, key, value, numbers),
-            Edit::Withdraw { table, key } => state.edit_withdraw(table, key),
-            Edit::Advance { revision } => state.revision = revision,
-        }
+    /// Puts the changes into the feed of a state that has all edits.
+    pub(crate) fn seal(self, state: &mut State) {
+        state.seal(self.time_milliseconds, self.pending);
     }
 
     /// Deletes the next rows, `most` of them at most; gives how many.
@@ -184,5 +166,32 @@ impl Applying {
         let (Bulk::Following { rows, .. } | Bulk::Attached { rows, .. }) = left;
         self.bulk = (rows > 0).then_some(left);
         now
+    }
+}
+
+impl State {
+    /// Makes one edit. Gives the rows that it deletes without naming them: they are to be deleted next.
+    pub(crate) fn edit(&mut self, pending: &mut Pending, edit: Edit<'_>) -> Option<Bulk> {
+        match edit {
+            Edit::Put { table, key, value, lease } => self.edit_put(pending, table, key, &[value], lease),
+            Edit::Delete { table, key } => self.edit_delete(pending, table, key),
+            Edit::DeleteMany { table, first, rows } => {
+                return Some(Bulk::Following { table, first: Key::from(first), rows: self.at_most(table, rows) });
+            }
+            Edit::DeleteAttached { lease, rows } => {
+                return Some(Bulk::Attached { lease, rows: rows.min(self.lease_row_count(lease) as u64) });
+            }
+            Edit::Grant { lease, ttl_milliseconds, owner } => self.edit_grant(lease, ttl_milliseconds, owner),
+            Edit::Checkpoint { lease, remaining_milliseconds } => self.edit_checkpoint(lease, remaining_milliseconds),
+            Edit::Revoke { lease } => {
+                let has_ended = self.edit_end_lease(lease);
+                return has_ended.then(|| Bulk::Attached { lease, rows: self.lease_row_count(lease) as u64 });
+            }
+            Edit::Compact { revision } => self.edit_compact(revision),
+            Edit::Place { table, key, value, numbers } => self.edit_place(table, key, value, numbers),
+            Edit::Withdraw { table, key } => self.edit_withdraw(table, key),
+            Edit::Advance { revision } => self.revision = revision,
+        }
+        None
     }
 }

@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 
 use crate::apply::Applying;
+use crate::branch::Branch;
 use crate::delta::Malformed;
 use crate::state::State;
 
@@ -16,12 +17,19 @@ pub struct Gradual {
     deltas: VecDeque<Bytes>,
     /// How far the first of them is, if it was begun.
     applying: Option<Applying>,
+    /// One of the deltas, which was begun earlier.
+    branch: Option<Branch>,
 }
 
 impl Gradual {
     /// Applies these deltas, in order, to a copy of a state.
     pub fn new(state: &State, deltas: impl IntoIterator<Item = Bytes>) -> Gradual {
-        Gradual { state: state.clone(), deltas: deltas.into_iter().collect(), applying: None }
+        Gradual { state: state.clone(), deltas: deltas.into_iter().collect(), applying: None, branch: None }
+    }
+
+    /// Spares the work that a branch has done on one of the deltas. If the branch does not fit, the delta is applied as usual.
+    pub fn go_on_from(&mut self, branch: Branch) {
+        self.branch = Some(branch);
     }
 
     /// Goes on with so many changes. Says whether all deltas are through.
@@ -31,6 +39,16 @@ impl Gradual {
     pub fn go_on(&mut self, most: u64) -> Result<bool, Malformed> {
         let mut left = most;
         while let Some(delta) = self.deltas.front() {
+            if let Some(mut branch) = self.branch.take_if(|branch| branch.delta() == delta) {
+                if !branch.go_on(left) {
+                    self.branch = Some(branch);
+                    return Ok(false);
+                }
+                if branch.merge(&mut self.state).is_ok() {
+                    self.deltas.pop_front();
+                    continue;
+                }
+            }
             let mut applying = match self.applying.take() {
                 Some(applying) => applying,
                 None => Applying::begin(&mut self.state, delta)?,

@@ -69,6 +69,11 @@ impl RunningHash {
         self.0 = self.0.wrapping_sub(lease_contribution(id, lease));
     }
 
+    /// Adds what led from `before` to `after`.
+    pub(crate) fn add_difference(&mut self, before: RunningHash, after: RunningHash) {
+        self.0 = self.0.wrapping_add(after.0.wrapping_sub(before.0));
+    }
+
     /// The number members compare: the sum bound to the revision and the compaction point it belongs to.
     pub(crate) fn finish(self, revision: u64, compacted: u64) -> u128 {
         let mut bound = [0; 32];

@@ -101,6 +101,11 @@ impl Past {
         }
     }
 
+    /// Whether both surely hold the same versions.
+    pub(crate) fn is_unchanged(&self, other: &Past) -> bool {
+        self.filed.is_unchanged(&other.filed)
+    }
+
     /// The version that was current at `revision`, the live row left aside.
     pub(crate) fn at(&self, key: &[u8], revision: u64) -> Option<&Row> {
         let (first, last) = (filed_key(key, 0), filed_key(key, revision));

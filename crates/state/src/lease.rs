@@ -1,6 +1,6 @@
 //! Leases: a life span, an owner, and the rows that go when it ends.
 //!
-//! Two ordered trees: leases by id, and an index (lease, table, key) of attached rows. The index holds exactly one
+//! Ordered trees: leases by id, and for each table an index (lease, key) of attached rows. The index holds exactly one
 //! entry for every live row whose header names a lease, whether or not that lease exists, so it is a function of
 //! the rows and is rebuilt from them.
 //!
@@ -9,6 +9,8 @@
 
 use std::fmt;
 use std::ops::Bound;
+use std::slice;
+use std::sync::Arc;
 
 use crate::table::TableId;
 use crate::tree::{Range, Tree, Value};
@@ -58,7 +60,8 @@ impl Value for Lease {}
 #[derive(Clone, Default)]
 pub(crate) struct Leases {
     by_id: Tree<Lease>,
-    attached: Tree<()>,
+    /// In order of the tables. A table has an index from its first attached row on.
+    attached: Arc<Vec<(TableId, Tree<()>)>>,
 }
 
 impl Leases {
@@ -101,47 +104,62 @@ impl Leases {
         if from == to {
             return;
         }
+        let index = self.index_mut(table);
         if from != LeaseId::NONE {
-            let removed = self.attached.remove(&attached_key(from, table, key));
+            let removed = index.remove(&attached_key(from, key));
             assert!(removed.is_some(), "a row names lease {from} but the index does not know it");
         }
         if to != LeaseId::NONE {
-            let replaced = self.attached.insert(&attached_key(to, table, key), ());
+            let replaced = index.insert(&attached_key(to, key), ());
             assert!(replaced.is_none(), "the index knows a row of lease {to} that did not name it");
         }
     }
 
+    /// Takes over the index of a table whose rows are taken over.
+    pub(crate) fn take_index(&mut self, from: &Leases, table: TableId) {
+        *self.index_mut(table) = from.index(table).cloned().unwrap_or_default();
+    }
+
     pub(crate) fn rows(&self, id: LeaseId) -> LeaseRows<'_> {
-        LeaseRows { range: self.attached.prefix(&id.to_key()) }
+        LeaseRows { id, tables: self.attached.iter(), current: None }
     }
 
     /// How many rows are attached to a lease.
     pub(crate) fn row_count(&self, id: LeaseId) -> usize {
-        self.attached.count_prefix(&id.to_key())
+        self.attached.iter().map(|(_, index)| index.count_prefix(&id.to_key())).sum()
     }
 
-    /// Whether a row of this table is attached to a lease.
-    pub(crate) fn holds_of(&self, id: LeaseId, table: TableId) -> bool {
-        self.attached.count_prefix(&attached_key(id, table, &[])) > 0
+    /// The tables of which a row is attached to a lease.
+    pub(crate) fn tables_of(&self, id: LeaseId) -> impl Iterator<Item = TableId> {
+        self.attached.iter().filter(move |(_, index)| index.count_prefix(&id.to_key()) > 0).map(|(table, _)| *table)
     }
 
     /// Whether the index knows this row of this lease.
     pub(crate) fn names(&self, id: LeaseId, table: TableId, key: &[u8]) -> bool {
-        id != LeaseId::NONE && self.attached.get(&attached_key(id, table, key)).is_some()
+        id != LeaseId::NONE && self.index(table).is_some_and(|index| index.contains(&attached_key(id, key)))
     }
 
     /// How many rows are attached to any lease.
     pub(crate) fn attached_len(&self) -> usize {
-        self.attached.len()
+        self.attached.iter().map(|(_, index)| index.len()).sum()
+    }
+
+    fn index(&self, table: TableId) -> Option<&Tree<()>> {
+        self.attached.iter().find(|(known, _)| *known == table).map(|(_, index)| index)
+    }
+
+    fn index_mut(&mut self, table: TableId) -> &mut Tree<()> {
+        let attached = Arc::make_mut(&mut self.attached);
+        let position = attached.binary_search_by_key(&table, |(known, _)| *known).unwrap_or_else(|position| {
+            attached.insert(position, (table, Tree::new()));
+            position
+        });
+        &mut attached[position].1
     }
 }
 
-fn attached_key(id: LeaseId, table: TableId, key: &[u8]) -> Vec<u8> {
-    let mut whole = Vec::with_capacity(9 + key.len());
-    whole.extend_from_slice(&id.to_key());
-    whole.push(table.0);
-    whole.extend_from_slice(key);
-    whole
+fn attached_key(id: LeaseId, key: &[u8]) -> Vec<u8> {
+    [&id.to_key(), key].concat()
 }
 
 /// Leases in order of their ids.
@@ -161,14 +179,24 @@ impl<'a> Iterator for LeaseIter<'a> {
 
 /// The rows attached to one lease, ordered by table and key. A lending cursor: a key lives until the next call.
 pub struct LeaseRows<'a> {
-    range: Range<'a, ()>,
+    id: LeaseId,
+    tables: slice::Iter<'a, (TableId, Tree<()>)>,
+    /// The table that is being read, and how many of its rows are left.
+    current: Option<(TableId, usize, Range<'a, ()>)>,
 }
 
 impl LeaseRows<'_> {
     /// The next attached row's table and key.
     #[expect(clippy::should_implement_trait, reason = "a lending cursor cannot be an Iterator")]
     pub fn next(&mut self) -> Option<(TableId, &[u8])> {
-        let (key, ()) = self.range.next()?;
-        Some((TableId(key[8]), &key[9..]))
+        let prefix = self.id.to_key();
+        while self.current.as_ref().is_none_or(|(_, left, _)| *left == 0) {
+            let (table, index) = self.tables.next()?;
+            self.current = Some((*table, index.count_prefix(&prefix), index.prefix(&prefix)));
+        }
+        let (table, left, range) = self.current.as_mut()?;
+        *left -= 1;
+        let (key, ()) = range.next()?;
+        Some((*table, &key[prefix.len()..]))
     }
 }

@@ -45,6 +45,7 @@
 //! - Counting rows at an old revision takes time in proportion to the changes since then.
 
 mod apply;
+mod branch;
 mod check;
 mod codec;
 #[cfg(debug_assertions)]
@@ -73,6 +74,7 @@ pub mod interest;
 pub mod snapshot;
 pub mod tree;
 
+pub use branch::Branch;
 #[cfg(debug_assertions)]
 pub use damage::Damage;
 pub use delta::{Delta, Edit, Edits, MAX_LARGE_ROW_BYTES, MAX_ROW_BYTES, Malformed};

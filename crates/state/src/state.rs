@@ -323,8 +323,7 @@ impl State {
 
     /// Whether the end of a lease changes rows at a revision.
     pub(crate) fn has_versioned_rows(&self, lease: LeaseId) -> bool {
-        let versioned = self.catalog.specs().iter().filter(|spec| spec.history != History::Unversioned);
-        versioned.map(|spec| spec.id).any(|table| self.leases.holds_of(lease, table))
+        self.leases.tables_of(lease).any(|table| self.is_versioned(table))
     }
 
     fn table(&self, table: TableId) -> &Table {

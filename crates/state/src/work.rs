@@ -33,8 +33,8 @@ struct Counts {
     bytes_read: Cell<u64>,
     rows_written: Cell<u64>,
     bytes_written: Cell<u64>,
-    /// The cost at which the thread unwinds.
-    limit: Cell<u64>,
+    /// The cost at which the thread unwinds, and the work from which it counts.
+    limit: Cell<Option<(u64, Work)>>,
 }
 
 thread_local! {
@@ -44,7 +44,7 @@ thread_local! {
             bytes_read: Cell::new(0),
             rows_written: Cell::new(0),
             bytes_written: Cell::new(0),
-            limit: Cell::new(u64::MAX),
+            limit: Cell::new(None),
         }
     };
 }
@@ -64,12 +64,15 @@ impl Work {
 
     /// The work of this thread since [`Work::so_far`] gave `before`.
     pub fn since(before: Work) -> Work {
-        let now = Work::so_far();
+        Work::so_far().minus(before)
+    }
+
+    fn minus(self, before: Work) -> Work {
         Work {
-            rows_read: now.rows_read.saturating_sub(before.rows_read),
-            bytes_read: now.bytes_read.saturating_sub(before.bytes_read),
-            rows_written: now.rows_written.saturating_sub(before.rows_written),
-            bytes_written: now.bytes_written.saturating_sub(before.bytes_written),
+            rows_read: self.rows_read.saturating_sub(before.rows_read),
+            bytes_read: self.bytes_read.saturating_sub(before.bytes_read),
+            rows_written: self.rows_written.saturating_sub(before.rows_written),
+            bytes_written: self.bytes_written.saturating_sub(before.bytes_written),
         }
     }
 
@@ -81,13 +84,13 @@ impl Work {
     /// Runs `work`, and unwinds with [`OverBudget`] once it costs more than `cost`. The caller catches that, and drops each state
     /// that `work` was changing.
     pub fn limited<T>(cost: u64, work: impl FnOnce() -> T) -> T {
-        struct Restore(u64);
+        struct Restore(Option<(u64, Work)>);
         impl Drop for Restore {
             fn drop(&mut self) {
                 COUNTS.with(|counts| counts.limit.set(self.0));
             }
         }
-        let _restore = Restore(COUNTS.with(|counts| counts.limit.replace(counts.work().cost().saturating_add(cost))));
+        let _restore = Restore(COUNTS.with(|counts| counts.limit.replace(Some((cost, counts.work())))));
         work()
     }
 
@@ -110,7 +113,7 @@ impl Counts {
 
     #[inline]
     fn check(&self) {
-        if self.limit.get() != u64::MAX && self.work().cost() > self.limit.get() {
+        if self.limit.get().is_some_and(|(cost, began)| self.work().minus(began).cost() > cost) {
             self.interrupt();
         }
     }
@@ -118,7 +121,7 @@ impl Counts {
     #[cold]
     fn interrupt(&self) {
         // A destructor that reads a row must not unwind a second time.
-        self.limit.set(u64::MAX);
+        self.limit.set(None);
         if !std::thread::panicking() {
             resume_unwind(Box::new(OverBudget));
         }

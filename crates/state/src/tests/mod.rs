@@ -1,6 +1,7 @@
 //! The state against a naive model that remembers every version of everything, driven by random transactions.
 
 #[cfg(debug_assertions)]
+mod branch;
 mod damage;
 mod decoding;
 mod format;

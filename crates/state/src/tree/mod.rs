@@ -129,6 +129,14 @@ impl<V: Value> Tree<V> {
         }
     }
 
+    /// [`Tree::same`], which also knows a tree of one entry: that one has no node to share.
+    pub(crate) fn is_unchanged(&self, other: &Self) -> bool
+    where
+        V: PartialEq,
+    {
+        self.same(other) || (self.len() == 1 && other.len() == 1 && self.nth(0) == other.nth(0))
+    }
+
     /// The value of a key.
     #[must_use]
     pub fn get(&self, key: &[u8]) -> Option<&V> {

@@ -1,0 +1,154 @@
+//! A long delta that is applied beside the state, while other tables go on changing.
+//!
+//! A branch applies the delta to a copy, a bounded part at a time. Merging then takes over the tables that the delta changed, which
+//! costs a few pointers. Invariant: **a merge gives the state that [`State::apply`] gives, or it changes nothing.** It decides nothing.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+
+use crate::apply::Applying;
+use crate::delta::{Delta, Edit, Malformed};
+use crate::feed::Pending;
+use crate::lease::LeaseId;
+use crate::state::State;
+use crate::table::TableId;
+
+/// A delta, and the copy of a state that it is applied to.
+pub struct Branch {
+    delta: Bytes,
+    /// The state from which the copy was taken.
+    base: State,
+    copy: State,
+    applying: Applying,
+    is_whole: bool,
+}
+
+/// The tables and leases that a delta names.
+#[derive(Default)]
+struct Named {
+    tables: BTreeSet<TableId>,
+    leases: BTreeSet<LeaseId>,
+}
+
+impl Branch {
+    /// Begins to apply a delta that was prepared on this state, or on [a later revision](State::at_revision) of it.
+    ///
+    /// # Errors
+    /// It is no delta for that state.
+    pub fn new(state: &State, delta: Bytes) -> Result<Branch, Malformed> {
+        let mut copy = state.at_revision(Delta::decode(&delta)?.prepared_on());
+        let applying = Applying::begin(&mut copy, &delta)?;
+        Ok(Branch { delta, base: state.clone(), copy, applying, is_whole: false })
+    }
+
+    /// The delta.
+    pub fn delta(&self) -> &Bytes {
+        &self.delta
+    }
+
+    /// Goes on with at most so many changes. Says whether the branch is ready to be merged.
+    pub fn go_on(&mut self, most: u64) -> bool {
+        self.is_whole = self.is_whole || self.applying.edit(&mut self.copy, &self.delta, most).is_some();
+        self.is_whole
+    }
+
+    /// Whether the branch is ready to be merged.
+    pub fn is_whole(&self) -> bool {
+        self.is_whole
+    }
+
+    /// Applies the delta to `state` by taking over the tables of the copy.
+    ///
+    /// # Errors
+    /// The delta does not fit `state`, or one of its tables or leases changed since the copy was taken. `state` is unchanged. The error
+    /// is the copy, whose memory takes long to free.
+    ///
+    /// # Panics
+    /// If the branch is not whole.
+    pub fn merge(self, state: &mut State) -> Result<(), Box<State>> {
+        assert!(self.is_whole, "a branch is merged only once it is whole");
+        let Branch { delta, base, mut copy, applying, .. } = self;
+        let delta = Delta::decode(&delta).expect("it was decoded once before");
+        let named = Named::by(&delta, &base, state);
+        let owner = |state: &State, lease| state.lease(lease).map(|lease| lease.owner);
+        let fits = state.check_delta(&delta).is_ok()
+            && named.tables.iter().all(|&table| base.has_same_table(state, table))
+            && named.leases.iter().all(|&lease| owner(&base, lease) == owner(state, lease));
+        if !fits {
+            return Err(Box::new(copy));
+        }
+        // With its leases put back, the hash of the copy differs by the rows alone.
+        for &id in &named.leases {
+            match base.lease(id) {
+                Some(lease) => copy.set_lease(id, *lease),
+                None => drop(copy.edit_end_lease(id)),
+            }
+        }
+        state.hash.add_difference(base.hash, copy.hash);
+        for &table in &named.tables {
+            let position = state.position(table);
+            state.tables[position] = copy.tables[position].clone();
+            state.leases.take_index(&copy.leases, table);
+        }
+        state.revision = copy.revision;
+        for edit in delta.edits().map_while(Result::ok).filter(|edit| table_of(edit).is_none()) {
+            // Only the edit itself is repeated. The rows that it deletes are gone from the tables already.
+            state.edit(&mut Pending::default(), edit);
+        }
+        applying.seal(state);
+        Ok(())
+    }
+
+    /// The copy, for a caller that gives up. Its memory takes long to free.
+    pub fn abandon(self) -> State {
+        self.copy
+    }
+}
+
+impl Named {
+    /// The end of a lease also names the tables that hold its rows in either state.
+    fn by(delta: &Delta<'_>, base: &State, state: &State) -> Named {
+        let mut named = Named::default();
+        for edit in delta.edits().map_while(Result::ok) {
+            named.tables.extend(table_of(&edit));
+            match edit {
+                Edit::Revoke { lease } | Edit::DeleteAttached { lease, .. } => {
+                    named.tables.extend(base.leases.tables_of(lease).chain(state.leases.tables_of(lease)));
+                    named.leases.insert(lease);
+                }
+                Edit::Grant { lease, .. } | Edit::Checkpoint { lease, .. } => drop(named.leases.insert(lease)),
+                _ => {}
+            }
+        }
+        named
+    }
+}
+
+fn table_of(edit: &Edit<'_>) -> Option<TableId> {
+    match *edit {
+        Edit::Put { table, .. }
+        | Edit::Delete { table, .. }
+        | Edit::DeleteMany { table, .. }
+        | Edit::Place { table, .. }
+        | Edit::Withdraw { table, .. } => Some(table),
+        _ => None,
+    }
+}
+
+impl State {
+    /// A copy whose revision is at least `revision`. A delta that is prepared on it applies to this state once this one has
+    /// [advanced](crate::Transaction::advance) that far.
+    #[must_use]
+    pub fn at_revision(&self, revision: u64) -> State {
+        State { revision: self.revision.max(revision), ..self.clone() }
+    }
+
+    /// Whether a table surely has the same rows and the same past in both states.
+    fn has_same_table(&self, other: &State, table: TableId) -> bool {
+        let position = self.position(table);
+        let (own, other) = (&self.tables[position], &other.tables[position]);
+        let pasts = own.past.as_ref().zip(other.past.as_ref());
+        own.rows.is_unchanged(&other.rows) && pasts.is_none_or(|(own, other)| own.is_unchanged(other))
+    }
+}
