@@ -18,6 +18,7 @@ pub mod beginning;
 mod change;
 mod clock;
 pub mod codec;
+mod containment;
 mod diary;
 mod failure;
 mod fold;
@@ -36,13 +37,14 @@ pub mod wire;
 pub use batch::Batch;
 pub use change::{MembershipChange, Refused};
 pub use clock::Now;
+pub use containment::deciding_protocol;
 pub use diary::{Diary, DiaryEntry, DiaryKind, DiskFacts, Facts, PeerFacts};
 pub use failure::{Failure, Reason};
 pub use fold::{Fold, Unfoldable};
 pub use histogram::{Histogram, SharedHistogram};
 pub use member::{
-    Answer, Archived, DiskShortage, Event, Greeter, Member, MemberEffects, Peers, Published, Random, RequestTag, Rot,
-    SnapshotOrder, TransferStep, apply_batch,
+    Answer, Archived, DiskShortage, Event, Greeter, Job, JobResult, Member, MemberEffects, Peers, Published, Random,
+    RequestTag, Rot, SnapshotOrder, TransferStep, apply_batch,
 };
 pub use message::{Decline, Outcome, PeerMessage, Question, Remaining, Room, StreamId};
 pub use numbering::id_of;
@@ -52,6 +54,7 @@ pub use raft::{Lane, NodeId};
 pub use record::{Logged, Promise, decode_logged, decode_record, encode_missing, encode_records};
 pub use roster::{MemberEntry, Members};
 pub use status::{
-    BackupStatus, Counters, MemberRole, MemberStatus, RoleChange, ScrubStatus, ShortageStatus, Status, TransferStatus,
+    BackupStatus, Counters, MemberRole, MemberStatus, ProtocolWork, RoleChange, ScrubStatus, ShortageStatus, Status,
+    TransferStatus,
 };
 pub use wire::{BadFrame, decode_frame, encode_frame};

@@ -79,6 +79,18 @@ pub enum PeerMessage {
         /// The entry.
         index: u64,
     },
+    /// The leader will propose a delta that takes long to apply. The follower begins with it now.
+    Announce {
+        /// The entry from which on the tables of the delta stay as they are.
+        after: u64,
+        /// The delta.
+        delta: Bytes,
+    },
+    /// The follower has applied the announced delta to a branch, or will not.
+    Branched {
+        /// As in the announcement.
+        after: u64,
+    },
     /// "Are you there?" Answered at once by a [`Pong`](PeerMessage::Pong): how long that takes goes into the diary.
     Ping {
         /// The asking member's number for it.
@@ -119,6 +131,8 @@ pub enum Question {
     Decide {
         /// Whose request.
         protocol: ProtocolId,
+        /// The connection that it came on, by the asking member's number. 0: not told.
+        client: u64,
         /// The stream whose order it keeps: once one of its requests is lost, no later one may be decided.
         stream: StreamId,
         /// As the protocol encoded it.
@@ -205,6 +219,24 @@ pub enum Outcome {
     Refused(Refused),
     /// The question was not taken: definitely nothing was applied.
     Declined(Decline),
+    /// A later step of the request was refused like this. The earlier steps stay.
+    Unfinished(Box<Outcome>),
+}
+
+impl Outcome {
+    /// This refusal, for a request of which steps may have been decided.
+    pub(crate) fn after_steps(self, is_begun: bool) -> Outcome {
+        if is_begun { Outcome::Unfinished(Box::new(self)) } else { self }
+    }
+
+    /// The same for a member before peer protocol 7. Without an answer, its request times out with an unknown outcome.
+    pub(crate) fn for_older_member(self) -> Option<Outcome> {
+        match self {
+            Outcome::Unfinished(_) => None,
+            Outcome::Declined(Decline::Panicked) => Some(Outcome::Declined(Decline::StreamBroken)),
+            known => Some(known),
+        }
+    }
 }
 
 /// Why a question was not taken.
@@ -223,6 +255,8 @@ pub enum Decline {
     },
     /// An earlier request of its stream waited too long and was dropped.
     StreamBroken,
+    /// The protocol's code panicked, and the decision was rolled back.
+    Panicked,
 }
 
 impl PeerMessage {
@@ -237,6 +271,7 @@ impl PeerMessage {
                 }
                 PeerMessage::Ask { question: Question::Decide { request, .. }, .. } => request.len(),
                 PeerMessage::Tell { outcome: Outcome::Decided { reply, .. }, .. } => reply.len(),
+                PeerMessage::Announce { delta, .. } => delta.len(),
                 PeerMessage::Touch { leases } => leases.len() * size_of::<LeaseId>(),
                 _ => 0,
             }
@@ -253,14 +288,19 @@ impl PeerMessage {
             | PeerMessage::Compared { .. }
             | PeerMessage::WantState { .. }
             | PeerMessage::Held { .. }
+            | PeerMessage::Branched { .. }
             | PeerMessage::Ping { .. }
             | PeerMessage::Pong { .. }
             | PeerMessage::Space { .. } => Lane::Control,
-            PeerMessage::Ask { question: Question::Decide { .. }, .. } => Lane::Bulk,
+            PeerMessage::Ask { question: Question::Decide { .. }, .. } | PeerMessage::Announce { .. } => Lane::Bulk,
             PeerMessage::Ask { .. } => Lane::Control,
             PeerMessage::Tell {
                 outcome:
-                    Outcome::Decided { .. } | Outcome::OverQuota { .. } | Outcome::NoSpace { .. } | Outcome::Declined(_),
+                    Outcome::Decided { .. }
+                    | Outcome::OverQuota { .. }
+                    | Outcome::NoSpace { .. }
+                    | Outcome::Declined(_)
+                    | Outcome::Unfinished(_),
                 ..
             } => Lane::Bulk,
             PeerMessage::Tell { .. } => Lane::Control,

@@ -17,7 +17,9 @@ use crate::codec::{Reader, Writer};
 pub const FIRST_VERSION: u16 = 3;
 /// The newest version of the peer protocol. A new one is due when members say or write something that older ones do not
 /// understand.
-pub const NEWEST_VERSION: u16 = 6;
+pub const NEWEST_VERSION: u16 = 7;
+/// From this version on, members understand announced deltas, the connection of a request, and failures after a panic or a step.
+pub(crate) const BACKGROUND_VERSION: u16 = 7;
 /// From this version on, members understand [`PeerMessage::Held`](crate::PeerMessage::Held).
 pub(crate) const HELD_VERSION: u16 = 5;
 /// From this version on, members take rows up to [`state::MAX_LARGE_ROW_BYTES`].

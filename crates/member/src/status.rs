@@ -64,8 +64,35 @@ pub struct Status {
     pub can_commit: bool,
     /// Leases that ran out here as leader since the start, by whose they were.
     pub expired: BTreeMap<ProtocolId, u64>,
+    /// What each protocol's decisions cost here as leader since the start.
+    pub work: BTreeMap<ProtocolId, ProtocolWork>,
     /// Counters since the start.
     pub counters: Counters,
+}
+
+/// What one protocol's decisions cost a leader.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ProtocolWork {
+    /// Their counted work: see [`state::Work::cost`].
+    pub cost: u64,
+    /// Steps after which a request went on.
+    pub steps: u64,
+    /// Decisions that ran in the background.
+    pub background: u64,
+    /// Decisions that panicked and were rolled back.
+    pub panics: u64,
+    /// Leases that ran out.
+    pub expired: u64,
+}
+
+impl std::ops::AddAssign for ProtocolWork {
+    fn add_assign(&mut self, more: ProtocolWork) {
+        self.cost += more.cost;
+        self.steps += more.steps;
+        self.background += more.background;
+        self.panics += more.panics;
+        self.expired += more.expired;
+    }
 }
 
 impl Status {

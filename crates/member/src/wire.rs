@@ -154,6 +154,15 @@ fn write_message(writer: &mut Writer, message: &PeerMessage) {
             writer.u8(12);
             writer.u64(*index);
         }
+        PeerMessage::Announce { after, delta } => {
+            writer.u8(13);
+            writer.u64(*after);
+            writer.payload(delta);
+        }
+        PeerMessage::Branched { after } => {
+            writer.u8(14);
+            writer.u64(*after);
+        }
     }
 }
 
@@ -189,6 +198,8 @@ fn read_message(reader: &mut Reader) -> Option<PeerMessage> {
             PeerMessage::Space { room: Some(room) }
         }
         12 => PeerMessage::Held { index: reader.u64()? },
+        13 => PeerMessage::Announce { after: reader.u64()?, delta: reader.payload()? },
+        14 => PeerMessage::Branched { after: reader.u64()? },
         _ => return None,
     })
 }
@@ -329,8 +340,13 @@ fn read_vote(reader: &mut Reader) -> Option<(Term, Option<VoteRefusal>)> {
 
 fn write_question(writer: &mut Writer, question: &Question) {
     match question {
-        Question::Decide { protocol, stream, request } => {
-            writer.u8(1);
+        Question::Decide { protocol, client, stream, request } => {
+            if *client == 0 {
+                writer.u8(1);
+            } else {
+                writer.u8(7);
+                writer.u64(*client);
+            }
             writer.u8(protocol.0);
             writer.u64(stream.0);
             writer.payload(request);
@@ -356,9 +372,10 @@ fn write_question(writer: &mut Writer, question: &Question) {
 
 fn read_question(reader: &mut Reader) -> Option<Question> {
     Some(match reader.u8()? {
-        1 => {
+        kind @ (1 | 7) => {
+            let client = if kind == 1 { 0 } else { reader.u64().filter(|client| *client != 0)? };
             let (protocol, stream) = (ProtocolId(reader.u8()?), StreamId(reader.u64()?));
-            Question::Decide { protocol, stream, request: reader.payload()? }
+            Question::Decide { protocol, client, stream, request: reader.payload()? }
         }
         2 => Question::Barrier,
         3 => Question::Lease { lease: read_lease(reader)?, renew: reader.flag()? },
@@ -391,6 +408,11 @@ fn write_outcome(writer: &mut Writer, outcome: &Outcome) {
         }
         Outcome::Declined(Decline::NotLeader) => writer.u8(4),
         Outcome::Declined(Decline::StreamBroken) => writer.u8(11),
+        Outcome::Declined(Decline::Panicked) => writer.u8(13),
+        Outcome::Unfinished(refusal) => {
+            writer.u8(UNFINISHED);
+            write_outcome(writer, refusal);
+        }
         Outcome::Declined(Decline::UnknownProtocol(protocol)) => {
             writer.u8(5);
             writer.u8(protocol.0);
@@ -428,8 +450,17 @@ fn write_outcome(writer: &mut Writer, outcome: &Outcome) {
     }
 }
 
+/// The kind of an outcome that holds another one, which is not of this kind.
+const UNFINISHED: u8 = 14;
+
 fn read_outcome(reader: &mut Reader) -> Option<Outcome> {
-    Some(match reader.u8()? {
+    let kind = reader.u8()?;
+    let inner = if kind == UNFINISHED { reader.u8()? } else { kind };
+    Some(read_plain_outcome(inner, reader)?.after_steps(kind == UNFINISHED))
+}
+
+fn read_plain_outcome(kind: u8, reader: &mut Reader) -> Option<Outcome> {
+    Some(match kind {
         1 => Outcome::Decided { index: reader.u64()?, reply: reader.payload()? },
         2 => Outcome::Barrier { index: reader.u64()? },
         3 => {
@@ -444,6 +475,7 @@ fn read_outcome(reader: &mut Reader) -> Option<Outcome> {
         8 => Outcome::Led { by: reader.node()? },
         9 => Outcome::Refused(Refused::read(reader)?),
         11 => Outcome::Declined(Decline::StreamBroken),
+        13 => Outcome::Declined(Decline::Panicked),
         10 => Outcome::OverQuota { index: reader.u64()?, bytes: reader.u64()?, limit: reader.u64()? },
         12 => Outcome::NoSpace { index: reader.u64()?, bytes_left: reader.u64()?, reserve_bytes: reader.u64()? },
         _ => return None,

@@ -19,7 +19,7 @@ use tokio::sync::{oneshot, watch};
 use crate::hub::{Hub, Mailbox};
 use crate::memory::{Memory, Share};
 use crate::shell::diary::Shelf;
-use crate::shell::inbox::{Inbox, Posted};
+use crate::shell::inbox::{Class, Inbox, Posted};
 use crate::timings::Timings;
 use crate::traffic::Traffic;
 use crate::{
@@ -406,7 +406,11 @@ impl Handle {
     /// Waits for the newest point in the log, together with all who ask before the core thread looks.
     fn read<T>(&self, convert: fn(Answer, Arc<View>) -> T) -> Pending<T> {
         let (completion, receiver) = oneshot::channel();
-        Pending::posted(self.shared.inbox.post_read(completion), receiver, convert)
+        Pending::posted(
+            self.shared.inbox.post_read(completion, Class::of(self.share.protocol(), false)),
+            receiver,
+            convert,
+        )
     }
 
     fn post<T>(
@@ -417,7 +421,12 @@ impl Handle {
     ) -> Pending<T> {
         let tag = self.shared.tag();
         let (completion, receiver) = oneshot::channel();
-        let posted = Posted { event: event(tag), completion: Some((tag, completion)), weight };
+        let event = event(tag);
+        let class = match &event {
+            Event::Submit { protocol, .. } => Class::of(*protocol, false),
+            other => Class::of(self.share.protocol(), matches!(other, Event::Renew { .. })),
+        };
+        let posted = Posted { event, completion: Some((tag, completion)), weight, class };
         Pending::posted(self.shared.inbox.post_request(posted), receiver, convert)
     }
 }

@@ -23,12 +23,12 @@ pub use inspect::{ChangeLine, EntryLine, LogLine, LogSummary, inspect_log};
 pub use log::sites as crash_sites;
 pub use member::{
     Answer, Archived, BackupStatus, BadFrame, Batch, Context, Counters, Decline, Diary, DiaryEntry, DiaryKind,
-    DiskFacts, DiskShortage, Event, Facts, Failure, Fold, Greeter, Histogram, Lane, Limits, Logged, Member,
+    DiskFacts, DiskShortage, Event, Facts, Failure, Fold, Greeter, Histogram, Job, Lane, Limits, Logged, Member,
     MemberAddress, MemberEffects, MemberEntry, MemberOptions, MemberRole, MemberStatus, Members, MembershipChange,
-    NodeId, Now, Outcome, PeerFacts, PeerMessage, Peers, Promise, Protocol, ProtocolId, Published, Question, Reason,
-    Refused, Remaining, RequestTag, RoleChange, Room, Rot, ScrubStatus, SharedHistogram, ShortageStatus, SnapshotOrder,
-    Status, Step, StreamId, Timing, TransferStatus, TransferStep, decode_frame, decode_logged, decode_record,
-    encode_frame, encode_missing, encode_records, id_of,
+    NodeId, Now, Outcome, PeerFacts, PeerMessage, Peers, Promise, Protocol, ProtocolId, ProtocolWork, Published,
+    Question, Reason, Refused, Remaining, RequestTag, RoleChange, Room, Rot, ScrubStatus, SharedHistogram,
+    ShortageStatus, SnapshotOrder, Status, Step, StreamId, Timing, TransferStatus, TransferStep, deciding_protocol,
+    decode_frame, decode_logged, decode_record, encode_frame, encode_missing, encode_records, id_of,
 };
 pub use memory::{Charge, Memory, MemoryUse, Share};
 pub use numbering::NumberError;

@@ -74,6 +74,7 @@ impl Memory {
             account: Arc::clone(protocols.entry(protocol).or_insert_with(account)),
             own: Pool::new(self.limit / 8),
             small: AtomicUsize::new(0),
+            protocol,
             number: self.connections.fetch_add(1, Ordering::Relaxed),
         }))
     }
@@ -101,6 +102,7 @@ struct Holder {
     own: Pool,
     /// Bytes that it holds in small messages.
     small: AtomicUsize,
+    protocol: ProtocolId,
     number: u64,
 }
 
@@ -161,6 +163,10 @@ impl Share {
     #[must_use]
     pub fn limit(&self) -> usize {
         self.0.own.size
+    }
+
+    pub(crate) fn protocol(&self) -> ProtocolId {
+        self.0.protocol
     }
 
     /// A number that no other connection of this member has.

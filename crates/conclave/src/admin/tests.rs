@@ -59,6 +59,7 @@ fn leading() -> Status {
         can_read: true,
         can_commit: true,
         expired: std::collections::BTreeMap::new(),
+        work: std::collections::BTreeMap::new(),
         counters: Counters { prepared: 77, ..Counters::default() },
     }
 }

@@ -3,11 +3,14 @@
 //! over what it prepared. So state and applied index move together, and it hears the others and is heard all the while. It may not
 //! know what entries mean.
 
+use bytes::Bytes;
 use raft::{Body, Index};
-use state::{Gradual, State};
+use state::{Delta, Gradual, State};
 
 use super::Member;
-use crate::{Batch, DiaryKind};
+use super::announced::Announced;
+use super::leading::Leading;
+use crate::{Batch, DiaryKind, Limits};
 
 /// The next entry to apply, and how far it is.
 pub(super) struct Ahead {
@@ -57,17 +60,22 @@ impl Member {
         }
     }
 
-    /// Whether an entry deletes more rows than one turn should.
+    /// Whether an entry changes more rows than one turn should.
     pub(super) fn takes_long(&self, batch: &Batch) -> bool {
-        let deltas = batch.deltas();
-        let rows = deltas.iter().map(|delta| self.committed.unnamed_deletions(delta)).fold(0, u64::saturating_add);
-        rows > self.options.limits.deleted_per_turn as u64
+        takes_long(&self.committed, &batch.deltas(), &self.options.limits)
+    }
+
+    /// Whether a branch rests on the state. Giving back its history would make the branch useless.
+    pub(super) fn has_branch(&self) -> bool {
+        self.leading.as_ref().is_some_and(Leading::has_branch)
+            || self.announced.as_ref().is_some_and(Announced::has_branch)
     }
 
     /// Goes on with the next entry, as far as one turn should; says whether it can be taken over.
     fn prepare_entry(&mut self, index: Index, batch: &Batch) -> bool {
         if self.ahead.as_ref().is_none_or(|ahead| ahead.index != index) {
-            let gradual = Gradual::new(&self.committed, batch.deltas());
+            let mut gradual = Gradual::new(&self.committed, batch.deltas());
+            self.take_branch(batch).into_iter().for_each(|branch| gradual.go_on_from(branch));
             self.ahead = Some(Ahead { index, gradual, is_whole: false });
         }
         let ahead = self.ahead.as_mut().expect("it was put there just now");
@@ -99,4 +107,14 @@ impl Member {
             self.effects.discarded.push(before);
         }
     }
+}
+
+/// Whether deltas delete more rows than one turn should, or one of them has more edits than a decision on the core thread makes.
+pub(super) fn takes_long(state: &State, deltas: &[Bytes], limits: &Limits) -> bool {
+    let rows = deltas.iter().map(|delta| state.unnamed_deletions(delta)).fold(0, u64::saturating_add);
+    let has_many_edits = |delta: &Bytes| {
+        delta.len() > limits.step_rows
+            && Delta::decode(delta).is_ok_and(|delta| delta.edits().count() > limits.step_rows)
+    };
+    rows > limits.deleted_per_turn as u64 || deltas.iter().any(has_many_edits)
 }

@@ -2,12 +2,14 @@
 //! answered. The leader asks itself the same way it is asked by others. It may not know how a question is decided.
 
 mod doubts;
+mod window;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use raft::NodeId;
 
 use self::doubts::Doubts;
+use self::window::Window;
 use super::{Answer, RequestTag};
 use crate::clock::MILLISECOND;
 use crate::message::{Decline, Outcome, Question};
@@ -26,6 +28,8 @@ pub(super) struct Asking {
     asked: BTreeMap<u64, Asked>,
     /// Numbers of questions that no leader has yet; ordered, so that streams keep their order.
     unsent: BTreeSet<u64>,
+    /// Requests wait here before they are `unsent`.
+    window: Window,
     /// The questions under way of each stream, so that breaking one does not look through all others.
     streams: BTreeMap<StreamId, BTreeSet<u64>>,
     broken: BTreeSet<StreamId>,
@@ -62,10 +66,11 @@ struct Resting {
 
 impl Asking {
     /// `first_number` must lie above every number this member used before a restart.
-    pub(super) fn new(first_number: u64, timeout_nanoseconds: u64) -> Asking {
+    pub(super) fn new(first_number: u64, timeout_nanoseconds: u64, window_bytes: usize) -> Asking {
         Asking {
             asked: BTreeMap::new(),
             unsent: BTreeSet::new(),
+            window: Window::new(window_bytes),
             streams: BTreeMap::new(),
             broken: BTreeSet::new(),
             doubts: Doubts::default(),
@@ -81,7 +86,7 @@ impl Asking {
     }
 
     /// Takes a client's question. Barriers of one turn share one question.
-    pub(super) fn post(&mut self, now: u64, tag: RequestTag, stream: StreamId, question: Question) {
+    pub(super) fn post(&mut self, now: u64, tag: RequestTag, stream: StreamId, question: Question, is_urgent: bool) {
         if let Some(why) = &self.stopped {
             return self.refuse(tag, stream, why.clone());
         }
@@ -97,7 +102,7 @@ impl Asking {
             shared.tags.push(tag);
             return;
         }
-        self.add(Asked { tags: vec![tag], stream, question, deadline: now + self.timeout });
+        self.add(Asked { tags: vec![tag], stream, question, deadline: now + self.timeout }, is_urgent);
     }
 
     /// Refuses a client's question that no leader has seen.
@@ -110,7 +115,7 @@ impl Asking {
 
     /// Asks something of this member's own, whose answer nobody waits for.
     pub(super) fn mention(&mut self, now: u64, question: Question) {
-        self.add(Asked { tags: Vec::new(), stream: StreamId::NONE, question, deadline: now + self.timeout });
+        self.add(Asked { tags: Vec::new(), stream: StreamId::NONE, question, deadline: now + self.timeout }, false);
     }
 
     /// A request of this stream was refused at the door: none of the later ones may overtake it.
@@ -118,10 +123,12 @@ impl Asking {
         self.broken.insert(stream);
     }
 
-    fn add(&mut self, asked: Asked) {
+    fn add(&mut self, asked: Asked, is_urgent: bool) {
         let number = self.next_number;
         self.next_number += 1;
-        self.unsent.insert(number);
+        if self.window.enter(number, &asked.question, is_urgent) {
+            self.unsent.insert(number);
+        }
         if asked.stream != StreamId::NONE {
             self.streams.entry(asked.stream).or_default().insert(number);
         }
@@ -130,6 +137,7 @@ impl Asking {
 
     fn remove(&mut self, number: u64) -> Option<Asked> {
         let asked = self.asked.remove(&number)?;
+        self.window.leave(number, &asked.question, &mut self.unsent);
         self.doubts.remove(number);
         if let Some(numbers) = self.streams.get_mut(&asked.stream) {
             numbers.remove(&number);
@@ -150,13 +158,17 @@ impl Asking {
             self.unsent.insert(number);
         } else if !self.unsent.contains(&number) {
             let asked = self.remove(number).expect("just seen");
-            self.add(asked);
+            self.add(asked, false);
         }
     }
 
     /// Whether this question was sent and not answered yet.
     pub(super) fn awaits(&self, number: u64) -> bool {
-        self.asked.contains_key(&number) && !self.unsent.contains(&number)
+        self.asked.contains_key(&number) && self.was_sent(number)
+    }
+
+    fn was_sent(&self, number: u64) -> bool {
+        !self.unsent.contains(&number) && !self.window.holds(number)
     }
 
     /// Hands out what waits for a leader, in order, now that there is one.
@@ -182,6 +194,10 @@ impl Asking {
         let Some(asked) = self.remove(number) else { return };
         // The old leader's answer may come while the question waits to be asked again: it is as good.
         self.unsent.remove(&number);
+        let (outcome, failure): (_, fn(Reason) -> Failure) = match outcome {
+            Outcome::Unfinished(refusal) => (*refusal, Failure::Unknown),
+            outcome => (outcome, Failure::NotApplied),
+        };
         match outcome {
             Outcome::Decided { index, reply } => self.rest(index, applied, &asked, &Ok(Answer::Decided(reply))),
             Outcome::Barrier { index } => self.rest(index, applied, &asked, &Ok(Answer::Barrier)),
@@ -192,24 +208,31 @@ impl Asking {
             // Decided in its turn like any other, so nothing overtakes it and its stream goes on.
             Outcome::OverQuota { index, bytes, limit } => {
                 self.failed += 1;
-                let refusal = Failure::NotApplied(Reason::OverQuota { bytes, limit });
+                let refusal = failure(Reason::OverQuota { bytes, limit });
                 self.rest(index, applied, &asked, &Err(refusal));
             }
             Outcome::NoSpace { index, bytes_left, reserve_bytes } => {
                 self.failed += 1;
-                let refusal = Failure::NotApplied(Reason::NoSpace { bytes_left, reserve_bytes });
+                let refusal = failure(Reason::NoSpace { bytes_left, reserve_bytes });
                 self.rest(index, applied, &asked, &Err(refusal));
             }
             Outcome::Declined(Decline::UnknownProtocol(protocol)) => {
                 self.give_up(&asked, &Failure::NotApplied(Reason::UnknownProtocol(protocol.0)));
             }
             Outcome::Declined(Decline::TooLarge { bytes, limit }) => {
-                self.give_up(&asked, &Failure::NotApplied(Reason::ChangesTooMuch { bytes, limit }));
+                self.give_up(&asked, &failure(Reason::ChangesTooMuch { bytes, limit }));
             }
             Outcome::Declined(Decline::StreamBroken) => {
                 self.give_up(&asked, &Failure::NotApplied(Reason::StreamBroken));
             }
-            Outcome::Declined(Decline::NotLeader) => unreachable!("handled above"),
+            Outcome::Declined(Decline::Panicked) => {
+                self.failed += 1;
+                self.rest(0, applied, &asked, &Err(failure(Reason::Panicked)));
+            }
+            // No leader says these after a step.
+            Outcome::Declined(Decline::NotLeader) | Outcome::Unfinished(_) => {
+                self.give_up(&asked, &Failure::Unknown(Reason::LeaderLost));
+            }
         }
         self.tidy(asked.stream);
     }
@@ -217,7 +240,7 @@ impl Asking {
     /// The leader that has the sent questions is gone, or the way to it is: decisions are unknown, the rest is
     /// asked again.
     pub(super) fn leader_lost(&mut self) {
-        let is_sent = |number: &&u64| !self.unsent.contains(number) && !self.doubts.contains(**number);
+        let is_sent = |number: &&u64| self.was_sent(**number) && !self.doubts.contains(**number);
         let sent: Vec<u64> = self.asked.keys().filter(is_sent).copied().collect();
         for number in sent {
             // It may have been failed already, with its stream.
@@ -258,8 +281,10 @@ impl Asking {
             if asked.deadline > now {
                 break;
             }
+            let is_held = self.window.holds(number);
             let asked = self.remove(number).expect("just seen");
             let failure = match (self.unsent.remove(&number), &asked.question) {
+                _ if is_held => Failure::NotApplied(self.timed_out()),
                 (true, _) => Failure::NotApplied(Reason::NoLeader),
                 (false, Question::Barrier | Question::Lease { .. }) => Failure::NotApplied(self.timed_out()),
                 (false, _) => Failure::Unknown(self.timed_out()),
@@ -317,14 +342,11 @@ impl Asking {
         self.stopped = Some(why.clone());
         self.streams.clear();
         for (number, asked) in std::mem::take(&mut self.asked) {
-            let failure = if self.unsent.contains(&number) {
-                Failure::NotApplied(why.clone())
-            } else {
-                Failure::Unknown(why.clone())
-            };
+            let failure = if self.was_sent(number) { Failure::Unknown } else { Failure::NotApplied }(why.clone());
             self.give_up(&asked, &failure);
         }
         self.unsent.clear();
+        self.window.clear();
         self.doubts = Doubts::default();
         for (_, waiting) in std::mem::take(&mut self.unapplied) {
             // Decided and committed, but the state they are to be read from is not to be trusted.
@@ -391,11 +413,10 @@ impl Asking {
         for number in self.streams.remove(&stream).unwrap_or_default() {
             let asked = self.asked.remove(&number).expect("streams name questions under way");
             self.doubts.remove(number);
-            let failure = if self.unsent.remove(&number) {
-                Failure::NotApplied(Reason::StreamBroken)
-            } else {
-                Failure::Unknown(Reason::StreamBroken)
-            };
+            let failure =
+                if self.was_sent(number) { Failure::Unknown } else { Failure::NotApplied }(Reason::StreamBroken);
+            self.window.leave(number, &asked.question, &mut self.unsent);
+            self.unsent.remove(&number);
             for &tag in &asked.tags {
                 self.fail(tag, failure.clone());
             }

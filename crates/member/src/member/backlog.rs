@@ -1,4 +1,5 @@
-//! The requests that wait for a leader's decision, in the order in which they came. It may not know what they ask for.
+//! The requests that wait for a leader's decision. Protocols take turns by bytes and counted work, and so do the connections of one
+//! protocol. It may not know what the requests ask for.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -6,22 +7,77 @@ use bytes::Bytes;
 use raft::NodeId;
 
 use super::asking::Asker;
+use super::fair_queue::FairQueue;
 use crate::{ProtocolId, StreamId};
 
 /// A stream of which a request was dropped is remembered for so many times the patience of whoever asks. The asker ends
 /// the stream within one; the rest is for what is still on its way, and a way on which nothing arrives for so long is
 /// closed.
 const REMEMBERED: u64 = 10;
+/// How often in the time of that patience old requests are looked for.
+const SWEEPS: u64 = 8;
+/// What any request costs, as [`state::Work::cost`] counts. Its connection is charged for work only beyond that.
+const REQUEST_COST: u64 = 32;
+/// Bytes of a request that cost as much as a row.
+const BYTES_PER_COST: u64 = 256;
 
 /// A request that waits to be decided.
+#[derive(Clone)]
 pub(super) struct Request {
     pub(super) asker: Asker,
     pub(super) protocol: ProtocolId,
-    pub(super) stream: StreamId,
+    pub(super) flow: Flow,
     pub(super) bytes: Bytes,
     /// When it came, in nanoseconds.
     pub(super) arrived: u64,
+    /// Where its next step begins. Empty before the first.
+    pub(super) cursor: Bytes,
+    /// See [`crate::Protocol::is_urgent`].
+    pub(super) is_urgent: bool,
 }
+
+/// Requests that keep their order and share their turns: those of a stream, or else those of a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Flow {
+    Stream(StreamId),
+    Client(u64),
+}
+
+impl Flow {
+    pub(super) fn of(client: u64, stream: StreamId) -> Flow {
+        if stream == StreamId::NONE { Flow::Client(client) } else { Flow::Stream(stream) }
+    }
+}
+
+impl Request {
+    pub(super) fn new(
+        asker: Asker,
+        protocol: ProtocolId,
+        client: u64,
+        stream: StreamId,
+        bytes: Bytes,
+        arrived: u64,
+    ) -> Request {
+        let flow = Flow::of(client, stream);
+        Request { asker, protocol, flow, bytes, arrived, cursor: Bytes::new(), is_urgent: false }
+    }
+
+    /// Whether a step of it was decided. Then nobody may ask for it again.
+    pub(super) fn is_begun(&self) -> bool {
+        !self.cursor.is_empty()
+    }
+
+    pub(super) fn source(&self) -> Source {
+        (self.asker.member, self.flow)
+    }
+
+    fn cost(&self) -> u64 {
+        REQUEST_COST + self.bytes.len() as u64 / BYTES_PER_COST
+    }
+}
+
+/// A flow of one member.
+pub(super) type Source = (NodeId, Flow);
 
 /// What is to be done with the next request.
 pub(super) enum Next {
@@ -31,51 +87,87 @@ pub(super) enum Next {
     Refuse(Asker),
 }
 
-/// Requests in the order in which they came.
+/// Requests by protocol and connection.
 ///
 /// Invariants:
 /// - whoever asked gives up after its patience, so what is older is dropped: the backlog is bounded by what the members
 ///   may ask in that time;
-/// - **a stream keeps its order or ends**: once one of its requests was dropped, no later one is decided.
+/// - **a stream keeps its order or ends**: once one of its requests was dropped, no later one is decided;
+/// - **a protocol waits for at most one step of each other protocol**, unless it has had more than they have.
 #[derive(Default)]
 pub(super) struct Backlog {
-    waiting: VecDeque<Request>,
+    queues: Vec<Queue>,
+    /// The virtual time: what the protocol whose turn it was last had had before.
+    now: u64,
+    len: usize,
     /// Of the requests that wait.
     bytes: usize,
     /// Streams of which a request was dropped, and until when each is remembered, in that order.
-    ended: BTreeSet<(NodeId, StreamId)>,
-    forget: VecDeque<(u64, (NodeId, StreamId))>,
+    ended: BTreeSet<Source>,
+    forget: VecDeque<(u64, Source)>,
+    /// When old requests are looked for next, in nanoseconds.
+    sweep_at: u64,
+}
+
+/// The requests of one protocol.
+struct Queue {
+    protocol: ProtocolId,
+    requests: FairQueue<Source, Request>,
+    /// The virtual time at which its last turn ended.
+    served: u64,
+}
+
+impl Queue {
+    fn is_ready(&self, is_open: impl Fn(ProtocolId, bool) -> bool) -> bool {
+        !self.requests.is_empty() && is_open(self.protocol, self.requests.is_urgent())
+    }
 }
 
 impl Backlog {
     /// Takes a request, and drops what is older than `patience` (nanoseconds) by now.
     pub(super) fn push(&mut self, request: Request, patience: u64) {
-        let now = request.arrived;
-        while let Some((_, stream)) = self.forget.pop_front_if(|(until, _)| *until < now) {
-            self.ended.remove(&stream);
+        if request.arrived >= self.sweep_at {
+            self.sweep(request.arrived, patience);
         }
-        let given_up = now.saturating_sub(patience);
-        while let Some(oldest) = self.waiting.pop_front_if(|oldest| oldest.arrived < given_up) {
-            self.bytes -= oldest.bytes.len();
-            let stream = (oldest.asker.member, oldest.stream);
-            if oldest.stream != StreamId::NONE && self.ended.insert(stream) {
-                self.forget.push_back((now.saturating_add(patience.saturating_mul(REMEMBERED)), stream));
-            }
-        }
-        self.bytes += request.bytes.len();
-        self.waiting.push_back(request);
+        let (source, is_urgent) = (request.source(), request.is_urgent);
+        self.add(&request).push(source, request, is_urgent);
     }
 
-    /// The next request.
-    pub(super) fn pop(&mut self) -> Option<Next> {
-        let request = self.waiting.pop_front()?;
+    /// Takes back a request that needs another step. It stays before the later ones of its stream.
+    pub(super) fn resume(&mut self, request: Request) {
+        self.add(&request).push_front(request.source(), request);
+    }
+
+    /// The next request of a protocol for which `is_open` holds. That is also told whether the request is urgent.
+    pub(super) fn pop(&mut self, is_open: impl Fn(ProtocolId, bool) -> bool) -> Option<Next> {
+        let queue = self.queues.iter_mut().filter(|queue| queue.is_ready(&is_open)).min_by_key(|queue| queue.served)?;
+        let request = queue.requests.pop(Request::cost)?;
+        self.now = self.now.max(queue.served);
+        queue.served = self.now + request.cost();
+        self.len -= 1;
         self.bytes -= request.bytes.len();
-        let ended = self.ended.contains(&(request.asker.member, request.stream));
+        let ended = !request.is_begun() && self.ended.contains(&request.source());
         Some(if ended { Next::Refuse(request.asker) } else { Next::Decide(request) })
     }
 
-    pub(super) fn len(&self) -> usize {
-        self.waiting.len()
+    /// A decision of this protocol cost so much. `source` asked for it, if anybody did.
+    pub(super) fn charge(&mut self, protocol: ProtocolId, source: Option<Source>, cost: u64) {
+        let now = self.now;
+        let queue = self.queue(protocol);
+        queue.served = queue.served.max(now).saturating_add(cost);
+        if let Some(source) = source.filter(|_| cost > REQUEST_COST) {
+            queue.requests.charge(source, cost);
+        }
+    }
+
+    /// Whether [`Backlog::pop`] would give a request.
+    pub(super) fn is_ready(&self, is_open: impl Fn(ProtocolId, bool) -> bool) -> bool {
+        self.queues.iter().any(|queue| queue.is_ready(&is_open))
+    }
+
+    /// Whether another protocol ever had a request here.
+    pub(super) fn knows_other_than(&self, protocol: ProtocolId) -> bool {
+        self.queues.iter().any(|queue| queue.protocol != protocol)
     }
 
     pub(super) fn bytes(&self) -> usize {
@@ -83,12 +175,44 @@ impl Backlog {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.waiting.is_empty()
+        self.len == 0
     }
 
-    /// Whoever asked what still waits.
+    /// Whoever asked what still waits and may be asked again.
     pub(super) fn into_askers(self) -> impl Iterator<Item = Asker> {
-        self.waiting.into_iter().map(|request| request.asker)
+        let requests = self.queues.into_iter().flat_map(|queue| queue.requests.into_items());
+        requests.filter(|request| !request.is_begun()).map(|request| request.asker)
+    }
+
+    /// Counts a request, and gives the queue that it belongs into.
+    fn add(&mut self, request: &Request) -> &mut FairQueue<Source, Request> {
+        self.len += 1;
+        self.bytes += request.bytes.len();
+        &mut self.queue(request.protocol).requests
+    }
+
+    fn queue(&mut self, protocol: ProtocolId) -> &mut Queue {
+        let position = self.queues.iter().position(|queue| queue.protocol == protocol).unwrap_or_else(|| {
+            self.queues.push(Queue { protocol, requests: FairQueue::default(), served: 0 });
+            self.queues.len() - 1
+        });
+        &mut self.queues[position]
+    }
+
+    /// Drops what nobody waits for any more. A request that was begun is decided to its end.
+    fn sweep(&mut self, now: u64, patience: u64) {
+        self.sweep_at = now.saturating_add(patience / SWEEPS);
+        while let Some((_, stream)) = self.forget.pop_front_if(|(until, _)| *until < now) {
+            self.ended.remove(&stream);
+        }
+        let is_old = |request: &Request| request.arrived < now.saturating_sub(patience) && !request.is_begun();
+        for old in self.queues.iter_mut().flat_map(|queue| queue.requests.extract(is_old)) {
+            self.len -= 1;
+            self.bytes -= old.bytes.len();
+            if matches!(old.flow, Flow::Stream(_)) && self.ended.insert(old.source()) {
+                self.forget.push_back((now.saturating_add(patience.saturating_mul(REMEMBERED)), old.source()));
+            }
+        }
     }
 }
 
@@ -100,13 +224,13 @@ mod tests {
 
     fn request(number: u64, stream: u64, arrived: u64) -> Request {
         let asker = Asker { member: NodeId(2), number };
-        Request { asker, protocol: ProtocolId(1), stream: StreamId(stream), bytes: Bytes::new(), arrived }
+        Request::new(asker, ProtocolId(1), 0, StreamId(stream), Bytes::new(), arrived)
     }
 
     /// What becomes of the requests that wait: a number, negative if it is refused.
     fn rest(backlog: &mut Backlog) -> Vec<i64> {
         let mut rest = Vec::new();
-        while let Some(next) = backlog.pop() {
+        while let Some(next) = backlog.pop(|_, _| true) {
             rest.push(match next {
                 Next::Decide(request) => request.asker.number.cast_signed(),
                 Next::Refuse(asker) => -asker.number.cast_signed(),
@@ -124,7 +248,7 @@ mod tests {
         backlog.push(request(4, 0, 700), PATIENCE);
         // The first one is too old, and the third is of its stream.
         backlog.push(request(5, 8, 1_001), PATIENCE);
-        assert_eq!(rest(&mut backlog), [2, -3, 4, 5]);
+        assert_eq!(rest(&mut backlog), [-3, 2, 4, 5]);
         // One that was long on its way is refused as well.
         backlog.push(request(6, 7, 5_000), PATIENCE);
         assert_eq!(rest(&mut backlog), [-6]);

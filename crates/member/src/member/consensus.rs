@@ -7,7 +7,7 @@ use raft::{Body, Entry, Envelope, Index, Message, Outgoing, RaftRefusal, Role, S
 use state::State;
 
 use super::Member;
-use super::leading::Leading;
+use super::confirmation::Confirmation;
 use crate::message::{Decline, Outcome, PeerMessage};
 use crate::{Batch, DiaryKind, Now};
 
@@ -78,7 +78,9 @@ impl Member {
             let mut told = self.warm_up.end();
             let waited = self.releases.reign_ended().into_askers();
             told.extend(waited.map(|asker| (asker, Outcome::Declined(Decline::NotLeader))));
-            told.extend(self.leading.take().map_or_else(Vec::new, Leading::resign));
+            told.extend(
+                self.leading.take().map_or_else(Vec::new, |leading| leading.resign(&mut self.effects.discarded)),
+            );
             self.tell_from(now, told);
         }
         if leader_changed {
@@ -87,6 +89,7 @@ impl Member {
                 self.asking.led_by(leader);
             }
             if self.standing.role == Role::Leader {
+                self.confirmation = Confirmation::of_new_leader(now);
                 self.judge_peers();
             }
         }

@@ -1,12 +1,11 @@
 //! The leader's turns: what waits is decided, as far as one turn should, and becomes entries. It may not know who asked.
 
-use std::collections::BTreeMap;
-
 use raft::{Input, Tag};
 
 use super::Member;
 use super::leading::{Desk, Leading, Want};
-use crate::{Counters, Now};
+use crate::release::BACKGROUND_VERSION;
+use crate::{Counters, DiaryKind, JobResult, Now};
 
 /// Entries that a leader makes in one turn before it lets the others hear of it.
 const ENTRIES_PER_TURN: usize = 4;
@@ -15,15 +14,42 @@ impl Member {
     /// Lets the protocols end what ran out, and the history stay within its bounds; once a drain, and bounded, so that
     /// a mass expiry delays no heartbeat.
     pub(super) fn expire_leases(&mut self, now: Now) {
-        let mut expired = BTreeMap::new();
         self.with_desk(now, |leading, desk, _| {
-            expired = leading.expire(desk);
+            leading.expire(desk);
             leading.checkpoint(desk);
             leading.bound_history(desk);
         });
-        self.story.expired(expired.values().sum());
-        for (protocol, count) in expired {
-            *self.expired.entry(protocol).or_default() += count;
+    }
+
+    /// A decision in the background has ended.
+    pub(super) fn job_done(&mut self, result: Box<JobResult>) {
+        if let Some(leading) = &mut self.leading {
+            leading.job_done(result);
+        }
+    }
+
+    /// Carries out and counts what the leader's turns have left.
+    fn take_report(&mut self) {
+        let Some(leading) = &mut self.leading else { return };
+        let report = leading.take_report();
+        self.counters.prepared += report.requests;
+        self.story.expired(report.work.iter().map(|(_, work)| work.expired).sum());
+        for (protocol, work) in report.work {
+            *self.work.entry(protocol).or_default() += work;
+        }
+        for (protocol, message) in report.panics {
+            // A client that repeats its request does not fill the diary.
+            let count = self.work.get(&protocol).map_or(0, |work| work.panics);
+            if count >= 2 * self.told_panics.get(&protocol).copied().unwrap_or(0) {
+                self.told_panics.insert(protocol, count);
+                let line = format!("rolled back a decision of protocol {} (panic {count}): {message}", protocol.0);
+                self.story.note(DiaryKind::Protocol, line);
+            }
+        }
+        self.effects.jobs.extend(report.job);
+        self.effects.discarded.extend(report.discarded);
+        if let Some(delta) = report.announcement {
+            self.announce(&delta);
         }
     }
 
@@ -40,7 +66,7 @@ impl Member {
                 }
                 self.with_desk(now, |leading, desk, counters| {
                     leading.restore_leases(desk);
-                    counters.prepared += leading.decide(desk);
+                    leading.decide(desk);
                     let refused = leading.take_refused();
                     counters.over_quota += refused.over_quota;
                     counters.no_space += refused.no_space;
@@ -62,9 +88,10 @@ impl Member {
                 None => break,
             }
         }
+        self.take_report();
         let Some(leading) = &mut self.leading else { return };
         let declined = leading.take_declined();
-        let more = leading.has_work(&self.options.limits, self.clock.awake());
+        let more = leading.has_work(&self.protocols, &self.options.limits, self.clock.awake());
         self.hurried = more && self.raft.accepts_proposals();
         self.tell_from(now, declined);
     }
@@ -74,7 +101,7 @@ impl Member {
             return;
         }
         let scarce = self.scarce();
-        let formats = self.level().formats();
+        let (formats, may_reserve) = (self.level().formats(), self.level().version >= BACKGROUND_VERSION);
         let Some(leading) = &mut self.leading else { return };
         leading.mark_formats(formats, now.unix_milliseconds);
         let random = &mut self.random;
@@ -83,6 +110,9 @@ impl Member {
             limits: &self.options.limits,
             committed: &self.committed,
             scarce,
+            own: self.options.id,
+            may_reserve,
+            patience: self.options.pacing().election_max,
             now,
             awake: self.clock.awake(),
             random: &mut || random.next(),

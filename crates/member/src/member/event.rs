@@ -8,6 +8,7 @@ use state::{LeaseId, State};
 
 use super::archiving::Archived;
 use super::at_rest::Rot;
+use super::leading::{Job, JobResult};
 use super::space::DiskShortage;
 use super::transfers::TransferStep;
 use crate::beginning::is_mark;
@@ -212,6 +213,8 @@ pub enum Event {
         /// What, where, and what follows from it.
         what: String,
     },
+    /// What [`Job::run`] gave.
+    JobDone(Box<JobResult>),
     /// Hand leadership over, if this member has it.
     StepAside,
     /// One bit of one row of the state turns: proof that it is noticed.
@@ -253,6 +256,8 @@ pub struct MemberEffects {
     pub write: Vec<Write<Batch>>,
     /// Write this state into a snapshot, and report with [`Event::SnapshotWritten`] or [`Event::SnapshotFailed`].
     pub save_snapshot: Option<SnapshotOrder>,
+    /// Run each of these away from the core thread, and report the event that it gives.
+    pub jobs: Vec<Job>,
     /// What was applied, by its index, if this member keeps a continuous backup: for that, after `publish`.
     pub applied: Vec<(u64, Entry<Batch>)>,
     /// Send these peers the newest snapshot, each on a connection of its own, and report with

@@ -147,7 +147,7 @@ impl Member {
         self.healing.ask_at = ask_at;
         if let Some(leading) = self.leading.take() {
             self.membership.reign_ended();
-            let told = leading.resign();
+            let told = leading.resign(&mut self.effects.discarded);
             self.tell_from(now, told);
             self.start_leading(now);
         }

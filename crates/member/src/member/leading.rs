@@ -5,27 +5,32 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use raft::{Index, Tag, Term};
-use state::{Delta, Edit, Formats, LeaseId, State};
+use raft::{Index, NodeId, Tag, Term};
+use state::{Formats, LeaseId, State};
 
 use super::asking::Asker;
 use super::backlog::{Backlog, Next, Request};
 use super::checkpoints::Checkpoints;
 use super::leases::Deadlines;
-use super::quota;
 use super::space::Scarce;
 use crate::clock::Now;
 use crate::message::{Decline, Outcome};
-use crate::{Batch, Context, Limits, Protocol};
+use crate::{Batch, Limits, Protocol, ProtocolId};
 
-mod large;
+mod background;
+mod decision;
 mod release;
+mod report;
+mod task;
 mod upkeep;
 mod verdict;
 
-use self::large::{Cause, Large};
+use self::background::Background;
+use self::report::{Report, Tally};
+use self::task::Task;
+pub use self::task::{Job, JobResult};
 pub(super) use self::verdict::RefusedHere;
-use self::verdict::{Verdict, stands_against};
+use self::verdict::Verdict;
 
 /// What a leader holds besides the log.
 ///
@@ -46,8 +51,13 @@ pub(super) struct Leading {
     declined: Vec<Told>,
     deadlines: Deadlines,
     checkpoints: Checkpoints,
-    /// A decision that takes several turns.
-    large: Option<Large>,
+    /// Bytes of each protocol in `in_flight`.
+    uncommitted: Tally,
+    /// What the decisions since the last call of [`Leading::expire`] cost.
+    spent: u64,
+    /// Decisions that take long, at most one of each protocol.
+    background: VecDeque<Background>,
+    report: Report,
     /// Replies to requests that end a lease whose rows are deleted in steps. They leave with the last step.
     going: BTreeMap<LeaseId, Vec<Verdict>>,
     /// Requests that were refused since this was last asked.
@@ -62,6 +72,7 @@ struct InFlight {
     /// What leaves when the entry is committed.
     told: Vec<Told>,
     bytes: usize,
+    by_protocol: Tally,
 }
 
 /// What was decided since the last entry was proposed.
@@ -71,6 +82,9 @@ struct Turn {
     bytes: usize,
     /// Nothing more is to be decided before this becomes an entry.
     is_closed: bool,
+    uncommitted: Tally,
+    /// The working state after so many of the deltas, for rollbacks.
+    savepoint: Option<(State, usize)>,
     verdicts: Vec<Verdict>,
     questions: Vec<(Asker, BarrierQuestion)>,
 }
@@ -96,6 +110,12 @@ pub(super) struct Desk<'a> {
     pub(super) committed: &'a State,
     /// What stands against growth beside the quota.
     pub(super) scarce: Option<Scarce>,
+    /// This member.
+    pub(super) own: NodeId,
+    /// Whether all members take a revision that was reserved ahead.
+    pub(super) may_reserve: bool,
+    /// How long a follower that applies an announced delta is waited for at least, in nanoseconds.
+    pub(super) patience: u64,
     pub(super) now: Now,
     pub(super) awake: u64,
     pub(super) random: &'a mut dyn FnMut() -> u64,
@@ -139,7 +159,8 @@ impl Leading {
                 super::apply_batch(&mut working, &batch).map_err(|why| format!("entry {}: {why}", index.0))?;
             }
             in_flight_bytes += bytes;
-            in_flight.push_back(InFlight { index, state: working.clone(), told: Vec::new(), bytes });
+            let by_protocol = Tally::default();
+            in_flight.push_back(InFlight { index, state: working.clone(), told: Vec::new(), bytes, by_protocol });
         }
         let deadlines = Deadlines::of_new_leader(awake);
         Ok(Leading {
@@ -153,7 +174,10 @@ impl Leading {
             declined: Vec::new(),
             deadlines,
             checkpoints: Checkpoints::new(awake),
-            large: None,
+            uncommitted: Tally::default(),
+            spent: 0,
+            background: VecDeque::new(),
+            report: Report::default(),
             going: BTreeMap::new(),
             refused: RefusedHere::default(),
             ages_due: 0,
@@ -179,7 +203,7 @@ impl Leading {
     #[cfg(debug_assertions)]
     pub(super) fn states_mut(&mut self) -> impl Iterator<Item = &mut State> {
         let in_flight = self.in_flight.iter_mut().map(|entry| &mut entry.state);
-        in_flight.chain([&mut self.working]).chain(self.large.as_mut().map(Large::state_mut))
+        in_flight.chain([&mut self.working]).chain(self.turn.savepoint.as_mut().map(|(state, _)| state))
     }
 
     /// Takes a request of a member (perhaps this one). `patience` is how long an asker waits for an answer, in
@@ -215,13 +239,14 @@ impl Leading {
     /// Writes down that newer formats are in use from here on.
     pub(super) fn mark_formats(&mut self, formats: Formats, unix_milliseconds: u64) {
         // Asked again every turn, so that the mark is only put off.
-        if self.working.formats() == formats || self.large.is_some() || self.turn.is_closed {
+        if self.working.formats() == formats || self.turn.is_closed {
             return;
         }
         self.working.write_as(formats);
         let mut transaction = self.working.begin(unix_milliseconds);
         transaction.mark();
         self.turn.deltas.extend(transaction.finish());
+        self.save();
     }
 
     /// Whether there is a lease whose time is counted.
@@ -230,16 +255,28 @@ impl Leading {
     }
 
     /// Decides what waits, as far as one entry and the bounds allow.
-    pub(super) fn decide(&mut self, desk: &mut Desk<'_>) -> u64 {
-        if self.gathers(desk.limits) {
-            return 0;
+    pub(super) fn decide(&mut self, desk: &mut Desk<'_>) {
+        if !self.gathers(desk.limits) {
+            self.decide_some(desk, false);
         }
-        let (before, steps) = (self.backlog.len(), self.working.history_steps());
-        while self.takes_more(desk.limits)
+    }
+
+    /// Decides requests in their turns: all of them, or only the urgent ones.
+    fn decide_some(&mut self, desk: &mut Desk<'_>, urgent_only: bool) {
+        let (protocols, limits) = (desk.protocols, desk.limits);
+        let steps = self.working.history_steps();
+        while self.takes_more(limits)
             && self.working.history_steps().saturating_sub(steps) < Self::CHANGES_PER_ENTRY
-            && self.has_room(desk.limits)
+            // Ends of leases may have used up one such budget.
+            && self.spent < 2 * limits.turn_cost()
+            && self.has_room(limits)
         {
-            let request = match self.backlog.pop() {
+            let mut backlog = std::mem::take(&mut self.backlog);
+            let next = backlog.pop(|protocol, is_urgent| {
+                (is_urgent || !urgent_only) && self.is_open(protocol, is_urgent, protocols, limits)
+            });
+            self.backlog = backlog;
+            let request = match next {
                 Some(Next::Decide(request)) => request,
                 Some(Next::Refuse(asker)) => {
                     self.declined.push((asker, Outcome::Declined(Decline::StreamBroken)));
@@ -247,15 +284,21 @@ impl Leading {
                 }
                 None => break,
             };
-            match desk.protocols.iter().find(|known| known.id() == request.protocol) {
-                Some(protocol) => self.decide_one(desk, protocol.as_ref(), request.asker, &request.bytes),
+            self.report.requests += u64::from(!request.is_begun());
+            match protocols.iter().find(|known| known.id() == request.protocol) {
+                Some(protocol) => self.decide_one(desk, protocol, Task::Request(request)),
                 None => {
                     let decline = Decline::UnknownProtocol(request.protocol);
                     self.declined.push((request.asker, Outcome::Declined(decline)));
                 }
             }
         }
-        (before - self.backlog.len()) as u64
+    }
+
+    /// Whether a protocol may have a decision now. Its bytes in the log delay all protocols, so they are bounded.
+    fn is_open(&self, protocol: ProtocolId, is_urgent: bool, protocols: &[Arc<dyn Protocol>], limits: &Limits) -> bool {
+        let uncommitted = self.uncommitted.of(protocol) + self.turn.uncommitted.of(protocol);
+        (is_urgent || uncommitted < limits.protocol_window_bytes()) && !self.waits_for_background(protocol, protocols)
     }
 
     /// Whether requests wait for the next commit, to share an entry then. Each entry costs every member a sync, messages, and a copy of
@@ -268,12 +311,12 @@ impl Leading {
 
     /// Whether another decision may go into the entry in the making.
     fn takes_more(&self, limits: &Limits) -> bool {
-        self.large.is_none() && !self.turn.is_closed && self.turn.bytes < limits.entry_bytes
+        !self.turn.is_closed && self.turn.bytes < limits.entry_bytes
     }
 
-    /// Whether it is decided, but not written down yet, that this lease ran out.
-    fn is_ending(&self, lease: LeaseId) -> bool {
-        self.large.as_ref().and_then(Large::ends) == Some(lease)
+    /// What the turns have left for the member, since this was last asked.
+    pub(super) fn take_report(&mut self) -> Report {
+        std::mem::take(&mut self.report)
     }
 
     /// How many requests were refused, since this was last asked.
@@ -308,10 +351,11 @@ impl Leading {
 
     /// Takes the questions of this turn, but for those about leases of which the log knows less than would be answered.
     fn answerable_questions(&mut self) -> Vec<(Asker, BarrierQuestion)> {
-        let ending = self.large.as_ref().and_then(Large::ends);
-        let owes = |lease| self.checkpoints.owes(lease) || ending == Some(lease);
+        let mut questions = std::mem::take(&mut self.turn.questions);
+        let owes = |lease| self.checkpoints.owes(lease) || self.is_ending(lease);
         let owed = |question| matches!(question, BarrierQuestion::Lease(lease) if owes(lease));
-        self.turn.questions.extract_if(.., |(_, question)| !owed(*question)).collect()
+        self.turn.questions = questions.extract_if(.., |(_, question)| owed(*question)).collect();
+        questions
     }
 
     /// Refusals that rest on nothing but the request itself.
@@ -320,10 +364,11 @@ impl Leading {
     }
 
     /// Whether there is something to decide and room for it.
-    pub(super) fn has_work(&self, limits: &Limits, awake: u64) -> bool {
-        let has_requests = !self.backlog.is_empty() && !self.gathers(limits);
+    pub(super) fn has_work(&self, protocols: &[Arc<dyn Protocol>], limits: &Limits, awake: u64) -> bool {
+        let is_open = |protocol, is_urgent| self.is_open(protocol, is_urgent, protocols, limits);
+        let has_requests = self.backlog.is_ready(is_open) && !self.gathers(limits);
         let waits = has_requests || self.leases_are_due(awake) || self.checkpoints.is_due(awake);
-        self.large.is_some() || (waits && self.has_room(limits))
+        self.has_background_work() || (waits && self.has_room(limits))
     }
 
     fn leases_are_due(&self, awake: u64) -> bool {
@@ -332,78 +377,5 @@ impl Leading {
 
     fn has_room(&self, limits: &Limits) -> bool {
         self.in_flight_bytes < limits.uncommitted_bytes
-    }
-
-    fn decide_one(&mut self, desk: &mut Desk<'_>, protocol: &dyn Protocol, asker: Asker, request: &Bytes) {
-        let context = Context { random: (desk.random)(), origin: asker.member, term: self.term.0 };
-        let is_near = desk.scarce.is_some() || quota::is_near(desk.limits, &self.working);
-        let before = is_near.then(|| self.working.clone());
-        let mut transaction = self.working.begin(desk.now.unix_milliseconds);
-        transaction.postpone_above(desk.limits.deleted_per_turn);
-        let reply = protocol.prepare(&context, &mut transaction, request);
-        let is_postponed = transaction.is_postponed();
-        let delta = transaction.finish();
-        if !is_postponed
-            && let Some(before) = before
-            && let Some(refusal) = stands_against(desk, &before, &self.working, delta.as_ref())
-            && !protocol.is_essential(request)
-        {
-            self.working = before;
-            return self.refuse(asker, refusal);
-        }
-        match self.fits(delta, desk) {
-            Ok(Some(delta)) if is_postponed => {
-                let cause = Cause::Asked { asker, protocol: protocol.id(), request: request.clone(), reply };
-                self.begin_large(desk, delta, cause);
-            }
-            Ok(delta) => {
-                let going = self.note(delta, desk.awake);
-                self.reply(asker, reply, going);
-            }
-            Err(decline) => self.declined.push((asker, Outcome::Declined(decline))),
-        }
-    }
-
-    /// A change too large for an entry is taken back: the working state is the last entry's again, with what this turn
-    /// decided before.
-    fn fits(&mut self, delta: Option<Bytes>, desk: &Desk<'_>) -> Result<Option<Bytes>, Decline> {
-        let bytes = delta.as_ref().map_or(0, Bytes::len);
-        if bytes <= desk.limits.change_bytes {
-            return Ok(delta);
-        }
-        self.undo(desk);
-        Err(Decline::TooLarge { bytes: bytes as u64, limit: desk.limits.change_bytes as u64 })
-    }
-
-    /// Takes back what was prepared last: the working state is the last entry's again, with what this turn decided before.
-    fn undo(&mut self, desk: &Desk<'_>) {
-        self.working = self.in_flight.back().map_or(desk.committed, |last| &last.state).clone();
-        for earlier in &self.turn.deltas {
-            self.working.apply(earlier).expect("what this turn decided applies to what it was decided on");
-        }
-    }
-
-    /// Puts a finished transaction into the turn, and takes note of the leases it began and ended. Gives one that it left no time
-    /// but some rows: those go by and by.
-    fn note(&mut self, delta: Option<Bytes>, awake: u64) -> Option<LeaseId> {
-        let delta = delta?;
-        let mut timeless = None;
-        let decoded = Delta::decode(&delta).expect("a delta that was just encoded is well formed");
-        for edit in decoded.edits() {
-            match edit.expect("a delta that was just encoded is well formed") {
-                Edit::Grant { lease, ttl_milliseconds, .. } => {
-                    self.deadlines.granted(lease, ttl_milliseconds, awake);
-                    timeless = Some(lease).filter(|_| ttl_milliseconds == 0);
-                }
-                Edit::Revoke { lease } => {
-                    self.deadlines.forget(lease);
-                    self.turn.verdicts.extend(self.going.remove(&lease).into_iter().flatten());
-                }
-                _ => {}
-            }
-        }
-        self.turn.bytes += delta.len();
-        self.turn.deltas.push(delta);
-        timeless.filter(|&lease| self.working.lease_row_count(lease) > 0)
     }
 }

@@ -95,11 +95,27 @@ impl Deadlines {
         let time_to_live = ttl_milliseconds.saturating_mul(MILLISECOND);
         // Granted anew, perhaps with another time: whatever was queued for it before no longer counts.
         self.insert(lease, time_to_live, awake.saturating_add(time_to_live));
+        if ttl_milliseconds == 0 {
+            // Its protocol ends it in steps. The next one is due in the next turn.
+            self.queue_at(lease, awake / SLOT);
+        }
+    }
+
+    /// The end of a lease failed. It is tried again after the lease's time, but at least `least_milliseconds`.
+    pub(super) fn postpone(&mut self, lease: LeaseId, ttl_milliseconds: u64, least_milliseconds: u64, awake: u64) {
+        let pause = ttl_milliseconds.max(least_milliseconds).saturating_mul(MILLISECOND);
+        self.insert(lease, ttl_milliseconds.saturating_mul(MILLISECOND), awake.saturating_add(pause));
+    }
+
+    /// Whether the time of this lease is counted.
+    pub(super) fn knows(&self, lease: LeaseId) -> bool {
+        self.leases.contains_key(&lease)
     }
 
     /// A lease that was taken out as expired is not ended yet: it is due still, unless its owner is heard meanwhile.
     pub(super) fn ran_out(&mut self, lease: LeaseId, ttl_milliseconds: u64, awake: u64) {
         self.insert(lease, ttl_milliseconds.saturating_mul(MILLISECOND), awake);
+        self.queue_at(lease, awake / SLOT + 1);
     }
 
     /// Its owner was heard: its time begins anew. False if there is no such lease.
@@ -176,9 +192,13 @@ impl Deadlines {
 
     /// Puts a lease where its deadline belongs by now.
     fn queue(&mut self, lease: LeaseId) {
+        self.queue_at(lease, self.leases[&lease].at.div_ceil(SLOT));
+    }
+
+    fn queue_at(&mut self, lease: LeaseId, slot: u64) {
         let deadline = self.leases.get_mut(&lease).expect("only known leases are queued");
         self.queue.remove(&(deadline.slot, lease));
-        deadline.slot = deadline.at.div_ceil(SLOT);
+        deadline.slot = slot;
         self.queue.insert((deadline.slot, lease));
     }
 }

@@ -5,6 +5,7 @@
 //! the consensus core. No thread, socket, file or clock is known here, so that the simulator runs the same code.
 
 mod ahead;
+mod announced;
 mod archiving;
 mod asking;
 mod at_rest;
@@ -12,12 +13,14 @@ mod backlog;
 mod bootstrap;
 mod catch_up;
 mod checkpoints;
+mod confirmation;
 mod consensus;
 #[cfg(debug_assertions)]
 mod damage;
 mod deciding;
 mod digests;
 mod event;
+mod fair_queue;
 mod gauges;
 mod healing;
 mod leading;
@@ -47,17 +50,20 @@ use raft::{Edge, Envelope, Index, Input, NodeId, Pacer, Raft, Recovered, Role, S
 use state::State;
 
 use self::ahead::Ahead;
+use self::announced::Announced;
 pub use self::archiving::Archived;
 use self::asking::Asking;
 use self::at_rest::AtRest;
 pub use self::at_rest::Rot;
 use self::bootstrap::Bootstrap;
 use self::catch_up::CatchUp;
+use self::confirmation::Confirmation;
 pub use self::consensus::apply_batch;
 use self::digests::Digests;
 pub use self::event::{Answer, Event, Greeter, MemberEffects, Peers, Published, RequestTag, SnapshotOrder};
 use self::healing::Healing;
 use self::leading::Leading;
+pub use self::leading::{Job, JobResult};
 use self::log_memory::LogMemory;
 use self::membership::MembershipState;
 use self::quota::Fill;
@@ -74,7 +80,9 @@ use self::warm_up::WarmUp;
 use crate::clock::{AwakeClock, Now};
 use crate::message::Question;
 use crate::release::Release;
-use crate::{BackupStatus, Batch, Counters, DiaryKind, MemberOptions, Protocol, ProtocolId, Reason, StreamId};
+use crate::{
+    BackupStatus, Batch, Counters, DiaryKind, MemberOptions, Protocol, ProtocolId, ProtocolWork, Reason, StreamId,
+};
 
 /// One member of an ensemble.
 ///
@@ -95,7 +103,9 @@ pub struct Member {
     warm_up: WarmUp,
     /// The next entry, if applying it takes several turns.
     ahead: Option<Ahead>,
+    announced: Option<Announced>,
     leading: Option<Leading>,
+    confirmation: Confirmation,
     connected: BTreeSet<NodeId>,
     /// The way to the leader was closed by a refusal; questions wait until then (nanoseconds) or a new standing.
     ask_again_at: u64,
@@ -126,8 +136,10 @@ pub struct Member {
     replayed: u64,
     /// How the continuous backup gets on; none if this member keeps none.
     backup: Option<BackupStatus>,
-    /// Leases that ran out here as leader, by whose they were.
-    expired: BTreeMap<ProtocolId, u64>,
+    /// What each protocol's decisions cost here as leader.
+    work: BTreeMap<ProtocolId, ProtocolWork>,
+    /// How many panics of each protocol there were when the diary last told of one.
+    told_panics: BTreeMap<ProtocolId, u64>,
     counters: Counters,
     published_index: Index,
     /// History was given back that the published state still shows.
@@ -191,10 +203,12 @@ impl Member {
             committed: state,
             applied,
             standing,
-            asking: Asking::new(first_number, timeout),
+            asking: Asking::new(first_number, timeout, options.limits.protocol_window_bytes()),
             warm_up: WarmUp::default(),
             ahead: None,
+            announced: None,
             leading: None,
+            confirmation: Confirmation::default(),
             connected: BTreeSet::new(),
             ask_again_at: 0,
             written: Ticket::NONE,
@@ -221,7 +235,8 @@ impl Member {
             transfers: Transfers::default(),
             replayed: 0,
             backup: options.archives.then(BackupStatus::default),
-            expired: BTreeMap::new(),
+            work: BTreeMap::new(),
+            told_panics: BTreeMap::new(),
             counters: Counters::default(),
             published_index: applied,
             reclaimed: false,
@@ -252,12 +267,6 @@ impl Member {
             term: self.standing.term.0,
             members: self.membership.members(),
         }
-    }
-
-    /// Until when this member may act as leader towards other processes, in nanoseconds. 0 if it does not lead.
-    #[must_use]
-    pub fn confirmed_until(&self) -> u64 {
-        if self.standing.role == Role::Leader { u64::MAX } else { 0 }
     }
 
     /// The consensus core, to look at.
@@ -298,9 +307,10 @@ impl Member {
                 self.raft.step(Input::Written(ticket));
             }
             Event::Synced { newest, worst } => self.story.synced(newest, worst),
-            Event::Submit { tag, protocol, stream, request, .. } => {
-                self.post(now, tag, stream, Question::Decide { protocol, stream, request });
+            Event::Submit { tag, protocol, client, stream, request } => {
+                self.post(now, tag, stream, Question::Decide { protocol, client, stream, request });
             }
+            Event::JobDone(result) => self.job_done(result),
             Event::Barrier { tag } => {
                 self.counters.barriers += 1;
                 self.post(now, tag, StreamId::NONE, Question::Barrier);
@@ -348,6 +358,8 @@ impl Member {
         // Whatever one part does may give another something to do: an election lets questions go, a question
         // becomes an entry, an entry of a lone member is committed at once. Each round makes progress or is last.
         self.hurried = false;
+        // Signs of life that came in this turn count before any lease is found to have run out.
+        self.ask_leader(now);
         self.expire_leases(now);
         let mut room = self.applied_per_turn();
         loop {
@@ -364,6 +376,7 @@ impl Member {
         }
         let marks = self.raft.marks();
         self.hurried |= marks.applied < marks.commit;
+        self.apply_announced(now);
         self.go_on_healing(now);
         self.open_gate();
         self.follow_membership();
@@ -413,6 +426,9 @@ impl Member {
     /// Gives back memory of compacted history: a bounded part, but always more than was added since the last time. Comes after the
     /// state was shown, so that whoever follows the changes finds them in one that was shown.
     fn reclaim(&mut self) {
+        if self.has_branch() {
+            return;
+        }
         let state = self.leading.as_mut().map_or(&mut self.committed, Leading::newest_mut);
         let added = state.history_steps().saturating_sub(self.history_steps).min(RECLAIM_AT_MOST / 2);
         if state.is_reclaimed() {
@@ -441,7 +457,8 @@ impl Member {
         if self.is_far_behind() && !matches!(question, Question::Lease { .. }) {
             return self.asking.refuse(tag, stream, Reason::Behind);
         }
-        self.asking.post(now.nanoseconds, tag, stream, question);
+        let is_urgent = self.is_urgent(&question);
+        self.asking.post(now.nanoseconds, tag, stream, question, is_urgent);
     }
 
     fn tick(&mut self, now: Now) {
@@ -495,6 +512,7 @@ impl Member {
         self.stalls.lost(peer);
         // Questions and answers under way may be gone with the connection.
         self.asking.parted(peer);
+        self.leading.iter_mut().for_each(|leading| leading.branched(peer, None));
         if self.standing.leader == Some(peer) {
             self.asking.leader_lost();
         }

@@ -9,12 +9,16 @@ use super::Member;
 use super::asking::Asker;
 use super::backlog::Request;
 use super::leading::Told;
+use crate::containment::holds;
 use crate::message::{Decline, Outcome, PeerMessage, Question};
-use crate::release::FIRST_VERSION;
+use crate::release::{BACKGROUND_VERSION, FIRST_VERSION};
 use crate::{Now, ProtocolId, Refused, StreamId};
 
 /// What a former leader does not decline within so many times `timing.election_max` has an unknown outcome.
 const DOUBTED_TIMEOUTS: u64 = 2;
+
+/// A larger request is no sign of life, whatever its protocol says.
+const URGENT_BYTES: usize = 16 * 1024;
 
 impl Member {
     pub(super) fn received(&mut self, now: Now, from: NodeId, message: PeerMessage) {
@@ -24,15 +28,18 @@ impl Member {
             PeerMessage::Raft(_) if self.membership.waits() => {}
             PeerMessage::Raft(envelope) if self.is_early_bootstrap(&envelope.message) => {}
             // Who speaks is known by the connection, and not by what is said.
-            PeerMessage::Raft(envelope) => self.raft.step(Input::Received(Envelope { from, ..envelope })),
+            PeerMessage::Raft(envelope) => {
+                self.mind_confirmation(now, from, &envelope);
+                self.raft.step(Input::Received(Envelope { from, ..envelope }));
+            }
             PeerMessage::Ask { number, term, question } => {
                 let asker = Asker { member: from, number };
                 // Only in the term it was meant for: the questions before it went to the leader of that term.
                 let leads = self.leading.as_ref().is_some_and(|leading| leading.term.0 == term);
                 match question {
                     question if leads => self.answer(now, asker, question),
-                    Question::Decide { protocol, stream, request: bytes } if self.will_lead(term) => {
-                        self.keep_for_later(Request { asker, protocol, stream, bytes, arrived: now.nanoseconds });
+                    Question::Decide { protocol, client, stream, request } if self.will_lead(term) => {
+                        self.keep_for_later(Request::new(asker, protocol, client, stream, request, now.nanoseconds));
                     }
                     _ => self.tell(vec![(asker, Outcome::Declined(Decline::NotLeader))]),
                 }
@@ -47,16 +54,33 @@ impl Member {
             PeerMessage::Space { room } => self.peer_short(from, room),
             PeerMessage::WantState { above } => self.state_wanted(from, Index(above)),
             PeerMessage::Held { index } => self.held_by_all(from, Index(index)),
+            PeerMessage::Announce { after, delta } => self.take_announcement(now, from, after, delta),
+            PeerMessage::Branched { after } => {
+                self.leading.iter_mut().for_each(|leading| leading.branched(from, Some(after)));
+            }
         }
+    }
+
+    /// Whether a question is a request that waits behind no data.
+    pub(super) fn is_urgent(&self, question: &Question) -> bool {
+        let Question::Decide { protocol: id, request, .. } = question else { return false };
+        let protocol = self.protocols.iter().find(|known| known.id() == *id);
+        request.len() <= URGENT_BYTES && protocol.is_some_and(|protocol| holds(*id, || protocol.is_urgent(request)))
+    }
+
+    /// Whether a peer understands what came with peer protocol 7.
+    pub(super) fn is_recent(&self, peer: NodeId) -> bool {
+        self.releases.of(peer).is_some_and(|release| release.newest >= BACKGROUND_VERSION)
     }
 
     /// A question came to this leader.
     fn answer(&mut self, now: Now, asker: Asker, question: Question) {
-        let patience = self.asking.timeout();
+        let (patience, is_urgent) = (self.asking.timeout(), self.is_urgent(&question));
         let Some(leading) = &mut self.leading else { return };
         match question {
-            Question::Decide { protocol, stream, request: bytes } => {
-                let request = Request { asker, protocol, stream, bytes, arrived: now.nanoseconds };
+            Question::Decide { protocol, client, stream, request } => {
+                let request = Request::new(asker, protocol, client, stream, request, now.nanoseconds);
+                let request = Request { is_urgent, ..request };
                 if let Some(request) = self.admit(now, request)
                     && let Some(leading) = &mut self.leading
                 {
@@ -101,8 +125,14 @@ impl Member {
                 self.answer(now, Asker { member: self.options.id, number }, question);
             }
         } else if self.connected.contains(&leader) {
-            for (number, question) in self.asking.send(true) {
-                let is_first = self.release_of(leader).is_some_and(|(_, newest)| newest == FIRST_VERSION);
+            let is_first = self.release_of(leader).is_some_and(|(_, newest)| newest == FIRST_VERSION);
+            let is_recent = self.is_recent(leader);
+            for (number, mut question) in self.asking.send(true) {
+                if let Question::Decide { client, stream, .. } = &mut question
+                    && (!is_recent || *stream != StreamId::NONE)
+                {
+                    *client = 0;
+                }
                 if is_first && question == Question::FinishUpgrade {
                     let why = "the leader runs an older version: upgrade all members first".to_owned();
                     self.told(now, leader, number, Outcome::Refused(Refused::Invalid(why)));
@@ -128,7 +158,8 @@ impl Member {
     /// Asks a former leader something that it declines, behind all decisions that it was asked for: only another one travels in
     /// their lane. It is never made, for nobody leads in term 0.
     fn send_last_probe(&mut self, to: NodeId, number: u64) {
-        let question = Question::Decide { protocol: ProtocolId(0), stream: StreamId::NONE, request: Bytes::new() };
+        let question =
+            Question::Decide { protocol: ProtocolId(0), client: 0, stream: StreamId::NONE, request: Bytes::new() };
         self.effects.send.push((to, PeerMessage::Ask { number, term: 0, question }));
     }
 
@@ -159,7 +190,9 @@ impl Member {
 
     fn tell(&mut self, told: Vec<Told>) {
         for (asker, outcome) in told {
-            self.effects.send.push((asker.member, PeerMessage::Tell { number: asker.number, outcome }));
+            let outcome = if self.is_recent(asker.member) { Some(outcome) } else { outcome.for_older_member() };
+            let message = outcome.map(|outcome| PeerMessage::Tell { number: asker.number, outcome });
+            self.effects.send.extend(message.map(|message| (asker.member, message)));
         }
     }
 }

@@ -68,7 +68,13 @@ impl Member {
             obstacle: if reaches_leader { None } else { self.obstacle() },
             can_read: serves,
             can_commit: serves && self.disks_can_commit(),
-            expired: self.expired.clone(),
+            expired: self
+                .work
+                .iter()
+                .filter(|(_, work)| work.expired > 0)
+                .map(|(id, work)| (*id, work.expired))
+                .collect(),
+            work: self.work.clone(),
             counters: Counters {
                 healed: self.healing.healed(),
                 digests: self.digests.compared(),

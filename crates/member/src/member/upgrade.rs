@@ -260,7 +260,7 @@ impl Member {
         self.releases.wanted.clear();
         let patience = self.asking.timeout();
         let mut declined = Vec::new();
-        while let Some(next) = self.releases.waiting.pop() {
+        while let Some(next) = self.releases.waiting.pop(|_, _| true) {
             let request = match next {
                 Next::Decide(request) => request,
                 Next::Refuse(asker) => {

@@ -40,6 +40,19 @@ fn samples() -> Vec<PeerMessage> {
         PeerMessage::Touch { leases: vec![LeaseId(-1), LeaseId(7)] },
         PeerMessage::Digest { index: 4, hash: u128::MAX - 1 },
         PeerMessage::WantState { above: 3 },
+        PeerMessage::Announce { after: 9, delta: Bytes::from_static(b"delta") },
+        PeerMessage::Branched { after: 9 },
+        PeerMessage::Tell { number: 3, outcome: Outcome::Declined(Decline::Panicked).after_steps(true) },
+        PeerMessage::Ask {
+            number: 3,
+            term: 2,
+            question: Question::Decide {
+                protocol: ProtocolId(1),
+                client: 5,
+                stream: StreamId::NONE,
+                request: Bytes::new(),
+            },
+        },
         PeerMessage::Held { index: 3 },
         PeerMessage::Compare { index: 5, hash: 1 << 100 },
         PeerMessage::Compared { index: 5, hash: 6 },
@@ -54,7 +67,7 @@ fn samples() -> Vec<PeerMessage> {
     }
     let request = Bytes::from(vec![2; 2000]);
     for question in [
-        Question::Decide { protocol: ProtocolId(1), stream: StreamId(9), request: request.clone() },
+        Question::Decide { protocol: ProtocolId(1), client: 0, stream: StreamId(9), request: request.clone() },
         Question::Barrier,
         Question::Lease { lease: LeaseId(-5), renew: true },
         Question::Change(MembershipChange::Remove { id: NodeId(4) }),

@@ -12,7 +12,7 @@ use tracing::{error, info};
 
 use super::Fatal;
 use super::diary::Pen;
-use super::inbox::Taken;
+use super::inbox::{Class, Taken};
 use super::large_pages::LargePages;
 use super::links::Links;
 use super::transfer::Store;
@@ -20,7 +20,7 @@ use super::writer::SyncTimes;
 use crate::applied::AppliedQueue;
 use crate::handle::{Completion, Shared};
 use crate::{Batch, Failure, Now, Reason, View};
-use member::{Answer, Event, Member, MemberEffects, Published, RequestTag};
+use member::{Answer, Event, Job, Member, MemberEffects, Published, RequestTag};
 
 /// The machine's clocks, read once per turn.
 pub(super) struct Clock {
@@ -45,9 +45,9 @@ impl Clock {
 #[derive(Default)]
 struct Waiting {
     /// Requests, with what each counts for in the inbox.
-    requests: HashMap<RequestTag, (Completion, usize)>,
+    requests: HashMap<RequestTag, (Completion, Class, usize)>,
     /// Reads that share one question.
-    reads: HashMap<RequestTag, Vec<Completion>>,
+    reads: HashMap<RequestTag, Vec<(Completion, Class)>>,
 }
 
 /// What the core thread works with.
@@ -90,7 +90,7 @@ impl Core {
             }
             for posted in taken.posted.drain(..) {
                 if let Some((tag, completion)) = posted.completion {
-                    waiting.requests.insert(tag, (completion, posted.weight));
+                    waiting.requests.insert(tag, (completion, posted.class, posted.weight));
                 }
                 if let Event::Connected(peer) = posted.event {
                     self.links.open(peer);
@@ -111,16 +111,32 @@ impl Core {
                 self.member.step(now, Event::Tick);
             }
             let effects = self.member.drain(now);
-            self.shared.confirmed_until.store(self.member.confirmed_until(), Ordering::Release);
+            self.show_confirmation(now, began);
             going_on &= self.carry_out(effects, &mut waiting);
             self.shared.timings.turns.note(began.elapsed());
         }
+        self.shared.confirmed_until.store(0, Ordering::Release);
         self.shared.inbox.close();
-        let requests = waiting.requests.into_values().map(|(completion, _)| completion);
-        for completion in requests.chain(waiting.reads.into_values().flatten()) {
+        let requests = waiting.requests.into_values().map(|(completion, ..)| completion);
+        for completion in requests.chain(waiting.reads.into_values().flatten().map(|(completion, _)| completion)) {
             // Whoever does not wait any more needs no answer.
             let _ = completion.send(Err(Failure::Unknown(Reason::Stopping)));
         }
+    }
+
+    /// Tells other threads until when this member may act as leader. `began` is `now` by their clock.
+    fn show_confirmation(&self, now: Now, began: Instant) {
+        let began = u64::try_from(began.duration_since(self.shared.started).as_nanos()).unwrap_or(u64::MAX);
+        let left = self.member.confirmed_until().checked_sub(now.nanoseconds);
+        self.shared.confirmed_until.store(left.map_or(0, |left| began.saturating_add(left)), Ordering::Release);
+    }
+
+    /// Runs a decision that takes long on a thread of its own. A leader has one at a time. False if no thread can be started.
+    fn run_job(&self, job: Job) -> bool {
+        let shared = Arc::clone(&self.shared);
+        let thread = std::thread::Builder::new().name("decision".into()).spawn(move || shared.inbox.post(job.run()));
+        let failed = |error| self.fatal.send_replace(Some(Fatal::Failed(format!("cannot start a thread: {error}"))));
+        thread.map_err(failed).is_ok()
     }
 
     /// Carries out one drain, in the order that the member relies on. False if the member has to stop.
@@ -150,6 +166,9 @@ impl Core {
                 // It has said why before it went: that waits in the inbox, and what was to be written is promised to nobody.
                 break;
             }
+        }
+        if !effects.jobs.into_iter().all(|job| self.run_job(job)) {
+            return false;
         }
         if let Some(order) = effects.save_snapshot {
             self.store.clone().save(order);
@@ -202,23 +221,21 @@ impl Core {
     fn answer(&self, answers: Vec<(RequestTag, Result<Answer, Failure>)>, waiting: &mut Waiting) {
         let view = self.shared.view.load_full();
         let mut heard = Vec::with_capacity(answers.len());
-        let mut bytes = 0;
         for (tag, answer) in answers {
             if matches!(answer, Ok(Answer::Barrier | Answer::Decided(_)))
                 && !self.shared.caught_up.load(Ordering::Relaxed)
             {
                 self.shared.caught_up.store(true, Ordering::Release);
             }
-            if let Some((completion, weight)) = waiting.requests.remove(&tag) {
-                bytes += weight;
-                heard.push((completion, answer));
+            if let Some(request) = waiting.requests.remove(&tag) {
+                heard.push((request, answer));
             } else if let Some(reads) = waiting.reads.remove(&tag) {
-                heard.extend(reads.into_iter().map(|completion| (completion, answer.clone())));
+                heard.extend(reads.into_iter().map(|(completion, class)| ((completion, class, 0), answer.clone())));
             }
         }
         // First their places are free: a client that has its answer may ask again at once.
-        self.shared.inbox.answered(heard.len(), bytes);
-        for (completion, answer) in heard {
+        self.shared.inbox.answered(heard.iter().map(|((_, class, weight), _)| (*class, *weight)));
+        for ((completion, ..), answer) in heard {
             let _ = completion.send(answer.map(|answer| (answer, view.clone())));
         }
     }

@@ -9,8 +9,23 @@ use state::LeaseId;
 use tokio::sync::Notify;
 
 use crate::handle::Completion;
-use crate::{Failure, Limits, Reason};
+use crate::{Failure, Limits, ProtocolId, Reason};
 use member::{Event, RequestTag};
+
+/// Beyond the limits of the queue, each class may have this part of them.
+const RESERVE: usize = 16;
+
+/// Requests that share a reserve in the queue: a protocol's signs of life, or its other requests.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Class(u16);
+
+impl Class {
+    const COUNT: usize = 512;
+
+    pub(crate) fn of(protocol: ProtocolId, is_sign_of_life: bool) -> Class {
+        Class(u16::from(protocol.0) * 2 + u16::from(is_sign_of_life))
+    }
+}
 
 /// An event on its way to the core thread, with whoever waits for the answer.
 pub(crate) struct Posted {
@@ -18,6 +33,7 @@ pub(crate) struct Posted {
     pub(crate) completion: Option<(RequestTag, Completion)>,
     /// Bytes it counts for in the queue.
     pub(crate) weight: usize,
+    pub(crate) class: Class,
 }
 
 /// A bounded queue for requests, and an unbounded one for what bounds itself (timers, disk, peers).
@@ -32,10 +48,12 @@ pub(crate) struct Inbox {
 #[derive(Default)]
 struct Queue {
     posted: Vec<Posted>,
-    reads: Vec<Completion>,
+    reads: Vec<(Completion, Class)>,
     /// Requests that are not answered yet, wherever they are.
     requests: usize,
     request_bytes: usize,
+    /// The same two numbers for each class.
+    classes: Vec<(usize, usize)>,
     peer_bytes: usize,
     touched: BTreeSet<LeaseId>,
     closed: bool,
@@ -46,55 +64,58 @@ struct Queue {
 pub(crate) struct Taken {
     pub(crate) posted: Vec<Posted>,
     /// Reads that wait for the newest point in the log. One question to the leader answers them all.
-    pub(crate) reads: Vec<Completion>,
+    pub(crate) reads: Vec<(Completion, Class)>,
     pub(crate) touched: BTreeSet<LeaseId>,
 }
 
 impl Inbox {
     pub(crate) fn new(limits: Limits) -> Inbox {
-        Inbox { queue: Mutex::default(), filled: Condvar::new(), drained: Notify::new(), limits }
+        let queue = Mutex::new(Queue { classes: vec![(0, 0); Class::COUNT], ..Queue::default() });
+        Inbox { queue, filled: Condvar::new(), drained: Notify::new(), limits }
     }
 
     /// Queues a client's request, or refuses it at once when the queue is full.
     pub(crate) fn post_request(&self, posted: Posted) -> Result<(), Failure> {
-        let queue = self.admit(posted.weight)?;
+        let queue = self.admit(posted.class, posted.weight)?;
         self.push(queue, posted);
         Ok(())
     }
 
     /// Queues a read that waits for the newest point in the log, or refuses it at once when the queue is full.
-    pub(crate) fn post_read(&self, completion: Completion) -> Result<(), Failure> {
-        let mut queue = self.admit(0)?;
+    pub(crate) fn post_read(&self, completion: Completion, class: Class) -> Result<(), Failure> {
+        let mut queue = self.admit(class, 0)?;
         let was_empty = queue.is_empty();
-        queue.reads.push(completion);
+        queue.reads.push((completion, class));
         self.wake(queue, was_empty);
         Ok(())
     }
 
-    /// Counts a request with so many bytes, if there is room for it.
-    fn admit(&self, weight: usize) -> Result<MutexGuard<'_, Queue>, Failure> {
+    /// Counts a request with so many bytes, if there is room for it. A class that fills the queue does not shut out the others.
+    fn admit(&self, class: Class, weight: usize) -> Result<MutexGuard<'_, Queue>, Failure> {
         let mut queue = self.lock();
         if queue.closed {
             return Err(Failure::NotApplied(Reason::Stopping));
         }
+        let (own_items, own_bytes) = queue.classes[usize::from(class.0)];
         let items = self.limits.queue_items;
-        if queue.requests >= items {
+        if queue.requests >= items && own_items >= items / RESERVE {
             let reason = Reason::Overloaded { limit: "limits.queue_items", value: items as u64 };
             return Err(Failure::NotApplied(reason));
         }
         let bytes = self.limits.queue_bytes;
-        if queue.request_bytes + weight > bytes {
+        if queue.request_bytes + weight > bytes && own_bytes + weight > bytes / RESERVE {
             let reason = Reason::Overloaded { limit: "limits.queue_bytes", value: bytes as u64 };
             return Err(Failure::NotApplied(reason));
         }
         queue.requests += 1;
         queue.request_bytes += weight;
+        queue.classes[usize::from(class.0)] = (own_items + 1, own_bytes + weight);
         Ok(queue)
     }
 
     /// Queues what may not be refused: timers, the disk's reports, connections, orders to stop.
     pub(crate) fn post(&self, event: Event) {
-        self.push(self.lock(), Posted { event, completion: None, weight: 0 });
+        self.push(self.lock(), Posted { event, completion: None, weight: 0, class: Class::default() });
     }
 
     /// Queues a peer's message, waiting for room so that a fast peer cannot fill the memory; unless the connection that it
@@ -110,7 +131,7 @@ impl Inbox {
                 }
                 if queue.peer_bytes < self.limits.queue_bytes || queue.closed {
                     queue.peer_bytes += weight;
-                    self.push(queue, Posted { event, completion: None, weight });
+                    self.push(queue, Posted { event, completion: None, weight, class: Class::default() });
                     return;
                 }
             }
@@ -142,11 +163,15 @@ impl Inbox {
         }
     }
 
-    /// So many requests with so many bytes were answered, which makes room for others.
-    pub(crate) fn answered(&self, requests: usize, bytes: usize) {
-        let mut queue = self.lock();
-        queue.requests -= requests;
-        queue.request_bytes -= bytes;
+    /// Requests of these classes and bytes were answered, which makes room for others.
+    pub(crate) fn answered(&self, requests: impl Iterator<Item = (Class, usize)>) {
+        let queue = &mut *self.lock();
+        for (class, bytes) in requests {
+            let own = &mut queue.classes[usize::from(class.0)];
+            *own = (own.0 - 1, own.1 - bytes);
+            queue.requests -= 1;
+            queue.request_bytes -= bytes;
+        }
     }
 
     /// Refuses requests from now on and forgets those that wait.
@@ -201,15 +226,25 @@ mod tests {
     #[test]
     fn reads_that_wait_together_are_taken_together_and_count_each() {
         let inbox = Inbox::new(Limits { queue_items: 2, ..Limits::default() });
-        let read = || inbox.post_read(oneshot::channel().0);
+        let read = || inbox.post_read(oneshot::channel().0, Class::default());
         assert_eq!([read(), read()], [Ok(()), Ok(())]);
         let Err(Failure::NotApplied(Reason::Overloaded { value, .. })) = read() else { panic!("there is no room") };
         assert_eq!(value, 2);
         let mut taken = Taken::default();
         inbox.take(&mut taken, Duration::from_secs(60));
         assert_eq!((taken.reads.len(), taken.posted.len()), (2, 0));
-        inbox.answered(2, 0);
+        inbox.answered([(Class::default(), 0); 2].into_iter());
         assert_eq!(read(), Ok(()));
+    }
+
+    #[test]
+    fn a_protocol_that_fills_the_queue_leaves_a_reserve_to_the_others_and_to_its_signs_of_life() {
+        let inbox = Inbox::new(Limits { queue_items: 64, queue_bytes: 1600, ..Limits::default() });
+        let admitted = |class, weight| (0..100).take_while(|_| inbox.admit(class, weight).is_ok()).count();
+        assert_eq!(admitted(Class::of(ProtocolId(1), false), 25), 64);
+        assert_eq!(admitted(Class::of(ProtocolId(1), true), 0), 4);
+        assert_eq!(admitted(Class::of(ProtocolId(2), false), 50), 2);
+        assert_eq!(admitted(Class::of(ProtocolId(8), false), 1), 4);
     }
 
     /// One thread reads messages of a connection while another closes it, as `links` does.

@@ -43,7 +43,7 @@ impl Asking {
         if former.is_some() && self.doubts.of != former {
             self.give_up_doubts();
         }
-        let is_sent = |number: &u64| !self.unsent.contains(number) && !self.doubts.contains(*number);
+        let is_sent = |number: &u64| self.was_sent(*number) && !self.doubts.contains(*number);
         let is_decision = |asked: &super::Asked| matches!(asked.question, Question::Decide { .. });
         let sent = self.asked.iter().filter(|(number, asked)| is_sent(number) && is_decision(asked));
         let sent: Vec<u64> = sent.map(|(&number, _)| number).collect();

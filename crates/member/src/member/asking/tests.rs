@@ -8,14 +8,19 @@ use crate::ProtocolId;
 const TIMEOUT: u64 = 100 * MILLISECOND;
 
 fn decide() -> Question {
-    Question::Decide { protocol: ProtocolId(1), stream: StreamId::NONE, request: Bytes::from_static(b"request") }
+    Question::Decide {
+        protocol: ProtocolId(1),
+        client: 0,
+        stream: StreamId::NONE,
+        request: Bytes::from_static(b"request"),
+    }
 }
 
 /// Posts the question as number 1, lets the leader answer with `outcome` (or not), and shows what is answered when the
 /// time limit is over and the entry was never applied here.
 fn check(question: Question, outcome: Option<Outcome>) -> Vec<(RequestTag, Result<Answer, Failure>)> {
-    let mut asking = Asking::new(1, TIMEOUT);
-    asking.post(0, RequestTag(7), StreamId(3), question);
+    let mut asking = Asking::new(1, TIMEOUT, usize::MAX);
+    asking.post(0, RequestTag(7), StreamId(3), question, false);
     asking.send(true);
     if let Some(outcome) = outcome {
         asking.told(1, outcome, 8);
@@ -48,8 +53,8 @@ fn a_question_that_is_not_answered_in_time_is_a_failure_of_its_kind() {
 
 #[test]
 fn a_wish_for_a_leader_outlives_the_leader_and_is_fulfilled_by_the_next() {
-    let mut asking = Asking::new(1, TIMEOUT);
-    asking.post(0, RequestTag(7), StreamId::NONE, Question::Lead { to: Some(NodeId(2)) });
+    let mut asking = Asking::new(1, TIMEOUT, usize::MAX);
+    asking.post(0, RequestTag(7), StreamId::NONE, Question::Lead { to: Some(NodeId(2)) }, false);
     asking.send(true);
     asking.leader_lost();
     asking.led_by(NodeId(3));
@@ -63,13 +68,13 @@ fn a_wish_for_a_leader_outlives_the_leader_and_is_fulfilled_by_the_next() {
 
 /// Two requests of one stream are with leader 1 when another one takes over, and a third is posted after that.
 fn in_doubt() -> (Asking, u64) {
-    let mut asking = Asking::new(1, TIMEOUT);
+    let mut asking = Asking::new(1, TIMEOUT, usize::MAX);
     for tag in [1, 2] {
-        asking.post(0, RequestTag(tag), StreamId(3), decide());
+        asking.post(0, RequestTag(tag), StreamId(3), decide(), false);
     }
     asking.send(true);
     let probe = asking.leader_changed(0, Some(NodeId(1)), TIMEOUT / 2).expect("there is a doubt");
-    asking.post(0, RequestTag(3), StreamId(3), decide());
+    asking.post(0, RequestTag(3), StreamId(3), decide(), false);
     assert_eq!(asking.send(true), [], "nothing overtakes what is in doubt");
     assert_eq!(asking.take_answers(), []);
     (asking, probe)

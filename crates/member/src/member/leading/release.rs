@@ -4,7 +4,7 @@
 use raft::{Index, Tag};
 use state::State;
 
-use super::large::Large;
+use super::background::Background;
 use super::{BarrierQuestion, InFlight, Leading, Told};
 use crate::message::{Decline, Outcome};
 
@@ -20,7 +20,10 @@ impl Leading {
         self.turn.bytes = 0;
         self.turn.is_closed = false;
         self.in_flight_bytes += bytes;
-        self.in_flight.push_back(InFlight { index, state: self.working.clone(), told, bytes });
+        self.turn.savepoint = None;
+        let by_protocol = std::mem::take(&mut self.turn.uncommitted);
+        self.uncommitted.add_all(&by_protocol);
+        self.in_flight.push_back(InFlight { index, state: self.working.clone(), told, bytes, by_protocol });
     }
 
     /// The entry at `index` is committed: gives the state after it, if the entry changed any, and what it releases.
@@ -29,6 +32,7 @@ impl Leading {
         let entry = self.in_flight.pop_front_if(|entry| entry.index <= index)?;
         assert!(entry.index == index, "a leader adopts its entries in order, without leaving one out");
         self.in_flight_bytes -= entry.bytes;
+        self.uncommitted.subtract_all(&entry.by_protocol);
         Some((entry.state, entry.told))
     }
 
@@ -72,12 +76,13 @@ impl Leading {
     pub(in crate::member) fn unproven(&mut self, tag: Tag) -> Vec<Told> {
         let Some(barrier) = self.barriers.remove(&tag) else { return Vec::new() };
         let askers = barrier.questions.into_iter().map(|(asker, _)| asker);
-        let askers = askers.chain(barrier.verdicts.into_iter().map(|verdict| verdict.asker));
+        let askers =
+            askers.chain(barrier.verdicts.into_iter().filter(|verdict| !verdict.is_begun).map(|verdict| verdict.asker));
         askers.map(|asker| (asker, Outcome::Declined(Decline::NotLeader))).collect()
     }
 
     /// Leadership is over. What was never proposed is declined; what is in flight is nobody's knowledge now.
-    pub(in crate::member) fn resign(mut self) -> Vec<Told> {
+    pub(in crate::member) fn resign(mut self, discarded: &mut Vec<State>) -> Vec<Told> {
         let decline = |asker| (asker, Outcome::Declined(Decline::NotLeader));
         let mut told: Vec<Told> = Vec::new();
         for tag in self.barriers.keys().copied().collect::<Vec<_>>() {
@@ -86,7 +91,8 @@ impl Leading {
         told.extend(self.turn.questions.into_iter().map(|(asker, _)| decline(asker)));
         let unbegun = self.turn.verdicts.into_iter().filter(|verdict| !verdict.is_begun);
         told.extend(unbegun.map(|verdict| decline(verdict.asker)));
-        told.extend(self.large.and_then(Large::into_asker).map(decline));
+        told.extend(self.background.iter().filter_map(Background::asker).map(decline));
+        discarded.extend(self.background.into_iter().filter_map(Background::abandon));
         told.extend(self.backlog.into_askers().map(decline));
         told
     }

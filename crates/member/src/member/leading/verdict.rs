@@ -45,6 +45,7 @@ impl Verdict {
     /// What is told once the last entry that the decision saw or made is known.
     pub(super) fn resting_on(self, index: Index) -> Told {
         let index = index.0;
+        let is_unfinished = self.is_begun && matches!(self.decision, Decision::Refused(_));
         let outcome = match self.decision {
             Decision::Reply(reply) => Outcome::Decided { index, reply },
             Decision::Refused(Growth::OverQuota(OverQuota { bytes, limit })) => {
@@ -54,7 +55,7 @@ impl Verdict {
                 Outcome::NoSpace { index, bytes_left, reserve_bytes }
             }
         };
-        (self.asker, outcome)
+        (self.asker, outcome.after_steps(is_unfinished))
     }
 }
 

@@ -151,18 +151,21 @@ fn whoever_ends_a_lease_whose_rows_go_in_steps_is_answered_after_the_last() {
     let (leader, through) = (ensemble.leader(), ensemble.follower());
     ensemble.done(leader, &Ask::Grant(1, 60_000));
     ensemble.done(leader, &Ask::Attach(1, 100));
-    assert_eq!(ensemble.ask(through, &Ask::End(1, 10)), None);
-    assert_eq!(rows(&ensemble), [90; 3]);
-    let tag = ensemble.asked;
-    ensemble.pass(Duration::from_millis(100));
-    assert_eq!((ensemble.answers.remove(&tag), rows(&ensemble)), (done(), vec![0; 3]));
+    post(&mut ensemble, through, 900, &Ask::End(1, 10));
+    let mut seen = BTreeSet::new();
+    while !ensemble.answers.contains_key(&900) {
+        assert!(ensemble.take_turns(), "no step waits for a timer");
+        seen.insert(ensemble.seat(leader).member.committed.len(TABLE));
+    }
+    assert_eq!((ensemble.answers.remove(&900), seen), (done(), [0, 90, 100].into()));
     // One whose leader is gone before the last of them knows that something was done, and not what.
     ensemble.done(leader, &Ask::Grant(2, 60_000));
     ensemble.done(leader, &Ask::Attach(2, 100));
-    assert_eq!(ensemble.ask(through, &Ask::End(2, 10)), None);
-    let tag = ensemble.asked;
+    post(&mut ensemble, through, 901, &Ask::End(2, 10));
+    (0..2).for_each(|_| assert!(ensemble.take_turns()));
+    ensemble.still.insert(leader, Vec::new());
     ensemble.cut(leader, true);
-    assert_eq!(ensemble.answers.remove(&tag), Some(Err(Failure::Unknown(Reason::LeaderLost))));
+    assert_eq!(ensemble.answers.remove(&901), Some(Err(Failure::Unknown(Reason::LeaderLost))));
     ensemble.pass(Duration::from_secs(5));
     let state = &ensemble.seat(through).member.committed;
     assert_eq!((state.len(TABLE), state.lease_count()), (0, 0), "the next leader ends it");

@@ -13,6 +13,7 @@ mod large;
 mod leadership;
 mod log_memory;
 mod membership;
+mod neighbours;
 mod quota;
 mod snapshots;
 mod space;
@@ -28,11 +29,11 @@ use bytes::Bytes;
 use raft::{Envelope, Index, Message, NodeId, Recovered, SnapshotMeta, Ticket};
 use state::{History, LeaseId, State, TableId, TableSpec, Transaction};
 
-use super::{Answer, Event, Member, Published, RequestTag};
+use super::{Answer, Event, Job, Member, Published, RequestTag};
 use crate::clock::{MILLISECOND, Now};
 use crate::{
     Context, DiaryEntry, DiaryKind, Failure, Limits, MemberAddress, MemberOptions, PeerMessage, Protocol, ProtocolId,
-    Status, StreamId, Timing,
+    Status, Step, StreamId, Timing,
 };
 
 const TABLE: TableId = TableId(0x10);
@@ -91,6 +92,14 @@ enum Ask<'a> {
     Clear,
     /// Ends a lease: deletes so many of its rows, and leaves no time to the rest.
     End(i64, u64),
+    /// Puts so many rows in steps.
+    Spread(u64),
+    /// Reads all rows so many times, and puts a row that says at which revision.
+    Scan(u64),
+    /// Puts a row and panics, after so many scans.
+    Panic(u64),
+    /// A sign of life: grants a lease anew.
+    Beat(i64, u64),
 }
 
 impl Ask<'_> {
@@ -100,6 +109,10 @@ impl Ask<'_> {
             Ask::Delete(key) => (b'd', 0, key),
             Ask::Essential(key) => (b'e', 8, key),
             Ask::Fill(rows) => (b'f', rows, b""),
+            Ask::Spread(rows) => (b's', rows, b""),
+            Ask::Scan(times) => (b'r', times, b""),
+            Ask::Panic(scans) => (b'!', scans, b""),
+            Ask::Beat(lease, ttl) => return [&[b'b'][..], &ttl.to_le_bytes(), &lease.to_le_bytes()].concat().into(),
             Ask::Clear => (b'c', 0, b""),
             Ask::End(lease, rows) => {
                 return [&[b'x'][..], &rows.to_le_bytes(), &lease.to_le_bytes()].concat().into();
@@ -129,7 +142,16 @@ impl Protocol for Shelf {
             b'd' => {
                 transaction.delete(TABLE, key);
             }
-            b'g' => {
+            kind @ (b'r' | b'!') => {
+                for _ in 0..number {
+                    let mut rows = transaction.state().prefix(TABLE, b"");
+                    while rows.next().is_some() {}
+                }
+                let revision = transaction.revision();
+                transaction.put(TABLE, b"scanned", &revision.to_le_bytes(), LeaseId::NONE);
+                assert!(kind == b'r', "the protocol has a bug");
+            }
+            b'g' | b'b' => {
                 let lease = i64::from_le_bytes(key.try_into().expect("eight bytes"));
                 transaction.grant(LeaseId(lease), number, SHELF.0);
             }
@@ -159,6 +181,24 @@ impl Protocol for Shelf {
     fn expire(&self, _context: &Context, transaction: &mut Transaction<'_>, lease: LeaseId) {
         transaction.look_away();
         transaction.revoke(lease);
+    }
+
+    fn step(&self, context: &Context, transaction: &mut Transaction<'_>, request: &[u8], cursor: &[u8]) -> Step {
+        if request[0] != b's' {
+            return Step::Done(self.prepare(context, transaction, request));
+        }
+        let rows = u64::from_le_bytes(request[1..9].try_into().expect("eight bytes"));
+        for row in cursor.try_into().map_or(0, u64::from_le_bytes)..rows {
+            if transaction.is_spent() {
+                return Step::More(Bytes::copy_from_slice(&row.to_le_bytes()));
+            }
+            transaction.put(TABLE, &row.to_be_bytes(), b"step", LeaseId::NONE);
+        }
+        Step::Done(Bytes::from_static(b"done"))
+    }
+
+    fn is_urgent(&self, request: &[u8]) -> bool {
+        request[0] == b'b'
     }
 
     fn is_essential(&self, request: &[u8]) -> bool {
@@ -199,6 +239,9 @@ struct Ensemble {
     unsaved: BTreeSet<NodeId>,
     /// While this is set, snapshots stay on their way: what happens when they arrive.
     in_transit: Option<Vec<(NodeId, Event)>>,
+    /// Decisions for the background, which run at once unless they are held.
+    jobs: Vec<(NodeId, Job)>,
+    holds_jobs: bool,
 }
 
 impl Seat {
@@ -292,6 +335,8 @@ impl Ensemble {
             still: BTreeMap::new(),
             unsaved: BTreeSet::new(),
             in_transit: None,
+            jobs: Vec::new(),
+            holds_jobs: false,
         }
     }
 
@@ -386,11 +431,15 @@ impl Ensemble {
                 let arrival = sent.map(received).into_iter().chain([(id, Event::SnapshotSent { to, at, delivered })]);
                 self.in_transit.as_mut().unwrap_or(&mut events).extend(arrival);
             }
+            self.jobs.extend(effects.jobs.into_iter().map(|job| (id, job)));
             seat.published = effects.publish.or(seat.published.take());
             seat.status = effects.status.or(seat.status.take());
             seat.diary.extend(effects.diary);
             seat.discarded.extend(effects.discarded);
             self.answers.extend(effects.answers.into_iter().map(|(tag, answer)| (tag.0, answer)));
+        }
+        if !self.holds_jobs {
+            events.extend(self.jobs.drain(..).map(|(id, job)| (id, job.run())));
         }
         let something = !events.is_empty();
         for (id, event) in events {

@@ -1,0 +1,200 @@
+//! One decision on the core thread: the protocol is called within its budget, and what it decided joins the turn or is rolled back.
+//! It may not know whose turn it is.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use raft::NodeId;
+use state::{Delta, Edit, LeaseId, State};
+
+use super::task::{Call, Decided, Task};
+use super::verdict::{Decision, Growth, Verdict, stands_against};
+use super::{Desk, Leading};
+use crate::containment::{Interruption, holds};
+use crate::member::backlog::Request;
+use crate::member::quota;
+use crate::message::{Decline, Outcome};
+use crate::{Context, Protocol, ProtocolId, Step};
+
+/// A lease whose end failed is tried again after its own time, but not before so many milliseconds.
+const RETRY_MILLISECONDS: u64 = 1_000;
+/// Turns of deleting for which other protocols simply wait.
+const SHORT_DELETION_TURNS: u64 = 8;
+
+impl Leading {
+    /// Decides a task, or hands it to the background if it costs too much.
+    pub(super) fn decide_one(&mut self, desk: &mut Desk<'_>, protocol: &Arc<dyn Protocol>, task: Task) {
+        let (limits, id) = (desk.limits, protocol.id());
+        let (origin, source) = match &task {
+            Task::Request(request) => (request.asker.member, Some(request.source())),
+            Task::Expiry(_) => (NodeId(0), None),
+        };
+        let is_exclusive = protocol.writes_other_tables();
+        let call = Call {
+            context: Context { random: (desk.random)(), origin, term: self.term.0 },
+            unix_milliseconds: desk.now.unix_milliseconds,
+            limit: if is_exclusive { u64::MAX } else { limits.turn_cost() },
+            deleted_at_once: if is_exclusive { usize::MAX } else { limits.deleted_per_turn },
+        };
+        let is_near = source.is_some() && (desk.scarce.is_some() || quota::is_near(limits, &self.working));
+        let before = is_near.then(|| self.working.clone());
+        let (decided, work) = task.run(protocol.as_ref(), &mut self.working, &call, limits);
+        // A deletion is counted before it is made, so an interrupted call has counted more than it did.
+        let cost = work.cost().min(call.limit);
+        self.spent += cost;
+        self.report.of(id).cost += cost;
+        match decided {
+            Ok(decided) if !decided.is_postponed => self.conclude(desk, protocol.as_ref(), task, decided, before, None),
+            Err(Interruption::Panic(message)) => {
+                self.undo(desk);
+                self.panicked(desk, id, task, message);
+            }
+            postponed => {
+                self.undo(desk);
+                let deleted = postponed.ok().and_then(|decided| decided.delta);
+                let deleted = deleted.map(|delta| self.working.unnamed_deletions(&delta));
+                let is_short =
+                    deleted.is_some_and(|rows| rows <= SHORT_DELETION_TURNS * limits.deleted_per_turn as u64);
+                self.decide_in_background(desk, Arc::clone(protocol), task, call, is_short);
+            }
+        }
+        self.backlog.charge(id, source, cost);
+    }
+
+    /// Puts a decision that the working state has into the turn, behind `advance`, unless something stands against it. `before` is
+    /// the state to go back to if the quota might.
+    pub(super) fn conclude(
+        &mut self,
+        desk: &Desk<'_>,
+        protocol: &dyn Protocol,
+        task: Task,
+        decided: Decided,
+        before: Option<State>,
+        advance: Option<Bytes>,
+    ) {
+        if let (Task::Request(request), Some(before)) = (&task, before)
+            && let Some(refusal) = stands_against(desk, &before, &self.working, decided.delta.as_ref())
+            && !holds(protocol.id(), || protocol.is_essential(&request.bytes))
+        {
+            self.working = before;
+            return self.refuse(request, refusal);
+        }
+        if let Some(decline) = too_large(desk, &task, &decided) {
+            self.undo(desk);
+            return self.decline(desk, task, decline);
+        }
+        self.note(advance, desk.awake);
+        self.turn.uncommitted.add(protocol.id(), decided.delta.as_ref().map_or(0, Bytes::len));
+        let going = self.note(decided.delta, desk.awake);
+        match (task, decided.step) {
+            (Task::Request(request), Some(Step::Done(reply))) => self.reply(&request, reply, going),
+            (Task::Request(request), Some(Step::More(cursor))) => {
+                self.report.of(protocol.id()).steps += 1;
+                self.backlog.resume(Request { cursor, ..request });
+            }
+            (Task::Request(_), None) => unreachable!("the call for a request gives a step"),
+            (Task::Expiry(lease), _) => match self.working.lease(lease) {
+                None => self.report.of(protocol.id()).expired += 1,
+                // The protocol left it no time, and is asked again. Or it did not end it.
+                Some(left) if left.ttl_milliseconds == 0 && self.deadlines.knows(lease) => {}
+                Some(_) => self.retry_expiry(desk, lease),
+            },
+        }
+    }
+
+    /// A protocol's code panicked, and what it wrote is rolled back.
+    pub(super) fn panicked(&mut self, desk: &Desk<'_>, protocol: ProtocolId, task: Task, message: String) {
+        self.report.of(protocol).panics += 1;
+        self.report.panics.insert(protocol, message);
+        self.decline(desk, task, Decline::Panicked);
+    }
+
+    /// Ends a task of which the working state has nothing but earlier steps.
+    pub(super) fn decline(&mut self, desk: &Desk<'_>, task: Task, decline: Decline) {
+        match task {
+            Task::Request(request) => {
+                self.declined.push((request.asker, Outcome::Declined(decline).after_steps(request.is_begun())));
+            }
+            Task::Expiry(lease) => self.retry_expiry(desk, lease),
+        }
+    }
+
+    pub(super) fn retry_expiry(&mut self, desk: &Desk<'_>, id: LeaseId) {
+        if let Some(lease) = self.working.lease(id) {
+            self.deadlines.postpone(id, lease.ttl_milliseconds, RETRY_MILLISECONDS, desk.awake);
+        }
+    }
+
+    fn refuse(&mut self, request: &Request, refusal: Growth) {
+        match refusal {
+            Growth::OverQuota(_) => self.refused.over_quota += 1,
+            Growth::NoSpace(_) => self.refused.no_space += 1,
+        }
+        let decision = Decision::Refused(refusal);
+        self.turn.verdicts.push(Verdict { asker: request.asker, decision, is_begun: request.is_begun() });
+    }
+
+    /// Gives a protocol's reply, once the lease `going` has lost all its rows if the decision left it some.
+    fn reply(&mut self, request: &Request, reply: Bytes, going: Option<LeaseId>) {
+        let is_begun = going.is_some() || request.is_begun();
+        let verdict = Verdict { asker: request.asker, decision: Decision::Reply(reply), is_begun };
+        match going {
+            Some(lease) => self.going.entry(lease).or_default().push(verdict),
+            None => self.turn.verdicts.push(verdict),
+        }
+    }
+
+    /// Takes back what was prepared last: the working state is the last entry's again, with what this turn decided before.
+    fn undo(&mut self, desk: &Desk<'_>) {
+        let last_entry = self.in_flight.back().map_or(desk.committed, |last| &last.state);
+        let (state, has) = self.turn.savepoint.as_ref().map_or((last_entry, 0), |(state, has)| (state, *has));
+        self.working = state.clone();
+        for earlier in &self.turn.deltas[has..] {
+            self.working.apply(earlier).expect("what this turn decided applies to what it was decided on");
+        }
+        // The next rollback in this turn does not repeat these.
+        self.save();
+    }
+
+    /// Lets rollbacks go back to the working state as it is now.
+    pub(super) fn save(&mut self) {
+        self.turn.savepoint = Some((self.working.clone(), self.turn.deltas.len()));
+    }
+
+    /// Puts a finished transaction into the turn, and takes note of the leases it began and ended. Gives one that it left no time
+    /// but some rows: those go by and by.
+    pub(super) fn note(&mut self, delta: Option<Bytes>, awake: u64) -> Option<LeaseId> {
+        let delta = delta?;
+        let mut timeless = None;
+        let decoded = Delta::decode(&delta).expect("a delta that was just encoded is well formed");
+        for edit in decoded.edits() {
+            match edit.expect("a delta that was just encoded is well formed") {
+                Edit::Grant { lease, ttl_milliseconds, .. } => {
+                    self.deadlines.granted(lease, ttl_milliseconds, awake);
+                    timeless = Some(lease).filter(|_| ttl_milliseconds == 0);
+                }
+                Edit::Revoke { lease } => {
+                    self.deadlines.forget(lease);
+                    self.turn.verdicts.extend(self.going.remove(&lease).into_iter().flatten());
+                }
+                _ => {}
+            }
+        }
+        self.turn.bytes += delta.len();
+        self.turn.deltas.push(delta);
+        timeless.filter(|&lease| self.working.lease_row_count(lease) > 0)
+    }
+}
+
+/// Whether the change does not fit an entry, or the reply does not fit the connection to the member that asked.
+pub(super) fn too_large(desk: &Desk<'_>, task: &Task, decided: &Decided) -> Option<Decline> {
+    let exceeds = |bytes: usize, limit: usize| {
+        (bytes > limit).then_some(Decline::TooLarge { bytes: bytes as u64, limit: limit as u64 })
+    };
+    let reply = match (task, &decided.step) {
+        (Task::Request(request), Some(Step::Done(reply))) if request.asker.member != desk.own => reply.len(),
+        _ => 0,
+    };
+    exceeds(decided.delta.as_ref().map_or(0, Bytes::len), desk.limits.change_bytes)
+        .or_else(|| exceeds(reply, desk.limits.peer_queue_bytes))
+}

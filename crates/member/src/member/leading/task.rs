@@ -1,0 +1,100 @@
+//! One call of a protocol for a decision, on the core thread or on another one. It may not know what becomes of the decision.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use state::{LeaseId, State, Work};
+
+use crate::containment::{Interruption, contain};
+use crate::member::backlog::Request;
+use crate::{Context, Event, Limits, Protocol, Step};
+
+/// What is to be decided.
+#[derive(Clone)]
+pub(super) enum Task {
+    /// The next step of a request.
+    Request(Request),
+    /// The end of a lease that ran out.
+    Expiry(LeaseId),
+}
+
+/// Everything that a call depends on beside the task and the state.
+#[derive(Clone, Copy)]
+pub(super) struct Call {
+    pub(super) context: Context,
+    pub(super) unix_milliseconds: u64,
+    /// The cost at which the call is interrupted.
+    pub(super) limit: u64,
+    /// Rows beyond which a deletion is only written into the delta.
+    pub(super) deleted_at_once: usize,
+}
+
+/// What a call decided.
+#[derive(Clone)]
+pub(super) struct Decided {
+    /// None for an expiry.
+    pub(super) step: Option<Step>,
+    pub(super) delta: Option<Bytes>,
+    /// The state lacks a deletion that the delta has.
+    pub(super) is_postponed: bool,
+}
+
+impl Task {
+    /// Decides on `state`, which is of no use after an error.
+    pub(super) fn run(
+        &self,
+        protocol: &dyn Protocol,
+        state: &mut State,
+        call: &Call,
+        limits: &Limits,
+    ) -> (Result<Decided, Interruption>, Work) {
+        let decide = || {
+            let mut transaction = state.begin(call.unix_milliseconds);
+            transaction.postpone_above(call.deleted_at_once);
+            // Half of a change leaves room for the last item, and for the edits around the bytes.
+            transaction.set_budget(limits.step_rows as u64, limits.entry_bytes.min(limits.change_bytes / 2) as u64);
+            let step = match self {
+                Task::Request(request) => {
+                    let step = protocol.step(&call.context, &mut transaction, &request.bytes, &request.cursor);
+                    assert!(step != Step::More(Bytes::new()), "a cursor is not empty");
+                    Some(step)
+                }
+                Task::Expiry(lease) => {
+                    protocol.expire(&call.context, &mut transaction, *lease);
+                    None
+                }
+            };
+            let is_postponed = transaction.is_postponed();
+            Decided { step, delta: transaction.finish(), is_postponed }
+        };
+        Work::of(|| contain(protocol.id(), call.limit, decide))
+    }
+}
+
+/// A decision that takes too long for the core thread. It runs on a copy of the state, on any thread.
+pub struct Job {
+    pub(super) number: u64,
+    pub(super) protocol: Arc<dyn Protocol>,
+    pub(super) task: Task,
+    pub(super) state: State,
+    pub(super) call: Call,
+    pub(super) limits: Limits,
+}
+
+/// What a [`Job`] came to.
+#[derive(Clone)]
+pub struct JobResult {
+    /// That of the job. It is random, so that no later leader takes the result for its own.
+    pub(super) number: u64,
+    pub(super) decided: Result<Decided, Interruption>,
+    pub(super) work: Work,
+}
+
+impl Job {
+    /// Decides, and gives the event that tells the member.
+    #[must_use]
+    pub fn run(mut self) -> Event {
+        let (decided, work) = self.task.run(self.protocol.as_ref(), &mut self.state, &self.call, &self.limits);
+        Event::JobDone(Box::new(JobResult { number: self.number, decided, work }))
+    }
+}
