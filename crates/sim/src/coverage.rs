@@ -34,6 +34,7 @@ const ESSENTIAL: &[&str] = &[
     "damage found by the scrub",
     "damaged segments let go",
     "deaths during a write",
+    "decisions in the background",
     "disks found full",
     "disks that ended whole",
     "disks with room again",

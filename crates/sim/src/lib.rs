@@ -21,6 +21,7 @@ pub mod drill;
 pub mod fault;
 pub mod invariants;
 pub mod model;
+pub mod neighbours;
 pub mod network;
 pub mod plan;
 pub mod registers;

@@ -20,6 +20,7 @@ Simulates a whole ensemble, deterministically, under faults, and checks it after
   --trace            write down everything that happens (with --seed)
   --simulate S       let the faults of each seed last S simulated seconds, close together (default: drawn from the
                      seed, from half a minute of bustle to an hour and a half of everyday life)
+  --neighbours K     run K seeds of a greedy protocol beside a quiet one instead (with --from and --minutes)
   --partitions K     run K seeds of Kafka partitions instead: brokers with records, under crashes and reassignments, by
                      the decisions of the controller (with --from and --minutes)
   --list             print every kind of fault and every invariant, and end
@@ -39,6 +40,7 @@ const SAY_EVERY: Duration = Duration::from_secs(60);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     Ensemble,
+    Neighbours,
     Partitions,
 }
 
@@ -66,6 +68,7 @@ fn main() -> ExitCode {
     } else {
         parse(&arguments).map_err(io::Error::other).and_then(|wishes| match wishes.world {
             Kind::Ensemble => run(wishes),
+            Kind::Neighbours => neighbours(wishes),
             Kind::Partitions => partitions(wishes),
         })
     };
@@ -78,6 +81,38 @@ fn main() -> ExitCode {
             ExitCode::from(2)
         }
     }
+}
+
+/// Runs seeds of a greedy protocol beside a quiet one. False if a rule was broken.
+fn neighbours(wishes: Wishes) -> io::Result<bool> {
+    let begun = Instant::now();
+    let limit = wishes.minutes.map(|minutes| Duration::from_secs(minutes * 60));
+    let (mut writes, mut longest, mut unfinished, mut greed) = (0, 0, 0, node::ProtocolWork::default());
+    let mut next = wishes.from;
+    while next - wishes.from < wishes.count && limit.is_none_or(|limit| begun.elapsed() < limit) {
+        match conclave_sim::neighbours::run(next, true) {
+            Ok(outcome) => {
+                writes += outcome.quiet_writes;
+                longest = outcome.longest_wait.max(longest);
+                unfinished += outcome.unfinished;
+                greed += outcome.greed;
+            }
+            Err(broken) => {
+                say(&format!("seed {next}, {broken}\nrepeat it with: cargo xtask sim --neighbours 1 --from {next}\n"))?;
+                return Ok(false);
+            }
+        }
+        next += 1;
+    }
+    let node::ProtocolWork { steps, background, panics, .. } = greed;
+    say(&format!(
+        "summary from={} next={next} quiet_writes={writes} longest_wait_milliseconds={} steps={steps} unfinished={unfinished} \
+         background={background} panics={panics} seconds={}\n",
+        wishes.from,
+        longest / 1_000_000,
+        begun.elapsed().as_secs(),
+    ))?;
+    Ok(true)
 }
 
 /// Runs seeds of partitions. False if an acknowledged record was lost, or another rule was broken.
@@ -139,6 +174,7 @@ fn parse(arguments: &[String]) -> Result<Wishes, String> {
         let number = value.parse::<u64>().map_err(|_| format!("{name} {value}: not a number"))?;
         match name.as_str() {
             "--seeds" => wishes.count = number,
+            "--neighbours" => (wishes.world, wishes.count) = (Kind::Neighbours, number),
             "--partitions" => (wishes.world, wishes.count) = (Kind::Partitions, number),
             "--from" => wishes.from = number,
             "--seed" => (wishes.from, wishes.count, wishes.alone) = (number, 1, true),

@@ -328,5 +328,9 @@ fn draw_limits(pace: Pace, chance: &mut Chance) -> Limits {
     if chance.percent(50) {
         limits.entries_in_flight = usize::try_from(chance.magnitude(1, 1024)).expect("small");
     }
+    // Larger requests and exchanges are interrupted, and decided in the background.
+    if chance.percent(30) {
+        limits.step_rows = usize::try_from(chance.magnitude(4, 16)).expect("small");
+    }
     limits
 }

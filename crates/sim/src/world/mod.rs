@@ -65,6 +65,8 @@ enum Action {
     LookForRoom { id: NodeId, life: u64 },
     /// A snapshot is written down.
     Saved { id: NodeId, life: u64 },
+    /// A decision in the background has ended.
+    Decided { id: NodeId, life: u64, event: Box<node::Event> },
     /// A snapshot gets on, or does not.
     Carry { from: NodeId, life: u64, to: NodeId },
     /// A member's scrub does its next thing.
@@ -286,6 +288,7 @@ impl World {
             Action::Synced { id, life } => self.synced(id, life)?,
             Action::LookForRoom { id, life } => self.look_for_room(id, life)?,
             Action::Saved { id, life } => self.snapshot_saved(id, life),
+            Action::Decided { id, life, event } => self.job_done(id, life, *event),
             Action::Carry { from, life, to } => self.carry(from, life, to)?,
             Action::Scrub { id, life } => self.scrub(id, life)?,
             Action::Start { id, life } => self.start(id, life)?,
@@ -363,6 +366,7 @@ impl Action {
             Action::Strike { .. } => 13 << 8,
             Action::Fade { .. } => 14 << 8,
             Action::Saved { id, .. } => 15 << 8 | id.0,
+            Action::Decided { id, .. } => 21 << 8 | id.0,
             Action::Carry { to, .. } => 16 << 8 | to.0,
             Action::Scrub { id, .. } => 20 << 8 | id.0,
         }

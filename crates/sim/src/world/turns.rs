@@ -1,18 +1,18 @@
 //! A member's turn: everything that waits goes in, everything that is owed is carried out, in the order that the
 //! member's own shell keeps.
 
-use node::{Event, MemberEffects};
+use node::{DiaryKind, Event, MemberEffects};
 use node::{NodeId, PeerMessage};
 
-use super::World;
 use super::faults::DOWNTIME;
+use super::{Action, World};
 use crate::clock::MILLISECOND;
 use crate::disk::Death;
 use crate::invariants::{Deed, Verdict, published};
 use crate::sabotage::Sabotage;
 
 /// The kinds of messages between members, as they are counted.
-pub(super) const MESSAGES: [&str; 9] = [
+pub(super) const MESSAGES: [&str; 10] = [
     "consensus messages",
     "questions to leaders",
     "answers of leaders",
@@ -22,6 +22,7 @@ pub(super) const MESSAGES: [&str; 9] = [
     "states asked for",
     "full disks told of",
     "logs told to be on all disks",
+    "deltas announced, and their answers",
 ];
 /// The whole log of a member is looked through in one of so many turns.
 const TURNS_PER_LOOK: u64 = 128;
@@ -117,7 +118,13 @@ impl World {
 
     fn carry_out(&mut self, id: NodeId, effects: MemberEffects) -> Verdict {
         for entry in effects.diary {
+            assert!(entry.kind != DiaryKind::Protocol, "the registers never panic: {}", entry.text);
             self.note_of(id, || entry.text);
+        }
+        for job in effects.jobs {
+            self.coverage.count("decisions in the background");
+            let (takes, life) = (self.chance.magnitude(MILLISECOND / 10, 20 * MILLISECOND), self.host(id).life);
+            self.after(takes, Action::Decided { id, life, event: Box::new(job.run()) });
         }
         let early = self.released_early(id, &effects.write);
         if let Some(peers) = &effects.peers {
@@ -159,6 +166,13 @@ impl World {
         Ok(())
     }
 
+    pub(super) fn job_done(&mut self, id: NodeId, life: u64, event: Event) {
+        let host = self.host(id);
+        if host.life == life && host.post(event) {
+            self.turn_in(id, 0);
+        }
+    }
+
     fn count_message(&mut self, message: &PeerMessage) {
         let kind = match message {
             PeerMessage::Raft(_) => 0,
@@ -170,6 +184,7 @@ impl World {
             PeerMessage::WantState { .. } => 6,
             PeerMessage::Space { .. } => 7,
             PeerMessage::Held { .. } => 8,
+            PeerMessage::Announce { .. } | PeerMessage::Branched { .. } => 9,
         };
         self.messages[kind] += 1;
     }
