@@ -165,11 +165,6 @@ impl Backlog {
         self.queues.iter().any(|queue| queue.is_ready(&is_open))
     }
 
-    /// Whether another protocol ever had a request here.
-    pub(super) fn knows_other_than(&self, protocol: ProtocolId) -> bool {
-        self.queues.iter().any(|queue| queue.protocol != protocol)
-    }
-
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }

@@ -54,8 +54,9 @@ impl<K: Ord + Copy, T> FairQueue<K, T> {
         let flows = self.flows.len() as u64;
         let flow = self.flows.get_mut(&key).expect("a flow with a place exists");
         let item = flow.items.pop_front().expect("a flow with a place has an item");
-        let (start, cost) = (start.max(self.now), cost(&item).max(1).saturating_mul(SCALE));
-        self.now = start.saturating_add((cost / flows).max(1));
+        let start = if start == URGENT { self.now } else { start };
+        let cost = cost(&item).max(1).saturating_mul(SCALE);
+        self.now = self.now.max(start).saturating_add((cost / flows).max(1));
         if flow.items.is_empty() {
             self.flows.remove(&key);
         } else {
@@ -71,7 +72,7 @@ impl<K: Ord + Copy, T> FairQueue<K, T> {
         let cost = cost.saturating_mul(SCALE);
         if let Some(flow) = self.flows.get_mut(&key) {
             self.order.remove(&flow.place);
-            flow.place.0 = flow.place.0.max(self.now).saturating_add(cost);
+            flow.place.0 = if flow.place.0 == URGENT { self.now } else { flow.place.0 }.saturating_add(cost);
             self.order.insert(flow.place, key);
         }
         self.now = self.now.saturating_add(cost / (self.flows.len() as u64 + 1));

@@ -125,6 +125,8 @@ pub struct Member {
     upkeep_at: u64,
     /// There is more to decide than one turn should.
     hurried: bool,
+    /// A renewal or an urgent request came since the last drain.
+    has_sign_of_life: bool,
     random: Random,
     next_tag: u64,
     story: Story,
@@ -225,6 +227,7 @@ impl Member {
             healing: Healing::default(),
             upkeep_at: now.nanoseconds,
             hurried: false,
+            has_sign_of_life: false,
             random,
             next_tag: 1,
             story: Story::new(options.id, names, log_end, now),
@@ -359,7 +362,9 @@ impl Member {
         // becomes an entry, an entry of a lone member is committed at once. Each round makes progress or is last.
         self.hurried = false;
         // Signs of life that came in this turn count before any lease is found to have run out.
-        self.ask_leader(now);
+        if std::mem::take(&mut self.has_sign_of_life) {
+            self.ask_leader(now);
+        }
         self.expire_leases(now);
         let mut room = self.applied_per_turn();
         loop {
@@ -458,6 +463,7 @@ impl Member {
             return self.asking.refuse(tag, stream, Reason::Behind);
         }
         let is_urgent = self.is_urgent(&question);
+        self.has_sign_of_life |= is_urgent || matches!(question, Question::Lease { renew: true, .. });
         self.asking.post(now.nanoseconds, tag, stream, question, is_urgent);
     }
 

@@ -1,8 +1,11 @@
 //! Decisions that are atomic and take long. Their own protocol waits for them, and the others go on.
 //!
-//! 1. The leader reserves a revision ahead. A [`Job`] decides on a copy of the state at that revision, on another thread.
+//! 1. A [`Job`] decides on a copy of the state, on another thread. The copy may be at a revision ahead, which is then reserved.
 //! 2. Every member applies the delta to a [`Branch`], a bounded part in each turn. The leader announces it to the others.
 //! 3. The leader advances to the reserved revision, merges the branch, and proposes the delta. The others merge it at the commit.
+//!
+//! The first attempt reserves nothing, so revisions have no gap unless another protocol writes. If one takes the revision, the next
+//! attempt reserves more. The others wait only at the end of the last attempt's revisions.
 //!
 //! Invariant: **nothing rests on such a decision before step 3**. A leader that goes earlier leaves nothing of it. It may not know
 //! what was asked for.
@@ -22,8 +25,12 @@ use crate::member::ahead::takes_long;
 use crate::member::asking::Asker;
 use crate::{Protocol, ProtocolId};
 
-/// Revisions that the other protocols may use meanwhile, for each row of `limits.step_rows`. Then they wait too.
-const RESERVED_PER_STEP_ROW: u64 = 32;
+/// Attempts at which the other protocols may take the revision of a decision.
+const ATTEMPTS: u32 = 3;
+/// Each attempt reserves so many times the revisions of the one before, or of what the others used meanwhile.
+const GROWTH: u64 = 16;
+/// The fewest revisions that are reserved, if any are.
+const RESERVED_MIN: u64 = 1024;
 /// Steps that one decision may cost in all, which is about a minute. A decision that never ends fails there.
 const MOST_STEPS: u64 = 1 << 15;
 
@@ -32,9 +39,11 @@ pub(super) struct Background {
     protocol: Arc<dyn Protocol>,
     task: Task,
     call: Call,
-    /// The others wait for it, so it needs no reserved revision.
-    is_alone: bool,
-    /// The revision of the state on which it is decided.
+    /// Attempts that are left after this one. Without any, the others wait rather than take its revision.
+    attempts: u32,
+    /// How far the copy is ahead of the working state when the job starts.
+    reserved: u64,
+    /// The revision of the copy.
     revision: u64,
     /// The working state from which the job's copy was taken.
     base: Option<State>,
@@ -81,26 +90,36 @@ impl Background {
 }
 
 impl Leading {
-    /// Takes a task of which the working state has nothing.
+    /// Takes a task of which the working state has nothing. `is_short`: the others simply wait for it.
     pub(super) fn decide_in_background(
         &mut self,
         desk: &mut Desk<'_>,
         protocol: Arc<dyn Protocol>,
         task: Task,
         call: Call,
-        is_alone: bool,
+        is_short: bool,
     ) {
         self.report.of(protocol.id()).background += 1;
         let call = Call { limit: (desk.limits.step_rows as u64).saturating_mul(MOST_STEPS), ..call };
-        let stage = Stage::Waiting;
-        self.background.push_back(Background { protocol, task, call, is_alone, revision: 0, base: None, stage });
+        let (attempts, stage) = (if is_short || !desk.may_reserve { 0 } else { ATTEMPTS }, Stage::Waiting);
+        self.background.push_back(Background {
+            protocol,
+            task,
+            call,
+            attempts,
+            reserved: 0,
+            revision: 0,
+            base: None,
+            stage,
+        });
         self.start_job(desk);
     }
 
     /// Whether a decision in the background keeps this protocol waiting.
     pub(super) fn waits_for_background(&self, protocol: ProtocolId, protocols: &[Arc<dyn Protocol>]) -> bool {
         let Some(first) = self.background.front() else { return false };
-        let has_no_revision = !matches!(first.stage, Stage::Waiting) && self.working.revision() >= first.revision;
+        let has_no_revision =
+            first.attempts == 0 && !matches!(first.stage, Stage::Waiting) && self.working.revision() >= first.revision;
         has_no_revision
             || self.background.iter().any(|decision| decision.protocol.id() == protocol)
             || protocols.iter().any(|known| known.id() == protocol && known.writes_other_tables())
@@ -162,6 +181,10 @@ impl Leading {
             }
         };
         let Some((mut first, mut applying)) = applying else { return };
+        if let Some(branch) = applying.branch.take_if(|_| self.working.revision() > first.revision) {
+            self.give_up_branch(branch.abandon(), applying.is_long);
+            return self.reserve_more(first);
+        }
         let most = desk.limits.deleted_per_turn.max(1) as u64;
         if applying.branch.as_mut().is_none_or(|branch| branch.go_on(most)) {
             let whole_at = *applying.whole_at.get_or_insert(desk.awake);
@@ -181,13 +204,7 @@ impl Leading {
         let Some(first) = self.background.front_mut().filter(|first| matches!(first.stage, Stage::Waiting)) else {
             return;
         };
-        let (id, own) = (first.protocol.id(), first.protocol.tables());
-        let is_foreign = |table: &&state::TableSpec| own.iter().all(|own| own.id != table.id);
-        let holds_rows = self.working.specs().iter().filter(is_foreign).any(|table| !self.working.is_empty(table.id));
-        // Alone in its ensemble, a protocol keeps revisions without a gap.
-        let reserves = desk.may_reserve && !first.is_alone && (holds_rows || self.backlog.knows_other_than(id));
-        let reserved = if reserves { (desk.limits.step_rows as u64).saturating_mul(RESERVED_PER_STEP_ROW) } else { 0 };
-        first.revision = self.working.revision().saturating_add(reserved);
+        first.revision = self.working.revision().saturating_add(first.reserved);
         first.base = Some(self.working.clone());
         let number = (desk.random)();
         first.stage = Stage::Deciding(number);
@@ -225,6 +242,10 @@ impl Leading {
             self.decline(desk, first.task, decline);
             return None;
         }
+        if decided.delta.is_some() && self.working.revision() > first.revision {
+            self.reserve_more(first);
+            return None;
+        }
         let base = first.base.as_ref().expect("a job has a state");
         let fits = |delta: &&Bytes| has_same_owners(delta, base, &self.working);
         let branch = decided.delta.iter().find(fits).and_then(|delta| Branch::new(&self.working, delta.clone()).ok());
@@ -249,23 +270,36 @@ impl Leading {
         let merged = applying.branch.map_or(Ok(()), |branch| branch.merge(&mut self.working));
         if merged.is_err() || !has_advanced {
             self.working = before;
-            self.report.discarded.extend(merged.err().map(|copy| *copy));
+            merged.err().into_iter().for_each(|copy| self.give_up_branch(*copy, is_long));
             return self.decide_again(first);
         }
         let (deltas, merged) = (self.turn.deltas.len(), self.working.clone());
         self.conclude(desk, first.protocol.as_ref(), first.task, applying.decided, Some(before), advance);
         if self.turn.deltas.len() > deltas {
             self.turn.is_closed = true;
-        } else if is_long {
-            self.report.discarded.push(merged);
-            // No delta at all: the followers drop the one before.
+        } else {
+            self.give_up_branch(merged, is_long);
+        }
+    }
+
+    /// The followers drop their branches too, when no delta at all is announced.
+    fn give_up_branch(&mut self, copy: State, is_long: bool) {
+        if is_long {
+            self.report.discarded.push(copy);
             self.report.announcement = Some(Bytes::new());
         }
     }
 
-    /// Another decision changed what this one rests on, such as a lease of the same ID. The next try runs alone.
+    /// Another protocol took the revision.
+    fn reserve_more(&mut self, first: Background) {
+        let used = first.reserved + (self.working.revision() - first.revision);
+        let (attempts, reserved) = (first.attempts.saturating_sub(1), used.saturating_mul(GROWTH).max(RESERVED_MIN));
+        self.background.push_front(Background { attempts, reserved, stage: Stage::Waiting, ..first });
+    }
+
+    /// Another decision changed what this one rests on, such as a lease of the same ID. The others wait for the next attempt.
     fn decide_again(&mut self, first: Background) {
-        self.background.push_front(Background { is_alone: true, stage: Stage::Waiting, ..first });
+        self.background.push_front(Background { attempts: 0, reserved: 0, stage: Stage::Waiting, ..first });
     }
 
     fn applying(&self) -> Option<&Applying> {

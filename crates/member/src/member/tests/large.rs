@@ -153,8 +153,10 @@ fn whoever_ends_a_lease_whose_rows_go_in_steps_is_answered_after_the_last() {
     ensemble.done(leader, &Ask::Attach(1, 100));
     post(&mut ensemble, through, 900, &Ask::End(1, 10));
     let mut seen = BTreeSet::new();
-    while !ensemble.answers.contains_key(&900) {
-        assert!(ensemble.take_turns(), "no step waits for a timer");
+    // No time passes: no step waits for a timer.
+    for _ in 0..20 {
+        ensemble.take_turns();
+        assert!(!ensemble.answers.contains_key(&900) || ensemble.seat(through).member.committed.is_empty(TABLE));
         seen.insert(ensemble.seat(leader).member.committed.len(TABLE));
     }
     assert_eq!((ensemble.answers.remove(&900), seen), (done(), [0, 90, 100].into()));

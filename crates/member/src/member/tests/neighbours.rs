@@ -123,16 +123,23 @@ fn a_decision_beyond_its_budget_is_made_in_the_background_at_a_reserved_revision
     ensemble.holds_jobs = true;
     let before = work(&ensemble);
     let scan = post(&mut ensemble, 1, &Ask::Scan(10));
-    let reserved = ensemble.seat(ensemble.leader()).member.committed.revision() + 3_200;
     ensemble.settle();
     assert_eq!(work(&ensemble).cost - before.cost, 400, "the core thread stops at four steps");
-    // The other protocol uses up the revisions before the reserved one, and then waits.
-    let writes: Vec<u64> = (0..3_201).map(|_| post_to(&mut ensemble, ANNEX, 0, Bytes::from_static(b"key"))).collect();
-    ensemble.pass(Duration::from_secs(1));
-    assert_eq!(writes.iter().filter(|write| ensemble.answers.contains_key(write)).count(), 3_200);
-    ensemble.holds_jobs = false;
+    let revision = |ensemble: &Ensemble| ensemble.seat(ensemble.leader()).member.committed.revision();
+    // The other protocol takes the revision of the first attempt. The second has room for 1,024 writes.
+    let mut reserved = 0;
+    for writes in [1, 1_024] {
+        reserved = revision(&ensemble) + writes;
+        for _ in 0..writes {
+            post_to(&mut ensemble, ANNEX, 0, Bytes::from_static(b"key"));
+        }
+        ensemble.pass(Duration::from_millis(200));
+        assert_eq!((revision(&ensemble), ensemble.answers.get(&scan)), (reserved, None));
+        let (leader, job) = ensemble.jobs.pop().expect("the decision is under way");
+        ensemble.step(leader, job.run());
+        ensemble.pass(Duration::from_millis(50));
+    }
     assert_eq!(wait(&mut ensemble, scan).0, done());
-    assert!(wait(&mut ensemble, writes[3_200]).0.is_ok());
     assert_eq!(rows_of_all(&mut ensemble), ROWS + 1);
     let row = ensemble.seat(ensemble.follower()).member.committed.get(TABLE, b"scanned").unwrap().clone();
     assert_eq!((row.modified(), row.value()), (reserved + 1, &(reserved + 1).to_le_bytes()[..]));
@@ -140,10 +147,8 @@ fn a_decision_beyond_its_budget_is_made_in_the_background_at_a_reserved_revision
 }
 
 #[test]
-fn a_protocol_that_is_alone_keeps_revisions_without_a_gap() {
-    let mut ensemble = Ensemble::new(3, limits());
-    introduce(&mut ensemble, None);
-    ensemble.pass(Duration::from_secs(1));
+fn revisions_have_no_gap_while_no_other_protocol_writes() {
+    let mut ensemble = shared(limits());
     let revision = ensemble.seat(ensemble.leader()).member.committed.revision();
     for ask in [Ask::Fill(ROWS), Ask::Scan(2), Ask::Clear] {
         let tag = post(&mut ensemble, 1, &ask);
