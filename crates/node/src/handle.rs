@@ -16,6 +16,7 @@ use bytes::Bytes;
 use state::{LeaseId, State, TableId};
 use tokio::sync::{oneshot, watch};
 
+use crate::cutoff::{Cutoff, Cutoffs, last_view};
 use crate::hub::{Hub, Mailbox};
 use crate::memory::{Memory, Share};
 use crate::shell::diary::Shelf;
@@ -79,6 +80,7 @@ pub(crate) type Completion = oneshot::Sender<Result<(Answer, Arc<View>), Failure
 pub(crate) struct Shared {
     pub(crate) inbox: Inbox,
     pub(crate) view: ArcSwap<View>,
+    pub(crate) cutoffs: Cutoffs,
     pub(crate) status: watch::Sender<Arc<Status>>,
     pub(crate) hub: Arc<Hub>,
     pub(crate) limits: Limits,
@@ -101,6 +103,7 @@ impl Shared {
         Arc::new(Shared {
             inbox,
             view: ArcSwap::from_pointee(view),
+            cutoffs: Cutoffs::default(),
             status: watch::Sender::new(Arc::new(status)),
             hub,
             limits,
@@ -130,6 +133,8 @@ impl Shared {
 pub struct Handle {
     pub(crate) shared: Arc<Shared>,
     share: Share,
+    /// See [`Handle::until`].
+    pub(crate) cutoff: Option<Arc<Cutoff>>,
 }
 
 impl Handle {
@@ -147,13 +152,17 @@ impl Handle {
 
     pub(crate) fn new(shared: Arc<Shared>) -> Handle {
         let share = shared.memory.share(ProtocolId(0));
-        Handle { shared, share }
+        Handle { shared, share, cutoff: None }
     }
 
     /// The handle of a new connection. It has its own share of the memory, and its requests take turns with those of the others.
     #[must_use]
     pub fn connection(&self, protocol: ProtocolId) -> Handle {
-        Handle { shared: Arc::clone(&self.shared), share: self.shared.memory.share(protocol) }
+        Handle {
+            shared: Arc::clone(&self.shared),
+            share: self.shared.memory.share(protocol),
+            cutoff: self.cutoff.clone(),
+        }
     }
 
     /// This connection's share of `limits.client_memory_bytes`.
@@ -179,7 +188,9 @@ impl Handle {
     /// older than what clients have seen, until [`Handle::has_caught_up`].
     #[must_use]
     pub fn view(&self) -> Arc<View> {
-        self.shared.view.load_full()
+        // In this order: a cutoff is reached before the view behind it is published.
+        let newest = self.shared.view.load_full();
+        last_view(self.cutoff.as_ref()).map_or(newest, Arc::clone)
     }
 
     /// Hands a request to the leader, wherever it is, and resolves once it is committed and applied here.
@@ -190,6 +201,9 @@ impl Handle {
     /// # Errors
     /// The future resolves to [`Failure::NotApplied`] or [`Failure::Unknown`], never mixing the two.
     pub fn submit(&self, protocol: ProtocolId, stream: StreamId, request: Bytes) -> Pending<Reply> {
+        if last_view(self.cutoff.as_ref()).is_some() {
+            return Pending::failed(Failure::NotApplied(Reason::Stopping));
+        }
         let limit = self.shared.limits.request_bytes;
         if request.len() > limit {
             let (bytes, limit) = (request.len() as u64, limit as u64);
@@ -406,7 +420,7 @@ impl Handle {
     /// Waits for the newest point in the log, together with all who ask before the core thread looks.
     fn read<T>(&self, convert: fn(Answer, Arc<View>) -> T) -> Pending<T> {
         let (completion, receiver) = oneshot::channel();
-        Pending::posted(self.shared.inbox.post_read(completion), receiver, convert)
+        Pending::posted(self.shared.inbox.post_read(completion), receiver, convert, self.cutoff.clone())
     }
 
     fn post<T>(
@@ -418,7 +432,7 @@ impl Handle {
         let tag = self.shared.tag();
         let (completion, receiver) = oneshot::channel();
         let posted = Posted { event: event(tag), completion: Some((tag, completion)), weight };
-        Pending::posted(self.shared.inbox.post_request(posted), receiver, convert)
+        Pending::posted(self.shared.inbox.post_request(posted), receiver, convert, self.cutoff.clone())
     }
 }
 
@@ -426,6 +440,7 @@ impl Handle {
 pub struct Pending<T> {
     state: PendingState,
     convert: fn(Answer, Arc<View>) -> T,
+    cutoff: Option<Arc<Cutoff>>,
 }
 
 enum PendingState {
@@ -439,18 +454,23 @@ impl<T> Pending<T> {
         posted: Result<(), Failure>,
         receiver: oneshot::Receiver<Result<(Answer, Arc<View>), Failure>>,
         convert: fn(Answer, Arc<View>) -> T,
+        cutoff: Option<Arc<Cutoff>>,
     ) -> Pending<T> {
         let state = match posted {
             Ok(()) => PendingState::Waiting(receiver),
             Err(failure) => PendingState::Failed(Some(failure)),
         };
-        Pending { state, convert }
+        Pending { state, convert, cutoff }
     }
 }
 
 impl Pending<Reply> {
     fn failed(failure: Failure) -> Pending<Reply> {
-        Pending { state: PendingState::Failed(Some(failure)), convert: |_, view| Reply { bytes: Bytes::new(), view } }
+        Pending {
+            state: PendingState::Failed(Some(failure)),
+            convert: |_, view| Reply { bytes: Bytes::new(), view },
+            cutoff: None,
+        }
     }
 }
 
@@ -458,13 +478,14 @@ impl<T> Future for Pending<T> {
     type Output = Result<T, Failure>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        let convert = self.convert;
-        match &mut self.state {
+        let Pending { state, convert, cutoff } = &mut *self;
+        match state {
             PendingState::Failed(failure) => {
                 let failure = failure.take().unwrap_or(Failure::Unknown(Reason::Stopping));
                 Poll::Ready(Err(failure))
             }
             PendingState::Waiting(receiver) => Pin::new(receiver).poll(context).map(|received| match received {
+                Ok(Ok(_)) if last_view(cutoff.as_ref()).is_some() => Err(Failure::Unknown(Reason::Stopping)),
                 Ok(Ok((answer, view))) => Ok(convert(answer, view)),
                 Ok(Err(failure)) => Err(failure),
                 // The core thread is gone with the request in its hands.

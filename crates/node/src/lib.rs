@@ -4,6 +4,7 @@
 //! [`Handle`].
 
 mod applied;
+mod cutoff;
 mod handle;
 mod hub;
 mod inspect;

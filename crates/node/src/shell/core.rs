@@ -161,7 +161,7 @@ impl Core {
         if let Some(Published { state, index, term, members }) = effects.publish {
             self.reading_in.take_if(|(newest, _)| *newest <= index);
             let view = Arc::new(View { state, index, term, members });
-            before = Some(self.shared.view.swap(view.clone()));
+            before = Some(self.shared.cutoffs.publish(&self.shared.view, view.clone()));
             published = Some(view);
         }
         if let Some(archive) = &self.archive {

@@ -1,0 +1,85 @@
+//! Handles that never see a state behind a chosen point. It may not know what marks that point.
+//!
+//! Invariant: **a handle from [`Handle::until`] shows no state that meets its condition, and no later one.** The core thread tests the
+//! conditions before it publishes a state. So a front end reads no tables that are half replaced, however late its tasks stop.
+
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+
+use arc_swap::ArcSwap;
+use state::State;
+use tokio::sync::Notify;
+
+use crate::{Handle, View};
+
+/// The end of what some handles see.
+pub(crate) struct Cutoff {
+    condition: Box<dyn Fn(&State) -> bool + Send + Sync>,
+    /// The last view before the condition was met.
+    last: OnceLock<Arc<View>>,
+    reached: Notify,
+}
+
+/// The cutoffs that are not reached yet.
+#[derive(Default)]
+pub(crate) struct Cutoffs(Mutex<Vec<Weak<Cutoff>>>);
+
+impl Cutoffs {
+    /// Publishes a view, and returns the one before it.
+    pub(crate) fn publish(&self, published: &ArcSwap<View>, view: Arc<View>) -> Arc<View> {
+        let mut waiting = self.lock();
+        waiting.retain(|cutoff| {
+            let Some(cutoff) = cutoff.upgrade() else { return false };
+            let is_reached = (cutoff.condition)(&view);
+            if is_reached {
+                cutoff.last.get_or_init(|| published.load_full());
+                cutoff.reached.notify_waiters();
+            }
+            !is_reached
+        });
+        published.swap(view)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Vec<Weak<Cutoff>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The last view of a handle with this cutoff, once the cutoff is reached.
+pub(crate) fn last_view(cutoff: Option<&Arc<Cutoff>>) -> Option<&Arc<View>> {
+    cutoff?.last.get()
+}
+
+impl Handle {
+    /// A handle for the time until the state meets a condition. From then on its view stays the last one before, and its requests
+    /// fail as on a member that stops. The core thread tests the condition in each turn, so it must be cheap.
+    ///
+    /// `None`: the state meets the condition already.
+    #[must_use]
+    pub fn until(&self, condition: impl Fn(&State) -> bool + Send + Sync + 'static) -> Option<Handle> {
+        let mut waiting = self.shared.cutoffs.lock();
+        if condition(&self.shared.view.load()) {
+            return None;
+        }
+        let cutoff = Arc::new(Cutoff { condition: Box::new(condition), last: OnceLock::new(), reached: Notify::new() });
+        waiting.push(Arc::downgrade(&cutoff));
+        let mut handle = self.clone();
+        handle.cutoff = Some(cutoff);
+        Some(handle)
+    }
+
+    /// Resolves once the state has met the condition of [`Handle::until`]. For other handles it never does.
+    pub async fn cut_off(&self) {
+        let Some(cutoff) = &self.cutoff else { return std::future::pending().await };
+        let reached = cutoff.reached.notified();
+        if cutoff.last.get().is_none() {
+            reached.await;
+        }
+    }
+
+    /// Resolves once the state meets a condition, as cheap as that of [`Handle::until`].
+    pub async fn wait_for_state(&self, condition: impl Fn(&State) -> bool + Send + Sync + 'static) {
+        if let Some(handle) = self.until(condition) {
+            handle.cut_off().await;
+        }
+    }
+}
