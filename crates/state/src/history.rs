@@ -40,6 +40,10 @@ pub(crate) struct Past {
     filed: Tree<Option<Row>>,
     /// The newest revision at which a key was deleted.
     last_deletion: u64,
+    /// Compacted versions of rows that placed rows have replaced. No read sees them, and they wait to be forgotten.
+    set_aside: Tree<Option<Row>>,
+    /// The revision up to which versions were set aside.
+    set_aside_until: u64,
 }
 
 impl Past {
@@ -74,18 +78,27 @@ impl Past {
         self.filed.insert(&filed_key(key, revision), version);
     }
 
+    /// Hides all versions, which must be compacted up to `revision`. Placed rows have revisions of another history, so a read would
+    /// take these versions for theirs.
+    pub(crate) fn set_aside(&mut self, revision: u64) {
+        if !self.filed.is_empty() {
+            (self.set_aside, self.set_aside_until) = (std::mem::take(&mut self.filed), revision);
+        }
+    }
+
     /// Forgets what the change at `revision` superseded, once nobody may read below that revision any more.
     pub(crate) fn forget(&mut self, key: &[u8], before: Option<&Row>, deleted: bool, revision: u64) {
+        let filed = if revision <= self.set_aside_until { &mut self.set_aside } else { &mut self.filed };
         if let Some(before) = before
             && before.modified() < revision
         {
-            self.filed.remove(&filed_key(key, before.modified()));
+            filed.remove(&filed_key(key, before.modified()));
         }
         if deleted {
             let tombstone = filed_key(key, revision);
             // The key may have come back in the same revision; then this is a version, and not ours to forget.
-            if matches!(self.filed.get(&tombstone), Some(None)) {
-                self.filed.remove(&tombstone);
+            if matches!(filed.get(&tombstone), Some(None)) {
+                filed.remove(&tombstone);
             }
         }
     }
@@ -117,7 +130,7 @@ impl Past {
     /// How many versions are filed.
     #[cfg(test)]
     pub(crate) fn len(&self) -> usize {
-        self.filed.len()
+        self.filed.len() + self.set_aside.len()
     }
 
     /// All that is filed, in order.

@@ -98,3 +98,34 @@ fn what_cannot_be_a_row_is_refused_and_changes_nothing() {
     assert_eq!(refused, ImportError::Revision { newest: 6, revision: 5 });
     assert_eq!(pair.0.hash(), before);
 }
+
+#[test]
+fn compacted_versions_are_not_taken_for_those_of_placed_rows() {
+    fn write(state: &mut State, write: impl FnOnce(&mut Transaction<'_>)) {
+        let mut transaction = state.begin(5);
+        write(&mut transaction);
+        transaction.finish();
+    }
+    let mut state = State::new(&SPECS);
+    for value in [b"1", b"2", b"3"] {
+        write(&mut state, |transaction| {
+            transaction.put(KEPT, b"gone", value, LeaseId::NONE);
+            transaction.put(KEPT, b"kept", value, LeaseId::NONE);
+        });
+    }
+    write(&mut state, |transaction| {
+        let revision = transaction.revision();
+        transaction.compact(revision).expect("it is the newest");
+        transaction.withdraw(KEPT, b"gone");
+        transaction.place(KEPT, b"kept", b"1", numbers(2, 2, 1, LeaseId::NONE)).expect("it is a row");
+    });
+    let placed_at = state.revision();
+    write(&mut state, |transaction| transaction.put(KEPT, b"kept", b"later", LeaseId::NONE));
+    for _before_and_after_reclaiming in 0..2 {
+        let value =
+            |key: &[u8]| state.get_at(KEPT, key, placed_at).expect("it is kept").map(|row| row.value().to_vec());
+        assert_eq!([value(b"gone"), value(b"kept")], [None, Some(b"1".to_vec())]);
+        state.reclaim(usize::MAX);
+    }
+    assert_eq!(state.tables[state.position(KEPT)].past.as_ref().map(crate::history::Past::len), Some(1));
+}

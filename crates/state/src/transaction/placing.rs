@@ -2,7 +2,7 @@
 //! come from.
 //!
 //! Placing a row enters neither the feed nor the history. So a table has to be out of use while rows are placed in it. Before it comes
-//! into use, a transaction claims a revision and compacts up to there.
+//! into use, a transaction claims a revision and compacts up to there. A table that was in use is compacted before as well.
 
 use super::Transaction;
 use crate::delta::{LAST_ADVANCE, MAX_LARGE_ROW_BYTES};
@@ -130,7 +130,11 @@ impl State {
 
     pub(crate) fn edit_withdraw(&mut self, table: TableId, key: &[u8]) {
         let position = self.position(table);
+        let compacted = (self.history_bytes_of(table) == 0).then(|| self.compacted_of(table));
         let rows = &mut self.tables[position];
+        if let (Some(past), Some(compacted)) = (&mut rows.past, compacted) {
+            past.set_aside(compacted);
+        }
         let Some(before) = rows.rows.remove(key) else { return };
         rows.bytes -= weight(key, &before);
         self.hash.subtract_row(KeyHash::new(table, key), &before);
