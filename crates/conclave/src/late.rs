@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Error, bail};
 use node::{Handle, ProtocolId, View};
 use server::live::{Stage, standing};
-use server::{FrontEnd, OpenedFrontEnd, Opening, Pages, Work, bind_each, told_to_stop};
+use server::{FrontEnd, ListenError, OpenedFrontEnd, Opening, bind_each, told_to_stop};
 use tokio::sync::watch::Receiver;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -16,6 +16,7 @@ use tracing::{info, warn};
 use crate::admin::Admin;
 use crate::config::Configuration;
 use crate::protocols::FRONT_ENDS;
+use crate::reopening;
 
 /// How often a member looks whether an import is over, and then whether its ports are free.
 const LOOK: Duration = Duration::from_millis(100);
@@ -91,36 +92,39 @@ async fn serve(
         while is_open(&member.view(), protocol) != Some(true) {
             sleep(LOOK).await;
         }
-        let mut is_told = false;
-        loop {
-            match open(front_end, &configuration).await.and_then(|opened| listen(opened, &member, &stop)) {
-                Ok(opened) => return opened,
-                // The system that was replaced may still have to be stopped.
-                Err(error) if !is_told => {
-                    warn!("{error:#}. Trying again until it works");
-                    is_told = true;
-                }
-                Err(_) => {}
-            }
-            sleep(LOOK).await;
-        }
+        let serve = |opened| {
+            reopening::after_loads(front_end, opened, &configuration, &admin).serve(member.clone(), stop.clone())
+        };
+        open_when_free(front_end, &configuration, serve).await
     };
     tokio::select! {
         () = told_to_stop(stop.clone()) => {}
-        (pages, serving) = opened => {
+        serving = opened => {
             info!("the import is over: serving {} clients", front_end.title());
-            admin.add_pages(pages);
             serving.await;
         }
     }
 }
 
-fn listen(
-    opened: Box<dyn OpenedFrontEnd>,
-    member: &Handle,
-    stop: &Receiver<bool>,
-) -> anyhow::Result<(Pages, Work<'static, ()>)> {
-    Ok((opened.pages(), opened.serve(member.clone(), stop.clone())?))
+/// Opens a protocol while the member runs, and has `listen` listen on its ports. Tries until both work.
+pub(crate) async fn open_when_free<T>(
+    front_end: &dyn FrontEnd,
+    configuration: &Configuration,
+    listen: impl Fn(Box<dyn OpenedFrontEnd>) -> Result<T, ListenError>,
+) -> T {
+    let mut is_told = false;
+    loop {
+        match open(front_end, configuration).await.and_then(|opened| Ok(listen(opened)?)) {
+            Ok(listening) => return listening,
+            // The system that was replaced may still have to be stopped.
+            Err(error) if !is_told => {
+                warn!("{error:#}. Trying again until it works");
+                is_told = true;
+            }
+            Err(_) => {}
+        }
+        sleep(LOOK).await;
+    }
 }
 
 async fn open(front_end: &dyn FrontEnd, configuration: &Configuration) -> anyhow::Result<Box<dyn OpenedFrontEnd>> {

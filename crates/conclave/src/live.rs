@@ -13,9 +13,8 @@ use server::{FollowData, FrontEnd, Work};
 
 use crate::admin::ImportLine;
 use crate::ask::{ask, exchange};
-use crate::protocols::FRONT_ENDS;
 use crate::why::sources::{Cluster, Source};
-use crate::{late, screen};
+use crate::{late, protocols, screen};
 
 // What the program adds to each command of `conclave import follow`. A description here would replace that of the command.
 #[derive(clap::Args)]
@@ -53,16 +52,15 @@ pub(crate) fn follow(name: &str, follow: &FollowData, arguments: &ArgMatches) ->
 /// Has the members serve the clients of a protocol.
 pub(crate) async fn open(arguments: &OpenArguments) -> anyhow::Result<()> {
     let name = &arguments.protocol;
-    let front_end = FRONT_ENDS.iter().find(|front_end| front_end.name() == name);
-    let front_end = front_end.with_context(|| format!("unknown protocol {name}"))?;
+    let front_end = protocols::named(name)?;
     let reached = Arc::new(reach(&arguments.cluster).await?);
     let checked = if arguments.new_history {
         Some("warning: --new-history: the last writes that the source acknowledged may be missing".to_owned())
     } else {
-        check_source(*front_end, &reached).await?
+        check_source(front_end, &reached).await?
     };
     let has_copied_all = |position: &[u8]| front_end.has_copied_all(position);
-    let opened = live::open(&*reached, late::number(*front_end), arguments.new_history, has_copied_all);
+    let opened = live::open(&*reached, late::number(front_end), arguments.new_history, has_copied_all);
     let revision = opened.await.map_err(Error::msg)?;
     screen::print_line(&format!(
         "{name} clients are served from revision {revision} on. Each member opens its port as soon as the address is free"
@@ -130,14 +128,14 @@ async fn closed_everywhere(name: &str, sources: &[Source], skip_unreachable: boo
 }
 
 /// The members that take the data.
-struct Reached {
-    members: Vec<Source>,
+pub(crate) struct Reached {
+    pub(crate) members: Vec<Source>,
     encryption: Option<Encryption>,
     /// Which of them answered last.
     place: AtomicUsize,
 }
 
-async fn reach(cluster: &Cluster) -> anyhow::Result<Reached> {
+pub(crate) async fn reach(cluster: &Cluster) -> anyhow::Result<Reached> {
     Ok(Reached { members: cluster.find().await?, encryption: cluster.encryption()?, place: AtomicUsize::new(0) })
 }
 

@@ -42,6 +42,7 @@ mod moving;
 mod owner;
 mod preflight;
 mod protocols;
+mod reopening;
 mod restore;
 mod screen;
 mod serve;

@@ -6,7 +6,7 @@ use std::io::{BufWriter, ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use anyhow::{Context as _, Error, ensure};
+use anyhow::{Context as _, Error};
 use backup::{backup_head, backup_pieces, check_backup};
 use clap::{ArgMatches, FromArgMatches as _};
 use node::{NodeId, View};
@@ -74,13 +74,7 @@ pub(crate) fn import_rows(read: &ImportRows, arguments: &ArgMatches) -> anyhow::
 pub(crate) fn export(name: &str, write: &ExportData, arguments: &ArgMatches) -> anyhow::Result<String> {
     let ExportFiles { backup, output } = ExportFiles::from_arg_matches(arguments)?;
     into(&output, |unfinished| {
-        let read = snapshot::read(&backup)?;
-        ensure!(
-            !snapshot::unfinished_imports(&read).contains(&name),
-            "{} has only a part of the data, because the live import of {name} was not over. Save a backup after `conclave import \
-             open {name}`",
-            backup.display()
-        );
+        let read = snapshot::read_protocol(&backup, name)?;
         Ok(write(arguments, &read.state, unfinished).map_err(Error::msg)? + &snapshot::doubts(&backup, &read))
     })
 }

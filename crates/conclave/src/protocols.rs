@@ -4,6 +4,9 @@ use std::sync::Arc;
 
 use server::FrontEnd;
 use server::live::LiveImport;
+use server::live::load::Guarded;
+
+use crate::late;
 
 /// All protocols, in the order in which people read of them.
 pub(crate) static FRONT_ENDS: &[&dyn FrontEnd] =
@@ -14,9 +17,24 @@ pub(crate) fn all() -> Vec<Arc<dyn node::Protocol>> {
     with_imports(FRONT_ENDS.iter().map(|front_end| front_end.protocol(&front_end.settings())).collect())
 }
 
-/// These protocols, and what decides about live imports of their data.
-pub(crate) fn with_imports(mut protocols: Vec<Arc<dyn node::Protocol>>) -> Vec<Arc<dyn node::Protocol>> {
-    let imports = LiveImport::new(&protocols);
-    protocols.push(Arc::new(imports));
-    protocols
+/// These protocols, and what decides about live imports and loads of their data.
+pub(crate) fn with_imports(protocols: Vec<Arc<dyn node::Protocol>>) -> Vec<Arc<dyn node::Protocol>> {
+    let imports: Arc<dyn node::Protocol> = Arc::new(imports(&protocols));
+    let guarded = protocols.into_iter().map(|protocol| Arc::new(Guarded(protocol)) as Arc<dyn node::Protocol>);
+    guarded.chain([imports]).collect()
+}
+
+/// What decides about live imports and loads of these protocols' data.
+pub(crate) fn imports(protocols: &[Arc<dyn node::Protocol>]) -> LiveImport {
+    FRONT_ENDS.iter().fold(LiveImport::new(protocols), |imports, front_end| {
+        imports.with_rules(late::number(*front_end), front_end.load_rules())
+    })
+}
+
+/// The protocol with this name.
+pub(crate) fn named(name: &str) -> anyhow::Result<&'static dyn FrontEnd> {
+    FRONT_ENDS.iter().copied().find(|front_end| front_end.name() == name).ok_or_else(|| {
+        let names: Vec<_> = FRONT_ENDS.iter().map(|front_end| front_end.name()).collect();
+        anyhow::anyhow!("unknown protocol {name}: use one of {}", names.join(", "))
+    })
 }

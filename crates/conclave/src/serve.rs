@@ -19,7 +19,7 @@ use crate::files::{self, Files};
 use crate::life::Life;
 use crate::logging::Logging;
 use crate::protocols::{FRONT_ENDS, with_imports};
-use crate::{admin, late, logging};
+use crate::{admin, late, logging, reopening};
 
 /// Runs one member.
 #[derive(clap::Args)]
@@ -145,6 +145,7 @@ async fn start(
 
     let encryption = configuration.encryption().context("peers.tls_*")?;
     let data = configuration.data_folder();
+    let admin = Arc::new(Admin::new(configuration));
     let mut opened = Vec::new();
     for (front_end, ports) in served {
         let opening = Opening {
@@ -154,11 +155,8 @@ async fn start(
             ports,
             encrypted_peers: encryption.is_some(),
         };
-        opened.push(front_end.open(opening).await.map_err(anyhow::Error::from_boxed)?);
-    }
-    let admin = Arc::new(Admin::new(configuration));
-    for opened in &opened {
-        admin.add_pages(opened.pages());
+        let first = front_end.open(opening).await.map_err(anyhow::Error::from_boxed)?;
+        opened.push(reopening::after_loads(front_end, first, configuration, &admin));
     }
     servers.admin.spawn(admin::serve(admin_listener, encryption.clone(), Arc::clone(&admin), told_to_stop.clone()));
 
@@ -191,6 +189,7 @@ async fn start(
         member.stop().await;
         return Err(error);
     }
+    servers.admin.spawn(reopening::finish_loads(handle.clone(), told_to_stop.clone()));
     admin.attach(handle);
 
     let ports =

@@ -1,7 +1,9 @@
-//! `conclave snapshot`: backups of the state, taken from a running member, checked, and made the beginning of a new
-//! ensemble. It knows nothing of what stands in one.
+//! `conclave snapshot`: backups of the state, taken from a running member, checked, made the beginning of a new
+//! ensemble, or loaded into a running one. It knows nothing of what stands in one.
 
+mod load;
 mod origin;
+mod progress;
 mod save;
 
 use std::fs::File;
@@ -9,14 +11,16 @@ use std::io::ErrorKind;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, bail, ensure};
 use backup::Backup;
+use server::live::load::finish_in_backup;
 
-pub(crate) use self::origin::{check_format, doubts, unfinished_imports};
+use self::origin::unfinished_imports;
+pub(crate) use self::origin::{check_format, doubts};
 use crate::why::sources::Cluster;
-use crate::{config, protocols, restore, screen};
+use crate::{config, late, protocols, restore, screen};
 
-/// Saves, checks and restores backups.
+/// Saves, checks, restores and loads backups.
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
     #[command(subcommand)]
@@ -52,6 +56,8 @@ enum Task {
         #[arg(long, value_name = "DIR")]
         data: Option<PathBuf>,
     },
+    /// Load the data of one protocol from a backup into a running cluster. The other protocols go on
+    Load(load::Arguments),
 }
 
 /// Does what was asked for.
@@ -64,6 +70,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
             Ok(())
         }
         Task::Restore { file, config, data } => restore(&file, &config, data.as_deref()),
+        Task::Load(arguments) => load::run(&arguments).await,
     }
 }
 
@@ -71,6 +78,20 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
 pub(crate) fn read(file: &Path) -> anyhow::Result<Backup> {
     let read = check_format(file).and_then(|()| Ok(backup::read_backup(file, &protocols::all())?));
     read.with_context(|| format!("invalid backup {}", file.display()))
+}
+
+/// Reads a backup for the data of one protocol, and refuses it if it has only a part of them.
+pub(crate) fn read_protocol(file: &Path, name: &str) -> anyhow::Result<Backup> {
+    let mut backup = read(file)?;
+    ensure!(
+        !unfinished_imports(&backup).contains(&name),
+        "{} has only a part of the data, because the live import of {name} was not over. Save a backup after `conclave import \
+         open {name}`",
+        file.display()
+    );
+    let (imports, protocol) = (protocols::imports(&protocols::all()), late::number(protocols::named(name)?));
+    finish_in_backup(&imports, &mut backup.state, protocol).map_err(anyhow::Error::msg)?;
+    Ok(backup)
 }
 
 /// A line about a backup that was read.

@@ -81,6 +81,10 @@ impl FrontEnd for EtcdFrontEnd {
         Box::pin(moving::check_source(finished))
     }
 
+    fn load_rules(&self) -> &'static dyn server::live::load::LoadRules {
+        &crate::loading::Loading
+    }
+
     fn is_original_data(&self, head: &[u8]) -> bool {
         moving::is_database(head)
     }

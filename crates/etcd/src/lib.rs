@@ -35,6 +35,7 @@ mod fuzz;
 mod gate;
 mod identity;
 mod keys;
+mod loading;
 mod moving;
 mod options;
 mod prepare;

@@ -108,6 +108,10 @@ impl FrontEnd for KafkaFrontEnd {
         commands
     }
 
+    fn load_rules(&self) -> &'static dyn server::live::load::LoadRules {
+        &crate::prepare::loading::Loading
+    }
+
     fn facts(&self, ensemble: &Ensemble<'_>) -> Vec<(&'static str, String)> {
         vec![("cluster_id", cluster::cluster_id(ensemble.settings.values(), ensemble.name))]
     }

@@ -62,6 +62,10 @@ impl FrontEnd for RocketMqFrontEnd {
         vec![ProtocolCommand::translation(crate::translate::translate)]
     }
 
+    fn load_rules(&self) -> &'static dyn server::live::load::LoadRules {
+        &crate::prepare::loading::Loading
+    }
+
     fn protocol(&self, _: &Section) -> Arc<dyn Protocol> {
         Arc::new(RocketMq)
     }

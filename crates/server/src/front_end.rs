@@ -87,6 +87,11 @@ pub trait FrontEnd: Send + Sync {
         Box::pin(std::future::ready(Ok("note: writes that the source took after --finish are missing".to_owned())))
     }
 
+    /// What `conclave snapshot load` must know of its rows.
+    fn load_rules(&self) -> &'static dyn crate::live::load::LoadRules {
+        &crate::live::load::PlainRules
+    }
+
     /// Whether a file with these first bytes holds data of the original, which `conclave import NAME` converts.
     fn is_original_data(&self, _head: &[u8]) -> bool {
         false

@@ -138,6 +138,10 @@ impl FrontEnd for ZooKeeperFrontEnd {
         Box::pin(moving::check_source(finished))
     }
 
+    fn load_rules(&self) -> &'static dyn server::live::load::LoadRules {
+        &crate::prepare::loading::Loading
+    }
+
     fn is_original_data(&self, head: &[u8]) -> bool {
         // A snapshot, or a transaction log.
         head.starts_with(b"ZKSN") || head.starts_with(b"ZKLG")

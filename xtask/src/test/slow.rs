@@ -14,6 +14,7 @@ const SLOW: &[(&str, &str)] = &[
     ("trials", "backups::a_backup_comes"),
     ("trials", "large_values::"),
     ("trials", "live_import::"),
+    ("trials", "loading::slow::"),
     ("trials", "secure_cluster::"),
     ("trials", "storm::"),
 ];

@@ -57,6 +57,11 @@ pub(super) async fn order(State(shared): State<Arc<Shared>>, request: Request) -
         return refusal(&format!("a change is larger than limits.request_bytes = {limit}: raise it on all members"))
             .into_response();
     };
+    if let Some(protocol) = live::load::begun_by(&order)
+        && let Err(answer) = super::load::admit(handle, protocol).await
+    {
+        return answer;
+    }
     match handle.submit(live::PROTOCOL, StreamId::NONE, order).await {
         Ok(reply) => reply.bytes.into_response(),
         // The same order would be refused again until an operator acts.

@@ -6,6 +6,7 @@ mod debug;
 mod diary;
 mod door;
 mod import;
+mod load;
 mod members;
 mod metrics;
 mod pages;
@@ -36,6 +37,7 @@ use tracing::warn;
 
 use door::{Door, IsTrusted};
 pub(crate) use import::ImportLine;
+pub(crate) use load::LoadReport;
 pub(crate) use members::{MemberLine, MembersReport, Order};
 use pages::ProtocolPages;
 use probe::Probe;
@@ -82,9 +84,9 @@ impl Admin {
         assert!(self.handle.set(handle).is_ok(), "a member is started once");
     }
 
-    /// Answers these pages of a protocol from now on.
-    pub(crate) fn add_pages(&self, pages: Pages) {
-        self.pages.add(pages, &self.hosts, self.needs_certificate);
+    /// Answers these pages of a protocol from now on, in place of those that it had.
+    pub(crate) fn set_pages(&self, protocol: &'static str, pages: Pages) {
+        self.pages.set(protocol, pages, &self.hosts, self.needs_certificate);
     }
 
     fn status(&self) -> Option<Arc<Status>> {
@@ -143,6 +145,7 @@ fn router(shared: &Arc<Shared>) -> Router {
         // These need no certificate.
         .route("/diary", get(diary))
         .route("/import", get(import::show))
+        .route("/load", get(load::show))
         .route("/members", get(members::list))
         .route("/status", get(status))
         .route("/status/follow", get(follow))
@@ -179,6 +182,7 @@ conclave admin address
   /diary           log of elections and failures as JSON, the newest last. ?limit=N: the newest N (1000).
                    ?after=UNIX_MILLISECONDS: the first ones after this time
   /import          live imports as JSON, with the revision that each has reached
+  /load            rows and bytes of each protocol as JSON, and the room for `conclave snapshot load`
   /snapshot        backup, like `conclave snapshot save`
   /status          status as JSON
   /status/follow   status as JSON lines: now, and at each change of role, term, leader or members

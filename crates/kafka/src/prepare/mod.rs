@@ -15,6 +15,7 @@ mod epoch;
 mod features;
 mod fencing;
 mod journal;
+pub(crate) mod loading;
 mod lookup;
 mod mutations;
 mod partition;

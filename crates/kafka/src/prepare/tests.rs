@@ -2,6 +2,7 @@
 
 mod guards;
 mod kafka;
+mod loaded;
 mod restored;
 
 use bytes::Bytes;

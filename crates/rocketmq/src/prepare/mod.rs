@@ -1,5 +1,6 @@
 //! What the leader decides. Knows no connection, clock or file.
 
+pub(crate) mod loading;
 mod names;
 mod replicas;
 mod takeover;

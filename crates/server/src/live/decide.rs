@@ -8,15 +8,20 @@ use axum::body::Bytes;
 use node::{Context, Protocol, ProtocolId};
 use state::{LeaseId, State, TableId, TableSpec, Transaction};
 
+use super::load::{self, LoadRules, PlainRules};
 use super::order::{Edit, Mark, Order, Place, Reply, Stage, Standing, Task, UNREADABLE, lease_of};
 use super::{IMPORTS, PROTOCOL, TABLES, standing};
 
 /// Revisions that a protocol skips if nothing proves that its rows are the newest of the source: as many as a restored backup.
-const REVISIONS_AHEAD: u64 = 1_000_000_000;
+pub(super) const REVISIONS_AHEAD: u64 = 1_000_000_000;
 
 /// Rows that one order removes without naming them, and the bytes of their keys: both bound the entry that it becomes.
 const REMOVED_MAX: usize = 10_000;
 const REMOVED_BYTES_MAX: usize = 1 << 20;
+
+/// Why a live import does not begin.
+const HAS_DATA: &str =
+    "the cluster has data already for this protocol: import into another cluster, or use `conclave snapshot load`";
 
 /// Why a protocol does not open yet.
 const LAST_CHANGES: &str = "the last changes of the source may be missing: let `conclave import follow` finish, or add --new-history if \
@@ -25,19 +30,61 @@ const LAST_CHANGES: &str = "the last changes of the source may be missing: let `
 /// Why a protocol does not open even with a new history.
 pub(super) const INCOMPLETE: &str = "the copy is incomplete: let `conclave import follow` finish";
 
-/// Decides what followers ask for.
-#[derive(Clone, Debug)]
+/// Decides what followers and loads ask for.
+#[derive(Clone)]
 pub struct LiveImport {
-    /// The tables that each protocol may get rows in.
-    tables: BTreeMap<ProtocolId, Vec<TableId>>,
+    protocols: BTreeMap<ProtocolId, Importable>,
+}
+
+/// A protocol that can get rows.
+#[derive(Clone, Copy)]
+pub(super) struct Importable {
+    pub(super) tables: &'static [TableSpec],
+    pub(super) rules: &'static dyn LoadRules,
+}
+
+impl Importable {
+    /// Claims a revision, and compacts this protocol's history up to it. Returns the revision.
+    pub(super) fn compact(&self, transaction: &mut Transaction<'_>) -> Result<u64, String> {
+        let revision = transaction.revision();
+        let table = self.tables.first().ok_or("the protocol has no tables")?;
+        transaction.compact_tables(table.id, revision).map_err(|error| error.to_string())?;
+        Ok(revision)
+    }
 }
 
 impl LiveImport {
     /// Takes rows for these protocols.
     #[must_use]
     pub fn new(protocols: &[Arc<dyn Protocol>]) -> LiveImport {
-        let tables = |protocol: &Arc<dyn Protocol>| protocol.tables().iter().map(|table| table.id).collect();
-        LiveImport { tables: protocols.iter().map(|protocol| (protocol.id(), tables(protocol))).collect() }
+        let importable = |protocol: &Arc<dyn Protocol>| Importable { tables: protocol.tables(), rules: &PlainRules };
+        LiveImport { protocols: protocols.iter().map(|protocol| (protocol.id(), importable(protocol))).collect() }
+    }
+
+    /// The same, with the rules of one of the protocols.
+    #[must_use]
+    pub fn with_rules(mut self, protocol: ProtocolId, rules: &'static dyn LoadRules) -> LiveImport {
+        self.protocols.entry(protocol).and_modify(|importable| importable.rules = rules);
+        self
+    }
+
+    pub(super) fn importable(&self, protocol: ProtocolId) -> Result<&Importable, &'static str> {
+        self.protocols.get(&protocol).ok_or("the members do not have this protocol: upgrade them")
+    }
+
+    /// Moves on to a revision for the sake of one protocol, and tells the others.
+    pub(super) fn advance(
+        &self,
+        transaction: &mut Transaction<'_>,
+        protocol: ProtocolId,
+        revision: u64,
+    ) -> Result<(), String> {
+        let skipped = revision.saturating_sub(transaction.state().revision());
+        transaction.advance(revision).map_err(|error| error.to_string())?;
+        for (_, other) in self.protocols.iter().filter(|(id, _)| **id != protocol && skipped > 0) {
+            other.rules.note_skipped_revisions(transaction, skipped);
+        }
+        Ok(())
     }
 }
 
@@ -54,15 +101,22 @@ impl Protocol for LiveImport {
         true
     }
 
-    fn prepare(&self, _context: &Context, transaction: &mut Transaction<'_>, request: &[u8]) -> Bytes {
+    fn is_essential(&self, request: &[u8]) -> bool {
+        load::is_essential(request)
+    }
+
+    fn prepare(&self, context: &Context, transaction: &mut Transaction<'_>, request: &[u8]) -> Bytes {
         let before = transaction.savepoint();
-        let decided =
-            Order::read(request).ok_or(UNREADABLE.to_owned()).and_then(|order| self.decide(transaction, &order));
-        let reply = decided.unwrap_or_else(|why| {
+        let decided = if load::is_load(request) {
+            load::decide::decide(self, context, transaction, request)
+        } else {
+            let order = Order::read(request).ok_or(UNREADABLE.to_owned());
+            order.and_then(|order| self.decide(transaction, &order)).map(|reply| reply.encode())
+        };
+        decided.unwrap_or_else(|why| {
             transaction.rollback(&before);
-            Reply::Refused(why)
-        });
-        reply.encode()
+            Reply::Refused(why).encode()
+        })
     }
 
     /// It has no leases of its own.
@@ -74,13 +128,14 @@ impl Protocol for LiveImport {
 impl LiveImport {
     fn decide(&self, transaction: &mut Transaction<'_>, order: &Order<'_>) -> Result<Reply, String> {
         let protocol = order.protocol;
-        let tables = self.tables.get(&protocol).ok_or("the members do not have this protocol: upgrade them")?;
+        let tables = self.importable(protocol)?.tables;
         let present = standing(transaction.state(), protocol);
         let place = match &order.task {
             Task::Look => return Ok(Reply::Standing(present)),
             Task::Open { new_history } => {
                 let present = present.ok_or("there is no import: start `conclave import follow` first")?;
-                return open(transaction, protocol, present, *new_history).map(|opened| Reply::Standing(Some(opened)));
+                return open(self, transaction, protocol, present, *new_history)
+                    .map(|opened| Reply::Standing(Some(opened)));
             }
             Task::Place(place) => place,
         };
@@ -90,8 +145,8 @@ impl LiveImport {
             }
             Some(Standing { mark, .. }) if *mark != place.expected => return Ok(Reply::Conflict(*mark)),
             None if place.expected != Mark::default() => return Ok(Reply::Conflict(Mark::default())),
-            None if tables.iter().any(|table| !transaction.state().is_empty(*table)) => {
-                return Err("the cluster has data already: import into a new one, with empty data folders".to_owned());
+            None if tables.iter().any(|table| !transaction.state().is_empty(table.id)) => {
+                return Err(HAS_DATA.to_owned());
             }
             _ => {}
         }
@@ -104,11 +159,12 @@ impl LiveImport {
             Edit::Row { table, .. }
             | Edit::Remove { table, .. }
             | Edit::Only { table, .. }
-            | Edit::Count { table, .. } => tables.contains(&table),
+            | Edit::Count { table, .. } => tables.iter().any(|spec| spec.id == table),
         };
         if !edits.iter().all(may_change) {
             return Err("the rows belong to another protocol: nothing was changed".to_owned());
         }
+        self.advance(transaction, protocol, place.revision)?;
         put(transaction, protocol, present, place, &edits)
     }
 }
@@ -126,7 +182,6 @@ fn put(
     place: &Place<'_>,
     edits: &[Edit<'_>],
 ) -> Result<Reply, String> {
-    transaction.advance(place.revision).map_err(|error| error.to_string())?;
     let mut changes = Changes::default();
     let kept: BTreeSet<(TableId, &[u8])> = edits
         .iter()
@@ -233,6 +288,7 @@ fn superfluous(
 
 /// Has the rows become the protocol's data: leases begin, and a watch from the last revision on misses nothing.
 fn open(
+    imports: &LiveImport,
     transaction: &mut Transaction<'_>,
     protocol: ProtocolId,
     present: Standing,
@@ -248,7 +304,7 @@ fn open(
     }
     if new_history {
         let revision = transaction.state().revision().saturating_add(REVISIONS_AHEAD);
-        transaction.advance(revision).map_err(|error| error.to_string())?;
+        imports.advance(transaction, protocol, revision)?;
     }
     let (first, last) = (vec![protocol.0, 0], vec![protocol.0, 1]);
     let bounds = (Bound::Included(&first[..]), Bound::Excluded(&last[..]));
@@ -264,8 +320,7 @@ fn open(
         transaction.grant(id, ttl_milliseconds, protocol.0);
     }
     transaction.delete_range(IMPORTS, bounds.0, bounds.1);
-    let revision = transaction.revision();
-    transaction.compact(revision).map_err(|error| error.to_string())?;
+    let revision = imports.importable(protocol)?.compact(transaction)?;
     let opened = Standing { stage: Stage::Open, revision, ..present };
     transaction.put(IMPORTS, &[protocol.0], &opened.encode(), LeaseId::NONE);
     Ok(opened)

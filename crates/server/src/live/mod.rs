@@ -5,6 +5,7 @@
 //! | [`order`] | what a follower asks of the leader, and the answers, as bytes |
 //! | [`decide`] | carries out orders on the leader, as one more protocol of the member |
 //! | [`placer`] | gives orders, each exactly once, also if members or the follower are killed |
+//! | [`load`] | replaces the data of one protocol by those of a backup, with orders of its own |
 //! | [`meter`] | rates for the lines that show progress |
 //!
 //! A *follower* is a process that reads the other system. Its place in the source stands in a row of the same entry as the rows that
@@ -14,6 +15,7 @@
 //! It knows no system and no file. Until the protocol opens, its clients must not be served: the program keeps the ports closed.
 
 mod decide;
+pub mod load;
 mod meter;
 mod order;
 mod placer;
@@ -35,7 +37,7 @@ use order::{Order, Reply, Task};
 /// The number under which members decide orders.
 pub const PROTOCOL: ProtocolId = ProtocolId(10);
 
-/// How far each import is, by the number of its protocol; and behind that number its leases.
+/// How far each import is, by the number of its protocol; and behind that number its leases, and the rows of its load.
 pub(crate) const IMPORTS: TableId = TableId(0xa0);
 
 pub(crate) static TABLES: [TableSpec; 1] =

@@ -11,6 +11,7 @@
 //!                         3 only    table, first key, whether a last one follows (1), key behind the last one
 //!                         4 count   table, number of rows (8)
 //!              3 open   whether revisions jump ahead (1)
+//!              4 an order of a [load](super::load)
 //! standing   format (1), stage (1), mark (16), revision (8), position
 //! ```
 
@@ -20,7 +21,7 @@ use state::{LeaseId, RowNumbers, TableId};
 
 use super::IMPORTS;
 
-const FORMAT: u8 = 1;
+pub(super) const FORMAT: u8 = 1;
 
 /// Said of an answer that cannot be read.
 pub(super) const UNREADABLE: &str =
@@ -361,14 +362,14 @@ fn put_mark(bytes: &mut Vec<u8>, mark: Mark) {
     bytes.extend_from_slice(&mark.order.to_le_bytes());
 }
 
-fn put_counted(bytes: &mut Vec<u8>, counted: &[u8]) {
+pub(super) fn put_counted(bytes: &mut Vec<u8>, counted: &[u8]) {
     let length = u32::try_from(counted.len()).expect("keys, values and texts are far below 4 GiB");
     bytes.extend_from_slice(&length.to_le_bytes());
     bytes.extend_from_slice(counted);
 }
 
 /// What is left to be read.
-struct Input<'a>(&'a [u8]);
+pub(super) struct Input<'a>(pub(super) &'a [u8]);
 
 impl<'a> Input<'a> {
     fn array<const N: usize>(&mut self) -> Option<[u8; N]> {
@@ -377,15 +378,15 @@ impl<'a> Input<'a> {
         Some(*array)
     }
 
-    fn byte(&mut self) -> Option<u8> {
+    pub(super) fn byte(&mut self) -> Option<u8> {
         self.array::<1>().map(|[byte]| byte)
     }
 
-    fn flag(&mut self) -> Option<bool> {
+    pub(super) fn flag(&mut self) -> Option<bool> {
         self.byte().map(|byte| byte != 0)
     }
 
-    fn number(&mut self) -> Option<u64> {
+    pub(super) fn number(&mut self) -> Option<u64> {
         self.array().map(u64::from_le_bytes)
     }
 
@@ -393,7 +394,7 @@ impl<'a> Input<'a> {
         Some(Mark { run: self.number()?, order: self.number()? })
     }
 
-    fn counted(&mut self) -> Option<&'a [u8]> {
+    pub(super) fn counted(&mut self) -> Option<&'a [u8]> {
         let length = usize::try_from(u32::from_le_bytes(self.array()?)).ok()?;
         let (counted, rest) = self.0.split_at_checked(length)?;
         self.0 = rest;

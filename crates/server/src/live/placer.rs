@@ -119,21 +119,25 @@ impl Placer {
         }
     }
 
-    /// Gives an order until it is answered.
     async fn ask(&self, order: &Bytes) -> Result<Reply, String> {
-        let begun = Instant::now();
-        let mut is_told = false;
-        loop {
-            match self.target.order(order.clone()).await {
-                Ok(answer) => return Reply::read(&answer).ok_or(UNREADABLE.to_owned()),
-                Err(why) if begun.elapsed() > PATIENCE => return Err(why),
-                Err(why) if !is_told => {
-                    self.say(&format!("waiting for the members: {why}"));
-                    is_told = true;
-                }
-                Err(_) => {}
+        Reply::read(&until_answered(&*self.target, order).await?).ok_or(UNREADABLE.to_owned())
+    }
+}
+
+/// Gives an order until it is answered.
+pub(super) async fn until_answered(target: &dyn Target, order: &Bytes) -> Result<Bytes, String> {
+    let begun = Instant::now();
+    let mut is_told = false;
+    loop {
+        match target.order(order.clone()).await {
+            Ok(answer) => return Ok(answer),
+            Err(why) if begun.elapsed() > PATIENCE => return Err(why),
+            Err(why) if !is_told => {
+                target.say(&format!("waiting for the members: {why}"));
+                is_told = true;
             }
-            sleep(PAUSE).await;
+            Err(_) => {}
         }
+        sleep(PAUSE).await;
     }
 }

@@ -20,6 +20,7 @@ mod full_disk;
 mod kafka;
 mod large_values;
 mod live_import;
+mod loading;
 mod machines;
 mod manual;
 mod membership;

@@ -9,6 +9,7 @@ mod change;
 mod create;
 mod envelope;
 mod keeper;
+pub(crate) mod loading;
 mod multi;
 mod quota;
 mod session;

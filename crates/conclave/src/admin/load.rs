@@ -1,0 +1,63 @@
+//! `/load`: what `conclave snapshot load` would replace, and the room that it has. Its orders go to `/import`. Knows no row.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use axum::body::Bytes;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Json, Response};
+use node::{Handle, ProtocolId, Reason, StreamId};
+use serde::{Deserialize, Serialize};
+use server::live::load::{Holdings, NEEDS_UPGRADE, PEER_VERSION};
+use server::live::refusal;
+
+use super::{Shared, starting};
+use crate::protocols::FRONT_ENDS;
+
+/// The answer of `/load`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LoadReport {
+    /// The data of all protocols.
+    pub(crate) state_bytes: u64,
+    pub(crate) quota_hard_bytes: u64,
+    /// `limits.request_bytes`.
+    pub(crate) request_bytes: usize,
+    /// The data of each protocol, by its name.
+    pub(crate) protocols: BTreeMap<String, Holdings>,
+}
+
+pub(super) async fn show(State(shared): State<Arc<Shared>>) -> Response {
+    let Some(handle) = shared.admin.handle.get() else { return starting(&shared.admin) };
+    let view = match handle.confirmed_view().await {
+        Ok(view) => view,
+        Err(unconfirmed) => return (StatusCode::SERVICE_UNAVAILABLE, format!("{unconfirmed}\n")).into_response(),
+    };
+    let holdings = |front_end: &&dyn server::FrontEnd| {
+        let protocol = front_end.protocol(&front_end.settings());
+        (front_end.name().to_owned(), Holdings::of(&view, protocol.id(), protocol.tables(), front_end.load_rules()))
+    };
+    let report = LoadReport {
+        state_bytes: view.bytes(),
+        quota_hard_bytes: handle.limits().quota_hard_bytes,
+        request_bytes: handle.limits().request_bytes,
+        protocols: FRONT_ENDS.iter().map(holdings).collect(),
+    };
+    Json(report).into_response()
+}
+
+/// Makes sure that all members can take the rows of a protocol before its load begins. The error is the answer to the order.
+pub(super) async fn admit(handle: &Handle, protocol: ProtocolId) -> Result<(), Response> {
+    // The first order would end an upgrade, so the leader is not asked.
+    if handle.status().peer_version < PEER_VERSION {
+        return Err(refusal(NEEDS_UPGRADE).into_response());
+    }
+    // The protocol refuses an empty request, but like any request it brings the protocol's optional tables into use.
+    match handle.submit(protocol, StreamId::NONE, Bytes::new()).await {
+        Ok(_) => Ok(()),
+        Err(failure) if matches!(failure.reason(), Reason::UnknownProtocol(_)) => {
+            Err(refusal(&failure.reason().to_string()).into_response())
+        }
+        Err(failure) => Err((StatusCode::SERVICE_UNAVAILABLE, format!("{failure}\n")).into_response()),
+    }
+}

@@ -1,0 +1,47 @@
+//! The progress bar of `conclave snapshot load`. A terminal gets one line that is drawn again, a file a line for each tenth.
+
+use std::io::IsTerminal as _;
+
+use server::live::load::Progress;
+
+use crate::screen;
+
+/// Characters of the bar.
+const WIDTH: usize = 30;
+
+/// What was shown last.
+#[derive(Default)]
+pub(super) struct ProgressBar {
+    /// Whether the load was committed, and the percentage.
+    shown: Option<(bool, u64)>,
+    /// The cursor of the terminal stands behind a bar.
+    is_open: bool,
+}
+
+impl ProgressBar {
+    pub(super) fn show(&mut self, progress: Progress) {
+        let percent = (progress.done * 100).checked_div(progress.total).unwrap_or(100);
+        let is_terminal = std::io::stdout().is_terminal();
+        let now = (progress.is_committed, if is_terminal { percent } else { percent / 10 * 10 });
+        let before = self.shown.replace(now);
+        if before == Some(now) {
+            return;
+        }
+        if progress.is_committed && !matches!(before, Some((true, _))) {
+            self.end();
+            screen::print_line("committed: the members finish the load, also without this command");
+        }
+        let title = if progress.is_committed { "switching" } else { "sending" };
+        let bar = "#".repeat(usize::try_from(percent).unwrap_or(100) * WIDTH / 100);
+        let line = format!("{title:<9} [{bar:<WIDTH$}] {percent:>3}%  {} of {} rows", progress.done, progress.total);
+        screen::print(&if is_terminal { format!("\r{line}") } else { format!("{line}\n") });
+        self.is_open = is_terminal;
+    }
+
+    /// Ends the line of the bar.
+    pub(super) fn end(&mut self) {
+        if std::mem::take(&mut self.is_open) {
+            screen::print("\n");
+        }
+    }
+}

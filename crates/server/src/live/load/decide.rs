@@ -1,0 +1,149 @@
+//! Carries out the orders of a load on the leader, up to its commit. Every check comes before the commit, so no later step can fail.
+
+use axum::body::Bytes;
+use node::{Context, ProtocolId};
+use state::{LeaseId, Transaction};
+
+use super::order::{Item, Order, Report};
+use super::record::{Load, Phase, StagedLease, row_key, staged_count};
+use super::switch::Switch;
+use super::{Holdings, NEEDS_UPGRADE};
+use crate::live::decide::{Importable, REVISIONS_AHEAD};
+use crate::live::order::{Mark, UNREADABLE};
+use crate::live::{IMPORTS, LiveImport, Stage, Standing};
+
+pub(super) const HOLDS_DATA: &str = "the protocol holds data: add --replace to replace them. Nothing was changed";
+
+pub(super) const GIVEN_UP: &str = "the load was given up, because another load of this protocol began or this one stood still for \
+                                   a minute. It changed nothing";
+
+/// Carries out an order, and returns the answer. After an error the caller rolls the transaction back.
+pub(in crate::live) fn decide(
+    imports: &LiveImport,
+    context: &Context,
+    transaction: &mut Transaction<'_>,
+    request: &[u8],
+) -> Result<Bytes, String> {
+    let (protocol, order) = Order::read(request).ok_or(UNREADABLE)?;
+    let target = imports.importable(protocol)?;
+    let before = Load::of(transaction.state(), protocol);
+    let mut load = before;
+    let is_staging = |run| before.run == run && before.phase == Phase::Staging;
+    match order {
+        Order::Begin { run, may_replace, revision } if run != load.run && !load.phase.has_steps() => {
+            if !transaction.state().has_separate_histories() {
+                return Err(NEEDS_UPGRADE.to_owned());
+            }
+            check_replace(transaction, protocol, target, may_replace)?;
+            // The rows of an earlier command go first. This command asks again until they are gone.
+            load = match load.phase {
+                Phase::Staging => Load { phase: Phase::Discarding, ..load },
+                _ => Load {
+                    phase: Phase::Staging,
+                    may_replace,
+                    run,
+                    revision,
+                    generation: load.generation,
+                    ..Load::default()
+                },
+            };
+        }
+        Order::Stage { run, number, items } if is_staging(run) => {
+            if number == load.orders + 1 {
+                let items = Item::read_all(items).ok_or(UNREADABLE)?;
+                let bytes = transaction.state().table_bytes(IMPORTS);
+                items.iter().try_for_each(|item| stage(transaction, protocol, target, load.revision, item))?;
+                load.staged_bytes += transaction.state().table_bytes(IMPORTS).saturating_sub(bytes);
+                load.orders = number;
+            }
+        }
+        Order::Stage { .. } => return Err(GIVEN_UP.to_owned()),
+        Order::Commit { run, items } if is_staging(run) => {
+            check_replace(transaction, protocol, target, load.may_replace)?;
+            let staged = staged_count(transaction.state(), protocol);
+            if staged != items {
+                return Err(format!("the members have {staged} of {items} rows: load again. Nothing was changed"));
+            }
+            commit(imports, transaction, protocol, target, load.revision)?;
+            (load.phase, load.staged_bytes) = (Phase::Holding, 0);
+        }
+        Order::Discard { run } if is_staging(run) => load.phase = Phase::Discarding,
+        Order::Step { bytes } => Switch::new(transaction, protocol, target, &mut load, bytes).step(context.random),
+        Order::Look | Order::Begin { .. } | Order::Commit { .. } | Order::Discard { .. } => {}
+    }
+    if load != before {
+        load.put(transaction, protocol);
+    }
+    let state = transaction.state();
+    let is_old = matches!(load.phase, Phase::Holding | Phase::Clearing);
+    let old_rows = if is_old { target.holdings(state, protocol).rows } else { 0 };
+    Ok(Report { load, rows_left: old_rows + staged_count(state, protocol) }.encode())
+}
+
+impl Importable {
+    fn holdings(&self, state: &state::State, protocol: ProtocolId) -> Holdings {
+        Holdings::of(state, protocol, self.tables, self.rules)
+    }
+}
+
+fn check_replace(
+    transaction: &Transaction<'_>,
+    protocol: ProtocolId,
+    target: &Importable,
+    may_replace: bool,
+) -> Result<(), String> {
+    let is_refused = !may_replace && target.holdings(transaction.state(), protocol).holds_data;
+    if is_refused { Err(HOLDS_DATA.to_owned()) } else { Ok(()) }
+}
+
+/// Stages a lease, or a row whose lease is staged. `revision` is that of the backup.
+fn stage(
+    transaction: &mut Transaction<'_>,
+    protocol: ProtocolId,
+    target: &Importable,
+    revision: u64,
+    item: &Item<'_>,
+) -> Result<(), String> {
+    let (table, key, row) = match item {
+        Item::Lease(lease) if lease.id == LeaseId::NONE => return Err(UNREADABLE.to_owned()),
+        Item::Lease(lease) => {
+            lease.put(transaction, protocol, lease.id);
+            return Ok(());
+        }
+        Item::Row { table, key, row } => (*table, *key, row),
+    };
+    let spec = target.tables.iter().find(|spec| spec.id == table);
+    let spec = spec.ok_or("the rows belong to another protocol: nothing was changed")?;
+    let refused = |why: &str| format!("cannot load {} {}: {why}. Nothing was changed", spec.name, key.escape_ascii());
+    super::switch::numbers(row).row(spec, &[], &[]).map_err(|error| refused(&error.to_string()))?;
+    if row.modified() > revision {
+        return Err(refused("the row is newer than the backup"));
+    }
+    if row.lease() != LeaseId::NONE && StagedLease::of(transaction.state(), protocol, row.lease()).is_none() {
+        return Err(refused("its lease is missing"));
+    }
+    let staged_key = row_key(protocol, table, key);
+    let (bytes, limit) = (staged_key.len() + row.encoded().len(), transaction.state().max_row_bytes());
+    if bytes > limit {
+        return Err(refused(&format!("the row has {bytes} bytes, the limit is {limit}")));
+    }
+    transaction.put(IMPORTS, &staged_key, row.encoded(), LeaseId::NONE);
+    Ok(())
+}
+
+/// Ends the protocol's old history. The revision passes those of the ensemble and of the backup's source, which may have gone on.
+fn commit(
+    imports: &LiveImport,
+    transaction: &mut Transaction<'_>,
+    protocol: ProtocolId,
+    target: &Importable,
+    backup_revision: u64,
+) -> Result<(), String> {
+    let revision = transaction.state().revision().max(backup_revision).saturating_add(REVISIONS_AHEAD);
+    imports.advance(transaction, protocol, revision)?;
+    target.compact(transaction)?;
+    // This ends a live import, and opens ports that wait for one.
+    let import = Standing { stage: Stage::Open, revision, position: Vec::new(), mark: Mark::default() };
+    transaction.put(IMPORTS, &[protocol.0], &import.encode(), LeaseId::NONE);
+    Ok(())
+}

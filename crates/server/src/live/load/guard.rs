@@ -1,0 +1,62 @@
+//! Keeps a protocol's decisions away from its tables while a load replaces them. It knows no request.
+
+use std::sync::Arc;
+
+use axum::body::Bytes;
+use node::{Context, Protocol, ProtocolId, Step};
+use state::{LeaseId, TableSpec, Transaction};
+
+use super::generation;
+
+/// A protocol that decides nothing while it is closed. Its reply is empty then. No front end reads that reply, because its handle is
+/// cut off by the entry that closes the protocol.
+pub struct Guarded(pub Arc<dyn Protocol>);
+
+impl Guarded {
+    fn is_closed(&self, transaction: &Transaction<'_>) -> bool {
+        generation(transaction.state(), self.id()).is_none()
+    }
+}
+
+#[warn(clippy::missing_trait_methods, reason = "each method must reach the protocol")]
+impl Protocol for Guarded {
+    fn id(&self) -> ProtocolId {
+        self.0.id()
+    }
+
+    fn tables(&self) -> &'static [TableSpec] {
+        self.0.tables()
+    }
+
+    fn prepare(&self, context: &Context, transaction: &mut Transaction<'_>, request: &[u8]) -> Bytes {
+        if self.is_closed(transaction) { Bytes::new() } else { self.0.prepare(context, transaction, request) }
+    }
+
+    fn step(&self, context: &Context, transaction: &mut Transaction<'_>, request: &[u8], cursor: &[u8]) -> Step {
+        if self.is_closed(transaction) {
+            return Step::Done(Bytes::new());
+        }
+        self.0.step(context, transaction, request, cursor)
+    }
+
+    fn is_urgent(&self, request: &[u8]) -> bool {
+        self.0.is_urgent(request)
+    }
+
+    fn writes_other_tables(&self) -> bool {
+        self.0.writes_other_tables()
+    }
+
+    fn is_essential(&self, request: &[u8]) -> bool {
+        self.0.is_essential(request)
+    }
+
+    /// While the protocol is closed, a lease without time waits: the load revokes it, or it expires after the load.
+    fn expire(&self, context: &Context, transaction: &mut Transaction<'_>, lease: LeaseId) {
+        if self.is_closed(transaction) {
+            transaction.grant(lease, 0, self.id().0);
+        } else {
+            self.0.expire(context, transaction, lease);
+        }
+    }
+}

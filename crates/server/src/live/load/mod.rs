@@ -1,0 +1,106 @@
+//! Loads: the rows of one protocol in a backup replace that protocol's rows in a running ensemble, whole or not at all.
+//!
+//! | module | what it does |
+//! |---|---|
+//! | [`send`] | the command's side: sends the rows, commits, and waits for the end |
+//! | [`order`], [`record`] | orders and answers as bytes; the rows that say how far a load is |
+//! | [`decide`] | stages rows and commits, on the leader |
+//! | [`switch`] | the bounded steps from the commit to the end |
+//! | [`drive`] | the leader's task that orders those steps |
+//! | [`guard`] | keeps the protocol's requests out meanwhile |
+//!
+//! The rows are first *staged* in the table of imports, while the protocol serves its old data. One order then *commits* the load and
+//! closes the protocol. All that is left to do stands in rows, so any leader finishes the load without the command.
+//!
+//! Invariant: **no client sees or changes the tables of a closed protocol.** The leader refuses its requests, and front ends get a
+//! handle that ends with their [`generation`]. It knows no protocol: [`LoadRules`] hold what differs between them.
+
+pub(super) mod decide;
+mod drive;
+mod guard;
+mod order;
+mod record;
+mod send;
+mod switch;
+#[cfg(test)]
+mod tests;
+
+use node::ProtocolId;
+use state::{State, TableId, TableSpec, Transaction};
+
+pub use drive::{finish_in_backup, finish_loads};
+pub use guard::Guarded;
+pub use order::begun_by;
+pub(super) use order::{is_essential, is_load};
+pub use record::generation;
+pub use send::{Loaded, Progress, Source, load, staged_bytes};
+
+use super::{Stage, standing};
+
+/// The first version of the peer protocol whose members can load.
+pub const PEER_VERSION: u16 = 7;
+
+/// Why members of an older version cannot load.
+pub const NEEDS_UPGRADE: &str =
+    "a load requires peer protocol 7: upgrade all members, and run `conclave upgrade finish`. Nothing was changed";
+
+/// Rows and leases that one order handles at most.
+const ROWS_PER_ORDER: usize = 1024;
+
+/// What a load must know of a protocol. Except for `adapt`, the leader calls these: their work is bounded, and they never panic.
+pub trait LoadRules: Send + Sync {
+    /// Whether the protocol's tables hold more than the members write by themselves.
+    fn holds_data(&self, state: &State, tables: &[TableSpec]) -> bool {
+        tables.iter().any(|table| !state.is_empty(table.id))
+    }
+
+    /// Changes the state of a backup before its rows are sent.
+    fn adapt(&self, _backup: &mut State) {}
+
+    /// The value to load in place of the backup's, given the ensemble's value of the same key: for numbers that must never fall.
+    /// `None` leaves the backup as it is.
+    fn merge(&self, _table: TableId, _key: &[u8], _present: &[u8], _loaded: Option<&[u8]>) -> Option<Vec<u8>> {
+        None
+    }
+
+    /// The import or load of another protocol has skipped this many revisions.
+    fn note_skipped_revisions(&self, _transaction: &mut Transaction<'_>, _skipped: u64) {}
+
+    /// What the protocol's clients notice of a load, in sentences for the operator.
+    fn consequences(&self) -> &'static str {
+        "Its clients are disconnected."
+    }
+}
+
+/// The rules of a protocol whose rows are loaded as they are.
+#[derive(Clone, Copy, Debug)]
+pub struct PlainRules;
+
+impl LoadRules for PlainRules {}
+
+/// What a state holds of one protocol.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct Holdings {
+    /// Whether a load would replace data of clients, or of an unfinished live import.
+    pub holds_data: bool,
+    /// Rows of its tables.
+    pub rows: u64,
+    /// Bytes of these rows, as the quota counts them.
+    pub bytes: u64,
+    /// Bytes of the rows that an unfinished load has staged.
+    pub staged_bytes: u64,
+}
+
+impl Holdings {
+    /// Counts without reading rows.
+    #[must_use]
+    pub fn of(state: &State, protocol: ProtocolId, tables: &[TableSpec], rules: &dyn LoadRules) -> Holdings {
+        let is_importing = standing(state, protocol).is_some_and(|import| import.stage != Stage::Open);
+        Holdings {
+            holds_data: is_importing || rules.holds_data(state, tables),
+            rows: tables.iter().map(|table| state.len(table.id) as u64).sum(),
+            bytes: tables.iter().map(|table| state.table_bytes(table.id)).sum(),
+            staged_bytes: record::Load::of(state, protocol).staged_bytes,
+        }
+    }
+}

@@ -1,0 +1,204 @@
+//! The command's side of a load: stages the rows of a backup, commits, and waits for the end. It knows no file and no terminal.
+
+use std::time::Duration;
+
+use node::ProtocolId;
+use state::{LeaseId, Row, RowNumbers, State, TableSpec};
+use tokio::time::sleep;
+
+use super::ROWS_PER_ORDER;
+use super::decide::GIVEN_UP;
+use super::order::{Item, Order, Report};
+use super::record::{Phase, ROW_PREFIX_BYTES, StagedLease};
+use super::switch::numbers;
+use crate::live::Target;
+use crate::live::placer::until_answered;
+
+/// The pause between two questions for the progress of the leader.
+const PAUSE: Duration = Duration::from_millis(50);
+
+/// Bytes of the rows in one order at most, unless it is a single row.
+const ORDER_BYTES: usize = 512 << 10;
+
+/// What is loaded.
+#[derive(Clone, Copy)]
+pub struct Source<'a> {
+    /// The state of the backup.
+    pub state: &'a State,
+    /// The protocol.
+    pub protocol: ProtocolId,
+    /// Its tables.
+    pub tables: &'a [TableSpec],
+}
+
+/// How far a load is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Progress {
+    /// Whether the load is committed: the members finish it then, with or without the command.
+    pub is_committed: bool,
+    /// Rows that were sent, or after the commit rows that were removed and placed.
+    pub done: u64,
+    /// Where `done` ends.
+    pub total: u64,
+}
+
+/// A finished load.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Loaded {
+    /// The revision from which clients go on.
+    pub revision: u64,
+    /// Leases that got a new ID.
+    pub renumbered_leases: u64,
+}
+
+impl Source<'_> {
+    fn leases(&self) -> impl Iterator<Item = StagedLease> {
+        self.state.leases().filter(|(_, lease)| lease.owner == self.protocol.0).map(|(id, lease)| StagedLease {
+            id,
+            ttl_milliseconds: lease.ttl_milliseconds,
+            unmatched_rows: self.state.lease_row_count(id) as u64,
+        })
+    }
+
+    fn rows(&self) -> u64 {
+        self.tables.iter().map(|table| self.state.len(table.id) as u64).sum()
+    }
+
+    /// A row as it is sent. A row whose lease the protocol does not have never expires, so it gets none.
+    fn sent(&self, table: &TableSpec, key: &[u8], row: &Row) -> Result<Row, String> {
+        let is_owned = |id| self.state.lease(id).is_some_and(|lease| lease.owner == self.protocol.0);
+        if row.lease() == LeaseId::NONE || is_owned(row.lease()) {
+            return Ok(row.clone());
+        }
+        let numbers = RowNumbers { lease: LeaseId::NONE, ..numbers(row) };
+        numbers.row(table, key, &[row.value()]).map_err(|error| error.to_string())
+    }
+}
+
+/// Bytes of the quota that the rows and leases take while they are staged.
+#[must_use]
+pub fn staged_bytes(source: &Source<'_>) -> u64 {
+    /// The header of a row in the table of imports.
+    const HEADER_BYTES: usize = 3;
+    let rows: u64 = source.tables.iter().map(|table| source.state.table_bytes(table.id)).sum();
+    let leases = source.leases().count() * (StagedLease::BYTES + HEADER_BYTES);
+    rows + source.rows() * (ROW_PREFIX_BYTES + HEADER_BYTES) as u64 + leases as u64
+}
+
+/// Replaces the protocol's data in the ensemble. `request_bytes` is `limits.request_bytes` of the members.
+///
+/// # Errors
+/// The members refuse the load, or have no leader for long. The text says whether the data may have been replaced.
+pub async fn load(
+    target: &dyn Target,
+    source: &Source<'_>,
+    may_replace: bool,
+    request_bytes: usize,
+    show: &mut (dyn FnMut(Progress) + Send),
+) -> Result<Loaded, String> {
+    let run = node::random().max(1);
+    let total = source.rows() + source.leases().count() as u64;
+    let order_bytes = ORDER_BYTES.min(request_bytes / 2);
+    let mut sender =
+        Sender { target, source, show, run, order_bytes, total, orders: 0, sent: 0, items: Vec::new(), waiting: 0 };
+    let committed = match sender.stage(may_replace).await {
+        Ok(()) => sender.ask_for_outcome(Order::Commit { run, items: total }).await?,
+        Err(why) => Err(why),
+    };
+    match committed {
+        Ok(report) => sender.wait_for_end(report).await,
+        Err(why) => {
+            // If this order is lost, the leader gives the load up by itself.
+            let _ = target.order(Order::Discard { run }.encode(source.protocol)).await;
+            Err(why)
+        }
+    }
+}
+
+struct Sender<'a> {
+    target: &'a dyn Target,
+    source: &'a Source<'a>,
+    show: &'a mut (dyn FnMut(Progress) + Send),
+    run: u64,
+    order_bytes: usize,
+    /// Rows and leases of the backup.
+    total: u64,
+    orders: u64,
+    /// Rows and leases that the members have.
+    sent: u64,
+    /// Those of the next order, and their number.
+    items: Vec<u8>,
+    waiting: usize,
+}
+
+impl Sender<'_> {
+    /// Gives an order before the commit.
+    async fn ask(&mut self, order: axum::body::Bytes) -> Result<Report, String> {
+        let answer = until_answered(self.target, &order).await;
+        Report::read(&answer.map_err(|why| format!("{why}. Nothing was changed"))?)
+    }
+
+    /// Gives the commit or a later order. The inner error is a refusal.
+    async fn ask_for_outcome(&mut self, order: Order<'_>) -> Result<Result<Report, String>, String> {
+        let answer = until_answered(self.target, &order.encode(self.source.protocol)).await;
+        let unknown =
+            |why| format!("{why}. The outcome is unknown: the members finish the load if they have committed it");
+        Ok(Report::read(&answer.map_err(unknown)?))
+    }
+
+    async fn stage(&mut self, may_replace: bool) -> Result<(), String> {
+        let source = self.source;
+        let begin = Order::Begin { run: self.run, may_replace, revision: source.state.revision() };
+        while self.ask(begin.encode(source.protocol)).await?.load.run != self.run {
+            sleep(PAUSE).await;
+        }
+        for lease in source.leases() {
+            self.add(Item::Lease(lease)).await?;
+        }
+        for table in source.tables {
+            let mut rows = source.state.prefix(table.id, &[]);
+            while let Some((key, row)) = rows.next() {
+                self.add(Item::Row { table: table.id, key, row: source.sent(table, key, row)? }).await?;
+            }
+        }
+        self.send(self.items.len()).await
+    }
+
+    async fn add(&mut self, item: Item<'_>) -> Result<(), String> {
+        let before = self.items.len();
+        item.write(&mut self.items);
+        if self.waiting == ROWS_PER_ORDER || (self.waiting > 0 && self.items.len() > self.order_bytes) {
+            self.send(before).await?;
+        }
+        self.waiting += 1;
+        Ok(())
+    }
+
+    /// Sends the items that wait, which take this many bytes.
+    async fn send(&mut self, bytes: usize) -> Result<(), String> {
+        self.orders += 1;
+        let order = Order::Stage { run: self.run, number: self.orders, items: &self.items[..bytes] };
+        self.ask(order.encode(self.source.protocol)).await?;
+        self.items.drain(..bytes);
+        self.sent += std::mem::take(&mut self.waiting) as u64;
+        (self.show)(Progress { is_committed: false, done: self.sent, total: self.total });
+        Ok(())
+    }
+
+    async fn wait_for_end(&mut self, mut report: Report) -> Result<Loaded, String> {
+        let total = report.rows_left;
+        while report.load.generation != self.run {
+            if report.load.run != self.run && report.load.phase == Phase::Idle {
+                return Err("another load of this protocol came between: its data are served".to_owned());
+            }
+            if report.load.run != self.run || !report.load.phase.is_closed() {
+                return Err(GIVEN_UP.to_owned());
+            }
+            (self.show)(Progress { is_committed: true, done: total.saturating_sub(report.rows_left), total });
+            sleep(PAUSE).await;
+            report = self.ask_for_outcome(Order::Look).await??;
+        }
+        (self.show)(Progress { is_committed: true, done: total, total });
+        Ok(Loaded { revision: report.load.revision, renumbered_leases: report.load.renumbered })
+    }
+}

@@ -1,0 +1,262 @@
+//! Loads, carried out on a state as the leader does it.
+
+use std::sync::{Arc, Mutex};
+
+use axum::body::Bytes;
+use node::{Context, NodeId, Protocol};
+use state::{Formats, History, LeaseId, Row};
+
+use super::order::Order;
+use super::record::{Load, Phase, staged_count};
+use super::*;
+use crate::Work;
+use crate::live::{LiveImport, TABLES, Target};
+
+const OWN: ProtocolId = ProtocolId(1);
+const OTHER: ProtocolId = ProtocolId(2);
+static SPECS: [TableSpec; 2] = [
+    TableSpec { id: TableId(0x10), name: "own", history: History::Kept },
+    TableSpec { id: TableId(0x20), name: "other", history: History::Kept },
+];
+const CONTEXT: Context = Context { random: 77, origin: NodeId(1), term: 1 };
+const STEP_BYTES: u64 = 200_000;
+
+fn table(protocol: ProtocolId) -> TableId {
+    TableId(protocol.0 << 4)
+}
+
+/// A protocol whose requests are keys to put.
+struct Keys(ProtocolId);
+
+impl Protocol for Keys {
+    fn id(&self) -> ProtocolId {
+        self.0
+    }
+
+    fn tables(&self) -> &'static [TableSpec] {
+        std::slice::from_ref(&SPECS[usize::from(self.0.0) - 1])
+    }
+
+    fn prepare(&self, _: &Context, transaction: &mut Transaction<'_>, key: &[u8]) -> Bytes {
+        transaction.put(table(self.0), key, b"", LeaseId::NONE);
+        Bytes::from_static(b"put")
+    }
+
+    fn expire(&self, _: &Context, transaction: &mut Transaction<'_>, lease: LeaseId) {
+        transaction.revoke(lease);
+    }
+}
+
+fn imports() -> LiveImport {
+    LiveImport::new(&[Arc::new(Keys(OWN)), Arc::new(Keys(OTHER))])
+}
+
+fn empty() -> State {
+    let mut state = State::new(&[&SPECS[..], &TABLES[..]].concat());
+    state.write_as(Formats::Fourth);
+    state
+}
+
+fn write<T>(state: &mut State, write: impl FnOnce(&mut Transaction<'_>) -> T) -> T {
+    let mut transaction = state.begin(5);
+    let written = write(&mut transaction);
+    transaction.finish();
+    written
+}
+
+/// Puts a key, with a lease unless that is 0.
+fn put(state: &mut State, protocol: ProtocolId, key: &str, lease: i64) {
+    write(state, |transaction| {
+        if lease != 0 {
+            transaction.grant(LeaseId(lease), 5000, protocol.0);
+        }
+        transaction.put(table(protocol), key.as_bytes(), &[7; 100], LeaseId(lease));
+    });
+}
+
+/// A state with this many keys. Each second one has a lease of its own.
+fn filled(prefix: &str, keys: i64, first_lease: i64) -> State {
+    let mut state = empty();
+    (0..keys).for_each(|key| put(&mut state, OWN, &format!("{prefix}{key}"), key % 2 * (first_lease + key)));
+    state
+}
+
+fn rows(state: &State, protocol: ProtocolId) -> Vec<(Vec<u8>, Row)> {
+    let mut rows = state.prefix(table(protocol), &[]);
+    std::iter::from_fn(|| rows.next().map(|(key, row)| (key.to_vec(), row.clone()))).collect()
+}
+
+fn leases(state: &State, protocol: ProtocolId) -> Vec<(LeaseId, state::Lease)> {
+    state.leases().filter(|(_, lease)| lease.owner == protocol.0).map(|(id, lease)| (id, *lease)).collect()
+}
+
+/// A leader that keeps the state after each order. It gets each order twice, as after a lost answer.
+struct Leader(Mutex<Vec<State>>);
+
+impl Leader {
+    fn new(state: State) -> Leader {
+        Leader(Mutex::new(vec![state]))
+    }
+
+    fn state(&self) -> State {
+        self.0.lock().unwrap().last().unwrap().clone()
+    }
+
+    /// Decides an order within the bounds, and applies it as a follower does.
+    fn decide(&self, order: &[u8]) -> Bytes {
+        let (mut state, mut follower) = (self.state(), self.state());
+        let mut transaction = state.begin(5);
+        let answer = imports().prepare(&CONTEXT, &mut transaction, order);
+        let cost = transaction.work().cost();
+        assert!(cost <= 12 * ROWS_PER_ORDER as u64, "an order costs {cost}");
+        if let Some(delta) = transaction.finish() {
+            assert!(delta.len() as u64 <= STEP_BYTES + 1000, "an order writes {} bytes", delta.len());
+            follower.apply(&delta).unwrap();
+            assert_eq!(follower.hash(), state.hash());
+            self.0.lock().unwrap().push(state);
+        }
+        answer
+    }
+
+    fn take_steps(&self) {
+        while Load::of(&self.state(), OWN).phase.has_steps() {
+            self.decide(&Order::Step { bytes: STEP_BYTES }.encode(OWN));
+        }
+    }
+
+    async fn load(&self, backup: &State, may_replace: bool) -> Result<Loaded, String> {
+        let source = Source { state: backup, protocol: OWN, tables: Keys(OWN).tables() };
+        load(self, &source, may_replace, 200_000, &mut |_| {}).await
+    }
+}
+
+impl Target for Leader {
+    fn order(&self, order: Bytes) -> Work<'_, Result<Bytes, String>> {
+        self.decide(&order);
+        let answer = self.decide(&order);
+        self.take_steps();
+        Box::pin(std::future::ready(Ok(answer)))
+    }
+
+    fn say(&self, _: &str) {}
+}
+
+#[tokio::test]
+async fn each_state_of_a_load_is_the_old_data_or_closed_or_the_new_data() {
+    let (mut old, new) = (filled("old", 2100, 10_000), filled("new", 2500, -1000));
+    put(&mut old, OTHER, "neighbour", 5);
+    let leader = Leader::new(old.clone());
+    let loaded = leader.load(&new, true).await.unwrap();
+    let states = leader.0.into_inner().unwrap();
+    let is = |state: &State, like: &State, owner| {
+        rows(state, owner) == rows(like, owner) && leases(state, owner) == leases(like, owner)
+    };
+    let end = states.last().unwrap();
+    assert!(is(end, &new, OWN) && staged_count(end, OWN) == 0 && loaded.renumbered_leases == 0);
+    assert!(loaded.revision > 1_000_000_000 + new.revision() && end.compacted_of(table(OWN)) == loaded.revision);
+    end.check();
+    let mut phases = Vec::new();
+    for state in &states {
+        assert!(is(state, &old, OTHER) && state.compacted_of(table(OTHER)) == 0);
+        let reply = write(&mut state.clone(), |transaction| {
+            Guarded(Arc::new(Keys(OWN))).prepare(&CONTEXT, transaction, b"key")
+        });
+        assert_eq!(reply.is_empty(), generation(state, OWN).is_none());
+        let phase = Load::of(state, OWN).phase;
+        match generation(state, OWN) {
+            Some(0) => assert!(is(state, &old, OWN)),
+            Some(_) => assert!(is(state, &new, OWN)),
+            None if phases.last() == Some(&phase) => {}
+            // A new leader has no more than a snapshot, and all leases may run out before its first step.
+            None => {
+                let mut restored = State::restore(state.specs(), state.snapshot()).unwrap();
+                for (id, _) in leases(state, OWN).into_iter().filter(|(_, lease)| lease.ttl_milliseconds > 5000) {
+                    write(&mut restored, |transaction| Guarded(Arc::new(Keys(OWN))).expire(&CONTEXT, transaction, id));
+                }
+                finish_in_backup(&imports(), &mut restored, OWN).unwrap();
+                assert!(is(&restored, &new, OWN), "from {phase:?} on");
+                phases.push(phase);
+            }
+        }
+    }
+    assert_eq!(phases.len(), 6, "each phase takes several steps: {phases:?}");
+    let fullest = states.iter().map(|state| Load::of(state, OWN).staged_bytes).max().unwrap();
+    let estimate = staged_bytes(&Source { state: &new, protocol: OWN, tables: Keys(OWN).tables() });
+    assert!(fullest.abs_diff(estimate) < estimate / 100, "{fullest} bytes, {estimate} estimated");
+}
+
+#[tokio::test]
+async fn a_lease_keeps_its_id_unless_the_ensemble_uses_it_for_other_rows() {
+    let mut backup = empty();
+    for (key, lease) in [("same", 1), ("more", 2), ("fewer", 3), ("fewer too", 3), ("expired", 4), ("foreign", 5)] {
+        put(&mut backup, OWN, key, lease);
+    }
+    let mut present = backup.clone();
+    put(&mut present, OWN, "more since", 2);
+    write(&mut present, |transaction| {
+        transaction.delete(table(OWN), b"fewer too");
+        transaction.revoke(LeaseId(4));
+        transaction.revoke(LeaseId(5));
+    });
+    put(&mut present, OTHER, "neighbour", 5);
+    let leader = Leader::new(present.clone());
+    assert_eq!(leader.load(&backup, true).await.unwrap().renumbered_leases, 3);
+    let state = leader.state();
+    let lease = |key: &str| state.get(table(OWN), key.as_bytes()).unwrap().lease();
+    assert_eq!([lease("same"), lease("expired")], [LeaseId(1), LeaseId(4)]);
+    assert_eq!([state.lease(LeaseId(2)), state.lease(LeaseId(3))], [None, None]);
+    for (key, rows) in [("more", 1), ("fewer", 2), ("foreign", 1)] {
+        let found = state.lease(lease(key)).unwrap();
+        assert_eq!((found.owner, found.ttl_milliseconds, state.lease_row_count(lease(key))), (OWN.0, 5000, rows));
+    }
+    assert_eq!((leases(&state, OTHER), state.lease_row_count(LeaseId(5))), (leases(&present, OTHER), 1));
+}
+
+#[tokio::test]
+async fn a_load_is_refused_for_data_without_replace_and_before_an_upgrade() {
+    let (backup, mut older) = (filled("new", 3, 10), empty());
+    older.write_as(Formats::Third);
+    for (present, refusal) in [(filled("old", 1, 0), decide::HOLDS_DATA), (older, NEEDS_UPGRADE)] {
+        let leader = Leader::new(present.clone());
+        assert_eq!(leader.load(&backup, false).await.unwrap_err(), refusal);
+        assert_eq!(leader.state().hash(), present.hash());
+    }
+    // A client writes between the beginning and the commit.
+    let leader = Leader::new(empty());
+    leader.decide(&Order::Begin { run: 9, may_replace: false, revision: 1 }.encode(OWN));
+    put(leader.0.lock().unwrap().last_mut().unwrap(), OWN, "key", 0);
+    let answer = leader.decide(&Order::Commit { run: 9, items: 0 }.encode(OWN));
+    assert_eq!(order::Report::read(&answer).unwrap_err(), decide::HOLDS_DATA);
+}
+
+#[tokio::test]
+async fn the_rows_of_a_killed_command_give_way_to_the_next_load() {
+    let killed = Leader::new(empty());
+    killed.load(&filled("first", 10, 10), false).await.unwrap();
+    let staged = killed.0.into_inner().unwrap().into_iter().rfind(|state| Load::of(state, OWN).phase == Phase::Staging);
+    let (leader, backup) = (Leader::new(staged.unwrap()), filled("second", 3, 100));
+    let run = Load::of(&leader.state(), OWN).run;
+    leader.load(&backup, false).await.unwrap();
+    assert_eq!((rows(&leader.state(), OWN), leader.state().lease_count()), (rows(&backup, OWN), 1));
+    let late = leader.decide(&Order::Stage { run, number: 2, items: &[] }.encode(OWN));
+    assert_eq!(order::Report::read(&late).unwrap_err(), decide::GIVEN_UP);
+}
+
+#[test]
+fn rows_that_could_not_be_placed_and_cut_orders_are_refused_before_the_commit() {
+    let leader = Leader::new(empty());
+    leader.decide(&Order::Begin { run: 9, may_replace: false, revision: 3 }.encode(OWN));
+    let hash = leader.state().hash();
+    let backup = rows(&filled("key", 3, 10), OWN);
+    for (owner, row, words) in [(OTHER, 0, "another protocol"), (OWN, 1, "lease is missing"), (OWN, 2, "newer than")] {
+        let mut items = Vec::new();
+        order::Item::Row { table: table(owner), key: b"key", row: backup[row].1.clone() }.write(&mut items);
+        let order = Order::Stage { run: 9, number: 1, items: &items }.encode(OWN);
+        assert!(order::Report::read(&leader.decide(&order)).unwrap_err().contains(words), "{words}");
+        for end in (0..order.len()).filter(|end| *end != order.len() - items.len()) {
+            assert!(order::Report::read(&leader.decide(&order[..end])).is_err());
+        }
+    }
+    assert!(order::Report::read(&leader.decide(&Order::Commit { run: 9, items: 1 }.encode(OWN))).is_err());
+    assert_eq!(leader.state().hash(), hash);
+}

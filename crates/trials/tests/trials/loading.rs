@@ -1,0 +1,277 @@
+//! `conclave snapshot load`: one protocol's data come into a running ensemble, and the other protocols go on.
+
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use conclave_trials::clients::{etcdctl, etcdctl_going_on};
+use conclave_trials::ensemble::{Ensemble, Member};
+use conclave_trials::fill::{Fill, fill};
+use conclave_trials::process::run;
+use conclave_trials::zookeeper::connection::{Connection, Session};
+use conclave_trials::zookeeper::nodes::create;
+use conclave_trials::zookeeper::request::{Place, Request};
+use conclave_trials::{PATIENCE, admin, binary};
+use serde_json::{Value, json};
+
+use crate::backups::refused;
+use crate::storage::{text, well};
+
+/// Waits until an attempt succeeds: a member opens its ports a moment after the load.
+fn once_served<T>(mut attempt: impl FnMut() -> anyhow::Result<T>) -> T {
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        match attempt() {
+            Ok(result) => return result,
+            Err(error) => assert!(Instant::now() < deadline, "{error:#}"),
+        }
+        std::thread::sleep(Duration::from_millis(20));
+    }
+}
+
+fn save(ensemble: &Ensemble, name: &str) -> PathBuf {
+    let file = ensemble.data().join(name);
+    well(&["snapshot", "save", "--admin", &ensemble.members()[0].admin, text(&file)]);
+    file
+}
+
+fn loading<'a>(member: &'a Member, backup: &'a Path, protocol: &'a str, options: &[&'a str]) -> Vec<&'a str> {
+    [&["snapshot", "load", text(backup), "--protocol", protocol, "--admin", &member.admin], options].concat()
+}
+
+/// Loads, and waits until this member has the new data.
+fn load(member: &Member, backup: &Path, protocol: &str, options: &[&str]) -> String {
+    let told = well(&loading(member, backup, protocol, &[options, &["--yes"]].concat()));
+    page(member, "/load");
+    told
+}
+
+fn page(member: &Member, path: &str) -> String {
+    once_served(|| {
+        let (code, body) = admin::get(&member.admin, path)?;
+        anyhow::ensure!(code == 200, "{path}: {code} {body}");
+        Ok(body)
+    })
+}
+
+fn etcd(member: &Member, path: &str, request: &Value) -> anyhow::Result<Value> {
+    let (code, body) = admin::post(&member.etcd, &format!("/v3/{path}"), &request.to_string())?;
+    anyhow::ensure!(code == 200, "{path}: {code} {body}");
+    Ok(serde_json::from_str(&body)?)
+}
+
+/// All keys with their values and numbers.
+fn keys(member: &Member) -> Value {
+    once_served(|| etcd(member, "kv/range", &json!({"key": "AA==", "range_end": "AA=="})))["kvs"].clone()
+}
+
+fn session(member: &Member, session: Session) -> (Connection, Session) {
+    once_served(|| Connection::open(&member.zookeeper, session, 40_000))
+}
+
+/// The data and numbers of a node.
+fn node(connection: &mut Connection, path: &str) -> anyhow::Result<Vec<u8>> {
+    Ok(connection.ask(&Request::Read { opcode: 4, place: Place::Exactly(path.to_owned()), watch: false })?.body)
+}
+
+fn kafka_cluster(member: &Member) -> Value {
+    serde_json::from_str(&page(member, "/kafka/cluster")).unwrap()
+}
+
+/// The first bytes of the answer to a Kafka request, up to its error code.
+fn ask_controller(member: &Member, request: &[u8]) -> anyhow::Result<[u8; 15]> {
+    let mut stream = TcpStream::connect(&member.kafka)?;
+    stream.write_all(&[&u32::try_from(request.len())?.to_be_bytes(), request].concat())?;
+    let mut answer = [0; 15];
+    stream.read_exact(&mut answer)?;
+    Ok(answer)
+}
+
+/// Registers broker 1 by a `BrokerRegistration` of version 0.
+fn register_broker(member: &Member) -> anyhow::Result<()> {
+    let compact = |text: &str| [&[u8::try_from(text.len() + 1).unwrap()], text.as_bytes()].concat();
+    let header = [0, 62, 0, 0, 0, 0, 0, 1, 0, 0, 0];
+    let cluster = compact(kafka_cluster(member)["cluster_id"].as_str().unwrap());
+    let listeners = [&[2], &compact("PLAINTEXT")[..], &compact("127.0.0.1"), &[0, 1, 0, 0, 0]].concat();
+    let feature = |name, most| [&compact(name)[..], &[0, 0, 0, most, 0]].concat();
+    let features = [
+        vec![5],
+        feature("metadata.version", 29),
+        feature("group.version", 1),
+        feature("transaction.version", 2),
+        feature("eligible.leader.replicas.version", 1),
+    ];
+    let request = [&header[..], &[0, 0, 0, 1], &cluster, &[9; 16], &listeners, &features.concat(), &[0, 0]].concat();
+    // A `Fetch` of version 17 without topics begins the metadata log.
+    ask_controller(member, &[&[0, 1, 0, 17, 0, 0, 0, 1, 0, 0, 0][..], &[0; 21], &[1, 1, 1, 0]].concat())?;
+    let answer = ask_controller(member, &request)?;
+    anyhow::ensure!(answer[13..] == [0, 0], "the registration is refused: {answer:?}");
+    Ok(())
+}
+
+#[test]
+fn three_protocols_move_into_one_cluster_in_any_order() {
+    let source = Ensemble::start_with(1, &["kafka.cluster_id=the-old-cluster", "first_revision=5000000000"]).unwrap();
+    let from = &source.members()[0];
+    etcdctl(&from.etcd, &["put", "key", "value"], "").unwrap();
+    let (mut client, _) = session(from, Session::default());
+    client.ask(&create(1, "/node", Some(b"data"), 0, 0)).unwrap();
+    once_served(|| register_broker(from));
+    let backup = save(&source, "all");
+    // The first load has a higher revision than the cluster, and the later ones have a lower one.
+    for order in [["etcd", "zookeeper", "kafka"], ["kafka", "zookeeper", "etcd"]] {
+        let ensemble = Ensemble::start(1).unwrap();
+        let member = &ensemble.members()[0];
+        // A session brings built-in nodes, which are no data.
+        session(member, Session::default());
+        for protocol in order {
+            let told = load(member, &backup, protocol, &[]);
+            assert!(told.contains(&format!("replace: no data of {protocol}")) && told.contains("100%"), "{told}");
+        }
+        assert_eq!(keys(member), keys(from));
+        assert_eq!(
+            node(&mut session(member, Session::default()).0, "/node").unwrap(),
+            node(&mut client, "/node").unwrap()
+        );
+        let cluster = once_served(|| {
+            let cluster = kafka_cluster(member);
+            anyhow::ensure!(cluster["epoch"].as_u64() > Some(100_000), "the epoch has not begun: {cluster}");
+            Ok(cluster)
+        });
+        assert!(cluster["cluster_id"] == "the-old-cluster" && cluster["epoch"].as_u64() < Some(200_000), "{cluster}");
+        assert!(page(member, "/metrics/kafka").contains("fencedbrokercount 1"));
+    }
+}
+
+#[test]
+fn a_load_replaces_one_protocol_and_the_others_notice_nothing() {
+    let ensemble = Ensemble::start(1).unwrap();
+    let member = &ensemble.members()[0];
+    let (mut client, old_session) = session(member, Session::default());
+    client.ask(&create(1, "/saved", Some(b""), 0, 0)).unwrap();
+    client.ask(&create(1, "/saved/lock", Some(b""), 1, 0)).unwrap();
+    etcd(member, "lease/grant", &json!({"ID": 7, "TTL": 1000})).unwrap();
+    let first = etcd(member, "kv/put", &json!({"key": "a2V5", "lease": 7})).unwrap()["header"]["revision"].clone();
+    let first = first.as_str().unwrap();
+    let (backup, saved_keys) = (save(&ensemble, "backup"), keys(member));
+    client.ask(&create(1, "/later", Some(b""), 0, 0)).unwrap();
+    let mut watcher = etcdctl_going_on(&member.etcd, &["watch", "--prefix", "", "--rev", first]).unwrap();
+    watcher.hear("the first key", |line| line == "key").unwrap();
+
+    assert!(refused(&loading(member, &backup, "zookeeper", &["--yes"])).contains("add --replace"));
+    assert!(refused(&loading(member, &backup, "kafka", &["--yes"])).contains("has no data of kafka"));
+    assert!(refused(&loading(member, &backup, "consul", &["--yes"])).contains("use one of etcd, zookeeper"));
+    let asking =
+        |answer| run(Command::new(binary()).args(loading(member, &backup, "zookeeper", &["--replace"])), answer);
+    assert!(asking("").unwrap().errors.contains("use --yes"));
+    node(&mut client, "/later").unwrap();
+    assert!(asking("y\n").unwrap().success);
+
+    assert!(node(&mut client, "/saved").is_err(), "the connection is closed");
+    let (mut client, _) = session(member, Session::default());
+    assert_eq!(["/saved", "/saved/lock", "/later"].map(|path| node(&mut client, path).is_ok()), [true, false, false]);
+    assert!(!Connection::open(&member.zookeeper, old_session, 40_000).is_ok_and(|(_, new)| new.id == old_session.id));
+    etcdctl(&member.etcd, &["put", "second", "value"], "").unwrap();
+    watcher.hear("the second key", |line| line == "second").unwrap();
+    assert!(etcdctl(&member.etcd, &["get", "key", "--rev", first], "").unwrap().contains("key"));
+
+    // And the other way round.
+    client.ask(&create(1, "/lock", Some(b""), 1, 0)).unwrap();
+    load(member, &backup, "etcd", &["--replace"]);
+    assert_eq!(keys(member), saved_keys);
+    assert_eq!(etcd(member, "lease/timetolive", &json!({"ID": 7})).unwrap()["grantedTTL"], "1000");
+    assert_eq!(watcher.ended().unwrap().0.code(), Some(5), "etcdctl resumes its watch, which the member cancels");
+    let resumed = etcdctl(&member.etcd, &["watch", "key", "--rev", first], "").unwrap_err();
+    assert!(resumed.to_string().contains("required revision has been compacted"), "{resumed}");
+    node(&mut client, "/lock").unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_load_that_the_quota_has_no_room_for_changes_nothing() {
+    let ensemble = Ensemble::start_with(1, &["quota.soft_bytes=1MiB", "quota.hard_bytes=1MiB"]).unwrap();
+    let member = &ensemble.members()[0];
+    fill(&member.etcd, Fill { keys: 60, value: 10_000 }).await.unwrap();
+    let (backup, before) = (save(&ensemble, "backup"), page(member, "/load"));
+    let errors = refused(&loading(member, &backup, "etcd", &["--replace", "--yes"]));
+    assert!(errors.contains("quota.hard_bytes = 1048576"), "{errors}");
+    assert_eq!(page(member, "/load"), before);
+}
+
+mod slow {
+    use std::collections::BTreeSet;
+    use std::sync::atomic::{AtomicBool, Ordering};
+
+    use conclave_trials::kafka::{Brokers, ask};
+    use conclave_trials::process::Process;
+    use rustix::process::Signal;
+
+    use super::*;
+
+    const KEYS: usize = 10_000;
+
+    /// Stops the reader.
+    static IS_OVER: AtomicBool = AtomicBool::new(false);
+
+    /// The number of keys in a member's own state.
+    fn count(member: &Member) -> anyhow::Result<usize> {
+        let all = json!({"key": "AA==", "range_end": "AA==", "count_only": true, "serializable": true});
+        Ok(etcd(member, "kv/range", &all)?["count"].as_str().unwrap_or("0").parse()?)
+    }
+
+    /// Kills the command once it prints a line.
+    fn kill_load_at(member: &Member, backup: &Path, words: &str) {
+        let mut command = Command::new(binary());
+        let mut load =
+            Process::start("load", command.args(loading(member, backup, "etcd", &["--replace", "--yes"]))).unwrap();
+        load.hear(words, |line| line.starts_with(words)).unwrap();
+        // It may have ended by now.
+        let _ = load.signal(Signal::KILL);
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn readers_see_all_old_or_all_new_keys_though_the_command_and_the_leader_are_killed() {
+        let mut ensemble = Ensemble::start_as_shipped(3, &[]).unwrap();
+        ensemble.make_leader("m1").unwrap();
+        let members = ensemble.members().to_vec();
+        fill(&members[0].etcd, Fill { keys: KEYS, value: 10 }).await.unwrap();
+        let backup = save(&ensemble, "backup");
+        etcdctl(&members[2].etcd, &["put", "later", "value"], "").unwrap();
+
+        let read = members[2].clone();
+        let reader = std::thread::spawn(move || {
+            let reads = std::iter::repeat_with(|| count(&read)).take_while(|_| !IS_OVER.load(Ordering::Relaxed));
+            reads.flatten().collect::<BTreeSet<usize>>()
+        });
+        kill_load_at(&members[1], &backup, "sending");
+        kill_load_at(&members[1], &backup, "committed");
+        ensemble.kill("m1").unwrap();
+        let wait_for_new_keys = |member: &Member| {
+            once_served(|| {
+                anyhow::ensure!(count(member)? == KEYS, "{} still has the old keys", member.name);
+                Ok(())
+            });
+        };
+        members[1..].iter().for_each(wait_for_new_keys);
+        IS_OVER.store(true, Ordering::Relaxed);
+        let seen = reader.join().unwrap();
+        assert!(seen.is_subset(&[KEYS, KEYS + 1].into()), "{seen:?}");
+        ensemble.bring_back("m1").unwrap();
+        wait_for_new_keys(&members[0]);
+    }
+
+    #[test]
+    fn a_running_broker_follows_the_metadata_of_a_load() {
+        let ensemble = Ensemble::start(1).unwrap();
+        let brokers = Brokers::start(&ensemble, 1).unwrap();
+        let mut client = brokers.client().unwrap();
+        assert_eq!(ask(&mut client, "create saved 1 1 1").unwrap(), "created");
+        let backup = save(&ensemble, "backup");
+        assert_eq!(ask(&mut client, "create later 1 1 1").unwrap(), "created");
+        load(&ensemble.members()[0], &backup, "kafka", &["--replace"]);
+        assert_eq!(ask(&mut client, "create later 1 1 1").unwrap(), "created");
+        assert_eq!(ask(&mut client, "start later").unwrap(), "started");
+        ask(&mut client, "advance 10").unwrap();
+    }
+}
