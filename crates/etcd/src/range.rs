@@ -147,7 +147,7 @@ fn revision_to_read(state: &State, wanted: i64) -> Result<Option<u64>, Refusal> 
     match u64::try_from(wanted) {
         Err(_) | Ok(0) => Ok(None),
         Ok(wanted) if wanted > state.revision() => Err(Refusal::FutureRevision),
-        Ok(wanted) if wanted < state.compacted() => Err(Refusal::Compacted),
+        Ok(wanted) if wanted < state.compacted_of(KEYS) => Err(Refusal::Compacted),
         Ok(wanted) => Ok((wanted < state.revision()).then_some(wanted)),
     }
 }

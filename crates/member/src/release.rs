@@ -17,11 +17,13 @@ use crate::codec::{Reader, Writer};
 pub const FIRST_VERSION: u16 = 3;
 /// The newest version of the peer protocol. A new one is due when members say or write something that older ones do not
 /// understand.
-pub const NEWEST_VERSION: u16 = 6;
+pub const NEWEST_VERSION: u16 = 7;
 /// From this version on, members understand [`PeerMessage::Held`](crate::PeerMessage::Held).
 pub(crate) const HELD_VERSION: u16 = 5;
 /// From this version on, members take rows up to [`state::MAX_LARGE_ROW_BYTES`].
 const LARGE_ROWS_VERSION: u16 = 6;
+/// From this version on, each protocol has its own compaction point.
+const SEPARATE_HISTORIES_VERSION: u16 = 7;
 
 /// What one release of the program understands.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -91,7 +93,8 @@ impl Level {
     pub fn formats(&self) -> Formats {
         match self.version {
             ..=FIRST_VERSION => Formats::First,
-            LARGE_ROWS_VERSION.. => Formats::Third,
+            LARGE_ROWS_VERSION => Formats::Third,
+            SEPARATE_HISTORIES_VERSION.. => Formats::Fourth,
             _ => Formats::Second,
         }
     }
@@ -137,9 +140,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn large_rows_wait_until_all_members_take_them() {
-        let formats = [3, 4, 5, 6].map(|version| Level { version, tables: BTreeSet::new() }.formats());
-        assert_eq!(formats, [Formats::First, Formats::Second, Formats::Second, Formats::Third]);
+    fn newer_formats_wait_until_all_members_take_them() {
+        let formats = [3, 4, 5, 6, 7].map(|version| Level { version, tables: BTreeSet::new() }.formats());
+        assert_eq!(formats, [Formats::First, Formats::Second, Formats::Second, Formats::Third, Formats::Fourth]);
     }
 
     #[test]

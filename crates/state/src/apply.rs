@@ -42,6 +42,7 @@ impl State {
         }
         let mut revision = self.revision + u64::from(delta.claims_revision());
         let mut compacted = self.compacted;
+        let mut own_points = [0; TableId::GROUPS];
         let mut has_placed = false;
         for (place, edit) in delta.edits().enumerate() {
             match edit? {
@@ -73,6 +74,14 @@ impl State {
                         return Err(Malformed::Compaction { requested, compacted, revision });
                     }
                     compacted = requested;
+                }
+                Edit::CompactTables { table, revision: requested } => {
+                    let feed = self.find_feed(table).ok_or(Malformed::UnknownTable(table))?;
+                    let compacted = self.feeds[feed].compacted().max(compacted).max(own_points[table.group()]);
+                    if requested <= compacted || requested > revision {
+                        return Err(Malformed::Compaction { requested, compacted, revision });
+                    }
+                    own_points[table.group()] = requested;
                 }
                 Edit::Place { table, key, value, numbers } => {
                     self.placeable(table, key, value, numbers, revision)?;
@@ -161,6 +170,7 @@ impl Applying {
                 }
             }
             Edit::Compact { revision } => state.edit_compact(revision),
+            Edit::CompactTables { table, revision } => state.edit_compact_tables(table, revision),
             Edit::Place { table, key, value, numbers } => state.edit_place(table, key, value, numbers),
             Edit::Withdraw { table, key } => state.edit_withdraw(table, key),
             Edit::Advance { revision } => state.revision = revision,

@@ -2,6 +2,7 @@
 //!
 //! It changes nothing and decides nothing.
 
+use crate::feed::Feed;
 use crate::state::State;
 use crate::table::weight;
 
@@ -11,10 +12,11 @@ impl State {
     /// # Panics
     /// If one of them does not hold.
     pub fn check(&self) {
-        assert!(self.compacted <= self.revision, "compacted {} ahead of revision {}", self.compacted, self.revision);
+        let compacted = self.compacted();
+        assert!(compacted <= self.revision, "compacted {compacted} ahead of revision {}", self.revision);
         assert_eq!(self.hash(), self.recompute_hash(), "the running hash is not that of the rows and leases");
         self.check_rows();
-        self.check_feed();
+        self.feeds.iter().for_each(|feed| self.check_feed(feed));
     }
 
     /// Counters and the lease index follow from the rows.
@@ -42,9 +44,12 @@ impl State {
     }
 
     /// The feed ascends and ends at the newest revision, and each change's rows are of its revision.
-    fn check_feed(&self) {
+    fn check_feed(&self, feed: &Feed) {
+        assert!(feed.compacted() >= self.compacted, "a protocol is behind the shared compaction point");
+        assert_eq!(feed.revisions(), feed.count_above(feed.compacted()), "the revisions of a feed are miscounted");
         let mut last = 0;
-        for change in self.feed.changes(0) {
+        for change in feed.changes(0) {
+            assert_eq!(change.table.group(), feed.table().group(), "a change is in the feed of another protocol");
             assert!(
                 last <= change.revision && change.revision <= self.revision,
                 "revision {} of the feed follows {last}, the state is at {}",

@@ -1,7 +1,8 @@
 //! Deltas: what one transaction did, in bytes. They are the commands of the replicated log.
 //!
 //! ```text
-//! byte      format version: 2 and 3 have the same layout (see `formats`); 1 lacks deletions of many; 4 has placed rows
+//! byte      format version: 2 and 3 have the same layout (see `formats`); 1 lacks deletions of many; 4 has placed rows;
+//!           5 compacts one protocol
 //! byte      flags: bit 0, the transaction claimed a revision
 //! u32       number of edits, little-endian
 //! integer   the revision the state must be at before
@@ -13,15 +14,16 @@
 //!             4 grant            lease, owner, ttl
 //!             5 checkpoint       lease, remaining
 //!             6 revoke           lease; the rows that are attached to it are deleted with it
-//!             7 compact          revision
+//!             7 compact          revision: all protocols
 //!             8 delete many      table, key of the first row, number of rows: it and those that follow it
 //!             9 delete attached  lease, number of rows: the first of those that are attached to it
 //!            10 place            table, lease, created, modified, version, key, value: a row with the numbers of another system
 //!            11 withdraw         table, key: deletes a row as if it had never been placed
 //!            12 advance          revision: the one that the transaction has; it is the first edit
+//!            13 compact tables   table, revision: the protocol of this table
 //! ```
 //!
-//! Only a delta that has one of the last three is of version 4.
+//! Only a delta with an edit of kind 10 to 12 has version 4, and only one with kind 13 has version 5.
 //!
 //! Tables, kinds and owners are bytes, leases eight bytes little-endian, keys and values counted slices, the rest
 //! variable-length integers. What a table derives (created, modified, version) is not in the delta, and neither are the keys of
@@ -36,7 +38,7 @@ use crate::import::{ImportError, RowNumbers};
 use crate::lease::LeaseId;
 use crate::table::TableId;
 
-const FORMAT_VERSION: u8 = 4;
+const FORMAT_VERSION: u8 = 5;
 const OLDEST_VERSION: u8 = 1;
 const FLAG_CLAIMS_REVISION: u8 = 1;
 const VERSION_AT: usize = 0;
@@ -68,9 +70,13 @@ const DELETE_ATTACHED: u8 = 9;
 const PLACE: u8 = 10;
 const WITHDRAW: u8 = 11;
 const ADVANCE: u8 = 12;
+const COMPACT_TABLES: u8 = 13;
 
 /// The version of deltas with placed rows. They are written only where all members have a table that is as new.
 const PLACING_VERSION: u8 = 4;
+
+/// The version of deltas that compact one protocol: see [`crate::Formats::Fourth`].
+const COMPACT_TABLES_VERSION: u8 = 5;
 
 /// Why a delta was not applied. Nothing of it was.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -165,8 +171,10 @@ pub enum Edit<'a> {
     Checkpoint { lease: LeaseId, remaining_milliseconds: u64 },
     /// End a lease, and delete the rows that are attached to it.
     Revoke { lease: LeaseId },
-    /// Move the compaction point.
+    /// Move the compaction point of all protocols.
     Compact { revision: u64 },
+    /// Move the compaction point of this table's protocol.
+    CompactTables { table: TableId, revision: u64 },
     /// Put a row that has its numbers from another system.
     Place { table: TableId, key: &'a [u8], value: &'a [u8], numbers: RowNumbers },
     /// Delete a row that was placed.
@@ -290,6 +298,7 @@ fn decode_edit<'a>(input: &mut Input<'a>) -> Result<Edit<'a>, Malformed> {
         CHECKPOINT => Edit::Checkpoint { lease: decode_lease(input)?, remaining_milliseconds: input.integer()? },
         REVOKE => Edit::Revoke { lease: decode_lease(input)? },
         COMPACT => Edit::Compact { revision: input.integer()? },
+        COMPACT_TABLES => Edit::CompactTables { table: TableId(input.byte()?), revision: input.integer()? },
         DELETE_MANY => {
             Edit::DeleteMany { table: TableId(input.byte()?), first: input.counted()?, rows: input.integer()? }
         }
@@ -400,6 +409,11 @@ impl Draft {
         put_integer(&mut self.bytes, revision);
     }
 
+    pub(crate) fn compact_tables(&mut self, table: TableId, revision: u64) {
+        self.begin_edit(COMPACT_TABLES).push(table.0);
+        put_integer(&mut self.bytes, revision);
+    }
+
     pub(crate) fn place(&mut self, table: TableId, key: &[u8], value: &[u8], numbers: RowNumbers) {
         let RowNumbers { created, modified, version, lease } = numbers;
         self.begin_edit(PLACE).push(table.0);
@@ -423,7 +437,8 @@ impl Draft {
         assert!(!self.bytes.is_empty(), "an edit follows the head");
         self.edits = self.edits.checked_add(1).expect("fewer edits than a transaction has bytes");
         if kind >= PLACE {
-            self.bytes[VERSION_AT] = PLACING_VERSION;
+            let needed = if kind == COMPACT_TABLES { COMPACT_TABLES_VERSION } else { PLACING_VERSION };
+            self.bytes[VERSION_AT] = self.bytes[VERSION_AT].max(needed);
         }
         self.bytes.push(kind);
         &mut self.bytes

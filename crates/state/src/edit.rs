@@ -148,24 +148,36 @@ impl State {
         self.hash.add_lease(id, &lease);
     }
 
-    /// Moves the compaction point. Effective at once for every reader; memory is given back by `reclaim`.
+    /// Moves the compaction point of all protocols. Effective at once for every reader; memory is given back by `reclaim`.
     pub(crate) fn edit_compact(&mut self, revision: u64) {
         assert!(self.compacted < revision && revision <= self.revision, "a compaction point moves forward");
         self.compacted = revision;
-        self.feed.compact(revision);
+        self.feeds.iter_mut().for_each(|feed| feed.compact(revision));
     }
 
-    /// Ends a transaction: its changes enter the feed, and its time becomes the state's.
+    /// The same for one table's protocol.
+    pub(crate) fn edit_compact_tables(&mut self, table: TableId, revision: u64) {
+        let position = self.feed_position(table);
+        let feed = &mut self.feeds[position];
+        assert!(feed.compacted() < revision && revision <= self.revision, "a compaction point moves forward");
+        feed.compact(revision);
+    }
+
+    /// Ends a transaction: its changes enter the feeds, and its time becomes the state's.
     pub(crate) fn seal(&mut self, time_milliseconds: u64, pending: Pending) {
         self.time_milliseconds = time_milliseconds;
-        if !pending.is_empty() {
-            let catalog = &self.catalog;
-            let history = |table| catalog.history(table);
-            self.feed.push(self.revision, time_milliseconds, pending, history);
-            // The transaction may have compacted its own revision, before that was in the feed.
-            if self.compacted == self.revision {
-                self.feed.compact(self.compacted);
-            }
-        }
+        self.push_to_feeds(self.revision, time_milliseconds, pending);
+    }
+
+    /// Gives each protocol's feed its changes of a revision.
+    pub(crate) fn push_to_feeds(&mut self, revision: u64, time_milliseconds: u64, pending: Pending) {
+        let State { catalog, feeds, .. } = self;
+        pending.split(
+            |table| catalog.history(table),
+            |portion| {
+                let feed = feeds.iter_mut().find(|feed| feed.table().group() == portion.table.group());
+                feed.expect("a change is of a declared table").push(revision, time_milliseconds, portion);
+            },
+        );
     }
 }

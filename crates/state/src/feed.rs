@@ -1,4 +1,4 @@
-//! The change feed: what happened at each revision, in order, until compaction.
+//! The change feed of one protocol: what happened at each revision, in order, until compaction.
 //!
 //! One entry per revision holds its changes in the order in which they were made, the leader's time, and the
 //! weight of everything before it, so that "how much would compacting here free" is a subtraction.
@@ -8,18 +8,23 @@
 //! and scans nothing. The revision of the compaction point itself stays in the feed, since a subscriber may still
 //! start there; only what lies below is dropped.
 
+mod changes;
 mod packed;
+mod pending;
 
 use std::ops::Bound;
 use std::slice;
 use std::sync::Arc;
 
-pub(crate) use self::packed::Seen;
+pub use self::changes::Changes;
+pub use self::packed::Seen;
 use self::packed::{Packed, Unpacking};
+pub(crate) use self::pending::Pending;
+use self::pending::Portion;
 use crate::key::Key;
 use crate::row::Row;
 use crate::table::{History, TableId};
-use crate::tree::{Range, Tree, Value};
+use crate::tree::{Tree, Value};
 
 /// What one remembered change costs beside its key and row: its place in the feed and in the history, and the
 /// headers of their allocations. A figure for deciding, equal on all members, not a measurement.
@@ -65,40 +70,6 @@ impl Change {
         let row = row.as_ref().map_or(0, |row| row.encoded().len());
         CHANGE_OVERHEAD_BYTES + (self.key.len() + row) as u64
     }
-}
-
-/// Changes of the revision that is being written, on their way to the feed.
-#[derive(Default)]
-pub(crate) struct Pending {
-    pub(crate) changes: Vec<Change>,
-    /// Those before them.
-    parts: Vec<Packed>,
-    /// The weight of the parts.
-    weight: u64,
-}
-
-impl Pending {
-    pub(crate) fn is_empty(&self) -> bool {
-        self.changes.is_empty() && self.parts.is_empty()
-    }
-
-    /// Puts whole parts together, so that little is left to do at the end. They cannot be taken back any more.
-    pub(crate) fn gather(&mut self, history: impl Fn(TableId) -> History) {
-        if self.changes.len() < PART_CHANGES {
-            return;
-        }
-        let mut changes = std::mem::take(&mut self.changes).into_iter();
-        while changes.len() >= PART_CHANGES {
-            let part: Vec<Change> = changes.by_ref().take(PART_CHANGES).collect();
-            self.weight += weight_of(&part, &history);
-            self.parts.push(Packed::new(part));
-        }
-        self.changes = changes.collect();
-    }
-}
-
-fn weight_of(changes: &[Change], history: impl Fn(TableId) -> History) -> u64 {
-    changes.iter().map(|change| change.weight(history(change.table))).sum()
 }
 
 /// What happened at one revision.
@@ -183,11 +154,17 @@ struct Progress {
 }
 
 /// Every remembered revision that changed a row. Clone is a pointer.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub(crate) struct Feed {
+    /// The first number that the protocol's tables can have.
+    table: TableId,
     moments: Tree<Moment>,
     /// The revision that was pushed last.
     newest: Option<u64>,
+    /// The compaction point.
+    compacted: u64,
+    /// How many moments lie above it.
+    revisions: usize,
     weight: u64,
     weight_compacted: u64,
     /// Changes and revisions that were ever pushed.
@@ -196,17 +173,44 @@ pub(crate) struct Feed {
 }
 
 impl Feed {
+    /// The empty feed of a table's protocol.
+    pub(crate) fn new(table: TableId) -> Feed {
+        Feed {
+            table: TableId::first_of_group(table.group()),
+            moments: Tree::default(),
+            newest: None,
+            compacted: 0,
+            revisions: 0,
+            weight: 0,
+            weight_compacted: 0,
+            steps: 0,
+            progress: Progress::default(),
+        }
+    }
+
+    pub(crate) fn table(&self) -> TableId {
+        self.table
+    }
+
+    pub(crate) fn compacted(&self) -> u64 {
+        self.compacted
+    }
+
+    /// How many revisions above the compaction point changed a row.
+    pub(crate) fn revisions(&self) -> usize {
+        self.revisions
+    }
+
     /// Adds a revision, newer than all before.
-    pub(crate) fn push(
-        &mut self,
-        revision: u64,
-        time_milliseconds: u64,
-        mut pending: Pending,
-        history: impl Fn(TableId) -> History,
-    ) {
-        pending.gather(&history);
-        let Pending { changes, parts, weight } = pending;
-        self.weight += weight + weight_of(&changes, &history);
+    pub(crate) fn push(&mut self, revision: u64, time_milliseconds: u64, portion: Portion) {
+        let Portion { parts, rest: changes, weight, .. } = portion;
+        self.weight += weight;
+        // A transaction may have compacted its own revision, before that was in the feed.
+        if revision > self.compacted {
+            self.revisions += 1;
+        } else {
+            self.weight_compacted = self.weight;
+        }
         self.steps += changes.len() as u64 + 1;
         // Each of them is gone over twice: what it superseded is forgotten, and then it is freed.
         self.steps += parts.iter().map(|part| 2 * part.len() as u64).sum::<u64>();
@@ -227,14 +231,12 @@ impl Feed {
 
     /// Changes from `revision` on, in order.
     pub(crate) fn changes(&self, revision: u64) -> Changes<'_> {
-        let from = revision.to_be_bytes();
-        let moments = self.moments.range(Bound::Included(&from), Bound::Unbounded);
-        Changes { moments, revision, current: MomentChanges::default() }
+        Changes::new(slice::from_ref(self), |_| revision)
     }
 
-    /// How many changes there are from `revision` on.
-    pub(crate) fn count_changes(&self, revision: u64) -> usize {
-        let mut moments = self.moments.range(Bound::Included(&revision.to_be_bytes()), Bound::Unbounded);
+    /// How many changes there are from the compaction point on.
+    pub(crate) fn count_changes(&self) -> usize {
+        let mut moments = self.moments.range(Bound::Included(&self.compacted.to_be_bytes()), Bound::Unbounded);
         std::iter::from_fn(|| moments.next().map(|(_, moment)| moment.len())).sum()
     }
 
@@ -266,15 +268,19 @@ impl Feed {
         self.weight - through.max(self.weight_compacted)
     }
 
-    /// Moves the compaction point; nothing is dropped yet.
+    /// Moves the compaction point, unless it is further already. Nothing is dropped yet.
     pub(crate) fn compact(&mut self, revision: u64) {
-        self.weight_compacted = self.weight - self.weight_above(revision);
+        if revision > self.compacted {
+            self.compacted = revision;
+            self.revisions = self.count_above(revision);
+            self.weight_compacted = self.weight - self.weight_above(revision);
+        }
     }
 
-    /// Takes the next step of forgetting: hands at most `budget` changes at or below `compacted` to `forget`, and
+    /// Takes the next step of forgetting: hands at most `budget` changes at or below the compaction point to `forget`, and
     /// drops what lies below it. Returns how much of the budget was used; less than `budget` only when all is done.
-    pub(crate) fn reclaim(&mut self, compacted: u64, budget: usize, mut forget: impl FnMut(u64, &Seen<'_>)) -> usize {
-        let mut used = 0;
+    pub(crate) fn reclaim(&mut self, budget: usize, mut forget: impl FnMut(u64, &Seen<'_>)) -> usize {
+        let (compacted, mut used) = (self.compacted, 0);
         while used < budget {
             let Some((revision, moment)) = self.first_from(0).filter(|&(revision, _)| revision <= compacted) else {
                 self.progress = Progress { revision: compacted, changes: 0 };
@@ -319,19 +325,19 @@ impl Feed {
 
     /// Whether every revision from this one on is still here, whatever was compacted.
     pub(crate) fn is_whole_from(&self, revision: u64) -> bool {
-        revision > self.progress.revision
+        revision >= self.compacted || revision > self.progress.revision
     }
 
     /// Whether nothing waits to be forgotten. Takes no look at the feed itself.
-    pub(crate) fn is_reclaimed(&self, compacted: u64) -> bool {
-        self.progress == Progress { revision: compacted, changes: 0 }
+    pub(crate) fn is_reclaimed(&self) -> bool {
+        self.progress == Progress { revision: self.compacted, changes: 0 }
     }
 
     /// How many revisions wait to be forgotten.
-    pub(crate) fn reclaimable(&self, compacted: u64) -> usize {
-        let key = compacted.to_be_bytes();
+    pub(crate) fn reclaimable(&self) -> usize {
+        let key = self.compacted.to_be_bytes();
         let below = self.moments.count(Bound::Unbounded, Bound::Excluded(&key));
-        let point = self.moments.get(&key).is_some() && self.progress.revision < compacted;
+        let point = self.moments.get(&key).is_some() && self.progress.revision < self.compacted;
         below + usize::from(point)
     }
 
@@ -345,36 +351,4 @@ impl Feed {
 fn moment_of<'a>((key, moment): (&[u8], &'a Moment)) -> (u64, &'a Moment) {
     let key = key.try_into().expect("feed keys are eight bytes");
     (u64::from_be_bytes(key), moment)
-}
-
-/// Changes in the order in which they happened.
-pub struct Changes<'a> {
-    moments: Range<'a, Moment>,
-    /// That of the current changes.
-    revision: u64,
-    current: MomentChanges<'a>,
-}
-
-impl Changes<'_> {
-    /// The table of each change. This is cheaper than the changes themselves.
-    pub fn tables(mut self) -> impl Iterator<Item = TableId> {
-        std::iter::from_fn(move || self.look().map(|(_, change)| change.table))
-    }
-
-    /// The next change and its revision, to look at until the next call.
-    pub(crate) fn look(&mut self) -> Option<(u64, Seen<'_>)> {
-        while self.current.is_done() {
-            let (revision, moment) = moment_of(self.moments.next()?);
-            (self.revision, self.current) = (revision, moment.changes_from(0));
-        }
-        Some((self.revision, self.current.next()?))
-    }
-}
-
-impl Iterator for Changes<'_> {
-    type Item = Change;
-
-    fn next(&mut self) -> Option<Change> {
-        self.look().map(|(revision, change)| change.to_change(revision))
-    }
 }

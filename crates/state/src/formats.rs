@@ -2,7 +2,7 @@
 //! use a newer one.
 
 /// The formats in which deltas and snapshots are written.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Formats {
     /// Those that every release reads: version 2 of deltas and version 1 of snapshots.
     #[default]
@@ -12,20 +12,23 @@ pub enum Formats {
     Second,
     /// The same versions, with rows up to [`crate::MAX_LARGE_ROW_BYTES`]. Older releases refuse such a row in a delta.
     Third,
+    /// The same, and a protocol can be compacted alone. A delta that does so has version 5. A snapshot has version 3 while the
+    /// compaction points differ.
+    Fourth,
 }
 
 impl Formats {
     pub(crate) fn delta_version(self) -> u8 {
         match self {
             Formats::First => 2,
-            Formats::Second | Formats::Third => 3,
+            Formats::Second | Formats::Third | Formats::Fourth => 3,
         }
     }
 
     pub(crate) fn snapshot_version(self) -> u16 {
         match self {
             Formats::First => 1,
-            Formats::Second | Formats::Third => 2,
+            Formats::Second | Formats::Third | Formats::Fourth => 2,
         }
     }
 }

@@ -22,6 +22,9 @@ use crate::table::TableId;
 /// Leases are hashed as if they were rows of this table, which no protocol can declare.
 const LEASES: TableId = TableId(0x00);
 
+/// The same for the compaction points of single protocols.
+const POINTS: TableId = TableId(0x01);
+
 /// The sum over everything that is alive.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RunningHash(u128);
@@ -69,7 +72,14 @@ impl RunningHash {
         self.0 = self.0.wrapping_sub(lease_contribution(id, lease));
     }
 
-    /// The number members compare: the sum bound to the revision and the compaction point it belongs to.
+    /// The sum with the points of the protocols that are compacted beyond the shared point. Without any, it is the same as in
+    /// releases that have only the shared point.
+    pub(crate) fn with_points(self, points: impl Iterator<Item = (TableId, u64)>) -> RunningHash {
+        let contributions = points.map(|(table, point)| KeyHash::new(POINTS, &[table.0]).with(&point.to_le_bytes()));
+        RunningHash(contributions.fold(self.0, u128::wrapping_add))
+    }
+
+    /// The number members compare: the sum bound to the revision and the shared compaction point it belongs to.
     pub(crate) fn finish(self, revision: u64, compacted: u64) -> u128 {
         let mut bound = [0; 32];
         bound[..16].copy_from_slice(&self.0.to_le_bytes());

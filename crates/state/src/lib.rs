@@ -7,7 +7,8 @@
 //!
 //! - A **row** carries the revisions of its birth and of its last change, its version, its lease and a value.
 //! - A **revision** counts transactions that changed rows. Tables with [`History::Kept`] can be read at every
-//!   revision from the compaction point on; the **feed** ([`State::changes`]) tells what happened since any of them.
+//!   revision from the compaction point on; the **feed** ([`State::changes_of`]) tells what happened since any of them.
+//!   The revision is shared. Each protocol has its own compaction point and feed.
 //! - A **lease** is a life span with rows attached to it. Its deadline is somebody else's business.
 //! - A **snapshot** ([`snapshot`]) is the whole state in checksummed blocks.
 //! - The **interest index** ([`interest`]) answers who wants to hear of a key.
@@ -36,7 +37,7 @@
 //! follower.apply(&delta)?;
 //! assert_eq!(follower.get(ROWS, b"key").expect("put above").value(), b"value");
 //! assert_eq!(follower.hash(), leader.hash());
-//! assert_eq!(follower.changes(2).expect("not compacted").count(), 1);
+//! assert_eq!(follower.changes_of(ROWS, 2).expect("not compacted").count(), 1);
 //! # Ok::<(), conclave_state::Malformed>(())
 //! ```
 //!
@@ -76,7 +77,7 @@ pub mod tree;
 #[cfg(debug_assertions)]
 pub use damage::Damage;
 pub use delta::{Delta, Edit, Edits, MAX_LARGE_ROW_BYTES, MAX_ROW_BYTES, Malformed};
-pub use feed::{Change, ChangeKind, Changes};
+pub use feed::{Change, ChangeKind, Changes, Seen};
 pub use formats::Formats;
 pub use gradual::Gradual;
 pub use history::{HistoryError, RangeAt};
@@ -84,6 +85,7 @@ pub use import::{ImportError, RowNumbers};
 pub use interest::Interest;
 pub use key::Key;
 pub use lease::{Lease, LeaseId, LeaseIter, LeaseRows};
+pub use retention::Retained;
 pub use row::Row;
 pub use state::State;
 pub use table::{History, TableId, TableSpec};

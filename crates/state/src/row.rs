@@ -131,6 +131,12 @@ impl Row {
         &self.0
     }
 
+    /// A row with the same numbers and an empty value.
+    #[must_use]
+    pub fn without_value(&self) -> Row {
+        Row(Shared::from(&self.0[..self.value_start()]))
+    }
+
     /// Whether both handles share one allocation.
     pub fn is_same(&self, other: &Row) -> bool {
         self.0.is(&other.0)

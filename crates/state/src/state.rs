@@ -1,4 +1,4 @@
-//! The state: every table, every lease, the feed, one revision, one hash; a value.
+//! The state: every table, every lease, the feeds, one revision, one hash; a value.
 //!
 //! Everything in it is a persistent tree or a plain number, so a clone is a handful of pointers: readers get
 //! clones, the leader keeps one per entry in flight, and rolling back is putting one back. While a clone lives,
@@ -11,7 +11,7 @@ use std::fmt;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use crate::feed::{Changes, Feed};
+use crate::feed::Feed;
 use crate::formats::Formats;
 use crate::hash::{KeyHash, RunningHash};
 use crate::history::{self, HistoryError, RangeAt};
@@ -32,8 +32,10 @@ pub struct State {
     /// In the order of the catalog.
     pub(crate) tables: Vec<Table>,
     pub(crate) leases: Leases,
-    pub(crate) feed: Feed,
+    /// One for each protocol, in the order of their tables.
+    pub(crate) feeds: Vec<Feed>,
     pub(crate) revision: u64,
+    /// All protocols are compacted at least to here.
     pub(crate) compacted: u64,
     pub(crate) time_milliseconds: u64,
     pub(crate) hash: RunningHash,
@@ -48,11 +50,13 @@ impl State {
     pub fn new(specs: &[TableSpec]) -> State {
         let catalog = Catalog::new(specs);
         let tables = catalog.specs().iter().map(|spec| Table::new(spec.history)).collect();
+        let protocols = catalog.specs().chunk_by(|one, other| one.id.group() == other.id.group());
+        let feeds = protocols.map(|specs| Feed::new(specs[0].id)).collect();
         State {
             catalog: Arc::new(catalog),
             tables,
             leases: Leases::default(),
-            feed: Feed::default(),
+            feeds,
             revision: FIRST_REVISION,
             compacted: 0,
             time_milliseconds: 0,
@@ -73,7 +77,7 @@ impl State {
 
     /// The most bytes that a key and its value may have together in a transaction on this state, by its formats.
     pub fn max_row_bytes(&self) -> usize {
-        if self.formats == Formats::Third { crate::MAX_LARGE_ROW_BYTES } else { crate::MAX_ROW_BYTES }
+        if self.formats >= Formats::Third { crate::MAX_LARGE_ROW_BYTES } else { crate::MAX_ROW_BYTES }
     }
 
     /// The declared tables, in order of their numbers.
@@ -84,11 +88,6 @@ impl State {
     /// How many times rows changed, or a revision was claimed, since the beginning; starts at 1.
     pub fn revision(&self) -> u64 {
         self.revision
-    }
-
-    /// The compaction point: the oldest revision that can be read or watched from; 0 if there never was one.
-    pub fn compacted(&self) -> u64 {
-        self.compacted
     }
 
     /// The leader's unix time in milliseconds when the newest change was made; 0 if there was none. Clocks of
@@ -106,10 +105,10 @@ impl State {
         while self.reclaim(usize::MAX) > 0 {}
     }
 
-    /// The running hash over all rows and leases, the revision and the compaction point. Equal on all members
+    /// The running hash over all rows and leases, the revision and the compaction points. Equal on all members
     /// that applied the same entries.
     pub fn hash(&self) -> u128 {
-        self.hash.finish(self.revision, self.compacted)
+        self.hash.with_points(self.own_points()).finish(self.revision, self.compacted)
     }
 
     /// [`State::hash`] from scratch, by reading everything: finds rows that changed in memory by other means than
@@ -125,7 +124,7 @@ impl State {
         for (id, lease) in self.leases.iter() {
             hash.add_lease(id, lease);
         }
-        hash.finish(self.revision, self.compacted)
+        hash.with_points(self.own_points()).finish(self.revision, self.compacted)
     }
 
     /// What all live keys, rows (headers included) and leases take, in bytes; what a quota is measured by.
@@ -235,14 +234,14 @@ impl State {
     ) -> Result<usize, HistoryError> {
         let rows = self.readable_at(table, revision)?;
         let present = rows.rows.count(from, to);
-        if self.count_versions(table, from, to) < self.feed.count_above(revision) {
+        if self.count_versions(table, from, to) < self.feed(table).count_above(revision) {
             let mut range = RangeAt::new(rows, from, to, revision);
             return Ok(std::iter::from_fn(|| range.next().map(|_| ())).count());
         }
         // Every change since then moved the count by what it created or deleted. Deletions are put back first, so
         // that the sum never falls below zero on the way.
         let (mut created, mut deleted) = (0, 0);
-        let mut changes = self.feed.changes(revision + 1);
+        let mut changes = self.feed(table).changes(revision + 1);
         while let Some((_, change)) = changes.look() {
             if change.table != table || !within(change.key, from, to) {
                 continue;
@@ -258,18 +257,6 @@ impl State {
             "{created} rows of {table} were created since revision {revision}, more than there can be"
         );
         Ok((present + deleted).saturating_sub(created))
-    }
-
-    /// What changed from `from_revision` on, the newest revision included, in order.
-    ///
-    /// # Errors
-    /// If `from_revision` is below the compaction point: a part of what is asked for is gone. A revision above the
-    /// newest gives nothing, and no error.
-    pub fn changes(&self, from_revision: u64) -> Result<Changes<'_>, HistoryError> {
-        if from_revision < self.compacted {
-            return Err(HistoryError::Compacted { compacted: self.compacted });
-        }
-        Ok(self.feed.changes(from_revision))
     }
 
     /// One lease.
@@ -332,8 +319,9 @@ impl State {
     }
 
     fn readable_at(&self, id: TableId, revision: u64) -> Result<&Table, HistoryError> {
-        if revision < self.compacted {
-            return Err(HistoryError::Compacted { compacted: self.compacted });
+        let compacted = self.compacted_of(id);
+        if revision < compacted {
+            return Err(HistoryError::Compacted { compacted });
         }
         if revision > self.revision {
             return Err(HistoryError::Future { revision: self.revision });
@@ -365,7 +353,7 @@ impl fmt::Debug for State {
         formatter
             .debug_struct("State")
             .field("revision", &self.revision)
-            .field("compacted", &self.compacted)
+            .field("compacted", &self.compacted())
             .field("hash", &format_args!("{:032x}", self.hash()))
             .field("bytes", &self.bytes())
             .field("leases", &self.leases.len())

@@ -22,6 +22,24 @@ impl TableId {
     /// members have it.
     pub const FIRST_OPTIONAL: TableId = TableId(0x80);
 
+    /// How many groups there are: see [`TableId::group`].
+    pub const GROUPS: usize = 16;
+
+    /// The high four bits. The tables of one protocol share them, and with them a feed and a compaction point.
+    #[must_use]
+    pub fn group(self) -> usize {
+        usize::from(self.0 >> 4)
+    }
+
+    /// The first number of a group.
+    ///
+    /// # Panics
+    /// If there is no such group.
+    #[must_use]
+    pub fn first_of_group(group: usize) -> TableId {
+        TableId(u8::try_from(group << 4).expect("a group has four bits"))
+    }
+
     /// Whether there are releases without this table.
     #[must_use]
     pub fn is_optional(self) -> bool {

@@ -246,21 +246,44 @@ impl<'a> Transaction<'a> {
         true
     }
 
-    /// Moves the compaction point to `revision`: reads there and above still work, those below do not any more.
+    /// Moves the compaction point of a table's protocol to `revision`: reads there and above still work, those below do not any
+    /// more. Until the state [has separate histories](State::has_separate_histories), it moves that of all protocols.
     ///
     /// # Errors
     /// `Compacted` if the compaction point is there or above already; `Future` if the revision is yet to come.
     /// Nothing is written then.
+    ///
+    /// # Panics
+    /// If the protocol declared no table.
+    pub fn compact_tables(&mut self, table: TableId, revision: u64) -> Result<(), HistoryError> {
+        if !self.state.has_separate_histories() {
+            return self.compact(revision);
+        }
+        self.open_to_compact(self.state.compacted_of(table), revision)?;
+        self.draft.compact_tables(table, revision);
+        self.state.edit_compact_tables(table, revision);
+        Ok(())
+    }
+
+    /// Moves the compaction point of all protocols. A protocol calls [`Transaction::compact_tables`].
+    ///
+    /// # Errors
+    /// As there.
     pub fn compact(&mut self, revision: u64) -> Result<(), HistoryError> {
-        if revision <= self.state.compacted {
-            return Err(HistoryError::Compacted { compacted: self.state.compacted });
+        self.open_to_compact(self.state.compacted, revision)?;
+        self.draft.compact(revision);
+        self.state.edit_compact(revision);
+        Ok(())
+    }
+
+    fn open_to_compact(&mut self, compacted: u64, revision: u64) -> Result<(), HistoryError> {
+        if revision <= compacted {
+            return Err(HistoryError::Compacted { compacted });
         }
         if revision > self.state.revision {
             return Err(HistoryError::Future { revision: self.state.revision });
         }
         self.open();
-        self.draft.compact(revision);
-        self.state.edit_compact(revision);
         Ok(())
     }
 

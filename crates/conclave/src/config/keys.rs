@@ -207,13 +207,13 @@ const LIMITS: &[SettingKey<Configuration>] = &[
         "limits.history_bytes",
         Kind::Bytes(Number::Wide(|c| &mut c.limits.history_bytes), MIB, 1024 * GIB),
         Presence::Default,
-        "Maximum size of old revisions. Beyond it the older half is compacted.",
+        "Maximum size of the old revisions of each protocol. Beyond it the older half is compacted.",
     ),
     key(
         "limits.history_revisions",
         Kind::Count(Number::Word(|c| &mut c.limits.history_revisions), 100, 1_000_000_000),
         Presence::Default,
-        "Maximum number of old revisions. Beyond it the older half is compacted.",
+        "Maximum number of old revisions of each protocol. Beyond it the older half is compacted.",
     ),
     key(
         "limits.history_age",

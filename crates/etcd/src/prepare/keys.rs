@@ -82,8 +82,8 @@ pub(super) fn compact(
     request: &CompactionRequest,
 ) -> Result<CompactionResponse, Refusal> {
     let revision = u64::try_from(request.revision).map_err(|_| Refusal::Compacted)?;
-    if revision != 0 || transaction.state().compacted() != 0 {
-        transaction.compact(revision).map_err(|error| match error {
+    if revision != 0 || transaction.state().compacted_of(KEYS) != 0 {
+        transaction.compact_tables(KEYS, revision).map_err(|error| match error {
             HistoryError::Compacted { .. } => Refusal::Compacted,
             HistoryError::Future { .. } => Refusal::FutureRevision,
         })?;

@@ -237,7 +237,7 @@ fn revision_is_there(state: &State, request: &RangeRequest) -> Result<(), Refusa
     match u64::try_from(request.revision) {
         Ok(0) => Ok(()),
         Ok(revision) if revision > state.revision() => Err(Refusal::FutureRevision),
-        Ok(revision) if revision >= state.compacted() => Ok(()),
+        Ok(revision) if revision >= state.compacted_of(KEYS) => Ok(()),
         Ok(_) | Err(_) => Err(Refusal::Compacted),
     }
 }

@@ -95,10 +95,10 @@ impl Maintenance for Door {
         let revision = match u64::try_from(wanted) {
             Ok(0) | Err(_) => view.revision(),
             Ok(revision) if revision > view.revision() => return Err(Refusal::FutureRevision.into()),
-            Ok(revision) if revision < view.compacted() => return Err(Refusal::Compacted.into()),
+            Ok(revision) if revision < view.compacted_of(KEYS) => return Err(Refusal::Compacted.into()),
             Ok(revision) => revision,
         };
-        let compact_revision = signed(view.compacted());
+        let compact_revision = signed(view.compacted_of(KEYS));
         let hash = self.done_aside(move || hash_of_keys(&view, revision)).await??;
         let hash_revision = signed(revision);
         Ok(Response::new(HashKvResponse { header: Some(header), hash, compact_revision, hash_revision }))

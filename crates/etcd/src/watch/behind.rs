@@ -83,7 +83,7 @@ impl Behind {
         let (mut count, mut bytes, mut scanned) = (0, 0, 0);
         let mut revision = from;
         let mut earlier: Vec<Change> = Vec::new();
-        for change in state.changes(from)? {
+        for change in state.changes_of(KEYS, from)? {
             if change.revision != revision {
                 let full =
                     count >= limits.batch_events || bytes >= limits.batch_bytes || scanned >= limits.scan_changes;
@@ -102,7 +102,7 @@ impl Behind {
                 let Some(lens) = wants(*token, revision) else { return };
                 // What a key was before the oldest revision that is kept is forgotten, whether or not it could still be
                 // found.
-                let lens = Lens { previous: lens.previous && revision > state.compacted(), ..lens };
+                let lens = Lens { previous: lens.previous && revision > state.compacted_of(KEYS), ..lens };
                 let notice = notice.get_or_insert_with(|| Notice::new(change.clone()));
                 let first = || earlier.iter().find(|other| other.key == change.key);
                 if let Some(event) = lens.event(notice, first) {

@@ -20,7 +20,7 @@ use state::State;
 use super::behind::Behind;
 use super::events::{Lens, fragments};
 use crate::keys::KeyRange;
-use crate::table::signed;
+use crate::table::{KEYS, signed};
 use crate::wire::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse};
 
 /// The id in responses that concern no watch, or all.
@@ -319,10 +319,10 @@ impl Stream {
     fn cancel_whose_history_is_gone(&mut self, state: &State) -> Vec<u64> {
         let mut cancelled = Vec::new();
         while let Some((place, token)) = self.behind.first()
-            && state.changes(place).is_err()
+            && state.changes_of(KEYS, place).is_err()
         {
             let id = self.forget(token).expect("a watch that is gone is not behind");
-            let compact_revision = signed(state.compacted());
+            let compact_revision = signed(state.compacted_of(KEYS));
             self.outbox.push_back(WatchResponse { canceled: true, compact_revision, ..response(id, 0) });
             cancelled.push(token);
         }

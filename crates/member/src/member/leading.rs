@@ -18,6 +18,7 @@ use crate::clock::Now;
 use crate::message::{Decline, Outcome};
 use crate::{Batch, Context, Limits, Protocol};
 
+mod history;
 mod large;
 mod release;
 mod upkeep;

@@ -80,7 +80,8 @@ impl LiveImport {
             Task::Look => return Ok(Reply::Standing(present)),
             Task::Open { new_history } => {
                 let present = present.ok_or("there is no import: start `conclave import follow` first")?;
-                return open(transaction, protocol, present, *new_history).map(|opened| Reply::Standing(Some(opened)));
+                let opened = open(transaction, protocol, tables, present, *new_history)?;
+                return Ok(Reply::Standing(Some(opened)));
             }
             Task::Place(place) => place,
         };
@@ -235,6 +236,7 @@ fn superfluous(
 fn open(
     transaction: &mut Transaction<'_>,
     protocol: ProtocolId,
+    tables: &[TableId],
     present: Standing,
     new_history: bool,
 ) -> Result<Standing, String> {
@@ -265,7 +267,9 @@ fn open(
     }
     transaction.delete_range(IMPORTS, bounds.0, bounds.1);
     let revision = transaction.revision();
-    transaction.compact(revision).map_err(|error| error.to_string())?;
+    if let Some(table) = tables.first() {
+        transaction.compact_tables(*table, revision).map_err(|error| error.to_string())?;
+    }
     let opened = Standing { stage: Stage::Open, revision, ..present };
     transaction.put(IMPORTS, &[protocol.0], &opened.encode(), LeaseId::NONE);
     Ok(opened)

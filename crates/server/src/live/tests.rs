@@ -156,6 +156,26 @@ async fn an_import_without_a_comparison_opens_far_ahead() {
 }
 
 #[tokio::test]
+async fn an_import_leaves_the_history_of_other_protocols() {
+    const OTHER: TableSpec = TableSpec { id: TableId(0x20), name: "other", history: History::Kept };
+    let mut state = State::new(&[Shelf.tables(), &TABLES[..], &[OTHER]].concat());
+    state.write_as(state::Formats::Fourth);
+    for value in [b"old", b"new"] {
+        let mut transaction = state.begin(1000);
+        transaction.put(OTHER.id, b"key", value, LeaseId::NONE);
+        transaction.finish();
+    }
+    let leader = Leader::new();
+    *leader.state.lock().unwrap() = state;
+    let mut placer = Placer::begin(leader.clone(), OWNER).await.unwrap();
+    placer.place(&rows(&["a"], "", None), 90, b"one", false).await.unwrap();
+    let opened = open(&*leader, OWNER, true, |_| true).await.unwrap();
+    let state = leader.state();
+    assert_eq!((state.compacted_of(ROWS), state.compacted_of(OTHER.id)), (opened, 0));
+    assert_eq!(state.get_at(OTHER.id, b"key", 2).unwrap().unwrap().value(), b"old");
+}
+
+#[tokio::test]
 async fn data_of_others_are_left_alone() {
     let leader = Leader::new();
     let refused = |batch: Batch, leader: Arc<Leader>| async move {

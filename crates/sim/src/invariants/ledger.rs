@@ -167,6 +167,7 @@ impl Ledger {
     fn put(&mut self, index: Index, delta: &[u8], deeds: &mut Vec<Deed>) -> Verdict {
         const NAME: Invariant = Invariant::CommittedEntriesApply;
         let before = self.reference.revision();
+        let has_separate_histories = self.reference.has_separate_histories();
         must(self.reference.apply(delta), NAME, || format!("entry {index}"))?;
         let revision = self.reference.revision();
         ensure(revision <= before + 1, Invariant::RevisionsAreDense, || {
@@ -191,6 +192,9 @@ impl Ledger {
                     deeds.push(Deed::Granted { lease: lease.0, ttl_milliseconds });
                 }
                 Edit::Revoke { lease } => deeds.push(Deed::Ended(lease.0)),
+                Edit::Compact { .. } => ensure(!has_separate_histories, Invariant::OnlyWhatWasAskedFor, || {
+                    format!("entry {index} compacts all protocols, although each has its own compaction point")
+                })?,
                 _ => {}
             }
         }

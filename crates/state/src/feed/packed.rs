@@ -129,16 +129,20 @@ impl Value for Packed {
 }
 
 /// A change as it is found among others.
-pub(crate) struct Seen<'a> {
-    pub(crate) table: TableId,
-    pub(crate) key: &'a [u8],
-    pub(crate) before: Option<&'a Row>,
-    pub(crate) after: Option<&'a Row>,
+pub struct Seen<'a> {
+    /// The table.
+    pub table: TableId,
+    /// The row's key.
+    pub key: &'a [u8],
+    /// See [`Change::before`].
+    pub before: Option<&'a Row>,
+    /// See [`Change::after`].
+    pub after: Option<&'a Row>,
 }
 
 impl Seen<'_> {
     /// The same with a life of its own.
-    pub(crate) fn to_change(&self, revision: u64) -> Change {
+    pub fn to_change(&self, revision: u64) -> Change {
         Change {
             revision,
             table: self.table,

@@ -67,7 +67,8 @@ impl Check {
         if self.section != END {
             return Err(Corrupt::Incomplete(self.chain.sequence()));
         }
-        let restored = self.hash.finish(self.begin.revision, self.begin.compacted);
+        let hash = self.hash.with_points(self.begin.own_points.iter().copied());
+        let restored = hash.finish(self.begin.revision, self.begin.compacted);
         let written = self.written_hash;
         if restored == written { Ok(()) } else { Err(Corrupt::Hash { written, restored }) }
     }

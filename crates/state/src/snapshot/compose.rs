@@ -61,7 +61,7 @@ impl<E, F: FnMut(&[u8]) -> Result<(), E>> Composer<F> {
             hash: RunningHash::default(),
             bytes: 0,
         };
-        let begin = Begin { revision, compacted: revision, time_milliseconds, tables: claims };
+        let begin = Begin { revision, compacted: revision, time_milliseconds, tables: claims, own_points: Vec::new() };
         put_begin(&mut composer.block, Formats::default(), &begin);
         composer.close(BEGIN)?;
         Ok(composer)

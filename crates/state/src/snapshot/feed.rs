@@ -59,9 +59,7 @@ impl FeedReader {
                 }
             }
             if let Some(moment) = self.open.take_if(|moment| moment.missing == 0) {
-                let catalog = &state.catalog;
-                let history = |table| catalog.history(table);
-                state.feed.push(moment.revision, moment.time_milliseconds, moment.pending, history);
+                state.push_to_feeds(moment.revision, moment.time_milliseconds, moment.pending);
             }
         }
         Ok(())
@@ -84,7 +82,8 @@ fn read_change(state: &mut State, revision: u64, input: &mut Input<'_>) -> Resul
     let (flags, table) = (input.byte()?, TableId(input.byte()?));
     let key = input.counted()?;
     let position = state.catalog.position(table).ok_or(Flaw::Table(table))?;
-    let compacted = state.compacted;
+    let compacted = state.compacted_of(table);
+    require(revision >= compacted, "its feed has a change that is compacted")?;
     let tables = &mut state.tables[position];
 
     let before_code = flags & !AFTER_BITS;

@@ -5,12 +5,13 @@
 //! checksum  XXH3-64 of all before it in the block, seeded with the checksum of the block before (0 for the first),
 //!           so that a block that is missing, repeated or of another snapshot shows
 //!
-//! 1 begin   magic, u16 format version, revision, compaction point, time,
-//!           number of tables, then id, history mode and number of rows of each; optional tables only if they have rows
+//! 1 begin   magic, u16 format version, revision, compaction point of all protocols, time,
+//!           number of tables, then id, history mode and number of rows of each; optional tables only if they have rows;
+//!           in version 3: number of protocols that are compacted further, then first table and compaction point of each
 //! 2 rows    table, then rows in order of their keys: length shared with the key before in this block,
 //!           rest of the key, row
 //! 3 leases  in order of their ids: id, owner, span, rest
-//! 4 feed    from the compaction point on, in order:
+//! 4 feed    of each protocol from its compaction point on, in order of revisions:
 //!             0 revision, time, number of changes      then so many of
 //!             1 what and how, table, key, row before, row after
 //! 5 end     running hash; numbers of leases and of changes
@@ -56,7 +57,9 @@ pub const MAX_BLOCK_BYTES: usize = 2 * crate::MAX_LARGE_ROW_BYTES + (2 << 20);
 const PAYLOAD_BYTES: usize = 64 << 10;
 
 const MAGIC: [u8; 8] = *b"conclave";
-const FORMAT_VERSION: u16 = 2;
+const FORMAT_VERSION: u16 = 3;
+/// The version of snapshots in which the compaction points of protocols differ. No other snapshot has it.
+const OWN_POINTS_VERSION: u16 = 3;
 const CHECKSUM_BYTES: usize = 8;
 
 const BEGIN: u8 = 1;

@@ -1,7 +1,7 @@
 //! The contents of a snapshot's blocks. A restore and a check read them. They are written from a state, or from rows that no state
 //! holds. This file may not know what becomes of them.
 
-use super::{FORMAT_VERSION, Flaw, MAGIC};
+use super::{FORMAT_VERSION, Flaw, MAGIC, OWN_POINTS_VERSION};
 use crate::codec::{Input, put_counted, put_integer};
 use crate::formats::Formats;
 use crate::lease::{Lease, LeaseId};
@@ -15,6 +15,8 @@ pub(super) struct Begin {
     pub(super) compacted: u64,
     pub(super) time_milliseconds: u64,
     pub(super) tables: Vec<TableClaim>,
+    /// The protocols that are compacted beyond `compacted`, in order.
+    pub(super) own_points: Vec<(TableId, u64)>,
 }
 
 /// A table that the snapshot says it has.
@@ -62,8 +64,16 @@ impl Begin {
             require(tables.last().is_none_or(|last| last.id < id), "its tables are not in order")?;
             tables.push(TableClaim { id, history, rows });
         }
+        let mut own_points: Vec<(TableId, u64)> = Vec::new();
+        for _ in 0..if version >= OWN_POINTS_VERSION { input.integer()? } else { 0 } {
+            let (table, point) = (TableId(input.byte()?), input.integer()?);
+            let follows = own_points.last().is_none_or(|(last, _)| last.group() < table.group());
+            require(follows, "its compaction points are not in order")?;
+            require(compacted < point && point <= revision, "a compaction point is out of range")?;
+            own_points.push((table, point));
+        }
         require(input.is_empty(), "bytes follow its tables")?;
-        Ok(Begin { revision, compacted, time_milliseconds, tables })
+        Ok(Begin { revision, compacted, time_milliseconds, tables, own_points })
     }
 }
 
@@ -108,7 +118,8 @@ pub(super) fn read_leases(
 
 pub(super) fn put_begin(block: &mut Vec<u8>, formats: Formats, begin: &Begin) {
     block.extend_from_slice(&MAGIC);
-    block.extend_from_slice(&formats.snapshot_version().to_le_bytes());
+    let version = if begin.own_points.is_empty() { formats.snapshot_version() } else { OWN_POINTS_VERSION };
+    block.extend_from_slice(&version.to_le_bytes());
     put_integer(block, begin.revision);
     put_integer(block, begin.compacted);
     put_integer(block, begin.time_milliseconds);
@@ -116,6 +127,13 @@ pub(super) fn put_begin(block: &mut Vec<u8>, formats: Formats, begin: &Begin) {
     for table in &begin.tables {
         block.extend_from_slice(&[table.id.0, table.history]);
         put_integer(block, table.rows);
+    }
+    if version >= OWN_POINTS_VERSION {
+        put_integer(block, begin.own_points.len() as u64);
+        for (table, point) in &begin.own_points {
+            block.push(table.0);
+            put_integer(block, *point);
+        }
     }
 }
 

@@ -102,12 +102,17 @@ impl Restore {
     }
 
     fn begin(&mut self, input: &mut Input<'_>) -> Result<(), Flaw> {
-        let Begin { revision, compacted, time_milliseconds, tables } = Begin::read(input)?;
+        let Begin { revision, compacted, time_milliseconds, tables, own_points } = Begin::read(input)?;
         for table in &tables {
             let position = self.state.catalog.position(table.id).ok_or(Flaw::Table(table.id))?;
             if history_code(self.state.catalog.specs()[position].history) != table.history {
                 return Err(Flaw::Table(table.id));
             }
+        }
+        self.state.feeds.iter_mut().for_each(|feed| feed.restored(compacted));
+        for (table, point) in own_points {
+            let position = self.state.find_feed(table).ok_or(Flaw::Table(table))?;
+            self.state.feeds[position].restored(point);
         }
         (self.state.revision, self.state.compacted) = (revision, compacted);
         self.state.time_milliseconds = time_milliseconds;
@@ -169,7 +174,6 @@ impl Restore {
         for claim in &self.tables {
             require(claim.rows == self.state.len(claim.id) as u64, "rows are missing")?;
         }
-        self.state.feed.restored(self.state.compacted);
         Ok(())
     }
 }

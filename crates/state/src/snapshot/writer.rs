@@ -14,7 +14,7 @@ use super::{
     HEADER_BYTES, LEASES, MOMENT, PAYLOAD_BYTES, ROWS,
 };
 use crate::codec::{put_counted, put_integer};
-use crate::feed::Seen;
+use crate::feed::{Changes, Feed, Seen};
 use crate::lease::LeaseId;
 use crate::state::State;
 use crate::table::{Table, TableSpec};
@@ -94,7 +94,8 @@ impl Blocks {
         let named = tables.filter(|(spec, table)| !spec.id.is_optional() || !table.rows.is_empty());
         let claim = |(spec, table): (&TableSpec, &Table)| TableClaim::new(spec, table.rows.len() as u64);
         let State { revision, compacted, time_milliseconds, .. } = self.state;
-        let begin = Begin { revision, compacted, time_milliseconds, tables: named.map(claim).collect() };
+        let own_points = self.state.own_points().collect();
+        let begin = Begin { revision, compacted, time_milliseconds, tables: named.map(claim).collect(), own_points };
         put_begin(block, self.state.formats, &begin);
         self.place = Place::Rows { position: 0, after: None };
         BEGIN
@@ -134,31 +135,29 @@ impl Blocks {
         LEASES
     }
 
-    fn feed(&mut self, block: &mut Vec<u8>, mut revision: u64, mut change: usize) -> u8 {
+    fn feed(&mut self, block: &mut Vec<u8>, from_revision: u64, mut skipped: usize) -> u8 {
         self.place = Place::End;
+        let mut changes = Changes::new(&self.state.feeds, |feed| feed.compacted().max(from_revision));
         let mut written = 0;
-        let is_full = |block: &Vec<u8>, written| block.len() >= PAYLOAD_BYTES || written >= CHANGES;
-        while let Some((at, moment)) = self.state.feed.first_from(revision) {
-            if change == 0 {
+        while let Some(summary) = changes.summary() {
+            let revision = summary.revision;
+            if skipped == 0 {
                 block.push(MOMENT);
-                put_integer(block, at);
-                put_integer(block, moment.time_milliseconds);
-                put_integer(block, moment.len() as u64);
+                put_integer(block, revision);
+                put_integer(block, summary.time_milliseconds);
+                put_integer(block, summary.changes as u64);
+            } else {
+                changes.skip_within(revision, skipped);
             }
-            let mut changes = moment.changes_from(change);
-            while let Some(change_here) = changes.next() {
-                self.change(block, at, &change_here);
-                change += 1;
+            for change in std::mem::take(&mut skipped) + 1..=summary.changes {
+                self.change(block, revision, &changes.look().expect("the summary counted it").1);
                 written += 1;
-                if is_full(block, written) && change < moment.len() {
-                    self.place = Place::Feed { revision: at, change };
+                if block.len() >= PAYLOAD_BYTES || written >= CHANGES {
+                    let (revision, change) =
+                        if change < summary.changes { (revision, change) } else { (revision + 1, 0) };
+                    self.place = Place::Feed { revision, change };
                     return FEED;
                 }
-            }
-            (revision, change) = (at + 1, 0);
-            if is_full(block, written) {
-                self.place = Place::Feed { revision, change };
-                return FEED;
             }
         }
         FEED
@@ -171,7 +170,7 @@ impl Blocks {
             Some(after) if live.is_some_and(|live| live.is_same(after)) => AFTER_LIVE,
             Some(_) => AFTER_HERE,
         };
-        let earlier = self.state.compacted..revision;
+        let earlier = self.state.compacted_of(change.table)..revision;
         let before = match change.before {
             None => BEFORE_NONE,
             Some(before) if earlier.contains(&before.modified()) => BEFORE_EARLIER,
@@ -188,7 +187,7 @@ impl Blocks {
     }
 
     fn end(&mut self, block: &mut Vec<u8>) -> u8 {
-        let changes = self.state.feed.count_changes(self.state.compacted) as u64;
+        let changes = self.state.feeds.iter().map(Feed::count_changes).sum::<usize>() as u64;
         put_end(block, &End { hash: self.state.hash(), leases: self.state.leases.len() as u64, changes });
         END
     }

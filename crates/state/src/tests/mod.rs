@@ -7,6 +7,7 @@ mod format;
 mod gradual;
 mod model;
 mod placing;
+mod points;
 mod rows;
 mod script;
 mod snapshot;

@@ -3,11 +3,11 @@
 //! Compaction only moves a number here; what it makes unreadable is still there, so a read that should fail and a
 //! read that should work are told apart by the number alone.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use crate::history::Past;
-use crate::{Change, ChangeKind, History, HistoryError, LeaseId, Row, State, TableId};
+use crate::{Change, ChangeKind, Changes, History, HistoryError, LeaseId, Row, State, TableId};
 
 use super::script::{Bounds, EVENTS, KEPT};
 
@@ -48,7 +48,10 @@ type Versions = Vec<(u64, Option<ModelRow>)>;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Model {
     pub(super) revision: u64,
-    pub(super) compacted: u64,
+    /// By the place in [`TABLES`].
+    pub(super) compacted: [u64; 2],
+    /// Up to where all protocols were compacted at once.
+    pub(super) shared_point: u64,
     versions: BTreeMap<(TableId, Vec<u8>), Versions>,
     /// Span, rest and owner by id.
     pub(super) leases: BTreeMap<i64, (u64, u64, u8)>,
@@ -122,7 +125,7 @@ impl Model {
 
     /// Asserts that a state shows exactly what this model does, now and at every revision that is not compacted.
     pub(super) fn assert_shown_by(&self, state: &State, bounds: &[Bounds]) {
-        assert_eq!((state.revision(), state.compacted()), (self.revision, self.compacted));
+        assert_eq!((state.revision(), TABLES.map(|table| state.compacted_of(table))), (self.revision, self.compacted));
         state.check();
         for table in TABLES {
             self.assert_table(state, table, bounds);
@@ -159,7 +162,8 @@ impl Model {
     }
 
     fn assert_past(&self, state: &State, from: Bound<&[u8]>, to: Bound<&[u8]>) {
-        for revision in self.compacted..=self.revision {
+        let [point, _] = self.compacted;
+        for revision in point..=self.revision {
             let expected = self.rows_at(KEPT, from, to, revision);
             let mut range = state.range_at(KEPT, from, to, revision).expect("not compacted");
             let mut found = Vec::new();
@@ -175,50 +179,62 @@ impl Model {
         }
         let future = Err(HistoryError::Future { revision: self.revision });
         assert_eq!(state.get_at(KEPT, b"", self.revision + 1), future);
-        if self.compacted > 0 {
-            let compacted = HistoryError::Compacted { compacted: self.compacted };
-            assert_eq!(state.get_at(KEPT, b"", self.compacted - 1), Err(compacted));
-            assert_eq!(state.range_at(KEPT, from, to, self.compacted - 1).err(), Some(compacted));
-            assert_eq!(state.count_at(KEPT, from, to, self.compacted - 1), Err(compacted));
-            assert_eq!(state.changes(self.compacted - 1).err(), Some(compacted));
+        if point > 0 {
+            let compacted = HistoryError::Compacted { compacted: point };
+            assert_eq!(state.get_at(KEPT, b"", point - 1), Err(compacted));
+            assert_eq!(state.range_at(KEPT, from, to, point - 1).err(), Some(compacted));
+            assert_eq!(state.count_at(KEPT, from, to, point - 1), Err(compacted));
         }
     }
 
     fn assert_feed(&self, state: &State) {
-        for from in self.compacted..=self.revision + 1 {
-            let found: Vec<Event> =
-                state.changes(from).expect("not compacted").map(|change| event_of(&change)).collect();
-            let expected: Vec<Event> = self.events.iter().filter(|event| event.revision >= from).cloned().collect();
-            assert_eq!(found, expected, "changes from {from}");
+        let events = |changes: Changes<'_>| changes.map(|change| event_of(&change)).collect::<Vec<Event>>();
+        let mut sorted = self.events.clone();
+        sorted.sort_by_key(|event| (event.revision, event.table));
+        for from in 0..=self.revision + 1 {
+            let expected = |tables: &[TableId], compacted: u64| {
+                let told = sorted.iter().filter(|event| event.revision >= from && tables.contains(&event.table));
+                if from < compacted { Err(HistoryError::Compacted { compacted }) } else { Ok(told.cloned().collect()) }
+            };
+            let highest = self.compacted[0].max(self.compacted[1]);
+            assert_eq!(state.changes(from).map(events), expected(&TABLES, highest), "changes from {from}");
+            for (table, point) in TABLES.into_iter().zip(self.compacted) {
+                assert_eq!(state.changes_of(table, from).map(events), expected(&[table], point), "{table} from {from}");
+            }
         }
-        let changed: Vec<u64> = self.times.iter().map(|(revision, _)| *revision).collect();
-        let above = changed.iter().filter(|revision| **revision > self.compacted).count();
-        assert_eq!(state.history_revisions(), above);
-        assert_eq!(state.history_bytes() == 0, above == 0);
-        assert_eq!(state.revision_leaving(u64::MAX), self.compacted);
-        for limit in [0, 300, 1_000, 3_000] {
-            self.assert_compaction_target(state, state.revision_leaving(limit), limit);
-        }
-        for &(_, time) in &self.times {
-            let before = self.times.iter().rev().find(|(_, of)| *of < time).map(|(revision, _)| *revision);
-            let expected = before.filter(|revision| *revision > self.compacted);
-            assert_eq!(state.revision_before(time), expected, "before time {time}");
+        let together = if state.has_separate_histories() { 1 } else { 2 };
+        assert_eq!(state.histories().count(), 2 / together);
+        for (place, (tables, points)) in TABLES.chunks(together).zip(self.compacted.chunks(together)).enumerate() {
+            self.assert_retained(state, place, tables, points[0]);
         }
     }
 
-    /// Compacting the revision leaves at most so much history, and compacting any older one leaves more.
-    fn assert_compaction_target(&self, state: &State, target: u64, limit: u64) {
-        let left = |revision: u64| {
+    /// The history at this place among those of the state is that of these tables above this point.
+    fn assert_retained(&self, state: &State, place: usize, tables: &[TableId], point: u64) {
+        let history = state.histories().nth(place).expect("they were counted");
+        let above = self.events.iter().filter(|event| event.revision > point && tables.contains(&event.table));
+        let changed: BTreeSet<(u64, TableId)> = above.map(|event| (event.revision, event.table)).collect();
+        assert_eq!((history.revisions(), history.bytes() == 0), (changed.len(), changed.is_empty()));
+        let is_within = |revision: u64, bytes: u64, revisions: usize| {
             let mut copy = state.clone();
             let mut transaction = copy.begin(0);
-            if revision > self.compacted {
-                transaction.compact(revision).expect("within the history");
+            if revision > point {
+                transaction.compact_tables(history.table(), revision).expect("within the history");
             }
             transaction.finish();
-            copy.history_bytes()
+            let left = copy.histories().nth(place).expect("they were counted");
+            left.bytes() <= bytes && left.revisions() <= revisions
         };
-        assert!(left(target) <= limit);
-        assert!(target == self.compacted || left(target - 1) > limit);
+        for (bytes, revisions) in [(0, 9), (300, 9), (1_000, 9), (3_000, 9), (u64::MAX, 2), (u64::MAX, usize::MAX)] {
+            let target = history.revision_leaving(bytes, revisions);
+            assert!(target >= point && is_within(target, bytes, revisions));
+            assert!(target == point || !is_within(target - 1, bytes, revisions), "an older revision would do");
+        }
+        for &(_, time) in &self.times {
+            let is_before = |revision: &u64| self.times.iter().any(|(of, at)| of == revision && *at < time);
+            let expected = changed.iter().map(|(revision, _)| *revision).rfind(is_before);
+            assert_eq!(history.revision_before(time), expected, "before time {time}");
+        }
     }
 
     fn assert_leases(&self, state: &State) {

@@ -6,12 +6,15 @@ use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-use crate::{History, LeaseId, State, TableId, TableSpec, Transaction};
+use crate::{Formats, History, LeaseId, State, TableId, TableSpec, Transaction};
 
-use super::model::Model;
+use super::model::{Model, TABLES};
 
 pub(super) const KEPT: TableId = TableId(0x10);
 pub(super) const EVENTS: TableId = TableId(0x20);
+
+/// From this revision on, a protocol is compacted alone.
+const UPGRADED_AT: u64 = 5;
 
 pub(super) const SPECS: [TableSpec; 2] = [
     TableSpec { id: EVENTS, name: "events", history: History::EventsOnly },
@@ -30,6 +33,8 @@ pub(super) enum Operation {
     Revoke(i64),
     /// Compacts so many revisions back from the newest, if that is allowed.
     Compact(u64),
+    /// The same for the protocol of one table.
+    CompactTables(TableId, u64),
     /// Does these and takes them back or not.
     Attempt(Vec<Operation>, bool),
 }
@@ -55,6 +60,7 @@ fn plain_operation() -> impl Strategy<Value = Operation> {
         1 => (-2..3_i64, 0..4_usize).prop_map(|(l, most)| Operation::DeleteAttached(l, most)),
         1 => (-2..3_i64).prop_map(Operation::Revoke),
         1 => (0..12_u64).prop_map(Operation::Compact),
+        1 => (table(), 0..12_u64).prop_map(|(t, back)| Operation::CompactTables(t, back)),
     ]
 }
 
@@ -82,6 +88,10 @@ pub(super) fn bounds() -> impl Strategy<Value = Vec<Bounds>> {
 
 /// Runs one transaction on both and returns its delta.
 pub(super) fn run(state: &mut State, model: &mut Model, operations: &[Operation], time: u64) -> Option<Bytes> {
+    // The upgrade is finished in the middle of most runs.
+    if state.revision() >= UPGRADED_AT {
+        state.write_as(Formats::Fourth);
+    }
     let events_before = model.clone();
     let mut transaction = state.begin(time);
     let mut claimed = false;
@@ -166,7 +176,8 @@ fn run_one(transaction: &mut Transaction<'_>, model: &mut Model, operation: &Ope
                 model.revoke(*lease);
             }
         }
-        Operation::Compact(back) => compact(transaction, model, *back),
+        Operation::Compact(back) => compact(transaction, model, None, *back),
+        Operation::CompactTables(table, back) => compact(transaction, model, Some(*table), *back),
         Operation::Attempt(operations, keep) => {
             let savepoint = transaction.savepoint();
             let saved = (model.clone(), *claimed);
@@ -179,12 +190,22 @@ fn run_one(transaction: &mut Transaction<'_>, model: &mut Model, operation: &Ope
     }
 }
 
-fn compact(transaction: &mut Transaction<'_>, model: &mut Model, back: u64) {
+fn compact(transaction: &mut Transaction<'_>, model: &mut Model, table: Option<TableId>, back: u64) {
     let target = model.revision.saturating_sub(back);
-    let allowed = target > model.compacted;
-    assert_eq!(transaction.compact(target).is_ok(), allowed);
+    let alone = table.filter(|_| transaction.state().formats() == Formats::Fourth);
+    let mut compact = |revision| match table {
+        Some(table) => transaction.compact_tables(table, revision),
+        None => transaction.compact(revision),
+    };
+    let mut allowed = alone.is_none() && target > model.shared_point;
     if allowed {
-        model.compacted = target;
+        model.shared_point = target;
     }
-    assert!(transaction.compact(model.revision + 1).is_err());
+    for (table, point) in TABLES.into_iter().zip(&mut model.compacted) {
+        if alone.is_none_or(|alone| alone == table) && target > *point {
+            (allowed, *point) = (true, target);
+        }
+    }
+    assert_eq!(compact(target).is_ok(), allowed);
+    assert!(compact(model.revision + 1).is_err());
 }

@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use crate::State;
 
 use super::model::{Model, assert_same};
-use super::script::{SPECS, bounds, run, transactions};
+use super::script::{KEPT, SPECS, bounds, run, transactions};
 
 proptest! {
     #![proptest_config(super::cases(300))]
@@ -76,7 +76,7 @@ proptest! {
         model.assert_shown_by(&state, &bounds);
         assert_same(&state, &untouched);
         // What is current lies in the live tables: with nothing but the newest revision readable, nothing is filed.
-        if state.compacted() == state.revision() {
+        if state.compacted_of(KEPT) == state.revision() {
             prop_assert!(state.tables.iter().flat_map(|table| &table.past).all(|past| past.len() == 0));
         }
     }
@@ -88,7 +88,7 @@ fn a_refusal_writes_nothing_and_has_no_delta() {
     let before = state.hash();
     let mut transaction = state.begin(7);
     let savepoint = transaction.savepoint();
-    transaction.put(super::script::KEPT, b"key", b"value", crate::LeaseId::NONE);
+    transaction.put(KEPT, b"key", b"value", crate::LeaseId::NONE);
     assert_eq!(transaction.state().revision(), 2);
     transaction.rollback(&savepoint);
     assert_eq!(transaction.finish(), None);

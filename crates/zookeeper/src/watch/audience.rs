@@ -30,7 +30,7 @@ impl<'a> Audience<'a> {
     /// # Errors
     /// If the revision is forgotten already.
     pub(crate) fn new(state: &'a State, revision: u64) -> Result<Audience<'a>, HistoryError> {
-        let of_revision = || Ok(state.changes(revision)?.take_while(|change| change.revision == revision));
+        let of_revision = || Ok(state.changes_of(NODES, revision)?.take_while(|change| change.revision == revision));
         let mut changes = BTreeMap::<_, BTreeMap<Vec<u8>, Vec<_>>>::new();
         if of_revision()?.any(|change| change.table == ACCESS) {
             for (place, change) in of_revision()?.enumerate() {

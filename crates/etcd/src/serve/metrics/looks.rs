@@ -8,6 +8,7 @@ use node::NodeId;
 
 use crate::serve::Door;
 use crate::serve::door::unix_seconds;
+use crate::table::KEYS;
 use server::metrics::{MetricsPage, doubled};
 
 /// How often is looked.
@@ -39,7 +40,7 @@ pub(in crate::serve) async fn look_on(door: &Door) {
         let standing = door.handle.status();
         let others = standing.members.iter().filter(|member| member.id != standing.id);
         let peers = others.map(|member| (member.id, member.connected));
-        door.counts.looks.look(peers, standing.compacted, unix_seconds());
+        door.counts.looks.look(peers, door.handle.view().compacted_of(KEYS), unix_seconds());
     }
 }
 

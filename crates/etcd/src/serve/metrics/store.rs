@@ -19,7 +19,11 @@ pub(super) fn tables(page: &mut MetricsPage, door: &Door) {
     page.gauge("etcd_mvcc_db_total_size_in_use_in_bytes", "The same: nothing waits to be defragmented", bytes);
     page.gauge("etcd_debugging_mvcc_keys_total", "Keys", tables.len(KEYS));
     page.gauge("etcd_debugging_mvcc_current_revision", "The newest revision", tables.revision());
-    page.gauge("etcd_debugging_mvcc_compact_revision", "The revision of the last compaction", tables.compacted());
+    page.gauge(
+        "etcd_debugging_mvcc_compact_revision",
+        "The revision of the last compaction",
+        tables.compacted_of(KEYS),
+    );
     page.gauge("etcd_mvcc_db_open_read_transactions", "Always 0: there is no backend file", 0);
     door.counts.looks.compactions(page);
     let leases = tables.leases().filter(|(_, lease)| lease.owner == PROTOCOL.0).count();

@@ -1,5 +1,5 @@
-//! What a leader decides without being asked: leases end, the log learns what is left of them, and history stays within its
-//! bounds. It may not know what hangs on a lease.
+//! What a leader decides without being asked: leases end, and the log learns what is left of them.
+//! It may not know what hangs on a lease.
 
 use std::collections::BTreeMap;
 
@@ -8,14 +8,11 @@ use state::Lease;
 
 use super::large::Cause;
 use super::{Desk, Leading};
-use crate::clock::MILLISECOND;
-use crate::{Context, Limits, ProtocolId};
+use crate::{Context, ProtocolId};
 
 impl Leading {
     /// Leases that run out in one turn at most, so that a mass expiry does not delay the heartbeat.
     const EXPIRIES_PER_TURN: usize = 256;
-    /// How often the age of the history is looked at, in nanoseconds.
-    const AGES_EVERY: u64 = 100 * MILLISECOND;
 
     /// Ends leases whose time ran out, each by its protocol's own decision, as many as one turn should however much hangs on
     /// them. Returns how many of each.
@@ -82,45 +79,5 @@ impl Leading {
         }
         let delta = self.checkpoints.restore(&mut self.working, desk.now.unix_milliseconds);
         self.note(delta, desk.awake);
-    }
-
-    /// Compacts the older half of the history when it outgrew its bounds, and what is too old.
-    pub(in crate::member) fn bound_history(&mut self, desk: &Desk<'_>) {
-        if self.large.is_some() {
-            return;
-        }
-        let Some(until) = self.outgrown(desk.limits).max(self.outlived(desk)) else { return };
-        let mut transaction = self.working.begin(desk.now.unix_milliseconds);
-        // Nothing to compact is no error: what is above the bound may all be of the newest revision.
-        let _ = transaction.compact(until);
-        let delta = transaction.finish();
-        self.note(delta, desk.awake);
-    }
-
-    /// Up to which revision to compact because there is too much history.
-    fn outgrown(&self, limits: &Limits) -> Option<u64> {
-        let most = limits.history_revisions as u64;
-        // This happens in every turn, and the exact number takes a walk through the feed.
-        let can_be_many = self.working.revision().saturating_sub(self.working.compacted()) > most;
-        let are_many = can_be_many && self.working.history_revisions() as u64 > most;
-        if !are_many && self.working.history_bytes() <= limits.history_bytes {
-            return None;
-        }
-        let by_bytes = self.working.revision_leaving(limits.history_bytes / 2);
-        let by_count = self.working.revision().saturating_sub(most / 2);
-        Some(if are_many { by_bytes.max(by_count) } else { by_bytes })
-    }
-
-    /// Up to which revision to compact because it is too old: looked at now and then, and only once an eighth more than the
-    /// bound is over, so that a steady trickle of changes does not make an entry for each of them.
-    fn outlived(&mut self, desk: &Desk<'_>) -> Option<u64> {
-        let age = u64::try_from(desk.limits.history_age.as_millis()).unwrap_or(u64::MAX);
-        if age == 0 || desk.awake < self.ages_due {
-            return None;
-        }
-        self.ages_due = desk.awake + Self::AGES_EVERY;
-        let now = desk.now.unix_milliseconds;
-        self.working.revision_before(now.saturating_sub(age.saturating_add(age / 8)))?;
-        self.working.revision_before(now.saturating_sub(age))
     }
 }

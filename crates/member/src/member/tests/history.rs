@@ -1,8 +1,9 @@
-//! History is kept within its bounds by itself: bytes, revisions and age.
+//! The history of each protocol is kept within its bounds by itself: bytes, revisions and age.
 
 use std::time::Duration;
 
-use super::{Ask, Ensemble, Limits, NodeId, TABLE};
+use super::upgrade::ask_annex;
+use super::{ANNEX_TABLE, Ask, Ensemble, Limits, NodeId, TABLE};
 
 fn fill(ensemble: &mut Ensemble, own: NodeId, count: u64) {
     for number in 0..count {
@@ -83,4 +84,45 @@ fn history_that_is_given_back_in_quiet_times_is_not_held_by_what_is_shown() {
         let shown = &seat.published.as_ref().expect("it was published").state;
         assert!(shown.compacted() == shown.revision() && shown.is_reclaimed(), "{id} shows {shown:?}");
     }
+}
+
+/// Puts a row of the other protocol, and gives its revision.
+fn annex(ensemble: &mut Ensemble, own: NodeId) -> u64 {
+    let asked = ask_annex(ensemble, own, b"key");
+    ensemble.pass(Duration::from_millis(100));
+    assert!(matches!(ensemble.answers.remove(&asked), Some(Ok(_))));
+    ensemble.seat(own).member.committed.revision()
+}
+
+#[test]
+fn the_writes_of_one_protocol_never_compact_another() {
+    let by_bytes = Limits { history_bytes: 5_000, ..Limits::default() };
+    let by_count = Limits { history_revisions: 10, ..Limits::default() };
+    for limits in [by_bytes, by_count] {
+        let mut ensemble = Ensemble::new(3, limits);
+        let leader = ensemble.leader();
+        let old = annex(&mut ensemble, leader);
+        annex(&mut ensemble, leader);
+        fill(&mut ensemble, leader, 40);
+        ensemble.pass(Duration::from_secs(1));
+        for seat in ensemble.seats.values() {
+            let state = &seat.member.committed;
+            assert!(state.compacted_of(TABLE) > old + 20, "{state:?}");
+            let row = state.get_at(ANNEX_TABLE, b"key", old).expect("it is not compacted");
+            assert_eq!(row.map(state::Row::version), Some(1));
+        }
+    }
+}
+
+#[test]
+fn the_limit_of_revisions_counts_only_those_of_the_protocol() {
+    let mut ensemble = Ensemble::new(1, Limits { history_revisions: 10, ..Limits::default() });
+    let own = ensemble.leader();
+    let mut revisions = Vec::new();
+    for _ in 0..11 {
+        assert_eq!(ensemble.seat(own).member.committed.compacted_of(ANNEX_TABLE), 0);
+        revisions.push(annex(&mut ensemble, own));
+        fill(&mut ensemble, own, 7);
+    }
+    assert_eq!(ensemble.seat(own).member.committed.compacted_of(ANNEX_TABLE), revisions[5], "the newest five stay");
 }

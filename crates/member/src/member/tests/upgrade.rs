@@ -34,7 +34,7 @@ pub(super) fn introduce(ensemble: &mut Ensemble, old: Option<NodeId>) {
 }
 
 /// Asks for a key in the table that came later; the answer, if there is one by now.
-fn ask_annex(ensemble: &mut Ensemble, through: NodeId, key: &'static [u8]) -> u64 {
+pub(super) fn ask_annex(ensemble: &mut Ensemble, through: NodeId, key: &'static [u8]) -> u64 {
     ensemble.asked += 1;
     let tag = RequestTag(ensemble.asked);
     ensemble.step(

@@ -1,0 +1,99 @@
+//! Reading one feed, or several side by side. It does not know what may be read.
+
+use std::ops::Bound;
+
+use super::{Change, Feed, Moment, MomentChanges, Seen, moment_of};
+use crate::table::TableId;
+use crate::tree::Range;
+
+/// Changes in the order in which they happened. Where one revision changed several protocols, they follow each other in the order
+/// of their tables.
+pub struct Changes<'a> {
+    first: Option<Cursor<'a>>,
+    /// Apart from the first, so that reading one feed allocates no list.
+    others: Vec<Cursor<'a>>,
+}
+
+/// A place in one feed.
+struct Cursor<'a> {
+    moments: Range<'a, Moment>,
+    /// The revision of the current changes.
+    at: Option<(u64, &'a Moment)>,
+    current: MomentChanges<'a>,
+}
+
+impl<'a> Cursor<'a> {
+    /// The revision of the next change.
+    fn peek(&mut self) -> Option<(u64, &'a Moment)> {
+        while self.current.is_done() {
+            let (revision, moment) = moment_of(self.moments.next()?);
+            (self.at, self.current) = (Some((revision, moment)), moment.changes_from(0));
+        }
+        self.at
+    }
+}
+
+/// What all feeds tell of one revision.
+pub(crate) struct Summary {
+    pub(crate) revision: u64,
+    pub(crate) time_milliseconds: u64,
+    pub(crate) changes: usize,
+}
+
+impl<'a> Changes<'a> {
+    /// The changes of these feeds, each from the revision on that `from` gives for it.
+    pub(crate) fn new(feeds: &'a [Feed], from: impl Fn(&Feed) -> u64) -> Changes<'a> {
+        let mut cursors = feeds.iter().map(|feed| Cursor {
+            moments: feed.moments.range(Bound::Included(&from(feed).to_be_bytes()), Bound::Unbounded),
+            at: None,
+            current: MomentChanges::default(),
+        });
+        let first = cursors.next();
+        let others = cursors.filter_map(|mut cursor| cursor.peek().map(|_| cursor)).collect();
+        Changes { first, others }
+    }
+
+    /// The table of each change. This is cheaper than the changes themselves.
+    pub fn tables(mut self) -> impl Iterator<Item = TableId> {
+        std::iter::from_fn(move || self.look().map(|(_, change)| change.table))
+    }
+
+    /// The next change and its revision, to look at until the next call. Unlike `next`, it does not copy the key.
+    pub fn look(&mut self) -> Option<(u64, Seen<'_>)> {
+        let next = self.cursors().filter_map(|cursor| Some((cursor.peek()?.0, cursor)));
+        let (revision, cursor) = next.min_by_key(|(revision, _)| *revision)?;
+        Some((revision, cursor.current.next()?))
+    }
+
+    /// The next revision. None of its changes may have been read.
+    pub(crate) fn summary(&mut self) -> Option<Summary> {
+        let (revision, first) = self.cursors().filter_map(Cursor::peek).min_by_key(|(revision, _)| *revision)?;
+        let moments = self.cursors().filter_map(Cursor::peek).filter(|(at, _)| *at == revision);
+        let changes = moments.map(|(_, moment)| moment.len()).sum();
+        Some(Summary { revision, time_milliseconds: first.time_milliseconds, changes })
+    }
+
+    /// Leaves out the first changes of the next revision, without reading them. None of its changes may have been read.
+    pub(crate) fn skip_within(&mut self, revision: u64, mut changes: usize) {
+        for cursor in self.cursors() {
+            let Some((_, moment)) = cursor.peek().filter(|(at, _)| *at == revision) else { continue };
+            let Some(left) = changes.checked_sub(moment.len()) else {
+                cursor.current = moment.changes_from(changes);
+                return;
+            };
+            (cursor.current, changes) = (MomentChanges::default(), left);
+        }
+    }
+
+    fn cursors(&mut self) -> impl Iterator<Item = &mut Cursor<'a>> {
+        self.first.iter_mut().chain(&mut self.others)
+    }
+}
+
+impl Iterator for Changes<'_> {
+    type Item = Change;
+
+    fn next(&mut self) -> Option<Change> {
+        self.look().map(|(revision, change)| change.to_change(revision))
+    }
+}

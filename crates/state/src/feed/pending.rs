@@ -1,0 +1,66 @@
+//! The changes of the revision that is being written, on their way to the feeds. It does not know revisions.
+
+use super::packed::Packed;
+use super::{Change, PART_CHANGES};
+use crate::table::{History, TableId};
+
+/// Changes that are in no feed yet.
+#[derive(Default)]
+pub(crate) struct Pending {
+    pub(crate) changes: Vec<Change>,
+    /// The changes before them, by protocol.
+    sorted: Vec<Portion>,
+}
+
+/// The changes of one protocol in one revision.
+pub(crate) struct Portion {
+    /// One of its tables.
+    pub(crate) table: TableId,
+    /// Whole parts.
+    pub(super) parts: Vec<Packed>,
+    /// The changes after them: fewer than a part.
+    pub(super) rest: Vec<Change>,
+    /// The weight of the parts and the rest.
+    pub(super) weight: u64,
+}
+
+impl Pending {
+    /// Puts whole parts together, so that little is left to do at the end. They cannot be taken back any more.
+    pub(crate) fn gather(&mut self, history: impl Fn(TableId) -> History) {
+        if self.changes.len() >= PART_CHANGES {
+            self.sort(history);
+        }
+    }
+
+    /// Gives `take` the changes of each protocol that has some.
+    pub(crate) fn split(mut self, history: impl Fn(TableId) -> History, mut take: impl FnMut(Portion)) {
+        // Nearly every revision is small and of one protocol, and needs no sorting.
+        if let Some(&Change { table, .. }) = self.changes.first()
+            && self.sorted.is_empty()
+            && self.changes.len() < PART_CHANGES
+            && self.changes.iter().all(|change| change.table.group() == table.group())
+        {
+            let weight = self.changes.iter().map(|change| change.weight(history(change.table))).sum();
+            return take(Portion { table, parts: Vec::new(), rest: self.changes, weight });
+        }
+        self.sort(history);
+        self.sorted.into_iter().for_each(take);
+    }
+
+    fn sort(&mut self, history: impl Fn(TableId) -> History) {
+        for change in self.changes.drain(..) {
+            let table = change.table;
+            let found = self.sorted.iter().position(|portion| portion.table.group() == table.group());
+            let place = found.unwrap_or_else(|| {
+                self.sorted.push(Portion { table, parts: Vec::new(), rest: Vec::new(), weight: 0 });
+                self.sorted.len() - 1
+            });
+            let portion = &mut self.sorted[place];
+            portion.weight += change.weight(history(table));
+            portion.rest.push(change);
+            if portion.rest.len() == PART_CHANGES {
+                portion.parts.push(Packed::new(std::mem::take(&mut portion.rest)));
+            }
+        }
+    }
+}

@@ -1,0 +1,91 @@
+//! Each protocol has its own compaction point, once the formats allow it.
+
+use bytes::Bytes;
+
+use super::script::{EVENTS, KEPT, SPECS};
+use crate::snapshot::Corrupt;
+use crate::{Formats, HistoryError, LeaseId, Malformed, State, TableId};
+
+/// Both protocols changed at the revisions 2 to 4.
+fn written(formats: Formats) -> State {
+    let mut state = State::new(&SPECS);
+    state.write_as(formats);
+    for value in [b"2", b"3", b"4"] {
+        let mut transaction = state.begin(1_000);
+        transaction.put(KEPT, b"key", value, LeaseId::NONE);
+        transaction.put(EVENTS, b"key", value, LeaseId::NONE);
+        transaction.finish().expect("it wrote");
+    }
+    state
+}
+
+fn compact(state: &mut State, table: TableId, revision: u64) -> Bytes {
+    let mut transaction = state.begin(1);
+    transaction.compact_tables(table, revision).expect("it is within the history");
+    transaction.finish().expect("the point moved")
+}
+
+#[test]
+fn a_compaction_leaves_the_history_of_other_protocols() {
+    let mut state = written(Formats::Fourth);
+    let (mut follower, bytes) = (written(Formats::First), state.history_bytes_of(KEPT));
+    let delta = compact(&mut state, EVENTS, 4);
+    assert_eq!(delta[..], [5, 0, 1, 0, 0, 0, 4, 1, 13, 0x20, 4]);
+    assert_ne!(follower.hash(), state.hash(), "the hash covers each point");
+    follower.apply(&delta).expect("it fits");
+    follower.reclaim(usize::MAX);
+    let blocks: Vec<Bytes> = follower.snapshot().collect();
+    assert_eq!(blocks[0][17], 3, "older releases refuse the snapshot by its version");
+    let restored = State::restore(&SPECS, &blocks).expect("it is whole");
+    for other in [&follower, &restored] {
+        assert_eq!(other.hash(), state.hash());
+        assert_eq!(other.get_at(KEPT, b"key", 2).expect("it is kept").expect("it was put").value(), b"2");
+        assert_eq!(other.changes_of(KEPT, 2).expect("it is kept").count(), 3);
+        assert_eq!(other.changes_of(EVENTS, 3).err(), Some(HistoryError::Compacted { compacted: 4 }));
+        assert_eq!((other.history_bytes_of(KEPT), other.history_bytes_of(EVENTS)), (bytes, 0));
+    }
+    assert_eq!(follower.apply(&delta), Err(Malformed::Compaction { requested: 4, compacted: 4, revision: 4 }));
+    let unknown = [5, 0, 1, 0, 0, 0, 4, 1, 13, 0x30, 4];
+    assert_eq!(follower.apply(&unknown), Err(Malformed::UnknownTable(TableId(0x30))));
+    assert_eq!(State::restore(&SPECS[1..], &blocks).err(), Some(Corrupt::Table(EVENTS)));
+}
+
+#[test]
+fn before_the_upgrade_is_finished_a_compaction_is_written_as_older_releases_write_it() {
+    let (mut state, mut older) = (written(Formats::Third), written(Formats::Third));
+    let mut transaction = older.begin(1);
+    transaction.compact(3).expect("it is within the history");
+    assert_eq!(Some(compact(&mut state, EVENTS, 3)), transaction.finish());
+    assert_eq!((state.compacted_of(KEPT), state.hash()), (3, older.hash()));
+    state.write_as(Formats::Fourth);
+    assert_eq!(state.hash(), older.hash());
+    assert!(state.snapshot().eq(older.snapshot()), "the points do not differ yet");
+}
+
+#[test]
+fn a_new_history_has_one_point_again() {
+    let mut state = written(Formats::Fourth);
+    compact(&mut state, EVENTS, 4);
+    state.write_as(Formats::First);
+    state.begin_new_history(10);
+    assert_eq!((state.compacted_of(KEPT), state.compacted_of(EVENTS)), (14, 14));
+    assert!(!state.has_separate_histories());
+}
+
+#[test]
+fn a_large_revision_of_two_protocols_survives_a_snapshot() {
+    let mut state = written(Formats::Fourth);
+    let mut transaction = state.begin(2_000);
+    for number in 0..5_000_u16 {
+        let table = if number % 8 == 0 { KEPT } else { EVENTS };
+        transaction.put(table, &number.to_be_bytes(), b"", LeaseId::NONE);
+    }
+    transaction.finish().expect("it wrote");
+    compact(&mut state, KEPT, 3);
+    let restored = State::restore(&SPECS, state.snapshot()).expect("it is whole");
+    for (table, from, changes) in [(KEPT, 3, 2 + 625), (EVENTS, 2, 3 + 4_375)] {
+        let of = |state: &State| state.changes_of(table, from).expect("it is kept").collect::<Vec<_>>();
+        assert_eq!(of(&state).len(), changes);
+        assert_eq!(of(&restored), of(&state));
+    }
+}
