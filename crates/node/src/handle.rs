@@ -97,7 +97,7 @@ pub(crate) struct Shared {
 
 impl Shared {
     pub(crate) fn new(inbox: Inbox, view: View, status: Status, limits: Limits, diary: Shelf) -> Arc<Shared> {
-        let hub = Arc::new(Hub::new(view.revision(), limits.mailbox_changes));
+        let hub = Arc::new(Hub::new(view.revision(), limits.mailbox_changes, limits.client_memory_bytes / 8));
         Arc::new(Shared {
             inbox,
             view: ArcSwap::from_pointee(view),

@@ -107,7 +107,7 @@ async fn work(front: &Front, command: &Command) {
 
 /// Returns once there is a metadata log.
 async fn wait_for_log(front: &Front) {
-    let mailbox = front.member.mailbox();
+    let mailbox = front.member.mailbox().without_large_values();
     mailbox.watch(LOG, Interest::Prefix(Bytes::new()), 0);
     while front.quorum().is_none() {
         mailbox.recv().await;

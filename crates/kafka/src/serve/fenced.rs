@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
 
 use bytes::Bytes;
-use node::Interest;
+use node::{Delivery, Interest};
 use tracing::{info, warn};
 
 use super::front::Front;
@@ -40,11 +40,13 @@ impl Causes {
 
 /// Follows the log for as long as this future lives.
 pub(super) async fn log_fencing(front: &Front) {
-    let mailbox = front.member.mailbox();
+    let mailbox = front.member.mailbox().without_large_values();
     mailbox.watch(LOG, Interest::Prefix(Bytes::new()), 0);
     let (term, mut next) = (front.member.status().term, front.quorum().map_or(0, |quorum| quorum.end_offset));
     loop {
-        mailbox.recv().await;
+        if let Delivery::Lost { .. } = mailbox.recv().await {
+            mailbox.watch(LOG, Interest::Prefix(Bytes::new()), 0);
+        }
         for (broker, epoch) in fenced_since(Tables(&front.member.view()), term, &mut next) {
             match front.fence_causes.take(broker, epoch) {
                 Some(Cause::Asked) => info!(broker, "broker fenced at its own request"),

@@ -71,9 +71,10 @@ async fn read(front: &Front, request: &FetchRequest, partition: &FetchPartition)
     let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)).min(LONGEST_WAIT);
     let deadline = tokio::time::Instant::now() + wait;
     let mut active = front.active.subscribe();
-    let mailbox = front.member.mailbox();
-    mailbox.watch(LOG, Interest::Prefix(Bytes::new()), 0);
+    let mailbox = front.member.mailbox().without_large_values();
     loop {
+        // Set before each look, because the watch may have lost its place.
+        mailbox.watch(LOG, Interest::Prefix(Bytes::new()), 0);
         let view = front.member.view();
         let tables = Tables(&view);
         let Some(quorum) = tables.quorum() else {

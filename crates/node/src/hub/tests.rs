@@ -3,12 +3,14 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use state::{History, LeaseId, State, TableId, TableSpec};
+use state::{Formats, History, LeaseId, State, TableId, TableSpec};
 
+use super::dispatcher::STEP_WORK;
 use super::{Delivery, Hub, Interest, Mailbox};
 
 const TABLE: TableId = TableId(0x10);
 const CAPACITY: usize = 3;
+const BYTES: usize = 50_000;
 const BUSY: u64 = 1;
 const QUIET: u64 = 2;
 
@@ -22,7 +24,7 @@ impl Desk {
     /// A box with two watches.
     fn new() -> Desk {
         let state = State::new(&[TableSpec { id: TABLE, name: "test", history: History::Kept }]);
-        let hub = Arc::new(Hub::new(state.revision(), CAPACITY));
+        let hub = Arc::new(Hub::new(state.revision(), CAPACITY, BYTES));
         let mailbox = hub.mailbox();
         mailbox.watch(TABLE, Interest::Prefix(Bytes::from_static(b"busy/")), BUSY);
         mailbox.watch(TABLE, Interest::Exact(Bytes::from_static(b"quiet")), QUIET);
@@ -96,7 +98,7 @@ fn a_watch_that_is_too_slow_loses_its_place_and_is_told_from_where_to_read_on() 
 }
 
 #[test]
-fn what_one_revision_brings_is_never_too_much_for_an_empty_box() {
+fn one_revision_may_have_more_changes_than_the_capacity_of_an_empty_box() {
     let mut desk = Desk::new();
     let keys: Vec<String> = (0..3 * CAPACITY).map(|number| format!("busy/{number}")).collect();
     let keys: Vec<&str> = keys.iter().map(String::as_str).collect();
@@ -124,7 +126,7 @@ fn history_that_was_given_back_under_the_hub_costs_every_watch_its_place() {
 #[test]
 fn a_change_is_one_notice_for_all_whom_it_concerns() {
     let mut state = State::new(&[TableSpec { id: TABLE, name: "table", history: History::Kept }]);
-    let hub = Arc::new(Hub::new(state.revision(), 100));
+    let hub = Arc::new(Hub::new(state.revision(), 100, BYTES));
     let boxes = [hub.mailbox(), hub.mailbox()];
     for mailbox in &boxes {
         for token in [1, 2] {
@@ -180,7 +182,7 @@ fn a_compaction_takes_nobodys_place_who_was_not_slow() {
 fn only_changes_in_tables_without_watches_pass_by() {
     const OTHER: TableId = TableId(0x11);
     let mut state = State::new(&[TABLE, OTHER].map(|id| TableSpec { id, name: "test", history: History::Kept }));
-    let hub = Arc::new(Hub::new(state.revision(), CAPACITY));
+    let hub = Arc::new(Hub::new(state.revision(), CAPACITY, BYTES));
     let mailbox = hub.mailbox();
     mailbox.watch(TABLE, Interest::Prefix(Bytes::new()), BUSY);
     let put = |state: &mut State, table| {
@@ -199,4 +201,143 @@ fn only_changes_in_tables_without_watches_pass_by() {
     mailbox.watch(OTHER, Interest::Prefix(Bytes::new()), QUIET);
     put(&mut state, TABLE);
     assert!(hub.pass(&state), "its last watch is gone");
+}
+
+/// A table of another protocol.
+const NEIGHBOUR: TableId = TableId(0x20);
+
+fn two_protocols() -> State {
+    let mut state = State::new(&[TABLE, NEIGHBOUR].map(|id| TableSpec { id, name: "test", history: History::Kept }));
+    state.write_as(Formats::Fourth);
+    state
+}
+
+/// Puts rows with numbers behind a prefix as their keys, in one revision. Gives that revision.
+fn fill(state: &mut State, table: TableId, prefix: &str, rows: usize, value_bytes: usize) -> u64 {
+    let (mut transaction, value) = (state.begin(1), vec![7; value_bytes]);
+    (0..rows).for_each(|row| transaction.put(table, format!("{prefix}{row}").as_bytes(), &value, LeaseId::NONE));
+    transaction.finish().expect("a row changed");
+    state.revision()
+}
+
+fn watching(mailbox: Mailbox, table: TableId, prefix: &str) -> Mailbox {
+    mailbox.watch(table, Interest::Prefix(Bytes::copy_from_slice(prefix.as_bytes())), BUSY);
+    mailbox
+}
+
+/// Empties a box: each revision with the number of its changes, or with `None` where a watch lost its place.
+fn counts(mailbox: &Mailbox) -> Vec<(u64, Option<usize>)> {
+    let count = |delivery| match delivery {
+        Delivery::Changes { revision, changes } => (revision, Some(changes.len())),
+        Delivery::Lost { from_revision, .. } => (from_revision, None),
+    };
+    std::iter::from_fn(|| mailbox.try_recv()).map(count).collect()
+}
+
+#[test]
+fn a_mailbox_is_bounded_by_bytes() {
+    let mut state = two_protocols();
+    let hub = Arc::new(Hub::new(state.revision(), 1_000, 35_000));
+    let whole = watching(hub.mailbox(), TABLE, "");
+    let brief = watching(hub.mailbox().without_large_values(), TABLE, "");
+    for prefix in ["a", "b", "c", "d", "e"] {
+        fill(&mut state, TABLE, prefix, 1, 10_000);
+    }
+    hub.dispatch(&state);
+    assert_eq!(counts(&whole), [(2, Some(1)), (3, Some(1)), (4, Some(1)), (5, None)]);
+    let Some(Delivery::Changes { changes, .. }) = brief.try_recv() else { panic!("the change was not told") };
+    let row = changes[0].1.after.clone().expect("it was put");
+    assert_eq!((row.modified(), row.version(), row.value()), (2, 1, &b""[..]));
+    assert_eq!(counts(&brief), [3, 4, 5, 6].map(|revision| (revision, Some(1))));
+    let held = hub.bytes(TABLE);
+    changes[0].1.form(0, |_| Bytes::from_static(b"12345"));
+    assert_eq!(hub.bytes(TABLE), held + 5, "a form counts as long as its notice lives");
+    drop(changes);
+    assert_eq!(hub.bytes(TABLE), 0);
+}
+
+#[test]
+fn a_huge_revision_is_not_copied_into_a_mailbox() {
+    let mut state = two_protocols();
+    let hub = Arc::new(Hub::new(state.revision(), 1_000, BYTES));
+    let (greedy, modest) = (hub.mailbox(), watching(hub.mailbox(), TABLE, "key/199"));
+    for token in 0..40 {
+        greedy.watch(TABLE, Interest::Prefix(Bytes::new()), token);
+    }
+    let revision = fill(&mut state, TABLE, "key/", 2_000, 0);
+    let allocated = allocation_counter::measure(|| hub.dispatch(&state));
+    assert!(allocated.bytes_max < 100_000, "{allocated:?}");
+    assert_eq!(counts(&greedy), [(revision, None); 40]);
+    assert_eq!(counts(&modest), [(revision, Some(11))]);
+}
+
+#[test]
+fn the_fullest_mailboxes_are_emptied_when_all_together_hold_too_much() {
+    let mut state = two_protocols();
+    let hub = Arc::new(Hub::new(state.revision(), 4, BYTES));
+    let (quiet, neighbour) = (watching(hub.mailbox(), TABLE, "quiet"), watching(hub.mailbox(), NEIGHBOUR, ""));
+    let first = fill(&mut state, TABLE, "quiet", 1, 10);
+    fill(&mut state, NEIGHBOUR, "key", 1, 40_000);
+    let mut slow = Vec::new();
+    for prefix in ('a'..='p').map(String::from) {
+        slow.push((watching(hub.mailbox(), TABLE, &prefix), state.revision() + 1));
+        for round in 0..5 {
+            fill(&mut state, TABLE, &format!("{prefix}{round}"), 1, 10_000);
+            hub.dispatch(&state);
+            assert!(hub.bytes(TABLE) <= 2 * BYTES, "{} bytes", hub.bytes(TABLE));
+        }
+    }
+    assert_eq!((counts(&quiet), counts(&neighbour)), (vec![(first, Some(1))], vec![(first + 1, Some(1))]));
+    for (mailbox, from) in slow {
+        let told = counts(&mailbox);
+        let expected =
+            (from..).zip(1..=told.len()).map(|(revision, place)| (revision, (place < told.len()).then_some(1)));
+        assert_eq!(told, expected.collect::<Vec<_>>(), "history begins exactly where the deliveries end");
+        assert!(!told.is_empty());
+    }
+    assert_eq!((hub.bytes(TABLE), hub.bytes(NEIGHBOUR)), (0, 0));
+}
+
+#[test]
+fn a_compaction_takes_no_place_in_another_protocol() {
+    let mut state = two_protocols();
+    let hub = Arc::new(Hub::new(state.revision(), CAPACITY, BYTES));
+    let (own, neighbour) = (watching(hub.mailbox(), TABLE, ""), watching(hub.mailbox(), NEIGHBOUR, ""));
+    let first = fill(&mut state, NEIGHBOUR, "key", 1, 0);
+    let last = fill(&mut state, TABLE, "key", 1, 0);
+    let mut transaction = state.begin(1);
+    transaction.compact_tables(TABLE, last).expect("it is the newest revision");
+    transaction.finish().expect("the point moved");
+    state.reclaim(usize::MAX);
+    hub.dispatch(&state);
+    assert_eq!((counts(&own), counts(&neighbour)), (vec![(first, None)], vec![(first, Some(1))]));
+}
+
+#[test]
+fn a_huge_revision_delays_no_other_protocol() {
+    const ROWS: usize = STEP_WORK + 1;
+    let mut state = two_protocols();
+    let hub = Arc::new(Hub::new(state.revision(), CAPACITY, usize::MAX));
+    let (own, neighbour) = (watching(hub.mailbox(), TABLE, ""), watching(hub.mailbox(), NEIGHBOUR, ""));
+    let (publish, published) = tokio::sync::watch::channel(Arc::new(Box::new(state.clone())));
+    let huge = fill(&mut state, TABLE, "key/", ROWS, 0);
+
+    let runtime = tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).build().expect("a runtime");
+    // The only other thread is taken, so the huge revision is not handed out before the test allows it.
+    let (allow, allowed) = std::sync::mpsc::channel::<()>();
+    runtime.spawn_blocking(move || allowed.recv());
+    runtime.spawn(hub.clone().follow(published));
+    runtime.block_on(async {
+        assert!(!hub.pass(&state));
+        neighbour.settled(huge).await;
+        for _ in 0..2 {
+            let small = fill(&mut state, NEIGHBOUR, "key", 1, 0);
+            publish.send_replace(Arc::new(Box::new(state.clone())));
+            neighbour.settled(small).await;
+            assert_eq!((counts(&neighbour), counts(&own)), (vec![(small, Some(1))], Vec::new()));
+        }
+        drop(allow);
+        own.settled(state.revision()).await;
+        assert_eq!(counts(&own), [(huge, Some(ROWS))]);
+    });
 }

@@ -120,7 +120,7 @@ impl World {
             return Ok(());
         }
         let from = self.watchers[watcher].cursor + 1;
-        match state.changes(from.min(state.revision() + 1)) {
+        match state.changes_of(Registers::REGISTERS, from.min(state.revision() + 1)) {
             Ok(changes) => {
                 let missed: Vec<_> = changes
                     .filter(|change| change.revision < live_from && change.table == Registers::REGISTERS)
@@ -230,5 +230,5 @@ impl World {
 
 /// A hub as a member's start makes it.
 pub(super) fn hub(revision: u64, capacity: usize) -> std::sync::Arc<Hub> {
-    std::sync::Arc::new(Hub::new(revision, capacity))
+    std::sync::Arc::new(Hub::new(revision, capacity, capacity.saturating_mul(256)))
 }

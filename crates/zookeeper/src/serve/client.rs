@@ -139,7 +139,7 @@ impl Client {
         if let Some(tls::Peer { subject, .. }) = peer {
             identities.extend(front.identities_of(Identity::new(identity::X509, subject)));
         }
-        let mailbox = front.handle.mailbox();
+        let mailbox = front.handle.mailbox().without_large_values();
         let timeout = Duration::from_millis(attached.timeout_milliseconds.into());
         let is_held = is_read_only || keep_hold(&front, &mailbox, &attached, SESSION_TOKEN);
         if !is_read_only {
@@ -474,7 +474,8 @@ impl Client {
     pub(super) fn deliver(&mut self, delivery: &Delivery) {
         let Delivery::Changes { revision, changes } = delivery else {
             // The client comes back and says what it watched; what it missed is told from there.
-            return self.close("slow client: limits.mailbox_changes exceeded");
+            return self
+                .close("slow client: limits.mailbox_changes exceeded, or its share of limits.client_memory_bytes");
         };
         for (_, change) in changes.iter().filter(|(token, _)| *token == SESSION_TOKEN) {
             match &change.after {

@@ -1,0 +1,156 @@
+//! Reads the feed of one protocol for its watchers, in bounded steps. It does not know on which thread it runs.
+
+use std::collections::VecDeque;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use state::{Changes, State, TableId};
+use tokio::sync::watch;
+
+use super::notice::Held;
+use super::registry::{Capacity, Due, Registry};
+
+/// How many states a dispatcher keeps that have what the newest has let go. Each is there for one compaction that came while it
+/// was behind; if it is behind for more of them, watches lose their places.
+const BRIDGE_STATES: usize = 16;
+
+/// Changes that the core thread looks at, to find that no watch is concerned.
+const PASSED_MAX: usize = 256;
+
+/// The work of one step: a change counts one, and so does each watch that it concerns.
+pub(super) const STEP_WORK: usize = 8192;
+
+/// What a step does with a revision that alone takes more than [`STEP_WORK`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum LargeRevision {
+    /// The step ends before it.
+    Leave,
+    /// The step ends after it.
+    Finish,
+}
+
+/// The hub's part for one protocol.
+pub(super) struct Dispatcher {
+    /// Names the protocol.
+    table: TableId,
+    registry: Mutex<Registry>,
+    pub(super) held: Held,
+    dispatched: watch::Sender<u64>,
+    /// Earlier states that have changes which the newest one has let go, and which may not be handed out yet.
+    bridge: Mutex<VecDeque<State>>,
+}
+
+impl Dispatcher {
+    pub(super) fn new(group: usize, capacity: Capacity) -> Dispatcher {
+        let held = Held::default();
+        Dispatcher {
+            table: TableId::first_of_group(group),
+            registry: Mutex::new(Registry::new(group, capacity, held.clone())),
+            held,
+            dispatched: watch::Sender::new(0),
+            bridge: Mutex::default(),
+        }
+    }
+
+    pub(super) fn lock(&self) -> MutexGuard<'_, Registry> {
+        self.registry.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// See [`Hub::bridge`](super::Hub::bridge).
+    pub(super) fn bridge(&self, before: &State, newest: &State) {
+        let mut bridge = self.lock_bridge();
+        let reached = bridge.back().map_or(0, State::revision).max(*self.dispatched.borrow());
+        if !newest.has_changes_from(self.table, reached.saturating_add(1)) && bridge.len() < BRIDGE_STATES {
+            bridge.push_back(before.clone());
+        }
+    }
+
+    /// See [`Hub::pass`](super::Hub::pass).
+    pub(super) fn pass(&self, view: &State) -> bool {
+        let Ok(mut registry) = self.registry.try_lock() else { return false };
+        if registry.has_watches() {
+            let Some(changes) = view.changes_left_of(self.table, registry.dispatched + 1) else { return false };
+            if changes.tables().enumerate().any(|(place, table)| place == PASSED_MAX || registry.is_watched(table)) {
+                return false;
+            }
+        }
+        registry.dispatched = registry.dispatched.max(view.revision());
+        self.announce(registry.dispatched);
+        true
+    }
+
+    /// Hands out everything that `view` knows. Watches can be set between the steps.
+    pub(super) fn dispatch_all(&self, view: &State) {
+        while !self.step(view, LargeRevision::Finish) {}
+    }
+
+    /// Hands out whole revisions, until the work of a step is done. Says whether that was everything that `view` knows.
+    pub(super) fn step(&self, view: &State, large: LargeRevision) -> bool {
+        let mut work = 0;
+        let next = || self.lock_bridge().pop_front();
+        while let Some(earlier) = next() {
+            if !self.hand_out(&earlier, large, &mut work) {
+                self.lock_bridge().push_front(earlier);
+                return false;
+            }
+        }
+        self.hand_out(view, large, &mut work)
+    }
+
+    fn hand_out(&self, view: &State, large: LargeRevision, work: &mut usize) -> bool {
+        let mut registry = self.lock();
+        let from = registry.dispatched + 1;
+        if view.revision() < from {
+            return true;
+        }
+        let stopped_at = match view.changes_left_of(self.table, from) {
+            Some(changes) => deliver(&mut registry, changes, large, work),
+            // The history was given back under the hub, or replaced by a snapshot: nobody's place is sure any more.
+            None => {
+                registry.lose_all(from);
+                None
+            }
+        };
+        let dispatched = stopped_at.map_or(view.revision(), |revision| revision - 1);
+        registry.dispatched = dispatched;
+        drop(registry);
+        self.announce(dispatched);
+        stopped_at.is_none()
+    }
+
+    /// Wakes those who wait for the changes up to this revision.
+    pub(super) fn announce(&self, revision: u64) {
+        self.dispatched
+            .send_if_modified(|dispatched| std::mem::replace(dispatched, revision.max(*dispatched)) < revision);
+    }
+
+    /// Resolves when every change up to `revision` is handed out.
+    pub(super) async fn settled(&self, revision: u64) {
+        // The sender lives in `self`: the wait can only end by the revision.
+        let _ = self.dispatched.subscribe().wait_for(|&dispatched| dispatched >= revision).await;
+    }
+
+    fn lock_bridge(&self) -> MutexGuard<'_, VecDeque<State>> {
+        self.bridge.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Puts changes into the mailboxes, and adds to `work`. Gives the first revision that it left, if it left one.
+fn deliver(registry: &mut Registry, mut changes: Changes<'_>, large: LargeRevision, work: &mut usize) -> Option<u64> {
+    let (mut due, mut work_before) = (Due::default(), *work);
+    while registry.has_watches()
+        && let Some((revision, change)) = changes.look()
+    {
+        if revision != due.revision {
+            registry.deliver(std::mem::replace(&mut due, Due::of(revision)));
+            if *work >= STEP_WORK {
+                return Some(revision);
+            }
+            work_before = *work;
+        } else if large == LargeRevision::Leave && *work - work_before >= STEP_WORK {
+            return Some(revision);
+        }
+        *work += 1 + registry.collect(&change, &mut due);
+    }
+    registry.deliver(due);
+    None
+}

@@ -1,0 +1,281 @@
+//! The queue of one connection or watch stream. It does not know the other mailboxes.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use state::{Interest, TableId};
+use tokio::sync::Notify;
+
+use super::registry::Capacity;
+use super::{Hub, Notice, groups};
+
+/// What a change takes for each watch that it concerns: its place in a list that grows by doubling.
+const WATCH_BYTES: usize = 32;
+
+/// What a delivery takes beside its changes.
+const DELIVERY_BYTES: usize = 96;
+
+/// Watches that a closing mailbox ends at once. The hub's task may be waiting for the same lock.
+const CLOSED_AT_ONCE: usize = 1024;
+
+/// What arrives in a [`Mailbox`].
+#[derive(Clone, Debug)]
+pub enum Delivery {
+    /// All changes of one revision and protocol that concern this box, in order. A change that concerns several watches of the
+    /// box stands here once for each.
+    Changes {
+        /// The revision.
+        revision: u64,
+        /// Which watch, and what changed: the same [`Notice`] for every watch of every box.
+        changes: Vec<(u64, Arc<Notice>)>,
+    },
+    /// The watch lost its place and has ended: its owner reads on in history from this revision and watches anew. One large
+    /// revision is enough for that, however fast the owner reads.
+    Lost {
+        /// Which watch.
+        token: u64,
+        /// The first revision that was not delivered to it.
+        from_revision: u64,
+    },
+}
+
+/// From where on a new watch is served live.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Watched {
+    /// Changes of this revision and later arrive in the box; earlier ones are read from `view().changes_of(…)`.
+    pub live_from: u64,
+}
+
+/// Names a mailbox. The lowest bit says whether it takes large values, so that the index of watches needs no room for that.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) struct MailboxId(u64);
+
+impl MailboxId {
+    pub(super) fn takes_large_values(self) -> bool {
+        self.0 & 1 == 1
+    }
+}
+
+/// The changes of one revision for one mailbox.
+#[derive(Default)]
+pub(super) struct Batch {
+    changes: Vec<(u64, Arc<Notice>)>,
+    /// Each notice counts once.
+    notice_bytes: usize,
+}
+
+impl Batch {
+    /// Adds a change for one watch. Gives by how much [`Batch::list_bytes`] grew.
+    pub(super) fn push(&mut self, token: u64, notice: &Arc<Notice>) -> usize {
+        let before = self.list_bytes();
+        if self.changes.last().is_none_or(|(_, last)| !Arc::ptr_eq(last, notice)) {
+            self.notice_bytes += notice.bytes();
+        }
+        self.changes.push((token, notice.clone()));
+        self.list_bytes() - before
+    }
+
+    /// What it takes without the notices, which other mailboxes may share.
+    pub(super) fn list_bytes(&self) -> usize {
+        if self.changes.is_empty() { 0 } else { DELIVERY_BYTES + self.changes.len() * WATCH_BYTES }
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.list_bytes() + self.notice_bytes
+    }
+
+    /// The token of each of its watches, with this revision.
+    pub(super) fn places(self, revision: u64) -> BTreeMap<u64, u64> {
+        let mut places = BTreeMap::new();
+        // `collect` would sort a copy of the whole list first.
+        places.extend(self.changes.into_iter().map(|(token, _)| (token, revision)));
+        places
+    }
+}
+
+enum Item {
+    Changes { group: usize, revision: u64, batch: Batch },
+    Lost { token: u64, from_revision: u64 },
+}
+
+/// The part of a mailbox that the hub fills.
+#[derive(Default)]
+pub(super) struct Queue {
+    content: Mutex<Content>,
+    arrived: Notify,
+}
+
+#[derive(Default)]
+struct Content {
+    items: VecDeque<Item>,
+    changes: usize,
+    bytes: usize,
+}
+
+impl Content {
+    fn subtract(&mut self, batch: &Batch) {
+        self.changes -= batch.changes.len();
+        self.bytes -= batch.bytes();
+    }
+}
+
+impl Queue {
+    pub(super) fn changes(&self) -> usize {
+        self.lock().changes
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.lock().bytes
+    }
+
+    /// Adds a batch, or gives it back if there is no room. In an empty queue only its bytes count.
+    pub(super) fn push(&self, group: usize, revision: u64, batch: Batch, capacity: Capacity) -> Result<(), Batch> {
+        let mut content = self.lock();
+        let (changes, bytes) = (content.changes + batch.changes.len(), content.bytes + batch.bytes());
+        if bytes > capacity.bytes || (content.changes > 0 && changes > capacity.changes) {
+            return Err(batch);
+        }
+        (content.changes, content.bytes) = (changes, bytes);
+        content.items.push_back(Item::Changes { group, revision, batch });
+        drop(content);
+        self.arrived.notify_one();
+        Ok(())
+    }
+
+    /// Tells watches, by their tokens, from which revision on they read history.
+    pub(super) fn push_lost(&self, places: impl Iterator<Item = (u64, u64)>) {
+        self.lock().items.extend(places.map(|(token, from_revision)| Item::Lost { token, from_revision }));
+        self.arrived.notify_one();
+    }
+
+    /// Takes back all changes of a protocol. Their watches are added to `places`, and all of those are told that they lost their
+    /// places. That is one step for the reader, who must not find the queue empty in between. Gives the freed list bytes.
+    pub(super) fn withdraw(&self, of_group: usize, places: &mut BTreeMap<u64, u64>) -> usize {
+        let (mut content, mut freed) = (self.lock(), 0);
+        for item in std::mem::take(&mut content.items) {
+            match item {
+                Item::Changes { group, revision, batch } if group == of_group => {
+                    content.subtract(&batch);
+                    freed += batch.list_bytes();
+                    for (token, _) in batch.changes {
+                        places.entry(token).and_modify(|place| *place = revision.min(*place)).or_insert(revision);
+                    }
+                }
+                // The watch loses its place at an earlier revision now.
+                Item::Lost { token, from_revision }
+                    if places.get(&token).is_some_and(|place| *place <= from_revision) => {}
+                item => content.items.push_back(item),
+            }
+        }
+        content.items.extend(places.iter().map(|(&token, &from_revision)| Item::Lost { token, from_revision }));
+        drop(content);
+        self.arrived.notify_one();
+        freed
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Content> {
+        self.content.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The changes that one connection or one watch stream is interested in. Those of one protocol come in order.
+pub struct Mailbox {
+    id: MailboxId,
+    hub: Arc<Hub>,
+    queue: Arc<Queue>,
+    /// A bit for each protocol in which it ever had a watch.
+    groups: AtomicU16,
+}
+
+impl Mailbox {
+    pub(super) fn new(hub: Arc<Hub>, number: u64) -> Mailbox {
+        Mailbox { id: MailboxId(number << 1 | 1), hub, queue: Arc::default(), groups: AtomicU16::new(0) }
+    }
+
+    /// For an owner that needs only keys and the numbers of rows: a value above 256 bytes arrives empty, and fills no mailbox.
+    ///
+    /// # Panics
+    /// If a watch was set already.
+    #[must_use]
+    pub fn without_large_values(mut self) -> Mailbox {
+        assert_eq!(*self.groups.get_mut(), 0, "a mailbox is configured before its first watch");
+        self.id.0 &= !1;
+        self
+    }
+
+    /// Watches part of a table under a token of the caller's, replacing what the token meant before.
+    ///
+    /// Changes of revision [`Watched::live_from`] and later will arrive here. Earlier ones are in the history of
+    /// any view taken after this call, so nothing is missed and nothing comes twice.
+    pub fn watch(&self, table: TableId, interest: Interest, token: u64) -> Watched {
+        let group = table.group();
+        for other in groups(self.groups.fetch_or(1 << group, Ordering::Relaxed) & !(1 << group)) {
+            self.hub.dispatchers[other].lock().unwatch(self.id, token);
+        }
+        let dispatcher = &self.hub.dispatchers[group];
+        let mut registry = dispatcher.lock();
+        if let Some(revision) = self.hub.begin_use(group) {
+            registry.dispatched = revision;
+            dispatcher.announce(revision);
+        }
+        registry.watch(self.id, &self.queue, token, (table, interest));
+        Watched { live_from: registry.dispatched + 1 }
+    }
+
+    /// Ends a watch. Deliveries that already arrived for it stay in the box.
+    pub fn unwatch(&self, token: u64) {
+        self.groups().for_each(|group| self.hub.dispatchers[group].lock().unwatch(self.id, token));
+    }
+
+    /// The next delivery, as soon as there is one. Cancel safe.
+    pub async fn recv(&self) -> Delivery {
+        loop {
+            let arrived = self.queue.arrived.notified();
+            if let Some(delivery) = self.try_recv() {
+                return delivery;
+            }
+            arrived.await;
+        }
+    }
+
+    /// The next delivery, if there is one.
+    #[must_use]
+    pub fn try_recv(&self) -> Option<Delivery> {
+        let mut content = self.queue.lock();
+        Some(match content.items.pop_front()? {
+            Item::Changes { group, revision, batch } => {
+                content.subtract(&batch);
+                self.hub.dispatchers[group].held.release(batch.list_bytes());
+                Delivery::Changes { revision, changes: batch.changes }
+            }
+            Item::Lost { token, from_revision } => Delivery::Lost { token, from_revision },
+        })
+    }
+
+    /// How many more changes the box holds before watches lose their place, if their bytes fit.
+    #[must_use]
+    pub fn room(&self) -> usize {
+        self.hub.capacity.changes.saturating_sub(self.queue.changes())
+    }
+
+    /// Resolves when every change up to `revision` that concerns this box is in the box. It waits for no other protocol.
+    pub async fn settled(&self, revision: u64) {
+        for group in self.groups() {
+            self.hub.dispatchers[group].settled(revision).await;
+        }
+    }
+
+    fn groups(&self) -> impl Iterator<Item = usize> + use<> {
+        groups(self.groups.load(Ordering::Relaxed))
+    }
+}
+
+impl Drop for Mailbox {
+    fn drop(&mut self) {
+        for group in self.groups() {
+            while !self.hub.dispatchers[group].lock().close(self.id, CLOSED_AT_ONCE) {}
+        }
+        while self.try_recv().is_some() {}
+    }
+}

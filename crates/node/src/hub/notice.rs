@@ -1,0 +1,92 @@
+//! A change as watchers get it, and the memory that it holds. It does not know who watches.
+
+use std::ops::Deref;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use bytes::Bytes;
+use state::{Change, Row};
+
+/// What a notice takes beside its own fields, key and rows: the headers of its allocations.
+const HEADER_BYTES: usize = 48;
+
+/// The bytes that the mailboxes of one protocol hold. Clones are the same count.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Held(Arc<AtomicUsize>);
+
+impl Held {
+    pub(super) fn bytes(&self) -> usize {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn add(&self, bytes: usize) {
+        self.0.fetch_add(bytes, Ordering::Relaxed);
+    }
+
+    pub(super) fn release(&self, bytes: usize) {
+        self.0.fetch_sub(bytes, Ordering::Relaxed);
+    }
+}
+
+/// A change as it is handed out: one for all whom it concerns, with a place for what their protocol makes of it, so that it
+/// is made once however many watch. What is made lives as long as somebody holds the notice.
+#[derive(Debug)]
+pub struct Notice {
+    change: Change,
+    forms: [OnceLock<Bytes>; Notice::FORMS],
+    /// Counts the notice and its forms while it lives.
+    held: Option<Held>,
+}
+
+impl Notice {
+    /// Forms that a protocol may give a change; what each stands for is the protocol's to say.
+    pub const FORMS: usize = 2;
+
+    /// A notice of this change.
+    #[must_use]
+    pub fn new(change: Change) -> Notice {
+        Notice { change, forms: Default::default(), held: None }
+    }
+
+    pub(super) fn counted(change: Change, held: &Held) -> Notice {
+        let notice = Notice { change, forms: Default::default(), held: Some(held.clone()) };
+        held.add(notice.bytes());
+        notice
+    }
+
+    /// The change in one of the forms that its protocol gives it, made by whoever asks first.
+    ///
+    /// # Panics
+    /// If there is no such form.
+    pub fn form(&self, number: usize, make: impl FnOnce(&Change) -> Bytes) -> Bytes {
+        let make = || {
+            let form = make(&self.change);
+            self.held.iter().for_each(|held| held.add(form.len()));
+            form
+        };
+        self.forms[number].get_or_init(make).clone()
+    }
+
+    /// What it holds without its forms. The rows count, because it keeps them alive after a compaction.
+    pub(super) fn bytes(&self) -> usize {
+        let Change { key, before, after, .. } = &self.change;
+        let rows: usize = before.iter().chain(after).map(|row: &Row| row.encoded().len()).sum();
+        size_of::<Notice>() + HEADER_BYTES + key.len() + rows
+    }
+}
+
+impl Drop for Notice {
+    fn drop(&mut self) {
+        if let Some(held) = &self.held {
+            held.release(self.bytes() + self.forms.iter().filter_map(OnceLock::get).map(Bytes::len).sum::<usize>());
+        }
+    }
+}
+
+impl Deref for Notice {
+    type Target = Change;
+
+    fn deref(&self) -> &Change {
+        &self.change
+    }
+}

@@ -1,0 +1,205 @@
+//! The watches of one protocol, and the limits of their mailboxes. It does not know where changes come from.
+//!
+//! Invariant: a watch gets all changes of a revision that concern it, or loses its place at that revision or before.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+
+use state::interest::{Interest, InterestIndex};
+use state::{Row, Seen, TableId};
+
+use super::mailbox::{Batch, MailboxId, Queue};
+use super::notice::{Held, Notice};
+
+/// A mailbox that holds no more is never emptied to make room for others.
+const SMALL_MAILBOX_BYTES: usize = 4096;
+
+/// See [`Mailbox::without_large_values`](super::Mailbox::without_large_values).
+const LARGE_VALUE_BYTES: usize = 256;
+
+/// What one mailbox may hold: see [`Hub::new`](super::Hub::new).
+#[derive(Clone, Copy)]
+pub(super) struct Capacity {
+    pub(super) changes: usize,
+    pub(super) bytes: usize,
+}
+
+/// Who watches what, and how far they were served.
+pub(super) struct Registry {
+    /// The newest revision whose changes were handed out.
+    pub(super) dispatched: u64,
+    group: usize,
+    /// Each subscriber is a mailbox and the token of one of its watches.
+    index: InterestIndex<(MailboxId, u64)>,
+    mailboxes: HashMap<MailboxId, Subscription>,
+    capacity: Capacity,
+    held: Held,
+    /// The fewest bytes that were held since room was last made.
+    held_least: usize,
+}
+
+struct Subscription {
+    queue: Arc<Queue>,
+    watches: BTreeMap<u64, (TableId, Interest)>,
+}
+
+/// The changes of one revision that were collected so far.
+#[derive(Default)]
+pub(super) struct Due {
+    pub(super) revision: u64,
+    batches: BTreeMap<MailboxId, Batch>,
+    /// The sum of [`Batch::list_bytes`].
+    list_bytes: usize,
+}
+
+impl Due {
+    pub(super) fn of(revision: u64) -> Due {
+        Due { revision, ..Due::default() }
+    }
+
+    fn remove(&mut self, mailbox: MailboxId) -> Batch {
+        let batch = self.batches.remove(&mailbox).unwrap_or_default();
+        self.list_bytes -= batch.list_bytes();
+        batch
+    }
+}
+
+impl Registry {
+    pub(super) fn new(group: usize, capacity: Capacity, held: Held) -> Registry {
+        let (index, mailboxes) = (InterestIndex::new(), HashMap::new());
+        Registry { dispatched: 0, group, index, mailboxes, capacity, held, held_least: 0 }
+    }
+
+    pub(super) fn has_watches(&self) -> bool {
+        !self.index.is_empty()
+    }
+
+    pub(super) fn is_watched(&self, table: TableId) -> bool {
+        self.index.has_table(table)
+    }
+
+    /// See [`Hub::waiting`](super::Hub::waiting).
+    pub(super) fn waiting(&self, table: TableId) -> usize {
+        let waiting = |subscription: &Subscription| {
+            let changes = subscription.queue.changes();
+            // Its watches are looked at only if something lies there: one box may have very many.
+            let of_table = || subscription.watches.values().any(|(watched, _)| *watched == table);
+            if changes > 0 && of_table() { changes } else { 0 }
+        };
+        self.mailboxes.values().map(waiting).sum()
+    }
+
+    /// Sets a watch in place of the one that had this token.
+    pub(super) fn watch(&mut self, mailbox: MailboxId, queue: &Arc<Queue>, token: u64, watched: (TableId, Interest)) {
+        let new = || Subscription { queue: queue.clone(), watches: BTreeMap::new() };
+        let watches = &mut self.mailboxes.entry(mailbox).or_insert_with(new).watches;
+        if let Some((table, interest)) = watches.remove(&token) {
+            self.index.remove(table, &interest, &(mailbox, token));
+        }
+        self.index.insert(watched.0, &watched.1, (mailbox, token));
+        watches.insert(token, watched);
+    }
+
+    pub(super) fn unwatch(&mut self, mailbox: MailboxId, token: u64) {
+        let watched = self.mailboxes.get_mut(&mailbox).and_then(|subscription| subscription.watches.remove(&token));
+        if let Some((table, interest)) = watched {
+            self.index.remove(table, &interest, &(mailbox, token));
+        }
+    }
+
+    /// Ends up to `most` watches of a mailbox, and forgets it with its last one. Says whether it did.
+    pub(super) fn close(&mut self, mailbox: MailboxId, most: usize) -> bool {
+        let Some(subscription) = self.mailboxes.get_mut(&mailbox) else { return true };
+        for (token, (table, interest)) in std::iter::from_fn(|| subscription.watches.pop_first()).take(most) {
+            self.index.remove(table, &interest, &(mailbox, token));
+        }
+        subscription.watches.is_empty() && self.mailboxes.remove(&mailbox).is_some()
+    }
+
+    /// Adds a change to the batches of the mailboxes that it concerns. Gives the number of their watches.
+    pub(super) fn collect(&mut self, change: &Seen<'_>, due: &mut Due) -> usize {
+        let is_large = |row: &Row| row.value().len() > LARGE_VALUE_BYTES;
+        let (mut notices, mut full, mut watches) = ([None, None], BTreeSet::new(), 0);
+        self.index.matching(change.table, change.key, |&(mailbox, token)| {
+            let is_cut = !mailbox.takes_large_values() && change.before.into_iter().chain(change.after).any(is_large);
+            let notice = notices[usize::from(is_cut)].get_or_insert_with(|| {
+                let mut change = change.to_change(due.revision);
+                for row in change.before.iter_mut().chain(&mut change.after).filter(|row| is_cut && is_large(row)) {
+                    *row = row.without_value();
+                }
+                Arc::new(Notice::counted(change, &self.held))
+            });
+            let batch = due.batches.entry(mailbox).or_default();
+            due.list_bytes += batch.push(token, notice);
+            if batch.bytes() > self.capacity.bytes {
+                full.insert(mailbox);
+            }
+            watches += 1;
+        });
+        drop(notices);
+        for mailbox in full {
+            self.lose(mailbox, due.remove(mailbox).places(due.revision));
+        }
+        if watches > 0 {
+            self.make_room(due);
+        }
+        watches
+    }
+
+    /// Puts a whole revision into the mailboxes.
+    pub(super) fn deliver(&mut self, due: Due) {
+        if due.batches.is_empty() {
+            return;
+        }
+        self.held.add(due.list_bytes);
+        for (mailbox, batch) in due.batches {
+            let queue = &self.mailboxes.get(&mailbox).expect("a mailbox with a watch is registered").queue;
+            // Only the watches that were due lose their place; the quiet ones of the same box keep theirs.
+            if let Err(batch) = queue.push(self.group, due.revision, batch, self.capacity) {
+                self.held.release(batch.list_bytes());
+                self.lose(mailbox, batch.places(due.revision));
+            }
+        }
+    }
+
+    pub(super) fn lose_all(&mut self, from_revision: u64) {
+        for subscription in self.mailboxes.values_mut() {
+            let tokens = std::mem::take(&mut subscription.watches).into_keys();
+            subscription.queue.push_lost(tokens.map(|token| (token, from_revision)));
+        }
+        self.index = InterestIndex::new();
+    }
+
+    /// If all mailboxes together hold too much, empties the fullest ones.
+    fn make_room(&mut self, due: &mut Due) {
+        let limit = self.capacity.bytes.saturating_mul(2);
+        let held = self.held.bytes() + due.list_bytes;
+        self.held_least = self.held_least.min(held);
+        // Small mailboxes alone may hold more than the limit. Then the next search waits until it can find something.
+        if held <= limit.max(self.held_least + limit / 8) {
+            return;
+        }
+        let bytes = |(mailbox, subscription): (&MailboxId, &Subscription)| {
+            (Reverse(subscription.queue.bytes() + due.batches.get(mailbox).map_or(0, Batch::bytes)), *mailbox)
+        };
+        let mut fullest: Vec<_> = self.mailboxes.iter().map(bytes).collect();
+        fullest.sort_unstable();
+        for (Reverse(bytes), mailbox) in fullest {
+            if bytes <= SMALL_MAILBOX_BYTES || self.held.bytes() + due.list_bytes <= limit - limit / 4 {
+                break;
+            }
+            let mut places = due.remove(mailbox).places(due.revision);
+            let queue = self.mailboxes[&mailbox].queue.clone();
+            self.held.release(queue.withdraw(self.group, &mut places));
+            places.into_keys().for_each(|token| self.unwatch(mailbox, token));
+        }
+        self.held_least = self.held.bytes() + due.list_bytes;
+    }
+
+    /// Ends watches, and tells each from which revision on it reads history.
+    fn lose(&mut self, mailbox: MailboxId, places: BTreeMap<u64, u64>) {
+        places.keys().for_each(|token| self.unwatch(mailbox, *token));
+        self.mailboxes[&mailbox].queue.push_lost(places.into_iter());
+    }
+}
