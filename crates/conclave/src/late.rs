@@ -87,6 +87,7 @@ async fn serve(
     admin: Arc<Admin>,
     stop: Receiver<bool>,
 ) {
+    #[expect(clippy::async_yields_async, reason = "a stop must not cancel the work that serves clients")]
     let opened = async {
         let protocol = number(front_end);
         while is_open(&member.view(), protocol) != Some(true) {

@@ -9,7 +9,7 @@ use tokio::time::sleep;
 use super::ROWS_PER_ORDER;
 use super::decide::GIVEN_UP;
 use super::order::{Item, Order, Report};
-use super::record::{Phase, ROW_PREFIX_BYTES, StagedLease};
+use super::record::{ROW_PREFIX_BYTES, StagedLease};
 use super::switch::numbers;
 use crate::live::Target;
 use crate::live::placer::until_answered;
@@ -188,10 +188,10 @@ impl Sender<'_> {
     async fn wait_for_end(&mut self, mut report: Report) -> Result<Loaded, String> {
         let total = report.rows_left;
         while report.load.generation != self.run {
-            if report.load.run != self.run && report.load.phase == Phase::Idle {
-                return Err("another load of this protocol came between: its data are served".to_owned());
+            if report.load.run != self.run {
+                return Err("another load of this protocol came between: run one at a time".to_owned());
             }
-            if report.load.run != self.run || !report.load.phase.is_closed() {
+            if !report.load.phase.is_closed() {
                 return Err(GIVEN_UP.to_owned());
             }
             (self.show)(Progress { is_committed: true, done: total.saturating_sub(report.rows_left), total });
