@@ -24,6 +24,8 @@ pub(crate) const BACKGROUND_VERSION: u16 = 7;
 pub(crate) const HELD_VERSION: u16 = 5;
 /// From this version on, members take rows up to [`state::MAX_LARGE_ROW_BYTES`].
 const LARGE_ROWS_VERSION: u16 = 6;
+/// From this version on, each protocol has its own compaction point.
+const SEPARATE_HISTORIES_VERSION: u16 = 7;
 
 /// What one release of the program understands.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -93,7 +95,8 @@ impl Level {
     pub fn formats(&self) -> Formats {
         match self.version {
             ..=FIRST_VERSION => Formats::First,
-            LARGE_ROWS_VERSION.. => Formats::Third,
+            LARGE_ROWS_VERSION => Formats::Third,
+            SEPARATE_HISTORIES_VERSION.. => Formats::Fourth,
             _ => Formats::Second,
         }
     }
@@ -139,9 +142,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn large_rows_wait_until_all_members_take_them() {
-        let formats = [3, 4, 5, 6].map(|version| Level { version, tables: BTreeSet::new() }.formats());
-        assert_eq!(formats, [Formats::First, Formats::Second, Formats::Second, Formats::Third]);
+    fn newer_formats_wait_until_all_members_take_them() {
+        let formats = [3, 4, 5, 6, 7].map(|version| Level { version, tables: BTreeSet::new() }.formats());
+        assert_eq!(formats, [Formats::First, Formats::Second, Formats::Second, Formats::Third, Formats::Fourth]);
     }
 
     #[test]

@@ -19,6 +19,7 @@ use crate::{Batch, Limits, Protocol, ProtocolId};
 
 mod background;
 mod decision;
+mod history;
 mod release;
 mod report;
 mod task;
