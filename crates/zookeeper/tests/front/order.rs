@@ -142,6 +142,19 @@ async fn a_client_that_watches_its_own_haste_is_slowed_down_and_loses_nothing() 
     assert_eq!(client.call(PING, &[]).await.code, 0);
 }
 
+#[tokio::test]
+async fn a_value_larger_than_the_mailbox_is_told_to_who_watches_its_node() {
+    const ADD_WATCH: i32 = 106;
+    let limits = Limits { client_memory_bytes: 4 << 20, ..Limits::default() };
+    let member = Member::limited(ZooKeeperOptions::default(), limits).await;
+    let (mut writer, mut watcher) = (member.client().await, member.client().await);
+    writer.call(CREATE, &create("/n", PERSISTENT)).await;
+    assert_eq!(watcher.call(ADD_WATCH, &[buffer(b"/n"), vec![0; 4]].concat()).await.code, 0);
+    let written = writer.call(SET_DATA, &set_data("/n", &vec![7; 600_000])).await;
+    let event = watcher.next().await.expect("the connection goes on");
+    assert_eq!((event.xid, event.zxid), (EVENT, written.zxid));
+}
+
 /// A transaction that creates these nodes.
 fn create_all(paths: &[String]) -> Vec<u8> {
     let part = |path: &String| [&CREATE.to_be_bytes()[..], &[0], &[255; 4], &create(path, PERSISTENT)].concat();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::upgrade::ask_annex;
+use super::upgrade::{ask_annex, introduce};
 use super::{ANNEX_TABLE, Ask, Ensemble, Limits, NodeId, TABLE};
 
 fn fill(ensemble: &mut Ensemble, own: NodeId, count: u64) {
@@ -89,8 +89,9 @@ fn history_that_is_given_back_in_quiet_times_is_not_held_by_what_is_shown() {
 /// Puts a row of the other protocol, and gives its revision.
 fn annex(ensemble: &mut Ensemble, own: NodeId) -> u64 {
     let asked = ask_annex(ensemble, own, b"key");
-    ensemble.pass(Duration::from_millis(100));
-    assert!(matches!(ensemble.answers.remove(&asked), Some(Ok(_))));
+    ensemble.pass(Duration::from_secs(1));
+    let answer = ensemble.answers.remove(&asked);
+    assert!(matches!(answer, Some(Ok(_))), "{answer:?}");
     ensemble.seat(own).member.committed.revision()
 }
 
@@ -100,6 +101,7 @@ fn the_writes_of_one_protocol_never_compact_another() {
     let by_count = Limits { history_revisions: 10, ..Limits::default() };
     for limits in [by_bytes, by_count] {
         let mut ensemble = Ensemble::new(3, limits);
+        introduce(&mut ensemble, None);
         let leader = ensemble.leader();
         let old = annex(&mut ensemble, leader);
         annex(&mut ensemble, leader);
