@@ -1,12 +1,12 @@
 //! Alarms: raised and cleared through the log, so that every member knows them, and what they refuse as long as they
-//! stand. The one of the quota is not raised by anybody: it stands while the state is nearly as large as it may be. Knows
+//! stand. The one of the quota is not raised by anybody: it stands while etcd's data are nearly as large as they may be. Knows
 //! nothing of why somebody raised one.
 
 use state::{LeaseId, State, Transaction};
 
 use crate::envelope::Request;
 use crate::refusal::Refusal;
-use crate::table::{ALARMS, signed};
+use crate::table::{ALARMS, PROTOCOL, TABLES, signed};
 use crate::wire::etcdserverpb::alarm_request::AlarmAction;
 use crate::wire::etcdserverpb::request_op::Request as Operation;
 use crate::wire::etcdserverpb::{AlarmMember, AlarmRequest, AlarmResponse, AlarmType, ResponseHeader, TxnRequest};
@@ -26,9 +26,12 @@ pub(crate) fn raised(state: &State, kind: AlarmType) -> Vec<AlarmMember> {
     alarms
 }
 
-/// Whether the quota is nearly used up.
-pub(crate) fn is_short_of_space(state: &State, quota_hard_bytes: u64) -> bool {
-    state.bytes() > quota_hard_bytes - quota_hard_bytes / QUOTA_LEFT
+/// Whether etcd's data have nearly the size that they may have. Below its reserve, etcd has room whatever other protocols hold.
+pub(crate) fn is_short_of_space(state: &State, limits: &node::Limits) -> bool {
+    let own = node::bytes_used(state, PROTOCOL, TABLES);
+    let is_near = |bytes: u64, limit: u64| bytes > limit - limit / QUOTA_LEFT;
+    limits.quota_bytes_of(PROTOCOL).is_some_and(|limit| is_near(own, limit))
+        || (is_near(state.bytes(), limits.quota_hard_bytes) && is_near(own, limits.quota_reserve_bytes()))
 }
 
 fn stands(state: &State, kind: AlarmType) -> bool {
@@ -167,9 +170,30 @@ mod tests {
         let mut ensemble = Ensemble::new();
         ensemble.decide(&PutRequest { value: vec![0; 10_000].into(), ..put() }).unwrap();
         let bytes = ensemble.state().bytes();
-        assert!(is_short_of_space(ensemble.state(), bytes));
-        assert!(is_short_of_space(ensemble.state(), bytes + bytes / 64));
-        assert!(!is_short_of_space(ensemble.state(), bytes + bytes / 16));
+        let limits = |quota_hard_bytes| node::Limits { quota_hard_bytes, ..node::Limits::default() };
+        assert!(is_short_of_space(ensemble.state(), &limits(bytes)));
+        assert!(is_short_of_space(ensemble.state(), &limits(bytes + bytes / 64)));
+        assert!(!is_short_of_space(ensemble.state(), &limits(bytes + bytes / 16)));
+    }
+
+    #[test]
+    fn the_alarm_of_the_quota_stands_only_if_etcd_itself_has_no_room() {
+        const OWN: [node::ProtocolQuota; 1] =
+            [node::ProtocolQuota { protocol: PROTOCOL, name: "etcd", bytes: Some(100) }];
+        let other = state::TableSpec { id: state::TableId(0x20), name: "other", history: state::History::Kept };
+        let mut state = State::new(&[TABLES, &[other]].concat());
+        let put = |state: &mut State, table, bytes| {
+            let mut transaction = state.begin(0);
+            transaction.put(table, b"key", &vec![0; bytes], LeaseId::NONE);
+            transaction.finish();
+        };
+        let shared = node::Limits { quota_hard_bytes: 16_000, ..node::Limits::default() };
+        put(&mut state, other.id, 16_000);
+        put(&mut state, crate::table::KEYS, 500);
+        assert!(!is_short_of_space(&state, &shared), "half of the reserve is left");
+        assert!(is_short_of_space(&state, &node::Limits { protocol_quotas: &OWN, ..node::Limits::default() }));
+        put(&mut state, crate::table::KEYS, 980);
+        assert!(is_short_of_space(&state, &shared));
     }
 
     #[test]

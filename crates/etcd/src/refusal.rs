@@ -228,6 +228,9 @@ pub(crate) fn refusal_of(failure: &Failure) -> Refusal {
 /// The metadata that names the limit a request has met: the texts are a contract and cannot.
 pub(crate) const LIMIT: &str = "conclave-limit";
 
+/// The metadata that names the bytes of each protocol when a quota refuses a request.
+const USAGE: &str = "conclave-bytes-by-protocol";
+
 /// The status a client is sent when the member could not answer.
 pub(crate) fn status_of(failure: &Failure) -> Status {
     let refusal = refusal_of(failure);
@@ -235,7 +238,13 @@ pub(crate) fn status_of(failure: &Failure) -> Status {
         Reason::Overloaded { limit, value } => limited(refusal, limit, *value),
         Reason::TooLarge { limit, .. } => limited(refusal, "limits.request_bytes", *limit),
         Reason::ChangesTooMuch { limit, .. } => limited(refusal, "limits.change_bytes", *limit),
-        Reason::OverQuota { limit, .. } => limited(refusal, "quota.hard_bytes", *limit),
+        Reason::OverQuota { limit, details, .. } => {
+            let mut status = naming_limit(refusal.into(), &details.key(), *limit);
+            if let Ok(usage) = details.usage.to_string().parse() {
+                status.metadata_mut().insert(USAGE, usage);
+            }
+            status
+        }
         Reason::TimedOut { milliseconds } => limited(refusal, "limits.request_timeout", *milliseconds),
         _ => refusal.into(),
     }
@@ -271,7 +280,7 @@ pub(crate) fn limited(refusal: Refusal, limit: &'static str, value: u64) -> Stat
 }
 
 /// The same for any status.
-pub(crate) fn naming_limit(mut status: Status, limit: &'static str, value: u64) -> Status {
+pub(crate) fn naming_limit(mut status: Status, limit: &str, value: u64) -> Status {
     if let Ok(named) = format!("{limit} = {value}").parse() {
         status.metadata_mut().insert(LIMIT, named);
     }
@@ -308,7 +317,7 @@ mod tests {
         let status = status_of(&full);
         assert_eq!((status.code(), status.message()), (Code::ResourceExhausted, "etcdserver: too many requests"));
         assert_eq!(status.metadata().get(LIMIT).unwrap(), "limits.queue_items = 65536");
-        let quota = Failure::NotApplied(Reason::OverQuota { bytes: 11, limit: 10 });
+        let quota = Failure::NotApplied(Reason::OverQuota { bytes: 11, limit: 10, details: Box::default() });
         assert_eq!(status_of(&quota).metadata().get(LIMIT).unwrap(), "quota.hard_bytes = 10");
         assert!(status_of(&Failure::NotApplied(Reason::NoLeader)).metadata().get(LIMIT).is_none());
     }

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use crate::{Question, QuotaRefusal};
+
 /// The two kinds of "no answer". They differ in what a client may conclude, so they are never mixed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Failure {
@@ -59,10 +61,12 @@ pub enum Reason {
     /// The request would make the state grow, and the quota is used up. Such a refusal breaks no stream: later
     /// requests of the same stream are decided as if this one had not been sent.
     OverQuota {
-        /// Bytes of live keys, rows and leases that the request would have led to.
+        /// Bytes of live keys, rows and leases that the request would have led to, as far as the limit counts them.
         bytes: u64,
-        /// `quota.hard_bytes`.
+        /// `quota.hard_bytes`, or `NAME.quota_bytes` of a protocol.
         limit: u64,
+        /// Which limit it is, and which protocols hold the bytes.
+        details: Box<QuotaRefusal>,
     },
     /// The request would make the state grow, and the disk of the leader is full, or those of so many members that no
     /// majority has room. Breaks no stream, like [`OverQuota`](Reason::OverQuota).
@@ -86,6 +90,14 @@ pub enum Reason {
     Panicked,
 }
 
+impl Reason {
+    /// [`Reason::OverQuota`] for this request. The member adds the details when it answers.
+    pub(crate) fn over_quota(question: &Question, bytes: u64, limit: u64) -> Reason {
+        let protocol = if let Question::Decide { protocol, .. } = question { Some(*protocol) } else { None };
+        Reason::OverQuota { bytes, limit, details: Box::new(QuotaRefusal { protocol, ..QuotaRefusal::default() }) }
+    }
+}
+
 impl fmt::Display for Reason {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -101,9 +113,11 @@ impl fmt::Display for Reason {
             Reason::ChangesTooMuch { bytes, limit } => {
                 write!(formatter, "request changes too much: {bytes} bytes, limits.change_bytes = {limit}")
             }
-            Reason::OverQuota { bytes, limit } => write!(
+            Reason::OverQuota { bytes, limit, details } => write!(
                 formatter,
-                "quota exceeded: {bytes} bytes, quota.hard_bytes = {limit}. Delete keys or raise the quota"
+                "quota exceeded: {bytes} bytes, {} = {limit}. Bytes by protocol: {}. Delete data or raise the quota",
+                details.key(),
+                details.usage
             ),
             Reason::NoSpace { bytes_left, reserve_bytes } => write!(
                 formatter,

@@ -31,6 +31,7 @@ mod record;
 pub mod release;
 pub mod roster;
 mod status;
+mod usage;
 pub mod wire;
 
 pub use batch::Batch;
@@ -54,4 +55,5 @@ pub use roster::{MemberEntry, Members};
 pub use status::{
     BackupStatus, Counters, MemberRole, MemberStatus, RoleChange, ScrubStatus, ShortageStatus, Status, TransferStatus,
 };
+pub use usage::{ProtocolQuota, ProtocolUsage, QuotaRefusal, Usage, bytes_used};
 pub use wire::{BadFrame, decode_frame, encode_frame};

@@ -167,7 +167,7 @@ pub enum Outcome {
         index: u64,
         /// Bytes that the state would have grown to.
         bytes: u64,
-        /// The leader's `quota.hard_bytes`.
+        /// The leader's `quota.hard_bytes`, or its `NAME.quota_bytes` of a protocol.
         limit: u64,
     },
     /// The request was decided: it would have made the state grow while the disk is full, and changed nothing.

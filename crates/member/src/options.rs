@@ -129,6 +129,8 @@ pub struct Limits {
     pub quota_soft_bytes: u64,
     /// Bytes of live keys, rows and leases above which what makes them more is refused (`Reason::OverQuota`).
     pub quota_hard_bytes: u64,
+    /// The name of each protocol, and the bytes above which its own growth is refused (`Reason::OverQuota`).
+    pub protocol_quotas: &'static [crate::ProtocolQuota],
     /// Changes waiting in one mailbox; beyond it the watcher is told that its place is lost and reads history. A mailbox
     /// that is empty takes what one revision brings, however much that is.
     pub mailbox_changes: usize,
@@ -188,6 +190,7 @@ impl Default for Limits {
             history_age: Duration::ZERO,
             quota_soft_bytes: 6 * 1024 * 1024 * 1024,
             quota_hard_bytes: 8 * 1024 * 1024 * 1024,
+            protocol_quotas: &[],
             mailbox_changes: 16 * 1024,
             learners: 8,
             upgrade_settle: Duration::from_secs(86_400),

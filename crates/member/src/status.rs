@@ -39,6 +39,8 @@ pub struct Status {
     pub quota_soft_bytes: u64,
     /// `quota.hard_bytes`: above it what makes the state grow is refused.
     pub quota_hard_bytes: u64,
+    /// The part of `state_bytes` that each protocol holds.
+    pub usage: crate::Usage,
     /// All members, in the order of their ids.
     pub members: Vec<MemberStatus>,
     /// Changes of role, term or leader, the newest last; bounded.

@@ -30,6 +30,8 @@ pub use member::{
     Status, Step, StreamId, Timing, TransferStatus, TransferStep, decode_frame, decode_logged, decode_record,
     encode_frame, encode_missing, encode_records, id_of,
 };
+// What each protocol uses of the quota.
+pub use member::{ProtocolQuota, ProtocolUsage, QuotaRefusal, Usage, bytes_used};
 pub use memory::{Charge, Memory, MemoryUse, Share};
 pub use numbering::NumberError;
 pub use options::{Encryption, Options};

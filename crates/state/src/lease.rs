@@ -7,8 +7,10 @@
 //! It knows no clock: deadlines live in the leader's memory, and running out is a change like any other. Which ids
 //! and spans are allowed, and what a lease stands for, is the protocols' business.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Bound;
+use std::sync::Arc;
 
 use crate::table::TableId;
 use crate::tree::{Range, Tree, Value};
@@ -54,9 +56,11 @@ pub struct Lease {
 
 impl Value for Lease {}
 
-/// Every lease and what is attached to it. Clone is two pointers.
+/// Every lease and what is attached to it. Clone is a few pointers.
 #[derive(Clone, Default)]
 pub(crate) struct Leases {
+    /// How many leases each owner has.
+    by_owner: Arc<BTreeMap<u8, u64>>,
     by_id: Tree<Lease>,
     attached: Tree<()>,
 }
@@ -67,11 +71,33 @@ impl Leases {
     }
 
     pub(crate) fn insert(&mut self, id: LeaseId, lease: Lease) -> Option<Lease> {
-        self.by_id.insert(&id.to_key(), lease)
+        let replaced = self.by_id.insert(&id.to_key(), lease);
+        self.change_owner(replaced.map(|lease| lease.owner), Some(lease.owner));
+        replaced
     }
 
     pub(crate) fn remove(&mut self, id: LeaseId) -> Option<Lease> {
-        self.by_id.remove(&id.to_key())
+        let removed = self.by_id.remove(&id.to_key());
+        self.change_owner(removed.map(|lease| lease.owner), None);
+        removed
+    }
+
+    fn change_owner(&mut self, from: Option<u8>, to: Option<u8>) {
+        if from == to {
+            return;
+        }
+        let counts = Arc::make_mut(&mut self.by_owner);
+        if let Some(from) = from {
+            *counts.get_mut(&from).expect("each lease is counted for its owner") -= 1;
+        }
+        if let Some(to) = to {
+            *counts.entry(to).or_default() += 1;
+        }
+    }
+
+    /// [`Leases::bytes`] of one owner.
+    pub(crate) fn bytes_of(&self, owner: u8) -> u64 {
+        self.by_owner.get(&owner).map_or(0, |count| count * LEASE_BYTES)
     }
 
     pub(crate) fn len(&self) -> usize {

@@ -138,6 +138,11 @@ impl State {
         self.table(table).bytes
     }
 
+    /// [`State::bytes`] of the leases of one owner, without the rows that are attached to them.
+    pub fn lease_bytes(&self, owner: u8) -> u64 {
+        self.leases.bytes_of(owner)
+    }
+
     /// How many rows a table has.
     pub fn len(&self, table: TableId) -> usize {
         self.table(table).rows.len()

@@ -41,11 +41,26 @@ impl Collector for Scrape {
         for (name, help, value) in counters(&self.0) {
             ConstCounter::new(value).encode(encoder.encode_descriptor(name, help, None, MetricType::Counter)?)?;
         }
+        self.usage(&mut encoder)?;
         self.peers(encoder)
     }
 }
 
 impl Scrape {
+    fn usage(&self, encoder: &mut DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
+        let mut gauge = |name, help, value: fn(&node::ProtocolUsage) -> Option<u64>| {
+            let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+            for usage in &self.0.usage.0 {
+                let Some(bytes) = value(usage) else { continue };
+                let bytes = ConstGauge::new(i64::try_from(bytes).unwrap_or(i64::MAX));
+                bytes.encode(family.encode_family(&[("protocol", usage.name)])?)?;
+            }
+            Ok(())
+        };
+        gauge("protocol_bytes", "Bytes of the data of each protocol", |usage| Some(usage.bytes))?;
+        gauge("protocol_quota_bytes", "Maximum data size of each protocol that has one", |usage| usage.quota_bytes)
+    }
+
     fn peers(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
         let status = &self.0;
         let peers = || status.members.iter().filter(|member| member.id != status.id);

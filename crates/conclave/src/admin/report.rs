@@ -44,6 +44,12 @@ pub(crate) struct Report {
     pub(crate) shortage: Option<ShortageReport>,
     pub(crate) quota_soft_bytes: u64,
     pub(crate) quota_hard_bytes: u64,
+    /// The part of `state_bytes` that each protocol holds.
+    #[serde(default)]
+    pub(crate) protocol_bytes: BTreeMap<String, u64>,
+    /// `NAME.quota_bytes` of the protocols that have one.
+    #[serde(default)]
+    pub(crate) protocol_quota_bytes: BTreeMap<String, u64>,
     pub(crate) members: Vec<MemberReport>,
     /// Changes of role, term or leader; the newest last.
     pub(crate) changes: Vec<ChangeReport>,
@@ -162,6 +168,13 @@ impl Report {
             shortage: status.shortage.as_ref().map(shortage),
             quota_soft_bytes: status.quota_soft_bytes,
             quota_hard_bytes: status.quota_hard_bytes,
+            protocol_bytes: status.usage.0.iter().map(|usage| (usage.name.to_owned(), usage.bytes)).collect(),
+            protocol_quota_bytes: status
+                .usage
+                .0
+                .iter()
+                .filter_map(|usage| Some((usage.name.to_owned(), usage.quota_bytes?)))
+                .collect(),
             members: status
                 .members
                 .iter()

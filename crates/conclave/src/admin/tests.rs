@@ -41,6 +41,12 @@ fn leading() -> Status {
         state_bytes: 123,
         quota_soft_bytes: 200,
         quota_hard_bytes: 400,
+        usage: node::Usage(vec![node::ProtocolUsage {
+            protocol: node::ProtocolId(1),
+            name: "one",
+            bytes: 123,
+            quota_bytes: Some(300),
+        }]),
         members: vec![member(1, false, Some(4)), member(2, true, None), member(3, true, Some(10))],
         changes: vec![RoleChange {
             unix_milliseconds: 1,
@@ -127,6 +133,8 @@ fn metrics_are_open_metrics_text() {
         "conclave_peer_connected{member=\"m3\"} 1",
         "conclave_peer_entries_behind{member=\"m1\"} 6",
         "conclave_peer_entries_behind{member=\"m3\"} 0",
+        "conclave_protocol_bytes{protocol=\"one\"} 123",
+        "conclave_protocol_quota_bytes{protocol=\"one\"} 300",
         "# EOF",
     ] {
         assert!(text.lines().any(|candidate| candidate == line), "{line:?} is missing in\n{text}");

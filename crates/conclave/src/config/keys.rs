@@ -4,6 +4,7 @@
 mod addresses;
 mod backup;
 mod peers;
+pub(super) mod quotas;
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -50,12 +51,16 @@ impl Keyed for Configuration {
     fn keys() -> &'static [KeyDescription] {
         static KEYS: LazyLock<Vec<KeyDescription>> = LazyLock::new(|| {
             let protocols = FRONT_ENDS.iter().flat_map(|front_end| front_end.settings().keys());
-            program().map(SettingKey::describe).chain(protocols).collect()
+            let quotas = quotas::KEYS.iter().map(SettingKey::describe);
+            program().map(SettingKey::describe).chain(protocols).chain(quotas).collect()
         });
         &KEYS
     }
 
     fn read(&mut self, name: &str, text: &str) -> Result<(), String> {
+        if let Some(key) = named(quotas::KEYS.iter(), name) {
+            return key.kind.read(self.quotas.entry(key.name).or_default(), text);
+        }
         match named(program(), name) {
             Some(key) => key.kind.read(self, text),
             None => self.protocols.holding_mut(name).read(name, text),
@@ -63,6 +68,9 @@ impl Keyed for Configuration {
     }
 
     fn show(&self, name: &str) -> String {
+        if let Some(key) = named(quotas::KEYS.iter(), name) {
+            return key.kind.show(&mut self.quotas.get(name).copied().flatten());
+        }
         match named(program(), name) {
             Some(key) => key.kind.show(&mut self.clone()),
             None => self.protocols.holding(name).show(name),
@@ -291,7 +299,7 @@ const LIMITS: &[SettingKey<Configuration>] = &[
         "quota.hard_bytes",
         Kind::Bytes(Number::Wide(|c| &mut c.limits.quota_hard_bytes), 64 * KIB, 1024 * GIB),
         Presence::Default,
-        "Maximum size of all data. Beyond it writes that add data are refused until there is space. Deletes always work.",
+        "Maximum size of all data. Beyond it writes that add data are refused, except in protocols that hold less than a sixteenth of it. Deletes always work.",
     ),
 ];
 
@@ -312,6 +320,9 @@ pub(crate) fn settable_on_all(name: &str, text: &str) -> Result<(), String> {
 pub(crate) fn fitted(name: &str, text: &str) -> Result<(String, bool), String> {
     if Configuration::keys().iter().all(|key| key.name != name) {
         return Err(unknown(name));
+    }
+    if let Some(key) = named(quotas::KEYS.iter(), name) {
+        return key.kind.fitted(text);
     }
     let Some(key) = named(program(), name) else {
         return Configuration::default().protocols.holding(name).fitted(name, text);

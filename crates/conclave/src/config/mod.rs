@@ -87,6 +87,8 @@ pub(crate) struct Configuration {
     pub(crate) backup: backup::BackupOptions,
     /// The sections of the protocols.
     pub(crate) protocols: Sections,
+    /// `NAME.quota_bytes` of each protocol.
+    pub(crate) quotas: keys::quotas::Quotas,
 }
 
 /// One line of the list of members.
@@ -177,7 +179,7 @@ impl Configuration {
             encryption: None,
             data: self.data_folder(),
             timing: self.timing,
-            limits: self.limits,
+            limits: node::Limits { protocol_quotas: self.protocol_quotas(), ..self.limits },
         }
     }
 

@@ -152,6 +152,8 @@ fn report(place: usize, pid: u32, changes: &[(&str, u64, &str)]) -> Report {
         shortage: None,
         quota_soft_bytes: 200,
         quota_hard_bytes: 400,
+        protocol_bytes: [].into(),
+        protocol_quota_bytes: [].into(),
         members: Vec::new(),
         changes: (0..).zip(changes).map(change).collect(),
     }

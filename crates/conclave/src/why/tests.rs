@@ -48,6 +48,8 @@ fn report(name: &str, term: u64, leader: Option<&str>) -> Report {
         shortage: None,
         quota_soft_bytes: 200,
         quota_hard_bytes: 400,
+        protocol_bytes: [].into(),
+        protocol_quota_bytes: [].into(),
         members: Vec::new(),
         changes: Vec::new(),
     }

@@ -157,7 +157,7 @@ impl Door {
         let mut stand: Vec<AlarmMember> = full.filter(|alarm| !alarms.contains(alarm)).collect();
         stand.append(&mut alarms);
         let of_quota = stand.iter().all(|alarm| alarm.alarm() != AlarmType::Nospace)
-            && alarms::is_short_of_space(&view, self.handle.limits().quota_hard_bytes);
+            && alarms::is_short_of_space(&view, self.handle.limits());
         if of_quota {
             stand.insert(0, nospace(standing.leader.unwrap_or(standing.id)));
         }

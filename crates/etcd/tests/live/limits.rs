@@ -390,6 +390,7 @@ async fn beyond_the_quota_only_what_frees_space_is_taken() {
     let told = (refused.code(), refused.message());
     assert_eq!(told, (Code::ResourceExhausted, "etcdserver: mvcc: database space exceeded"));
     assert_eq!(refused.metadata().get("conclave-limit").unwrap(), "quota.hard_bytes = 1048576");
+    assert!(refused.metadata().get("conclave-bytes-by-protocol").unwrap().to_str().unwrap().contains(" 10"));
     let alarms =
         MaintenanceClient::new(live.channel.clone()).alarm(AlarmRequest::default()).await.unwrap().into_inner();
     assert_eq!(alarms.alarms.iter().map(AlarmMember::alarm).collect::<Vec<_>>(), [AlarmType::Nospace]);

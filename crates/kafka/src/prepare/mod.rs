@@ -17,6 +17,7 @@ mod fencing;
 mod journal;
 mod lookup;
 mod mutations;
+pub(crate) mod no_room;
 mod partition;
 mod placement;
 mod quotas;

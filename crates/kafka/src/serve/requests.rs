@@ -252,7 +252,16 @@ pub(super) async fn decide(
         terms: Terms { wants_report: true, ..terms },
     };
     let min_in_sync = cluster_min_in_sync(Tables(&front.member.view()));
-    let (answer, report) = front.submit(&command).await.map_err(|error| {
+    let decided = front.submit(&command).await;
+    if let Err(Undecided::Failed(Failure::NotApplied(reason @ (Reason::OverQuota { .. } | Reason::NoSpace { .. })))) =
+        &decided
+        && let Some(answer) =
+            crate::prepare::no_room::no_room(frame.key, frame.version, &frame.body, reason.to_string())
+    {
+        warn!(key = ?frame.key, principal, host, "request refused: {reason}");
+        return Ok((answer, Report::default()));
+    }
+    let (answer, report) = decided.map_err(|error| {
         let code = code_of(&error);
         if code == ResponseError::NotController {
             debug!(key = ?frame.key, "request not decided: {error}");

@@ -192,7 +192,7 @@ impl Asking {
             // Decided in its turn like any other, so nothing overtakes it and its stream goes on.
             Outcome::OverQuota { index, bytes, limit } => {
                 self.failed += 1;
-                let refusal = Failure::NotApplied(Reason::OverQuota { bytes, limit });
+                let refusal = Failure::NotApplied(Reason::over_quota(&asked.question, bytes, limit));
                 self.rest(index, applied, &asked, &Err(refusal));
             }
             Outcome::NoSpace { index, bytes_left, reserve_bytes } => {

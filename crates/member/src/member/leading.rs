@@ -336,7 +336,7 @@ impl Leading {
 
     fn decide_one(&mut self, desk: &mut Desk<'_>, protocol: &dyn Protocol, asker: Asker, request: &Bytes) {
         let context = Context { random: (desk.random)(), origin: asker.member, term: self.term.0 };
-        let is_near = desk.scarce.is_some() || quota::is_near(desk.limits, &self.working);
+        let is_near = quota::is_near(desk, protocol, &self.working);
         let before = is_near.then(|| self.working.clone());
         let mut transaction = self.working.begin(desk.now.unix_milliseconds);
         transaction.postpone_above(desk.limits.deleted_per_turn);
@@ -345,7 +345,7 @@ impl Leading {
         let delta = transaction.finish();
         if !is_postponed
             && let Some(before) = before
-            && let Some(refusal) = stands_against(desk, &before, &self.working, delta.as_ref())
+            && let Some(refusal) = stands_against(desk, protocol, &before, &self.working, delta.as_ref())
             && !protocol.is_essential(request)
         {
             self.working = before;

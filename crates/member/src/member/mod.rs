@@ -60,7 +60,7 @@ use self::healing::Healing;
 use self::leading::Leading;
 use self::log_memory::LogMemory;
 use self::membership::MembershipState;
-use self::quota::Fill;
+use self::quota::{Fill, RefusalsNoted};
 pub use self::random::Random;
 use self::snapshots::SnapshotPlan;
 pub use self::space::DiskShortage;
@@ -119,6 +119,7 @@ pub struct Member {
     next_tag: u64,
     story: Story,
     fill: Fill,
+    refusals_noted: RefusalsNoted,
     space: Space,
     at_rest: AtRest,
     stalls: Stalls,
@@ -215,6 +216,7 @@ impl Member {
             next_tag: 1,
             story: Story::new(options.id, names, log_end, now),
             fill: Fill::default(),
+            refusals_noted: RefusalsNoted::new(),
             space: Space::default(),
             at_rest: AtRest::default(),
             stalls: Stalls::default(),
@@ -373,6 +375,7 @@ impl Member {
         self.reclaim();
         self.retire(now);
         self.effects.answers.extend(self.asking.take_answers());
+        self.explain_quota_refusals(now);
         if self.status_due || now.nanoseconds >= self.status_shown_at + STATUS_EVERY {
             self.status_due = false;
             self.status_shown_at = now.nanoseconds;
@@ -405,7 +408,7 @@ impl Member {
         self.published_index = self.applied;
         self.effects.publish = Some(self.published());
         if let Some((kind, text)) = self.fill.look(&self.options.limits, self.committed.bytes()) {
-            self.story.note(kind, text);
+            self.story.note(kind, format!("{text}. Bytes by protocol: {}", self.usage()));
             self.status_due = true;
         }
     }

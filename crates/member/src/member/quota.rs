@@ -3,35 +3,118 @@
 //! What does not make it grow is always let through: deletions, ends of leases, compaction, and replacing a row by one that
 //! is no larger. So there is nothing to disarm: as soon as something was deleted, writes go on by themselves.
 //!
+//! A protocol may always grow to its reserve, a sixteenth of the hard mark, so the state can pass the mark by the reserves. It never
+//! grows beyond its own `NAME.quota_bytes`.
+//!
 //! It knows bytes, and nothing of what they are for.
+
+use std::collections::BTreeMap;
 
 use state::State;
 
+use super::Member;
+use super::leading::Desk;
 use super::space::Scarce;
-use crate::{DiaryKind, Limits};
+use crate::clock::MILLISECOND;
+use crate::{DiaryKind, Failure, Limits, Now, Protocol, ProtocolId, Reason, Usage, bytes_used};
+
+/// The diary tells of refusals of one protocol's requests at most this often.
+const REFUSALS_NOTED_EVERY: u64 = 300_000 * MILLISECOND;
 
 /// A change that would make the state grow, and what stands against it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct OverQuota {
-    /// Bytes that the state would have grown to.
+    /// Bytes that the state, or the protocol's part of it, would have grown to.
     pub(super) bytes: u64,
-    /// `quota.hard_bytes`.
+    /// `quota.hard_bytes`, or `NAME.quota_bytes`.
     pub(super) limit: u64,
 }
 
-/// Whether one request might reach the hard mark, so that the state before it should be kept.
-pub(super) fn is_near(limits: &Limits, state: &State) -> bool {
+/// Whether one request of this protocol might be refused for lack of room, so that the state before it should be kept.
+pub(super) fn is_near(desk: &Desk<'_>, protocol: &dyn Protocol, state: &State) -> bool {
+    let limits = desk.limits;
     // What a request changes is bounded by its delta, which holds every row that it puts.
-    state.bytes().saturating_add(limits.change_bytes as u64) > limits.quota_hard_bytes
+    let may_pass = |bytes: u64, limit: u64| bytes.saturating_add(limits.change_bytes as u64) > limit;
+    let is_near_own = |id: ProtocolId, limit: u64| {
+        protocol.writes_other_tables() || (id == protocol.id() && may_pass(used(state, protocol), limit))
+    };
+    desk.scarce.is_some()
+        || may_pass(state.bytes(), limits.quota_hard_bytes)
+        || limits
+            .protocol_quotas
+            .iter()
+            .any(|quota| quota.bytes.is_some_and(|limit| is_near_own(quota.protocol, limit)))
 }
 
-/// Lets the change from one state to the other through, unless it grows beyond the hard mark.
-pub(super) fn admit(limits: &Limits, before: &State, after: &State) -> Result<(), OverQuota> {
-    let (bytes, limit) = (after.bytes(), limits.quota_hard_bytes);
-    let grown = bytes.saturating_sub(before.bytes());
+/// Lets the change from one state to the other through, unless a protocol grows beyond what it may hold. An import counts for the
+/// protocols whose tables it writes.
+pub(super) fn admit(desk: &Desk<'_>, protocol: &dyn Protocol, before: &State, after: &State) -> Result<(), OverQuota> {
+    if protocol.writes_other_tables() {
+        desk.protocols.iter().try_for_each(|owner| admit_growth(desk, owner.as_ref(), before, after))
+    } else {
+        admit_growth(desk, protocol, before, after)
+    }
+}
+
+fn admit_growth(desk: &Desk<'_>, owner: &dyn Protocol, before: &State, after: &State) -> Result<(), OverQuota> {
+    let own = used(after, owner);
+    let grown = own.saturating_sub(used(before, owner));
+    if grown == 0 {
+        return Ok(());
+    }
     // Writing a row again makes its numbers wider now and then. That is no reason to refuse what is no larger.
-    let rewritten = grown <= HEADER_BYTES && bytes <= limit + limit / 64 + HEADER_BYTES && rows(after) <= rows(before);
-    if bytes <= limit || grown == 0 || rewritten { Ok(()) } else { Err(OverQuota { bytes, limit }) }
+    let is_rewritten = |bytes: u64, limit: u64| {
+        grown <= HEADER_BYTES && bytes <= limit + limit / 64 + HEADER_BYTES && rows(after) <= rows(before)
+    };
+    if let Some(limit) = desk.limits.quota_bytes_of(owner.id())
+        && own > limit
+        && !is_rewritten(own, limit)
+    {
+        return Err(OverQuota { bytes: own, limit });
+    }
+    let (bytes, limit, reserve) = (after.bytes(), desk.limits.quota_hard_bytes, desk.limits.quota_reserve_bytes());
+    if bytes <= limit || own <= reserve || bytes <= before.bytes() {
+        return Ok(());
+    }
+    let others = desk.protocols.iter().filter(|other| other.id() != owner.id());
+    let in_reserves: u64 = others.map(|other| used(after, other.as_ref()).min(reserve)).sum();
+    if is_rewritten(bytes - in_reserves, limit) { Ok(()) } else { Err(OverQuota { bytes, limit }) }
+}
+
+fn used(state: &State, protocol: &dyn Protocol) -> u64 {
+    bytes_used(state, protocol.id(), protocol.tables())
+}
+
+/// When the diary last told of a refused request of each protocol, in nanoseconds.
+pub(super) type RefusalsNoted = BTreeMap<Option<ProtocolId>, u64>;
+
+impl Member {
+    /// The committed data of each protocol.
+    pub(super) fn usage(&self) -> Usage {
+        Usage::of(&self.committed, &self.protocols, &self.options.limits)
+    }
+
+    /// Adds to each refusal by the quota among the answers which limit it is and which protocols hold the bytes. The diary tells it
+    /// too, because some protocols can send their clients only a code.
+    pub(super) fn explain_quota_refusals(&mut self, now: Now) {
+        for (_, answer) in &mut self.effects.answers {
+            let Err(Failure::NotApplied(reason)) = answer else { continue };
+            let Reason::OverQuota { limit, details, .. } = reason else { continue };
+            details.usage = Usage::of(&self.committed, &self.protocols, &self.options.limits);
+            let (protocol, all) = (details.protocol, &details.usage.0);
+            let own = all.iter().find(|usage| Some(usage.protocol) == protocol);
+            // The leader names only the value. An import reaches the limit of a protocol other than its own.
+            let with_this_limit = all.iter().filter(|usage| usage.quota_bytes == Some(*limit));
+            let limited = with_this_limit.max_by_key(|usage| (Some(usage.protocol) == protocol, usage.bytes));
+            let is_shared = *limit == self.options.limits.quota_hard_bytes;
+            details.limited = limited.filter(|_| !is_shared).map(|usage| usage.name);
+            let name = own.map_or("a protocol", |usage| usage.name);
+            if self.refusals_noted.get(&protocol).is_none_or(|at| now.nanoseconds >= at + REFUSALS_NOTED_EVERY) {
+                self.refusals_noted.insert(protocol, now.nanoseconds);
+                self.story.note(DiaryKind::Quota, format!("write of {name} refused: {reason}"));
+            }
+        }
+    }
 }
 
 /// The same for a disk that is full: nothing grows; and while it is strict, what does not make the state smaller may not
@@ -77,8 +160,8 @@ impl Fill {
         *self = now;
         let text = match now {
             Fill::Full => format!(
-                "quota exceeded: data size {bytes}, quota.hard_bytes = {hard}. Writes that add data are refused: delete keys or \
-                 raise the quota"
+                "quota exceeded: data size {bytes}, quota.hard_bytes = {hard}. Protocols with more than a sixteenth of it cannot \
+                 add data: delete keys or raise the quota"
             ),
             Fill::AboveSoft => format!(
                 "data size {bytes} exceeds quota.soft_bytes = {soft}; at quota.hard_bytes = {hard} writes that add data are \

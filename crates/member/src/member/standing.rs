@@ -57,6 +57,7 @@ impl Member {
             state_bytes: self.committed.bytes(),
             quota_soft_bytes: self.options.limits.quota_soft_bytes,
             quota_hard_bytes: self.options.limits.quota_hard_bytes,
+            usage: self.usage(),
             members: members.collect(),
             changes: self.story.changes(),
             transfers: self.transfers.values().copied().collect(),

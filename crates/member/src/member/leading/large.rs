@@ -71,8 +71,9 @@ impl Leading {
         let Large { gradual, delta, cause } = self.large.take().expect("it was there just now");
         let before = std::mem::replace(&mut self.working, gradual.finish());
         if let Cause::Asked { asker, protocol, request, .. } = &cause
-            && let Some(refusal) = stands_against(desk, &before, &self.working, Some(&delta))
-            && !desk.protocols.iter().any(|known| known.id() == *protocol && known.is_essential(request))
+            && let Some(protocol) = desk.protocols.iter().find(|known| known.id() == *protocol)
+            && let Some(refusal) = stands_against(desk, protocol.as_ref(), &before, &self.working, Some(&delta))
+            && !protocol.is_essential(request)
         {
             self.working = before;
             self.refuse(*asker, refusal);

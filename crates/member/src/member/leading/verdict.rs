@@ -5,6 +5,7 @@ use raft::Index;
 use state::{Delta, Edit, State};
 
 use super::{Desk, Told};
+use crate::Protocol;
 use crate::member::asking::Asker;
 use crate::member::quota::{self, OverQuota};
 use crate::member::space::Scarce;
@@ -59,8 +60,14 @@ impl Verdict {
 }
 
 /// What stands against a change from one state to the other, if anything does.
-pub(super) fn stands_against(desk: &Desk<'_>, before: &State, after: &State, delta: Option<&Bytes>) -> Option<Growth> {
-    if let Err(refusal) = quota::admit(desk.limits, before, after) {
+pub(super) fn stands_against(
+    desk: &Desk<'_>,
+    protocol: &dyn Protocol,
+    before: &State,
+    after: &State,
+    delta: Option<&Bytes>,
+) -> Option<Growth> {
+    if let Err(refusal) = quota::admit(desk, protocol, before, after) {
         return Some(Growth::OverQuota(refusal));
     }
     let puts = || {

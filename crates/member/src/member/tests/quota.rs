@@ -1,7 +1,12 @@
 //! What the quota stands against, and what it lets through.
 
-use super::{Answer, Ask, DiaryKind, Ensemble, Failure, Limits};
-use crate::Reason;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use state::{LeaseId, TableSpec, Transaction};
+
+use super::{ANNEX, Answer, Ask, DiaryKind, Ensemble, Event, Failure, Limits, NodeId, RequestTag, SHELF, StreamId};
+use crate::{Context, Protocol, ProtocolId, ProtocolQuota, Reason};
 
 fn limits() -> Limits {
     Limits { quota_soft_bytes: 2_000, quota_hard_bytes: 4_000, ..Limits::default() }
@@ -9,7 +14,7 @@ fn limits() -> Limits {
 
 fn refusal(answer: Option<Result<Answer, Failure>>) -> (u64, u64) {
     match answer {
-        Some(Err(Failure::NotApplied(Reason::OverQuota { bytes, limit }))) => (bytes, limit),
+        Some(Err(Failure::NotApplied(Reason::OverQuota { bytes, limit, .. }))) => (bytes, limit),
         other => panic!("the quota stands against it, but the answer is {other:?}"),
     }
 }
@@ -74,4 +79,99 @@ fn leases_count_until_they_end() {
     ensemble.pass(std::time::Duration::from_secs(2));
     assert_eq!(ensemble.seat(own).member.committed.bytes(), 0);
     ensemble.done(own, &Ask::Put(b"a", 200));
+}
+
+/// Has the second protocol put a key of this length.
+fn put_in_annex(ensemble: &mut Ensemble, through: NodeId, length: usize) -> Option<Result<Answer, Failure>> {
+    ensemble.asked += 1;
+    let (tag, request) = (RequestTag(ensemble.asked), vec![b'k'; length].into());
+    ensemble.step(through, Event::Submit { tag, protocol: ANNEX, client: 0, stream: StreamId::NONE, request });
+    ensemble.answers.remove(&ensemble.asked)
+}
+
+fn text_of(answer: Option<Result<Answer, Failure>>) -> String {
+    answer.expect("it is answered").expect_err("it is refused").reason().to_string()
+}
+
+#[test]
+fn a_small_protocol_writes_up_to_its_reserve_when_another_has_filled_the_quota() {
+    let mut ensemble = Ensemble::new(3, limits());
+    let through = ensemble.follower();
+    ensemble.done(through, &Ask::Put(b"a", 3_980));
+    refusal(ensemble.ask(through, &Ask::Put(b"b", 100)));
+    assert!(matches!(put_in_annex(&mut ensemble, through, 200), Some(Ok(_))), "the reserve is 250 bytes");
+    let text = text_of(put_in_annex(&mut ensemble, through, 100));
+    let state = &ensemble.seat(through).member.committed;
+    let (shelf, annex) = (state.table_bytes(super::TABLE), state.table_bytes(super::ANNEX_TABLE));
+    assert!(
+        text.contains(&format!("quota.hard_bytes = 4000. Bytes by protocol: shelf {shelf}, annex {annex}.")),
+        "{text}"
+    );
+    // The numbers of the row become wider, and the reserve of the other protocol does not count against that.
+    for _ in 0..300 {
+        ensemble.done(through, &Ask::Put(b"a", 3_980));
+    }
+    refusal(put_in_annex(&mut ensemble, through, 100));
+    let told = ensemble.told(through, DiaryKind::Quota);
+    assert_eq!(told.iter().filter(|line| line.starts_with("write of annex refused")).count(), 1, "{told:?}");
+}
+
+#[test]
+fn a_protocol_stops_at_its_own_quota_with_its_leases_and_the_others_go_on() {
+    const QUOTAS: [ProtocolQuota; 2] = [
+        ProtocolQuota { protocol: SHELF, name: "first", bytes: Some(1_000) },
+        ProtocolQuota { protocol: ANNEX, name: "second", bytes: Some(1_000) },
+    ];
+    let mut ensemble = Ensemble::new(3, Limits { protocol_quotas: &QUOTAS, ..Limits::default() });
+    let through = ensemble.follower();
+    ensemble.done(through, &Ask::Put(b"a", 800));
+    ensemble.done(through, &Ask::Grant(1, 1_000));
+    let text = text_of(ensemble.ask(through, &Ask::Grant(2, 1_000)));
+    assert!(text.contains("first.quota_bytes = 1000"), "{text}");
+    let text = text_of(put_in_annex(&mut ensemble, through, 1_100));
+    assert!(text.contains("second.quota_bytes = 1000"), "{text}");
+    assert!(matches!(put_in_annex(&mut ensemble, through, 900), Some(Ok(_))));
+    let member = &ensemble.seat(through).member;
+    assert_eq!(member.status().usage.0.iter().map(|usage| usage.bytes).sum::<u64>(), member.committed.bytes());
+    ensemble.pass(std::time::Duration::from_secs(2));
+    assert_eq!(ensemble.seat(through).member.committed.lease_bytes(SHELF.0), 0);
+    ensemble.done(through, &Ask::Grant(2, 1_000));
+}
+
+/// Writes each request as a key into the table of the first protocol.
+struct Import;
+
+impl Protocol for Import {
+    fn id(&self) -> ProtocolId {
+        ANNEX
+    }
+
+    fn tables(&self) -> &'static [TableSpec] {
+        &super::SPECS[1..]
+    }
+
+    fn writes_other_tables(&self) -> bool {
+        true
+    }
+
+    fn prepare(&self, _: &Context, transaction: &mut Transaction<'_>, request: &[u8]) -> Bytes {
+        transaction.put(super::TABLE, request, b"", LeaseId::NONE);
+        Bytes::new()
+    }
+
+    fn expire(&self, _: &Context, _: &mut Transaction<'_>, _: LeaseId) {}
+}
+
+#[test]
+fn an_import_counts_for_the_protocol_whose_tables_it_writes() {
+    const QUOTAS: [ProtocolQuota; 1] = [ProtocolQuota { protocol: SHELF, name: "first", bytes: Some(1_000) }];
+    let own_quota = Limits { protocol_quotas: &QUOTAS, ..Limits::default() };
+    for (limits, fitting, key) in [(own_quota, 900, "first.quota_bytes"), (limits(), 3_900, "quota.hard_bytes")] {
+        let mut ensemble = Ensemble::new(1, limits);
+        let own = ensemble.leader();
+        ensemble.seats.get_mut(&own).unwrap().member.protocols[1] = Arc::new(Import);
+        assert!(matches!(put_in_annex(&mut ensemble, own, fitting), Some(Ok(_))));
+        let text = text_of(put_in_annex(&mut ensemble, own, 200));
+        assert!(text.contains(key), "{text}");
+    }
 }

@@ -1,0 +1,100 @@
+//! How much of the quota each protocol uses, and how far it may grow. It knows bytes, and nothing of what they are for.
+
+use std::fmt;
+use std::sync::Arc;
+
+use state::{State, TableSpec};
+
+use crate::{Limits, Protocol, ProtocolId};
+
+/// Each protocol may hold this part of `quota.hard_bytes`, however much the others hold.
+const RESERVES_PER_QUOTA: u64 = 16;
+
+/// What the configuration says of one protocol's data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ProtocolQuota {
+    /// The protocol.
+    pub protocol: ProtocolId,
+    /// Its name in keys, metrics and errors.
+    pub name: &'static str,
+    /// `NAME.quota_bytes`, if it is set.
+    pub bytes: Option<u64>,
+}
+
+/// The data of one protocol.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ProtocolUsage {
+    /// The protocol.
+    pub protocol: ProtocolId,
+    /// Its name in [`Limits::protocol_quotas`], or else the name of its first table.
+    pub name: &'static str,
+    /// Bytes of its live keys, rows and leases.
+    pub bytes: u64,
+    /// `NAME.quota_bytes`, if it is set.
+    pub quota_bytes: Option<u64>,
+}
+
+/// The data of all protocols. It is displayed as `zookeeper 4000, etcd 120`: the largest first, and without empty protocols.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Usage(pub Vec<ProtocolUsage>);
+
+/// The details of [`Reason::OverQuota`](crate::Reason::OverQuota), as the member that asked knows them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct QuotaRefusal {
+    /// The protocol of the request.
+    pub protocol: Option<ProtocolId>,
+    /// The protocol whose `NAME.quota_bytes` is reached. `None`: `quota.hard_bytes` is reached.
+    pub limited: Option<&'static str>,
+    /// The committed data of each protocol.
+    pub usage: Usage,
+}
+
+impl QuotaRefusal {
+    /// The configuration key of the limit that is reached.
+    #[must_use]
+    pub fn key(&self) -> String {
+        self.limited.map_or_else(|| "quota.hard_bytes".to_owned(), |name| format!("{name}.quota_bytes"))
+    }
+}
+
+/// Bytes of the live keys, rows and leases of the protocol with these tables.
+#[must_use]
+pub fn bytes_used(state: &State, protocol: ProtocolId, tables: &[TableSpec]) -> u64 {
+    tables.iter().map(|table| state.table_bytes(table.id)).sum::<u64>() + state.lease_bytes(protocol.0)
+}
+
+impl Usage {
+    pub(crate) fn of(state: &State, protocols: &[Arc<dyn Protocol>], limits: &Limits) -> Usage {
+        let usage = |known: &Arc<dyn Protocol>| {
+            let (protocol, tables) = (known.id(), known.tables());
+            let stated = limits.protocol_quotas.iter().find(|quota| quota.protocol == protocol);
+            let name = stated.map(|quota| quota.name).or(tables.first().map(|table| table.name)).unwrap_or("other");
+            let quota_bytes = stated.and_then(|quota| quota.bytes);
+            ProtocolUsage { protocol, name, bytes: bytes_used(state, protocol, tables), quota_bytes }
+        };
+        Usage(protocols.iter().map(usage).collect())
+    }
+}
+
+impl fmt::Display for Usage {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut used: Vec<_> = self.0.iter().filter(|usage| usage.bytes > 0).collect();
+        used.sort_by_key(|usage| std::cmp::Reverse(usage.bytes));
+        let named: Vec<_> = used.iter().map(|usage| format!("{} {}", usage.name, usage.bytes)).collect();
+        if named.is_empty() { formatter.write_str("none") } else { formatter.write_str(&named.join(", ")) }
+    }
+}
+
+impl Limits {
+    /// Bytes that each protocol may hold although `quota.hard_bytes` is reached.
+    #[must_use]
+    pub fn quota_reserve_bytes(&self) -> u64 {
+        self.quota_hard_bytes / RESERVES_PER_QUOTA
+    }
+
+    /// `NAME.quota_bytes` of this protocol, if it is set.
+    #[must_use]
+    pub fn quota_bytes_of(&self, protocol: ProtocolId) -> Option<u64> {
+        self.protocol_quotas.iter().find(|quota| quota.protocol == protocol).and_then(|quota| quota.bytes)
+    }
+}
