@@ -45,6 +45,8 @@ pub struct ZooKeeperOptions {
     /// Bytes of answers that wait for one slow client. At the bound nothing more is done for it until it reads.
     /// 4 MiB by default; an answer larger than that still goes out whole.
     pub output_bytes: usize,
+    /// Bytes of memory for the watches of all connections. Further watches are refused (SystemError). 96 MiB by default.
+    pub watch_bytes: usize,
     /// How long a connection may take to send its first request. 10 s by default.
     pub handshake_timeout: Duration,
     /// How long connections are kept when no leader can be reached. Then they are closed, so that clients try
@@ -122,6 +124,7 @@ impl Default for ZooKeeperOptions {
             outstanding_requests: 1000,
             outstanding_bytes: 4 * 1024 * 1024,
             output_bytes: 4 * 1024 * 1024,
+            watch_bytes: 96 * 1024 * 1024,
             handshake_timeout: Duration::from_secs(10),
             leaderless_patience: Duration::from_secs(10),
             container_check: Duration::from_secs(60),
@@ -170,6 +173,11 @@ impl ZooKeeperOptions {
         let shortest = milliseconds(self.session_timeout_min.unwrap_or(self.tick * 2));
         let longest = milliseconds(self.session_timeout_max.unwrap_or(self.tick * 20));
         (shortest, longest.max(shortest))
+    }
+
+    /// The longest time that any client has to send a request or to read an answer.
+    pub(crate) fn client_deadline_max(&self) -> Duration {
+        Duration::from_millis(self.session_bounds().1.into()).max(self.handshake_timeout)
     }
 
     /// How long connections are kept when there is no leader. A member that can serve without one waits as long as the

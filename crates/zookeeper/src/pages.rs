@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use axum::Router;
 use axum::extract::{Path, State};
 use axum::http::{StatusCode, header};
-use axum::response::{Html, IntoResponse, Json, Response};
+use axum::response::{Html, IntoResponse, Response};
 use axum::routing::get;
 use server::Pages;
 
@@ -50,8 +50,10 @@ async fn list(State(served): State<Served>) -> Result<Html<String>, Starting> {
 
 /// The answer of a command.
 async fn answer(State(served): State<Served>, Path(name): Path<String>) -> Result<Response, Starting> {
-    let unknown = || serde_json::json!({"command": &name, "error": format!("Unknown command: {name}")});
-    Ok(Json(served.get().ok_or(Starting)?.answer(&name).unwrap_or_else(unknown)).into_response())
+    Ok(match served.get().ok_or(Starting)?.page(name).await {
+        Some(page) => ([(header::CONTENT_TYPE, "application/json")], page).into_response(),
+        None => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
+    })
 }
 
 /// All metrics, by the real server's names.

@@ -124,7 +124,9 @@ impl<'a> Tree<'a> {
         if self.0.is_empty(QUOTAS) {
             return None;
         }
-        std::iter::once(path).chain(path::ancestors(path)).find_map(|path| Some((path.to_owned(), self.usage(path)?)))
+        std::iter::once(path)
+            .chain(path::ancestors(path))
+            .find_map(|path| self.usage(path).map(|usage| (path.to_owned(), usage)))
     }
 
     /// What a subtree with a quota uses; `None` if it has none.

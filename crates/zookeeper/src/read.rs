@@ -9,7 +9,7 @@ use crate::keeper;
 use crate::path;
 use crate::tables::{AccessList, NODES, Node, Tree};
 use crate::wire::{
-    Access, Code, Dialect, Extent, Filter, Identity, MultiReply, Operation, ReadRequest, Stat, Wanted, Writer,
+    Access, Code, Dialect, Extent, Filter, Identity, MultiReply, Operation, ReadRequest, Reader, Stat, Wanted, Writer,
     permission,
 };
 
@@ -56,16 +56,16 @@ impl<'a> Desk<'a> {
     }
 
     /// getChildren: names, in order.
-    pub(crate) fn children(self, path: &str) -> Result<Bytes, Code> {
+    pub(crate) fn children(self, path: &str, bytes_max: usize) -> Result<Bytes, Code> {
         let mut reply = Writer::new();
-        self.write_children(path, &mut reply)?;
+        self.write_children(path, &mut reply, bytes_max)?;
         Ok(reply.finish())
     }
 
     /// getChildren2: names and numbers.
-    pub(crate) fn children_with_stat(self, path: &str) -> Result<Bytes, Code> {
+    pub(crate) fn children_with_stat(self, path: &str, bytes_max: usize) -> Result<Bytes, Code> {
         let mut reply = Writer::new();
-        let node = self.write_children(path, &mut reply)?;
+        let node = self.write_children(path, &mut reply, bytes_max)?;
         self.tree().stat(path, &node).write(&mut reply);
         Ok(reply.finish())
     }
@@ -95,8 +95,8 @@ impl<'a> Desk<'a> {
         match request.wanted {
             Wanted::Stat => self.exists(path),
             Wanted::Data => self.data(path),
-            Wanted::Children => self.children(path),
-            Wanted::ChildrenAndStat => self.children_with_stat(path),
+            Wanted::Children => self.children(path, bytes_max),
+            Wanted::ChildrenAndStat => self.children_with_stat(path, bytes_max),
             Wanted::Filtered(filter) => self.filtered(path, filter, None, bytes_max),
             Wanted::FilteredWith(filter, extent) => self.filtered(path, filter, Some(extent), bytes_max),
             Wanted::Subtree(limit) => self.subtree(path, limit as usize, bytes_max),
@@ -147,30 +147,25 @@ impl<'a> Desk<'a> {
     /// may not be read is left out, with all below it.
     fn subtree(self, path: &str, limit: usize, bytes_max: usize) -> Result<Bytes, Code> {
         self.node(path, permission::READ)?;
-        let mut found: Vec<String> = Vec::new();
-        let (mut bytes, mut at) = (0, 0);
+        let mut found = Listed::new();
+        // Where the next parent stands among the paths that were found.
+        let mut at = 0;
         let mut parent = path.to_owned();
         'below: loop {
             for child in self.tree().child_paths(&parent) {
                 if self.node(&child, permission::READ).is_err() {
                     continue;
                 }
-                if found.len() >= limit || bytes > bytes_max {
+                if found.count >= limit || found.bytes() > bytes_max {
                     break 'below;
                 }
-                bytes += child.len();
-                found.push(child);
+                found.next().string(&child);
             }
-            let Some(next) = found.get(at) else { break };
-            parent.clone_from(next);
-            at += 1;
+            let Ok(next) = Reader::new(&found.elements.as_slice()[at..]).string() else { break };
+            at += size_of::<i32>() + next.len();
+            parent = next.into_owned();
         }
-        let mut reply = Writer::new();
-        reply.length(found.len());
-        for path in &found {
-            reply.string(path);
-        }
-        Ok(reply.finish())
+        Ok(found.finish())
     }
 
     /// getACL: the access list and the numbers. Who may not change the list does not see hashes of passwords.
@@ -185,22 +180,20 @@ impl<'a> Desk<'a> {
         Ok(reply.finish())
     }
 
-    /// getEphemerals: the session's own ephemeral nodes below a prefix.
-    pub(crate) fn ephemerals(self, session: LeaseId, prefix: &str) -> Bytes {
+    /// getEphemerals: the session's own ephemeral nodes below a prefix. A list that grows beyond `bytes_max` is broken off.
+    pub(crate) fn ephemerals(self, session: LeaseId, prefix: &str, bytes_max: usize) -> Bytes {
         let prefix = if prefix.trim() == path::ROOT { "" } else { prefix.trim() };
-        let mut paths = Vec::new();
+        let mut paths = Listed::new();
+        state::Work::add(self.state.lease_row_count(session) as u64);
         let mut rows = self.state.lease_rows(session);
-        while let Some((table, key)) = rows.next() {
+        while let Some((table, key)) = rows.next().filter(|_| paths.bytes() <= bytes_max) {
             assert_eq!(table, NODES, "only nodes are attached to sessions");
-            paths.push(path::from_node_key(key));
+            let path = path::from_node_key(key);
+            if path.starts_with(prefix) {
+                paths.next().string(&path);
+            }
         }
-        paths.retain(|path| path.starts_with(prefix));
-        let mut reply = Writer::new();
-        reply.length(paths.len());
-        for path in &paths {
-            reply.string(path);
-        }
-        reply.finish()
+        paths.finish()
     }
 
     /// getAllChildrenNumber: how many nodes lie below a node, at any depth.
@@ -237,7 +230,7 @@ impl<'a> Desk<'a> {
         let mut codes = Vec::with_capacity(operations.len());
         for operation in operations {
             let Operation::Read(request) = operation else { continue };
-            match self.answer(request, bytes_max) {
+            match self.answer(request, bytes_max.saturating_sub(reply.bytes())) {
                 Ok(record) => {
                     reply.result(request.opcode()).raw(&record);
                     codes.push(Code::Ok);
@@ -257,7 +250,7 @@ impl<'a> Desk<'a> {
         Ok((reply.finish(), codes))
     }
 
-    fn write_children(self, path: &str, reply: &mut Writer) -> Result<Node<'a>, Code> {
+    fn write_children(self, path: &str, reply: &mut Writer, bytes_max: usize) -> Result<Node<'a>, Code> {
         let node = self.node(path, permission::READ)?;
         let count = self.tree().children(path).count as usize;
         reply.length(count);
@@ -266,6 +259,9 @@ impl<'a> Desk<'a> {
         while let Some((key, _)) = rows.next() {
             reply.buffer(Some(path::name_in_key(key)));
             written += 1;
+            if reply.bytes() > bytes_max {
+                return Ok(node);
+            }
         }
         assert_eq!(written, count, "a node's counter and its children agree");
         Ok(node)
@@ -317,6 +313,12 @@ impl Listed {
 
     fn bytes(&self) -> usize {
         self.elements.bytes()
+    }
+
+    fn finish(self) -> Bytes {
+        let mut reply = Writer::new();
+        self.write(&mut reply);
+        reply.finish()
     }
 
     fn write(self, reply: &mut Writer) {

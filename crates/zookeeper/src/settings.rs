@@ -78,10 +78,16 @@ const TABLE: &[SettingKey<ZooKeeperSettings>] = &[
         "Maximum size of queued responses for one slow client. Further requests wait until it reads.",
     ),
     key(
+        "zookeeper.watch_bytes",
+        Kind::Bytes(Number::Word(|s| &mut s.options.watch_bytes), 64 * KIB, 64 * GIB),
+        Presence::Default,
+        "Memory for the watches of all connections of a member. Further watches are refused.",
+    ),
+    key(
         "zookeeper.handshake_timeout",
         Kind::Time(|s| &mut s.options.handshake_timeout, milliseconds(100), seconds(600)),
         Presence::Default,
-        "Timeout for the first request of a connection.",
+        "Timeout for the first request of a connection. Later requests and responses have this time or the session timeout, whichever is longer.",
     ),
     key(
         "zookeeper.leaderless_patience",

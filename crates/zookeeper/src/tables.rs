@@ -255,18 +255,30 @@ impl<'a> Tree<'a> {
     }
 
     /// The paths of a node's children, in order.
-    pub(crate) fn child_paths(self, path: &str) -> Vec<String> {
+    pub(crate) fn child_paths(self, path: &str) -> impl Iterator<Item = String> + use<'a> {
         let mut rows = self.0.prefix(NODES, &path::children_prefix(path::canonical(path)));
-        let mut paths = Vec::new();
-        while let Some((key, _)) = rows.next() {
-            paths.push(path::from_node_key(key));
-        }
-        paths
+        std::iter::from_fn(move || {
+            let (key, _) = rows.next()?;
+            // The state counts only the bytes of values, and a path may be as long as a request.
+            state::Work::add(key.len() as u64 / 256);
+            Some(path::from_node_key(key))
+        })
+    }
+
+    /// The row of a node's access list.
+    pub(crate) fn access_row(self, path: &str) -> Option<&'a Row> {
+        self.0.get(ACCESS, path::canonical(path).as_bytes())
+    }
+
+    /// The version of a node's access list, without decoding the list.
+    pub(crate) fn access_version(self, path: &str) -> i32 {
+        let version = |row: &Row| Reader::new(row.value()).int().expect("an access list begins with its version");
+        self.access_row(path).map_or(0, version)
     }
 
     /// A node's access list, `None` if everybody may do anything to it.
     pub(crate) fn access(self, path: &str) -> Option<AccessList> {
-        self.0.get(ACCESS, path::canonical(path).as_bytes()).map(|row| AccessList::parse(row.value()))
+        self.access_row(path).map(|row| AccessList::parse(row.value()))
     }
 
     /// Revision at which the list of a node's children last changed.
@@ -289,7 +301,7 @@ impl<'a> Tree<'a> {
             modified_time: node.value.modified_time.cast_signed(),
             version: node.version(),
             children_version: children.version(),
-            access_version: self.access(path).map_or(0, |access| access.version),
+            access_version: self.access_version(path),
             ephemeral_owner: node.owner().0,
             data_length: self.data(path, node).map_or(0, |data| i32::try_from(data.len()).unwrap_or(i32::MAX)),
             children: children.count.cast_signed(),

@@ -44,17 +44,22 @@ pub(crate) struct Member {
 impl Member {
     /// With these settings beside the cluster ID.
     pub(crate) async fn start(further: &[(&str, &str)]) -> Member {
-        Member::start_in(tempfile::tempdir().unwrap(), ports::free_address(), further).await
+        Member::limited(further, Limits::default()).await
+    }
+
+    /// The same with these limits.
+    pub(crate) async fn limited(further: &[(&str, &str)], limits: Limits) -> Member {
+        Member::start_in(tempfile::tempdir().unwrap(), ports::free_address(), further, limits).await
     }
 
     /// Stops the member, and starts it on its data with other settings.
     pub(crate) async fn restart(self, further: &[(&str, &str)]) -> Member {
         self.shutdown.send_replace(true);
         self.running.stop().await;
-        Member::start_in(self.folder, self.peer, further).await
+        Member::start_in(self.folder, self.peer, further, Limits::default()).await
     }
 
-    async fn start_in(folder: TempDir, peer: String, further: &[(&str, &str)]) -> Member {
+    async fn start_in(folder: TempDir, peer: String, further: &[(&str, &str)], limits: Limits) -> Member {
         let mut settings: Section = FRONT_END.settings();
         settings.read("kafka.cluster_id", CLUSTER_ID).unwrap();
         further.iter().for_each(|(key, value)| settings.read(key, value).unwrap());
@@ -76,7 +81,7 @@ impl Member {
             encryption: None,
             data: folder.path().join("m1"),
             timing: Timing::default(),
-            limits: Limits::default(),
+            limits,
         };
         let (base, data) = (folder.path(), folder.path());
         let opening = Opening { settings: &settings, base, data, ports: vec![port], encrypted_peers: false };

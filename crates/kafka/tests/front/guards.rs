@@ -37,6 +37,18 @@ async fn the_mutation_quota_holds_over_requests_at_the_same_time() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_topic_beyond_the_quota_of_bytes_is_refused_with_a_message() {
+    let limits = node::Limits { quota_hard_bytes: 20_000, ..node::Limits::default() };
+    let member = Member::limited(&[("kafka.session_timeout", "10m")], limits).await;
+    let mut broker = member.connect().await;
+    broker.start_broker(1, member.address).await;
+    let refused = broker.forward("ada", &creation("large", 500), 7).await.unwrap().topics.remove(0);
+    let message = refused.error_message.unwrap();
+    assert!(refused.error_code == -1 && message.contains("quota.hard_bytes = 20000. Bytes by protocol: "), "{message}");
+    assert_eq!(broker.forward("ada", &creation("small", 1), 7).await.unwrap().topics[0].error_code, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_quiet_log_gets_records_if_the_key_asks_for_them() {
     let member = Member::start(&[("kafka.idle_interval", "10ms")]).await;
     let mut client = member.connect().await;

@@ -7,13 +7,24 @@ use crate::identity;
 use crate::tables::{ACCESS, AccessList};
 use crate::wire::{Access, Code, SetAccessRequest, Stat, permission};
 
+/// Bytes of an access list beyond which remembering its answer is cheaper than decoding it again.
+const LONG_LIST_BYTES: usize = 256;
+
 impl Pen<'_, '_> {
     /// Whether the asking client has one of the permissions for a node.
     pub(super) fn permit(&self, path: &str, permissions: i32) -> Result<(), Code> {
-        match self.tree().access(path) {
-            Some(access) if !identity::is_granted(&access.list, permissions, self.identities) => Err(Code::NoAuth),
-            _ => Ok(()),
+        let Some(row) = self.tree().access_row(path) else { return Ok(()) };
+        let (path, mut granted) = (crate::path::canonical(path), self.granted.borrow_mut());
+        if granted.get(path).is_some_and(|known| known.contains(&permissions)) {
+            return Ok(());
         }
+        if !identity::is_granted(&AccessList::parse(row.value()).list, permissions, self.identities) {
+            return Err(Code::NoAuth);
+        }
+        if row.value().len() > LONG_LIST_BYTES {
+            granted.entry(path.to_owned()).or_default().push(permissions);
+        }
+        Ok(())
     }
 
     pub(super) fn set_access(&mut self, request: &SetAccessRequest<'_>) -> Result<Stat, Code> {
@@ -24,7 +35,7 @@ impl Pen<'_, '_> {
             return Err(Code::NoNode);
         }
         self.permit(path, permission::ADMIN)?;
-        let present = self.tree().access(path).map_or(0, |access| access.version);
+        let present = self.tree().access_version(path);
         if request.version != -1 && request.version != present {
             return Err(Code::BadVersion);
         }
@@ -45,7 +56,8 @@ impl Pen<'_, '_> {
     }
 
     fn put_access(&mut self, path: &str, access: &AccessList) {
-        let key = crate::path::canonical(path).as_bytes();
-        self.transaction.put(ACCESS, key, &access.encode(), LeaseId::NONE);
+        let path = crate::path::canonical(path);
+        self.granted.get_mut().remove(path);
+        self.transaction.put(ACCESS, path.as_bytes(), &access.encode(), LeaseId::NONE);
     }
 }

@@ -82,6 +82,11 @@ impl<'a> Request<'a> {
         writer.finish()
     }
 
+    /// Whether these bytes are a [`Request::Resume`].
+    pub(crate) fn is_resume(bytes: &[u8]) -> bool {
+        Reader::new(bytes).int() == Ok(RESUME)
+    }
+
     pub(crate) fn decode(bytes: &'a [u8]) -> Result<Request<'a>, Malformed> {
         let mut reader = Reader::new(bytes);
         Ok(match reader.int()? {

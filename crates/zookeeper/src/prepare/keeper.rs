@@ -9,6 +9,9 @@ use crate::wire::{CheckStatRequest, Code, CreateRequest, OpCode, PathWithNumber,
 /// subtree apart step by step when they are told that it is too large.
 pub(crate) const REMOVED_MAX: usize = 10_000;
 
+/// Bytes of their paths.
+const REMOVED_BYTES_MAX: usize = 16 << 20;
+
 impl Pen<'_, '_> {
     /// createIfNotExists: a create that is content with a node that is there already. Gives the node's path.
     pub(super) fn create_if_not_exists(&mut self, opcode: OpCode, request: &CreateRequest<'_>) -> Result<String, Code> {
@@ -65,7 +68,7 @@ impl Pen<'_, '_> {
         if limit == 0 {
             return Err(Code::NotEmpty);
         }
-        let mut at = 0;
+        let (mut at, mut bytes) = (0, 0);
         while at < found.len() {
             let parent = found[at].clone();
             at += 1;
@@ -78,7 +81,13 @@ impl Pen<'_, '_> {
             if found.len() + count > limit {
                 return Err(Code::NotEmpty);
             }
-            found.extend(tree.child_paths(&parent));
+            for child in tree.child_paths(&parent) {
+                bytes += child.len();
+                if bytes > REMOVED_BYTES_MAX {
+                    return Err(Code::NotEmpty);
+                }
+                found.push(child);
+            }
         }
         Ok(found)
     }

@@ -15,6 +15,9 @@ mod session;
 #[cfg(test)]
 mod tests;
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use node::{Context, Protocol, ProtocolId};
 use state::{LeaseId, TableSpec, Transaction};
@@ -71,6 +74,11 @@ impl Protocol for ZooKeeper {
         session::close(transaction, lease);
     }
 
+    /// A client that reconnects has only the rest of its session timeout.
+    fn is_urgent(&self, request: &[u8]) -> bool {
+        Request::is_resume(request)
+    }
+
     /// Without a session nobody could delete anything; sessions end by themselves.
     fn is_essential(&self, request: &[u8]) -> bool {
         matches!(Request::decode(request), Ok(Request::Open { .. } | Request::Resume { .. }))
@@ -99,7 +107,7 @@ impl ZooKeeper {
                     return Err(Code::BadArguments);
                 }
                 let opcode = OpCode::from_number(opcode).ok_or(Code::Unimplemented)?;
-                let mut pen = Pen { transaction, rules: &self.rules, session: hold.session, identities: &identities };
+                let mut pen = Pen::new(transaction, &self.rules, hold.session, &identities);
                 pen.operate(opcode, body)
             }
             Request::Configure { lines } => {
@@ -107,7 +115,7 @@ impl ZooKeeper {
                 Ok(Bytes::new())
             }
             Request::Sweep { path, revision } => {
-                let mut pen = Pen { transaction, rules: &self.rules, session: LeaseId::NONE, identities: &[] };
+                let mut pen = Pen::new(transaction, &self.rules, LeaseId::NONE, &[]);
                 pen.sweep(&path, revision).map(|()| Bytes::new())
             }
         }
@@ -120,9 +128,20 @@ struct Pen<'p, 't> {
     rules: &'p Rules,
     session: LeaseId,
     identities: &'p [Identity],
+    /// The permissions that long access lists have granted, by path. A transaction decodes such a list once.
+    granted: RefCell<BTreeMap<String, Vec<i32>>>,
 }
 
-impl Pen<'_, '_> {
+impl<'p, 't> Pen<'p, 't> {
+    fn new(
+        transaction: &'p mut Transaction<'t>,
+        rules: &'p Rules,
+        session: LeaseId,
+        identities: &'p [Identity],
+    ) -> Self {
+        Pen { transaction, rules, session, identities, granted: RefCell::default() }
+    }
+
     fn tree(&self) -> Tree<'_> {
         Tree(self.transaction.state())
     }

@@ -3,7 +3,14 @@
 use bytes::Bytes;
 
 use super::Pen;
+use crate::tables::NODES;
 use crate::wire::{Code, CreateRequest, Mode, MultiReply, OpCode, Operation, Operations, Reader};
+
+/// A few bytes of a request can stand for a long access list, or have a subtree counted for its quota. So a transaction is refused
+/// once it has written or read this much, and more for each byte of the request and each node of the state.
+pub(super) const WRITTEN_BYTES_MAX: u64 = 16 << 20;
+pub(super) const READ_ROWS_MAX: u64 = 1 << 18;
+pub(super) const WORK_PER_BYTE: u64 = 8;
 
 impl Pen<'_, '_> {
     /// Decides a transaction. One that fails is still answered with a list: success for what came before the
@@ -13,12 +20,19 @@ impl Pen<'_, '_> {
         if operations.iter().any(is_unreadable) {
             return Err(Code::MarshallingError);
         }
+        let bytes_max = WRITTEN_BYTES_MAX + WORK_PER_BYTE * body.len() as u64;
+        let rows_max = READ_ROWS_MAX + WORK_PER_BYTE * (body.len() + self.tree().0.len(NODES)) as u64;
         let before = self.transaction.savepoint();
         let mut reply = MultiReply::new();
         for (position, operation) in operations.iter().enumerate() {
             if let Err(code) = self.perform(operation, &mut reply) {
                 self.transaction.rollback(&before);
                 return Ok(failed(operations.len(), position, code));
+            }
+            let work = self.transaction.work();
+            if work.bytes_written > bytes_max || work.rows_read > rows_max {
+                self.transaction.rollback(&before);
+                return Err(Code::BadArguments);
             }
         }
         Ok(reply.finish())

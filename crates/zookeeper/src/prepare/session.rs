@@ -11,7 +11,7 @@ use crate::path;
 use crate::tables::{ACCESS, AccessList, Kind, NODES, NodeValue, SESSIONS, Session, Tree, session_key};
 use crate::wire::{Access, Code, permission};
 
-/// Ephemeral nodes that the end of a session deletes in one transaction.
+/// Ephemeral nodes that the end of a session deletes in one transaction. A session with more ends in steps within the budget.
 pub(super) const NODES_PER_STEP: usize = 2_000;
 /// Bytes of their paths, but for those of the last one: each may stand there several times.
 const PATH_BYTES_PER_STEP: usize = 512 * 1024;
@@ -54,23 +54,26 @@ pub(super) fn check_hold(tree: Tree<'_>, hold: Hold) -> Result<(), Code> {
 /// One with very many nodes loses the first of them now and is left no time: nobody finds it from here on, no leader lets it live,
 /// and the rest goes as it runs out.
 pub(super) fn close(transaction: &mut Transaction<'_>, id: LeaseId) {
-    let (mut ephemerals, mut bytes, mut is_last) = (Vec::new(), 0, true);
+    let (mut ephemerals, mut bytes) = (Vec::new(), 0);
     let mut rows = transaction.state().lease_rows(id);
-    while let Some((table, key)) = rows.next() {
+    while let Some((table, key)) =
+        rows.next().filter(|_| ephemerals.len() < NODES_PER_STEP && bytes < PATH_BYTES_PER_STEP)
+    {
         assert_eq!(table, NODES, "only nodes are attached to sessions");
-        if ephemerals.len() == NODES_PER_STEP || bytes >= PATH_BYTES_PER_STEP {
-            is_last = false;
-            break;
-        }
         bytes += key.len();
         ephemerals.push(path::from_node_key(key));
     }
+    let mut left = transaction.state().lease_row_count(id);
+    let is_in_steps = ephemerals.len() < left || Tree(transaction.state()).session(id).is_none();
     // Nodes of one parent lie side by side.
     for siblings in ephemerals.chunk_by(|one, next| path::split(one).unzip().0 == path::split(next).unzip().0) {
-        remove_siblings(transaction, siblings);
+        left -= remove_siblings(transaction, siblings, is_in_steps);
+        if is_in_steps && transaction.is_spent() {
+            break;
+        }
     }
     transaction.delete(SESSIONS, &session_key(id));
-    if is_last {
+    if left == 0 {
         transaction.revoke(id);
     } else {
         transaction.grant(id, 0, PROTOCOL.0);

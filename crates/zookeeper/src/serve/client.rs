@@ -18,10 +18,14 @@ use node::{Delivery, Failure, Mailbox, Pending, Reason, Reply, View};
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
+use super::delays::Delays;
 use super::front::{Front, Guest, Place};
 use super::handshake::{Established, Stream, keep_hold};
-use super::long_list::LongList;
+use super::long_list::Rest;
+use super::memory::{Admission, MemoryWait, Output, Requests, Room};
 use super::pulse::Pulse;
+use super::query::Query;
+use super::reading::Need;
 use super::reconfigure::{Unfulfilled, reconfigure};
 use crate::identity::{self, Exchange};
 use crate::prepare::{Decision, Hold, PROTOCOL, REMOVED_MAX, Request};
@@ -36,7 +40,16 @@ use crate::wire::{
 const SESSION_TOKEN: u64 = 0;
 
 /// How long a connection that is over may take to hand over its last answers.
-const FAREWELL: Duration = Duration::from_secs(1);
+pub(super) const FAREWELL: Duration = Duration::from_secs(1);
+
+/// Unsent bytes of answers to reads at which the next read waits. The socket has a buffer too, and a read can be done at any time.
+pub(super) const READ_OUTPUT_BYTES: usize = 64 * 1024;
+
+/// Bytes of an event beside its path.
+const EVENT_BYTES: usize = 32;
+
+/// Output that events may fill although the budget of memory is used up. Beyond it the connection closes.
+const EVENT_BYTES_OVER_BUDGET: usize = 512 * 1024;
 
 /// A request that waits for its turn or its answer.
 pub(super) struct Waiting {
@@ -46,6 +59,7 @@ pub(super) struct Waiting {
     /// Changes that it may bring its own client's mailbox.
     changes: usize,
     since: Instant,
+    memory: Option<Admission>,
     pub(super) state: Stage,
 }
 
@@ -58,11 +72,11 @@ pub(super) enum Stage {
     /// A state that holds everything that was committed when the client asked.
     Synced { path: String, pending: Pending<Arc<View>> },
     /// The same, and then it reads.
-    Barred { opcode: OpCode, body: Bytes, identities: Arc<[Identity]>, pending: Pending<Arc<View>> },
+    Barred { query: Query, pending: Pending<Arc<View>> },
     /// Another membership. What is asked after it waits, as behind a read.
     Reconfigured { pending: Reconfiguring },
     /// Only its turn.
-    Read { opcode: OpCode, body: Bytes, identities: Arc<[Identity]> },
+    Read(Query),
     /// Its turn to be told a code and nothing else; with some the connection ends.
     Told { code: Code, is_last: bool },
 }
@@ -82,13 +96,14 @@ pub(super) struct Client {
     pub(super) front: Arc<Front>,
     place: Place,
     pub(super) hold: Hold,
-    stream: Stream,
+    pub(super) stream: Stream,
     /// Set if the connection only reads, while there is no leader: its session is known here only, and is over when
     /// nothing is heard of the client until then.
     pub(super) silent_until: Option<Instant>,
     pub(super) mailbox: Mailbox,
-    /// Watched paths as the counters of the front end have them.
-    counted_watches: usize,
+    /// Watched paths and their bytes, as the counters of the front end have them.
+    pub(super) counted_watches: (usize, usize),
+    pub(super) was_refused_watch: bool,
     /// A delivery that is newer than the answers that left so far allow.
     pub(super) held: Option<Delivery>,
     pub(super) identities: Arc<[Identity]>,
@@ -100,11 +115,20 @@ pub(super) struct Client {
     queued_bytes: usize,
     queued_changes: usize,
     /// Reads and syncs in the queue: each sees some state as a whole, and not yet what is asked after it.
-    queued_reads: usize,
+    pub(super) queued_reads: usize,
+    pub(super) requests: Requests,
+    pub(super) output: Output,
+    /// The next request waits for memory, or the read at the head of the queue does.
+    pub(super) memory_wait: Option<MemoryWait>,
+    /// What that read has waited for.
+    pub(super) room: Option<Room>,
+    pub(super) delays: Delays,
+    /// When the delays are counted next.
+    pub(super) check_at: Option<Instant>,
     /// Bytes for the client.
     pub(super) out: BytesMut,
     /// An answer that has begun, and that nothing may interrupt.
-    pub(super) long_list: Option<LongList>,
+    pub(super) rest: Option<Rest>,
     /// The newest transaction that an answer told of.
     seen: i64,
     pub(super) pulse: Pulse,
@@ -146,13 +170,20 @@ impl Client {
             front.handle.touch(attached.hold.session);
         }
         let mut client = Client {
+            requests: Requests::new(stream.handle.share().clone(), front.requests.clone()),
+            output: Output::default(),
+            memory_wait: None,
+            room: None,
+            delays: Delays::default(),
+            check_at: None,
             front,
             place,
             hold: attached.hold,
             stream,
             silent_until: is_read_only.then(|| Instant::now() + timeout),
             mailbox,
-            counted_watches: 0,
+            counted_watches: (0, 0),
+            was_refused_watch: false,
             held: None,
             identities: identities.into(),
             exchange: None,
@@ -162,7 +193,7 @@ impl Client {
             queued_changes: 0,
             queued_reads: 0,
             out,
-            long_list: None,
+            rest: None,
             seen: zxid,
             pulse: Pulse::new(timeout, Instant::now()),
             closing: None,
@@ -185,7 +216,7 @@ impl Client {
 
     /// Whether the client must read before anything more is done for it.
     pub(super) fn is_full(&self) -> bool {
-        self.long_list.is_some() || self.out.len() >= self.front.options.output_bytes
+        self.rest.is_some() || self.output.is_over_budget || self.out.len() >= self.front.options.output_bytes
     }
 
     /// Whether the request at the head of the queue waits for an answer of which nobody here knows yet what it saw.
@@ -202,6 +233,7 @@ impl Client {
         if self.closing.is_none() {
             debug!(session = %self.hold.session, peer = %self.guest().peer, "closing a connection: {reason}");
             self.closing = Some(Instant::now() + FAREWELL);
+            self.memory_wait = None;
         }
     }
 
@@ -265,14 +297,14 @@ impl Client {
             Some(OpCode::DeleteContainer) => self.tell_code(xid, Code::Unimplemented, false),
             None => self.tell_code(xid, Code::Unimplemented, true),
             Some(opcode) => {
-                let identities = self.identities.clone();
+                let query = Query { opcode, body: body.clone(), identities: self.identities.clone() };
                 // Raised now, so that what was written anywhere before the client asked is seen.
                 let needs_barrier = self.front.options.linearizable_reads && self.silent_until.is_none();
                 let barrier = needs_barrier.then(|| self.front.handle.barrier());
                 self.queued_reads += 1;
                 let stage = match barrier {
-                    Some(pending) => Stage::Barred { opcode, body: body.clone(), identities, pending },
-                    None => Stage::Read { opcode, body: body.clone(), identities },
+                    Some(pending) => Stage::Barred { query, pending },
+                    None => Stage::Read(query),
                 };
                 self.enqueue(xid, body.len(), stage);
             }
@@ -282,7 +314,7 @@ impl Client {
     fn submit(&self, opcode: OpCode, body: &[u8], identities: &[Identity]) -> Stage {
         let request =
             Request::Operate { hold: self.hold, opcode: opcode.number(), identities: identities.to_vec(), body };
-        let pending = self.front.handle.submit(PROTOCOL, self.stream.id, request.encode());
+        let pending = self.stream.handle.submit(PROTOCOL, self.stream.id, request.encode());
         Stage::Decided { opcode, namespace: quota::namespace(opcode, body), pending }
     }
 
@@ -296,7 +328,7 @@ impl Client {
         for at in 0..self.queue.len() {
             let submitted = match &self.queue[at].state {
                 Stage::Unsent { opcode, body, identities } => self.submit(*opcode, body, identities),
-                Stage::Read { .. } | Stage::Barred { .. } | Stage::Synced { .. } | Stage::Reconfigured { .. } => return,
+                Stage::Read(_) | Stage::Barred { .. } | Stage::Synced { .. } | Stage::Reconfigured { .. } => return,
                 Stage::Decided { .. } | Stage::Told { .. } => continue,
             };
             self.queue[at].state = submitted;
@@ -320,15 +352,17 @@ impl Client {
 
     fn enqueue(&mut self, xid: i32, weight: usize, state: Stage) {
         let changes = changes_of(&state, weight);
-        self.queue.push_back(Waiting { xid, weight, changes, since: Instant::now(), state });
+        let memory = self.requests.next.take();
+        self.queue.push_back(Waiting { xid, weight, changes, since: Instant::now(), memory, state });
         self.queued_bytes += weight;
         self.queued_changes += changes;
         self.guest().queued.store(self.queue.len() as u64, Ordering::Relaxed);
         self.front.counters.outstanding.fetch_add(1, Ordering::Relaxed);
     }
 
-    pub(super) fn dequeue(&mut self) -> Option<Waiting> {
-        let waiting = self.queue.pop_front()?;
+    /// Counts a request that left the queue as answered.
+    fn finish(&mut self, waiting: &mut Waiting) {
+        self.requests.release(&mut waiting.memory);
         self.queued_bytes -= waiting.weight;
         self.queued_changes -= waiting.changes;
         self.guest().queued.store(self.queue.len() as u64, Ordering::Relaxed);
@@ -336,34 +370,54 @@ impl Client {
         let latency = waiting.since.elapsed();
         match &waiting.state {
             Stage::Decided { .. } | Stage::Reconfigured { .. } => self.front.counters.updates.note(latency),
-            Stage::Read { .. } | Stage::Barred { .. } | Stage::Synced { .. } => self.front.counters.reads.note(latency),
+            Stage::Read(_) | Stage::Barred { .. } | Stage::Synced { .. } => self.front.counters.reads.note(latency),
             Stage::Unsent { .. } | Stage::Told { .. } => {}
         }
         self.front.counters.tally.answered(latency);
         self.guest().tally.answered(latency);
-        Some(waiting)
+    }
+
+    /// Whether the request at the head of the queue can be answered now.
+    fn may_advance(&self) -> bool {
+        match self.queue.front().map(|waiting| &waiting.state) {
+            Some(Stage::Read(_)) if self.room.is_some() => true,
+            Some(Stage::Read(_)) => {
+                !self.is_full() && self.memory_wait.is_none() && self.output.read_bytes < READ_OUTPUT_BYTES
+            }
+            Some(Stage::Told { .. }) => !self.is_full(),
+            _ => false,
+        }
     }
 
     /// Does all that waits only for its turn.
     pub(super) async fn advance(&mut self) {
-        while self.closing.is_none()
-            && !self.is_full()
-            && matches!(self.queue.front(), Some(Waiting { state: Stage::Read { .. } | Stage::Told { .. }, .. }))
-        {
-            let Some(Waiting { xid, state, .. }) = self.dequeue() else { return };
-            match state {
-                Stage::Read { opcode, body, identities } => {
+        while self.closing.is_none() && self.may_advance() {
+            let Some(mut waiting) = self.queue.pop_front() else { return };
+            match &waiting.state {
+                Stage::Read(query) => {
+                    let before = self.out.len();
+                    let read = self.read(waiting.xid, query).await;
+                    self.room = None;
+                    self.output.read_bytes += self.out.len() - before;
+                    if let Err(need) = read {
+                        if matches!(need, Need::Bytes(_)) {
+                            // A small request. Its charge could keep an answer larger than the share waiting for ever.
+                            self.requests.release(&mut waiting.memory);
+                        }
+                        self.memory_wait = self.closing.is_none().then(|| self.wait_for(&need));
+                        return self.queue.push_front(waiting);
+                    }
                     self.queued_reads -= 1;
-                    self.read(xid, opcode, &body, &identities).await;
                 }
-                Stage::Told { code, is_last } => {
-                    self.answer(xid, self.seen, code, &[]);
+                &Stage::Told { code, is_last } => {
+                    self.answer(waiting.xid, self.seen, code, &[]);
                     if is_last {
                         self.close("its last request is answered");
                     }
                 }
                 _ => unreachable!("only reads and codes wait for nothing but their turn"),
             }
+            self.finish(&mut waiting);
         }
         if self.closing.is_none() {
             self.submit_unsent();
@@ -372,10 +426,18 @@ impl Client {
 
     /// The answer for the request at the head of the queue came.
     pub(super) async fn complete(&mut self, answer: Answer) {
-        let Some(Waiting { xid, state, .. }) = self.dequeue() else { return };
+        let Some(mut waiting) = self.queue.pop_front() else { return };
+        if let (Stage::Barred { query, .. }, Answer::Synced(Ok(_))) = (&waiting.state, &answer) {
+            waiting.state = Stage::Read(query.clone());
+            return self.queue.push_front(waiting);
+        }
+        self.finish(&mut waiting);
+        let Waiting { xid, state, .. } = waiting;
         match (state, answer) {
             (Stage::Decided { opcode, namespace, .. }, Answer::Decided(Ok(reply))) => {
-                let decision = Decision::decode(&reply.bytes).expect("the leader answers with a decision");
+                let mut decision = Decision::decode(&reply.bytes).expect("the leader answers with a decision");
+                // A refusal that was decided in the background saw a revision that the state need not reach.
+                decision.zxid = decision.zxid.min(crate::tables::zxid(reply.view.revision()));
                 if decision.code == Code::QuotaExceeded.number() {
                     self.front.counters.note_quota_error(namespace.as_deref().unwrap_or_default());
                 }
@@ -389,10 +451,6 @@ impl Client {
                 let zxid = crate::tables::zxid(view.revision()).max(self.seen);
                 self.answer_after_events(xid, zxid, Code::Ok, &body.finish()).await;
             }
-            (Stage::Barred { opcode, body, identities, .. }, Answer::Synced(Ok(_))) => {
-                self.queued_reads -= 1;
-                self.read(xid, opcode, &body, &identities).await;
-            }
             (Stage::Reconfigured { .. }, Answer::Reconfigured(Ok((zxid, record)))) => {
                 self.queued_reads -= 1;
                 self.answer_after_events(xid, zxid.max(self.seen), Code::Ok, &record).await;
@@ -405,7 +463,9 @@ impl Client {
             // know the code of its quotas: kazoo up to 2.8 waits for ever when it gets it.
             (
                 Stage::Decided { opcode, .. },
-                Answer::Decided(Err(Failure::NotApplied(Reason::OverQuota { .. } | Reason::NoSpace { .. }))),
+                Answer::Decided(Err(Failure::NotApplied(
+                    Reason::OverQuota { .. } | Reason::NoSpace { .. } | Reason::Panicked,
+                ))),
             ) => {
                 let refused = Decision::refused(Code::SystemError, self.seen);
                 self.tell_decision(xid, opcode, &refused).await;
@@ -493,6 +553,10 @@ impl Client {
     }
 
     fn tell(&mut self, revision: u64, events: &[Event]) {
+        let bytes = self.out.len() + events.iter().map(|event| EVENT_BYTES + event.path.len()).sum::<usize>();
+        if bytes > EVENT_BYTES_OVER_BUDGET && !self.output.try_cover(self.stream.handle.share(), bytes) {
+            return self.close("slow client: no room for its events in limits.client_memory_bytes");
+        }
         let view = self.front.handle.view();
         let audience = Audience::new(&view, revision);
         for event in events {
@@ -521,14 +585,17 @@ impl Client {
                 Order::Unwatch { token } => self.mailbox.unwatch(token),
             }
         }
-        let present = self.watches().len();
+        let present = {
+            let watches = self.watches();
+            (watches.len(), watches.bytes())
+        };
         self.count_watches(present);
     }
 
-    fn count_watches(&mut self, present: usize) {
-        let change = present as i64 - self.counted_watches as i64;
-        self.front.counters.watches.fetch_add(change, Ordering::Relaxed);
-        self.counted_watches = present;
+    pub(super) fn count_watches(&mut self, (paths, bytes): (usize, usize)) {
+        let (paths_before, bytes_before) = std::mem::replace(&mut self.counted_watches, (paths, bytes));
+        self.front.counters.watches.fetch_add(paths as i64 - paths_before as i64, Ordering::Relaxed);
+        self.front.watch_bytes.fetch_add(bytes.wrapping_sub(bytes_before), Ordering::Relaxed);
     }
 
     pub(super) fn answer(&mut self, xid: i32, zxid: i64, code: Code, body: &[u8]) {
@@ -542,13 +609,15 @@ impl Client {
         self.count_sent(body.len());
     }
 
-    /// Begins to answer with a list that leaves piece by piece.
-    pub(super) async fn answer_at_length(&mut self, xid: i32, zxid: i64, list: LongList, bytes: usize) {
+    /// Begins to answer with bytes that leave piece by piece.
+    pub(super) async fn answer_at_length(&mut self, xid: i32, zxid: i64, rest: Rest, bytes: usize) {
         self.settle(zxid).await;
         self.seen = self.seen.max(zxid);
         begin_reply(&mut self.out, ReplyHeader { xid, zxid, code: Code::Ok.number() }, bytes);
-        list.begin(&mut self.out);
-        self.long_list = Some(list);
+        if let Rest::List(list) = &rest {
+            list.begin(&mut self.out);
+        }
+        self.rest = Some(rest);
         self.guest().tally.last_zxid.store(zxid, Ordering::Relaxed);
         self.count_sent(bytes);
     }
@@ -574,7 +643,7 @@ impl Drop for Client {
     fn drop(&mut self) {
         let counters = &self.front.counters;
         counters.outstanding.fetch_sub(self.queue.len() as i64, Ordering::Relaxed);
-        counters.watches.fetch_sub(self.counted_watches as i64, Ordering::Relaxed);
+        self.count_watches((0, 0));
     }
 }
 

@@ -153,8 +153,20 @@ impl Reports {
         let mut answer = if is_answered { (command.answer)(&self.front) } else { json!({}) };
         let fields = answer.as_object_mut()?;
         fields.insert("command".to_owned(), command.names[0].into());
-        fields.insert("error".to_owned(), if is_answered { Value::Null } else { words::NOT_SERVING.into() });
+        fields.entry("error").or_insert(if is_answered { Value::Null } else { words::NOT_SERVING.into() });
         Some(answer)
+    }
+
+    /// What a command answers as JSON text, which is charged to the budget of memory. `None` if making it panics.
+    pub(crate) async fn page(&self, name: String) -> Option<bytes::Bytes> {
+        let command = COMMANDS.iter().find(|command| command.names.contains(&name.as_str()));
+        let is_large = command.is_some_and(|command| command.names.iter().any(words::is_large));
+        let reports = self.clone();
+        let make = move |_: &Front| {
+            let unknown = || json!({"command": &name, "error": format!("Unknown command: {name}")});
+            reports.answer(&name).unwrap_or_else(unknown).to_string()
+        };
+        super::large::report(&self.front, is_large, make).await
     }
 
     /// All that is measured, in the text format of Prometheus, by the real server's names.
@@ -242,8 +254,16 @@ fn connection(guest: &Guest) -> Value {
 }
 
 fn dump(front: &Front) -> Value {
-    let Holdings { timeouts, ephemerals } = words::holdings(front);
-    json!({"session_id_to_timeout": timeouts, "session_id_to_ephemeral_paths": ephemerals})
+    match words::holdings(front) {
+        Ok(Holdings { timeouts, ephemerals }) => {
+            let mut answer = json!({"session_id_to_timeout": timeouts});
+            // Moved, not copied.
+            let paths = ephemerals.into_iter().map(|(session, paths)| (session.to_string(), Value::from(paths)));
+            answer["session_id_to_ephemeral_paths"] = paths.collect::<Map<_, _>>().into();
+            answer
+        }
+        Err(error) => json!({"error": error}),
+    }
 }
 
 fn leader(front: &Front) -> Value {

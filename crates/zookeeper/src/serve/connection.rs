@@ -12,15 +12,12 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::watch::Receiver;
 use tracing::{debug, info};
 
-use super::client::{Answer, Client, Stage, Waiting};
+use super::client::{Answer, Client, FAREWELL, Stage, Waiting};
 use super::front::{Front, Place};
 use super::handshake::{Greeting, establish, greet};
-use super::{sleep_until, words};
+use super::memory::{Granted, MemoryWait};
+use super::{large, sleep_until, words};
 use crate::wire::Frames;
-
-/// Bytes that are read from a client even while no request of it may be taken: its pings stand among them, and every
-/// byte is a sign of life.
-const READ_AHEAD_BYTES: usize = 64 * 1024;
 
 /// Serves a connection until it ends, or until the member stops and its requests are answered.
 pub(super) async fn serve(front: Arc<Front>, connection: Connection, is_secure: bool, shutdown: Receiver<bool>) {
@@ -61,8 +58,12 @@ async fn attend(
     let frame = match greeted {
         Ok(Greeting::Connect(frame)) => frame,
         Ok(Greeting::Word(word, argument)) => {
-            let report = words::report(&front, word, argument);
-            let _ = writer.write_all(report.as_bytes()).await;
+            let report =
+                large::report(&front, words::is_large(word), move |front| words::report(front, word, argument));
+            let sent = async { writer.write_all(&report.await.unwrap_or_default()).await };
+            if tokio::time::timeout(front.options.client_deadline_max(), sent).await.is_err() {
+                return info!(%peer, "connection closed: the answer to a four-letter word timed out");
+            }
             let _ = writer.shutdown().await;
             return;
         }
@@ -104,11 +105,12 @@ async fn converse(
     loop {
         let is_leaving = is_stopping(&shutdown);
         // Requests that came together are answered together, as far as that needs no waiting.
-        while !is_leaving && take_requests(&mut client, &mut frames) {
+        while !is_leaving && client.take_requests(&mut frames) {
             client.advance().await;
         }
         client.advance().await;
         client.write_on();
+        client.output.cover(client.stream.handle.share(), client.out.len());
         if client.closing.is_some() && client.out.is_empty() {
             break;
         }
@@ -119,48 +121,41 @@ async fn converse(
         let may_answer = is_open && !client.is_full();
         // What is told while an answer is due might be news of something that happened only after it.
         let may_tell = may_answer && !client.awaits_answer();
-        let may_read = is_open && (client.accepts() || frames.buffer.len() < READ_AHEAD_BYTES);
+        let may_read = client.reads_on(&frames);
         if may_read {
             frames.make_room();
         }
-        let loses_patience = client.loses_patience();
+        let next_check = client.next_check(&frames);
         tokio::select! {
             biased;
+            granted = memory(&mut client.memory_wait) => client.take_memory(granted),
             answer = answer_for_head(&mut client.queue), if may_answer => client.complete(answer).await,
             delivery = next_delivery(&mut client.held, &client.mailbox), if may_tell => client.deliver(&delivery),
             written = writer.write_buf(&mut client.out), if !client.out.is_empty() => match written {
-                Ok(1..) => {}
+                Ok(bytes @ 1..) => client.sent(bytes, may_read),
                 Ok(0) | Err(_) => break,
             },
             read = reader.read_buf(&mut frames.buffer), if may_read => match read {
                 Ok(1..) => client.beat(),
                 Ok(0) | Err(_) => break,
             },
-            () = sleep_until(client.pulse.due()) => client.pass_pulse(),
+            () = sleep_until(next_check) => client.check(&mut frames),
             () = sleep_until(client.silent_until) => break,
-            () = sleep_until(loses_patience) => break,
             () = sleep_until(client.closing) => break,
             _ = shutdown.changed(), if !is_leaving => {}
         }
     }
-    let _ = writer.shutdown().await;
+    // With TLS this writes, and a client that does not read must not keep its memory.
+    drop((client, frames));
+    let _ = tokio::time::timeout(FAREWELL, writer.shutdown()).await;
 }
 
-/// Takes the requests that are there whole, as many as may be. Says whether there was one.
-fn take_requests(client: &mut Client, frames: &mut Frames) -> bool {
-    let mut took = false;
-    while client.accepts() {
-        match frames.next() {
-            Ok(Some(frame)) => client.receive(&frame),
-            Ok(None) => break,
-            Err(error) => {
-                info!(session = %client.hold.session, %error, "closing a connection");
-                client.close("invalid frame");
-            }
-        }
-        took = true;
+/// The memory that the connection waits for, if any. Safe to drop and to ask again.
+async fn memory(wait: &mut Option<MemoryWait>) -> Granted {
+    match wait {
+        Some(wait) => wait.await,
+        None => std::future::pending().await,
     }
-    took
 }
 
 /// What the request at the head of the queue waits for. Safe to drop and to ask again.
@@ -169,7 +164,7 @@ async fn answer_for_head(queue: &mut VecDeque<Waiting>) -> Answer {
         Some(Stage::Decided { pending, .. }) => Answer::Decided(pending.await),
         Some(Stage::Synced { pending, .. } | Stage::Barred { pending, .. }) => Answer::Synced(pending.await),
         Some(Stage::Reconfigured { pending }) => Answer::Reconfigured(pending.await),
-        Some(Stage::Read { .. } | Stage::Told { .. } | Stage::Unsent { .. }) | None => std::future::pending().await,
+        Some(Stage::Read(_) | Stage::Told { .. } | Stage::Unsent { .. }) | None => std::future::pending().await,
     }
 }
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use node::{Handle, SharedHistogram, StreamId};
@@ -13,6 +13,7 @@ use state::LeaseId;
 use tokio::sync::watch;
 use tracing::{debug, info, warn};
 
+use super::memory::AllRequests;
 use super::tally::Tally;
 use crate::identity;
 use crate::members::{self, Advertised};
@@ -43,6 +44,11 @@ pub(super) struct Front {
     pub(super) closing: watch::Sender<()>,
     /// How many connections there may be.
     pub(super) places: Arc<Places>,
+    pub(super) requests: Arc<AllRequests>,
+    /// Bytes that the watches of all connections take.
+    pub(super) watch_bytes: AtomicUsize,
+    /// Held during a [turn](super::large::Turn).
+    pub(super) large_work: Arc<tokio::sync::Mutex<()>>,
     guests: Mutex<Guests>,
     /// Keyed afresh by the operating system for each process: what it makes of a counter cannot be foretold.
     secret: RandomState,
@@ -87,7 +93,7 @@ const NAMESPACES_MAX: usize = 1000;
 impl Counters {
     /// Counts what a quota refused.
     pub(super) fn note_quota_error(&self, namespace: &str) {
-        let mut refused = self.quota_errors.lock().expect("nobody panics while counting");
+        let mut refused = self.quota_errors.lock().unwrap_or_else(PoisonError::into_inner);
         if refused.len() < NAMESPACES_MAX || refused.contains_key(namespace) {
             *refused.entry(namespace.to_owned()).or_default() += 1;
         }
@@ -95,7 +101,7 @@ impl Counters {
 
     /// What quotas refused so far, by the first part of the path.
     pub(super) fn quota_errors(&self) -> BTreeMap<String, u64> {
-        self.quota_errors.lock().expect("nobody panics while counting").clone()
+        self.quota_errors.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
 
@@ -143,6 +149,7 @@ impl Front {
         let ZooKeeperOptions { connections, connections_per_address, .. } = options;
         let places = Places::new(ConnectionLimits { connections, connections_per_address });
         Arc::new(Front {
+            requests: AllRequests::new(handle.share()),
             handle,
             advertised,
             options,
@@ -154,6 +161,8 @@ impl Front {
             read_only: watch::Sender::new(false),
             closing: watch::Sender::new(()),
             places,
+            watch_bytes: AtomicUsize::new(0),
+            large_work: Arc::default(),
             guests: Mutex::default(),
             secret: RandomState::new(),
             passwords: AtomicU64::new(0),
@@ -294,14 +303,14 @@ impl Front {
     }
 
     fn guests(&self) -> MutexGuard<'_, Guests> {
-        self.guests.lock().expect("nobody panics with the list of connections in hand")
+        self.guests.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Guest {
     /// Its watches.
     pub(super) fn watches(&self) -> MutexGuard<'_, Watches> {
-        self.watches.lock().expect("nobody panics with a connection's watches in hand")
+        self.watches.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

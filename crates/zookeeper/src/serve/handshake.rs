@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::{Bytes, BytesMut};
-use node::{Failure, Mailbox, StreamId};
+use node::{Failure, Handle, Mailbox, StreamId};
 use state::LeaseId;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tracing::{debug, info, warn};
@@ -14,6 +14,9 @@ use super::words;
 use crate::prepare::{Attached, Decision, Hold, PROTOCOL, Request};
 use crate::tables;
 use crate::wire::{Code, ConnectRequest, ConnectResponse, Frames, Reader, write_connect};
+
+/// The most that is read for a first request. Clients send about 50 bytes.
+const FIRST_REQUEST_BYTES_MAX: usize = 64 * 1024;
 
 /// What a connection turns out to be.
 pub(super) enum Greeting {
@@ -36,7 +39,11 @@ pub(super) async fn greet(reader: &mut (impl AsyncRead + Unpin), frames: &mut Fr
         } else {
             match frames.next() {
                 Ok(Some(frame)) => return Greeting::Connect(frame),
-                Ok(None) => {}
+                Ok(None) if frames.buffer.len() < FIRST_REQUEST_BYTES_MAX => {}
+                Ok(None) => {
+                    warn!("invalid first request: more than {FIRST_REQUEST_BYTES_MAX} bytes");
+                    return Greeting::Nothing;
+                }
                 Err(error) => {
                     warn!(%error, "invalid first request");
                     return Greeting::Nothing;
@@ -52,13 +59,20 @@ pub(super) async fn greet(reader: &mut (impl AsyncRead + Unpin), frames: &mut Fr
 
 /// An ordered stream of requests, given back when it is dropped.
 pub(super) struct Stream {
-    front: Arc<Front>,
+    /// The connection's own handle, with its share of the memory.
+    pub(super) handle: Handle,
     pub(super) id: StreamId,
+}
+
+impl Stream {
+    fn new(front: &Front) -> Stream {
+        Stream { handle: front.handle.connection(PROTOCOL), id: front.handle.stream() }
+    }
 }
 
 impl Drop for Stream {
     fn drop(&mut self) {
-        self.front.handle.forget(self.id);
+        self.handle.forget(self.id);
     }
 }
 
@@ -88,8 +102,8 @@ pub(super) async fn establish(front: &Arc<Front>, frame: &[u8], out: &mut BytesM
     if !catch_up(front, request.last_zxid_seen).await {
         return None;
     }
-    let stream = Stream { front: front.clone(), id: front.handle.stream() };
-    match ask(front, stream.id, &request).await {
+    let stream = Stream::new(front);
+    match ask(front, &stream, &request).await {
         Ok(decision) if decision.code == Code::Ok.number() => {
             let attached = Attached::decode(&decision.body).expect("the leader answers with what it was asked for");
             if request.session == 0 {
@@ -148,11 +162,11 @@ fn establish_read_only(front: &Arc<Front>, request: &ConnectRequest, out: &mut B
         read_only: true,
     };
     write_connect(out, &response, true);
-    let stream = Stream { front: front.clone(), id: front.handle.stream() };
+    let stream = Stream::new(front);
     Some(Established { attached, stream, zxid, is_read_only: true })
 }
 
-async fn ask(front: &Front, stream: StreamId, connect: &ConnectRequest) -> Result<Decision, Failure> {
+async fn ask(front: &Front, stream: &Stream, connect: &ConnectRequest) -> Result<Decision, Failure> {
     let timeout_milliseconds = front.options.negotiate(connect.timeout_milliseconds);
     let request = match (connect.session, connect.password) {
         (0, _) => Request::Open { timeout_milliseconds, password: front.draw_password() },
@@ -160,7 +174,7 @@ async fn ask(front: &Front, stream: StreamId, connect: &ConnectRequest) -> Resul
         // A password of the wrong length is not worth asking the leader.
         (_, None) => return Ok(Decision::refused(Code::SessionExpired, 0)),
     };
-    let reply = front.handle.submit(PROTOCOL, stream, request.encode()).await?;
+    let reply = stream.handle.submit(PROTOCOL, stream.id, request.encode()).await?;
     Ok(Decision::decode(&reply.bytes).expect("the leader answers with a decision"))
 }
 

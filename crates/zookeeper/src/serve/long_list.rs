@@ -1,4 +1,4 @@
-//! Lists of children that are too long to be written in one go. Such an answer is measured first, for its length stands at
+//! Answers that are too long to be written in one go. A list of children is measured first, for its length stands at
 //! its beginning, and then leaves piece by piece as its client reads it. So it may have any size: neither its connection's
 //! memory nor the time of other connections depends on that.
 
@@ -6,17 +6,27 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use node::View;
-use tokio::time::Instant;
+use node::{Charge, View};
 
-use super::client::Client;
+use super::client::{Client, READ_OUTPUT_BYTES};
+use super::memory::UNCHARGED_BYTES;
 use crate::path;
 use crate::tables::NODES;
 
 /// Bytes of keys that are read in one go, and a little more.
 const PIECE_BYTES: usize = 256 * 1024;
 
-/// An answer of which the rest is still to be written. It keeps the state that it shows, so it may not wait for ever.
+/// The rest of an answer that has begun.
+pub(super) enum Rest {
+    List(LongList),
+    /// An answer that was built whole, with its memory.
+    Whole {
+        bytes: Bytes,
+        _charge: Charge,
+    },
+}
+
+/// A list of which the rest is still to be written. It keeps the state that it shows, so it may not wait for ever.
 pub(super) struct LongList {
     view: Arc<View>,
     /// What the keys of all children begin with, and the first key behind them.
@@ -27,8 +37,6 @@ pub(super) struct LongList {
     count: usize,
     /// What follows the names.
     trailer: Bytes,
-    /// When the client last had room for more.
-    written_at: Instant,
 }
 
 impl LongList {
@@ -36,7 +44,7 @@ impl LongList {
         let prefix = path::children_prefix(path::canonical(path));
         let mut end = prefix.clone();
         *end.last_mut().expect("a prefix of nodes ends with a separator") += 1;
-        LongList { view, at: prefix.clone(), prefix, end, count, trailer, written_at: Instant::now() }
+        LongList { view, at: prefix.clone(), prefix, end, count, trailer }
     }
 
     /// Bytes of the whole answer. Others get their turn while they are counted.
@@ -56,7 +64,6 @@ impl LongList {
 
     /// Appends the next names. Says whether anything is left.
     fn write(&mut self, out: &mut BytesMut) -> bool {
-        self.written_at = Instant::now();
         let is_unfinished = self.read(|name| {
             put_length(out, name.len());
             out.put_slice(name);
@@ -88,19 +95,22 @@ fn put_length(out: &mut BytesMut, length: usize) {
 }
 
 impl Client {
-    /// When the client has read nothing of a long answer for as long as its session would outlive its silence.
-    pub(super) fn loses_patience(&self) -> Option<Instant> {
-        self.long_list.as_ref().map(|list| list.written_at + self.pulse.timeout())
-    }
-
     /// Appends more of a long answer that has begun, unless the client has enough to read.
     pub(super) fn write_on(&mut self) {
-        if self.out.len() < self.front.options.output_bytes
-            && self.closing.is_none()
-            && let Some(list) = &mut self.long_list
-            && !list.write(&mut self.out)
-        {
-            self.long_list = None;
+        if self.out.len() >= READ_OUTPUT_BYTES || self.closing.is_some() {
+            return;
+        }
+        let is_unfinished = match &mut self.rest {
+            None => return,
+            Some(Rest::List(list)) => list.write(&mut self.out),
+            Some(Rest::Whole { bytes, .. }) => {
+                self.out.put_slice(&bytes.split_to(bytes.len().min(UNCHARGED_BYTES - self.out.len())));
+                !bytes.is_empty()
+            }
+        };
+        if !is_unfinished {
+            self.rest = None;
+            self.delays.output = std::time::Duration::ZERO;
         }
     }
 }

@@ -6,14 +6,19 @@
 mod client;
 mod commands;
 mod connection;
+mod delays;
 mod disk;
 mod durations;
+mod flow;
 mod front;
 mod handshake;
+mod large;
 mod long_list;
+mod memory;
 mod monitor;
 mod proof;
 mod pulse;
+mod query;
 mod reading;
 mod reconfigure;
 mod rewatch;
@@ -61,6 +66,8 @@ impl ZooKeeperService {
     /// A front end for clients that connect to this address.
     #[must_use]
     pub fn new(handle: Handle, options: ZooKeeperOptions, address: SocketAddr) -> ZooKeeperService {
+        // The share of the front end itself: for reports, large reads and sweeps.
+        let handle = { handle }.connection(crate::prepare::PROTOCOL);
         ZooKeeperService { front: Front::new(handle, options, address) }
     }
 

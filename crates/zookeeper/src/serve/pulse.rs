@@ -40,6 +40,11 @@ impl Pulse {
         self.timeout
     }
 
+    /// The least time between two signs that are passed on.
+    pub(super) fn pause(&self) -> Duration {
+        self.pause
+    }
+
     /// Notes a sign of life. Says whether it is to be passed on now.
     pub(super) fn beat(&mut self, now: Instant) -> bool {
         self.is_owed = true;

@@ -1,165 +1,219 @@
 //! Reads: from the newest committed state here, each in its turn, with the watches they leave.
 
-use std::borrow::Cow;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use bytes::Bytes;
 use node::View;
 use tracing::warn;
 
-use super::client::Client;
-use super::long_list::LongList;
-use crate::identity;
+use super::client::{Client, READ_OUTPUT_BYTES};
+use super::large::{Turn, within};
+use super::long_list::{LongList, Rest};
+use super::memory::{Granted, MemoryWait, Room, SMALL_READ_BYTES};
+use super::query::{Built, Query, Terms};
 use crate::keeper;
 use crate::read::Desk;
-use crate::tables::zxid;
+use crate::tables::{NODES, zxid};
 use crate::watch::Mark;
-use crate::wire::{Code, Dialect, Identity, OpCode, Operation, Operations, ReadRequest, Reader, Wanted, Writer};
+use crate::wire::{Code, Dialect, OpCode, Operation, Operations, ReadRequest, Reader, Wanted};
+
+/// The [cost](state::Work::cost) and the bytes of an answer beyond which it is built in a [`Turn`].
+const SMALL_COST: u64 = 16 * 1024;
+const SMALL_BYTES: usize = 4 * 1024 * 1024;
+
+/// The cost beyond which a read is refused, and what each node of the state adds to it.
+const LARGE_COST: u64 = 4 * 1024 * 1024;
+const LARGE_COST_PER_NODE: u64 = 16;
+
+/// What a read has to wait for. It has changed nothing, and is done anew then.
+pub(super) enum Need {
+    Bytes(usize),
+    Turn,
+}
 
 impl Client {
     /// Answers a request that is not the leader's to decide.
-    pub(super) async fn read(&mut self, xid: i32, opcode: OpCode, body: &[u8], identities: &[Identity]) {
-        match opcode {
-            OpCode::SetWatches | OpCode::SetWatches2 => return self.set_watches(xid, opcode, body).await,
-            OpCode::AddWatch => return self.add_watch(xid, body).await,
-            OpCode::CheckWatches | OpCode::RemoveWatches => return self.change_watches(xid, opcode, body).await,
-            _ => {}
+    pub(super) async fn read(&mut self, xid: i32, query: &Query) -> Result<(), Need> {
+        let Query { opcode, body, .. } = query;
+        if body.len() > SMALL_READ_BYTES && !matches!(self.room, Some(Room::Turn(_))) {
+            return Err(Need::Turn);
         }
-        let node_read = ReadRequest::read(opcode, &mut Reader::new(body));
-        if let Some(Ok(request)) = &node_read {
+        match opcode {
+            OpCode::SetWatches | OpCode::SetWatches2 => self.set_watches(xid, *opcode, body).await,
+            OpCode::AddWatch => self.add_watch(xid, body).await,
+            OpCode::CheckWatches | OpCode::RemoveWatches => self.change_watches(xid, *opcode, body).await,
+            OpCode::MultiRead => self.read_many(xid, query).await?,
+            _ => self.read_one(xid, query).await?,
+        }
+        Ok(())
+    }
+
+    /// The wait for what a read needs.
+    pub(super) fn wait_for(&self, need: &Need) -> MemoryWait {
+        match *need {
+            Need::Bytes(bytes) => {
+                let share = self.stream.handle.share().clone();
+                Box::pin(async move { Granted::Answer(Room::Bytes(share.reserve(bytes).await)) })
+            }
+            Need::Turn => {
+                let front = self.front.clone();
+                Box::pin(async move { Granted::Answer(Room::Turn(Turn::wait(&front).await)) })
+            }
+        }
+    }
+
+    async fn read_one(&mut self, xid: i32, query: &Query) -> Result<(), Need> {
+        let request = ReadRequest::read(query.opcode, &mut Reader::new(&query.body)).and_then(Result::ok);
+        if let Some(request) = &request {
             if keeper::is_asked_by_its_clients(&request.path) {
                 self.dialect = Dialect::Keeper;
             }
             if request.watch {
-                return self.read_and_watch(xid, request, identities).await;
+                return self.read_and_watch(xid, query, request).await;
             }
-        }
-        if opcode == OpCode::MultiRead {
-            return self.read_many(xid, body, identities).await;
         }
         let view = self.front.handle.view();
-        let read = match node_read {
-            Some(Ok(request)) => self.read_node(&view, &request, identities).await,
-            Some(Err(malformed)) => Err(malformed.into()),
-            None => {
-                let read = self.read_plain(&view, opcode, body, identities);
-                read.and_then(|reply| self.require_size(opcode, body, reply)).map(Found::Whole)
-            }
+        let found = match &request {
+            Some(request) => self.read_node(&view, query, request).await?,
+            None => self.build(&view, query, &query.body).await?,
         };
-        self.answer_read(xid, zxid(view.revision()), read).await;
+        self.answer_read(xid, zxid(view.revision()), found).await;
+        Ok(())
     }
 
-    async fn read_node(
-        &mut self,
-        view: &Arc<View>,
-        request: &ReadRequest<'_>,
-        identities: &[Identity],
-    ) -> Result<Found, Code> {
-        let (opcode, about) = (request.opcode(), request.path.as_bytes());
-        let desk = Desk { state: &view.state, identities };
-        let Some((count, trailer)) = desk.long_list(request)? else {
-            let reply = desk.answer(request, self.answer_limit().bytes)?;
-            return self.require_size(opcode, about, reply).map(Found::Whole);
+    async fn read_node(&mut self, view: &Arc<View>, query: &Query, request: &ReadRequest<'_>) -> Result<Found, Need> {
+        let about = request.path.as_bytes();
+        let (count, trailer) = match (Desk { state: &view.state, identities: &query.identities }).long_list(request) {
+            Ok(Some(long)) => long,
+            Ok(None) => return self.build(view, query, about).await,
+            Err(code) => return Ok(Found::refused(code)),
         };
         let mut list = LongList::new(view.clone(), &request.path, count, trailer);
-        let bytes = list.measure().await;
+        let bytes = self.keep_alive_during(list.measure()).await;
         let limit = match (self.dialect, self.front.options.list_bytes) {
             (Dialect::ZooKeeper, Some(bytes)) => AnswerLimit { name: "list_bytes", bytes },
             _ => AnswerLimit { name: "the protocol's limit", bytes: FRAME_BYTES_MAX },
         };
         if bytes > limit.bytes {
-            Err(self.refuse_size(opcode, about, bytes, limit))
-        } else {
-            Ok(Found::Long(list, bytes))
+            return Ok(Found::refused(self.refuse_size(query.opcode, about, bytes, limit)));
+        }
+        Ok(Found { built: Built::of(Code::Ok), long: Some((Rest::List(list), bytes)) })
+    }
+
+    /// Builds an answer whole, and charges it if it is long. `about` is for the log.
+    async fn build(&mut self, view: &Arc<View>, query: &Query, about: &[u8]) -> Result<Found, Need> {
+        let limit = self.answer_limit();
+        let hides_super = self.front.options.skip_access_lists;
+        let terms = Terms { session: self.hold.session, dialect: self.dialect, hides_super, bytes_max: limit.bytes };
+        let (mut built, room) = match self.room.take() {
+            Some(Room::Turn(turn)) => self.build_large(turn, view, query, terms).await,
+            room => {
+                let terms = Terms { bytes_max: limit.bytes.min(SMALL_BYTES), ..terms };
+                let built = within(SMALL_COST, || query.answer(&view.state, terms));
+                (built.filter(|built| built.reply.len() <= SMALL_BYTES).ok_or(Need::Turn)?, room)
+            }
+        };
+        // One node's data was small enough to be written, so it is to be read.
+        let is_list = !matches!(query.opcode, OpCode::GetData | OpCode::Exists | OpCode::GetAcl | OpCode::WhoAmI);
+        let (bytes, share) = (built.reply.len(), self.stream.handle.share());
+        if is_list && bytes > limit.bytes {
+            return Ok(Found::refused(self.refuse_size(query.opcode, about, bytes, limit)));
+        }
+        if bytes <= READ_OUTPUT_BYTES {
+            return Ok(Found { built, long: None });
+        }
+        let charge = match room {
+            None => share.try_reserve(bytes).map_err(|_| Need::Bytes(bytes))?,
+            Some(Room::Turn(_turn)) => share.charge(bytes),
+            Some(Room::Bytes(mut charge)) => {
+                charge.resize(bytes);
+                charge
+            }
+        };
+        let rest = Rest::Whole { bytes: std::mem::take(&mut built.reply), _charge: charge };
+        Ok(Found { built, long: Some((rest, bytes)) })
+    }
+
+    async fn build_large(
+        &mut self,
+        turn: Turn,
+        view: &Arc<View>,
+        query: &Query,
+        terms: Terms,
+    ) -> (Built, Option<Room>) {
+        let (view, query, opcode) = (view.clone(), query.clone(), query.opcode);
+        let cost = LARGE_COST + LARGE_COST_PER_NODE * view.len(NODES) as u64;
+        let work = turn.run(move || within(cost, || query.answer(&view.state, terms)));
+        match self.keep_alive_during(work).await {
+            Some((Some(built), turn)) => (built, Some(Room::Turn(turn))),
+            Some((None, _)) => {
+                self.front.counters.too_large.fetch_add(1, Ordering::Relaxed);
+                warn!(?opcode, "request refused: it reads more than {cost} rows. Split it");
+                (Built::of(Code::MarshallingError), None)
+            }
+            None => (Built::of(Code::SystemError), None),
         }
     }
 
-    async fn answer_read(&mut self, xid: i32, zxid: i64, read: Result<Found, Code>) {
-        match read {
-            Ok(Found::Whole(reply)) => self.answer_after_events(xid, zxid, Code::Ok, &reply).await,
-            Ok(Found::Long(list, bytes)) => self.answer_at_length(xid, zxid, list, bytes).await,
-            Err(code) => self.answer_after_events(xid, zxid, code, &[]).await,
-        }
-    }
-
-    fn read_plain(&self, view: &View, opcode: OpCode, body: &[u8], identities: &[Identity]) -> Result<Bytes, Code> {
-        let desk = Desk { state: &view.state, identities };
-        let mut reader = Reader::new(body);
-        match opcode {
-            OpCode::GetAcl => desk.access(&reader.path()?),
-            OpCode::GetAllChildrenNumber => desk.descendants(&reader.path()?),
-            OpCode::GetEphemerals => {
-                // No prefix is the prefix of everything.
-                let prefix = reader.buffer()?.map_or(Cow::Borrowed(""), String::from_utf8_lossy);
-                Ok(desk.ephemerals(self.hold.session, &prefix))
-            }
-            OpCode::WhoAmI => {
-                let shown = identities
-                    .iter()
-                    .filter(|identity| !self.front.options.skip_access_lists || identity.scheme != identity::SUPER);
-                Ok(who_am_i(shown))
-            }
-            _ => Err(Code::Unimplemented),
+    async fn answer_read(&mut self, xid: i32, zxid: i64, found: Found) {
+        match found.long {
+            Some((rest, bytes)) => self.answer_at_length(xid, zxid, rest, bytes).await,
+            None => self.answer_after_events(xid, zxid, found.built.code, &found.built.reply).await,
         }
     }
 
     /// A read that leaves a watch. How that is done without missing or doubling an event is told in
     /// [`crate::watch`].
-    async fn read_and_watch(&mut self, xid: i32, request: &ReadRequest<'_>, identities: &[Identity]) {
+    async fn read_and_watch(&mut self, xid: i32, query: &Query, request: &ReadRequest<'_>) -> Result<(), Need> {
         let (path, mark) = (request.path.as_ref(), mark_of(request.wanted));
+        if !self.has_room_for([(path, mark)]) {
+            self.answer_now(xid, Code::SystemError, &[]).await;
+            return Ok(());
+        }
         let orders = self.watches().reserve(path, mark);
         self.carry_out(orders);
         let view = self.front.handle.view();
         self.settle(zxid(view.revision())).await;
-        let read = self.read_node(&view, request, identities).await;
-        if leaves_mark(request.wanted, read.as_ref().err().copied()) {
+        let found = self.read_node(&view, query, request).await;
+        if found.as_ref().is_ok_and(|found| leaves_mark(request.wanted, found.built.code)) {
             self.watches().set(path, mark);
         } else {
             let orders = self.watches().release(path, mark);
             self.carry_out(orders);
         }
-        self.answer_read(xid, zxid(view.revision()), read).await;
+        self.answer_read(xid, zxid(view.revision()), found?).await;
+        Ok(())
     }
 
     /// multiRead. In Keeper's dialect each of its reads may leave a watch; in ZooKeeper's the flag means nothing.
-    async fn read_many(&mut self, xid: i32, body: &[u8], identities: &[Identity]) {
-        let dialect = self.dialect;
-        let operations = match Operations::read(&mut Reader::new(body)) {
-            Ok(Operations(operations)) => operations,
-            Err(malformed) => return self.answer_now(xid, malformed.into(), &[]).await,
-        };
-        let requests: Vec<&ReadRequest<'_>> = operations
-            .iter()
-            .filter_map(|operation| if let Operation::Read(request) = operation { Some(request) } else { None })
-            .collect();
-        let watching = |request: &&&ReadRequest<'_>| request.watch && dialect == Dialect::Keeper;
-        for request in requests.iter().filter(watching) {
+    async fn read_many(&mut self, xid: i32, query: &Query) -> Result<(), Need> {
+        let watching = if self.dialect == Dialect::Keeper { watching_reads(&query.body) } else { Vec::new() };
+        if !self.has_room_for(watching.iter().map(|(_, request)| (request.path.as_ref(), mark_of(request.wanted)))) {
+            self.answer_now(xid, Code::SystemError, &[]).await;
+            return Ok(());
+        }
+        for (_, request) in &watching {
             let orders = self.watches().reserve(&request.path, mark_of(request.wanted));
             self.carry_out(orders);
         }
         let view = self.front.handle.view();
         self.settle(zxid(view.revision())).await;
-        let read = Desk { state: &view.state, identities }.multi(&operations, dialect, self.answer_limit().bytes);
-        let read = read.and_then(|(reply, codes)| {
-            let reply = self.require_size(OpCode::MultiRead, body, reply).map_err(|code| (code, Bytes::new()))?;
-            Ok((reply, codes))
-        });
-        let codes = read.as_ref().map_or(&[][..], |(_, codes)| codes);
-        for (request, code) in requests.iter().zip(codes).filter(|(request, _)| watching(request)) {
+        let found = self.build(&view, query, &query.body).await;
+        let codes = found.as_ref().map_or(&[][..], |found| &found.built.codes);
+        for (place, request) in &watching {
             let mark = mark_of(request.wanted);
-            let failed = (*code != Code::Ok).then_some(*code);
+            let is_left = codes.get(*place).is_some_and(|code| leaves_mark(request.wanted, *code));
             // Two of the reads may leave the same mark: one is enough.
-            if leaves_mark(request.wanted, failed) && self.watches().is_reserved(&request.path, mark) {
+            if is_left && self.watches().is_reserved(&request.path, mark) {
                 self.watches().set(&request.path, mark);
             }
         }
-        for request in requests.iter().filter(watching) {
+        for (_, request) in &watching {
             let orders = self.watches().release(&request.path, mark_of(request.wanted));
             self.carry_out(orders);
         }
-        let (code, reply) = read.map_or_else(|refused| refused, |(reply, _)| (Code::Ok, reply));
-        self.answer_after_events(xid, zxid(view.revision()), code, &reply).await;
+        self.answer_read(xid, zxid(view.revision()), found?).await;
+        Ok(())
     }
 
     /// What an answer may have that is built whole, by whose client asks.
@@ -171,17 +225,7 @@ impl Client {
         }
     }
 
-    /// Refuses a list that is too large: somebody said so, or nobody has the memory for it.
-    fn require_size(&self, opcode: OpCode, about: &[u8], reply: Bytes) -> Result<Bytes, Code> {
-        let limit = self.answer_limit();
-        // One node's data was small enough to be written, so it is to be read.
-        let is_list = !matches!(opcode, OpCode::GetData | OpCode::Exists | OpCode::GetAcl | OpCode::WhoAmI);
-        if reply.len() <= limit.bytes || !is_list {
-            return Ok(reply);
-        }
-        Err(self.refuse_size(opcode, about, reply.len(), limit))
-    }
-
+    /// Refuses a list that is too large.
     fn refuse_size(&self, opcode: OpCode, about: &[u8], bytes: usize, limit: AnswerLimit) -> Code {
         let AnswerLimit { name, bytes: limit } = limit;
         self.front.counters.too_large.fetch_add(1, Ordering::Relaxed);
@@ -192,10 +236,16 @@ impl Client {
 }
 
 /// What a read found.
-enum Found {
-    Whole(Bytes),
-    /// A list that leaves piece by piece, and its bytes.
-    Long(LongList, usize),
+struct Found {
+    built: Built,
+    /// A reply that leaves piece by piece, and its bytes. It takes the place of the one in `built`.
+    long: Option<(Rest, usize)>,
+}
+
+impl Found {
+    fn refused(code: Code) -> Found {
+        Found { built: Built::of(code), long: None }
+    }
 }
 
 /// Lengths in the protocol are numbers with a sign. Something stands around each answer.
@@ -224,16 +274,16 @@ fn mark_of(wanted: Wanted) -> Mark {
 }
 
 /// Whether a read leaves its mark. Whoever asks whether a node is there wants to hear that it came, too.
-fn leaves_mark(wanted: Wanted, failed: Option<Code>) -> bool {
-    failed.is_none() || (wanted == Wanted::Stat && failed == Some(Code::NoNode))
+fn leaves_mark(wanted: Wanted, code: Code) -> bool {
+    code == Code::Ok || (wanted == Wanted::Stat && code == Code::NoNode)
 }
 
-/// Who the client is to this server: schemes and names, no hashes.
-fn who_am_i<'a>(identities: impl Iterator<Item = &'a Identity> + Clone) -> Bytes {
-    let mut reply = Writer::new();
-    reply.length(identities.clone().count());
-    for identity in identities {
-        reply.string(&identity.scheme).string(identity::shown_name(identity));
-    }
-    reply.finish()
+/// The reads of a multiRead that ask for a watch, each with its place.
+fn watching_reads(body: &[u8]) -> Vec<(usize, ReadRequest<'_>)> {
+    let operations = Operations::read(&mut Reader::new(body)).map_or(Vec::new(), |Operations(operations)| operations);
+    let watching = operations.into_iter().enumerate().filter_map(|(place, operation)| match operation {
+        Operation::Read(request) if request.watch => Some((place, request)),
+        _ => None,
+    });
+    watching.collect()
 }

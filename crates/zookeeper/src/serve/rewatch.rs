@@ -2,6 +2,8 @@
 
 use std::borrow::Cow;
 
+use state::Work;
+
 use super::client::Client;
 use crate::identity;
 use crate::tables::{Tree, zxid};
@@ -12,6 +14,9 @@ use crate::wire::{
 
 /// The zxid of events that tell what was missed: which transaction it was, nobody knows any more.
 const UNKNOWN_ZXID: i64 = -1;
+
+/// The work after which other connections get their turn.
+const COST_PER_STEP: u64 = 8192;
 
 impl Client {
     /// setWatches, setWatches2: a client that comes from another connection watches on. What it missed is told at
@@ -28,14 +33,25 @@ impl Client {
             (Mark::Persistent, false, &request.persistent),
             (Mark::Recursive, false, &request.recursive),
         ];
+        let all = lists.iter().flat_map(|(mark, _, paths)| paths.iter().map(|path| (path.as_ref(), *mark)));
+        if !self.has_room_for(all) {
+            // Clients ignore an error here, and would wait for events that never come. Now they try another member.
+            return self.close("zookeeper.watch_bytes exceeded");
+        }
         for (mark, _, paths) in lists {
             self.reserve_all(mark, paths);
         }
         let view = self.front.handle.view();
         self.settle(zxid(view.revision())).await;
         let tree = Tree(&view.state);
+        let mut rested = Work::so_far();
         for (mark, waits_for_creation, paths) in lists {
             for path in paths {
+                if Work::since(rested).cost() > COST_PER_STEP {
+                    self.beat();
+                    tokio::task::yield_now().await;
+                    rested = Work::so_far();
+                }
                 match missed(tree, path, mark, waits_for_creation, request.relative_zxid) {
                     // The watch is spent without a word: that the node exists is told only to clients that may read it.
                     Some(_) if !self.may_read(tree, path) => {}
@@ -56,6 +72,7 @@ impl Client {
                 self.carry_out(orders);
             }
         }
+        self.output.cover(self.stream.handle.share(), self.out.len());
         self.answer_after_events(xid, zxid(view.revision()), Code::Ok, &[]).await;
     }
 
@@ -83,6 +100,9 @@ impl Client {
         let Some((path, mark)) = wanted else {
             return self.answer_now(xid, Code::MarshallingError, &[]).await;
         };
+        if !self.has_room_for([(path.as_ref(), mark)]) {
+            return self.answer_now(xid, Code::SystemError, &[]).await;
+        }
         let orders = self.watches().reserve(&path, mark);
         self.carry_out(orders);
         let view = self.front.handle.view();

@@ -53,6 +53,11 @@ pub(super) fn is_word(word: [u8; 4]) -> bool {
     WORDS.iter().any(|known| known.as_bytes() == word)
 }
 
+/// Whether the report of a word, or of the command with this short name, grows with the nodes or the watches.
+pub(super) fn is_large(word: impl AsRef<[u8]>) -> bool {
+    matches!(word.as_ref(), b"dump" | b"wchc" | b"wchp" | b"wchs")
+}
+
 /// Whether a word is answered here. As with the real server, two are answered on any whitelist: `zkServer.sh status` asks for
 /// `srvr`, and clients that allow a server which can only be read look for one that is more by `isro`.
 fn is_allowed(options: &ZooKeeperOptions, word: &str) -> bool {
@@ -263,9 +268,10 @@ pub(super) struct Watching {
 }
 
 pub(super) fn watching(front: &Front) -> Watching {
-    let (by_session, by_path) = (by_session(front), by_path(front));
+    let by_session = by_session(front);
     let watches = by_session.values().map(BTreeSet::len).sum();
-    Watching { connections: by_session.len(), paths: by_path.len(), watches }
+    let paths = by_session.values().flatten().collect::<BTreeSet<_>>().len();
+    Watching { connections: by_session.len(), paths, watches }
 }
 
 fn watched<K, V>(lists: &BTreeMap<K, BTreeSet<V>>, head: impl Fn(&K) -> String, line: impl Fn(&V) -> String) -> String {
@@ -286,7 +292,11 @@ pub(super) struct Holdings {
     pub(super) ephemerals: BTreeMap<i64, Vec<String>>,
 }
 
-pub(super) fn holdings(front: &Front) -> Holdings {
+/// The error says that they are too many to be shown.
+pub(super) fn holdings(front: &Front) -> Result<Holdings, String> {
+    /// What a path takes in a report beside its bytes.
+    const PATH_BYTES: usize = 32;
+    let (limit, mut bytes) = (front.options.keeper_answer_bytes, 0);
     let view = front.handle.view();
     let (mut timeouts, mut ephemerals) = (BTreeMap::new(), BTreeMap::new());
     for (id, lease) in view.leases().filter(|(_, lease)| lease.owner == PROTOCOL.0 && lease.ttl_milliseconds > 0) {
@@ -294,18 +304,25 @@ pub(super) fn holdings(front: &Front) -> Holdings {
         let mut rows = view.lease_rows(id);
         let mut paths = Vec::new();
         while let Some((_, key)) = rows.next() {
+            bytes += PATH_BYTES + key.len();
+            if bytes > limit {
+                return Err(format!("too many ephemeral nodes to show: zookeeper.keeper_answer_bytes = {limit}"));
+            }
             paths.push(crate::path::from_node_key(key));
         }
         if !paths.is_empty() {
             ephemerals.insert(id.0, paths);
         }
     }
-    Holdings { timeouts, ephemerals }
+    Ok(Holdings { timeouts, ephemerals })
 }
 
 /// Deadlines are in the leader's memory alone, so sessions stand here by their timeouts.
 fn dump(front: &Front) -> String {
-    let Holdings { timeouts, ephemerals } = holdings(front);
+    let Holdings { timeouts, ephemerals } = match holdings(front) {
+        Ok(holdings) => holdings,
+        Err(error) => return error + "\n",
+    };
     let mut text = format!("SessionTracker dump:\nGlobal Sessions({}):\n", timeouts.len());
     for (session, timeout) in &timeouts {
         text += &format!("{session:#x}\t{timeout}ms\n");

@@ -11,7 +11,7 @@ mod change;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -104,12 +104,46 @@ impl Feed {
     }
 }
 
+/// What a watched path takes here, and each of its interests in the member's index, beside the copies of the path.
+const PATH_BYTES: usize = 160;
+const INTEREST_BYTES: usize = 320;
+
+fn path_bytes(path: &str) -> usize {
+    PATH_BYTES + path.len()
+}
+
+fn interest_bytes(path: &str) -> usize {
+    INTEREST_BYTES + 2 * path.len()
+}
+
+/// A set of marks.
+#[derive(Clone, Copy, Debug, Default)]
+struct Marks([bool; 4]);
+
+impl Marks {
+    fn iter(self) -> impl Iterator<Item = Mark> {
+        [Mark::Data, Mark::Children, Mark::Persistent, Mark::Recursive]
+            .into_iter()
+            .filter(move |&mark| self.contains(mark))
+    }
+
+    fn contains(self, mark: Mark) -> bool {
+        self.0[mark as usize]
+    }
+
+    /// Says whether that changed the set.
+    fn set(&mut self, mark: Mark, is_in: bool) -> bool {
+        std::mem::replace(&mut self.0[mark as usize], is_in) != is_in
+    }
+}
+
 #[derive(Debug, Default)]
 struct Watched {
-    marks: BTreeSet<Mark>,
+    marks: Marks,
     /// Marks that wait for their reads.
-    reserved: BTreeSet<Mark>,
-    subscribed: BTreeMap<Feed, u64>,
+    reserved: Marks,
+    /// The token of each [`Feed`], or 0.
+    subscribed: [u64; 4],
 }
 
 /// All marks of one connection.
@@ -118,6 +152,7 @@ pub(crate) struct Watches {
     paths: BTreeMap<String, Watched>,
     last_token: u64,
     recursive: usize,
+    bytes: usize,
 }
 
 /// Says of each mark whether it fits.
@@ -143,6 +178,19 @@ impl Watches {
         self.paths.len()
     }
 
+    /// About how much memory the watches take.
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// What this mark would add to [`Watches::bytes`].
+    pub(crate) fn growth(&self, path: &str, mark: Mark) -> usize {
+        let watched = self.paths.get(path);
+        let is_new = |feed: &&Feed| watched.is_none_or(|watched| watched.subscribed[**feed as usize] == 0);
+        let interests = Feed::needed_by(mark).iter().filter(is_new).count();
+        interests * interest_bytes(path) + if watched.is_none() { path_bytes(path) } else { 0 }
+    }
+
     /// The watched paths, in order.
     pub(crate) fn paths(&self) -> impl Iterator<Item = &str> {
         self.paths.keys().map(String::as_str)
@@ -150,15 +198,19 @@ impl Watches {
 
     /// First step of setting a mark: what to subscribe to.
     pub(crate) fn reserve(&mut self, path: &str, mark: Mark) -> Vec<Order> {
-        self.paths.entry(path.to_owned()).or_default().reserved.insert(mark);
+        let watched = self.paths.entry(path.to_owned()).or_insert_with(|| {
+            self.bytes += path_bytes(path);
+            Watched::default()
+        });
+        watched.reserved.set(mark, true);
         self.adjust(path)
     }
 
     /// Second step: the read succeeded, the mark counts from now on.
     pub(crate) fn set(&mut self, path: &str, mark: Mark) {
         let watched = self.paths.get_mut(path).expect("a mark is reserved before it is set");
-        assert!(watched.reserved.remove(&mark), "a mark is reserved before it is set");
-        if watched.marks.insert(mark) {
+        assert!(watched.reserved.set(mark, false), "a mark is reserved before it is set");
+        if watched.marks.set(mark, true) {
             self.recursive += usize::from(mark == Mark::Recursive);
         }
     }
@@ -166,14 +218,14 @@ impl Watches {
     /// Second step, if the read failed: the mark is not left.
     pub(crate) fn release(&mut self, path: &str, mark: Mark) -> Vec<Order> {
         if let Some(watched) = self.paths.get_mut(path) {
-            watched.reserved.remove(&mark);
+            watched.reserved.set(mark, false);
         }
         self.adjust(path)
     }
 
     /// Whether a mark waits for its second step.
     pub(crate) fn is_reserved(&self, path: &str, mark: Mark) -> bool {
-        self.paths.get(path).is_some_and(|watched| watched.reserved.contains(&mark))
+        self.paths.get(path).is_some_and(|watched| watched.reserved.contains(mark))
     }
 
     /// Whether there is such a mark.
@@ -237,38 +289,39 @@ impl Watches {
     }
 
     fn has_mark(&self, path: &str, fits: impl Fn(Mark) -> bool) -> bool {
-        self.paths.get(path).is_some_and(|watched| watched.marks.iter().any(|&mark| fits(mark)))
+        self.paths.get(path).is_some_and(|watched| watched.marks.iter().any(fits))
     }
 
     fn unmark(&mut self, path: &str, goes: impl Fn(Mark) -> bool) {
         let Some(watched) = self.paths.get_mut(path) else { return };
-        self.recursive -= usize::from(watched.marks.contains(&Mark::Recursive) && goes(Mark::Recursive));
-        watched.marks.retain(|&mark| !goes(mark));
+        self.recursive -= usize::from(watched.marks.contains(Mark::Recursive) && goes(Mark::Recursive));
+        for mark in watched.marks.iter().filter(|&mark| goes(mark)) {
+            watched.marks.set(mark, false);
+        }
     }
 
     /// Brings a path's interests in line with its marks, and forgets a path without marks.
     fn adjust(&mut self, path: &str) -> Vec<Order> {
         let Some(watched) = self.paths.get_mut(path) else { return Vec::new() };
-        let marks = watched.marks.union(&watched.reserved);
-        let needed: BTreeSet<Feed> = marks.flat_map(|&mark| Feed::needed_by(mark)).copied().collect();
+        let marks = || watched.marks.iter().chain(watched.reserved.iter());
         let mut orders = Vec::new();
-        watched.subscribed.retain(|feed, &mut token| {
-            let is_needed = needed.contains(feed);
-            if !is_needed {
-                orders.push(Order::Unwatch { token });
-            }
-            is_needed
-        });
-        for feed in needed {
-            watched.subscribed.entry(feed).or_insert_with(|| {
+        for feed in [Feed::Node, Feed::Counters, Feed::Children, Feed::Deep] {
+            let is_needed = marks().any(|mark| Feed::needed_by(mark).contains(&feed));
+            let token = &mut watched.subscribed[feed as usize];
+            if is_needed && *token == 0 {
                 self.last_token += 1;
+                *token = self.last_token;
                 let (table, interest) = feed.interest(path);
-                orders.push(Order::Watch { token: self.last_token, table, interest });
-                self.last_token
-            });
+                orders.push(Order::Watch { token: *token, table, interest });
+                self.bytes += interest_bytes(path);
+            } else if !is_needed && *token != 0 {
+                orders.push(Order::Unwatch { token: std::mem::take(token) });
+                self.bytes -= interest_bytes(path);
+            }
         }
-        if watched.subscribed.is_empty() {
+        if watched.subscribed == [0; 4] {
             self.paths.remove(path);
+            self.bytes -= path_bytes(path);
         }
         orders
     }

@@ -1,7 +1,9 @@
 //! Cuts a stream of bytes into frames. A frame's length is checked before anything is kept for it, and the
-//! buffer grows with the bytes that came, not with the bytes that were announced.
+//! buffer grows with the bytes that came until the connection has the memory for the whole frame.
 
 use bytes::{Buf, Bytes, BytesMut};
+
+use super::{OpCode, Reader, RequestHeader};
 
 /// Why a stream cannot be read on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -22,6 +24,18 @@ pub(crate) enum FrameError {
 /// Room for the next read: enough for most requests in the first case, for large ones in few reads in the second.
 const READ_BYTES_MIN: usize = 4 * 1024;
 const READ_BYTES_MAX: usize = 64 * 1024;
+
+/// Bytes of the length that stands before each frame.
+const LENGTH_BYTES: usize = 4;
+
+/// What the first bytes of a request tell.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct FrameHead {
+    /// Bytes of the frame.
+    pub(crate) length: usize,
+    /// `None` if it is unknown, or if the frame is too short to have one.
+    pub(crate) opcode: Option<OpCode>,
+}
 
 /// The bytes of one connection that are not consumed yet, and how long a frame of it may be.
 #[derive(Debug)]
@@ -48,21 +62,79 @@ impl Frames {
         self.buffer.reserve(lacking.clamp(READ_BYTES_MIN, READ_BYTES_MAX));
     }
 
+    /// Makes room for all of the frame that has begun, so that the buffer does not double.
+    pub(crate) fn make_room_for_frame(&mut self) {
+        if let Ok(Some(length)) = self.length_at(0) {
+            self.buffer.reserve((LENGTH_BYTES + length + READ_BYTES_MIN).saturating_sub(self.buffer.len()));
+        }
+    }
+
+    /// Whether the next frame has begun, and is not whole.
+    pub(crate) fn is_partial(&self) -> bool {
+        let lacks_bytes = |length: Option<usize>| length.is_none_or(|length| self.buffer.len() < LENGTH_BYTES + length);
+        !self.buffer.is_empty() && self.length_at(0).is_ok_and(lacks_bytes)
+    }
+
+    /// The head of the next request, `None` while bytes of it are missing.
+    ///
+    /// # Errors
+    /// As [`Frames::next`].
+    pub(crate) fn head(&self) -> Result<Option<FrameHead>, FrameError> {
+        Ok(self.length_at(0)?.and_then(|length| self.head_at(0, length)))
+    }
+
     /// The next whole frame, `None` while bytes are missing.
     ///
     /// # Errors
     /// [`FrameError`] as soon as the length is read; the connection cannot be read on.
     pub(crate) fn next(&mut self) -> Result<Option<Bytes>, FrameError> {
-        let Some(head) = self.word() else { return Ok(None) };
-        let announced = i32::from_be_bytes(head);
+        let Some(length) = self.length_at(0)?.filter(|length| self.buffer.len() >= LENGTH_BYTES + length) else {
+            return Ok(None);
+        };
+        self.buffer.advance(LENGTH_BYTES);
+        let frame = self.buffer.split_to(length).freeze();
+        if length > READ_BYTES_MAX {
+            // The large buffer goes with its frame.
+            self.buffer = BytesMut::from(&self.buffer[..]);
+        }
+        Ok(Some(frame))
+    }
+
+    /// Takes the pings out that wait among the frames. The next frame stays if the connection `has_begun` to take it.
+    pub(crate) fn take_pings(&mut self, has_begun: bool) -> Vec<Bytes> {
+        const PING: FrameHead = FrameHead { length: RequestHeader::BYTES, opcode: Some(OpCode::Ping) };
+        let (mut pings, mut at, mut kept) = (Vec::new(), 0, 0);
+        while let Ok(Some(length)) = self.length_at(at)
+            && let end = at + LENGTH_BYTES + length
+            && end <= self.buffer.len()
+        {
+            if (at > 0 || !has_begun) && self.head_at(at, length) == Some(PING) {
+                pings.push(Bytes::copy_from_slice(&self.buffer[at + LENGTH_BYTES..end]));
+            } else {
+                self.buffer.copy_within(at..end, kept);
+                kept += end - at;
+            }
+            at = end;
+        }
+        if kept < at {
+            self.buffer.copy_within(at.., kept);
+            self.buffer.truncate(self.buffer.len() - (at - kept));
+        }
+        pings
+    }
+
+    fn head_at(&self, at: usize, length: usize) -> Option<FrameHead> {
+        let header = self.buffer[at + LENGTH_BYTES..].get(..length.min(RequestHeader::BYTES))?;
+        let opcode = RequestHeader::read(&mut Reader::new(header)).ok();
+        Some(FrameHead { length, opcode: opcode.and_then(|header| OpCode::from_number(header.opcode)) })
+    }
+
+    fn length_at(&self, at: usize) -> Result<Option<usize>, FrameError> {
+        let Some(head) = self.buffer[at..].first_chunk() else { return Ok(None) };
+        let announced = i32::from_be_bytes(*head);
         let length = u32::try_from(announced).map_err(|_| FrameError::Negative(announced))?;
         let limit = self.limit;
         let whole = usize::try_from(length).ok().filter(|&length| length <= limit);
-        let whole = whole.ok_or(FrameError::TooLarge { length, limit })?;
-        if self.buffer.len() < 4 + whole {
-            return Ok(None);
-        }
-        self.buffer.advance(4);
-        Ok(Some(self.buffer.split_to(whole).freeze()))
+        whole.map(Some).ok_or(FrameError::TooLarge { length, limit })
     }
 }

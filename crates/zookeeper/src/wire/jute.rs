@@ -152,7 +152,6 @@ impl Writer {
     }
 
     /// What is written so far.
-    #[cfg(test)]
     pub(crate) fn as_slice(&self) -> &[u8] {
         &self.bytes
     }

@@ -23,7 +23,7 @@ mod tests;
 pub(crate) use access::{Access, Identity, permission};
 pub(crate) use code::Code;
 pub(crate) use connect::{ConnectRequest, ConnectResponse, Password};
-pub(crate) use frame::Frames;
+pub(crate) use frame::{FrameError, FrameHead, Frames};
 pub(crate) use jute::{Malformed, Reader, Writer};
 pub(crate) use keeper::{CheckStatRequest, Extent, Filter};
 pub(crate) use multi::{Dialect, MultiReply, Operation, Operations};

@@ -104,6 +104,14 @@ impl Member {
         Client::establish(raw, timeout_milliseconds, 0, [0; 16]).await
     }
 
+    /// The same, but its first request is there before the front end runs again: no `handshake_timeout` is too short for it.
+    pub(crate) async fn client_at_once(&self, timeout_milliseconds: i32) -> Client {
+        let mut socket = std::net::TcpStream::connect(self.address).unwrap();
+        std::io::Write::write_all(&mut socket, &buffer(&connect_request(0, timeout_milliseconds, 0, [0; 16]))).unwrap();
+        socket.set_nonblocking(true).unwrap();
+        Client::established(Raw { socket: TcpStream::from_std(socket).unwrap() }).await
+    }
+
     /// A client that goes on with a session.
     pub(crate) async fn resume(&self, session: i64, password: [u8; 16]) -> Client {
         let raw = self.raw().await;
@@ -201,6 +209,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Client<S> {
     /// With a first request of one's own.
     pub(crate) async fn establish_by(mut raw: Raw<S>, request: &[u8]) -> Client<S> {
         raw.send_frame(request).await;
+        Client::established(raw).await
+    }
+
+    /// After the first request was sent.
+    async fn established(mut raw: Raw<S>) -> Client<S> {
         let answer = raw.frame().await.expect("an answer to the first request");
         Client {
             raw,

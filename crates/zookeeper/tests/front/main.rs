@@ -10,6 +10,7 @@ mod garbage;
 mod identities;
 mod keeper;
 mod lists;
+mod memory;
 mod order;
 mod read_only;
 mod reconfigure;

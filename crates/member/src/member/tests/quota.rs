@@ -81,6 +81,14 @@ fn leases_count_until_they_end() {
     ensemble.done(own, &Ask::Put(b"a", 200));
 }
 
+/// Three members that know that all of them have the second protocol.
+fn with_both_protocols(limits: Limits) -> Ensemble {
+    let mut ensemble = Ensemble::new(3, Limits { upgrade_settle: std::time::Duration::ZERO, ..limits });
+    super::upgrade::introduce(&mut ensemble, None);
+    ensemble.pass(std::time::Duration::from_secs(2));
+    ensemble
+}
+
 /// Has the second protocol put a key of this length.
 fn put_in_annex(ensemble: &mut Ensemble, through: NodeId, length: usize) -> Option<Result<Answer, Failure>> {
     ensemble.asked += 1;
@@ -95,7 +103,7 @@ fn text_of(answer: Option<Result<Answer, Failure>>) -> String {
 
 #[test]
 fn a_small_protocol_writes_up_to_its_reserve_when_another_has_filled_the_quota() {
-    let mut ensemble = Ensemble::new(3, limits());
+    let mut ensemble = with_both_protocols(limits());
     let through = ensemble.follower();
     ensemble.done(through, &Ask::Put(b"a", 3_980));
     refusal(ensemble.ask(through, &Ask::Put(b"b", 100)));
@@ -122,7 +130,7 @@ fn a_protocol_stops_at_its_own_quota_with_its_leases_and_the_others_go_on() {
         ProtocolQuota { protocol: SHELF, name: "first", bytes: Some(1_000) },
         ProtocolQuota { protocol: ANNEX, name: "second", bytes: Some(1_000) },
     ];
-    let mut ensemble = Ensemble::new(3, Limits { protocol_quotas: &QUOTAS, ..Limits::default() });
+    let mut ensemble = with_both_protocols(Limits { protocol_quotas: &QUOTAS, ..Limits::default() });
     let through = ensemble.follower();
     ensemble.done(through, &Ask::Put(b"a", 800));
     ensemble.done(through, &Ask::Grant(1, 1_000));

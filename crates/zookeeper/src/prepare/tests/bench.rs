@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use node::{Context, NodeId, Protocol};
-use state::{LeaseId, State};
+use state::{LeaseId, State, Work};
 
 use super::super::{Attached, Decision, Hold, Request, ZooKeeper};
 use crate::options::Rules;
@@ -21,6 +21,9 @@ pub(super) struct Bench {
     /// The leader's clock; each request is decided a second after the one before.
     pub(super) time: u64,
     pub(super) zxid: i64,
+    /// The cost at which a step is spent, and the work of the last decision.
+    pub(super) budget: u64,
+    pub(super) work: Work,
 }
 
 impl Bench {
@@ -33,7 +36,16 @@ impl Bench {
     pub(super) fn with_rules(rules: Rules) -> (Bench, Hold) {
         let protocol = ZooKeeper::new(rules);
         let (state, follower) = (State::new(&SPECS), State::new(&SPECS));
-        let mut bench = Bench { protocol, state, follower, random: 0, time: 1_700_000_000_000, zxid: 0 };
+        let mut bench = Bench {
+            protocol,
+            state,
+            follower,
+            random: 0,
+            time: 1_700_000_000_000,
+            zxid: 0,
+            budget: u64::MAX,
+            work: Work::default(),
+        };
         let attached = bench.open(4000);
         (bench, attached.hold)
     }
@@ -43,7 +55,9 @@ impl Bench {
         self.time += 1000;
         let context = Context { random: self.random, origin: NodeId(1), term: 1 };
         let mut transaction = self.state.begin(self.time);
+        transaction.set_budget(self.budget, u64::MAX);
         let decision = self.protocol.prepare(&context, &mut transaction, request);
+        self.work = transaction.work();
         let delta = transaction.finish();
         let decision = Decision::decode(&decision).expect("a decision is well-formed");
         assert_eq!(decision.zxid, tables::zxid(self.state.revision()), "an answer names the newest transaction");
@@ -57,9 +71,17 @@ impl Bench {
     pub(super) fn expire(&mut self, session: LeaseId) {
         let context = Context { random: 0, origin: NodeId(1), term: 1 };
         let mut transaction = self.state.begin(self.time);
+        transaction.set_budget(self.budget, u64::MAX);
         self.protocol.expire(&context, &mut transaction, session);
+        self.work = transaction.work();
         let delta = transaction.finish();
         self.follow(delta);
+    }
+
+    /// Moves the revision ahead, as a decision of another protocol may.
+    pub(super) fn jump(&mut self, revisions: u64) {
+        self.state.begin_new_history(revisions);
+        self.follower.begin_new_history(revisions);
     }
 
     fn follow(&mut self, delta: Option<Bytes>) {

@@ -248,7 +248,7 @@ fn what_keeper_announces_can_be_read_but_is_in_no_list() {
     assert_eq!(data(&bench, "/keeper/availability_zone"), Err(Code::NoNode));
     let desk = Desk { state: &bench.state, identities: &[] };
     assert!(desk.exists("/keeper/feature_flags").is_ok());
-    let root = desk.children("/").unwrap();
+    let root = desk.children("/", usize::MAX).unwrap();
     assert_eq!(Reader::new(&root).strings().unwrap(), ["zookeeper"]);
 
     // Whoever has nodes of his own there is told to create the parent first, and finds them.

@@ -1,6 +1,7 @@
 //! Decisions against a state: what the real server answered to the same requests, and what holds after any of them.
 
 mod bench;
+mod counts;
 mod golden;
 mod keeper;
 mod large;

@@ -1,0 +1,164 @@
+//! Back-pressure: when a connection takes its next request, what it waits for, and how its session lives meanwhile.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use tokio::time::Instant;
+use tracing::{info, warn};
+
+use super::client::Client;
+use super::delays::Holdups;
+use super::long_list::Rest;
+use super::memory::Granted;
+use crate::watch::Mark;
+use crate::wire::{FrameError, Frames, Identity};
+
+/// Bytes that are read from a client even while no request of it may be taken: its pings stand among them, and every
+/// byte is a sign of life.
+const READ_AHEAD_BYTES: usize = 64 * 1024;
+
+/// Bytes of watches that a connection may have, however many the others have.
+const WATCH_BYTES_MIN: usize = 64 * 1024;
+
+/// A connection may have this many bytes of watches for each byte that it leaves to the others.
+const WATCH_BYTES_PER_BYTE_LEFT: usize = 3;
+
+impl Client {
+    /// Takes the requests that are there whole, as many as may be. Says whether there was one.
+    pub(super) fn take_requests(&mut self, frames: &mut Frames) -> bool {
+        let mut took = false;
+        while self.accepts() {
+            match self.take_request(frames) {
+                Ok(true) => {}
+                Ok(false) => break,
+                Err(error) => {
+                    info!(session = %self.hold.session, %error, "closing a connection");
+                    self.close("invalid frame");
+                }
+            }
+            took = true;
+        }
+        took
+    }
+
+    fn take_request(&mut self, frames: &mut Frames) -> Result<bool, FrameError> {
+        if self.requests.next.is_none() {
+            let Some(head) = frames.head()?.filter(|_| self.memory_wait.is_none()) else { return Ok(false) };
+            let identity_bytes = self.identities.iter().map(Identity::bytes).sum();
+            self.memory_wait = self.requests.admit(head, identity_bytes, self.queued_reads > 0);
+            if self.requests.next.is_none() {
+                return Ok(false);
+            }
+        }
+        let Some(frame) = frames.next()? else {
+            frames.make_room_for_frame();
+            return Ok(false);
+        };
+        self.delays.request = Duration::ZERO;
+        self.receive(&frame);
+        self.requests.received(frame.len());
+        Ok(true)
+    }
+
+    /// Whether more bytes are read from the client.
+    pub(super) fn reads_on(&self, frames: &Frames) -> bool {
+        self.closing.is_none()
+            && (frames.buffer.len() < READ_AHEAD_BYTES || (self.requests.next.is_some() && frames.is_partial()))
+    }
+
+    /// The memory that the connection waited for is there.
+    pub(super) fn take_memory(&mut self, granted: Granted) {
+        self.memory_wait = None;
+        self.delays.memory = Duration::ZERO;
+        match granted {
+            Granted::Request(charge, large_read) => self.requests.grant(charge, large_read),
+            Granted::Answer(room) => self.room = Some(room),
+        }
+    }
+
+    /// The socket took so many bytes of the output.
+    pub(super) fn sent(&mut self, bytes: usize, is_reading: bool) {
+        self.output.sent(bytes, &mut self.out);
+        // An answer that holds memory has one deadline for all of its bytes.
+        if !matches!(self.rest, Some(Rest::Whole { .. })) {
+            self.delays.output = Duration::ZERO;
+        }
+        if !is_reading {
+            self.beat();
+        }
+    }
+
+    /// When [`Client::check`] is due.
+    pub(super) fn next_check(&mut self, frames: &Frames) -> Option<Instant> {
+        if self.check_at.is_none() && (!self.out.is_empty() || !frames.buffer.is_empty() || self.memory_wait.is_some())
+        {
+            self.check_at = Some(Instant::now() + self.pulse.pause());
+        }
+        self.check_at.into_iter().chain(self.pulse.due()).min()
+    }
+
+    /// Keeps the session alive while the member holds the connection up, and ends a connection that is held up for too long.
+    pub(super) fn check(&mut self, frames: &mut Frames) {
+        self.pass_pulse();
+        if self.check_at.take_if(|at| *at <= Instant::now()).is_none() || self.closing.is_some() {
+            return;
+        }
+        let is_reading = self.reads_on(frames);
+        let holdups = Holdups {
+            output: !self.out.is_empty(),
+            request: is_reading && frames.is_partial(),
+            memory: self.memory_wait.is_some(),
+        };
+        let options = &self.front.options;
+        let client_limit = self.pulse.timeout().max(options.handshake_timeout);
+        // Longer than other connections can hold memory.
+        let memory_limit = 2 * options.client_deadline_max();
+        if let Some(reason) = self.delays.check(holdups, self.pulse.pause(), client_limit, memory_limit) {
+            info!(session = %self.hold.session, peer = %self.guest().peer, "connection closed: {reason}");
+            return self.close(reason);
+        }
+        if holdups.output {
+            return;
+        }
+        if !is_reading {
+            // Its pings may wait in the socket.
+            self.beat();
+        }
+        if self.is_known_enough() {
+            let has_begun = self.requests.next.is_some() || (self.memory_wait.is_some() && self.queued_reads == 0);
+            for ping in frames.take_pings(has_begun) {
+                self.receive(&ping);
+            }
+        }
+    }
+
+    /// Awaits work for this client, during which its pings are not read.
+    pub(super) async fn keep_alive_during<T>(&mut self, work: impl Future<Output = T>) -> T {
+        let mut work = std::pin::pin!(work);
+        loop {
+            match tokio::time::timeout(self.pulse.pause(), &mut work).await {
+                Ok(result) => return result,
+                Err(_) => self.beat(),
+            }
+        }
+    }
+
+    /// Whether `zookeeper.watch_bytes` has room for these watches.
+    pub(super) fn has_room_for<'p>(&mut self, watches: impl IntoIterator<Item = (&'p str, Mark)>) -> bool {
+        let (own, more) = {
+            let present = self.watches();
+            (present.bytes(), watches.into_iter().map(|(path, mark)| present.growth(path, mark)).sum::<usize>())
+        };
+        let (limit, all) = (self.front.options.watch_bytes, self.front.watch_bytes.load(Ordering::Relaxed));
+        let left = limit.saturating_sub(all + more);
+        let fits = more == 0 || own + more <= WATCH_BYTES_MIN.max(left.saturating_mul(WATCH_BYTES_PER_BYTE_LEFT));
+        if !fits && !std::mem::replace(&mut self.was_refused_watch, true) {
+            warn!(
+                session = %self.hold.session, peer = %self.guest().peer,
+                "watch refused: the watches of this connection take {own} bytes and all watches {all}, zookeeper.watch_bytes = {limit}. \
+                 Set fewer watches, or raise the limit"
+            );
+        }
+        fits
+    }
+}

@@ -1,0 +1,67 @@
+//! Work whose size is known only when it is done: large reads and reports. A member does one at a time, on a thread of its own, and
+//! only while the budget of memory has room. So other connections go on, and the copies that it makes exist once.
+
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use node::Charge;
+use state::{OverBudget, Work};
+use tokio::sync::OwnedMutexGuard;
+
+use super::front::Front;
+
+/// The right to do large work.
+pub(super) struct Turn {
+    _only: OwnedMutexGuard<()>,
+    _room: Charge,
+}
+
+impl Turn {
+    /// Waits for the work of other connections, and for one connection's share of the memory.
+    pub(super) async fn wait(front: &Front) -> Turn {
+        let only = front.large_work.clone().lock_owned().await;
+        let share = front.handle.share();
+        Turn { _only: only, _room: share.reserve(share.limit()).await }
+    }
+
+    /// Does the work on another thread, which keeps the turn even if the caller leaves. `None` if it panics.
+    pub(super) async fn run<T: Send + 'static>(self, work: impl FnOnce() -> T + Send + 'static) -> Option<(T, Turn)> {
+        tokio::task::spawn_blocking(move || (work(), self)).await.ok()
+    }
+}
+
+/// The result of a read that costs at most so much [`Work`].
+pub(super) fn within<T>(cost: u64, read: impl FnOnce() -> T) -> Option<T> {
+    match catch_unwind(AssertUnwindSafe(|| Work::limited(cost, read))) {
+        Ok(result) => Some(result),
+        Err(payload) if payload.is::<OverBudget>() => None,
+        Err(payload) => resume_unwind(payload),
+    }
+}
+
+/// Makes a report, in a turn if it `is_large`. Its bytes are charged until they are dropped. `None` if making it panics.
+pub(super) async fn report(
+    front: &Arc<Front>,
+    is_large: bool,
+    make: impl FnOnce(&Front) -> String + Send + 'static,
+) -> Option<Bytes> {
+    struct Report {
+        text: String,
+        _charge: Charge,
+    }
+    impl AsRef<[u8]> for Report {
+        fn as_ref(&self) -> &[u8] {
+            self.text.as_bytes()
+        }
+    }
+    let (text, _turn) = if is_large {
+        let shared = front.clone();
+        let (text, turn) = Turn::wait(front).await.run(move || make(&shared)).await?;
+        (text, Some(turn))
+    } else {
+        (make(front), None)
+    };
+    let charge = front.handle.memory().share(crate::prepare::PROTOCOL).charge(text.len());
+    Some(Bytes::from_owner(Report { text, _charge: charge }))
+}

@@ -1,0 +1,93 @@
+//! A read as a value, so that it can be answered on any thread and more than once. It knows no connection and no watch.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use state::{LeaseId, State};
+
+use crate::identity;
+use crate::read::Desk;
+use crate::wire::{Code, Dialect, Identity, OpCode, Operations, ReadRequest, Reader, Writer};
+
+/// A request that the leader does not decide.
+#[derive(Clone)]
+pub(super) struct Query {
+    pub(super) opcode: OpCode,
+    pub(super) body: Bytes,
+    pub(super) identities: Arc<[Identity]>,
+}
+
+/// What an answer depends on beside the request and the state.
+#[derive(Clone, Copy)]
+pub(super) struct Terms {
+    pub(super) session: LeaseId,
+    pub(super) dialect: Dialect,
+    /// The client is `super` only because access lists are off.
+    pub(super) hides_super: bool,
+    /// A list stops once it is larger than this.
+    pub(super) bytes_max: usize,
+}
+
+/// An answer that is built whole.
+pub(super) struct Built {
+    pub(super) code: Code,
+    pub(super) reply: Bytes,
+    /// The code of each read of a multiRead.
+    pub(super) codes: Vec<Code>,
+}
+
+impl Built {
+    /// An answer without a record.
+    pub(super) fn of(code: Code) -> Built {
+        Built { code, reply: Bytes::new(), codes: Vec::new() }
+    }
+}
+
+impl Query {
+    pub(super) fn answer(&self, state: &State, terms: Terms) -> Built {
+        let desk = Desk { state, identities: &self.identities };
+        if self.opcode != OpCode::MultiRead {
+            let found = |reply| Built { reply, ..Built::of(Code::Ok) };
+            return self.answer_one(desk, terms).map_or_else(Built::of, found);
+        }
+        let Ok(Operations(operations)) = Operations::read(&mut Reader::new(&self.body)) else {
+            return Built::of(Code::MarshallingError);
+        };
+        match desk.multi(&operations, terms.dialect, terms.bytes_max) {
+            Ok((reply, codes)) => Built { code: Code::Ok, reply, codes },
+            Err((code, reply)) => Built { reply, ..Built::of(code) },
+        }
+    }
+
+    fn answer_one(&self, desk: Desk<'_>, terms: Terms) -> Result<Bytes, Code> {
+        let mut reader = Reader::new(&self.body);
+        if let Some(request) = ReadRequest::read(self.opcode, &mut reader) {
+            return desk.answer(&request?, terms.bytes_max);
+        }
+        match self.opcode {
+            OpCode::GetAcl => desk.access(&reader.path()?),
+            OpCode::GetAllChildrenNumber => desk.descendants(&reader.path()?),
+            OpCode::GetEphemerals => {
+                // No prefix is the prefix of everything.
+                let prefix = reader.buffer()?.map_or(Cow::Borrowed(""), String::from_utf8_lossy);
+                Ok(desk.ephemerals(terms.session, &prefix, terms.bytes_max))
+            }
+            OpCode::WhoAmI => {
+                let is_shown = |identity: &&Identity| !terms.hides_super || identity.scheme != identity::SUPER;
+                Ok(who_am_i(self.identities.iter().filter(is_shown)))
+            }
+            _ => Err(Code::Unimplemented),
+        }
+    }
+}
+
+/// Who the client is to this server: schemes and names, no hashes.
+fn who_am_i<'a>(identities: impl Iterator<Item = &'a Identity> + Clone) -> Bytes {
+    let mut reply = Writer::new();
+    reply.length(identities.clone().count());
+    for identity in identities {
+        reply.string(&identity.scheme).string(identity::shown_name(identity));
+    }
+    reply.finish()
+}

@@ -1,0 +1,220 @@
+//! The budget of memory: what is charged, what waits at the limit, and what ends at a deadline.
+
+use std::time::Duration;
+
+use conclave_zookeeper::{PROTOCOL, ZooKeeperOptions};
+use node::{Charge, Limits};
+use tokio::io::AsyncWriteExt;
+
+use crate::client::{
+    CREATE, Client, EPHEMERAL, EXISTS, GET_CHILDREN, GET_DATA, MULTI, Member, PING, SET_DATA, buffer, create,
+    create_all, set_data, with_watch,
+};
+
+const MULTI_READ: i32 = 22;
+const SET_WATCHES: i32 = 101;
+const SYSTEM_ERROR: i32 = -1;
+const MARSHALLING_ERROR: i32 = -5;
+const NO_NODE: i32 = -101;
+const MIB: usize = 1 << 20;
+
+fn charged(member: &Member) -> usize {
+    member.running.handle().memory().uses()[&PROTOCOL].bytes
+}
+
+fn waits(member: &Member) -> u64 {
+    member.running.handle().memory().uses()[&PROTOCOL].waits
+}
+
+/// Takes the whole budget, as other connections could.
+fn use_up(member: &Member) -> [Charge; 2] {
+    let handle = member.running.handle();
+    let (budget, share) = (handle.limits().client_memory_bytes, || handle.memory().share(PROTOCOL));
+    let common = share().charge(budget / 2);
+    [common, share().try_reserve(budget / 16).unwrap()]
+}
+
+/// The budget tells nobody of its changes, so this looks until it sees one.
+async fn until(mut holds: impl FnMut() -> bool) {
+    let looking = async {
+        while !holds() {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(180), looking).await.expect("it happens in time");
+}
+
+async fn put(client: &mut Client, path: &str, bytes: usize) {
+    assert_eq!(client.call(CREATE, &create(path, 0)).await.code, 0);
+    assert_eq!(client.call(SET_DATA, &set_data(path, &vec![7; bytes])).await.code, 0);
+}
+
+fn read_all(path: &str, count: usize) -> Vec<u8> {
+    let read = [&GET_DATA.to_be_bytes()[..], &[0], &[0xff; 4], &with_watch(path, false)].concat();
+    [read.repeat(count), vec![0xff, 0xff, 0xff, 0xff, 1, 0xff, 0xff, 0xff, 0xff]].concat()
+}
+
+fn set_watches(paths: std::ops::Range<usize>) -> Vec<u8> {
+    let count = u32::try_from(paths.len()).unwrap().to_be_bytes();
+    let paths: Vec<u8> =
+        paths.flat_map(|number| buffer(format!("/services/provider-{number:08}").as_bytes())).collect();
+    [&[0; 12][..], &count, &paths, &[0; 4]].concat()
+}
+
+#[tokio::test]
+async fn many_sessions_that_pipeline_large_writes_are_slowed_down_and_not_refused() {
+    const WRITES: usize = 4;
+    let request_timeout = Duration::from_secs(180);
+    let limits = Limits { client_memory_bytes: 8 * MIB, queue_bytes: 4 * MIB, request_timeout, ..Limits::default() };
+    let member = Member::limited(ZooKeeperOptions::default(), limits).await;
+    put(&mut member.client().await, "/n", 0).await;
+    let mut clients = Vec::new();
+    for _ in 0..55 {
+        clients.push(member.client().await);
+    }
+    let mut writers = tokio::task::JoinSet::new();
+    for mut client in clients {
+        writers.spawn(async move {
+            for _ in 0..WRITES {
+                client.ask(SET_DATA, &set_data("/n", &vec![7; 100_000])).await;
+            }
+            for _ in 0..WRITES {
+                assert_eq!(client.next().await.expect("the connection stays").code, 0);
+            }
+        });
+    }
+    writers.join_all().await;
+    assert_eq!(charged(&member), 0);
+}
+
+#[tokio::test]
+async fn a_client_that_never_reads_holds_one_answer() {
+    let member = Member::start(ZooKeeperOptions::default()).await;
+    let mut other = member.client().await;
+    put(&mut other, "/large", 1_000_000).await;
+    other.call(MULTI, &create_all((0..2000).map(|number| format!("/large/{number:0400}")))).await;
+    for opcode in [GET_DATA, GET_CHILDREN] {
+        let mut client = member.client().await;
+        for _ in 0..200 {
+            client.ask(opcode, &with_watch("/large", false)).await;
+        }
+        until(|| charged(&member) > 0).await;
+        for _ in 0..50 {
+            assert_eq!(other.call(EXISTS, &with_watch("/large", false)).await.code, 0);
+            assert!(charged(&member) <= MIB, "{opcode}: {} bytes", charged(&member));
+        }
+        assert!(client.next().await.unwrap().body.len() > 800_000);
+        drop(client);
+        until(|| charged(&member) == 0).await;
+    }
+}
+
+#[tokio::test]
+async fn at_the_limit_large_requests_wait_and_their_sessions_live() {
+    let member = Member::start(ZooKeeperOptions::default()).await;
+    let (mut other, mut reader) = (member.client().await, member.client().await);
+    put(&mut other, "/n", 200_000).await;
+    let all = use_up(&member);
+    // One request is larger than what is read ahead. The other one is smaller, but its reply is not.
+    let (mut unread, mut pinging) = (member.client_for(4000).await, member.client().await);
+    let write = unread
+        .ask(CREATE, &[buffer(b"/w"), buffer(&vec![7; 100_000]), create("", EPHEMERAL)[12..].to_vec()].concat())
+        .await;
+    let transaction = pinging.ask(MULTI, &create_all((0..600).map(|number| format!("/{number}")))).await;
+    let read = reader.ask(GET_DATA, &with_watch("/n", true)).await;
+    until(|| waits(&member) >= 3).await;
+    for client in [&mut pinging, &mut reader] {
+        assert_eq!(client.call(PING, &[]).await.code, 0);
+    }
+    let mut silent = member.client_for(4000).await;
+    assert_eq!(silent.next().await, None, "a younger session with the same timeout has ended");
+    assert_eq!(other.call(EXISTS, &with_watch("/w", false)).await.code, NO_NODE, "small requests go on");
+    drop(all);
+    for (client, xid) in [(&mut unread, write), (&mut pinging, transaction), (&mut reader, read)] {
+        assert_eq!(client.next().await.map(|reply| (reply.xid, reply.code)), Some((xid, 0)));
+    }
+    other.call(SET_DATA, &set_data("/n", b"new")).await;
+    assert_eq!(reader.next().await.unwrap().xid, -1, "the read that waited has left its watch");
+}
+
+#[tokio::test]
+async fn clients_that_hold_memory_and_give_signs_of_life_meet_a_deadline() {
+    let short = Duration::from_millis(400);
+    let options =
+        ZooKeeperOptions { handshake_timeout: short, session_timeout_min: Some(short), ..ZooKeeperOptions::default() };
+    let member = Member::start(options).await;
+    put(&mut member.client_at_once(40_000).await, "/n", 1_000_000).await;
+    let request = |opcode: i32, body: &[u8]| buffer(&[&[0; 4], &opcode.to_be_bytes(), body].concat());
+    let half_sent = request(SET_DATA, &set_data("/n", &vec![7; 1_000_000]))[..1000].to_vec();
+    for first in [half_sent, request(GET_DATA, &with_watch("/n", false)).repeat(200)] {
+        let mut socket = member.client_at_once(400).await.raw.socket;
+        let (mut sent, mut pings) = (socket.write_all(&first).await, 0);
+        while sent.is_ok() {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+            pings += 1;
+            assert!(pings < 3000, "the connection is still open");
+            sent = socket.write_all(&request(PING, &[])).await;
+        }
+        until(|| charged(&member) == 0).await;
+    }
+}
+
+#[tokio::test]
+async fn large_reads_take_turns_even_if_their_requests_could_fill_the_budget() {
+    let options = ZooKeeperOptions { keeper_answer_bytes: 8 * MIB, ..ZooKeeperOptions::default() };
+    let member = Member::limited(options, Limits { client_memory_bytes: MIB, ..Limits::default() }).await;
+    let mut client = member.client().await;
+    put(&mut client, "/n", 1_000_000).await;
+    let reply = client.call(MULTI_READ, &read_all("/n", 6)).await;
+    assert!(reply.code == 0 && reply.body.len() > 6_000_000);
+    assert_eq!(client.call(MULTI_READ, &read_all("/n", 10_000)).await.code, MARSHALLING_ERROR);
+    let mut readers = tokio::task::JoinSet::new();
+    for _ in 0..6 {
+        let mut client = member.client().await;
+        readers.spawn(async move { client.call(MULTI_READ, &read_all("/none", 8000)).await.code });
+    }
+    assert_eq!(readers.join_all().await, [0; 6]);
+    assert_eq!(charged(&member), 0);
+}
+
+#[tokio::test]
+async fn a_report_that_grows_with_the_state_has_a_limit() {
+    let member = Member::start(ZooKeeperOptions { keeper_answer_bytes: 1024, ..ZooKeeperOptions::default() }).await;
+    let mut client = member.client().await;
+    client.call(CREATE, &create(&format!("/{}", "e".repeat(2000)), EPHEMERAL)).await;
+    let mut raw = member.raw().await;
+    raw.send(b"dump").await;
+    let refusal = "too many ephemeral nodes to show: zookeeper.keeper_answer_bytes = 1024";
+    assert_eq!(String::from_utf8(raw.rest().await).unwrap().trim(), refusal);
+    assert_eq!(member.reports.answer("dump").unwrap()["error"], refusal);
+}
+
+#[test]
+fn watches_take_no_more_memory_than_their_limit() {
+    const LIMIT: usize = 2 * MIB;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let member =
+        runtime.block_on(Member::start(ZooKeeperOptions { watch_bytes: LIMIT, ..ZooKeeperOptions::default() }));
+    let mut greedy = runtime.block_on(member.client());
+    let mut watches = 0;
+    // The front end runs on this thread.
+    let allocated = allocation_counter::measure(|| {
+        runtime.block_on(async {
+            assert_eq!(greedy.call(SET_WATCHES, &set_watches(0..2500)).await.code, 0);
+            while greedy.call(EXISTS, &with_watch(&format!("/other/{watches}"), true)).await.code == NO_NODE {
+                watches += 1;
+                assert!(watches < 5000, "no watch is refused");
+            }
+        });
+    });
+    assert!(usize::try_from(allocated.bytes_current).unwrap() < LIMIT * 3 / 4, "{watches} watches: {allocated:?}");
+    runtime.block_on(async {
+        assert_eq!(greedy.call(EXISTS, &with_watch("/one/more/path", true)).await.code, SYSTEM_ERROR);
+        assert_eq!(greedy.call(EXISTS, &with_watch("/other/0", true)).await.code, NO_NODE, "it has this watch");
+        let mut modest = member.client().await;
+        assert_eq!(modest.call(SET_WATCHES, &set_watches(0..300)).await.code, 0);
+        greedy.ask(SET_WATCHES, &set_watches(2500..3000)).await;
+        assert_eq!(greedy.next().await, None, "no watch is lost silently");
+        assert_eq!(modest.call(SET_WATCHES, &set_watches(0..2500)).await.code, 0, "its watches made room");
+    });
+}
