@@ -184,7 +184,6 @@ impl<'a> Desk<'a> {
     pub(crate) fn ephemerals(self, session: LeaseId, prefix: &str, bytes_max: usize) -> Bytes {
         let prefix = if prefix.trim() == path::ROOT { "" } else { prefix.trim() };
         let mut paths = Listed::new();
-        state::Work::add(self.state.lease_row_count(session) as u64);
         let mut rows = self.state.lease_rows(session);
         while let Some((table, key)) = rows.next().filter(|_| paths.bytes() <= bytes_max) {
             assert_eq!(table, NODES, "only nodes are attached to sessions");

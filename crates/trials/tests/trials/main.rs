@@ -27,6 +27,7 @@ mod other_clients;
 mod packaging;
 mod pasted;
 mod promises;
+mod quotas;
 mod recipes;
 mod recovery;
 mod restarts;

@@ -86,30 +86,22 @@ fn require_version(wanted: i32, present: i32) -> Result<(), Code> {
 
 /// Deletes a node that has no children, with all its rows, and tells its parent's counters.
 pub(super) fn remove(transaction: &mut Transaction<'_>, path: &str) {
-    remove_siblings(transaction, &[path], false);
+    remove_siblings(transaction, &[path]);
 }
 
 /// The same for nodes of one parent, whose counters are put once for all of them.
-///
-/// If it `may_stop`, it does so once the budget of the step is spent, but not before the first node. Gives how many it deleted.
-pub(super) fn remove_siblings(transaction: &mut Transaction<'_>, paths: &[impl AsRef<str>], may_stop: bool) -> usize {
-    let Some(first) = paths.first() else { return 0 };
+pub(super) fn remove_siblings(transaction: &mut Transaction<'_>, paths: &[impl AsRef<str>]) {
+    let Some(first) = paths.first() else { return };
     let (parent, _) = path::split(first.as_ref()).expect("only the root has no parent, and it is never deleted");
     // The nodes first, their parent's counters last: watchers hear of them in this order.
-    let mut removed = 0;
     for path in paths {
         remove_rows(transaction, path.as_ref());
-        removed += 1;
-        if may_stop && transaction.is_spent() {
-            break;
-        }
     }
     let Children { creations, count } = Tree(transaction.state()).children(parent);
-    let gone = u32::try_from(removed).ok();
+    let gone = u32::try_from(paths.len()).ok();
     let count =
         gone.and_then(|gone| count.checked_sub(gone)).expect("nodes that are there are counted by their parent");
     put_children(transaction, parent, Children { creations, count });
-    removed
 }
 
 fn remove_rows(transaction: &mut Transaction<'_>, path: &str) {

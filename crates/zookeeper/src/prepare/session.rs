@@ -15,6 +15,8 @@ use crate::wire::{Access, Code, permission};
 pub(super) const NODES_PER_STEP: usize = 2_000;
 /// Bytes of their paths, but for those of the last one: each may stand there several times.
 const PATH_BYTES_PER_STEP: usize = 512 * 1024;
+/// Nodes that a step deletes before it looks at its budget again.
+pub(super) const NODES_PER_BATCH: usize = 40;
 
 /// Opens a session.
 pub(super) fn open(context: &Context, transaction: &mut Transaction<'_>, session: Session) -> Attached {
@@ -54,26 +56,32 @@ pub(super) fn check_hold(tree: Tree<'_>, hold: Hold) -> Result<(), Code> {
 /// One with very many nodes loses the first of them now and is left no time: nobody finds it from here on, no leader lets it live,
 /// and the rest goes as it runs out.
 pub(super) fn close(transaction: &mut Transaction<'_>, id: LeaseId) {
-    let (mut ephemerals, mut bytes) = (Vec::new(), 0);
-    let mut rows = transaction.state().lease_rows(id);
-    while let Some((table, key)) =
-        rows.next().filter(|_| ephemerals.len() < NODES_PER_STEP && bytes < PATH_BYTES_PER_STEP)
-    {
-        assert_eq!(table, NODES, "only nodes are attached to sessions");
-        bytes += key.len();
-        ephemerals.push(path::from_node_key(key));
-    }
-    let mut left = transaction.state().lease_row_count(id);
-    let is_in_steps = ephemerals.len() < left || Tree(transaction.state()).session(id).is_none();
-    // Nodes of one parent lie side by side.
-    for siblings in ephemerals.chunk_by(|one, next| path::split(one).unzip().0 == path::split(next).unzip().0) {
-        left -= remove_siblings(transaction, siblings, is_in_steps);
-        if is_in_steps && transaction.is_spent() {
+    let all = transaction.state().lease_row_count(id);
+    let is_in_steps = all > NODES_PER_STEP || Tree(transaction.state()).session(id).is_none();
+    let batch = if is_in_steps { NODES_PER_BATCH } else { NODES_PER_STEP };
+    let (mut removed, mut bytes) = (0, 0);
+    while removed < all.min(NODES_PER_STEP) && bytes < PATH_BYTES_PER_STEP {
+        let mut ephemerals = Vec::new();
+        let mut rows = transaction.state().lease_rows(id);
+        while ephemerals.len() < batch
+            && bytes < PATH_BYTES_PER_STEP
+            && let Some((table, key)) = rows.next()
+        {
+            assert_eq!(table, NODES, "only nodes are attached to sessions");
+            bytes += key.len();
+            ephemerals.push(path::from_node_key(key));
+        }
+        // Nodes of one parent lie side by side.
+        for siblings in ephemerals.chunk_by(|one, next| path::split(one).unzip().0 == path::split(next).unzip().0) {
+            remove_siblings(transaction, siblings);
+        }
+        removed += ephemerals.len();
+        if transaction.is_spent() {
             break;
         }
     }
     transaction.delete(SESSIONS, &session_key(id));
-    if left == 0 {
+    if removed == all {
         transaction.revoke(id);
     } else {
         transaction.grant(id, 0, PROTOCOL.0);

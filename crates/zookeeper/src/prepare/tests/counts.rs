@@ -4,7 +4,7 @@ use state::Work;
 
 use super::bench::{Bench, code, create, create_with, everybody, multi, path_and_number, set_access, set_data};
 use crate::prepare::multi::{READ_ROWS_MAX, WORK_PER_BYTE, WRITTEN_BYTES_MAX};
-use crate::prepare::session::NODES_PER_STEP;
+use crate::prepare::session::{NODES_PER_BATCH, NODES_PER_STEP};
 use crate::prepare::{Hold, REMOVED_MAX, Request, ZooKeeper};
 use crate::read::Desk;
 use crate::wire::{Access, Code, Identity, OpCode, ReadRequest, Wanted, Writer, permission};
@@ -117,7 +117,7 @@ fn a_session_with_very_many_nodes_ends_within_the_budget_and_a_smaller_one_at_on
     assert!(bench.state.lease(small.session).is_none());
     bench.ask(large, OpCode::CloseSession, &Writer::new()).unwrap();
     while bench.state.lease(large.session).is_some() {
-        assert!(bench.work.cost() < BUDGET + 50, "{:?}", bench.work);
+        assert!(bench.work.cost() < BUDGET + 20 * NODES_PER_BATCH as u64, "{:?}", bench.work);
         bench.expire(large.session);
     }
     assert_eq!(bench.stat("/large").unwrap().children, 0);
