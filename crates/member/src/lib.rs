@@ -32,6 +32,7 @@ mod record;
 pub mod release;
 pub mod roster;
 mod status;
+mod usage;
 pub mod wire;
 
 pub use batch::Batch;
@@ -57,4 +58,5 @@ pub use status::{
     BackupStatus, Counters, MemberRole, MemberStatus, ProtocolWork, RoleChange, ScrubStatus, ShortageStatus, Status,
     TransferStatus,
 };
+pub use usage::{ProtocolQuota, ProtocolUsage, QuotaRefusal, Usage, bytes_used};
 pub use wire::{BadFrame, decode_frame, encode_frame};

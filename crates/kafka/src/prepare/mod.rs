@@ -18,6 +18,7 @@ mod journal;
 pub(crate) mod loading;
 mod lookup;
 mod mutations;
+pub(crate) mod no_room;
 mod partition;
 mod placement;
 mod quotas;

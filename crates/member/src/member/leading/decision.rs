@@ -36,7 +36,7 @@ impl Leading {
             limit: if is_exclusive { u64::MAX } else { limits.turn_cost() },
             deleted_at_once: if is_exclusive { usize::MAX } else { limits.deleted_per_turn },
         };
-        let is_near = source.is_some() && (desk.scarce.is_some() || quota::is_near(limits, &self.working));
+        let is_near = source.is_some() && quota::is_near(desk, protocol.as_ref(), &self.working);
         let before = is_near.then(|| self.working.clone());
         let (decided, work) = task.run(protocol.as_ref(), &mut self.working, &call, limits);
         // A deletion is counted before it is made, so an interrupted call has counted more than it did.
@@ -73,7 +73,7 @@ impl Leading {
         advance: Option<Bytes>,
     ) {
         if let (Task::Request(request), Some(before)) = (&task, before)
-            && let Some(refusal) = stands_against(desk, &before, &self.working, decided.delta.as_ref())
+            && let Some(refusal) = stands_against(desk, protocol, &before, &self.working, decided.delta.as_ref())
             && !holds(protocol.id(), || protocol.is_essential(&request.bytes))
         {
             self.working = before;
