@@ -151,6 +151,11 @@ pub(super) async fn count(State(door): State<Door>, request: Request, next: Next
     call.follow(response)
 }
 
+/// The time that a request with these fields allows for its answer.
+pub(super) fn patience(headers: &HeaderMap) -> Option<Duration> {
+    Allowed::of(headers).map(Allowed::patience)
+}
+
 /// What a client is told whose time is over, in the words of Go's own server.
 pub(super) fn late() -> Status {
     Status::deadline_exceeded("context deadline exceeded")

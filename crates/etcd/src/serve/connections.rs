@@ -9,11 +9,8 @@ use std::task::{Context, Poll, ready};
 
 use bytes::{Buf as _, BytesMut};
 use http2::PREFACE;
-use server::{AcceptOptions, Connection, Incoming};
+use server::Connection;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
-use tokio::net::TcpListener;
-use tokio_stream::{Stream, StreamExt as _};
-use tonic::transport::server::Connected;
 
 use super::Counts;
 
@@ -29,27 +26,14 @@ pub(super) struct CountedConnection {
     early: BytesMut,
 }
 
-impl Connected for CountedConnection {
-    type ConnectInfo = CertifiedName;
-
-    fn connect_info(&self) -> CertifiedName {
-        CertifiedName(self.connection.wire.peer().and_then(|peer| peer.common_name))
-    }
-}
-
-/// The connections that come to `listeners` in plain text, as long as the stream is held.
-pub(super) fn connections(
-    listeners: Vec<TcpListener>,
-    counts: &Arc<Counts>,
-) -> impl Stream<Item = io::Result<CountedConnection>> + use<> {
-    let counts = Arc::clone(counts);
-    Incoming::new(listeners, AcceptOptions::default())
-        .map(move |connection| Ok(CountedConnection::new(connection?, &counts)))
-}
-
 impl CountedConnection {
     pub(super) fn new(connection: Connection, counts: &Arc<Counts>) -> CountedConnection {
         CountedConnection { connection, counts: Arc::clone(counts), early: BytesMut::new() }
+    }
+
+    /// The name in the client's certificate.
+    pub(super) fn name(&self) -> CertifiedName {
+        CertifiedName(self.connection.wire.peer().and_then(|peer| peer.common_name))
     }
 
     /// The client's address.

@@ -23,7 +23,6 @@ mod snapshot;
 mod transport;
 mod watch;
 
-use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -35,23 +34,19 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use node::Handle;
-use server::serving::STOP_GRACE;
-use server::told_to_stop;
 use tls::{Acceptor, TlsError};
 use tokio::net::TcpListener;
 use tokio::sync::watch::Receiver;
 use tokio::task::JoinSet;
-use tokio_stream::Stream;
 use tonic::Status;
 use tonic::codec::CompressionEncoding;
 use tonic::service::Routes;
-use tonic::transport::Server;
 
 pub(crate) use door::{Credentials, Door};
 pub(crate) use leader::Guard;
 pub(crate) use metrics::{Counts, Present};
 
-use connections::{CountedConnection, connections};
+use transport::Offer;
 
 use crate::auth::{TokenError, TokenKind, Tokens};
 use crate::options::EtcdOptions;
@@ -124,43 +119,15 @@ impl EtcdService {
         // Dropped with this future, they end with it.
         let mut probed = JoinSet::new();
         for listener in self.pages {
-            let (door, shutdown) = (door.clone(), shutdown.clone());
-            probed.spawn(async move {
-                let incoming = connections(vec![listener], &Arc::default());
-                serve(incoming, Routes::from(pages(&door).fallback(nowhere)), &door.options, shutdown).await;
-            });
+            let routes = (Offer::Pages, Routes::from(pages(&door).fallback(nowhere)));
+            probed.spawn(transport::serve(vec![listener], None, door.clone(), routes, shutdown.clone()));
         }
-        let served = transport::serve(listeners, self.acceptor, door.clone(), routes(&door), shutdown);
+        let served = transport::serve(listeners, self.acceptor, door.clone(), (Offer::All, routes(&door)), shutdown);
         tokio::select! {
             () = served => {}
             () = door::notice_account_changes(handle, noticed) => {}
             () = metrics::look_on(&door) => {}
         }
-    }
-}
-
-/// Serves `routes` by HTTP/1.1 to connections as they come, until told to stop. (The ports for pages take HTTP/2 as well.)
-async fn serve(
-    incoming: impl Stream<Item = io::Result<CountedConnection>>,
-    routes: Routes,
-    options: &EtcdOptions,
-    shutdown: Receiver<bool>,
-) {
-    let serving = Server::builder()
-        .http2_keepalive_interval(Some(options.keepalive_interval))
-        .http2_keepalive_timeout(Some(options.keepalive_timeout))
-        .accept_http1(true)
-        .add_routes(routes)
-        .serve_with_incoming_shutdown(incoming, told_to_stop(shutdown.clone()));
-    let overdue = async {
-        told_to_stop(shutdown).await;
-        tokio::time::sleep(STOP_GRACE).await;
-    };
-    tokio::select! {
-        ended = serving => if let Err(error) = ended {
-            tracing::error!(%error, "the etcd service failed");
-        },
-        () = overdue => {}
     }
 }
 

@@ -183,3 +183,13 @@ async fn a_call_that_takes_longer_than_its_client_allows_is_late_and_not_cancell
     pair.counted(&format!("grpc_server_msg_received_total{{{labels}}} 1")).await;
     pair.first.stop().await;
 }
+
+/// No layer below the services has a timer of its own, which would call the end a cancellation.
+#[tokio::test]
+async fn a_late_call_of_the_gateway_is_not_cancelled_by_the_transport() {
+    let pair = Pair::begin(EtcdOptions::default(), patient()).await;
+    let head = "POST /v3/kv/put HTTP/1.1\r\nhost: a\r\nconnection: close\r\ngrpc-timeout: 1m\r\ncontent-length: 14";
+    let answer = pair.ask(format!("{head}\r\n\r\n{}", r#"{"key":"YQ=="}"#).as_bytes()).await;
+    assert!(answer.starts_with("HTTP/1.1 504") && answer.contains("context deadline exceeded"), "{answer}");
+    pair.first.stop().await;
+}

@@ -7,10 +7,6 @@ use axum::http::HeaderMap;
 /// In which a client says how long it will wait: up to eight digits and a unit.
 const TIMEOUT: &str = "grpc-timeout";
 
-/// So much before the client's time is over it is told so: the transport has a clock of its own for the same time, and calls the
-/// end of it a cancellation.
-const AHEAD: Duration = Duration::from_millis(2);
-
 /// The time that a client allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Allowed(Duration);
@@ -38,7 +34,7 @@ impl Allowed {
 
     /// How long the answer may take.
     pub(super) fn patience(self) -> Duration {
-        self.0 - AHEAD.min(self.0 / 4)
+        self.0
     }
 
     /// Whether a client that gave up after this time did so because its own was over. Its clock began earlier, so the last tenth
@@ -72,8 +68,5 @@ mod tests {
     fn the_last_tenth_is_the_end() {
         let second = Allowed(Duration::from_secs(1));
         assert!(!second.is_over(Duration::from_millis(899)) && second.is_over(Duration::from_millis(900)));
-        assert_eq!(second.patience(), Duration::from_millis(998));
-        assert_eq!(Allowed(Duration::from_micros(4)).patience(), Duration::from_micros(3));
-        assert_eq!(Allowed(Duration::ZERO).patience(), Duration::ZERO);
     }
 }

@@ -17,6 +17,7 @@ use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use prost_reflect::{DescriptorPool, MethodDescriptor};
 use tokio::sync::mpsc::{Sender, channel};
+use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_stream::{Stream, StreamExt, once};
 use tonic::metadata::{AsciiMetadataKey, MetadataMap};
@@ -27,6 +28,7 @@ use codec::Raw;
 use json::Splitter;
 use paths::{PATHS, PREFIXES};
 
+use super::calls;
 use crate::options::EtcdOptions;
 use crate::refusal::{LIMIT, naming_limit};
 use crate::wire::DESCRIPTIONS;
@@ -97,10 +99,16 @@ async fn call(
         return (StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed\n").into_response();
     }
     let metadata = metadata_of(&headers);
-    let answered = if method.is_client_streaming() {
-        gateway.converse(method, metadata, body).await
-    } else {
-        gateway.ask(method, metadata, body).await
+    let answer = async {
+        if method.is_client_streaming() {
+            gateway.converse(method, metadata, body).await
+        } else {
+            gateway.ask(method, metadata, body).await
+        }
+    };
+    let answered = match calls::patience(&headers) {
+        Some(patience) => timeout(patience, answer).await.unwrap_or_else(|_| Err(calls::late())),
+        None => answer.await,
     };
     answered.unwrap_or_else(|status| error_response(&status))
 }

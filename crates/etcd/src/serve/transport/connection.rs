@@ -21,12 +21,11 @@ use tokio::sync::watch::Receiver;
 use tokio::task::coop::has_budget_remaining;
 use tokio::time::{Instant, Sleep, sleep};
 use tonic::codegen::Service as _;
-use tonic::transport::server::Connected as _;
 
-use super::Service;
 use super::body::{Pieces, Received, body};
 use super::ready::{Alarm, Ready};
 use super::unary::{self, Answer};
+use super::{Offer, Service};
 use crate::gate::Gate;
 use crate::serve::connections::{CertifiedName, CountedConnection};
 
@@ -94,7 +93,7 @@ pub(super) async fn serve(socket: CountedConnection, service: Arc<Service>, shut
         header_bytes: HEADER_BYTES,
     };
     let mut task = Task {
-        name: socket.connect_info(),
+        name: socket.name(),
         socket,
         http2: Http2Connection::new(settings),
         input: BytesMut::new(),
@@ -259,7 +258,7 @@ impl Task {
     fn take_in(&mut self, event: Http2Event) {
         match event {
             Http2Event::Request { stream, head, is_complete } => match unary::Method::of(&head, &self.service.door) {
-                Some(method) if !is_complete => {
+                Some(method) if !is_complete && self.service.offer == Offer::All => {
                     self.asking.insert(stream, Asking::Unary(method, head, Bytes::new()));
                 }
                 _ => self.call_service(stream, &head, Bytes::new(), is_complete),
