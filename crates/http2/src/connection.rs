@@ -7,10 +7,13 @@
 //!   window of a stream waits until its bytes are taken.
 //! - Beyond it, the client waits. [`Http2Connection::shed`] makes sure that it waits for the server, and never for itself.
 //! - Parts of one answer leave in order, and never beyond the windows of the client.
+//! - The work for a frame does not grow with the number of open streams.
 
+mod answers;
+mod memory;
 mod requests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
@@ -18,7 +21,8 @@ use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use crate::closed::Closed;
 use crate::fields::{Decoder, Head};
 use crate::frame::{self, ErrorCode, put_head, put_number};
-use crate::stream::{Part, Stream, put_part, without_table};
+use crate::stream::Stream;
+use crate::waiting::Waiting;
 
 /// The largest window, and the highest number of a stream.
 const MAX: u32 = 0x7fff_ffff;
@@ -37,7 +41,10 @@ const PRIORITY_BYTES: usize = 5;
 pub struct Http2Settings {
     /// Calls at a time. A client that keeps to its side waits for a free place.
     pub streams: u32,
-    /// Bytes of one request that may wait to be taken.
+    /// Bytes of one request that may come before [`Http2Connection::admit`]: at least 65535, and less than half of `stream_window` or
+    /// all of it.
+    pub first_window: u32,
+    /// Bytes of an admitted request that may wait to be taken.
     pub stream_window: u32,
     /// Bytes of all requests that may be on their way.
     pub connection_window: u32,
@@ -99,7 +106,8 @@ pub struct Http2Connection {
     decoder: Decoder,
     streams: BTreeMap<u32, Stream>,
     /// Streams with parts that wait for room.
-    waiting: BTreeSet<u32>,
+    waiting: Waiting,
+    visits: u64,
     /// Streams with such parts before, see [`Http2Connection::freed`].
     freed: Vec<u32>,
     /// The newest stream that the client opened.
@@ -120,6 +128,13 @@ pub struct Http2Connection {
     arrived: u32,
     /// Bytes of all requests that came and were not taken yet.
     untaken: usize,
+    /// Bytes came, or began to wait behind an answer, since [`Http2Connection::shed`] looked.
+    may_shed: bool,
+    /// The sums of these fields of all streams.
+    weight: usize,
+    kept: usize,
+    /// The client was told to send only a few bytes of new requests.
+    is_narrow: bool,
     output: BytesMut,
 }
 
@@ -130,7 +145,7 @@ impl Http2Connection {
         let mut output = BytesMut::new();
         let told = [
             (frame::MAX_STREAMS, settings.streams),
-            (frame::INITIAL_WINDOW, settings.stream_window),
+            (frame::INITIAL_WINDOW, settings.first_window),
             (frame::MAX_HEADER_BYTES, settings.header_bytes),
         ];
         put_head(&mut output, told.len() * 6, frame::SETTINGS, 0, 0);
@@ -146,7 +161,8 @@ impl Http2Connection {
             decoder: Decoder::new(settings.header_bytes as usize),
             settings,
             streams: BTreeMap::new(),
-            waiting: BTreeSet::new(),
+            waiting: Waiting::default(),
+            visits: 0,
             freed: Vec::new(),
             newest: 0,
             closed: Closed::default(),
@@ -158,6 +174,10 @@ impl Http2Connection {
             stream_window: i64::from(FIRST_WINDOW),
             arrived: 0,
             untaken: 0,
+            may_shed: false,
+            weight: 0,
+            kept: 0,
+            is_narrow: false,
             output,
         }
     }
@@ -273,8 +293,8 @@ impl Http2Connection {
         }
         self.check_opened(stream)?;
         let Some(open) = self.streams.get_mut(&stream) else { return Ok(None) };
-        open.window += i64::from(more);
-        if more == 0 || open.window > i64::from(MAX) {
+        open.credit += i64::from(more);
+        if more == 0 || self.stream_window + open.credit > i64::from(MAX) {
             return Ok(self.fail(stream, window_error(more).reason));
         }
         self.send_backlog(stream);
@@ -293,15 +313,8 @@ impl Http2Connection {
         for mut setting in content.chunks(6) {
             let (name, value) = (setting.get_u16(), setting.get_u32());
             match name {
-                frame::INITIAL_WINDOW => {
-                    let window = i64::from(value);
-                    let change = window - self.stream_window;
-                    self.stream_window = window;
-                    self.streams.values_mut().for_each(|stream| stream.window += change);
-                    if value > MAX || self.streams.values().any(|stream| stream.window > i64::from(MAX)) {
-                        return Err(window_error(value));
-                    }
-                }
+                frame::INITIAL_WINDOW if value > MAX => return Err(window_error(value)),
+                frame::INITIAL_WINDOW => self.stream_window = i64::from(value),
                 frame::TABLE_BYTES if value < FIRST_TABLE => self.owes_table_size = true,
                 frame::MAX_CONTENT if !(16_384..1 << 24).contains(&value) => {
                     return Err(protocol_error("SETTINGS_MAX_FRAME_SIZE is out of range"));
@@ -316,77 +329,6 @@ impl Http2Connection {
             self.send_waiting();
         }
         Ok(())
-    }
-
-    /// Sends parts of an answer, as far as the client allows; the others wait. What nobody waits for any more is dropped.
-    pub fn send(&mut self, stream: u32, parts: impl IntoIterator<Item = Part>) {
-        let Some(open) = self.streams.get_mut(&stream) else { return };
-        let mut parts = parts.into_iter();
-        if open.backlog.is_empty() {
-            for part in parts.by_ref() {
-                let is_end = matches!(part, Part::Last(_) | Part::End);
-                let part = match part {
-                    Part::Head(block) if std::mem::take(&mut self.owes_table_size) => Part::Head(without_table(&block)),
-                    Part::Last(block) if std::mem::take(&mut self.owes_table_size) => Part::Last(without_table(&block)),
-                    part => part,
-                };
-                if let Some(left) = put_part(&mut self.output, stream, open, &mut self.window, part) {
-                    open.backlog.push_back(left);
-                    self.waiting.insert(stream);
-                    break;
-                }
-                if is_end {
-                    return self.answered(stream);
-                }
-            }
-        }
-        open.backlog.extend(parts);
-    }
-
-    /// Whether parts of an answer wait for the client. Further ones had better wait elsewhere, until the stream is among those that
-    /// [`Http2Connection::freed`] gives.
-    #[must_use]
-    pub fn is_waiting(&self, stream: u32) -> bool {
-        self.waiting.contains(&stream)
-    }
-
-    /// The streams with room for further parts of an answer, since the last call.
-    pub fn freed(&mut self) -> Vec<u32> {
-        std::mem::take(&mut self.freed)
-    }
-
-    fn send_waiting(&mut self) {
-        if self.waiting.is_empty() {
-            return;
-        }
-        for stream in self.waiting.clone() {
-            if self.window <= 0 {
-                return;
-            }
-            self.send_backlog(stream);
-        }
-    }
-
-    fn send_backlog(&mut self, stream: u32) {
-        if !self.waiting.remove(&stream) {
-            return;
-        }
-        let open = self.streams.get_mut(&stream).expect("a stream that is over waits for nothing");
-        let parts = std::mem::take(&mut open.backlog);
-        self.send(stream, parts);
-        if self.streams.contains_key(&stream) && !self.is_waiting(stream) {
-            self.freed.push(stream);
-        }
-    }
-
-    /// The answer is written whole.
-    fn answered(&mut self, stream: u32) {
-        let is_asked = self.streams.get(&stream).is_some_and(|stream| stream.is_asked);
-        self.forget(stream);
-        if !is_asked {
-            // The client need not send the rest of its request.
-            self.put_reset(stream, ErrorCode::NoError);
-        }
     }
 
     /// Breaks off a call.
@@ -410,7 +352,11 @@ impl Http2Connection {
     /// Whether the stream was there.
     fn forget(&mut self, stream: u32) -> bool {
         let Some(gone) = self.streams.remove(&stream) else { return false };
-        self.waiting.remove(&stream);
+        if let Some(wait) = gone.wait {
+            self.waiting.remove(stream, wait);
+        }
+        self.weight -= gone.weight;
+        self.kept -= gone.kept;
         self.untaken -= gone.untaken as usize;
         self.give_back();
         true
@@ -434,6 +380,12 @@ impl Http2Connection {
         if !std::mem::replace(&mut self.is_closing, true) {
             self.go_away(ErrorCode::NoError);
         }
+    }
+
+    /// Whether the head of a request has begun and not ended.
+    #[must_use]
+    pub fn is_within_head(&self) -> bool {
+        self.block.is_some()
     }
 
     /// Whether no call is under way.

@@ -9,6 +9,7 @@
 //! - The value of `:authority` is not checked, nor are blanks around the values of fields. Clients of etcd send anything there.
 //! - Frames on a stream that the server has reset are ignored without a time limit: there is no clock. So are frames on any stream
 //!   that is older than the last 256 of these.
+//! - A new initial window that makes the window of an open stream too large is an error only at that stream's next `WINDOW_UPDATE`.
 //! - Some errors of one stream end the connection, as section 5.4.1 allows: frames behind the end of a request that is still being
 //!   answered, more data than the window of a stream allows, and a stream that depends on itself.
 
@@ -18,6 +19,7 @@ mod fields;
 mod frame;
 mod huffman;
 mod stream;
+mod waiting;
 
 pub use connection::{Broken, Http2Connection, Http2Event, Http2Settings};
 pub use fields::{Head, head_block, trailer_block};

@@ -5,6 +5,13 @@ use std::collections::VecDeque;
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 
 use crate::frame::{self, put_block, put_head};
+use crate::waiting::Wait;
+
+/// While the output is longer, no more is added to it than short parts.
+pub(crate) const OUTPUT_BYTES: usize = 64 * 1024;
+
+/// A part up to this length does not wait for room in the output, so a sign of life passes large answers.
+const SHORT_BYTES: usize = 2048;
 
 /// A part of an answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,12 +27,14 @@ pub enum Part {
 }
 
 /// A stream that is not over at both ends.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Stream {
-    /// Bytes that may be sent before the client allows more. Below zero if it takes back what it allowed.
-    pub(crate) window: i64,
-    /// Parts that wait for that, in order.
+    /// Bytes that may be sent, less the client's initial window. So a new initial window changes no stream.
+    pub(crate) credit: i64,
+    /// Parts that wait, in order.
     pub(crate) backlog: VecDeque<Part>,
+    /// What they wait for, if there are any.
+    pub(crate) wait: Option<Wait>,
     /// Bytes that the client may still send.
     pub(crate) allowed: u32,
     /// Bytes that came and were not taken yet.
@@ -36,11 +45,22 @@ pub(crate) struct Stream {
     pub(crate) announced: Option<u64>,
     /// The request is complete.
     pub(crate) is_asked: bool,
+    /// The request has its whole window.
+    pub(crate) is_admitted: bool,
+    /// Bytes that the server holds for the state of the call.
+    pub(crate) weight: usize,
+    /// Bytes that it holds for a request that it took without admitting it.
+    pub(crate) kept: usize,
 }
 
 impl Stream {
-    pub(crate) fn new(window: i64, allowed: u32, is_asked: bool) -> Stream {
-        Stream { window, backlog: VecDeque::new(), allowed, untaken: 0, taken: 0, announced: None, is_asked }
+    pub(crate) fn new(allowed: u32, is_asked: bool) -> Stream {
+        Stream { allowed, is_asked, ..Stream::default() }
+    }
+
+    /// Bytes of the body that wait.
+    pub(crate) fn backlog_bytes(&self) -> usize {
+        self.backlog.iter().map(|part| if let Part::Data(data) = part { data.len() } else { 0 }).sum()
     }
 
     /// Counts bytes of the body. False if the body is longer than its `content-length`, or is complete and shorter.
@@ -51,34 +71,27 @@ impl Stream {
     }
 }
 
-/// Writes a part as far as the windows allow. Gives back what is left of it.
-pub(crate) fn put_part(
-    output: &mut BytesMut,
-    stream: u32,
-    open: &mut Stream,
-    window: &mut i64,
-    part: Part,
-) -> Option<Part> {
+/// Writes a part, with `allowed` bytes of a body at most. Returns how many it wrote of those, and what is left of the part.
+pub(crate) fn put_part(output: &mut BytesMut, stream: u32, allowed: i64, part: Part) -> (i64, Option<Part>) {
+    let mut sent = 0;
     match part {
         Part::Head(block) => put_block(output, stream, 0, &block),
         Part::Last(block) => put_block(output, stream, frame::END_STREAM, &block),
         Part::End => put_head(output, 0, frame::DATA, frame::END_STREAM, stream),
         Part::Data(mut data) => {
             while !data.is_empty() {
-                let allowed = usize::try_from(open.window.min(*window)).unwrap_or(0);
-                let length = allowed.min(frame::CONTENT_MAX).min(data.len());
-                if length == 0 {
-                    return Some(Part::Data(data));
+                let length = usize::try_from(allowed - sent).unwrap_or(0).min(frame::CONTENT_MAX).min(data.len());
+                if length == 0 || output.len() >= OUTPUT_BYTES && data.len() > SHORT_BYTES {
+                    return (sent, Some(Part::Data(data)));
                 }
                 put_head(output, length, frame::DATA, 0, stream);
                 output.put_slice(&data[..length]);
                 data.advance(length);
-                open.window -= length as i64;
-                *window -= length as i64;
+                sent += length as i64;
             }
         }
     }
-    None
+    (sent, None)
 }
 
 /// The block behind the statement that no table is used.

@@ -12,6 +12,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
 
 const SETTINGS: Http2Settings = Http2Settings {
     streams: 4,
+    first_window: 70_000,
     stream_window: 70_000,
     connection_window: 100_000,
     untaken_bytes: 150_000,
@@ -60,9 +61,11 @@ async fn serve(mut socket: DuplexStream) {
                 connection.send(stream, [Part::Last(trailer_block(&word.into_iter().collect()))]);
             }
         }
-        let output = connection.output().split();
-        if socket.write_all(&output).await.is_err() {
-            return;
+        while !connection.output().is_empty() {
+            if socket.write_all(&connection.output().split()).await.is_err() {
+                return;
+            }
+            connection.send_waiting();
         }
     }
 }
@@ -236,7 +239,11 @@ struct Greeted(Http2Connection);
 
 impl Greeted {
     fn new() -> Greeted {
-        let mut greeted = Greeted(Http2Connection::new(SETTINGS));
+        Greeted::with(SETTINGS)
+    }
+
+    fn with(settings: Http2Settings) -> Greeted {
+        let mut greeted = Greeted(Http2Connection::new(settings));
         greeted.hear(&[frame(4, 0, 0, &[])]);
         greeted
     }
@@ -371,6 +378,64 @@ fn a_malformed_request_ends_only_its_stream() {
     assert_eq!(Greeted::new().hear(&too_wide), reset(1, ErrorCode::FlowControlError));
     // Padding is no part of the body.
     assert_eq!(Greeted::new().hear(&[of_two(4), frame(0, 8, 1, b"\x02a\0\0"), frame(0, 1, 1, b"b")]), []);
+}
+
+fn initial_window(bytes: u32) -> Vec<u8> {
+    [&[0, 4][..], &bytes.to_be_bytes()].concat()
+}
+
+#[test]
+fn a_frame_visits_only_the_streams_that_it_lets_go_on() {
+    let mut server = Greeted::with(Http2Settings { streams: 50_000, ..SETTINGS });
+    server.hear(&[frame(4, 0, 0, &initial_window(0))]);
+    for stream in (1..100_000).step_by(2) {
+        server.hear(&[frame(1, 5, stream, REQUEST)]);
+        server.0.send(stream, [Part::Data(Bytes::from("unread"))]);
+    }
+    let up_and_down = [initial_window(9), initial_window(0)].concat().repeat(1365);
+    let more = 1_u32.to_be_bytes();
+    assert_eq!(server.hear(&[frame(4, 0, 0, &up_and_down), frame(8, 0, 0, &more)]), frame(4, 1, 0, &[]));
+    assert_eq!(server.0.visits(), 0);
+    assert_eq!(server.hear(&[frame(8, 0, 777, &more)]), frame(0, 0, 777, b"u"));
+    assert_eq!(server.0.visits(), 1);
+    // Each visit sends bytes, until the output is full.
+    let sent = server.hear(&[frame(4, 0, 0, &initial_window(9))]).len() as u64;
+    assert!(sent < 70_000 && (1000..=sent / 10).contains(&server.0.visits()), "{} visits", server.0.visits());
+}
+
+#[test]
+fn a_large_answer_enters_the_output_in_pieces_and_a_short_one_passes_it() {
+    let mut server = Greeted::new();
+    let windows = [frame(4, 0, 0, &initial_window(1 << 30)), frame(8, 0, 0, &(1_u32 << 30).to_be_bytes())];
+    server.hear(&[&windows[..], &[frame(1, 5, 1, REQUEST), frame(1, 5, 3, REQUEST)]].concat());
+    server.0.send(1, [Part::Data(vec![0; 1 << 20].into()), Part::End]);
+    server.0.send(3, [Part::Data(Bytes::from("short")), Part::End]);
+    assert_eq!(server.0.waiting_with(0), [1]);
+    let mut pieces = 0;
+    while !server.0.output().is_empty() {
+        assert!(server.0.output().split().len() < 70_000);
+        server.0.send_waiting();
+        pieces += 1;
+    }
+    assert!(pieces == 16 && server.0.is_idle(), "{pieces} pieces");
+}
+
+#[test]
+fn new_requests_get_a_small_window_while_many_bytes_wait() {
+    let wide = Http2Settings { streams: 9, stream_window: 1 << 20, untaken_bytes: 1 << 20, ..SETTINGS };
+    let mut server = Greeted::with(wide);
+    for stream in [1, 3, 5, 7] {
+        server.hear(&[vec![frame(1, 4, stream, REQUEST)], vec![frame(0, 0, stream, &[0; 10_000]); 7]].concat());
+    }
+    server.0.weigh(1, 5);
+    assert_eq!(server.0.held_bytes(), 280_005);
+    server.0.regulate();
+    assert_eq!(server.hear(&[]), frame(4, 0, 0, &initial_window(64)));
+    server.0.admit(1);
+    assert_eq!(server.hear(&[]), frame(8, 0, 1, &((1_u32 << 20) - 70_000).to_be_bytes()));
+    server.hear(&[1, 3, 5].map(|stream| reset(stream, ErrorCode::Cancel)));
+    server.0.regulate();
+    assert_eq!((server.hear(&[]), server.0.held_bytes()), (frame(4, 0, 0, &initial_window(70_000)), 70_000));
 }
 
 proptest! {

@@ -49,7 +49,7 @@ impl Http2Connection {
         }
         match head {
             Ok(head) if !is_complete || head.content_length.is_none_or(|length| length == 0) => {
-                let opened = Stream::new(self.stream_window, self.settings.stream_window, is_complete);
+                let opened = Stream::new(self.settings.first_window, is_complete);
                 self.streams.insert(stream, Stream { announced: head.content_length, ..opened });
                 Ok(Some(Http2Event::Request { stream, head, is_complete }))
             }
@@ -59,7 +59,7 @@ impl Http2Connection {
             }
             Err(Refused::TooLarge) => {
                 let status = StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE;
-                self.streams.insert(stream, Stream::new(self.stream_window, self.settings.stream_window, is_complete));
+                self.streams.insert(stream, Stream::new(self.settings.first_window, is_complete));
                 self.send(stream, [Part::Last(head_block(status, &HeaderMap::new()))]);
                 Ok(None)
             }
@@ -108,6 +108,7 @@ impl Http2Connection {
         open.allowed = open.allowed.checked_sub(length).ok_or(TOO_MUCH)?;
         open.untaken += length;
         self.untaken += content.len();
+        self.may_shed |= length > 0;
         open.is_asked = flags & frame::END_STREAM != 0;
         let is_complete = open.is_asked;
         if !open.fits_content_length(data.len()) {
@@ -140,10 +141,10 @@ impl Http2Connection {
     /// Such streams would hold the window of the connection for good. All others wait only for the server, which frees it by itself.
     pub fn shed(&mut self) -> Vec<u32> {
         let (limit, mut shed) = (self.settings.untaken_bytes, Vec::new());
-        if self.untaken <= limit {
+        if self.untaken <= limit || !std::mem::take(&mut self.may_shed) {
             return shed;
         }
-        let unread = self.waiting.iter().filter_map(|stream| Some((self.streams.get(stream)?.untaken, *stream)));
+        let unread = self.waiting.streams().filter_map(|stream| Some((self.streams.get(&stream)?.untaken, stream)));
         let mut unread: Vec<_> = unread.map(|(bytes, stream)| (Reverse(bytes as usize), stream)).collect();
         unread.sort_unstable();
         let mut held: usize = unread.iter().map(|(Reverse(bytes), _)| bytes).sum();
