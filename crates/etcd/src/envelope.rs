@@ -136,18 +136,47 @@ headed! {
     AuthRoleAddResponse AuthRoleDeleteResponse AuthRoleGrantPermissionResponse AuthRoleRevokePermissionResponse
 }
 
+/// The memory that the asking member has reserved for the reply. It stands among the fields of the caller, where a leader of an older
+/// version skips it.
+#[derive(Clone, Copy, PartialEq, Message)]
+struct Allowance {
+    /// Bytes of keys and values; 0 is no limit.
+    #[prost(uint64, tag = "15")]
+    reply_bytes: u64,
+}
+
 /// A request on its way to the leader.
 pub(crate) fn encode<S: Submission>(caller: &Caller, request: &S) -> Bytes {
-    if caller.is_nobody() {
-        return framed(S::KIND, request);
-    }
-    let caller_bytes = caller.encoded_len();
-    let head = 1 + prost::length_delimiter_len(caller_bytes) + caller_bytes;
-    let mut bytes = BytesMut::with_capacity(head + request.encoded_len());
+    if caller.is_nobody() { framed(S::KIND, request) } else { encode_allowing(caller, request, 0) }
+}
+
+/// The length of what [`encode`] gives.
+pub(crate) fn encoded_len<S: Submission>(caller: &Caller, request: &S) -> usize {
+    let head =
+        if caller.is_nobody() { 0 } else { caller.encoded_len() + prost::length_delimiter_len(caller.encoded_len()) };
+    1 + head + request.encoded_len()
+}
+
+/// A request that the leader must refuse if its reply would show more than `reply_bytes`.
+pub(crate) fn encode_allowing<S: Submission>(caller: &Caller, request: &S, reply_bytes: usize) -> Bytes {
+    let (nobody, allowance) = (Caller::nobody(), Allowance { reply_bytes: reply_bytes as u64 });
+    let caller = if caller.is_nobody() { &nobody } else { caller };
+    let head = caller.encoded_len() + allowance.encoded_len();
+    let mut bytes = BytesMut::with_capacity(1 + prost::length_delimiter_len(head) + head + request.encoded_len());
     bytes.put_u8(S::KIND | CALLED);
-    caller.encode_length_delimited(&mut bytes).expect("the buffer grows");
+    prost::encoding::encode_varint(head as u64, &mut bytes);
+    caller.encode_raw(&mut bytes);
+    allowance.encode_raw(&mut bytes);
     request.encode_raw(&mut bytes);
     bytes.freeze()
+}
+
+/// The bytes that the reply to an encoded request may show.
+pub(crate) fn allowed_reply_bytes(request: &[u8]) -> usize {
+    let head = request.split_first().filter(|(kind, _)| *kind & CALLED != 0);
+    let allowance = head.and_then(|(_, head)| Allowance::decode_length_delimited(head).ok());
+    let bytes = allowance.and_then(|allowance| usize::try_from(allowance.reply_bytes).ok());
+    bytes.filter(|bytes| *bytes > 0).unwrap_or(usize::MAX)
 }
 
 /// A decision on its way back.
@@ -199,6 +228,17 @@ mod tests {
         let caller = Caller { user: "alice".to_owned(), generation: 3, revision: 0 };
         let request = pb::LeaseRevokeRequest { id: 9 };
         assert_eq!(Request::decode(&encode(&caller, &request)), Ok((caller, Request::LeaseRevoke(request))));
+    }
+
+    #[test]
+    fn a_reader_that_knows_no_allowance_reads_the_same_request() {
+        let request = pb::LeaseRevokeRequest { id: 9 };
+        for caller in [Caller::nobody(), Caller { user: "alice".to_owned(), generation: 3, revision: 0 }] {
+            let (plain, allowing) = (encode(&caller, &request), encode_allowing(&caller, &request, 5000));
+            assert_eq!(Request::decode(&allowing), Request::decode(&plain));
+            assert_eq!([&plain, &allowing].map(|bytes| allowed_reply_bytes(bytes)), [usize::MAX, 5000]);
+            assert_eq!(encoded_len(&caller, &request), plain.len());
+        }
     }
 
     #[test]

@@ -50,8 +50,7 @@ impl KeyRange {
         }
     }
 
-    /// Whether `key` belongs to the set: what the bounds mean, for tests.
-    #[cfg(test)]
+    /// Whether `key` belongs to the set.
     pub(crate) fn contains(&self, key: &[u8]) -> bool {
         match self {
             KeyRange::Single(single) => key == single,

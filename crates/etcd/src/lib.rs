@@ -13,6 +13,7 @@
 //! - `check`: what is malformed whatever the state; `keys`, `range`: what a range means, and its answer.
 //! - `auth`: users, roles, tokens and passwords; `authorize`: what a request needs to be allowed.
 //! - `aside`: threads for what takes long; `gate`: fewer polls of rare sources.
+//! - `budget`: the memory of connections and calls; `codec`: decoding within that memory.
 //! - `alarms`: what stands against requests until somebody clears it.
 //! - `prepare`: the leader's decisions, values in and values out; `envelope`: how they travel.
 //! - `watch`: what a watch stream owes its client, as a plain value.
@@ -26,7 +27,9 @@ mod alarms;
 mod aside;
 mod auth;
 mod authorize;
+mod budget;
 mod check;
+mod codec;
 mod envelope;
 mod fenced;
 mod front_end;

@@ -29,6 +29,8 @@ pub struct EtcdOptions {
     /// Bytes that may wait on one connection for calls that take no requests at present, such as watch streams whose responses are
     /// not read, or calls that wait for a leader. Beyond them the client waits, and the unread calls with the most bytes are cancelled.
     pub max_waiting_request_bytes: usize,
+    /// How long the first request of a connection, and the rest of a request that has begun, may take to arrive.
+    pub receive_timeout: Duration,
     /// Most events that one watch response gathers while a watch catches up with history. One revision is never torn:
     /// a revision with more events is one response all the same.
     pub watch_batch_events: usize,
@@ -88,6 +90,7 @@ impl Default for EtcdOptions {
             max_watched_key_bytes: 64 * 1024 * 1024,
             max_streams_per_connection: 100_000,
             max_waiting_request_bytes: 32 * 1024 * 1024,
+            receive_timeout: Duration::from_secs(30),
             watch_batch_events: 1000,
             watch_batch_bytes: 1024 * 1024,
             watch_progress_interval: Duration::from_secs(600),

@@ -19,13 +19,30 @@ use crate::wire::mvccpb::KeyValue;
 /// # Errors
 /// [`Refusal::FutureRevision`], [`Refusal::Compacted`].
 pub(crate) fn answer(state: &State, request: &RangeRequest) -> Result<RangeResponse, Refusal> {
+    answer_up_to(state, request, usize::MAX).map(|(response, _)| response)
+}
+
+/// The same, but it takes no further key once those before it have `most` bytes in memory. Returns whether it left keys out for that.
+///
+/// # Errors
+/// As [`answer`].
+pub(crate) fn answer_up_to(
+    state: &State,
+    request: &RangeRequest,
+    most: usize,
+) -> Result<(RangeResponse, bool), Refusal> {
     let answer = Answer::new(state, request)?;
-    let mut kvs = Vec::new();
+    let (mut kvs, mut bytes, mut is_cut) = (Vec::new(), 0, false);
     let more = answer.each(|kv| {
+        is_cut = bytes > most;
+        if is_cut {
+            return ControlFlow::Break(());
+        }
+        bytes += size_of::<KeyValue>() + kv.key.len() + kv.value.len();
         kvs.push(kv);
         ControlFlow::Continue(())
     })?;
-    Ok(RangeResponse { kvs, more, ..answer.frame() })
+    Ok((RangeResponse { kvs, more: more || is_cut, ..answer.frame() }, is_cut))
 }
 
 /// An answer that gives its keys one after the other, as often as it is asked, so that it need not lie in memory whole.
@@ -115,14 +132,24 @@ pub(crate) fn weight(state: &State, request: &RangeRequest, most: usize) -> usiz
     let Ok(answer) = Answer::new(state, request) else { return 0 };
     let mut bytes = 0;
     let weighed = answer.each(|kv| {
-        bytes += KEY_OVERHEAD_BYTES + kv.key.len() + kv.value.len();
+        bytes +=
+            (KEY_OVERHEAD_BYTES + kv.key.len() + kv.value.len()).max(prost::encoding::message::encoded_len(2, &kv));
         if bytes > most { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     });
     weighed.map_or(0, |_| bytes)
 }
 
-/// The numbers of one key in an answer.
-const KEY_OVERHEAD_BYTES: usize = 24;
+/// The numbers of one key in an answer, if they are not unusually long.
+pub(crate) const KEY_OVERHEAD_BYTES: usize = 24;
+
+/// Memory that each key takes while a range is sorted.
+const SORTED_KEY_BYTES: usize = 128;
+
+/// The memory that sorting takes for a request that costs `cost`.
+pub(crate) fn sorting_bytes(request: &RangeRequest, cost: usize) -> usize {
+    let is_sorted = Plan::new(request, request.revision <= 0).sort.is_some() && !request.count_only;
+    if is_sorted { cost.saturating_mul(SORTED_KEY_BYTES) } else { 0 }
+}
 
 /// How many keys answering `request` has to visit at most: what it costs.
 pub(crate) fn cost(state: &State, request: &RangeRequest) -> usize {

@@ -75,6 +75,8 @@ pub enum Refusal {
     TooManyDeletions = 59,
     /// Only for a row that no cluster of an older version can write, so its members need not know this number.
     RowNeedsUpgrade = 60,
+    /// The reply needs more memory than the asking member has reserved. That member asks again, so no client sees it.
+    ReplyNotAllowed = 61,
 }
 
 use Refusal::*;
@@ -161,6 +163,7 @@ const CONTRACT: &[(Refusal, Code, &str)] = &[
         Code::InvalidArgument,
         "etcdserver: request is too large: a key and its value may have 16 MiB until `conclave upgrade finish`",
     ),
+    (ReplyNotAllowed, Code::ResourceExhausted, "etcdserver: response too large for the memory that was reserved"),
 ];
 
 impl Refusal {
@@ -237,6 +240,7 @@ pub(crate) fn status_of(failure: &Failure) -> Status {
         Reason::ChangesTooMuch { limit, .. } => limited(refusal, "limits.change_bytes", *limit),
         Reason::OverQuota { limit, .. } => limited(refusal, "quota.hard_bytes", *limit),
         Reason::TimedOut { milliseconds } => limited(refusal, "limits.request_timeout", *milliseconds),
+        reason @ Reason::Panicked => Status::internal(format!("etcdserver: {reason}")),
         _ => refusal.into(),
     }
 }
@@ -311,6 +315,13 @@ mod tests {
         let quota = Failure::NotApplied(Reason::OverQuota { bytes: 11, limit: 10 });
         assert_eq!(status_of(&quota).metadata().get(LIMIT).unwrap(), "quota.hard_bytes = 10");
         assert!(status_of(&Failure::NotApplied(Reason::NoLeader)).metadata().get(LIMIT).is_none());
+    }
+
+    #[test]
+    fn a_panic_in_a_decision_is_an_internal_error_that_says_so() {
+        let status = status_of(&Failure::NotApplied(Reason::Panicked));
+        assert_eq!(status.code(), Code::Internal);
+        assert_eq!(status.message(), format!("etcdserver: {}", Reason::Panicked));
     }
 
     #[test]

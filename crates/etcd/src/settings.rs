@@ -56,6 +56,12 @@ pub(crate) const KEYS: Keys<EtcdOptions> = &[&[
         "Maximum size of the waiting requests of one connection. Beyond it, the client waits, and streams whose responses it does not read can be cancelled.",
     ),
     key(
+        "etcd.receive_timeout",
+        Kind::Time(|options| &mut options.receive_timeout, milliseconds(100), seconds(86_400)),
+        Presence::Default,
+        "Time for the first request of a connection, and for the rest of a half-sent request. Idle HTTP/1.1 connections close after it.",
+    ),
+    key(
         "etcd.watch_batch_events",
         Kind::Count(Number::Word(|options| &mut options.watch_batch_events), 1, 1_000_000),
         Presence::Default,
@@ -101,7 +107,7 @@ pub(crate) const KEYS: Keys<EtcdOptions> = &[&[
         "etcd.unread_patience",
         Kind::Time(|options| &mut options.unread_patience, milliseconds(100), seconds(86_400)),
         Presence::Default,
-        "Time after which a large response that the client does not read is cancelled, if others wait.",
+        "Time after which a large response that the client does not read is cancelled, if others wait for its thread or memory.",
     ),
     key(
         "etcd.max_txn_answer_bytes",

@@ -2,7 +2,7 @@
 
 use state::{HistoryError, LeaseId, Row, State, Transaction};
 
-use super::{Etcd, header};
+use super::{Etcd, header, reply};
 use crate::keys::KeyRange;
 use crate::range;
 use crate::refusal::Refusal;
@@ -13,9 +13,14 @@ use crate::wire::etcdserverpb::{
 };
 
 /// Puts a key.
-pub(super) fn put(transaction: &mut Transaction<'_>, request: &PutRequest) -> Result<PutResponse, Refusal> {
+pub(super) fn put(
+    transaction: &mut Transaction<'_>,
+    request: &PutRequest,
+    limits: &Etcd,
+) -> Result<PutResponse, Refusal> {
     lease_exists(transaction.state(), request)?;
     key_exists_if_needed(transaction.state(), request)?;
+    limits.verify_reply(reply::of_put(transaction.state(), request))?;
     Ok(apply_put(transaction, request))
 }
 
@@ -47,9 +52,11 @@ pub(super) fn checked_delete_range(
     limits: &Etcd,
 ) -> Result<DeleteRangeResponse, Refusal> {
     let most = limits.max_answer_bytes;
-    if deleted_weight(transaction.state(), request, most) > most {
+    let bytes = deleted_weight(transaction.state(), request, most);
+    if bytes > most {
         return Err(Refusal::AnswerTooLarge);
     }
+    limits.verify_reply(bytes)?;
     transaction.look_away();
     Ok(delete_range(transaction, request))
 }

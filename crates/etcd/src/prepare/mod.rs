@@ -7,6 +7,7 @@ mod accounts;
 mod effort;
 mod keys;
 mod leases;
+pub(crate) mod reply;
 mod transaction;
 
 use bytes::Bytes;
@@ -19,7 +20,7 @@ pub(crate) use transaction::{is_read_only, is_serializable, newest_revision, rea
 use crate::alarms;
 use crate::authorize;
 use crate::check;
-use crate::envelope::{Request, encode_refusal, encode_reply};
+use crate::envelope::{Request, allowed_reply_bytes, encode_refusal, encode_reply};
 use crate::options::EtcdOptions;
 use crate::refusal::Refusal;
 use crate::table::{KEYS, PROTOCOL, TABLES, signed};
@@ -34,6 +35,8 @@ pub struct Etcd {
     max_txn_operations: usize,
     lease_min_ttl_seconds: i64,
     max_answer_bytes: usize,
+    /// What the asking member has reserved for the reply to the request that is decided.
+    allowed_reply_bytes: usize,
     max_read_keys: usize,
     max_deleted_keys: usize,
 }
@@ -46,6 +49,7 @@ impl Etcd {
             max_txn_operations: options.max_txn_operations,
             lease_min_ttl_seconds: options.lease_min_ttl_seconds,
             max_answer_bytes: options.max_txn_answer_bytes.min(REPLY_BYTES_MAX),
+            allowed_reply_bytes: usize::MAX,
             max_read_keys: options.max_txn_keys,
             max_deleted_keys: options.max_deleted_keys,
         }
@@ -62,6 +66,7 @@ impl Protocol for Etcd {
     }
 
     fn prepare(&self, context: &Context, transaction: &mut Transaction<'_>, request: &[u8]) -> Bytes {
+        let limits = Etcd { allowed_reply_bytes: allowed_reply_bytes(request), ..*self };
         let (caller, request) = match Request::decode(request) {
             Ok(request) => request,
             Err(refusal) => return encode_refusal(refusal),
@@ -72,7 +77,7 @@ impl Protocol for Etcd {
             .and_then(|()| authorize::request(transaction.state(), &caller, &request))
             .and_then(|()| rows_fit(transaction.state(), &request));
         match allowed {
-            Ok(()) => self.decide(context, transaction, &request),
+            Ok(()) => limits.decide(context, transaction, &request),
             Err(refusal) => encode_refusal(refusal),
         }
     }
@@ -94,9 +99,18 @@ impl Etcd {
         }
     }
 
+    /// Refuses a reply of `bytes` that fits no message between members, or not the memory that the asking member has reserved.
+    fn verify_reply(&self, bytes: usize) -> Result<(), Refusal> {
+        match bytes {
+            _ if bytes > REPLY_BYTES_MAX => Err(Refusal::AnswerTooLarge),
+            _ if bytes > self.allowed_reply_bytes => Err(Refusal::ReplyNotAllowed),
+            _ => Ok(()),
+        }
+    }
+
     fn decide(&self, context: &Context, transaction: &mut Transaction<'_>, request: &Request) -> Bytes {
         match request {
-            Request::Put(request) => encode_reply(&keys::put(transaction, request)),
+            Request::Put(request) => encode_reply(&keys::put(transaction, request, self)),
             Request::DeleteRange(request) => encode_reply(&keys::checked_delete_range(transaction, request, self)),
             Request::Txn(request) => encode_reply(&transaction::write(transaction, request, self)),
             Request::Compact(request) => encode_reply(&keys::compact(transaction, request)),

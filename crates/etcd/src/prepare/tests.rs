@@ -2,6 +2,7 @@
 //! otherwise.
 
 mod large;
+mod work;
 
 use bytes::Bytes;
 use node::NodeId;

@@ -7,8 +7,9 @@
 use std::cmp::Ordering;
 
 use bytes::Bytes;
-use state::{Row, State, Transaction};
+use state::{Row, State, Transaction, Work};
 
+use super::reply::{self, OwnPuts};
 use super::{Effort, Etcd, header, keys};
 use crate::keys::KeyRange;
 use crate::range;
@@ -21,6 +22,9 @@ use crate::wire::etcdserverpb::{
     Compare, DeleteRangeRequest, PutRequest, RangeRequest, RangeResponse, RequestOp, ResponseHeader, ResponseOp,
     TxnRequest, TxnResponse,
 };
+
+/// Ranges that can be compared in the time of reading a row.
+const RANGES_PER_COST: u64 = 8;
 
 /// Whether no branch of the transaction writes.
 pub(crate) fn is_read_only(request: &TxnRequest) -> bool {
@@ -80,8 +84,16 @@ pub(super) fn write(
     effort.verify(limits)?;
     let chosen = Chosen::new(transaction.state(), request);
     chosen.verify(transaction.state())?;
-    let room = super::REPLY_BYTES_MAX.checked_sub(chosen.replaced_weight(transaction.state()));
-    chosen.verify_size(transaction.state(), limits.max_answer_bytes.min(room.ok_or(Refusal::AnswerTooLarge)?))?;
+    let (state, most) = (transaction.state(), limits.max_answer_bytes);
+    let mut own = OwnPuts::default();
+    let stored = chosen.verify_size(state, most)?;
+    if chosen.reads() {
+        chosen.show_own_puts(state, &mut own, most);
+    }
+    if own.shown_bytes > most {
+        return Err(Refusal::AnswerTooLarge);
+    }
+    limits.verify_reply(stored + own.shown_bytes + chosen.replaced_weight(state))?;
     if !chosen.touches_deleted(&mut Vec::new()) {
         transaction.look_away();
     } else if effort.deleted > limits.max_deleted_keys {
@@ -138,6 +150,7 @@ impl<'r> Chosen<'r> {
                 Step::Nested(nested) => return nested.touches_deleted(deleted),
             };
             let range = KeyRange::new(key.clone(), range_end.clone());
+            Work::add(deleted.len() as u64 / RANGES_PER_COST);
             let touches = deleted.iter().any(|earlier| earlier.overlaps(&range));
             if matches!((step, &range), (Step::DeleteRange(_), KeyRange::Between(..) | KeyRange::From(_))) {
                 deleted.push(range);
@@ -159,10 +172,36 @@ impl<'r> Chosen<'r> {
         })
     }
 
-    /// What is read here lies in memory whole until it is sent, and is read by whoever decides: it must not be much. What
-    /// the transaction itself puts before it reads is bounded by the size of the request, for each of its reads.
-    fn verify_size(&self, state: &State, most: usize) -> Result<(), Refusal> {
-        if self.weight(state, most) > most { Err(Refusal::AnswerTooLarge) } else { Ok(()) }
+    /// What is read here lies in memory whole until it is sent, so it must not be much. Returns its bytes.
+    fn verify_size(&self, state: &State, most: usize) -> Result<usize, Refusal> {
+        Some(self.weight(state, most)).filter(|bytes| *bytes <= most).ok_or(Refusal::AnswerTooLarge)
+    }
+
+    /// Whether a step may show a range of keys.
+    fn reads(&self) -> bool {
+        self.steps.iter().any(|step| match step {
+            Step::Range(_) => true,
+            Step::DeleteRange(request) => request.prev_kv,
+            Step::Nested(nested) => nested.reads(),
+            Step::Put(_) => false,
+        })
+    }
+
+    /// Counts what its reads show of its own puts, until that is more than `most`.
+    fn show_own_puts(&self, state: &State, own: &mut OwnPuts<'r>, most: usize) {
+        for step in &self.steps {
+            match step {
+                Step::Put(request) => own.put(state, request),
+                Step::Range(request) if request.revision <= 0 && !request.count_only => {
+                    own.show(&request.key, &request.range_end, request.keys_only, most);
+                }
+                Step::DeleteRange(request) if request.prev_kv => {
+                    own.show(&request.key, &request.range_end, false, most);
+                }
+                Step::Nested(nested) => nested.show_own_puts(state, own, most),
+                Step::Range(_) | Step::DeleteRange(_) => {}
+            }
+        }
     }
 
     /// Bytes of keys and values that will be answered with, counted until they are more than `most`.
@@ -186,9 +225,7 @@ impl<'r> Chosen<'r> {
     /// Bytes of the keys and values that its puts replace and show.
     fn replaced_weight(&self, state: &State) -> usize {
         let weight = |step: &Step<'r>| match step {
-            Step::Put(put) if put.prev_kv => {
-                state.get(crate::table::KEYS, &put.key).map_or(0, |row| put.key.len() + row.value().len())
-            }
+            Step::Put(put) => reply::of_put(state, put),
             Step::Nested(nested) => nested.replaced_weight(state),
             _ => 0,
         };

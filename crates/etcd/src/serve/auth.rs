@@ -130,8 +130,11 @@ passed_on! {
             if name != caller.user {
                 permit::administrate(&view, &caller)?;
             }
-            let user = accounts::user(&view, &name).ok_or(Refusal::UserNotFound)?;
-            Ok(Response::new(pb::AuthUserGetResponse { header: self.header_of(&view), roles: user.roles }))
+            let user = |view: &View| {
+                let user = accounts::user(view, &name).ok_or(Refusal::UserNotFound)?;
+                Ok(pb::AuthUserGetResponse { header: self.header_of(view), roles: user.roles })
+            };
+            self.respond(view, user).await
         }
 
         async fn user_list(
@@ -139,8 +142,8 @@ passed_on! {
             request: Request<pb::AuthUserListRequest>,
         ) -> Result<Response<pb::AuthUserListResponse>, Status> {
             let view = self.administration(&request).await?;
-            let users = accounts::users(&view);
-            Ok(Response::new(pb::AuthUserListResponse { header: self.header_of(&view), users }))
+            let list = |view: &View| pb::AuthUserListResponse { header: self.header_of(view), users: accounts::users(view) };
+            self.respond(view, |view| Ok(list(view))).await
         }
 
         /// Everybody may look at the roles he has.
@@ -155,9 +158,12 @@ passed_on! {
             if !accounts::user(&view, &caller.user).is_some_and(|user| user.has_role(&name)) {
                 permit::administrate(&view, &caller)?;
             }
-            let role = accounts::role(&view, &name).ok_or(Refusal::RoleNotFound)?;
-            let perm: Vec<Permission> = if name == ROOT { vec![permit::everything()] } else { role.key_permission };
-            Ok(Response::new(pb::AuthRoleGetResponse { header: self.header_of(&view), perm }))
+            let role = |view: &View| {
+                let role = accounts::role(view, &name).ok_or(Refusal::RoleNotFound)?;
+                let perm: Vec<Permission> = if name == ROOT { vec![permit::everything()] } else { role.key_permission };
+                Ok(pb::AuthRoleGetResponse { header: self.header_of(view), perm })
+            };
+            self.respond(view, role).await
         }
 
         async fn role_list(
@@ -165,8 +171,8 @@ passed_on! {
             request: Request<pb::AuthRoleListRequest>,
         ) -> Result<Response<pb::AuthRoleListResponse>, Status> {
             let view = self.administration(&request).await?;
-            let roles = accounts::roles(&view);
-            Ok(Response::new(pb::AuthRoleListResponse { header: self.header_of(&view), roles }))
+            let list = |view: &View| pb::AuthRoleListResponse { header: self.header_of(view), roles: accounts::roles(view) };
+            self.respond(view, |view| Ok(list(view))).await
         }
     }
 }

@@ -26,7 +26,7 @@ use tonic::{Code, Status};
 use super::Door;
 use crate::wire::DESCRIPTIONS;
 use allowed::Allowed;
-use frames::Frames;
+pub(super) use frames::Frames;
 
 const UNARY: &str = "unary";
 

@@ -13,6 +13,7 @@ use server::Connection;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 
 use super::Counts;
+use crate::budget::Account;
 
 /// Who a connection's certificate is for, if it showed one. Stands in the extensions of the requests that come over it.
 #[derive(Clone, Debug)]
@@ -22,13 +23,14 @@ pub(crate) struct CertifiedName(pub(crate) Option<String>);
 pub(super) struct CountedConnection {
     connection: Connection,
     counts: Arc<Counts>,
+    account: Arc<Account>,
     /// Bytes that were read to see which protocol it is.
     early: BytesMut,
 }
 
 impl CountedConnection {
-    pub(super) fn new(connection: Connection, counts: &Arc<Counts>) -> CountedConnection {
-        CountedConnection { connection, counts: Arc::clone(counts), early: BytesMut::new() }
+    pub(super) fn new(connection: Connection, counts: &Arc<Counts>, account: Arc<Account>) -> CountedConnection {
+        CountedConnection { connection, counts: Arc::clone(counts), account, early: BytesMut::new() }
     }
 
     /// The name in the client's certificate.
@@ -61,15 +63,20 @@ impl CountedConnection {
     }
 
     fn count_sent(&self, written: &Poll<io::Result<usize>>) {
-        if let Poll::Ready(Ok(bytes)) = written {
-            self.counts.sent_bytes.fetch_add(*bytes as u64, Ordering::Relaxed);
+        match written {
+            Poll::Ready(Ok(bytes)) => {
+                self.counts.sent_bytes.fetch_add(*bytes as u64, Ordering::Relaxed);
+                self.account.note_written(Some(*bytes));
+            }
+            Poll::Ready(Err(_)) => {}
+            Poll::Pending => self.account.note_written(None),
         }
     }
 }
 
 impl AsyncRead for CountedConnection {
     fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let CountedConnection { connection, counts, early } = self.get_mut();
+        let CountedConnection { connection, counts, early, .. } = self.get_mut();
         if !early.is_empty() {
             let length = early.len().min(buffer.remaining());
             buffer.put_slice(&early.split_to(length));

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use axum::http::{HeaderMap, HeaderValue};
 use bytes::Bytes;
-use node::{Failure, Handle, Reason, StreamId, View};
+use node::{Failure, Handle, Reason, View};
 use tokio::sync::watch::{Receiver, Sender};
 use tokio::sync::{Semaphore, oneshot};
 use tonic::{Request, Response, Status};
@@ -16,7 +16,9 @@ use super::metrics::Counts;
 use crate::aside::aside;
 use crate::auth::passwords::Passwords;
 use crate::auth::{Caller, Tokens, accounts, permit};
-use crate::envelope::{Headed, Submission, decode_reply, encode};
+use crate::budget::call::{self, Client};
+use crate::budget::{Budget, SMALL_BYTES};
+use crate::envelope::{Headed, Submission, decode_reply, encode, encode_allowing};
 use crate::identity::{cluster_id, member_id};
 use crate::options::EtcdOptions;
 use crate::refusal::{Refusal, limited, status_of, status_of_question};
@@ -28,6 +30,9 @@ const TOKEN: [&str; 2] = ["token", "authorization"];
 
 /// What may stand before a token in that metadata.
 const TOKEN_PREFIX: &str = "Bearer ";
+
+/// The factor by which the memory for a reply grows when it was too little.
+const REPLY_GROWTH: usize = 8;
 
 /// How often a member looks whether accounts changed.
 const ACCOUNTS_LOOK: Duration = Duration::from_millis(100);
@@ -61,6 +66,7 @@ pub(crate) struct Door {
     pub(crate) tokens: Arc<Tokens>,
     pub(crate) passwords: Passwords,
     pub(crate) counts: Arc<Counts>,
+    budget: Arc<Budget>,
     /// Places for what is done on a thread of its own: large ranges, snapshots, hashes of all keys.
     pub(crate) large_ranges: Arc<Semaphore>,
     /// Counts the changes of users, roles and permissions that this member noticed.
@@ -84,6 +90,7 @@ impl Door {
             tokens: Arc::clone(&service.tokens),
             passwords,
             counts: Arc::default(),
+            budget: Budget::new(handle.memory(), handle.limits().client_memory_bytes),
             large_ranges: Arc::new(Semaphore::new(options.max_large_ranges)),
             account_changes,
             cluster_id: cluster_id(&status.ensemble),
@@ -92,6 +99,13 @@ impl Door {
             options,
             shutdown,
         }
+    }
+
+    /// A new connection.
+    pub(super) fn client(&self) -> Arc<Client> {
+        let handle = self.handle.connection(PROTOCOL);
+        let account = self.budget.account(handle.share().clone());
+        Arc::new(Client { handle, options: Arc::clone(&self.options), account })
     }
 
     /// A header of this member, with its newest revision.
@@ -128,12 +142,74 @@ impl Door {
         request: &S,
     ) -> Result<Response<S::Response>, Status> {
         let encoded = encode(caller, request);
-        self.refuse_large(&encoded)?;
-        let reply =
-            self.handle.submit(PROTOCOL, StreamId::NONE, encoded).await.map_err(|failure| status_of(&failure))?;
-        let mut response = decode_reply::<S>(reply.bytes)?;
-        self.complete(&mut response, reply.view.term);
-        Ok(Response::new(response))
+        self.refuse_large(encoded.len())?;
+        Ok(self.decide::<S>(encoded).await??)
+    }
+
+    /// The same for a request whose reply shows keys, about `estimate` bytes of them.
+    ///
+    /// The memory for the reply is reserved first, and the leader is told how much that is. It applies nothing if the reply would be
+    /// larger. Then the request goes again, with more memory.
+    pub(crate) async fn submit_showing<S: Submission>(
+        &self,
+        caller: &Caller,
+        request: &S,
+        estimate: usize,
+    ) -> Result<Response<S::Response>, Status> {
+        self.refuse_large(crate::envelope::encoded_len(caller, request))?;
+        let most = self.options.max_txn_answer_bytes.max(self.options.max_request_bytes);
+        let mut allowed = estimate.saturating_add(estimate / 2).max(SMALL_BYTES);
+        loop {
+            call::reserve_answer(allowed.min(most)).await?;
+            let encoded =
+                if allowed < most { encode_allowing(caller, request, allowed) } else { encode(caller, request) };
+            match self.decide::<S>(encoded).await? {
+                Err(Refusal::ReplyNotAllowed) if allowed < most => allowed *= REPLY_GROWTH,
+                decided => return Ok(decided?),
+            }
+        }
+    }
+
+    /// The leader's decision, or why there is none.
+    async fn decide<S: Submission>(&self, encoded: Bytes) -> Result<Result<Response<S::Response>, Refusal>, Status> {
+        let reply = call::submit(&self.handle, encoded).await.map_err(|failure| status_of(&failure))?;
+        call::note_answer(reply.bytes.len());
+        Ok(decode_reply::<S>(reply.bytes).map(|mut response| {
+            self.complete(&mut response, reply.view.term);
+            Response::new(response)
+        }))
+    }
+
+    /// Makes an answer once there is memory for it. `make` gives the answer and its bytes. A call that must wait holds neither its
+    /// answer nor a view: it makes the answer again, from the newest view.
+    pub(super) async fn within_budget<T>(
+        &self,
+        mut view: Arc<View>,
+        make: impl Fn(&Arc<View>) -> Result<(T, usize), Status>,
+    ) -> Result<T, Status> {
+        loop {
+            let bytes = match make(&view)? {
+                (answer, bytes) if call::try_answer(bytes) => return Ok(answer),
+                (_, bytes) => bytes,
+            };
+            drop(view);
+            call::reserve_answer(bytes).await?;
+            view = self.handle.view();
+        }
+    }
+
+    /// The same for an answer that is one message.
+    pub(super) async fn respond<M: prost::Message>(
+        &self,
+        view: Arc<View>,
+        make: impl Fn(&View) -> Result<M, Status>,
+    ) -> Result<Response<M>, Status> {
+        let measured = |view: &Arc<View>| {
+            let message = make(view)?;
+            let bytes = message.encoded_len();
+            Ok((Response::new(message), bytes))
+        };
+        self.within_budget(view, measured).await
     }
 
     /// Does what takes long on a thread of its own, once one of the places for such work is free.
@@ -164,9 +240,9 @@ impl Door {
         self.aside(work).await?.await.map_err(|_| Refusal::Stopped.into())
     }
 
-    fn refuse_large(&self, encoded: &Bytes) -> Result<(), Status> {
+    fn refuse_large(&self, bytes: usize) -> Result<(), Status> {
         let limit = self.options.max_request_bytes;
-        if encoded.len() <= limit {
+        if bytes <= limit {
             return Ok(());
         }
         Err(limited(Refusal::RequestTooLarge, "etcd.max_request_bytes", limit as u64))

@@ -15,6 +15,7 @@ use super::queue::{Lost, created_at, operation, prefix, undecorated};
 use super::{Door, Guard};
 use crate::auth::Caller;
 use crate::auth::permit::{self, Access};
+use crate::budget::{Resident, call};
 use crate::keys::after_prefix;
 use crate::refusal::Refusal;
 use crate::table::{KEYS, key_value, signed};
@@ -61,16 +62,20 @@ impl Election for Door {
         let caller = self.caller(&request)?;
         let view = self.view(false).await?;
         let prefix = prefix(&request.into_inner().name);
-        queue_readable(&view, &caller, &prefix).map_err(|refusal| undecorated(refusal.into()))?;
-        let response = self.leader_in(&view, &prefix);
-        response.map(Response::new).ok_or_else(|| Status::unknown("election: no leader"))
+        let leader = |view: &View| {
+            queue_readable(view, &caller, &prefix).map_err(|refusal| undecorated(refusal.into()))?;
+            self.leader_in(view, &prefix).ok_or_else(|| Status::unknown("election: no leader"))
+        };
+        self.respond(view, leader).await
     }
 
     async fn observe(&self, request: Request<LeaderRequest>) -> Result<Response<Self::ObserveStream>, Status> {
         let caller = self.caller(&request)?;
         let guard = self.guard(request.metadata());
         let (sender, responses) = mpsc::channel(1);
-        tokio::spawn(observe(self.clone(), caller, prefix(&request.into_inner().name), sender, guard));
+        let (prefix, mut resident) = (prefix(&request.into_inner().name), Resident::new(&call::client()?.account));
+        resident.try_resize(2 * prefix.len())?;
+        tokio::spawn(observe(self.clone(), caller, prefix, sender, guard, resident));
         Ok(Response::new(ReceiverStream::new(responses)))
     }
 
@@ -135,6 +140,7 @@ async fn observe(
     prefix: Bytes,
     responses: mpsc::Sender<Result<LeaderResponse, Status>>,
     mut guard: Guard,
+    mut resident: Resident,
 ) {
     let mailbox = door.handle.mailbox();
     let mut shown = None;
@@ -154,6 +160,11 @@ async fn observe(
         let seen = leader.as_ref().and_then(|leader| leader.kv.as_ref()).map(|kv| (kv.key.clone(), kv.mod_revision));
         if let Some(leader) = leader.filter(|_| seen != shown) {
             shown = seen;
+            // The buffer for the largest response stays until the stream ends.
+            if let Err(status) = resident.try_grow(2 * prefix.len() + prost::Message::encoded_len(&leader)) {
+                let _ = responses.send(Err(status)).await;
+                return;
+            }
             if responses.send(Ok(leader)).await.is_err() {
                 return;
             }

@@ -4,15 +4,18 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use node::{Unconfirmed, View};
+use prost::Message as _;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Response, Status};
 
 use super::pieces::Pieces;
 use super::{Counts, Credentials, Door, large};
 use crate::alarms;
+use crate::auth::Caller;
 use crate::authorize;
+use crate::budget::call;
 use crate::check;
-use crate::prepare::{self, Effort};
+use crate::prepare::{self, Effort, reply};
 use crate::range;
 use crate::refusal::{Refusal, status_of_question, unconfirmed};
 use crate::table::signed;
@@ -26,8 +29,18 @@ use crate::wire::etcdserverpb::{
 /// Pieces of a streamed range that may wait for the client.
 const PIECES_AHEAD: usize = 2;
 
+/// Memory of such a piece, beyond which it takes no further key.
+const PIECE_BYTES: usize = 1024 * 1024;
+
 /// Keys in the first piece of a streamed range; later ones grow with what the keys turn out to weigh.
 const FIRST_PIECE_KEYS: i64 = 10;
+
+/// How far a read came at once.
+enum Read<T> {
+    Done(T),
+    /// It needs a thread of its own, and this view.
+    Large(Arc<View>),
+}
 
 #[tonic::async_trait]
 impl Kv for Door {
@@ -43,6 +56,7 @@ impl Kv for Door {
         streamable(request.get_ref())?;
         let caller = self.caller(&request)?;
         let request = request.into_inner();
+        call::reserve_answer((PIECES_AHEAD + 2) * PIECE_BYTES).await?;
         let view = self.view_of_keys(request.serializable, request.revision).await?;
         authorize::range(&view, &caller, &request)?;
         let (pieces, taken) = self.pieces(PIECES_AHEAD);
@@ -61,7 +75,12 @@ impl Kv for Door {
     ) -> Result<Response<DeleteRangeResponse>, Status> {
         Counts::add(&self.counts.deletes);
         check::delete_range(request.get_ref())?;
-        self.submit(&self.caller(&request)?, request.get_ref()).await
+        let (caller, request) = (self.caller(&request)?, request.get_ref());
+        if !request.prev_kv {
+            return self.submit(&caller, request).await;
+        }
+        let estimate = reply::of_deletion(&self.handle.view(), request);
+        self.submit_showing(&caller, request, estimate).await
     }
 
     async fn txn(&self, request: Request<TxnRequest>) -> Result<Response<TxnResponse>, Status> {
@@ -91,9 +110,8 @@ impl Door {
         }
         let caller = self.identify(credentials)?;
         let view = self.view_of_keys(request.serializable, request.revision).await?;
-        authorize::range(&view, &caller, &request)?;
         let began = Instant::now();
-        let answer = self.read_range(view, request).await;
+        let answer = self.read_range(view, &caller, request).await;
         self.counts.range_read(began, answer.is_ok());
         answer
     }
@@ -106,7 +124,13 @@ impl Door {
     ) -> Result<Response<PutResponse>, Status> {
         self.counts.put(request);
         check::put(request)?;
-        self.submit(&self.identify(credentials)?, request).await
+        let caller = self.identify(credentials)?;
+        if !request.prev_kv {
+            return self.submit(&caller, request).await;
+        }
+        let estimate = reply::of_put(&self.handle.view(), request);
+        // Boxed, so that the future of every other put stays small.
+        Box::pin(self.submit_showing(&caller, request, estimate)).await
     }
 
     /// Carries out a transaction for such a client.
@@ -118,21 +142,16 @@ impl Door {
         check::transaction(&request, self.options.max_txn_operations)?;
         let caller = self.identify(credentials)?;
         if !prepare::is_read_only(&request) {
-            let response = self.submit(&caller, &request).await?;
+            let estimate = reply::of_transaction(&self.handle.view(), &request);
+            let response = match estimate {
+                Some(estimate) => self.submit_showing(&caller, &request, estimate).await?,
+                None => self.submit(&caller, &request).await?,
+            };
             self.counts.transaction(&request, response.get_ref());
             return Ok(response);
         }
         let view = self.view_of_keys(prepare::is_serializable(&request), prepare::newest_revision(&request)).await?;
-        authorize::transaction(&view, &caller, &request)?;
-        let term = view.term;
-        let cost = Effort::of_transaction(&view, &request).read;
-        let most = self.options.max_txn_answer_bytes;
-        let read = move |view: &View| (prepare::read(view, &request, most), request);
-        let (answer, request) = self.read(cost, view, read).await?;
-        let mut response = answer.ok_or(Refusal::Unreadable)??;
-        self.counts.transaction(&request, &response);
-        self.complete(&mut response, term);
-        Ok(Response::new(response))
+        self.read_transaction(view, &caller, request).await
     }
 
     /// The state to read keys from, unless an alarm stands against it. A client that moves between members may ask for a
@@ -148,28 +167,64 @@ impl Door {
     }
 
     /// Answers a range at once if it is small, and piece by piece otherwise.
-    async fn read_range(&self, view: Arc<View>, request: RangeRequest) -> Result<Response<RangeResponse>, Status> {
-        if range::cost(&view, &request) <= self.options.range_inline_keys {
-            let mut response = range::answer(&view, &request)?;
-            if prost::Message::encoded_len(&response) <= large::WHOLE_BYTES {
-                self.complete(&mut response, view.term);
-                return Ok(Response::new(response));
+    async fn read_range(
+        &self,
+        view: Arc<View>,
+        caller: &Caller,
+        request: RangeRequest,
+    ) -> Result<Response<RangeResponse>, Status> {
+        let read = |view: &Arc<View>| {
+            authorize::range(view, caller, &request)?;
+            let cost = range::cost(view, &request);
+            if cost <= self.options.range_inline_keys {
+                let (mut response, is_cut) = range::answer_up_to(view, &request, large::WHOLE_BYTES)?;
+                let bytes = response.encoded_len();
+                if !is_cut && bytes <= large::WHOLE_BYTES {
+                    self.complete(&mut response, view.term);
+                    return Ok((Read::Done(response), bytes));
+                }
             }
+            Ok((Read::Large(Arc::clone(view)), large::HELD_BYTES + range::sorting_bytes(&request, cost)))
+        };
+        match self.within_budget(view, read).await? {
+            Read::Done(response) => Ok(Response::new(response)),
+            Read::Large(view) => large::answer(self, view, request).await,
         }
-        large::answer(self, view, request).await
     }
 
-    /// Evaluates a read here if it is small, and on a thread of its own if it would keep others waiting.
-    async fn read<T: Send + 'static>(
+    /// Evaluates a transaction that only reads: here if it is small, and on a thread of its own if it would keep others waiting.
+    async fn read_transaction(
         &self,
-        cost: usize,
         view: Arc<View>,
-        evaluate: impl FnOnce(&View) -> T + Send + 'static,
-    ) -> Result<T, Status> {
-        if cost <= self.options.range_inline_keys {
-            return Ok(evaluate(&view));
-        }
-        self.done_aside(move || evaluate(&view)).await
+        caller: &Caller,
+        request: TxnRequest,
+    ) -> Result<Response<TxnResponse>, Status> {
+        let most = self.options.max_txn_answer_bytes;
+        let evaluate = move |view: &View, request: &TxnRequest| {
+            let response = prepare::read(view, request, most).ok_or(Refusal::Unreadable)??;
+            Ok::<_, Refusal>((response, view.term))
+        };
+        let read = |view: &Arc<View>| {
+            authorize::transaction(view, caller, &request)?;
+            if Effort::of_transaction(view, &request).read > self.options.range_inline_keys {
+                return Ok((Read::Large(Arc::clone(view)), most));
+            }
+            let answer = evaluate(view, &request)?;
+            let bytes = answer.0.encoded_len();
+            Ok((Read::Done(answer), bytes))
+        };
+        let ((mut response, term), request) = match self.within_budget(view, read).await? {
+            Read::Done(answer) => (answer, request),
+            Read::Large(view) => {
+                let (answer, request) = self.done_aside(move || (evaluate(&view, &request), request)).await?;
+                let answer = answer?;
+                call::note_answer(answer.0.encoded_len());
+                (answer, request)
+            }
+        };
+        self.counts.transaction(&request, &response);
+        self.complete(&mut response, term);
+        Ok(Response::new(response))
     }
 
     /// Sends a range piece by piece, all of one view, so that it never lies in memory whole.
@@ -180,8 +235,8 @@ impl Door {
         let mut piece_keys = FIRST_PIECE_KEYS;
         loop {
             request.limit = piece_keys.min(limit - sent);
-            let mut piece = match range::answer(view, &request) {
-                Ok(piece) => piece,
+            let mut piece = match range::answer_up_to(view, &request, PIECE_BYTES) {
+                Ok((piece, _)) => piece,
                 Err(refusal) => return pieces.end(refusal.into()),
             };
             let total = *total.get_or_insert(piece.count);
@@ -189,7 +244,7 @@ impl Door {
             let next =
                 piece.kvs.last().filter(|_| piece.more && sent < limit).map(|last| [&last.key, &b"\0"[..]].concat());
             piece_keys =
-                next_piece_keys(piece_keys, prost::Message::encoded_len(&piece), self.options.max_request_bytes);
+                next_piece_keys(crate::table::signed_count(piece.kvs.len()).max(1), piece.encoded_len(), PIECE_BYTES);
             if next.is_none() {
                 piece.count = total;
                 self.complete(&mut piece, view.term);
@@ -205,7 +260,7 @@ impl Door {
     }
 }
 
-/// Aims at pieces of about the largest request's size.
+/// Aims at pieces of about `aim_bytes`.
 fn next_piece_keys(keys: i64, bytes: usize, aim_bytes: usize) -> i64 {
     if bytes < aim_bytes / 2 {
         keys.saturating_mul(2)

@@ -25,12 +25,16 @@ use tonic::{Response, Status};
 
 use super::Door;
 use super::pieces::{Pieces, Taken};
+use crate::budget::call;
 use crate::range::Answer;
 use crate::refusal::Refusal;
 use crate::wire::etcdserverpb::{RangeRequest, RangeResponse, ResponseHeader};
 
 /// Answers up to this are made in one go, and hold no thread while they are sent.
 pub(super) const WHOLE_BYTES: usize = 1024 * 1024;
+
+/// The memory of an answer while it is sent: a whole one, or the largest usual value with the pieces before it.
+pub(super) const HELD_BYTES: usize = 2 * WHOLE_BYTES;
 
 /// Pieces of a larger one.
 const PIECE_BYTES: usize = 64 * 1024;
@@ -67,6 +71,10 @@ pub(super) async fn answer(
     let header = door.header_at(crate::table::signed(view.revision()), view.term);
     door.aside(move || send(&view.state, &request, header, tell_length, sender)).await?;
     let left = length.await.map_err(|_| Refusal::Stopped)??;
+    if call::is_json() && left <= door.options.max_gateway_answer_bytes + FRAME_BYTES {
+        // The gateway gathers all pieces. It refuses a longer message at its first one.
+        call::reserve_answer(left).await?;
+    }
     let mut response = Response::new(RangeResponse::default());
     hold(response.extensions_mut(), Body::new(Large { pieces, left, ended: false }));
     Ok(response)
@@ -114,10 +122,13 @@ fn send(
     head.encode_raw(&mut buffer);
     let sent = answer.each(|kv| {
         field::encode(KVS, &kv, &mut buffer);
-        if buffer.len() < piece_bytes || pieces.send(buffer.split().freeze()) {
-            return ControlFlow::Continue(());
+        // A large value goes in several pieces, so the next one is not copied before it has nearly left.
+        while buffer.len() >= piece_bytes {
+            if !pieces.send(buffer.split_to(buffer.len().min(2 * piece_bytes)).freeze()) {
+                return ControlFlow::Break(());
+            }
         }
-        ControlFlow::Break(())
+        ControlFlow::Continue(())
     });
     if sent.is_ok() {
         tail.encode_raw(&mut buffer);

@@ -1,6 +1,6 @@
 //! The Lease service. Knows nothing of deadlines: the leader keeps those.
 
-use node::{Failure, Pending, Renewed};
+use node::{Failure, Pending, Renewed, View};
 use state::LeaseId;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -8,6 +8,7 @@ use tonic::{Code, Request, Response, Status, Streaming};
 
 use super::{Counts, Credentials, Door, Guard};
 use crate::auth::permit::{self, Access};
+use crate::budget::{Resident, call};
 use crate::refusal::{Refusal, status_of_question};
 use crate::table::{KEYS, PROTOCOL, is_ours, lease, signed};
 use crate::wire::etcdserverpb::lease_server::Lease;
@@ -19,6 +20,10 @@ use crate::wire::etcdserverpb::{
 
 /// Renewals of one stream that may be on their way to the leader at a time. More wait in the connection.
 const RENEWALS_AHEAD: usize = 256;
+
+/// The memory of the stream covers so many of them. The others take these bytes, or wait.
+const RENEWALS_COVERED: usize = 32;
+const RENEWALS_BYTES: usize = 48 * 1024;
 
 #[tonic::async_trait]
 impl Lease for Door {
@@ -46,7 +51,10 @@ impl Lease for Door {
         let guard = self.guard(request.metadata());
         let (renewals, answers) = mpsc::channel(RENEWALS_AHEAD);
         let (sender, responses) = mpsc::channel(1);
-        tokio::spawn(read_renewals(self.clone(), credentials, request.into_inner(), renewals));
+        let client = call::client()?;
+        let mut door = self.clone();
+        door.handle = client.handle.clone();
+        tokio::spawn(read_renewals(door, credentials, request.into_inner(), renewals, Resident::new(&client.account)));
         tokio::spawn(answer_renewals(answers, sender, guard));
         Ok(Response::new(ReceiverStream::new(responses)))
     }
@@ -68,19 +76,21 @@ impl Lease for Door {
         }
         let remaining = self.handle.remaining(LeaseId(id)).await.map_err(|failure| status_of_question(&failure))?;
         let Some(remaining) = remaining else { return Ok(Response::new(gone)) };
-        let mut attached = Vec::new();
-        let mut rows = view.lease_rows(LeaseId(id));
-        while let Some((table, key)) = rows.next().filter(|_| keys) {
-            if table == KEYS {
-                attached.push(bytes::Bytes::copy_from_slice(key));
+        let (ttl, granted_ttl) = (seconds(remaining.ttl_milliseconds), seconds(remaining.granted_milliseconds));
+        let with_keys = |view: &View| {
+            let mut attached = Vec::new();
+            let mut rows = view.lease_rows(LeaseId(id));
+            if keys {
+                permit::lease_keys(view, &caller, id, Access::Read)?;
             }
-        }
-        Ok(Response::new(LeaseTimeToLiveResponse {
-            ttl: seconds(remaining.ttl_milliseconds),
-            granted_ttl: seconds(remaining.granted_milliseconds),
-            keys: attached,
-            ..gone
-        }))
+            while let Some((table, key)) = rows.next().filter(|_| keys) {
+                if table == KEYS {
+                    attached.push(bytes::Bytes::copy_from_slice(key));
+                }
+            }
+            Ok(LeaseTimeToLiveResponse { ttl, granted_ttl, keys: attached, ..gone })
+        };
+        self.respond(view, with_keys).await
     }
 
     async fn lease_leases(
@@ -90,13 +100,15 @@ impl Lease for Door {
         let caller = self.caller(&request)?;
         let view = self.view(false).await?;
         permit::known(&view, &caller)?;
-        let ours = view.leases().filter(|(_, lease)| is_ours(lease));
-        let mut leases = Vec::new();
-        for (id, _) in ours {
-            permit::lease_keys(&view, &caller, id.0, Access::Read)?;
-            leases.push(LeaseStatus { id: id.0 });
-        }
-        Ok(Response::new(LeaseLeasesResponse { header: Some(self.header()), leases }))
+        let list = |view: &View| {
+            let mut leases = Vec::new();
+            for (id, _) in view.leases().filter(|(_, lease)| is_ours(lease)) {
+                permit::lease_keys(view, &caller, id.0, Access::Read)?;
+                leases.push(LeaseStatus { id: id.0 });
+            }
+            Ok(LeaseLeasesResponse { header: Some(self.header()), leases })
+        };
+        self.respond(view, list).await
     }
 }
 
@@ -121,8 +133,16 @@ async fn read_renewals(
     credentials: Credentials,
     mut requests: Streaming<LeaseKeepAliveRequest>,
     renewals: mpsc::Sender<Renewal>,
+    mut resident: Resident,
 ) {
     loop {
+        let spare = RENEWALS_AHEAD - RENEWALS_COVERED;
+        if renewals.capacity() < spare
+            && resident.try_grow(RENEWALS_BYTES).is_err()
+            && renewals.reserve_many(spare).await.is_err()
+        {
+            return;
+        }
         let id = match requests.message().await {
             Ok(Some(LeaseKeepAliveRequest { id })) => id,
             Ok(None) => return,

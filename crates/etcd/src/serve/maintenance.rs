@@ -5,7 +5,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Response, Status};
 
 use super::cluster::status_of_refused;
-use super::{Door, snapshot};
+use super::{Door, large, snapshot};
 use crate::alarms;
 use crate::identity::member_id;
 use crate::refusal::{Refusal, status_of, unconfirmed};
@@ -105,6 +105,7 @@ impl Maintenance for Door {
     }
 
     async fn snapshot(&self, request: Request<SnapshotRequest>) -> Result<Response<Self::SnapshotStream>, Status> {
+        crate::budget::call::reserve_answer(large::HELD_BYTES).await?;
         // etcdctl repeats the call without end after `Unavailable`, and a backup job would never fail.
         let view = self.handle.confirmed_view().await.map_err(|why| unconfirmed(Code::FailedPrecondition, &why))?;
         self.administrator(&request)?;

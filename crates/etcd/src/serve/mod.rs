@@ -15,6 +15,7 @@ mod leader;
 mod lease;
 mod lock;
 mod maintenance;
+mod metering;
 mod metrics;
 mod pieces;
 mod queue;
@@ -141,7 +142,9 @@ fn routes(door: &Door) -> Routes {
         .layer(axum::middleware::from_fn_with_state(door.clone(), leader::caught_up))
         .layer(axum::middleware::from_fn_with_state(door.clone(), leader::required));
     let gateway = gateway::router(&Routes::from(services.clone()), limit, &door.options);
-    let counted = services.layer(axum::middleware::from_fn_with_state(door.clone(), calls::count));
+    let counted = services
+        .layer(axum::middleware::map_request(metering::admit))
+        .layer(axum::middleware::from_fn_with_state(door.clone(), calls::count));
     Routes::from(counted.merge(gateway).merge(pages(door)).fallback(nowhere))
 }
 

@@ -127,7 +127,8 @@ impl Door {
                 })),
             ],
         };
-        let response = self.submit(caller, &request).await.map_err(undecorated)?.into_inner();
+        let estimate = crate::prepare::reply::of_transaction(&self.handle.view(), &request).unwrap_or(0);
+        let response = self.submit_showing(caller, &request, estimate).await.map_err(undecorated)?.into_inner();
         let header = response.header.unwrap_or_default();
         let existing = first_found(response);
         let touched = header.revision;
@@ -147,6 +148,8 @@ impl Door {
         if predecessor(&self.handle.view(), place).is_none() {
             return Ok(false);
         }
+        crate::budget::call::keep_request().map_err(Lost::Refused)?;
+        drop(crate::budget::call::take_answer());
         tokio::select! {
             () = self.all_before_gone(place) => {}
             () = self.keep_alive(place.lease) => return Err(Lost::Place),

@@ -1,11 +1,14 @@
 //! The Watch service: opens a stream and leaves it to its task. Knows nothing of what a stream sends.
 
+use std::sync::Arc;
+
 use axum::body::Body;
 use tokio_stream::Empty;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::{Credentials, Door, large};
-use crate::watch::{Events, serve_stream};
+use crate::budget::call;
+use crate::watch::{Asker, Events, serve_stream};
 use crate::wire::etcdserverpb::watch_server::Watch;
 use crate::wire::etcdserverpb::{WatchRequest, WatchResponse};
 
@@ -19,7 +22,10 @@ impl Watch for Door {
         let credentials = Credentials::of(&request);
         let guard = self.guard(request.metadata());
         let (door, requests) = (self.clone(), request.into_inner());
-        let events = Events::new(|responses| serve_stream(door, credentials, requests, responses, guard));
+        let (client, is_json) = (call::client()?, call::is_json());
+        let account = Arc::clone(&client.account);
+        let asker = Asker { credentials, account: Arc::clone(&account), is_json };
+        let events = Events::new(account, |responses| serve_stream(door, asker, requests, responses, guard));
         let mut response = Response::new(tokio_stream::empty());
         large::hold(response.extensions_mut(), Body::new(events));
         Ok(response)

@@ -16,11 +16,15 @@ use http_body::Frame;
 use prost::Message;
 use tonic::{Code, Status};
 
+use crate::budget::{Account, Reserved, SMALL_BYTES, holding};
 use crate::gate::Gate;
 use crate::wire::etcdserverpb::WatchResponse;
 
-/// Bytes of responses that may wait for the connection; a larger response waits alone.
-const ROOM_BYTES: usize = 128 * 1024;
+/// Bytes of responses that may wait for the connection; a larger response goes piece by piece.
+pub(super) const ROOM_BYTES: usize = 128 * 1024;
+
+/// What stands before a message of gRPC.
+const PREFIX_BYTES: usize = 5;
 
 /// The end at which responses are put in.
 pub(crate) struct Ahead(Arc<Shared>);
@@ -28,13 +32,17 @@ pub(crate) struct Ahead(Arc<Shared>);
 /// The end at which they are taken out.
 struct Outgoing(Arc<Shared>);
 
-#[derive(Default)]
-struct Shared(Mutex<Content>);
+struct Shared {
+    content: Mutex<Content>,
+    account: Arc<Account>,
+}
 
 #[derive(Default)]
 struct Content {
     /// Whole messages as gRPC frames them.
     bytes: BytesMut,
+    /// Their memory, unless they are few.
+    reserved: Option<Reserved>,
     /// Why the stream ends.
     end: Option<Status>,
     /// Waits for room.
@@ -43,7 +51,7 @@ struct Content {
 
 impl Shared {
     fn lock(&self) -> MutexGuard<'_, Content> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.content.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -54,17 +62,23 @@ impl Content {
 }
 
 /// Both ends.
-fn ahead() -> (Ahead, Outgoing) {
-    let shared = Arc::new(Shared::default());
+fn ahead(account: Arc<Account>) -> (Ahead, Outgoing) {
+    let shared = Arc::new(Shared { content: Mutex::default(), account });
     (Ahead(Arc::clone(&shared)), Outgoing(shared))
 }
 
 impl Ahead {
-    /// Resolves when a response of about so many bytes has room. Cancel safe.
-    pub(crate) async fn room(&self, bytes: usize) {
+    /// The memory of the stream's connection.
+    pub(crate) fn account(&self) -> &Account {
+        &self.0.account
+    }
+
+    /// Resolves when nothing waits here. Cancel safe.
+    pub(crate) async fn emptied(&self) {
         poll_fn(|context| {
             let mut content = self.0.lock();
-            if content.has_room(bytes) {
+            if content.bytes.is_empty() {
+                content.reserved = None;
                 return Poll::Ready(());
             }
             content.writer = Some(context.waker().clone());
@@ -73,19 +87,49 @@ impl Ahead {
         .await;
     }
 
-    /// Whether a response of about so many bytes has room now.
+    /// Resolves when a response of about so many bytes has room and memory. Cancel safe.
+    pub(crate) async fn room(&self, bytes: usize) {
+        self.emptied().await;
+        if bytes > SMALL_BYTES {
+            // Boxed, so that the future of every stream stays small.
+            let reserved = Box::pin(self.account().reserve(ROOM_BYTES)).await;
+            self.0.lock().reserved = Some(reserved);
+        }
+    }
+
+    /// Whether a response of about so many bytes has room and memory now.
     pub(crate) fn has_room(&self, bytes: usize) -> bool {
-        self.0.lock().has_room(bytes)
+        let mut content = self.0.lock();
+        if !content.has_room(bytes) {
+            return false;
+        }
+        if content.bytes.len() + bytes <= SMALL_BYTES {
+            return true;
+        }
+        if content.reserved.is_none() {
+            content.reserved = self.account().try_reserve(ROOM_BYTES);
+        }
+        content.reserved.is_some()
     }
 
     /// Sends a response that has room.
     pub(crate) fn send(&self, response: &WatchResponse) {
+        let length = response.encoded_len();
+        let Ok(prefix) = u32::try_from(length) else {
+            return self.end(Status::internal("a watch response is too large"));
+        };
         let mut content = self.0.lock();
+        content.bytes.reserve(PREFIX_BYTES + length);
         content.bytes.put_u8(0);
-        let length = u32::try_from(response.encoded_len())
-            .expect("a response is cut, or bounded by what one revision may change");
-        content.bytes.put_u32(length);
+        content.bytes.put_u32(prefix);
         response.encode_raw(&mut content.bytes);
+    }
+
+    /// Sends a piece of a large response, once nothing else waits.
+    pub(crate) fn put(&self, piece: BytesMut, reserved: Reserved) {
+        let mut content = self.0.lock();
+        assert!(content.bytes.is_empty(), "a piece waits until the responses before it are taken");
+        (content.bytes, content.reserved) = (piece, Some(reserved));
     }
 
     /// Says why the stream ends. It waits for nobody: a client that does not read will not miss the reason either.
@@ -106,7 +150,12 @@ impl Outgoing {
     fn poll(&self) -> Poll<Result<Bytes, Status>> {
         let mut content = self.0.lock();
         if !content.bytes.is_empty() {
-            let bytes = std::mem::take(&mut content.bytes).freeze();
+            let capacity = content.bytes.capacity();
+            let mut bytes = std::mem::take(&mut content.bytes).freeze();
+            if let Some(mut reserved) = content.reserved.take() {
+                reserved.resize(capacity);
+                bytes = holding(bytes, reserved);
+            }
             let writer = content.writer.take();
             drop(content);
             if let Some(writer) = writer {
@@ -132,8 +181,11 @@ pub(crate) struct Events {
 
 impl Events {
     /// What `serve` puts in, until it is done. It is dropped with the body.
-    pub(crate) fn new<F: Future<Output = ()> + Send + 'static>(serve: impl FnOnce(Ahead) -> F) -> Events {
-        let (ahead, outgoing) = ahead();
+    pub(crate) fn new<F: Future<Output = ()> + Send + 'static>(
+        account: Arc<Account>,
+        serve: impl FnOnce(Ahead) -> F,
+    ) -> Events {
+        let (ahead, outgoing) = ahead(account);
         Events { outgoing, serving: Some(Box::pin(serve(ahead))), gate: Gate::new(), is_over: false }
     }
 }
@@ -194,7 +246,7 @@ mod tests {
     #[test]
     fn what_waits_for_a_connection_is_bounded_by_its_bytes() {
         for (bytes, expected) in [(1024, 127), (100_000, 1), (10_000_000, 1)] {
-            let (ahead, outgoing) = ahead();
+            let (ahead, outgoing) = ahead(Account::alone(1 << 30).0);
             assert_eq!(fill(&ahead, bytes), expected, "{bytes} bytes each");
             let mut next = Box::pin(ahead.room(bytes));
             assert!(poll_once(&mut next).is_pending(), "there is more room than allowed");
@@ -208,7 +260,7 @@ mod tests {
 
     #[test]
     fn a_stream_ends_behind_its_last_response() {
-        let mut events = Box::pin(Events::new(|ahead| async move {
+        let mut events = Box::pin(Events::new(Account::alone(1 << 30).0, |ahead| async move {
             ahead.send(&response(3));
             ahead.end(Status::unavailable("the end"));
         }));

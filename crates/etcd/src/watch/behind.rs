@@ -5,13 +5,14 @@
 //! has caught up or is gone; that revision changes in [`super::stream`] only after it was taken out.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use bytes::Bytes;
 use node::{Interest, Notice};
 use state::interest::InterestIndex;
-use state::{Change, HistoryError, State};
+use state::{HistoryError, State};
 
-use super::events::Lens;
+use super::due::event_bytes;
+use super::events::{Lens, history};
 use super::stream::StreamLimits;
 use crate::keys::{KeyRange, after_prefix};
 use crate::table::KEYS;
@@ -25,10 +26,19 @@ pub(super) struct Behind {
     index: InterestIndex<u64>,
 }
 
+/// Changes of one revision that are gathered for a watch whatever the limit. So many watches of single keys need one walk.
+const FEW_CHANGES: usize = 4;
+
 /// A piece of history that was read.
+#[derive(Default)]
 pub(super) struct Walk {
-    /// The events that each watch is to be told, encoded, by its token.
-    pub(super) events: BTreeMap<u64, Vec<Bytes>>,
+    /// The changes that concern each watch, by its token.
+    pub(super) notices: BTreeMap<u64, Vec<(u64, Arc<Notice>)>>,
+    /// The watches whose changes of the last revision were not gathered, and that revision.
+    pub(super) large: BTreeMap<u64, u64>,
+    /// How many changes were gathered, and about the bytes of their events.
+    pub(super) changes: usize,
+    pub(super) bytes: usize,
     /// The first revision that was not read.
     pub(super) until: u64,
 }
@@ -66,54 +76,65 @@ impl Behind {
     }
 
     /// Reads a bounded piece of history, from where the last of the watches is up to `live_from`. `wants` says how a watch
-    /// looks at a revision, if it is to be shown that revision from here. Whole revisions, so the bounds may be passed by
-    /// one.
+    /// looks at a revision and what it watches, if it is to be shown that revision from here.
+    ///
+    /// It ends between revisions. In one that is too large, it stops gathering for the watches with many changes. The caller must
+    /// [`Behind::remove`] those.
     ///
     /// # Errors
     /// That history is gone.
-    pub(super) fn walk(
-        &self,
+    pub(super) fn walk<'w>(
+        &mut self,
         state: &State,
         live_from: u64,
         limits: &StreamLimits,
-        wants: impl Fn(u64, u64) -> Option<Lens>,
+        wants: impl Fn(u64, u64) -> Option<(Lens, &'w KeyRange)>,
     ) -> Result<Walk, HistoryError> {
-        let from = self.first().map_or(state.revision() + 1, |(place, _)| place);
-        let mut events: BTreeMap<u64, Vec<Bytes>> = BTreeMap::new();
-        let (mut count, mut bytes, mut scanned) = (0, 0, 0);
-        let mut revision = from;
-        let mut earlier: Vec<Change> = Vec::new();
-        for change in state.changes(from)? {
+        let mut revision = self.first().map_or(state.revision() + 1, |(place, _)| place);
+        let mut walk = Walk { until: state.revision() + 1, ..Walk::default() };
+        let (mut count, mut scanned) = (0, 0);
+        for change in history(state, revision)? {
             if change.revision != revision {
-                let full =
-                    count >= limits.batch_events || bytes >= limits.batch_bytes || scanned >= limits.scan_changes;
-                if full || change.revision >= live_from {
-                    return Ok(Walk { events, until: change.revision });
+                let full = count >= limits.batch_events
+                    || walk.bytes >= limits.batch_bytes
+                    || walk.changes >= limits.gathered_changes
+                    || scanned >= limits.scan_changes;
+                if full || change.revision >= live_from || !walk.large.is_empty() {
+                    walk.until = change.revision;
+                    break;
                 }
                 revision = change.revision;
-                earlier.clear();
             }
             scanned += 1;
             if change.table != KEYS {
                 continue;
             }
-            let mut notice = None;
-            self.index.matching(KEYS, &change.key, |token| {
-                let Some(lens) = wants(*token, revision) else { return };
-                // What a key was before the oldest revision that is kept is forgotten, whether or not it could still be
-                // found.
-                let lens = Lens { previous: lens.previous && revision > state.compacted(), ..lens };
-                let notice = notice.get_or_insert_with(|| Notice::new(change.clone()));
-                let first = || earlier.iter().find(|other| other.key == change.key);
-                if let Some(event) = lens.event(notice, first) {
+            let (mut notice, mut large) = (None, Vec::new());
+            self.index.matching(KEYS, &change.key, |&token| {
+                let Some((lens, range)) = wants(token, revision) else { return };
+                let gathered = walk.notices.entry(token).or_default();
+                let earlier = gathered.len().checked_sub(FEW_CHANGES).map(|place| gathered[place].1.revision);
+                if walk.changes >= limits.gathered_changes && earlier == Some(revision) {
+                    gathered.truncate(gathered.partition_point(|(_, notice)| notice.revision < revision));
+                    return large.push((token, range));
+                }
+                gathered.push((token, Arc::clone(notice.get_or_insert_with(|| Arc::new(Notice::new(change.clone()))))));
+                walk.changes += 1;
+                if lens.keeps(&change) {
                     count += 1;
-                    bytes += event.len();
-                    events.entry(*token).or_default().push(event);
+                    walk.bytes += event_bytes(&change, lens.previous);
                 }
             });
-            earlier.push(change);
+            for (token, range) in large {
+                self.index.remove(KEYS, &interest(range), &token);
+                walk.large.insert(token, revision);
+            }
+            if self.index.is_empty() && !walk.large.is_empty() {
+                walk.until = revision + 1;
+                break;
+            }
         }
-        Ok(Walk { events, until: state.revision() + 1 })
+        Ok(walk)
     }
 }
 

@@ -4,13 +4,23 @@
 use bytes::Bytes;
 use node::Notice;
 use prost::Message;
-use state::{Change, ChangeKind};
+use state::{Change, ChangeKind, HistoryError, State};
 
 use crate::table::{key_value, signed};
 use crate::wire::etcdserverpb::WatchResponse;
 use crate::wire::etcdserverpb::watch_create_request::FilterType;
 use crate::wire::mvccpb::event::EventType;
 use crate::wire::mvccpb::{Event, KeyValue};
+
+/// The changes from a revision on. Those of other tables may be among them.
+pub(super) fn history(state: &State, from: u64) -> Result<impl Iterator<Item = Change> + Send, HistoryError> {
+    state.changes(from)
+}
+
+/// The oldest revision that the history of the keys has.
+pub(super) fn compacted(state: &State) -> u64 {
+    state.compacted()
+}
 
 /// What a watch wants to see of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,7 +37,7 @@ impl Lens {
         Lens { puts: !has(FilterType::Noput), deletes: !has(FilterType::Nodelete), previous }
     }
 
-    fn keeps(self, change: &Change) -> bool {
+    pub(super) fn keeps(self, change: &Change) -> bool {
         match change.kind {
             ChangeKind::Put => self.puts,
             ChangeKind::Delete => self.deletes,
@@ -37,13 +47,15 @@ impl Lens {
     /// The event of a change as it is sent, unless it is filtered away: encoded by the first watch that wants it in this
     /// form, of whichever stream, and shared by all. `first` finds the first change of the same key in the same revision: it
     /// concerns every watch that this one concerns, so all make the same event.
-    pub(super) fn event<'c>(self, notice: &Notice, first: impl FnOnce() -> Option<&'c Change>) -> Option<Bytes> {
+    pub(super) fn event(self, notice: &Notice, first: impl FnOnce() -> Option<Change>) -> Option<Bytes> {
         let form = usize::from(self.previous);
-        self.keeps(notice).then(|| notice.form(form, |change| encode(change, self.previous.then_some(first))))
+        self.keeps(notice)
+            .then(|| notice.form(form, |change| event(change, self.previous.then_some(first)).encode_to_vec().into()))
     }
 }
 
-fn encode<'c>(change: &Change, first: Option<impl FnOnce() -> Option<&'c Change>>) -> Bytes {
+/// The event of a change, with the previous value if there is `first`.
+pub(super) fn event(change: &Change, first: Option<impl FnOnce() -> Option<Change>>) -> Event {
     let kind = match change.kind {
         ChangeKind::Put => EventType::Put,
         ChangeKind::Delete => EventType::Delete,
@@ -54,23 +66,23 @@ fn encode<'c>(change: &Change, first: Option<impl FnOnce() -> Option<&'c Change>
         None => KeyValue { key, mod_revision: signed(change.revision), ..KeyValue::default() },
     };
     let prev_kv = first.and_then(|first| previous(change, first));
-    Event { r#type: i32::from(kind), kv: Some(kv), prev_kv }.encode_to_vec().into()
+    Event { r#type: i32::from(kind), kv: Some(kv), prev_kv }
 }
 
 /// The key as it was when the revision began. A key that came into being in this very revision has no past to show,
 /// not even if it was deleted in the same transaction before.
-fn previous<'c>(change: &Change, first: impl FnOnce() -> Option<&'c Change>) -> Option<KeyValue> {
+fn previous(change: &Change, first: impl FnOnce() -> Option<Change>) -> Option<KeyValue> {
     if change.after.as_ref().is_some_and(|row| row.created() == change.revision) {
         return None;
     }
     let before = change.before.as_ref()?;
     let row = if before.modified() < change.revision {
-        before
+        before.clone()
     } else {
         // The transaction wrote the key before: what it found there is what its first change of it replaced.
-        first()?.before.as_ref()?
+        first()?.before?
     };
-    Some(key_value(change.key.to_bytes(), row))
+    Some(key_value(change.key.to_bytes(), &row))
 }
 
 /// Cuts a response into fragments of at most `max_bytes` each, as far as single events allow. All but the last are

@@ -3,11 +3,13 @@
 
 mod ahead;
 mod behind;
+mod due;
 mod events;
+mod large;
 mod permission;
 mod stream;
 mod task;
 
 pub(crate) use ahead::Events;
 pub(crate) use stream::{Opening, Stream, StreamLimits};
-pub(crate) use task::serve_stream;
+pub(crate) use task::{Asker, serve_stream};

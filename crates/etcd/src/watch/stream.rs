@@ -18,13 +18,22 @@ use node::Notice;
 use state::State;
 
 use super::behind::Behind;
-use super::events::{Lens, fragments};
+use super::due::{Due, Source};
+use super::events::{Lens, compacted, fragments, history};
 use crate::keys::KeyRange;
 use crate::table::signed;
 use crate::wire::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse};
 
 /// The id in responses that concern no watch, or all.
 const NO_WATCH: i64 = -1;
+
+/// Memory of a watch beside its keys, and of a change that was gathered from history.
+const WATCH_BYTES: usize = 384;
+const CHANGE_BYTES: usize = 256;
+
+/// Changes, and bytes of events, that a frugal step of catching up gathers.
+const FRUGAL_CHANGES: usize = 16;
+const FRUGAL_BYTES: usize = 4096;
 
 /// The limits of a stream.
 #[derive(Clone, Copy, Debug)]
@@ -39,6 +48,10 @@ pub(crate) struct StreamLimits {
     pub(crate) batch_bytes: usize,
     /// Most changes of the history that one call of [`Stream::catch_up`] looks at, whomever they concern.
     pub(crate) scan_changes: usize,
+    /// Most changes that it holds. Beyond them, a watch with many changes in one revision reads that revision by itself.
+    pub(crate) gathered_changes: usize,
+    /// Size above which a response is made piece by piece.
+    pub(crate) whole_bytes: usize,
     /// Size above which a response is cut, for watches that allow it.
     pub(crate) response_bytes: usize,
 }
@@ -76,6 +89,24 @@ impl Watch {
     fn is_behind(&self) -> bool {
         self.next < self.live_from
     }
+
+    /// The response that shows these changes; `None` if there is nothing to show.
+    fn owed(&mut self, token: u64, revision: u64, compacted: u64, source: Source) -> Option<Owed> {
+        if let Source::Notices(notices, own) = &source
+            && !notices[own.clone()].iter().any(|(_, change)| self.lens.keeps(change))
+        {
+            return None;
+        }
+        self.heard = true;
+        let due = Due { token, id: self.id, revision, lens: self.lens, compacted, fragment: self.fragment, source };
+        Some(Owed::Events { bytes: due.bytes(), due })
+    }
+}
+
+/// What waits to be sent. Events are encoded only when it is their turn, one watch after the other.
+enum Owed {
+    Response(WatchResponse),
+    Events { due: Due, bytes: usize },
 }
 
 /// The state of a watch stream.
@@ -90,7 +121,7 @@ pub(crate) struct Stream {
     behind: Behind,
     next_token: u64,
     next_id: i64,
-    outbox: VecDeque<WatchResponse>,
+    outbox: VecDeque<Owed>,
     progress_asked: bool,
 }
 
@@ -132,13 +163,13 @@ impl Stream {
     /// A client wants to watch what it may not.
     pub(crate) fn refuse(&mut self, cancel_reason: String, now: u64) {
         let response = WatchResponse { created: true, canceled: true, cancel_reason, ..response(NO_WATCH, now) };
-        self.outbox.push_back(response);
+        self.outbox.push_back(Owed::Response(response));
     }
 
     /// The client may not watch this any more. Nothing that is not in the outbox yet is sent to it.
     pub(crate) fn withdraw(&mut self, token: u64, cancel_reason: String, now: u64) {
         if let Some(id) = self.forget(token) {
-            self.outbox.push_back(WatchResponse { canceled: true, cancel_reason, ..response(id, now) });
+            self.outbox.push_back(Owed::Response(WatchResponse { canceled: true, cancel_reason, ..response(id, now) }));
         }
     }
 
@@ -214,7 +245,7 @@ impl Stream {
             watch.next = now + 1;
         }
         let created = WatchResponse { created: true, ..response(watch.id, now) };
-        self.outbox.push_back(created);
+        self.outbox.push_back(Owed::Response(created));
         self.announced(token, live_from);
     }
 
@@ -253,17 +284,18 @@ impl Stream {
     pub(crate) fn cancel(&mut self, id: i64, now: u64) -> Option<u64> {
         let token = *self.tokens.get(&id)?;
         self.forget(token);
-        self.outbox.push_back(WatchResponse { canceled: true, ..response(id, now) });
+        self.outbox.push_back(Owed::Response(WatchResponse { canceled: true, ..response(id, now) }));
         Some(token)
     }
 
     /// All changes of one revision that concern this stream, each with the token of a watch.
-    pub(crate) fn deliver(&mut self, revision: u64, changes: &[(u64, Arc<Notice>)]) {
-        let mut by_token: Vec<(u64, &Notice)> = changes.iter().map(|(token, notice)| (*token, &**notice)).collect();
+    pub(crate) fn deliver(&mut self, revision: u64, mut changes: Vec<(u64, Arc<Notice>)>) {
         // Stable: the changes of one watch keep their order.
-        by_token.sort_by_key(|(token, _)| *token);
-        for due in by_token.chunk_by(|(one, _), (other, _)| one == other) {
-            let token = due[0].0;
+        changes.sort_by_key(|(token, _)| *token);
+        let (changes, mut end) = (Arc::new(changes), 0);
+        for own in changes.chunk_by(|(one, _), (other, _)| one == other) {
+            let (token, start) = (own[0].0, end);
+            end += own.len();
             let Some(watch) = self.watches.get_mut(&token) else { continue };
             if revision < watch.next {
                 continue;
@@ -273,13 +305,7 @@ impl Stream {
                 continue;
             }
             watch.next = revision + 1;
-            let event = |(place, (_, notice)): (usize, &(u64, &Notice))| {
-                let earlier = || due[..place].iter().map(|(_, other)| &***other);
-                watch.lens.event(notice, || earlier().find(|other| other.key == notice.key))
-            };
-            let events = due.iter().enumerate().filter_map(event).collect();
-            let response = events_response(watch, revision, events);
-            self.send(response);
+            self.outbox.extend(watch.owed(token, revision, 0, Source::Notices(Arc::clone(&changes), start..end)));
         }
     }
 
@@ -295,35 +321,62 @@ impl Stream {
 
     /// Shows the watches that are behind a bounded piece of history, the last of them first. Those whose history is gone
     /// are cancelled; their tokens are returned, to be told to the feed.
-    pub(crate) fn catch_up(&mut self, state: &State) -> Vec<u64> {
+    ///
+    /// A step that is `frugal` gathers only a few changes. Returns also about the bytes that the step holds until its responses are sent.
+    pub(crate) fn catch_up(&mut self, state: &State, frugal: bool) -> (Vec<u64>, usize) {
         let behind = self.behind.below(u64::MAX);
         let live_from = behind.iter().filter_map(|token| Some(self.watches.get(token)?.live_from)).max().unwrap_or(0);
         let wants = |token: u64, revision: u64| {
             let watch = self.watches.get(&token)?;
-            (watch.next..watch.live_from).contains(&revision).then_some(watch.lens)
+            (watch.next..watch.live_from).contains(&revision).then_some((watch.lens, &watch.range))
         };
-        let Ok(mut walk) = self.behind.walk(state, live_from, &self.limits, wants) else {
-            return self.cancel_whose_history_is_gone(state);
+        let few = StreamLimits { gathered_changes: FRUGAL_CHANGES, batch_bytes: FRUGAL_BYTES, ..self.limits };
+        let limits = if frugal { few } else { self.limits };
+        let Ok(mut walk) = self.behind.walk(state, live_from, &limits, wants) else {
+            return (self.cancel_whose_history_is_gone(state), 0);
         };
+        let (compacted, mut shared) = (compacted(state), None);
         for token in self.behind.below(walk.until) {
             let watch = self.watches.get_mut(&token).expect("a watch that is gone is not behind");
             self.behind.remove(watch.next, token, &watch.range);
             watch.next = walk.until.min(watch.live_from);
-            let response = events_response(watch, watch.next - 1, walk.events.remove(&token).unwrap_or_default());
+            let large = walk.large.get(&token).copied();
+            if let Some(notices) = walk.notices.remove(&token) {
+                let (all, revision) = (0..notices.len(), large.unwrap_or(watch.next) - 1);
+                self.outbox.extend(watch.owed(token, revision, compacted, Source::Notices(Arc::new(notices), all)));
+            }
+            if let Some(revision) = large {
+                let state = Arc::clone(shared.get_or_insert_with(|| Arc::new(state.clone())));
+                self.outbox.extend(watch.owed(token, revision, compacted, Source::History(state, watch.range.clone())));
+            }
             self.place(token);
-            self.send(response);
         }
-        Vec::new()
+        (Vec::new(), walk.changes * CHANGE_BYTES + walk.bytes.min(limits.batch_bytes))
+    }
+
+    /// The most bytes that a step of catching up holds, unless it is frugal.
+    pub(crate) fn step_bytes(&self) -> usize {
+        self.limits.gathered_changes * CHANGE_BYTES + self.limits.batch_bytes
+    }
+
+    /// About the memory of its watches, here and in the change feed, with one more if `opening` is given.
+    pub(crate) fn resident_bytes(&self, opening: Option<&WatchCreateRequest>) -> usize {
+        let more = opening.map_or(0, |request| WATCH_BYTES + 2 * (request.key.len() + request.range_end.len()));
+        self.watches.len() * WATCH_BYTES + 2 * self.key_bytes + more
     }
 
     fn cancel_whose_history_is_gone(&mut self, state: &State) -> Vec<u64> {
         let mut cancelled = Vec::new();
         while let Some((place, token)) = self.behind.first()
-            && state.changes(place).is_err()
+            && history(state, place).is_err()
         {
             let id = self.forget(token).expect("a watch that is gone is not behind");
-            let compact_revision = signed(state.compacted());
-            self.outbox.push_back(WatchResponse { canceled: true, compact_revision, ..response(id, 0) });
+            let compact_revision = signed(compacted(state));
+            self.outbox.push_back(Owed::Response(WatchResponse {
+                canceled: true,
+                compact_revision,
+                ..response(id, 0)
+            }));
             cancelled.push(token);
         }
         cancelled
@@ -347,7 +400,7 @@ impl Stream {
         }
         self.progress_asked = false;
         if !self.watches.is_empty() && self.watches.values().all(|watch| watch.start <= now) {
-            self.outbox.push_back(response(NO_WATCH, now));
+            self.outbox.push_back(Owed::Response(response(NO_WATCH, now)));
         }
     }
 
@@ -356,7 +409,7 @@ impl Stream {
     pub(crate) fn tick(&mut self, now: u64) {
         for watch in self.watches.values_mut() {
             if watch.notify && !watch.heard && !watch.is_behind() && watch.start <= now {
-                self.outbox.push_back(response(watch.id, now));
+                self.outbox.push_back(Owed::Response(response(watch.id, now)));
             }
             watch.heard = false;
         }
@@ -367,33 +420,54 @@ impl Stream {
         self.outbox.len()
     }
 
-    /// Bytes of the events of the next response.
+    /// About the bytes of the events of the next response.
     pub(crate) fn next_bytes(&self) -> usize {
-        self.outbox.front().map_or(0, |response| response.events.iter().map(Bytes::len).sum())
-    }
-
-    /// The next response. Its header says only the revision.
-    pub(crate) fn pop(&mut self) -> Option<WatchResponse> {
-        self.outbox.pop_front()
-    }
-
-    fn send(&mut self, response: Option<(WatchResponse, bool)>) {
-        let Some((response, fragment)) = response else { return };
-        if fragment {
-            self.outbox.extend(fragments(response, self.limits.response_bytes));
-        } else {
-            self.outbox.push_back(response);
+        match self.outbox.front() {
+            Some(Owed::Response(response)) => response.events.iter().map(Bytes::len).sum(),
+            Some(Owed::Events { bytes, .. }) => *bytes,
+            None => 0,
         }
     }
-}
 
-/// The response that shows `events`, and whether it may be cut; `None` if there is nothing to show.
-fn events_response(watch: &mut Watch, revision: u64, events: Vec<Bytes>) -> Option<(WatchResponse, bool)> {
-    if events.is_empty() {
-        return None;
+    /// Whether the next response is too large to be made in one go.
+    pub(crate) fn is_next_large(&self) -> bool {
+        matches!(self.outbox.front(), Some(Owed::Events { bytes, .. }) if *bytes > self.limits.whole_bytes)
     }
-    watch.heard = true;
-    Some((WatchResponse { events, ..response(watch.id, revision) }, watch.fragment))
+
+    /// The next response, unless it is large. Its header says only the revision.
+    pub(crate) fn pop(&mut self) -> Option<WatchResponse> {
+        if self.is_next_large() {
+            return None;
+        }
+        let due = match self.outbox.pop_front()? {
+            Owed::Response(response) => return Some(response),
+            Owed::Events { due, .. } => due,
+        };
+        let response = WatchResponse { events: due.shared_events(), ..response(due.id, due.revision) };
+        if !due.fragment {
+            return Some(response);
+        }
+        for fragment in fragments(response, self.limits.response_bytes).into_iter().rev() {
+            self.outbox.push_front(Owed::Response(fragment));
+        }
+        self.pop()
+    }
+
+    /// The events of the next response if it is large, and the response without them.
+    pub(crate) fn pop_large(&mut self) -> Option<(Due, WatchResponse)> {
+        let Owed::Events { due, .. } = self.is_next_large().then(|| self.outbox.pop_front())?? else { return None };
+        let frame = response(due.id, due.revision);
+        Some((due, frame))
+    }
+
+    /// A response cannot be sent. Its watch ends, and none of its later events is sent either.
+    pub(crate) fn give_up(&mut self, failed: &Due, cancel_reason: String, now: u64) {
+        self.outbox.retain(|owed| !matches!(owed, Owed::Events { due, .. } if due.token == failed.token));
+        self.forget(failed.token);
+        // First, so that no progress is told beyond the events that are missing.
+        let cancelled = WatchResponse { canceled: true, cancel_reason, ..response(failed.id, now) };
+        self.outbox.push_front(Owed::Response(cancelled));
+    }
 }
 
 fn response(watch_id: i64, revision: u64) -> WatchResponse {

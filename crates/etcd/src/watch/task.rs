@@ -2,6 +2,7 @@
 
 use std::hash::{BuildHasher, RandomState};
 use std::pin::pin;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -10,10 +11,12 @@ use tokio::sync::watch::Receiver;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 use tonic::{Code, Status, Streaming};
 
-use super::ahead::Ahead;
+use super::ahead::{Ahead, ROOM_BYTES};
 use super::behind::interest;
+use super::large::{self, Sizes, TooLarge};
 use super::permission::{self, Permissions};
 use super::{Opening, Stream, StreamLimits};
+use crate::budget::{Account, Resident};
 use crate::gate::Gate;
 use crate::refusal::{Refusal, too_long};
 use crate::serve::{Counts, Credentials, Door, Guard, Present};
@@ -27,15 +30,30 @@ const OUTBOX_RESPONSES: usize = 64;
 /// Changes of history that one step of catching up looks at: about a millisecond of work.
 const SCAN_CHANGES: usize = 10_000;
 
+/// Changes that one step of catching up holds, unless `etcd.watch_batch_events` allows more.
+const GATHERED_CHANGES: usize = 2048;
+
+/// The reason of a watch that is refused for want of memory.
+const NO_MEMORY: &str =
+    "etcdserver: too many watches: limits.client_memory_bytes exceeded; cancel watches, or raise it";
+
+/// The client of a stream.
+pub(crate) struct Asker {
+    pub(crate) credentials: Credentials,
+    pub(crate) account: Arc<Account>,
+    /// It came through the gateway.
+    pub(crate) is_json: bool,
+}
+
 /// Serves one stream until the client ends it, or the guard does.
 pub(crate) async fn serve_stream(
     door: Door,
-    credentials: Credentials,
+    asker: Asker,
     mut requests: Streaming<WatchRequest>,
     responses: Ahead,
     mut guard: Guard,
 ) {
-    let mut session = Session::new(&door, credentials);
+    let mut session = Session::new(&door, asker);
     let _counted = Present::new(&door.counts, 1, |counts| &counts.watch_streams);
     let mut behind = Present::new(&door.counts, 0, |counts| &counts.watches_behind);
     let mut notices = notices(door.options.watch_progress_interval);
@@ -53,7 +71,14 @@ pub(crate) async fn serve_stream(
         }
         behind.set(session.stream.behind());
         session.send_all(&responses);
+        if session.stream.is_next_large() {
+            // Boxed, so that the future of every stream stays small.
+            Box::pin(session.send_large(&responses)).await;
+        }
         let waiting = session.stream.outgoing();
+        if waiting == 0 {
+            session.gathered.resize(0);
+        }
         let heard @ (hears_requests, hears_ticks) = (asking && waiting < OUTBOX_RESPONSES, waiting == 0);
         if std::mem::replace(&mut heard_before, heard) != heard {
             gate.open();
@@ -68,7 +93,7 @@ pub(crate) async fn serve_stream(
             }
         };
         tokio::select! {
-            () = responses.room(session.stream.next_bytes()), if waiting > 0 => {}
+            () = responses.room(session.room_needed()), if waiting > 0 => {}
             delivery = session.mailbox.recv(), if waiting == 0 => session.deliver(delivery),
             () = std::future::ready(()), if waiting == 0 && session.stream.is_behind() => {
                 session.catch_up().await;
@@ -117,10 +142,14 @@ struct Session<'d> {
     mailbox: Mailbox,
     stream: Stream,
     permissions: Permissions,
+    /// The memory of its watches, and that of the last step of catching up.
+    watches: Resident,
+    gathered: Resident,
+    is_json: bool,
 }
 
 impl<'d> Session<'d> {
-    fn new(door: &'d Door, credentials: Credentials) -> Session<'d> {
+    fn new(door: &'d Door, Asker { credentials, account, is_json }: Asker) -> Session<'d> {
         let options = &door.options;
         let stream = Stream::new(StreamLimits {
             watches: options.max_watches_per_stream,
@@ -128,9 +157,54 @@ impl<'d> Session<'d> {
             batch_events: options.watch_batch_events,
             batch_bytes: options.watch_batch_bytes,
             scan_changes: SCAN_CHANGES,
+            gathered_changes: GATHERED_CHANGES.max(options.watch_batch_events),
+            whole_bytes: ROOM_BYTES,
             response_bytes: options.max_request_bytes,
         });
-        Session { door, mailbox: door.handle.mailbox(), stream, permissions: Permissions::new(credentials) }
+        Session {
+            door,
+            mailbox: door.handle.mailbox(),
+            stream,
+            permissions: Permissions::new(credentials),
+            watches: Resident::new(&account),
+            gathered: Resident::new(&account),
+            is_json,
+        }
+    }
+
+    /// The bytes that the next response must wait for. A large one waits by itself.
+    fn room_needed(&self) -> usize {
+        if self.stream.is_next_large() { 0 } else { self.stream.next_bytes() }
+    }
+
+    /// Sends the next response piece by piece, or cancels its watch if no message holds it.
+    async fn send_large(&mut self, responses: &Ahead) {
+        let Some((due, mut frame)) = self.stream.pop_large() else { return };
+        self.door.complete(&mut frame, self.door.handle.view().term);
+        let options = &self.door.options;
+        let (message_bytes, limit) = if self.is_json {
+            (options.max_gateway_answer_bytes, "etcd.max_gateway_answer_bytes")
+        } else {
+            (u32::MAX as usize, "the limit of gRPC")
+        };
+        let sizes = Sizes { fragment_bytes: options.max_request_bytes, message_bytes, is_gathered: self.is_json };
+        match large::send(&due, frame, sizes, responses).await {
+            Ok(events) => drop(self.door.counts.events.fetch_add(events as u64, Ordering::Relaxed)),
+            Err(TooLarge(bytes)) => {
+                let reason = format!(
+                    "etcdserver: response too large: {bytes} bytes exceed {limit} = {message_bytes}; watch with `fragment`, or fewer keys"
+                );
+                self.stream.give_up(&due, reason, self.now());
+                self.close(due.token);
+            }
+        }
+    }
+
+    /// A watch is over.
+    fn close(&mut self, token: u64) {
+        self.permissions.closed(token);
+        self.mailbox.unwatch(token);
+        self.watches.resize(self.stream.resident_bytes(None));
     }
 
     /// Sends what has room now.
@@ -139,7 +213,9 @@ impl<'d> Session<'d> {
             return;
         }
         let (term, mut events) = (self.door.handle.view().term, 0);
-        while responses.has_room(self.stream.next_bytes())
+        while self.stream.outgoing() > 0
+            && !self.stream.is_next_large()
+            && responses.has_room(self.stream.next_bytes())
             && let Some(mut response) = self.stream.pop()
         {
             events += response.events.len();
@@ -157,7 +233,12 @@ impl<'d> Session<'d> {
                     Ok(caller) => caller,
                     Err(refusal) => return self.stream.refuse(permission::reason(refusal), now),
                 };
-                if let Some(opening) = self.stream.open(request, now) {
+                if self.watches.try_resize(self.stream.resident_bytes(Some(&request))).is_err() {
+                    return self.stream.refuse(NO_MEMORY.to_owned(), now);
+                }
+                let opening = self.stream.open(request, now);
+                self.watches.resize(self.stream.resident_bytes(None));
+                if let Some(opening) = opening {
                     self.permissions.opened(self.door, opening.token, caller);
                     let live_from = self.announce(&opening);
                     // Not older than the announcement, so what it shows as the present is all behind the watch.
@@ -168,8 +249,7 @@ impl<'d> Session<'d> {
             Some(RequestUnion::CancelRequest(request)) => {
                 let now = self.now();
                 if let Some(token) = self.stream.cancel(request.watch_id, now) {
-                    self.permissions.closed(token);
-                    self.mailbox.unwatch(token);
+                    self.close(token);
                 }
             }
             Some(RequestUnion::ProgressRequest(_)) => {
@@ -193,7 +273,7 @@ impl<'d> Session<'d> {
     fn deliver(&mut self, delivery: Delivery) {
         self.check_permissions();
         match delivery {
-            Delivery::Changes { revision, changes } => self.stream.deliver(revision, &changes),
+            Delivery::Changes { revision, changes } => self.stream.deliver(revision, changes),
             Delivery::Lost { token, from_revision } => {
                 if let Some(opening) = self.stream.lost(token, from_revision) {
                     let live_from = self.announce(&opening);
@@ -206,10 +286,10 @@ impl<'d> Session<'d> {
     async fn catch_up(&mut self) {
         self.check_permissions();
         let view = self.door.handle.view();
-        for token in self.stream.catch_up(&view) {
-            self.permissions.closed(token);
-            self.mailbox.unwatch(token);
-        }
+        let is_frugal = !self.gathered.try_spare(self.stream.step_bytes());
+        let (cancelled, bytes) = self.stream.catch_up(&view, is_frugal);
+        self.gathered.resize(bytes);
+        cancelled.into_iter().for_each(|token| self.close(token));
         if self.stream.owes_progress() {
             self.progress().await;
         }

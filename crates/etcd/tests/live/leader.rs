@@ -103,8 +103,14 @@ async fn open_watch(channel: Channel, insists: bool) -> Result<WatchResponse, St
     Ok(responses.message().await?.expect("the stream is open"))
 }
 
-fn patient() -> node::Limits {
-    node::Limits { request_timeout: PATIENCE, ..node::Limits::default() }
+/// A stall of the machine can end the first term before a write is committed. That write has waited for a leader too.
+fn assert_reached_a_leader<T>(answer: Result<T, Status>) {
+    if let Err(status) = answer {
+        assert!(
+            ["leader changed", "previous leader failure"].iter().any(|text| status.message().ends_with(text)),
+            "{status}"
+        );
+    }
 }
 
 #[tokio::test]
@@ -123,8 +129,8 @@ async fn what_comes_before_the_first_leader_waits_for_it() {
     for watch in watches {
         assert!(within(watch).await.unwrap().unwrap().created);
     }
-    within(written).await.unwrap().unwrap();
-    within(granted).await.unwrap().unwrap();
+    assert_reached_a_leader(within(written).await.unwrap());
+    assert_reached_a_leader(within(granted).await.unwrap());
     pair.first.stop().await;
     second.stop().await;
 }

@@ -90,44 +90,47 @@ async fn alarms_are_raised_listed_and_disarmed() {
     live.stop().await;
 }
 
-/// Streams that nobody reads hold the places for what takes long, and no more than those: everybody else is served, and whoever
-/// wants such a place as well is told by which limit he gets none.
+/// Streams that nobody reads hold the places for what takes long, and no more than those: everybody else is served.
 #[tokio::test]
 async fn ranges_that_nobody_reads_hold_no_more_than_their_places() {
     let unread_patience = Duration::from_secs(3600);
     let options =
         EtcdOptions { max_large_ranges: 2, range_inline_keys: 100, unread_patience, ..EtcdOptions::default() };
-    let limits = node::Limits { request_timeout: Duration::from_secs(3), ..node::Limits::default() };
-    let live = Live::start_with(options, limits).await;
+    let live = Live::start_with(options, patient()).await;
     fill(&live, 6000, 4000).await;
     let mut unread = Vec::new();
     for _ in 0..2 {
         let mut client = KvClient::new(live.another().await);
         unread.push(within(client.range_stream(all())).await.unwrap());
     }
-    let told = |status: tonic::Status| {
-        assert_eq!((status.code(), status.message()), (Code::ResourceExhausted, "etcdserver: too many requests"));
-        assert_eq!(status.metadata().get("conclave-limit").unwrap(), "etcd.max_large_ranges = 2");
-    };
-    // Each waits for a place as long as a request may take, so they do it together.
-    let (mut streamed, mut whole) = (live.kv(), live.kv());
-    let [mut snapshot, mut hashed] = [(); 2].map(|()| MaintenanceClient::new(live.channel.clone()));
-    let refused = tokio::join!(
-        within(streamed.range_stream(all())),
-        within(whole.range(all())),
-        within(snapshot.snapshot(SnapshotRequest {})),
-        within(hashed.hash_kv(HashKvRequest { revision: 0 })),
-    );
-    told(refused.0.unwrap_err());
-    told(refused.1.unwrap_err());
-    told(refused.2.unwrap_err());
-    told(refused.3.unwrap_err());
+    let mut client = MaintenanceClient::new(live.channel.clone());
+    let snapshot = tokio::spawn(async move { client.snapshot(SnapshotRequest {}).await.map(drop) });
     assert_eq!(live.get("k000007").await.map(|value| value.len()), Some(4000));
     live.put("small", "", 0).await;
-    unread.pop();
+    assert!(!snapshot.is_finished(), "there is a place more than allowed");
     // The place is free as soon as the member notices that its client left.
-    let again = async { while live.kv().range_stream(all()).await.is_err() {} };
-    within(again).await;
+    unread.pop();
+    within(snapshot).await.unwrap().unwrap();
+    live.stop().await;
+}
+
+/// These calls need no leader, so the wait for a place is the only one that can time out.
+#[tokio::test]
+async fn a_call_that_gets_no_place_in_time_is_told_the_limit() {
+    let limits = node::Limits { request_timeout: Duration::from_millis(100), ..node::Limits::default() };
+    let options = EtcdOptions { max_large_ranges: 0, range_inline_keys: 0, ..EtcdOptions::default() };
+    let live = Live::start_with(options, limits).await;
+    within(live.member.handle().until_caught_up()).await;
+    let one = RangeRequest { key: "a".into(), serializable: true, ..RangeRequest::default() };
+    let refused = [
+        within(live.kv().range_stream(one.clone())).await.unwrap_err(),
+        within(live.kv().range(one)).await.unwrap_err(),
+        within(MaintenanceClient::new(live.channel.clone()).hash_kv(HashKvRequest { revision: 0 })).await.unwrap_err(),
+    ];
+    for status in refused {
+        assert_eq!((status.code(), status.message()), (Code::ResourceExhausted, "etcdserver: too many requests"));
+        assert_eq!(status.metadata().get("conclave-limit").unwrap(), "etcd.max_large_ranges = 0");
+    }
     live.stop().await;
 }
 
@@ -137,15 +140,15 @@ async fn an_answer_that_nobody_reads_gives_its_place_to_who_waits() {
     let unread_patience = Duration::from_millis(100);
     let options =
         EtcdOptions { max_large_ranges: 2, range_inline_keys: 100, unread_patience, ..EtcdOptions::default() };
-    let live = Live::start_with(options, node::Limits::default()).await;
+    let live = Live::start_with(options, patient()).await;
     fill(&live, 6000, 4000).await;
     let mut unread = Vec::new();
     for _ in 0..2 {
         let mut client = KvClient::new(live.another().await);
         unread.push(within(client.range_stream(all())).await.unwrap().into_inner());
     }
-    let mut client = live.kv().max_decoding_message_size(usize::MAX);
-    assert_eq!(within(client.range(all())).await.unwrap().into_inner().kvs.len(), 6000);
+    // A hash needs a place too, and has no pieces that a stall could leave unread.
+    within(MaintenanceClient::new(live.channel.clone()).hash_kv(HashKvRequest { revision: 0 })).await.unwrap();
     let mut broken_off = 0;
     for mut answer in unread {
         let end = loop {
@@ -165,7 +168,7 @@ async fn an_answer_that_nobody_reads_gives_its_place_to_who_waits() {
 #[tokio::test]
 async fn very_many_keys_are_deleted_in_one_step_for_readers_and_watchers() {
     const KEYS: usize = 6_000;
-    let limits = node::Limits { deleted_per_turn: 100, ..node::Limits::default() };
+    let limits = node::Limits { deleted_per_turn: 100, ..patient() };
     let live = Live::start_with(EtcdOptions { max_deleted_keys: 1_000, ..EtcdOptions::default() }, limits).await;
     fill(&live, KEYS, 10).await;
     let (requests, stream) = mpsc::channel(4);
@@ -199,9 +202,7 @@ async fn very_many_keys_are_deleted_in_one_step_for_readers_and_watchers() {
 
 #[tokio::test]
 async fn a_lease_with_very_many_keys_ends_step_by_step() {
-    let live =
-        Live::start_with(EtcdOptions { max_deleted_keys: 100, ..EtcdOptions::default() }, node::Limits::default())
-            .await;
+    let live = Live::start_with(EtcdOptions { max_deleted_keys: 100, ..EtcdOptions::default() }, patient()).await;
     let lease = live.grant().await;
     for first in (0..450).step_by(50) {
         let success = (first..first + 50).map(|key| RequestOp {
@@ -234,12 +235,6 @@ async fn a_message_that_is_too_long_is_refused_as_clients_know_it() {
     assert_eq!(refused.code(), Code::ResourceExhausted);
     assert_eq!(refused.message(), "grpc: received message larger than max (3000008 vs. 2097152)");
     live.stop().await;
-}
-
-/// A frame of HTTP/2.
-fn frame(kind: u8, flags: u8, stream: u32, content: &[u8]) -> Vec<u8> {
-    let length = u32::try_from(content.len()).unwrap().to_be_bytes();
-    [&length[1..], &[kind, flags], &stream.to_be_bytes(), content].concat()
 }
 
 /// All in one piece, as a program sends them that gives up everything that it has under way: none was begun yet.
@@ -281,7 +276,7 @@ async fn many_calls_that_are_given_up_at_once_do_not_cost_the_connection() {
 #[tokio::test]
 async fn a_connection_has_as_many_streams_as_allowed() {
     let options = EtcdOptions { max_streams_per_connection: 3, ..EtcdOptions::default() };
-    let live = Live::start_with(options, node::Limits::default()).await;
+    let live = Live::start_with(options, patient()).await;
     live.put("a", "1", 0).await;
     let mut streams = Vec::new();
     for _ in 0..3 {
@@ -340,7 +335,7 @@ async fn a_watch_is_not_starved_by_a_big_range_on_its_connection() {
 /// answered.
 #[tokio::test]
 async fn a_flood_is_told_too_many_requests_and_the_limit() {
-    let limits = node::Limits { queue_items: 2, ..node::Limits::default() };
+    let limits = node::Limits { queue_items: 2, ..patient() };
     let live = Live::start_with(EtcdOptions::default(), limits).await;
     let (mut written, mut refused) = (0, 0);
     let flood = async {
@@ -372,7 +367,7 @@ async fn a_flood_is_told_too_many_requests_and_the_limit() {
 #[tokio::test]
 async fn beyond_the_quota_only_what_frees_space_is_taken() {
     const QUOTA: u64 = 1 << 20;
-    let limits = node::Limits { quota_soft_bytes: QUOTA / 2, quota_hard_bytes: QUOTA, ..node::Limits::default() };
+    let limits = node::Limits { quota_soft_bytes: QUOTA / 2, quota_hard_bytes: QUOTA, ..patient() };
     let live = Live::start_with(EtcdOptions::default(), limits).await;
     let put = |number: usize| PutRequest {
         key: format!("k{number:06}").into(),

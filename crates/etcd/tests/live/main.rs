@@ -60,7 +60,7 @@ struct Live {
 
 impl Live {
     async fn start() -> Live {
-        Live::start_with(EtcdOptions { bcrypt_cost: 4, ..EtcdOptions::default() }, node::Limits::default()).await
+        Live::start_with(EtcdOptions { bcrypt_cost: 4, ..EtcdOptions::default() }, patient()).await
     }
 
     async fn start_with(options: EtcdOptions, limits: node::Limits) -> Live {
@@ -130,6 +130,17 @@ impl Live {
         within(self.service).await.unwrap();
         self.member.stop().await;
     }
+}
+
+/// Limits under which no stall of the machine makes a request time out.
+fn patient() -> node::Limits {
+    node::Limits { request_timeout: PATIENCE, ..node::Limits::default() }
+}
+
+/// A frame of HTTP/2.
+fn frame(kind: u8, flags: u8, stream: u32, content: &[u8]) -> Vec<u8> {
+    let length = u32::try_from(content.len()).unwrap().to_be_bytes();
+    [&length[1..], &[kind, flags], &stream.to_be_bytes(), content].concat()
 }
 
 async fn within<T>(work: impl Future<Output = T>) -> T {
@@ -336,7 +347,7 @@ async fn a_member_that_has_not_started_is_listed_without_a_name() {
 #[tokio::test]
 async fn members_that_encrypt_are_listed_with_https() {
     let options = EtcdOptions { encrypted_peers: true, ..EtcdOptions::default() };
-    let live = Live::start_with(options, node::Limits::default()).await;
+    let live = Live::start_with(options, patient()).await;
     let mut cluster = ClusterClient::new(live.channel.clone());
     let list = cluster.member_list(MemberListRequest { linearizable: true }).await.unwrap().into_inner();
     assert_eq!(list.members[0].peer_ur_ls, ["https://127.0.0.1:0"]);

@@ -68,7 +68,7 @@ async fn plain_requests_are_answered_as_load_balancers_expect() {
 #[tokio::test]
 async fn the_gateway_names_the_key_behind_a_request_that_is_too_large() {
     let options = EtcdOptions { max_request_bytes: 1024, ..EtcdOptions::default() };
-    let live = Live::start_with(options, node::Limits::default()).await;
+    let live = Live::start_with(options, patient()).await;
     let address = live.url.strip_prefix("http://").unwrap();
     // Only its last byte is too much, so the server reads all of it before it closes.
     let endless = format!(r#"{{"key":"{}"#, "A".repeat(1_050_624 - 7));

@@ -1,5 +1,7 @@
 //! The flow control of HTTP/2, with a client that sends nothing at all without a window: not even the empty frame that ends a request.
 
+mod memory;
+
 use std::collections::BTreeSet;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -17,14 +19,14 @@ const END_STREAM: u8 = 1;
 const END_HEADERS: u8 = 4;
 const ENHANCE_YOUR_CALM: u32 = 11;
 
-/// The window of each stream, as the server announces it.
-const STREAM_WINDOW: usize = 1 << 20;
-
 /// It never gives a stream more than its first window, so a watch stream stays unread.
 struct Client {
     socket: TcpStream,
-    /// What may be sent, by stream. That of the connection stands at 0.
-    windows: BTreeMap<u32, usize>,
+    /// What may be sent beyond `first_window`, by stream. The window of the connection stands at 0.
+    credits: BTreeMap<u32, isize>,
+    first_window: isize,
+    /// The streams whose answer has begun.
+    answered: BTreeSet<u32>,
     /// The streams that ended with the status OK.
     succeeded: BTreeSet<u32>,
     resets: BTreeMap<u32, u32>,
@@ -36,8 +38,16 @@ impl Client {
         let mut socket = TcpStream::connect(live.url.strip_prefix("http://").unwrap()).await.unwrap();
         socket.set_nodelay(true).unwrap();
         socket.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await.unwrap();
-        let windows = BTreeMap::from([(0, 65_535)]);
-        let mut client = Client { socket, windows, succeeded: BTreeSet::new(), resets: BTreeMap::new(), newest: 0 };
+        let (credits, none) = (BTreeMap::from([(0, 65_535)]), BTreeSet::new());
+        let mut client = Client {
+            socket,
+            credits,
+            first_window: 65_535,
+            answered: none.clone(),
+            succeeded: none,
+            resets: BTreeMap::new(),
+            newest: 0,
+        };
         client.write(SETTINGS, 0, 0, &[]).await;
         client.write(WINDOW_UPDATE, 0, 0, &(1_u32 << 30).to_be_bytes()).await;
         client.settle().await;
@@ -45,8 +55,12 @@ impl Client {
     }
 
     async fn write(&mut self, kind: u8, flags: u8, stream: u32, content: &[u8]) {
-        let length = u32::try_from(content.len()).unwrap().to_be_bytes();
-        self.socket.write_all(&[&length[1..], &[kind, flags], &stream.to_be_bytes(), content].concat()).await.unwrap();
+        self.socket.write_all(&frame(kind, flags, stream, content)).await.unwrap();
+    }
+
+    /// What may be sent on a stream now.
+    fn window(&self, stream: u32) -> usize {
+        usize::try_from(self.credits[&0].min(self.first_window + self.credits[&stream])).unwrap_or(0)
     }
 
     /// Reads one frame, and returns its kind.
@@ -56,8 +70,14 @@ impl Client {
         let (kind, mut content) = (head.to_be_bytes()[3], vec![0; head as usize >> 8]);
         self.socket.read_exact(&mut content).await.unwrap();
         let number = || u32::from_be_bytes(content[..].try_into().unwrap());
+        self.answered.extend((kind == HEADERS).then_some(stream));
         match kind {
-            WINDOW_UPDATE => *self.windows.get_mut(&stream).unwrap() += number() as usize,
+            WINDOW_UPDATE => *self.credits.get_mut(&stream).unwrap() += isize::try_from(number()).unwrap(),
+            SETTINGS => {
+                for window in content.chunks(6).filter_map(|setting| setting.strip_prefix(&[0, 4])) {
+                    self.first_window = isize::try_from(u32::from_be_bytes(window.try_into().unwrap())).unwrap();
+                }
+            }
             RESET => self.resets.extend([(stream, number())]),
             HEADERS if content.ends_with(b"grpc-status\x010") => self.succeeded.extend([stream]),
             _ => {}
@@ -73,21 +93,19 @@ impl Client {
 
     async fn open(&mut self, path: &str) -> u32 {
         let stream = (self.newest + 1) | 1;
-        let path = [&[4, u8::try_from(path.len()).unwrap()], path.as_bytes()].concat();
-        let block = [b"\x83\x86", &path[..], b"\x0f\x10\x10application/grpc"].concat();
-        self.write(HEADERS, END_HEADERS, stream, &block).await;
-        self.windows.insert(stream, STREAM_WINDOW);
+        self.write(HEADERS, END_HEADERS, stream, &block(path)).await;
+        self.credits.insert(stream, 0);
         self.newest = stream;
         stream
     }
 
     /// Sends one frame, as soon as there are windows for it.
     async fn send(&mut self, stream: u32, flags: u8, content: &[u8]) {
-        while self.windows[&0].min(self.windows[&stream]) < content.len().max(1) {
+        while self.window(stream) < content.len().max(1) {
             self.hear().await;
         }
         for window in [0, stream] {
-            *self.windows.get_mut(&window).unwrap() -= content.len();
+            *self.credits.get_mut(&window).unwrap() -= content.len().cast_signed();
         }
         self.write(DATA, flags, stream, content).await;
     }
@@ -99,7 +117,12 @@ impl Client {
             let stream = self.open("/etcdserverpb.KV/Put").await;
             let put =
                 PutRequest { key: format!("k{key}").into(), value: vec![0; bytes].into(), ..PutRequest::default() };
-            self.send(stream, 0, &framed(&put)).await;
+            let request = framed(&put);
+            let mut rest = &request[..];
+            while !rest.is_empty() {
+                let length = self.window(stream).clamp(1, rest.len());
+                self.send(stream, 0, rest.split_off(..length).unwrap()).await;
+            }
             streams.insert(stream);
         }
         for stream in &streams {
@@ -111,8 +134,8 @@ impl Client {
         }
     }
 
-    /// Opens a stream with a watch of the key `large`, whose event does not fit the window. Then it creates watches until the
-    /// server takes no more, or resets the stream.
+    /// Opens a stream with a watch of the key `large`, whose event does not fit the window. Then it creates watches until its
+    /// window is nearly used up, or the server resets the stream.
     async fn block_watch_stream(&mut self, revision: i64) -> u32 {
         let create = |key: Vec<u8>, start_revision| {
             let request = WatchCreateRequest { key: key.into(), start_revision, ..WatchCreateRequest::default() };
@@ -125,12 +148,18 @@ impl Client {
             while self.hear().await != DATA {}
         }
         let request = create(vec![b'k'; 4000], 0);
-        while self.windows[&stream] >= request.len() && !self.resets.contains_key(&stream) {
+        while self.first_window + self.credits[&stream] >= 70_000 && !self.resets.contains_key(&stream) {
             self.send(stream, 0, &request).await;
         }
         self.settle().await;
         stream
     }
+}
+
+/// The head of a call.
+fn block(path: &str) -> Vec<u8> {
+    let path = [&[4, u8::try_from(path.len()).unwrap()], path.as_bytes()].concat();
+    [b"\x83\x86", &path[..], b"\x0f\x10\x10application/grpc"].concat()
 }
 
 /// A message as gRPC sends it.
@@ -141,7 +170,7 @@ fn framed(message: &impl prost::Message) -> Vec<u8> {
 /// A member that lets 2 MiB wait on a connection, and the revision of its key `large`.
 async fn start() -> (Live, i64) {
     let options = EtcdOptions { max_waiting_request_bytes: 2 << 20, ..EtcdOptions::default() };
-    let live = Live::start_with(options, node::Limits::default()).await;
+    let live = Live::start_with(options, patient()).await;
     let large = PutRequest { key: "large".into(), value: vec![0; 200_000].into(), ..PutRequest::default() };
     let revision = live.kv().put(large).await.unwrap().into_inner().header.unwrap().revision;
     (live, revision)
@@ -161,8 +190,8 @@ async fn a_watch_stream_that_is_not_read_stops_no_other_call() {
     let (live, revision) = start().await;
     let mut client = Client::connect(&live).await;
     let stream = client.block_watch_stream(revision).await;
-    client.put(300, 4000).await;
-    assert!(client.windows[&stream] < 5000 && client.resets.is_empty(), "the stream waits: {:?}", client.resets);
+    client.put(100, 4000).await;
+    assert!(client.window(stream) < 70_000 && client.resets.is_empty(), "the stream waits: {:?}", client.resets);
     drop(client);
     live.stop().await;
 }

@@ -5,21 +5,37 @@ const PREFIX: usize = 5;
 
 /// Where the bytes stand that passed so far.
 #[derive(Debug, Default)]
-pub(super) struct Frames {
+pub(crate) struct Frames {
     /// Bytes of the prefix that were seen.
     prefix: usize,
     /// Bytes that the message still has, once its prefix is complete.
     left: u32,
+    is_compressed: bool,
 }
 
 impl Frames {
     /// These bytes pass. Returns how many messages end in them.
-    pub(super) fn pass(&mut self, mut bytes: &[u8]) -> u64 {
+    pub(super) fn pass(&mut self, bytes: &[u8]) -> u64 {
+        self.pass_with(bytes, |_, _| {})
+    }
+
+    /// Whether a message has begun and not ended.
+    pub(crate) fn is_within_message(&self) -> bool {
+        self.prefix > 0
+    }
+
+    /// As [`Frames::pass`], and tells `begun` of each prefix that ends: whether the message is compressed, and its length.
+    pub(crate) fn pass_with(&mut self, mut bytes: &[u8], mut begun: impl FnMut(bool, usize)) -> u64 {
         let mut ended = 0;
         while let Some((byte, rest)) = bytes.split_first() {
             if self.prefix < PREFIX {
                 self.left = if self.prefix == 0 { 0 } else { self.left << 8 | u32::from(*byte) };
                 self.prefix += 1;
+                match self.prefix {
+                    1 => self.is_compressed = *byte != 0,
+                    PREFIX => begun(self.is_compressed, self.left as usize),
+                    _ => {}
+                }
                 bytes = rest;
             } else {
                 let taken = bytes.len().min(self.left as usize);

@@ -1,6 +1,6 @@
 //! Bodies of the JSON gateway, whatever they are: read by the description of any message, whole or in pieces.
 
-use prost_reflect::DescriptorPool;
+use prost_reflect::{DescriptorPool, DynamicMessage, SerializeOptions};
 
 use super::json::{self, Splitter};
 use crate::fuzz::whatever_comes;
@@ -22,14 +22,18 @@ fn whatever_comes_as_json_is_read_or_refused_within_bounds() {
     let methods: Vec<_> = pool.services().flat_map(|service| service.methods().collect::<Vec<_>>()).collect();
     whatever_comes("json", 4000, (BYTES_ALWAYS, BYTES_PER_BYTE), |random, bytes| {
         let input = methods[random.below(methods.len())].input();
-        if let Ok(message) = json::read(input.clone(), bytes) {
-            json::write(input.clone(), message).unwrap();
+        if let Ok(message) = json::read(&input, bytes) {
+            // The library is the reference for the text.
+            let (mut expected, options) = (Vec::new(), SerializeOptions::new().use_proto_field_name(true));
+            let decoded = DynamicMessage::decode(input.clone(), &*message).unwrap();
+            decoded.serialize_with_options(&mut serde_json::Serializer::new(&mut expected), &options).unwrap();
+            assert_eq!(json::write(&input, &message, [""; 2]).unwrap(), expected);
         }
         let mut splitter = Splitter::new(VALUE_BYTES);
         for piece in bytes.chunks(1 + random.below(3000)) {
             let Ok(values) = splitter.push(piece) else { break };
             for value in values {
-                let _ = json::read_value(input.clone(), value);
+                let _ = json::read(&input, &value);
             }
         }
     });

@@ -2,56 +2,31 @@
 //! numbers as text, bytes in base64, defaults left out; unknown names are ignored. Knows no message by name.
 
 use axum::body::Bytes;
-use prost::Message;
-use prost_reflect::{DeserializeOptions, DynamicMessage, Kind, MessageDescriptor, SerializeOptions};
-use serde_json::Value;
+use prost_reflect::MessageDescriptor;
 use tonic::Status;
 
-/// Reads one message from text; nothing at all is a message of defaults.
-pub(super) fn read(description: MessageDescriptor, text: &[u8]) -> Result<Bytes, Status> {
+use super::{reader, writer};
+
+/// Reads one message from text and encodes it; nothing at all is a message of defaults.
+pub(super) fn read(description: &MessageDescriptor, text: &[u8]) -> Result<Bytes, Status> {
     if text.iter().all(u8::is_ascii_whitespace) {
         return Ok(Bytes::new());
     }
-    read_value(description, serde_json::from_slice(text).map_err(|error| malformed(&error))?)
+    reader::encode(description, text).map(Bytes::from).map_err(|error| Status::invalid_argument(error.to_string()))
 }
 
-/// Reads one message from a JSON value and encodes it.
-pub(super) fn read_value(description: MessageDescriptor, mut value: Value) -> Result<Bytes, Status> {
-    ignore_unknown_names(&description, &mut value);
-    // Lenient reading would take unknown values of enums for their defaults as well, and a misspelt comparison for
-    // another one.
-    let options = DeserializeOptions::new().deny_unknown_fields(true);
-    let message =
-        DynamicMessage::deserialize_with_options(description, value, &options).map_err(|error| malformed(&error))?;
-    Ok(message.encode_to_vec().into())
-}
-
-fn ignore_unknown_names(description: &MessageDescriptor, value: &mut Value) {
-    let Value::Object(fields) = value else { return };
-    let find = |name: &str| description.get_field_by_name(name).or_else(|| description.get_field_by_json_name(name));
-    fields.retain(|name, _| find(name).is_some());
-    for (name, value) in fields {
-        let Some(Kind::Message(inner)) = find(name).map(|field| field.kind()) else { continue };
-        match value {
-            Value::Array(elements) => elements.iter_mut().for_each(|element| ignore_unknown_names(&inner, element)),
-            value => ignore_unknown_names(&inner, value),
-        }
-    }
-}
-
-/// Writes one encoded message as text.
-pub(super) fn write(description: MessageDescriptor, message: Bytes) -> Result<String, Status> {
-    let message = DynamicMessage::decode(description, message).map_err(|error| Status::internal(error.to_string()))?;
-    let mut text = Vec::new();
-    let options = SerializeOptions::new().use_proto_field_name(true);
-    message
-        .serialize_with_options(&mut serde_json::Serializer::new(&mut text), &options)
-        .map_err(|error| Status::internal(error.to_string()))?;
-    String::from_utf8(text).map_err(|error| Status::internal(error.to_string()))
-}
-
-fn malformed(error: &serde_json::Error) -> Status {
-    Status::invalid_argument(error.to_string())
+/// Writes one encoded message as text, between two other texts.
+pub(super) fn write(
+    description: &MessageDescriptor,
+    message: &[u8],
+    [before, behind]: [&str; 2],
+) -> Result<Vec<u8>, Status> {
+    let mut text = Vec::with_capacity(message.len() / 2 * 3);
+    text.extend_from_slice(before.as_bytes());
+    writer::object(description, message, &mut text)
+        .ok_or_else(|| Status::internal(format!("the response is no {}", description.full_name())))?;
+    text.extend_from_slice(behind.as_bytes());
+    Ok(text)
 }
 
 /// Finds whole JSON objects in text that arrives in pieces. Each byte is looked at once, however small the pieces are, and an
@@ -82,11 +57,11 @@ impl Splitter {
         Splitter { unread: Vec::new(), max_bytes, looked_at: 0, depth: 0, within: Within::Structure }
     }
 
-    /// The values that `piece` completes.
+    /// The texts of the values that `piece` completes.
     ///
     /// # Errors
-    /// If what arrived is no JSON, or a value is too long.
-    pub(super) fn push(&mut self, piece: &[u8]) -> Result<Vec<Value>, Status> {
+    /// If what arrived is no JSON object, or a value is too long.
+    pub(super) fn push(&mut self, piece: &[u8]) -> Result<Vec<Vec<u8>>, Status> {
         self.unread.extend_from_slice(piece);
         let mut values = Vec::new();
         let mut read = 0;
@@ -94,8 +69,7 @@ impl Splitter {
             let byte = self.unread[self.looked_at];
             self.looked_at += 1;
             if self.ends_at(byte)? {
-                let text = &self.unread[read..self.looked_at];
-                values.push(serde_json::from_slice(text).map_err(|error| malformed(&error))?);
+                values.push(self.unread[read..self.looked_at].to_vec());
                 read = self.looked_at;
             }
         }
@@ -108,6 +82,15 @@ impl Splitter {
             )));
         }
         Ok(values)
+    }
+
+    pub(super) fn unread_bytes(&self) -> usize {
+        self.unread.len()
+    }
+
+    /// Whether a value has begun and not ended.
+    pub(super) fn is_within_value(&self) -> bool {
+        self.depth > 0
     }
 
     /// Whether the value that has begun is too long.
@@ -142,6 +125,7 @@ impl Splitter {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use prost::Message;
     use prost_reflect::DescriptorPool;
 
     use super::*;
@@ -159,36 +143,33 @@ mod tests {
             r#"{"key":"YQ==","range_end":"Yg==","limit":"7","sort_order":"DESCEND","bogus":1}"#,
             r#"{"key":"YQ==","rangeEnd":"Yg==","limit":7,"sortOrder":2}"#,
         ] {
-            let message = RangeRequest::decode(read(range.clone(), text.as_bytes()).unwrap()).unwrap();
+            let message = RangeRequest::decode(read(&range, text.as_bytes()).unwrap()).unwrap();
             assert_eq!(
                 (&*message.key, &*message.range_end, message.limit, message.sort_order),
                 (&b"a"[..], &b"b"[..], 7, 2)
             );
         }
-        assert_eq!(read(range.clone(), b" \n").unwrap(), Bytes::new());
-        assert!(read(range.clone(), br#"{"key":"#).is_err());
-        assert!(read(range, br#"{"sort_order":"BOGUS"}"#).is_err());
+        assert_eq!(read(&range, b" \n").unwrap(), Bytes::new());
+        assert!(read(&range, br#"{"key":"#).is_err());
+        assert!(read(&range, br#"{"sort_order":"BOGUS"}"#).is_err());
         let transaction = description("etcdserverpb.TxnRequest");
-        assert!(read(transaction.clone(), br#"{"compare":[{"new":1,"result":"LESS"}],"new":{}}"#).is_ok());
-        assert!(read(transaction, br#"{"compare":[{"result":"BOGUS"}]}"#).is_err());
+        assert!(read(&transaction, br#"{"compare":[{"new":1,"result":"LESS"}],"new":{}}"#).is_ok());
+        assert!(read(&transaction, br#"{"compare":[{"result":"BOGUS"}]}"#).is_err());
     }
 
     #[test]
     fn names_are_written_as_described_and_defaults_left_out() {
         let message = StatusResponse { raft_index: 7, db_size: i64::MAX, is_learner: true, ..Default::default() };
-        let text = write(description("etcdserverpb.StatusResponse"), message.encode_to_vec().into()).unwrap();
-        assert_eq!(text, r#"{"dbSize":"9223372036854775807","raftIndex":"7","isLearner":true}"#);
+        let text = write(&description("etcdserverpb.StatusResponse"), &message.encode_to_vec(), [""; 2]).unwrap();
+        assert_eq!(text, br#"{"dbSize":"9223372036854775807","raftIndex":"7","isLearner":true}"#);
     }
 
     #[test]
     fn values_are_found_across_pieces() {
         let mut splitter = Splitter::new(20);
-        assert_eq!(splitter.push(br#"{"a":1} {"b"#).unwrap(), [serde_json::json!({"a": 1})]);
-        assert_eq!(
-            splitter.push(br#"":2}{"c":3}"#).unwrap(),
-            [serde_json::json!({"b": 2}), serde_json::json!({"c": 3})]
-        );
-        assert!(splitter.push(b"{]").is_err());
+        assert_eq!(splitter.push(br#"{"a":1} {"b"#).unwrap(), [br#"{"a":1}"#]);
+        assert_eq!(splitter.push(br#"":2}{"c":3}"#).unwrap(), [&br#" {"b":2}"#[..], br#"{"c":3}"#]);
+        assert!(read(&description("etcdserverpb.TxnRequest"), &splitter.push(b"{]").unwrap()[0]).is_err());
         let mut splitter = Splitter::new(20);
         assert!(splitter.push(br#"{"key":"a very long text without an end"#).is_err());
         for no_object in [&b"7 "[..], b"}", b"\"a\"", b"{}]"] {
@@ -201,19 +182,51 @@ mod tests {
     fn a_value_in_the_smallest_pieces_is_read_once() {
         let text = br#" {"a":"}]\"{\\","b":[{"c":[1,2]}]} {}"#;
         let mut splitter = Splitter::new(50);
-        let found: Vec<(usize, Value)> = text
+        let found: Vec<(usize, Vec<u8>)> = text
             .iter()
             .enumerate()
             .flat_map(|(at, byte)| splitter.push(&[*byte]).unwrap().into_iter().map(move |value| (at, value)))
             .collect();
-        let first = serde_json::json!({"a": "}]\"{\\", "b": [{"c": [1, 2]}]});
-        assert_eq!(found, [(text.len() - 4, first), (text.len() - 1, serde_json::json!({}))]);
+        let (first, second) = text.split_at(text.len() - 3);
+        assert_eq!(found, [(text.len() - 4, first.to_vec()), (text.len() - 1, second.to_vec())]);
+    }
+
+    #[test]
+    fn reading_takes_no_more_memory_than_twice_the_text() {
+        let transaction = description("etcdserverpb.TxnRequest");
+        let list = |name: &str, element: &str| format!(r#"{{"{name}":[{}]}}"#, [element; 20_000].join(","));
+        let deep = format!(r#"{{"unknown":{}{}}}"#, "[".repeat(50_000), "]".repeat(50_000));
+        for text in [list("unknown", r#"{"":0}"#), list("success", "{}"), list("compare", r#"{"":0}"#), deep] {
+            let used = allocation_counter::measure(|| drop(read(&transaction, text.as_bytes()).unwrap()));
+            assert!(used.bytes_max <= 2 * text.len() as u64, "{} bytes for {}", used.bytes_max, &text[..20]);
+        }
+        let nested = r#"{"success":[{"request_txn":"#.repeat(1000);
+        assert!(read(&transaction, nested.as_bytes()).unwrap_err().message().contains("recursion limit"));
+        let filters = read(&description("etcdserverpb.WatchCreateRequest"), list("filters", "0").as_bytes());
+        assert!(filters.unwrap_err().message().contains("the limit is 4096 values"));
+    }
+
+    #[test]
+    fn null_is_a_default_and_a_wrong_type_is_refused() {
+        let transaction = description("etcdserverpb.TxnRequest");
+        assert_eq!(read(&transaction, br#"{"success":null}"#).unwrap(), Bytes::new());
+        for wrong in [
+            r#"{"success":{}}"#,
+            r#"{"success":[[]]}"#,
+            r#"{"success":[null]}"#,
+            r#"{"success":[7]}"#,
+            r#"{"compare":[{"key":{}}]}"#,
+            r#"{"success":[{"request_put":{},"request_range":{}}]}"#,
+            r#"{} {}"#,
+        ] {
+            assert!(read(&transaction, wrong.as_bytes()).is_err(), "{wrong}");
+        }
     }
 
     proptest! {
         #[test]
         fn garbage_is_refused_without_a_panic(text in proptest::collection::vec(any::<u8>(), 0..80)) {
-            let _ = read(description("etcdserverpb.TxnRequest"), &text);
+            let _ = read(&description("etcdserverpb.TxnRequest"), &text);
             let _ = Splitter::new(40).push(&text);
         }
     }

@@ -6,6 +6,9 @@ mod codec;
 mod fuzz;
 mod json;
 mod paths;
+mod reader;
+mod requests;
+mod writer;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +19,7 @@ use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use prost_reflect::{DescriptorPool, MethodDescriptor};
-use tokio::sync::mpsc::{Sender, channel};
+use tokio::sync::mpsc::channel;
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_stream::{Stream, StreamExt, once};
@@ -25,12 +28,14 @@ use tonic::service::Routes;
 use tonic::{Code, Request, Status};
 
 use codec::Raw;
-use json::Splitter;
 use paths::{PATHS, PREFIXES};
+use requests::{content_length, read_body, read_requests};
 
 use super::calls;
+use crate::aside::aside;
+use crate::budget::call;
 use crate::options::EtcdOptions;
-use crate::refusal::{LIMIT, naming_limit};
+use crate::refusal::{LIMIT, Refusal, naming_limit};
 use crate::wire::DESCRIPTIONS;
 
 /// Headers with this prefix become metadata of the call.
@@ -43,14 +48,17 @@ const LIMIT_HEADER: &str = "grpc-metadata-conclave-limit";
 const JSON_GROWTH: usize = 2;
 
 /// Requests of one streamed call that were read and are not taken by the service yet.
-const REQUESTS_AHEAD: usize = 16;
+const REQUESTS_AHEAD: usize = 1;
+
+/// Bytes that are converted on the task of a connection.
+const INLINE_BYTES: usize = 1024 * 1024;
 
 /// Adds the gateway's paths to those of the gRPC services, which it calls.
 pub(super) fn router(services: &Routes, max_message_bytes: usize, options: &EtcdOptions) -> Router {
     let gateway = Arc::new(Gateway::new(services.clone(), max_message_bytes, options));
     let router = PREFIXES
         .iter()
-        .fold(Router::new(), |router, prefix| router.route(&format!("{prefix}/{{*path}}"), axum::routing::any(call)));
+        .fold(Router::new(), |router, prefix| router.route(&format!("{prefix}/{{*path}}"), axum::routing::any(answer)));
     router.with_state(gateway)
 }
 
@@ -58,7 +66,6 @@ struct Gateway {
     services: Routes,
     /// By path behind the prefix.
     methods: BTreeMap<&'static str, MethodDescriptor>,
-    max_request_bytes: usize,
     max_body_bytes: usize,
     max_answer_bytes: usize,
 }
@@ -76,13 +83,12 @@ impl Gateway {
             services,
             methods: methods.collect(),
             max_body_bytes: max_message_bytes * JSON_GROWTH,
-            max_request_bytes: options.max_request_bytes,
             max_answer_bytes: options.max_gateway_answer_bytes,
         }
     }
 }
 
-async fn call(
+async fn answer(
     State(gateway): State<Arc<Gateway>>,
     http_method: Method,
     uri: Uri,
@@ -98,12 +104,13 @@ async fn call(
     if http_method != Method::POST {
         return (StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed\n").into_response();
     }
+    call::mark_json();
     let metadata = metadata_of(&headers);
     let answer = async {
         if method.is_client_streaming() {
             gateway.converse(method, metadata, body).await
         } else {
-            gateway.ask(method, metadata, body).await
+            gateway.ask(method, metadata, body, content_length(&headers)).await
         }
     };
     let answered = match calls::patience(&headers) {
@@ -122,8 +129,16 @@ fn behind_prefix(path: &str) -> &str {
 
 impl Gateway {
     /// One request; one response or a stream of them.
-    async fn ask(&self, method: &MethodDescriptor, metadata: MetadataMap, body: Body) -> Result<Response, Status> {
-        let message = json::read(method.input(), &self.read_body(body).await?)?;
+    async fn ask(
+        &self,
+        method: &MethodDescriptor,
+        metadata: MetadataMap,
+        body: Body,
+        length: Option<usize>,
+    ) -> Result<Response, Status> {
+        let (input, output, text) =
+            (method.input(), method.output(), read_body(body, length, self.max_body_bytes).await?);
+        let message = convert(text.len(), move || json::read(&input, &text)).await?;
         let mut request = Request::new(message);
         *request.metadata_mut() = metadata;
         let (mut client, path) = self.client(method).await?;
@@ -136,19 +151,18 @@ impl Gateway {
             .await
             .map_err(|status| name_limit(status, self.max_answer_bytes))?
             .into_inner();
-        let text = json::write(method.output(), response)?;
+        let text = convert(response.len(), move || json::write(&output, &response, [""; 2])).await?;
         Ok(([(header::CONTENT_TYPE, "application/json")], text).into_response())
     }
 
     /// A stream of requests and a stream of responses.
     async fn converse(&self, method: &MethodDescriptor, metadata: MetadataMap, body: Body) -> Result<Response, Status> {
         let ((sender, messages), (refuse, refusals)) = (channel(REQUESTS_AHEAD), channel(2));
-        let (input, mut splitter, too_large) = (method.clone(), Splitter::new(self.max_body_bytes), self.too_large());
+        let (client, input, body) = (call::client()?, method.input(), (body, self.max_body_bytes));
         tokio::spawn(async move {
-            read_requests(&input, body, &mut splitter, &sender).await;
-            if splitter.is_overfull() {
+            if let Err(status) = read_requests(client, input, body, &sender).await {
                 // There is room for both, and a client that is gone needs neither.
-                let _ = (refuse.try_send(Some(Err(too_large))), refuse.try_send(None));
+                let _ = (refuse.try_send(Some(Err(status))), refuse.try_send(None));
             }
         });
         let mut request = Request::new(ReceiverStream::new(messages));
@@ -160,27 +174,6 @@ impl Gateway {
         Ok(self.lines(method, both.map_while(|response| response)))
     }
 
-    async fn read_body(&self, body: Body) -> Result<Vec<u8>, Status> {
-        let (mut chunks, mut whole) = (body.into_data_stream(), Vec::new());
-        while let Some(chunk) = chunks.next().await {
-            let chunk = chunk.map_err(|error| Status::invalid_argument(error.to_string()))?;
-            if whole.len() + chunk.len() > self.max_body_bytes {
-                return Err(self.too_large());
-            }
-            whole.extend_from_slice(&chunk);
-        }
-        Ok(whole)
-    }
-
-    /// The refusal of a request with more text than the largest one needs.
-    fn too_large(&self) -> Status {
-        let (limit, text) = (self.max_request_bytes, self.max_body_bytes);
-        let status = Status::invalid_argument(format!(
-            "etcdserver: request is too large: etcd.max_request_bytes = {limit} allows {text} bytes of JSON; send less, or raise it"
-        ));
-        naming_limit(status, "etcd.max_request_bytes", limit as u64)
-    }
-
     /// One line of JSON a response, and one for the error if there is one.
     fn lines(
         &self,
@@ -189,11 +182,9 @@ impl Gateway {
     ) -> Response {
         let (output, limit) = (method.output(), self.max_answer_bytes);
         let lines = responses.map(move |response| {
-            let line = response.and_then(|message| json::write(output.clone(), message));
-            Ok::<_, std::convert::Infallible>(match line {
-                Ok(text) => format!("{{\"result\":{text}}}\n"),
-                Err(status) => stream_error(&name_limit(status, limit)).to_string() + "\n",
-            })
+            let line = response.and_then(|message| json::write(&output, &message, ["{\"result\":", "}\n"]));
+            let error = |status| (stream_error(&name_limit(status, limit)).to_string() + "\n").into_bytes();
+            Ok::<_, std::convert::Infallible>(line.unwrap_or_else(error))
         });
         ([(header::CONTENT_TYPE, "application/json")], Body::from_stream(lines)).into_response()
     }
@@ -211,18 +202,12 @@ impl Gateway {
     }
 }
 
-/// Passes requests on as they come. A malformed one ends the asking; what was asked before is still answered.
-async fn read_requests(method: &MethodDescriptor, body: Body, splitter: &mut Splitter, messages: &Sender<Bytes>) {
-    let mut chunks = body.into_data_stream();
-    while let Some(Ok(chunk)) = chunks.next().await {
-        let Ok(texts) = splitter.push(&chunk) else { return };
-        for text in texts {
-            let Ok(message) = json::read_value(method.input(), text) else { return };
-            if messages.send(message).await.is_err() {
-                return;
-            }
-        }
-    }
+/// Converts `bytes` of JSON or protobuf: here if they are few, and on a thread of its own if that would keep others waiting.
+async fn convert<T: Send + 'static>(
+    bytes: usize,
+    work: impl FnOnce() -> Result<T, Status> + Send + 'static,
+) -> Result<T, Status> {
+    if bytes <= INLINE_BYTES { work() } else { aside(work)?.await.map_err(|_| Refusal::Stopped)? }
 }
 
 /// An answer that is too long is found to be by its first bytes, and refused in words that name no limit of ours.

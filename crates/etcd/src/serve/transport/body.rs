@@ -1,5 +1,7 @@
 //! The body of a request on its way from the connection to a service, which may read it on another task. Bytes count against the
 //! window of their stream until the service takes them.
+//!
+//! The first piece is only the prefix of a message, which says how much memory it needs. A service that reads on has that memory.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -12,6 +14,7 @@ use http_body::Frame;
 use tonic::Status;
 
 use super::ready::Ready;
+use super::unary::PREFIX;
 
 /// The end at which the connection puts pieces in. Without it nothing more comes.
 pub(super) struct Pieces(Arc<Shared>);
@@ -34,6 +37,9 @@ struct Content {
     /// The service reads no more.
     is_dropped: bool,
     reader: Option<Waker>,
+    /// Bytes of the first prefix that the service took.
+    prefix_taken: usize,
+    is_admitted: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -90,9 +96,29 @@ impl Content {
     fn pop(&mut self) -> Option<Bytes> {
         self.pieces.pop_front().or_else(|| (!self.short.is_empty()).then(|| std::mem::take(&mut self.short).freeze()))
     }
+
+    /// The next piece for the service, and whether this request admits the stream.
+    fn next(&mut self) -> (Option<Bytes>, bool) {
+        if self.prefix_taken == PREFIX {
+            return (self.pop(), !std::mem::replace(&mut self.is_admitted, true) && self.end.is_none());
+        }
+        let Some(mut piece) = self.pop() else { return (None, false) };
+        let prefix = piece.split_to(piece.len().min(PREFIX - self.prefix_taken));
+        self.prefix_taken += prefix.len();
+        if !piece.is_empty() {
+            self.pieces.push_front(piece);
+        }
+        (Some(prefix), false)
+    }
 }
 
 impl Pieces {
+    /// Whether more than `bytes` wait for the service.
+    pub(super) fn exceeds(&self, bytes: usize) -> bool {
+        let content = self.0.lock();
+        content.short.len() + content.pieces.iter().map(Bytes::len).sum::<usize>() > bytes
+    }
+
     pub(super) fn put(&self, piece: Bytes) {
         let mut content = self.0.lock();
         if content.is_dropped {
@@ -122,7 +148,11 @@ impl HttpBody for Received {
 
     fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         let mut content = self.0.lock();
-        if let Some(piece) = content.pop() {
+        let (piece, admits) = content.next();
+        if admits {
+            self.0.ready.note_admitted(self.0.stream);
+        }
+        if let Some(piece) = piece {
             drop(content);
             self.0.ready.note_taken(self.0.stream, piece.len());
             return Poll::Ready(Some(Ok(Frame::data(piece))));

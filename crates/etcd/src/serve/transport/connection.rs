@@ -3,8 +3,10 @@
 //!
 //! A client that does not read is asked nothing more: while too many bytes wait for it, no request is read and no call goes on.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
+mod deadlines;
+mod requests;
+
+use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
 use std::io;
 use std::pin::{Pin, pin};
@@ -12,22 +14,28 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
 
 use axum::body::{Body, HttpBody as _};
-use axum::http::{Method, Request, Response, Uri, Version};
-use bytes::{Buf as _, Bytes, BytesMut};
-use http2::{ErrorCode, Head, Http2Connection, Http2Event, Http2Settings, Part, head_block, trailer_block};
+use axum::http::Response;
+use bytes::{Buf as _, BytesMut};
+use http2::{ErrorCode, Http2Connection, Http2Settings, Part, head_block, trailer_block};
 use server::told_to_stop;
 use tokio::io::{AsyncReadExt as _, AsyncWrite as _, AsyncWriteExt as _};
 use tokio::sync::watch::Receiver;
 use tokio::task::coop::has_budget_remaining;
 use tokio::time::{Instant, Sleep, sleep};
-use tonic::codegen::Service as _;
 
-use super::body::{Pieces, Received, body};
+use super::Service;
+use super::body::Pieces;
 use super::ready::{Alarm, Ready};
 use super::unary::{self, Answer};
-use super::{Offer, Service};
+use crate::budget::Resident;
+use crate::budget::call::Client;
 use crate::gate::Gate;
 use crate::serve::connections::{CertifiedName, CountedConnection};
+use deadlines::Deadlines;
+use requests::Small;
+
+/// Bytes of one call that may come before there is memory for its request.
+const FIRST_WINDOW: u32 = 65_535;
 
 /// Bytes of one call that may wait for its service, and bytes of all calls that may be on their way.
 const WINDOW: u32 = 1024 * 1024;
@@ -41,25 +49,14 @@ const READ_BYTES: usize = 16 * 1024;
 /// Room for what is written meanwhile. It grows if need be.
 const WRITE_BYTES: usize = 8 * 1024;
 
-/// While more bytes wait for the client, nothing is added that can wait.
-const OUTPUT_BYTES: usize = 64 * 1024;
-
 type Work<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
 /// A call under way.
 enum Call {
     Unary(Work<Answer>),
-    Service(Work<Result<Response<Body>, Infallible>>),
+    Service(Work<Response<Body>>),
     /// The head of its answer was sent.
     Body(Body),
-}
-
-/// A request that is not complete.
-enum Asking {
-    /// One that may be a small call, with what came of its body: one frame at most. That counts as taken, like the
-    /// beginning of a message in a service, because only the client can make it go on.
-    Unary(unary::Method, Arc<Head>, Bytes),
-    Service(Pieces),
 }
 
 struct Task {
@@ -70,11 +67,19 @@ struct Task {
     input: BytesMut,
     /// Most wake-ups are for answers and events. They need no room for input.
     readable: Gate,
-    asking: BTreeMap<u32, Asking>,
+    client: Arc<Client>,
+    /// The memory of the open streams.
+    resident: Resident,
+    /// Streams that were let in although there is no memory.
+    exempt: usize,
+    deadlines: Deadlines,
+    /// The requests that are not complete: those that may be small calls, and those that a service reads.
+    small: BTreeMap<u32, Small>,
+    bodies: BTreeMap<u32, Pieces>,
     calls: BTreeMap<u32, (Call, Arc<Alarm>, Waker)>,
     ready: Arc<Ready>,
     /// Calls that stopped because too much waits for the client.
-    held_up: BTreeSet<u32>,
+    held_up: VecDeque<u32>,
     is_flushed: bool,
     /// Something was read since the client was last asked whether it is there.
     heard: bool,
@@ -83,10 +88,16 @@ struct Task {
 }
 
 /// Serves a connection whose client began as HTTP/2 does, until it ends, or the member stops and all calls are answered.
-pub(super) async fn serve(socket: CountedConnection, service: Arc<Service>, shutdown: Receiver<bool>) {
+pub(super) async fn serve(
+    socket: CountedConnection,
+    service: Arc<Service>,
+    client: Arc<Client>,
+    shutdown: Receiver<bool>,
+) {
     let options = &service.door.options;
     let settings = Http2Settings {
         streams: options.max_streams_per_connection,
+        first_window: FIRST_WINDOW,
         stream_window: WINDOW,
         connection_window: WINDOW,
         untaken_bytes: options.max_waiting_request_bytes,
@@ -98,10 +109,15 @@ pub(super) async fn serve(socket: CountedConnection, service: Arc<Service>, shut
         http2: Http2Connection::new(settings),
         input: BytesMut::new(),
         readable: Gate::new(),
-        asking: BTreeMap::new(),
+        resident: Resident::new(&client.account),
+        client,
+        exempt: 0,
+        deadlines: Deadlines::new(options),
+        small: BTreeMap::new(),
+        bodies: BTreeMap::new(),
         calls: BTreeMap::new(),
         ready: Arc::default(),
-        held_up: BTreeSet::new(),
+        held_up: VecDeque::new(),
         is_flushed: true,
         heard: false,
         is_asked: false,
@@ -141,18 +157,26 @@ impl Task {
                 context.waker().wake_by_ref();
                 return Poll::Pending;
             }
+            let had_room = self.has_room();
             let news = self.ready.news(context.waker());
             if self.http2.output().capacity() == 0 {
                 self.http2.output().reserve(WRITE_BYTES);
             }
+            news.admitted.into_iter().for_each(|stream| self.http2.admit(stream));
             for (stream, bytes) in news.taken {
                 self.http2.take(stream, bytes);
             }
             let mut goes_on = !news.calls.is_empty();
+            while self.has_room()
+                && let Some(stream) = self.held_up.pop_front()
+            {
+                goes_on = true;
+                self.go_on(stream);
+            }
             news.calls.into_iter().for_each(|stream| self.go_on(stream));
-            if self.has_room() {
-                goes_on |= !self.held_up.is_empty();
-                std::mem::take(&mut self.held_up).into_iter().for_each(|stream| self.go_on(stream));
+            self.http2.regulate();
+            // Answers that fill the output again and again must not keep a sign of life from being read.
+            if had_room {
                 match self.read(context) {
                     Poll::Ready(Ok(())) => goes_on = true,
                     Poll::Ready(Err(error)) => {
@@ -162,6 +186,11 @@ impl Task {
                     }
                     Poll::Pending => {}
                 }
+            }
+            self.http2.send_waiting();
+            // Their answers waited for the client, and may go on.
+            for stream in self.http2.freed() {
+                self.go_on(stream);
             }
             self.shed();
             if !goes_on {
@@ -174,16 +203,26 @@ impl Task {
                     continue;
                 }
                 self.rest();
-                return self.keep_alive(context);
+                return self.wait(context);
             }
             if !self.has_room() && self.write(context)?.is_pending() {
-                return self.keep_alive(context);
+                return self.wait(context);
             }
         }
     }
 
-    fn has_room(&mut self) -> bool {
-        self.http2.output().len() < OUTPUT_BYTES
+    /// Nothing can be done now. Ready if the connection is overdue.
+    fn wait(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        // Without room, the next request is refused.
+        let _ = self.charge();
+        if let Poll::Ready(ended) = self.keep_deadlines(context) {
+            return Poll::Ready(ended);
+        }
+        self.keep_alive(context)
+    }
+
+    fn has_room(&self) -> bool {
+        self.http2.has_room()
     }
 
     /// A connection that waits holds no memory for what it may read and write: there may be very many.
@@ -223,9 +262,13 @@ impl Task {
             return Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into()));
         }
         (self.heard, self.is_asked) = (true, false);
+        let (before, mut has_event) = (self.input.len(), false);
         loop {
             match self.http2.read(&mut self.input) {
-                Ok(Some(event)) => self.take_in(event),
+                Ok(Some(event)) => {
+                    has_event = true;
+                    self.take_in(event);
+                }
                 Ok(None) => break,
                 Err(broken) => {
                     let error = format!("the client breaks a rule of HTTP/2: {}", broken.rule);
@@ -233,10 +276,11 @@ impl Task {
                 }
             }
         }
-        // Their answers waited for the client, and may go on.
-        for stream in self.http2.freed() {
-            self.go_on(stream);
-        }
+        let is_within_head = self.http2.is_within_head();
+        let Deadlines { partial_since, ticks, .. } = &mut self.deadlines;
+        let is_same = !has_event && (is_within_head || self.input.len() == before);
+        let since = partial_since.filter(|_| is_same).unwrap_or(*ticks);
+        *partial_since = (is_within_head || !self.input.is_empty()).then_some(since);
         Poll::Ready(Ok(()))
     }
 
@@ -253,77 +297,6 @@ impl Task {
             "calls cancelled: etcd.max_waiting_request_bytes = {limit} exceeded; the client must read its responses"
         );
         streams.into_iter().for_each(|stream| self.forget(stream));
-    }
-
-    fn take_in(&mut self, event: Http2Event) {
-        match event {
-            Http2Event::Request { stream, head, is_complete } => match unary::Method::of(&head, &self.service.door) {
-                Some(method) if !is_complete && self.service.offer == Offer::All => {
-                    self.asking.insert(stream, Asking::Unary(method, head, Bytes::new()));
-                }
-                _ => self.call_service(stream, &head, Bytes::new(), is_complete),
-            },
-            Http2Event::Data { stream, data, is_complete } => self.take_data(stream, data, is_complete),
-            Http2Event::Reset { stream } => self.forget(stream),
-        }
-    }
-
-    fn take_data(&mut self, stream: u32, data: Bytes, is_complete: bool) {
-        match self.asking.remove(&stream) {
-            Some(Asking::Unary(method, head, before)) => {
-                let is_first = before.is_empty();
-                let whole = if is_first { data.clone() } else { before.clone() };
-                let message = (is_first || data.is_empty()).then(|| unary::message(whole)).flatten();
-                match message {
-                    Some(message) if is_complete => {
-                        self.http2.take(stream, data.len());
-                        self.call_unary(stream, method, head, message);
-                    }
-                    // Its end comes by itself.
-                    Some(_) if is_first => {
-                        self.http2.take(stream, data.len());
-                        self.asking.insert(stream, Asking::Unary(method, head, data));
-                    }
-                    _ => {
-                        self.call_service(stream, &head, before, false);
-                        self.take_data(stream, data, is_complete);
-                    }
-                }
-            }
-            Some(Asking::Service(pieces)) => {
-                pieces.put(data);
-                if is_complete {
-                    pieces.complete();
-                } else {
-                    self.asking.insert(stream, Asking::Service(pieces));
-                }
-            }
-            None => self.http2.take(stream, data.len()),
-        }
-    }
-
-    fn call_unary(&mut self, stream: u32, method: unary::Method, head: Arc<Head>, message: Bytes) {
-        let (service, name) = (Arc::clone(&self.service), self.name.clone());
-        let answer = async move { unary::answer(&service.door, method, &head, &name, message).await };
-        self.begin(stream, Call::Unary(Box::pin(answer)));
-    }
-
-    /// Leaves a call to the services behind its path.
-    fn call_service(&mut self, stream: u32, head: &Head, first: Bytes, is_complete: bool) {
-        let (pieces, received) = body(stream, &self.ready);
-        let Some(request) = request(head, received, &self.name) else {
-            return self.http2.reset(stream, ErrorCode::ProtocolError);
-        };
-        if !first.is_empty() {
-            pieces.put(first);
-        }
-        if is_complete {
-            pieces.complete();
-        } else {
-            self.asking.insert(stream, Asking::Service(pieces));
-        }
-        let answer = self.service.router.clone().call(request);
-        self.begin(stream, Call::Service(Box::pin(answer)));
     }
 
     fn begin(&mut self, stream: u32, call: Call) {
@@ -349,12 +322,12 @@ impl Task {
                     Poll::Pending => return,
                 },
                 Call::Service(answer) => match answer.as_mut().poll(&mut context) {
-                    Poll::Ready(Ok(response)) => response,
+                    Poll::Ready(response) => response,
                     Poll::Pending => return,
                 },
                 Call::Body(_) if self.http2.is_waiting(stream) => return,
-                Call::Body(_) if self.http2.output().len() >= OUTPUT_BYTES => {
-                    self.held_up.insert(stream);
+                Call::Body(_) if !self.http2.has_room() => {
+                    self.held_up.push_back(stream);
                     return;
                 }
                 Call::Body(body) => match Pin::new(body).poll_frame(&mut context) {
@@ -395,7 +368,8 @@ impl Task {
     /// Nothing more is to be done for a call.
     fn forget(&mut self, stream: u32) {
         self.calls.remove(&stream);
-        self.asking.remove(&stream);
+        self.small.remove(&stream);
+        self.bodies.remove(&stream);
     }
 
     /// Asks a silent client whether it is there. Ready if it does not say so in time.
@@ -418,15 +392,4 @@ impl Task {
         }
         Poll::Pending
     }
-}
-
-/// The request as services take it; `None` if its method or path is none.
-fn request(head: &Head, body: Received, name: &CertifiedName) -> Option<Request<Body>> {
-    let mut request = Request::new(Body::new(body));
-    *request.method_mut() = Method::from_bytes(&head.method).ok()?;
-    *request.uri_mut() = Uri::from_maybe_shared(head.path.clone()).ok()?;
-    *request.version_mut() = Version::HTTP_2;
-    *request.headers_mut() = head.headers.clone();
-    request.extensions_mut().insert(name.clone());
-    Some(request)
 }

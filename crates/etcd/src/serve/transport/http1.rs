@@ -1,30 +1,48 @@
 //! The task of a connection that speaks HTTP/1.1. It knows no method of the API.
 
+use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::Arc;
 
+use axum::body::Body;
 use axum::http::Request;
 use hyper::body::Incoming;
 use hyper::server::conn::http1::Builder;
 use hyper::service::service_fn;
-use hyper_util::rt::TokioIo;
+use hyper_util::rt::{TokioIo, TokioTimer};
 use server::told_to_stop;
 use tokio::sync::watch::Receiver;
-use tonic::codegen::Service as _;
+use tokio::time::sleep;
 
-use super::Service;
+use super::{Service, log_stalled};
+use crate::budget::Progress;
+use crate::budget::call::Client;
 use crate::serve::connections::CountedConnection;
 
+/// Bytes of the buffer for reading, and so of the head of a request.
+const BUFFER_BYTES: usize = 64 * 1024;
+
 /// Serves a connection until it ends, or the member stops and its request is answered.
-pub(super) async fn serve(socket: CountedConnection, service: Arc<Service>, shutdown: Receiver<bool>) {
-    let name = socket.name();
+pub(super) async fn serve(
+    socket: CountedConnection,
+    service: Arc<Service>,
+    client: Arc<Client>,
+    shutdown: Receiver<bool>,
+) {
+    let (name, address) = (socket.name(), socket.client());
     let answer = service_fn(|mut request: Request<Incoming>| {
         request.extensions_mut().insert(name.clone());
-        service.router.clone().call(request)
+        let response = service.call(&client, request.map(Body::new));
+        async move { Ok::<_, Infallible>(response.await) }
     });
-    let mut connection = pin!(Builder::new().serve_connection(TokioIo::new(socket), answer));
+    let mut builder = Builder::new();
+    // With `writev`, an answer waits in its own buffer, which is charged, and not in a copy.
+    builder.max_buf_size(BUFFER_BYTES).writev(true);
+    builder.timer(TokioTimer::new()).header_read_timeout(client.options.receive_timeout);
+    let mut connection = pin!(builder.serve_connection(TokioIo::new(socket), answer));
     let ended = tokio::select! {
         ended = &mut connection => ended,
+        () = stalled(&client) => return log_stalled(address, client.options.unread_patience),
         () = told_to_stop(shutdown) => {
             connection.as_mut().graceful_shutdown();
             connection.await
@@ -32,5 +50,13 @@ pub(super) async fn serve(socket: CountedConnection, service: Arc<Service>, shut
     };
     if let Err(error) = ended {
         tracing::debug!(%error, "a connection ended");
+    }
+}
+
+/// Resolves when the client does not read while others wait for memory.
+async fn stalled(client: &Client) {
+    let (mut progress, patience) = (Progress::default(), client.options.unread_patience);
+    while !progress.is_stalled(&client.account, client.account.is_blocked(), patience) {
+        sleep(patience).await;
     }
 }

@@ -10,18 +10,25 @@ mod http1;
 mod ready;
 mod unary;
 
+use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Router;
+use axum::extract::Request;
+use axum::response::Response;
 use server::serving::serve_connections;
 use server::{AcceptOptions, Connection, Incoming, TlsMode};
 use tls::Acceptor;
 use tokio::net::TcpListener;
 use tokio::sync::watch::Receiver;
+use tokio::time::timeout;
+use tonic::codegen::Service as _;
 use tonic::service::Routes;
 
-use super::Door;
 use super::connections::CountedConnection;
+use super::{Door, metering};
+use crate::budget::call::Client;
 
 /// What a port serves.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -39,6 +46,24 @@ struct Service {
     offer: Offer,
 }
 
+impl Service {
+    /// Answers a request by the routes.
+    fn call(&self, client: &Arc<Client>, request: Request) -> impl Future<Output = Response> + use<> {
+        let mut router = self.router.clone();
+        metering::serve(Arc::clone(client), request, move |request| {
+            let response = router.call(request);
+            async move { response.await.unwrap_or_else(|never| match never {}) }
+        })
+    }
+}
+
+fn log_stalled(client: SocketAddr, patience: Duration) {
+    tracing::warn!(
+        %client,
+        "responses cancelled: unread for etcd.unread_patience = {patience:?} while other clients wait for limits.client_memory_bytes"
+    );
+}
+
 /// Serves `routes` to clients on `listeners` until told to stop.
 pub(super) async fn serve(
     listeners: Vec<TcpListener>,
@@ -54,13 +79,14 @@ pub(super) async fn serve(
     let stopped = shutdown.clone();
     let serve_one = move |connection: Connection| {
         let (service, shutdown) = (Arc::clone(&service), stopped.clone());
-        let mut connection = CountedConnection::new(connection, &counts);
+        let client = service.door.client();
+        let mut connection = CountedConnection::new(connection, &counts, Arc::clone(&client.account));
         async move {
-            match connection.speaks_http2().await {
-                Ok(true) => connection::serve(connection, service, shutdown).await,
+            match timeout(client.options.receive_timeout, connection.speaks_http2()).await {
+                Ok(Ok(true)) => connection::serve(connection, service, client, shutdown).await,
                 // Boxed, so that the task of every other connection stays small.
-                Ok(false) => Box::pin(http1::serve(connection, service, shutdown)).await,
-                Err(_) => {}
+                Ok(Ok(false)) => Box::pin(http1::serve(connection, service, client, shutdown)).await,
+                Ok(Err(_)) | Err(_) => {}
             }
         }
     };

@@ -18,6 +18,8 @@ pub(super) struct News {
     pub(super) calls: Vec<u32>,
     /// Bytes of requests that were taken, by their streams.
     pub(super) taken: Vec<(u32, usize)>,
+    /// Streams whose services read on, and need a window for that.
+    pub(super) admitted: Vec<u32>,
     taken_bytes: usize,
     /// The task, while it waits.
     task: Option<Waker>,
@@ -35,6 +37,13 @@ impl Ready {
     fn note_call(&self, stream: u32) {
         let mut news = self.lock();
         news.calls.push(stream);
+        wake(news);
+    }
+
+    /// A service reads on behind the prefix of its request.
+    pub(super) fn note_admitted(&self, stream: u32) {
+        let mut news = self.lock();
+        news.admitted.push(stream);
         wake(news);
     }
 

@@ -1,7 +1,7 @@
 //! Small calls that make up nearly all traffic: a message of a few kilobytes, and an answer to it. They are decoded and encoded here.
 //! Whatever is unusual about a call leaves it to the services as they stand behind all other paths.
 
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, Response, StatusCode, header};
@@ -11,12 +11,13 @@ use prost::Message;
 use tokio::time::timeout;
 use tonic::Status;
 
+use crate::budget::{call, holding};
 use crate::serve::calls::{Call, late};
 use crate::serve::connections::CertifiedName;
-use crate::serve::{Credentials, Door, ENCODING, large, leader};
+use crate::serve::{Credentials, Door, ENCODING, large, leader, metering};
 
 /// What stands before a message of gRPC: whether it is compressed, and its length.
-const PREFIX: usize = 5;
+pub(super) const PREFIX: usize = 5;
 
 const CONTENT_TYPE: &str = "application/grpc";
 
@@ -97,7 +98,7 @@ fn encode<M: Message>(mut response: tonic::Response<M>) -> Result<Answer, Status
     if let Some(pieces) = large::held(response.extensions_mut()) {
         let mut response = Response::new(pieces);
         response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(CONTENT_TYPE));
-        return Ok(Answer::Other(response));
+        return Ok(Answer::Other(metering::charged(response, Arc::clone(&call::client()?.account))));
     }
     let message = response.get_ref();
     let length = message.encoded_len();
@@ -106,7 +107,10 @@ fn encode<M: Message>(mut response: tonic::Response<M>) -> Result<Answer, Status
     let length = u32::try_from(length).map_err(|_| Status::resource_exhausted("the answer is too large"))?;
     bytes.put_u32(length);
     message.encode_raw(&mut bytes);
-    Ok(Answer::Message(bytes.freeze()))
+    Ok(Answer::Message(match call::take_answer() {
+        Some(reserved) => holding(bytes.freeze(), reserved),
+        None => bytes.freeze(),
+    }))
 }
 
 /// What stands around a message that answers a call.

@@ -1,6 +1,8 @@
 //! The stream as a value: requests and changes in, responses out. The harness plays the change feed the way the
 //! member's mailbox behaves: what is announced arrives live from a revision on, late, or is lost.
 
+mod large;
+
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
@@ -20,6 +22,8 @@ pub(super) const LIMITS: StreamLimits = StreamLimits {
     batch_events: 3,
     batch_bytes: 1 << 20,
     scan_changes: 5,
+    gathered_changes: 1 << 20,
+    whole_bytes: usize::MAX,
     response_bytes: 1 << 20,
 };
 
@@ -88,7 +92,7 @@ impl Bench {
             delivery.extend(concerned.map(|(token, _)| (*token, notice.clone())));
         }
         if !lose {
-            self.stream.deliver(revision, &delivery);
+            self.stream.deliver(revision, delivery);
             return;
         }
         let mut tokens: Vec<u64> = delivery.into_iter().map(|(token, _)| token).collect();
@@ -108,7 +112,7 @@ impl Bench {
     }
 
     pub(super) fn catch_up(&mut self) {
-        for token in self.stream.catch_up(&self.state) {
+        for token in self.stream.catch_up(&self.state, false).0 {
             self.announced.remove(&token);
         }
     }
@@ -189,7 +193,7 @@ fn an_event_is_encoded_once_for_all_who_see_it_alike() {
             let opening = stream.open(WatchCreateRequest { prev_kv, ..watch("a", "", 0) }, 2).unwrap();
             stream.opened(opening.token, 3, 2);
         }
-        stream.deliver(3, &[1, 2, 3, 4].map(|token| (token, notice.clone())));
+        stream.deliver(3, [1, 2, 3, 4].map(|token| (token, notice.clone())).into());
         let responses: Vec<WatchResponse> = std::iter::from_fn(|| stream.pop()).skip(4).collect();
         assert_eq!(responses.len(), 4);
         for (response, prev_kv) in responses.into_iter().zip(previous) {

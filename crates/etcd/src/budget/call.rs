@@ -1,0 +1,171 @@
+//! The connection and the memory of the call that is being polled. Knows no method of the API.
+//!
+//! The services are shared by all connections, and their decoders get no request. So the transport runs each call within [`scope`],
+//! and the functions here find it. Outside a scope they charge nothing.
+
+use std::cell::RefCell;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use node::{Handle, Pending, Reply, StreamId};
+use tonic::Status;
+
+use super::{Account, Reserved, Resident, SMALL_BYTES, holding};
+use crate::options::EtcdOptions;
+use crate::table::PROTOCOL;
+
+/// Bytes that the gateway holds for each byte of a message: the message, and its text.
+pub(crate) const JSON_FACTOR: usize = 3;
+
+/// One connection.
+pub(crate) struct Client {
+    /// Its requests take turns with those of other connections.
+    pub(crate) handle: Handle,
+    pub(crate) options: Arc<EtcdOptions>,
+    pub(crate) account: Arc<Account>,
+}
+
+struct Call {
+    client: Arc<Client>,
+    request: Option<Arc<Reserved>>,
+    answer: Option<Reserved>,
+    resident: Option<Resident>,
+    is_json: bool,
+}
+
+tokio::task_local! {
+    static CALL: RefCell<Call>;
+}
+
+/// Runs a call of this client. Its memory is released at the end, unless [`take_answer`] took it.
+pub(crate) fn scope<F: Future>(client: Arc<Client>, call: F) -> impl Future<Output = F::Output> {
+    CALL.scope(RefCell::new(Call { client, request: None, answer: None, resident: None, is_json: false }), call)
+}
+
+fn with<T>(work: impl FnOnce(&mut Call) -> T) -> Option<T> {
+    CALL.try_with(|call| work(&mut call.borrow_mut())).ok()
+}
+
+/// The connection of the call.
+///
+/// # Errors
+/// Outside a scope.
+pub(crate) fn client() -> Result<Arc<Client>, Status> {
+    with(|call| Arc::clone(&call.client)).ok_or_else(|| Status::internal("the call has no connection"))
+}
+
+/// The call came through the gateway, which holds each answer whole and as text.
+pub(crate) fn mark_json() {
+    with(|call| call.is_json = true);
+}
+
+pub(crate) fn is_json() -> bool {
+    with(|call| call.is_json).unwrap_or(false)
+}
+
+/// Submits a request in the turn of the call's connection. Its memory stays charged while the member holds it, also if the client
+/// cancels the call.
+pub(crate) fn submit(otherwise: &Handle, request: Bytes) -> Pending<Reply> {
+    let submitted = with(|call| {
+        let request = call.request.clone().map_or_else(|| request.clone(), |held| holding(request.clone(), held));
+        call.client.handle.submit(PROTOCOL, StreamId::NONE, request)
+    });
+    submitted.unwrap_or_else(|| otherwise.submit(PROTOCOL, StreamId::NONE, request))
+}
+
+/// The call holds this for its request.
+pub(crate) fn hold_request(reserved: Reserved) {
+    with(|call| call.request = Some(Arc::new(reserved)));
+}
+
+/// The request is known to take `bytes`. A reservation that was too large shrinks, and `excess` becomes resident.
+///
+/// # Errors
+/// `too many requests`.
+pub(crate) fn note_decoded(bytes: usize, excess: usize) -> Result<(), Status> {
+    let noted = with(|call| {
+        if let Some(reserved) = call.request.as_mut().and_then(Arc::get_mut) {
+            reserved.resize(reserved.bytes().min(bytes));
+        }
+        call.keep(excess)
+    });
+    noted.unwrap_or(Ok(()))
+}
+
+/// The call is about to wait for other calls: the memory of its request becomes resident.
+///
+/// # Errors
+/// `too many requests`.
+pub(crate) fn keep_request() -> Result<(), Status> {
+    let kept = with(|call| {
+        let bytes = call.request.take().map_or(0, |reserved| reserved.bytes());
+        call.keep(bytes)
+    });
+    kept.unwrap_or(Ok(()))
+}
+
+/// Reserves memory for an answer of `bytes`, in place of an earlier reservation, if that needs no wait.
+pub(crate) fn try_answer(bytes: usize) -> bool {
+    bytes <= SMALL_BYTES || with(|call| call.try_answer(call.weight(bytes))).unwrap_or(true)
+}
+
+/// The same, with a wait.
+///
+/// # Errors
+/// `too many requests`.
+pub(crate) async fn reserve_answer(bytes: usize) -> Result<(), Status> {
+    if try_answer(bytes) {
+        return Ok(());
+    }
+    keep_request()?;
+    let Some((client, bytes)) = with(|call| (Arc::clone(&call.client), call.weight(bytes))) else { return Ok(()) };
+    // Boxed, so that the future of every call that does not wait stays small.
+    let reserved = Box::pin(client.account.reserve(bytes)).await;
+    with(|call| call.answer = Some(reserved));
+    Ok(())
+}
+
+/// The answer is made, and has `bytes`.
+pub(crate) fn note_answer(bytes: usize) {
+    with(|call| {
+        let bytes = call.weight(bytes);
+        match &mut call.answer {
+            Some(reserved) => reserved.resize(bytes),
+            None if bytes > SMALL_BYTES => call.answer = Some(call.client.account.charge(bytes)),
+            None => {}
+        }
+    });
+}
+
+/// The memory of the answer, to be held until it is sent.
+pub(crate) fn take_answer() -> Option<Reserved> {
+    with(|call| call.answer.take()).flatten()
+}
+
+impl Call {
+    fn weight(&self, bytes: usize) -> usize {
+        if self.is_json { bytes.saturating_mul(JSON_FACTOR) } else { bytes }
+    }
+
+    fn keep(&mut self, bytes: usize) -> Result<(), Status> {
+        if bytes == 0 {
+            return Ok(());
+        }
+        let resident = self.resident.get_or_insert_with(|| Resident::new(&self.client.account));
+        resident.try_resize(resident.bytes() + bytes)
+    }
+
+    fn try_answer(&mut self, bytes: usize) -> bool {
+        // The answer may have grown a little while the call waited. A second wait could go on for ever.
+        if let Some(reserved) = self.answer.as_mut().filter(|reserved| bytes / 2 <= reserved.bytes()) {
+            reserved.resize(bytes);
+            return true;
+        }
+        self.answer = None;
+        let account = &self.client.account;
+        // A large request has waited already. Behind those that wait now, it would hold its memory for too long.
+        let has_waited = self.request.as_ref().is_some_and(|request| bytes <= request.bytes());
+        self.answer = if has_waited { Some(account.charge(bytes)) } else { account.try_reserve(bytes) };
+        self.answer.is_some()
+    }
+}

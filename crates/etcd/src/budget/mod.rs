@@ -1,0 +1,201 @@
+//! How connections use `limits.client_memory_bytes`. Knows no method of the API.
+//!
+//! | memory | for | at the limit |
+//! |---|---|---|
+//! | [`Reserved`] | a request or an answer under way | the call waits |
+//! | [`Resident`] | open streams, watches, and bytes that wait for a reservation | the call or watch is refused |
+//!
+//! Invariants, which together rule out a deadlock:
+//! - A call never waits for a reservation while it holds one. Each reservation ends by progress, a deadline or [`Progress`].
+//! - Resident memory may stay for ever. So it is charged apart from the shares of connections, and leaves room for every reservation.
+
+pub(crate) mod call;
+mod resident;
+
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use node::{Charge, Memory, Share};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::Instant;
+
+pub(crate) use resident::Resident;
+
+use crate::table::PROTOCOL;
+
+/// A message up to this size needs no reservation. The resident memory of its stream covers it.
+pub(crate) const SMALL_BYTES: usize = 2048;
+
+/// Bytes that a client must read within `etcd.unread_patience` to count as reading.
+const PROGRESS_BYTES: u64 = 256 * 1024;
+
+/// What all connections of a member have in common.
+pub(crate) struct Budget {
+    memory: Arc<Memory>,
+    limit: usize,
+    /// The resident memory of all connections.
+    resident: Mutex<Option<Charge>>,
+    /// One reservation at a time may exceed half a share.
+    oversize: Arc<Semaphore>,
+    /// Calls that wait for a reservation.
+    waiting: AtomicUsize,
+}
+
+/// The memory of one connection.
+pub(crate) struct Account {
+    budget: Arc<Budget>,
+    share: Share,
+    resident: Mutex<usize>,
+    waiting: AtomicUsize,
+    written: AtomicU64,
+    is_blocked: AtomicBool,
+}
+
+/// Memory for a message under way. It is released when this value is dropped.
+pub(crate) struct Reserved {
+    charge: Charge,
+    _oversize: Option<OwnedSemaphorePermit>,
+}
+
+impl Budget {
+    /// `limit` is the size of `memory`.
+    pub(crate) fn new(memory: &Arc<Memory>, limit: usize) -> Arc<Budget> {
+        let (memory, oversize) = (Arc::clone(memory), Arc::new(Semaphore::new(1)));
+        Arc::new(Budget { memory, limit, resident: Mutex::default(), oversize, waiting: AtomicUsize::new(0) })
+    }
+
+    /// The account of a new connection, which has this share.
+    pub(crate) fn account(self: &Arc<Self>, share: Share) -> Arc<Account> {
+        Arc::new(Account {
+            budget: Arc::clone(self),
+            share,
+            resident: Mutex::new(0),
+            waiting: AtomicUsize::new(0),
+            written: AtomicU64::new(0),
+            is_blocked: AtomicBool::new(false),
+        })
+    }
+
+    /// Whether calls may wait for the memory of other connections, and not only for their own share.
+    fn is_tight(&self) -> bool {
+        let held: usize = self.memory.uses().values().map(|used| used.bytes).sum();
+        held >= self.limit / 8 * 3 || self.oversize.available_permits() == 0
+    }
+
+    fn charge(&self, bytes: usize) -> Charge {
+        self.memory.share(PROTOCOL).charge(bytes)
+    }
+}
+
+impl Account {
+    /// An account with a budget of its own.
+    #[cfg(test)]
+    pub(crate) fn alone(limit: usize) -> (Arc<Account>, Arc<Memory>) {
+        let memory = Memory::new(limit);
+        (Budget::new(&memory, limit).account(memory.share(PROTOCOL)), memory)
+    }
+
+    /// Reserves `bytes` if that needs no wait.
+    pub(crate) fn try_reserve(&self, bytes: usize) -> Option<Reserved> {
+        let most = self.share.limit() / 2;
+        let oversize =
+            if bytes > most { Some(Arc::clone(&self.budget.oversize).try_acquire_owned().ok()?) } else { None };
+        Some(Reserved::new(self.share.try_reserve(bytes.min(most)).ok()?, bytes, oversize))
+    }
+
+    /// Waits until `bytes` may be allocated.
+    pub(crate) async fn reserve(&self, bytes: usize) -> Reserved {
+        let _waiting = Waiting::new(self);
+        let most = self.share.limit() / 2;
+        // The semaphore is never closed.
+        let oversize = if bytes > most { Arc::clone(&self.budget.oversize).acquire_owned().await.ok() } else { None };
+        Reserved::new(self.share.reserve(bytes.min(most)).await, bytes, oversize)
+    }
+
+    /// Charges bytes that are allocated already.
+    pub(crate) fn charge(&self, bytes: usize) -> Reserved {
+        Reserved { charge: self.share.charge(bytes), _oversize: None }
+    }
+
+    /// The socket took `bytes`, or none because it is full.
+    pub(crate) fn note_written(&self, bytes: Option<usize>) {
+        self.written.fetch_add(bytes.unwrap_or(0) as u64, Ordering::Relaxed);
+        self.is_blocked.store(bytes.is_none(), Ordering::Relaxed);
+    }
+
+    /// Whether the last write found the socket full.
+    pub(crate) fn is_blocked(&self) -> bool {
+        self.is_blocked.load(Ordering::Relaxed)
+    }
+}
+
+/// Counts a call as waiting while it lives.
+struct Waiting<'a>([&'a AtomicUsize; 2]);
+
+impl<'a> Waiting<'a> {
+    fn new(account: &'a Account) -> Waiting<'a> {
+        let counts = [&account.waiting, &account.budget.waiting];
+        for count in counts {
+            count.fetch_add(1, Ordering::Relaxed);
+        }
+        Waiting(counts)
+    }
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        for count in self.0 {
+            count.fetch_sub(1, Ordering::Relaxed);
+        }
+    }
+}
+
+impl Reserved {
+    fn new(mut charge: Charge, bytes: usize, oversize: Option<OwnedSemaphorePermit>) -> Reserved {
+        if bytes != charge.bytes() {
+            charge.resize(bytes);
+        }
+        Reserved { charge, _oversize: oversize }
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.charge.bytes()
+    }
+
+    /// Holds `bytes` from now on, without waiting.
+    pub(crate) fn resize(&mut self, bytes: usize) {
+        self.charge.resize(bytes);
+    }
+}
+
+/// The same bytes, which hold `reserved` until their last slice is dropped.
+pub(crate) fn holding<T: Send + 'static>(bytes: Bytes, reserved: T) -> Bytes {
+    struct Owner<T> {
+        bytes: Bytes,
+        _reserved: T,
+    }
+    impl<T> AsRef<[u8]> for Owner<T> {
+        fn as_ref(&self) -> &[u8] {
+            &self.bytes
+        }
+    }
+    Bytes::from_owner(Owner { bytes, _reserved: reserved })
+}
+
+/// Finds a client that does not read its answers while other clients wait for their memory.
+#[derive(Default)]
+pub(crate) struct Progress(Option<(Instant, u64)>);
+
+impl Progress {
+    /// Call it at intervals. `is_unread` says whether answers wait for the client now.
+    pub(crate) fn is_stalled(&mut self, account: &Account, is_unread: bool, patience: Duration) -> bool {
+        let (now, written) = (Instant::now(), account.written.load(Ordering::Relaxed));
+        let since = self.0.filter(|(_, before)| is_unread && written - before < PROGRESS_BYTES);
+        self.0 = since.or(is_unread.then_some((now, written)));
+        since.is_some_and(|(since, _)| now - since >= patience)
+            && account.budget.waiting.load(Ordering::Relaxed) > account.waiting.load(Ordering::Relaxed)
+            && account.budget.is_tight()
+    }
+}

@@ -1,0 +1,124 @@
+//! Memory that stays while a client keeps something open. Knows nothing of what it holds.
+//!
+//! All connections together may hold three eighths of the budget. The last third of that is for connections that hold little, so one
+//! client cannot lock out the others.
+
+use std::sync::{Arc, PoisonError};
+
+use node::Charge;
+use tonic::Status;
+
+use super::Account;
+use crate::refusal::{Refusal, limited};
+
+/// Bytes of each connection that are not charged, so that its first calls are never refused.
+const FREE_BYTES: usize = 32 * 1024;
+
+/// The unit in which the rest is charged.
+const UNIT_BYTES: usize = 32 * 1024;
+
+/// A connection with more than this holds much.
+const LITTLE_BYTES: usize = 1024 * 1024;
+
+/// Bytes of a connection's resident memory. They are released when this value is dropped.
+pub(crate) struct Resident {
+    account: Arc<Account>,
+    bytes: usize,
+}
+
+impl Resident {
+    /// It holds nothing yet.
+    pub(crate) fn new(account: &Arc<Account>) -> Resident {
+        Resident { account: Arc::clone(account), bytes: 0 }
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Holds `bytes` from now on.
+    ///
+    /// # Errors
+    /// `too many requests`, if they are more than before and there is no room.
+    pub(crate) fn try_resize(&mut self, bytes: usize) -> Result<(), Status> {
+        if self.change(bytes, |own| if own > LITTLE_BYTES { 2 } else { 3 }) {
+            return Ok(());
+        }
+        Err(limited(Refusal::TooManyRequests, "limits.client_memory_bytes", self.account.budget.limit as u64))
+    }
+
+    /// Holds `bytes` if they are more than before.
+    ///
+    /// # Errors
+    /// As [`Resident::try_resize`].
+    pub(crate) fn try_grow(&mut self, bytes: usize) -> Result<(), Status> {
+        self.try_resize(bytes.max(self.bytes))
+    }
+
+    /// The same for work that can do with less. It gets only memory that is far from the limit.
+    pub(crate) fn try_spare(&mut self, bytes: usize) -> bool {
+        self.change(bytes, |_| 1)
+    }
+
+    /// Holds `bytes` from now on, even beyond the limit.
+    pub(crate) fn resize(&mut self, bytes: usize) {
+        self.change(bytes, |_| usize::MAX);
+    }
+
+    /// `eighths` says how much of the budget all connections may hold, by what this one would hold.
+    fn change(&mut self, bytes: usize, eighths: impl FnOnce(usize) -> usize) -> bool {
+        if bytes == self.bytes {
+            return true;
+        }
+        let charged = |own: usize| own.saturating_sub(FREE_BYTES).next_multiple_of(UNIT_BYTES);
+        let mut own = self.account.resident.lock().unwrap_or_else(PoisonError::into_inner);
+        let wanted = *own - self.bytes + bytes;
+        let (before, after) = (charged(*own), charged(wanted));
+        if before != after {
+            let budget = &self.account.budget;
+            let mut all = budget.resident.lock().unwrap_or_else(PoisonError::into_inner);
+            let total = all.as_ref().map_or(0, Charge::bytes) - before + after;
+            if after > before && total > (budget.limit / 8).saturating_mul(eighths(wanted)) {
+                return false;
+            }
+            match &mut *all {
+                Some(_) if total == 0 => *all = None,
+                Some(charge) => charge.resize(total),
+                None => *all = Some(budget.charge(total)),
+            }
+        }
+        (*own, self.bytes) = (wanted, bytes);
+        true
+    }
+}
+
+impl Drop for Resident {
+    fn drop(&mut self) {
+        self.resize(0);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use node::Memory;
+
+    use super::*;
+    use crate::budget::Budget;
+    use crate::table::PROTOCOL;
+
+    #[test]
+    fn a_greedy_connection_leaves_room_for_modest_ones_and_for_reservations() {
+        const LIMIT: usize = 64 << 20;
+        let memory = Memory::new(LIMIT);
+        let budget = Budget::new(&memory, LIMIT);
+        let accounts = [(); 3].map(|()| budget.account(memory.share(PROTOCOL)));
+        let [mut greedy, mut second, mut modest] = accounts.each_ref().map(Resident::new);
+        greedy.try_resize(LIMIT / 4).unwrap();
+        assert!(greedy.try_resize(LIMIT / 4 + LITTLE_BYTES).is_err() && second.try_resize(2 * LITTLE_BYTES).is_err());
+        assert!(!modest.try_spare(LITTLE_BYTES));
+        modest.try_resize(LITTLE_BYTES).unwrap();
+        assert!(accounts[0].try_reserve(LIMIT).is_some(), "the largest reservation needs no more than half a share");
+        drop((greedy, modest));
+        assert_eq!(memory.uses()[&PROTOCOL].bytes, 0);
+    }
+}

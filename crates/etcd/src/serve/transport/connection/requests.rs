@@ -1,0 +1,184 @@
+//! The requests of a connection, from their heads until a call has them. A request is refused here if the connection has no memory
+//! for it. Knows no answer.
+
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::http::{Method, Request, Uri, Version};
+use bytes::Bytes;
+use http2::{ErrorCode, Head, Http2Event, Part, head_block};
+use tonic::Status;
+
+use super::{Call, Task};
+use crate::budget::call;
+use crate::codec::{ELEMENT_BYTES, elements};
+use crate::serve::connections::CertifiedName;
+use crate::serve::metering::KEEP_ALIVE;
+use crate::serve::transport::body::{Received, body};
+use crate::serve::transport::{Offer, unary};
+use crate::wire::etcdserverpb::TxnRequest;
+
+/// Memory of each call, and what a call of the services, a stream of keep-alives, or a call of the gateway has beyond that.
+const CALL_BYTES: usize = 2 * 1024;
+const SERVICE_BYTES: usize = 6 * 1024;
+const KEEP_ALIVE_BYTES: usize = 12 * 1024;
+const GATEWAY_BYTES: usize = 32 * 1024;
+
+/// Memory of a header field beside its text.
+const FIELD_BYTES: usize = 128;
+
+/// The unit in which the connection charges its streams. So most calls cause no charge.
+const UNIT_BYTES: usize = 16 * 1024;
+
+/// Streams of keep-alives that a connection may open while it has no memory for other calls.
+const EXEMPT_STREAMS: usize = 8;
+
+/// Bytes that may wait for a call while the connection has no memory.
+const WAITING_BYTES: usize = 4096;
+
+/// A request that may be a small call, with what came of its body: one frame at most. That counts as taken, like the beginning of a
+/// message in a service, because only the client can make it go on.
+pub(super) struct Small {
+    method: unary::Method,
+    head: Arc<Head>,
+    data: Bytes,
+    /// When it began, see [`super::deadlines`].
+    pub(super) tick: u32,
+}
+
+impl Task {
+    pub(super) fn take_in(&mut self, event: Http2Event) {
+        match event {
+            Http2Event::Request { stream, head, is_complete } => self.take_head(stream, head, is_complete),
+            Http2Event::Data { stream, data, is_complete } => self.take_data(stream, data, is_complete),
+            Http2Event::Reset { stream } => self.forget(stream),
+        }
+    }
+
+    /// Charges what the streams hold now.
+    ///
+    /// # Errors
+    /// `too many requests`.
+    pub(super) fn charge(&mut self) -> Result<(), Status> {
+        self.resident.try_resize(self.http2.held_bytes() / UNIT_BYTES * UNIT_BYTES)
+    }
+
+    /// Ends a call that has not answered yet.
+    pub(super) fn refuse(&mut self, stream: u32, status: Status) {
+        if matches!(self.calls.get(&stream), Some((Call::Body(_), ..))) {
+            self.http2.reset(stream, ErrorCode::EnhanceYourCalm);
+        } else {
+            let response = status.into_http::<Body>();
+            self.http2.send(stream, [Part::Last(head_block(response.status(), response.headers()))]);
+        }
+        self.forget(stream);
+    }
+
+    fn take_head(&mut self, stream: u32, head: Arc<Head>, is_complete: bool) {
+        self.deadlines.has_request = true;
+        let fields = head.headers.iter().map(|(name, value)| FIELD_BYTES + name.as_str().len() + value.len());
+        self.http2.weigh(stream, CALL_BYTES + head.path.len() + fields.sum::<usize>());
+        match self.charge() {
+            Ok(()) => self.exempt = 0,
+            Err(_) if head.path == KEEP_ALIVE && self.exempt < EXEMPT_STREAMS => self.exempt += 1,
+            Err(status) => return self.refuse(stream, status),
+        }
+        match unary::Method::of(&head, &self.service.door) {
+            Some(method) if !is_complete && self.service.offer == Offer::All => {
+                self.small.insert(stream, Small { method, head, data: Bytes::new(), tick: self.deadlines.ticks });
+            }
+            _ => self.call_service(stream, &head, Bytes::new(), is_complete),
+        }
+    }
+
+    fn take_data(&mut self, stream: u32, data: Bytes, is_complete: bool) {
+        if let Some(small) = self.small.remove(&stream) {
+            return self.take_small(stream, small, data, is_complete);
+        }
+        let Some(pieces) = self.bodies.get(&stream) else { return self.http2.take(stream, data.len()) };
+        pieces.put(data);
+        if is_complete {
+            pieces.complete();
+        }
+        if let Err(status) = self.charge() {
+            // A call that has its memory takes the bytes at once.
+            self.go_on(stream);
+            if self.bodies.get(&stream).is_some_and(|pieces| pieces.exceeds(WAITING_BYTES)) {
+                return self.refuse(stream, status);
+            }
+        }
+        if is_complete {
+            self.bodies.remove(&stream);
+        }
+    }
+
+    fn take_small(&mut self, stream: u32, small: Small, data: Bytes, is_complete: bool) {
+        let is_first = small.data.is_empty();
+        let whole = if is_first { data.clone() } else { small.data.clone() };
+        let Some(message) = (is_first || data.is_empty()).then(|| unary::message(whole)).flatten() else {
+            self.call_service(stream, &small.head, small.data, false);
+            return self.take_data(stream, data, is_complete);
+        };
+        if is_first {
+            let is_transaction = small.method == unary::Method::Transaction;
+            let elements = if is_transaction { elements::<TxnRequest>(&message) } else { 0 };
+            self.http2.take(stream, data.len());
+            self.http2.keep(stream, 2 * data.len() + elements * ELEMENT_BYTES);
+            if let Err(status) = self.charge() {
+                return self.refuse(stream, status);
+            }
+        }
+        if is_complete {
+            return self.call_unary(stream, small.method, small.head, message);
+        }
+        // Its end comes by itself. A slice would keep the whole buffer that it was read into.
+        let data = if is_first { Bytes::copy_from_slice(&data) } else { small.data };
+        self.small.insert(stream, Small { data, ..small });
+    }
+
+    fn call_unary(&mut self, stream: u32, method: unary::Method, head: Arc<Head>, message: Bytes) {
+        let (service, name) = (Arc::clone(&self.service), self.name.clone());
+        let answer = async move { unary::answer(&service.door, method, &head, &name, message).await };
+        self.begin(stream, Call::Unary(Box::pin(call::scope(Arc::clone(&self.client), answer))));
+    }
+
+    /// Leaves a call to the services behind its path.
+    fn call_service(&mut self, stream: u32, head: &Head, first: Bytes, is_complete: bool) {
+        let (pieces, received) = body(stream, &self.ready);
+        let Some(request) = request(head, received, &self.name) else {
+            return self.http2.reset(stream, ErrorCode::ProtocolError);
+        };
+        let bytes = match &head.path {
+            path if path == KEEP_ALIVE => KEEP_ALIVE_BYTES,
+            path if path.starts_with(b"/v3")
+                && !path.starts_with(b"/v3lockpb")
+                && !path.starts_with(b"/v3electionpb") =>
+            {
+                GATEWAY_BYTES
+            }
+            _ => SERVICE_BYTES,
+        };
+        self.http2.weigh(stream, bytes);
+        if !first.is_empty() {
+            pieces.put(first);
+        }
+        if is_complete {
+            pieces.complete();
+        } else {
+            self.bodies.insert(stream, pieces);
+        }
+        let answer = self.service.call(&self.client, request);
+        self.begin(stream, Call::Service(Box::pin(answer)));
+    }
+}
+
+/// The request as services take it; `None` if its method or path is none.
+fn request(head: &Head, body: Received, name: &CertifiedName) -> Option<Request<Body>> {
+    let mut request = Request::new(Body::new(body));
+    *request.method_mut() = Method::from_bytes(&head.method).ok()?;
+    *request.uri_mut() = Uri::from_maybe_shared(head.path.clone()).ok()?;
+    *request.version_mut() = Version::HTTP_2;
+    *request.headers_mut() = head.headers.clone();
+    request.extensions_mut().insert(name.clone());
+    Some(request)
+}
