@@ -107,7 +107,7 @@ pub(crate) const KEYS: Keys<EtcdOptions> = &[&[
         "etcd.unread_patience",
         Kind::Time(|options| &mut options.unread_patience, milliseconds(100), seconds(86_400)),
         Presence::Default,
-        "Time after which a large response that the client does not read is cancelled, if others wait for its thread or memory.",
+        "Time after which an unread large response or a half-sent large request is cancelled, if others wait for its thread or memory.",
     ),
     key(
         "etcd.max_txn_answer_bytes",

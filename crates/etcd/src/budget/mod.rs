@@ -119,6 +119,11 @@ impl Account {
         Reserved { charge: self.share.charge(bytes), _oversize: None }
     }
 
+    /// Whether calls of other connections wait for memory that this one could release.
+    pub(crate) fn is_contended(&self) -> bool {
+        self.budget.waiting.load(Ordering::Relaxed) > self.waiting.load(Ordering::Relaxed) && self.budget.is_tight()
+    }
+
     /// The socket took `bytes`, or none because it is full.
     pub(crate) fn note_written(&self, bytes: Option<usize>) {
         self.written.fetch_add(bytes.unwrap_or(0) as u64, Ordering::Relaxed);
@@ -194,8 +199,6 @@ impl Progress {
         let (now, written) = (Instant::now(), account.written.load(Ordering::Relaxed));
         let since = self.0.filter(|(_, before)| is_unread && written - before < PROGRESS_BYTES);
         self.0 = since.or(is_unread.then_some((now, written)));
-        since.is_some_and(|(since, _)| now - since >= patience)
-            && account.budget.waiting.load(Ordering::Relaxed) > account.waiting.load(Ordering::Relaxed)
-            && account.budget.is_tight()
+        since.is_some_and(|(since, _)| now - since >= patience) && account.is_contended()
     }
 }

@@ -1,7 +1,7 @@
 //! Memory that stays while a client keeps something open. Knows nothing of what it holds.
 //!
 //! All connections together may hold three eighths of the budget. The last third of that is for connections that hold little, so one
-//! client cannot lock out the others.
+//! client cannot lock out the others. The buffers of sockets may take a sixteenth more.
 
 use std::sync::{Arc, PoisonError};
 
@@ -12,7 +12,7 @@ use super::Account;
 use crate::refusal::{Refusal, limited};
 
 /// Bytes of each connection that are not charged, so that its first calls are never refused.
-const FREE_BYTES: usize = 32 * 1024;
+const FREE_BYTES: usize = 24 * 1024;
 
 /// The unit in which the rest is charged.
 const UNIT_BYTES: usize = 32 * 1024;
@@ -41,7 +41,7 @@ impl Resident {
     /// # Errors
     /// `too many requests`, if they are more than before and there is no room.
     pub(crate) fn try_resize(&mut self, bytes: usize) -> Result<(), Status> {
-        if self.change(bytes, |own| if own > LITTLE_BYTES { 2 } else { 3 }) {
+        if self.change(bytes, |own| if own > LITTLE_BYTES { 4 } else { 6 }) {
             return Ok(());
         }
         Err(limited(Refusal::TooManyRequests, "limits.client_memory_bytes", self.account.budget.limit as u64))
@@ -57,7 +57,12 @@ impl Resident {
 
     /// The same for work that can do with less. It gets only memory that is far from the limit.
     pub(crate) fn try_spare(&mut self, bytes: usize) -> bool {
-        self.change(bytes, |_| 1)
+        self.change(bytes, |_| 2)
+    }
+
+    /// The same for the buffers of a socket, which a connection needs even to refuse a call.
+    pub(crate) fn try_buffers(&mut self, bytes: usize) -> bool {
+        self.change(bytes, |_| 7)
     }
 
     /// Holds `bytes` from now on, even beyond the limit.
@@ -65,8 +70,8 @@ impl Resident {
         self.change(bytes, |_| usize::MAX);
     }
 
-    /// `eighths` says how much of the budget all connections may hold, by what this one would hold.
-    fn change(&mut self, bytes: usize, eighths: impl FnOnce(usize) -> usize) -> bool {
+    /// `sixteenths` says how much of the budget all connections may hold, by what this one would hold.
+    fn change(&mut self, bytes: usize, sixteenths: impl FnOnce(usize) -> usize) -> bool {
         if bytes == self.bytes {
             return true;
         }
@@ -78,7 +83,7 @@ impl Resident {
             let budget = &self.account.budget;
             let mut all = budget.resident.lock().unwrap_or_else(PoisonError::into_inner);
             let total = all.as_ref().map_or(0, Charge::bytes) - before + after;
-            if after > before && total > (budget.limit / 8).saturating_mul(eighths(wanted)) {
+            if after > before && total > (budget.limit / 16).saturating_mul(sixteenths(wanted)) {
                 return false;
             }
             match &mut *all {

@@ -10,7 +10,7 @@ use axum::body::{Body, Bytes, HttpBody};
 use axum::extract::Request;
 use axum::response::Response;
 use http_body::{Frame, SizeHint};
-use tokio::time::{Sleep, sleep};
+use tokio::time::{Instant, Sleep, sleep};
 use tonic::Status;
 
 use super::MESSAGE_OVERHEAD_BYTES;
@@ -18,7 +18,7 @@ use super::calls::Frames;
 use crate::budget::call::{self, Client};
 use crate::budget::{Account, Reserved, Resident, SMALL_BYTES, holding};
 use crate::codec::request_bytes;
-use crate::refusal::naming_limit;
+use crate::refusal::{Refusal, limited, naming_limit};
 
 pub(super) const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
 const WATCH: &str = "/etcdserverpb.Watch/Watch";
@@ -72,7 +72,9 @@ pub(super) async fn admit(request: Request) -> Result<Request, Response> {
         Kind::Single { is_transaction: path == TRANSACTION, has_begun: false }
     };
     let frames = Frames::default();
-    Ok(request.map(|body| Body::new(Messages { body, client, kind, frames, admission: None, deadline: None })))
+    Ok(request.map(|body| {
+        Body::new(Messages { body, client, kind, frames, admission: None, is_admitted: false, deadline: None })
+    }))
 }
 
 enum Kind {
@@ -92,7 +94,16 @@ struct Messages {
     frames: Frames,
     /// The wait for memory, and the piece that says how much is needed.
     admission: Option<(Admission, Bytes)>,
-    deadline: Option<Pin<Box<Sleep>>>,
+    is_admitted: bool,
+    deadline: Option<Deadline>,
+}
+
+/// The time since a message began, in ticks. So a stall of the member counts as one tick, and not against the client.
+struct Deadline {
+    timer: Pin<Box<Sleep>>,
+    ticks: u32,
+    /// Ticks since the last piece.
+    silent_ticks: u32,
 }
 
 impl Messages {
@@ -131,17 +142,28 @@ impl Messages {
         }
     }
 
-    /// Ready when a request that has begun is overdue.
+    /// Ready when a request that has begun is overdue, or is silent while others wait for its memory.
     fn poll_deadline(&mut self, context: &mut Context<'_>) -> Poll<Status> {
         if matches!(self.kind, Kind::Stream(_)) && !self.frames.is_within_message() {
             return Poll::Pending;
         }
-        let timeout = self.client.options.receive_timeout;
-        self.deadline
-            .get_or_insert_with(|| Box::pin(sleep(timeout)))
-            .as_mut()
-            .poll(context)
-            .map(|()| incomplete(timeout))
+        let Client { options, account, .. } = &*self.client;
+        let period = (options.receive_timeout / 4).min(options.unread_patience / 2);
+        let deadline =
+            self.deadline.get_or_insert_with(|| Deadline { timer: Box::pin(sleep(period)), ticks: 0, silent_ticks: 0 });
+        loop {
+            ready!(deadline.timer.as_mut().poll(context));
+            deadline.ticks += 1;
+            deadline.silent_ticks += 1;
+            if period * deadline.ticks >= options.receive_timeout {
+                return Poll::Ready(incomplete(options.receive_timeout));
+            }
+            if self.is_admitted && period * deadline.silent_ticks > options.unread_patience && account.is_contended() {
+                let milliseconds = u64::try_from(options.unread_patience.as_millis()).unwrap_or(u64::MAX);
+                return Poll::Ready(limited(Refusal::TooManyRequests, "etcd.unread_patience", milliseconds));
+            }
+            deadline.timer.as_mut().reset(Instant::now() + period);
+        }
     }
 }
 
@@ -156,7 +178,7 @@ impl HttpBody for Messages {
                 call::hold_request(ready!(admission.as_mut().poll(context)));
                 let piece = std::mem::take(piece);
                 // The wait was not the client's fault.
-                (this.admission, this.deadline) = (None, None);
+                (this.admission, this.is_admitted, this.deadline) = (None, true, None);
                 return Poll::Ready(Some(Ok(Frame::data(piece))));
             }
             let frame = match Pin::new(&mut this.body).poll_frame(context) {
@@ -165,6 +187,7 @@ impl HttpBody for Messages {
                 Poll::Pending => return this.poll_deadline(context).map(|status| Some(Err(status))),
             };
             let Some(piece) = frame.data_ref() else { return Poll::Ready(Some(Ok(frame))) };
+            this.deadline.iter_mut().for_each(|deadline| deadline.silent_ticks = 0);
             let bytes = this.look_at(piece)?;
             if bytes <= 2 * SMALL_BYTES {
                 return Poll::Ready(Some(Ok(frame)));

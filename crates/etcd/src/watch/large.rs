@@ -97,7 +97,7 @@ pub(super) async fn send(due: &Due, mut frame: WatchResponse, sizes: Sizes, ahea
             let most = FRAME_BYTES + left.min(PIECE_BYTES + largest_event);
             let reserved =
                 if gathered.is_some() { ahead.account().charge(most) } else { ahead.account().reserve(most).await };
-            let mut piece = BytesMut::with_capacity(FRAME_BYTES + left.min(PIECE_BYTES));
+            let mut piece = BytesMut::with_capacity(most.min(2 * PIECE_BYTES));
             if let Some(length) = length.take() {
                 piece.put_u8(0);
                 piece.put_u32(length);

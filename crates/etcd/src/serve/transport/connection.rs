@@ -70,6 +70,8 @@ struct Task {
     client: Arc<Client>,
     /// The memory of the open streams.
     resident: Resident,
+    /// That of half-read frames and of unsent output.
+    buffers: Resident,
     /// Streams that were let in although there is no memory.
     exempt: usize,
     deadlines: Deadlines,
@@ -110,6 +112,7 @@ pub(super) async fn serve(
         input: BytesMut::new(),
         readable: Gate::new(),
         resident: Resident::new(&client.account),
+        buffers: Resident::new(&client.account),
         client,
         exempt: 0,
         deadlines: Deadlines::new(options),
@@ -202,7 +205,6 @@ impl Task {
                 if was_full && self.has_room() {
                     continue;
                 }
-                self.rest();
                 return self.wait(context);
             }
             if !self.has_room() && self.write(context)?.is_pending() {
@@ -213,6 +215,12 @@ impl Task {
 
     /// Nothing can be done now. Ready if the connection is overdue.
     fn wait(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.rest();
+        let head_bytes = if self.http2.is_within_head() { 4 * HEADER_BYTES as usize } else { 0 };
+        if !self.buffers.try_buffers(self.input.capacity() + self.http2.output().capacity() + head_bytes) {
+            let error = "no memory for its buffers: limits.client_memory_bytes exceeded";
+            return Poll::Ready(Err(io::Error::new(io::ErrorKind::OutOfMemory, error)));
+        }
         // Without room, the next request is refused.
         let _ = self.charge();
         if let Poll::Ready(ended) = self.keep_deadlines(context) {

@@ -19,8 +19,8 @@ use crate::budget::Progress;
 use crate::budget::call::Client;
 use crate::serve::connections::CountedConnection;
 
-/// Bytes of the buffer for reading, and so of the head of a request.
-const BUFFER_BYTES: usize = 64 * 1024;
+/// Bytes of the buffer for reading, and so of the head of a request: the same limit as in HTTP/2.
+const BUFFER_BYTES: usize = 16 * 1024;
 
 /// Serves a connection until it ends, or the member stops and its request is answered.
 pub(super) async fn serve(

@@ -14,6 +14,11 @@ async fn start_small(options: EtcdOptions) -> Live {
     Live::start_with(options, node::Limits { client_memory_bytes: BUDGET, ..patient() }).await
 }
 
+/// No deadline ends a call within a test.
+fn unhurried() -> EtcdOptions {
+    EtcdOptions { receive_timeout: 10 * PATIENCE, unread_patience: 10 * PATIENCE, ..EtcdOptions::default() }
+}
+
 fn used(live: &Live) -> node::MemoryUse {
     live.member.handle().memory().uses()[&conclave_etcd::PROTOCOL]
 }
@@ -58,7 +63,7 @@ impl Client {
 
 #[tokio::test]
 async fn half_sent_requests_hold_one_share_and_a_keep_alive_passes_them() {
-    let live = start_small(EtcdOptions { receive_timeout: PATIENCE, ..EtcdOptions::default() }).await;
+    let live = start_small(unhurried()).await;
     let (lease, mut client) = (live.grant().await, Client::connect(&live).await);
     let request = framed(&put("k", 300_000));
     let mut left = BTreeMap::new();
@@ -91,7 +96,7 @@ async fn half_sent_requests_hold_one_share_and_a_keep_alive_passes_them() {
 
 #[tokio::test]
 async fn many_large_calls_at_once_wait_for_memory_and_all_succeed() {
-    let live = start_small(EtcdOptions::default()).await;
+    let live = start_small(unhurried()).await;
     within(live.kv().put(put("large", 200_000))).await.unwrap();
     let mut calls = JoinSet::new();
     for _ in 0..40 {
@@ -113,7 +118,7 @@ async fn many_large_calls_at_once_wait_for_memory_and_all_succeed() {
 
 #[tokio::test]
 async fn answers_that_are_not_read_hold_one_share_and_a_keep_alive_passes_them() {
-    let live = start_small(EtcdOptions::default()).await;
+    let live = start_small(unhurried()).await;
     within(live.kv().put(put("large", 200_000))).await.unwrap();
     let (lease, mut client) = (live.grant().await, Client::connect(&live).await);
     client.ask_without_reading(100).await;
@@ -149,8 +154,27 @@ async fn clients_that_do_not_read_lose_their_answers_when_others_wait_for_memory
 }
 
 #[tokio::test]
+async fn half_sent_requests_lose_their_memory_when_others_wait_for_it() {
+    let unread_patience = Duration::from_millis(100);
+    let live = start_small(EtcdOptions { unread_patience, ..unhurried() }).await;
+    within(live.kv().put(put("large", 30_000))).await.unwrap();
+    let (begun, mut clients) = (&framed(&put("k", 500_000))[..100], Vec::new());
+    for _ in 0..12 {
+        let mut client = Client::connect(&live).await;
+        let stream = client.open(PUT).await;
+        client.send(stream, 0, begun).await;
+        client.settle().await;
+        clients.push(client);
+    }
+    // Its answer needs memory. Its request needs none, so no stall can make it look half-sent.
+    assert_eq!(within(live.get("large")).await.unwrap().len(), 30_000);
+    drop(clients);
+    live.stop().await;
+}
+
+#[tokio::test]
 async fn streams_beyond_the_memory_are_refused_but_not_a_keep_alive_or_another_connection() {
-    let live = start_small(EtcdOptions { receive_timeout: PATIENCE, ..EtcdOptions::default() }).await;
+    let live = start_small(unhurried()).await;
     let (lease, mut client) = (live.grant().await, Client::connect(&live).await);
     for _ in 0..3000 {
         client.open(PUT).await;
@@ -166,7 +190,7 @@ async fn streams_beyond_the_memory_are_refused_but_not_a_keep_alive_or_another_c
 
 #[tokio::test]
 async fn watches_beyond_the_memory_are_refused_with_the_limit() {
-    let live = start_small(EtcdOptions::default()).await;
+    let live = start_small(unhurried()).await;
     let request = WatchCreateRequest { key: vec![b'k'; 100_000].into(), ..WatchCreateRequest::default() };
     let request = WatchRequest { request_union: Some(RequestUnion::CreateRequest(request)) };
     let mut client = WatchClient::new(live.channel.clone());
@@ -218,7 +242,7 @@ async fn silent_connections_and_half_sent_requests_end_at_their_deadline() {
 
 #[tokio::test]
 async fn a_transaction_of_very_many_operations_is_refused_before_it_is_decoded() {
-    let live = start_small(EtcdOptions::default()).await;
+    let live = start_small(unhurried()).await;
     // The decoder would fail at the last byte, with another text.
     let message = [&[0x12, 0].repeat(70_000)[..], &[0xff]].concat();
     let request = [&[0][..], &u32::try_from(message.len()).unwrap().to_be_bytes(), &message].concat();
@@ -233,7 +257,7 @@ async fn a_transaction_of_very_many_operations_is_refused_before_it_is_decoded()
 
 #[tokio::test]
 async fn a_reply_that_is_larger_than_its_estimate_comes_whole_and_is_applied_once() {
-    let live = start_small(EtcdOptions::default()).await;
+    let live = start_small(unhurried()).await;
     live.put("a", "small", 0).await;
     within(live.kv().put(put("b", 300_000))).await.unwrap();
     let deletion = DeleteRangeRequest { key: "a".into(), range_end: "c".into(), prev_kv: true };

@@ -7,6 +7,7 @@ use axum::body::Body;
 use axum::http::{Method, Request, Uri, Version};
 use bytes::Bytes;
 use http2::{ErrorCode, Head, Http2Event, Part, head_block};
+use tokio::task::coop::has_budget_remaining;
 use tonic::Status;
 
 use super::{Call, Task};
@@ -28,7 +29,7 @@ const GATEWAY_BYTES: usize = 32 * 1024;
 const FIELD_BYTES: usize = 128;
 
 /// The unit in which the connection charges its streams. So most calls cause no charge.
-const UNIT_BYTES: usize = 16 * 1024;
+const UNIT_BYTES: usize = 8 * 1024;
 
 /// Streams of keep-alives that a connection may open while it has no memory for other calls.
 const EXEMPT_STREAMS: usize = 8;
@@ -101,9 +102,9 @@ impl Task {
             pieces.complete();
         }
         if let Err(status) = self.charge() {
-            // A call that has its memory takes the bytes at once.
+            // A call that has its memory takes the bytes at once, unless this task has used up its turn.
             self.go_on(stream);
-            if self.bodies.get(&stream).is_some_and(|pieces| pieces.exceeds(WAITING_BYTES)) {
+            if has_budget_remaining() && self.bodies.get(&stream).is_some_and(|pieces| pieces.exceeds(WAITING_BYTES)) {
                 return self.refuse(stream, status);
             }
         }
