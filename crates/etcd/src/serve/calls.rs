@@ -26,7 +26,7 @@ use tonic::{Code, Status};
 use super::Door;
 use crate::wire::DESCRIPTIONS;
 use allowed::Allowed;
-use frames::Frames;
+pub(super) use frames::Frames;
 
 const UNARY: &str = "unary";
 
@@ -149,6 +149,11 @@ pub(super) async fn count(State(door): State<Door>, request: Request, next: Next
         None => answer.await,
     };
     call.follow(response)
+}
+
+/// The time that a request with these fields allows for its answer.
+pub(super) fn patience(headers: &HeaderMap) -> Option<Duration> {
+    Allowed::of(headers).map(Allowed::patience)
 }
 
 /// What a client is told whose time is over, in the words of Go's own server.

@@ -9,13 +9,11 @@ use std::task::{Context, Poll, ready};
 
 use bytes::{Buf as _, BytesMut};
 use http2::PREFACE;
-use server::{AcceptOptions, Connection, Incoming};
+use server::Connection;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
-use tokio::net::TcpListener;
-use tokio_stream::{Stream, StreamExt as _};
-use tonic::transport::server::Connected;
 
 use super::Counts;
+use crate::budget::Account;
 
 /// Who a connection's certificate is for, if it showed one. Stands in the extensions of the requests that come over it.
 #[derive(Clone, Debug)]
@@ -25,31 +23,19 @@ pub(crate) struct CertifiedName(pub(crate) Option<String>);
 pub(super) struct CountedConnection {
     connection: Connection,
     counts: Arc<Counts>,
+    account: Arc<Account>,
     /// Bytes that were read to see which protocol it is.
     early: BytesMut,
 }
 
-impl Connected for CountedConnection {
-    type ConnectInfo = CertifiedName;
-
-    fn connect_info(&self) -> CertifiedName {
-        CertifiedName(self.connection.wire.peer().and_then(|peer| peer.common_name))
-    }
-}
-
-/// The connections that come to `listeners` in plain text, as long as the stream is held.
-pub(super) fn connections(
-    listeners: Vec<TcpListener>,
-    counts: &Arc<Counts>,
-) -> impl Stream<Item = io::Result<CountedConnection>> + use<> {
-    let counts = Arc::clone(counts);
-    Incoming::new(listeners, AcceptOptions::default())
-        .map(move |connection| Ok(CountedConnection::new(connection?, &counts)))
-}
-
 impl CountedConnection {
-    pub(super) fn new(connection: Connection, counts: &Arc<Counts>) -> CountedConnection {
-        CountedConnection { connection, counts: Arc::clone(counts), early: BytesMut::new() }
+    pub(super) fn new(connection: Connection, counts: &Arc<Counts>, account: Arc<Account>) -> CountedConnection {
+        CountedConnection { connection, counts: Arc::clone(counts), account, early: BytesMut::new() }
+    }
+
+    /// The name in the client's certificate.
+    pub(super) fn name(&self) -> CertifiedName {
+        CertifiedName(self.connection.wire.peer().and_then(|peer| peer.common_name))
     }
 
     /// The client's address.
@@ -77,15 +63,20 @@ impl CountedConnection {
     }
 
     fn count_sent(&self, written: &Poll<io::Result<usize>>) {
-        if let Poll::Ready(Ok(bytes)) = written {
-            self.counts.sent_bytes.fetch_add(*bytes as u64, Ordering::Relaxed);
+        match written {
+            Poll::Ready(Ok(bytes)) => {
+                self.counts.sent_bytes.fetch_add(*bytes as u64, Ordering::Relaxed);
+                self.account.note_written(Some(*bytes));
+            }
+            Poll::Ready(Err(_)) => {}
+            Poll::Pending => self.account.note_written(None),
         }
     }
 }
 
 impl AsyncRead for CountedConnection {
     fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let CountedConnection { connection, counts, early } = self.get_mut();
+        let CountedConnection { connection, counts, early, .. } = self.get_mut();
         if !early.is_empty() {
             let length = early.len().min(buffer.remaining());
             buffer.put_slice(&early.split_to(length));

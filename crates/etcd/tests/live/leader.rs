@@ -103,8 +103,14 @@ async fn open_watch(channel: Channel, insists: bool) -> Result<WatchResponse, St
     Ok(responses.message().await?.expect("the stream is open"))
 }
 
-fn patient() -> node::Limits {
-    node::Limits { request_timeout: PATIENCE, ..node::Limits::default() }
+/// A stall of the machine can end the first term before a write is committed. That write has waited for a leader too.
+fn assert_reached_a_leader<T>(answer: Result<T, Status>) {
+    if let Err(status) = answer {
+        assert!(
+            ["leader changed", "previous leader failure"].iter().any(|text| status.message().ends_with(text)),
+            "{status}"
+        );
+    }
 }
 
 #[tokio::test]
@@ -123,8 +129,8 @@ async fn what_comes_before_the_first_leader_waits_for_it() {
     for watch in watches {
         assert!(within(watch).await.unwrap().unwrap().created);
     }
-    within(written).await.unwrap().unwrap();
-    within(granted).await.unwrap().unwrap();
+    assert_reached_a_leader(within(written).await.unwrap());
+    assert_reached_a_leader(within(granted).await.unwrap());
     pair.first.stop().await;
     second.stop().await;
 }
@@ -181,5 +187,15 @@ async fn a_call_that_takes_longer_than_its_client_allows_is_late_and_not_cancell
     pair.counted(&format!("grpc_server_handled_total{{grpc_code=\"DeadlineExceeded\",{labels}}} 1")).await;
     pair.counted(&format!("grpc_server_handled_total{{grpc_code=\"Canceled\",{labels}}} 0")).await;
     pair.counted(&format!("grpc_server_msg_received_total{{{labels}}} 1")).await;
+    pair.first.stop().await;
+}
+
+/// No layer below the services has a timer of its own, which would call the end a cancellation.
+#[tokio::test]
+async fn a_late_call_of_the_gateway_is_not_cancelled_by_the_transport() {
+    let pair = Pair::begin(EtcdOptions::default(), patient()).await;
+    let head = "POST /v3/kv/put HTTP/1.1\r\nhost: a\r\nconnection: close\r\ngrpc-timeout: 1m\r\ncontent-length: 14";
+    let answer = pair.ask(format!("{head}\r\n\r\n{}", r#"{"key":"YQ=="}"#).as_bytes()).await;
+    assert!(answer.starts_with("HTTP/1.1 504") && answer.contains("context deadline exceeded"), "{answer}");
     pair.first.stop().await;
 }

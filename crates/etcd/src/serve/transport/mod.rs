@@ -1,36 +1,67 @@
 //! The way of the bytes: connections that speak HTTP/2 are served by a task each ([`connection`]), without a library for gRPC where a
-//! call is small and frequent ([`unary`]). Anything else that comes to the port goes to the server of HTTP/1.1.
+//! call is small and frequent ([`unary`]). Anything else that comes to the port is served as HTTP/1.1 ([`http1`]).
 //!
 //! All calls of a connection are polled by its task ([`ready`]). So a call costs no task, and what is answered together leaves in
 //! one write.
 
 mod body;
 mod connection;
+mod http1;
 mod ready;
 mod unary;
 
+use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Router;
+use axum::extract::Request;
+use axum::response::Response;
 use server::serving::serve_connections;
 use server::{AcceptOptions, Connection, Incoming, TlsMode};
 use tls::Acceptor;
 use tokio::net::TcpListener;
-use tokio::sync::mpsc;
 use tokio::sync::watch::Receiver;
-use tokio_stream::wrappers::ReceiverStream;
+use tokio::time::timeout;
+use tonic::codegen::Service as _;
 use tonic::service::Routes;
 
-use super::Door;
 use super::connections::CountedConnection;
+use super::{Door, metering};
+use crate::budget::call::Client;
 
-/// Connections that may wait for the server of HTTP/1.1.
-const OTHERS_AHEAD: usize = 64;
+/// What a port serves.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Offer {
+    /// The API and the pages.
+    All,
+    /// The pages alone. Their bytes do not count as traffic of clients.
+    Pages,
+}
 
-/// What all connections serve.
+/// What all connections of a port serve.
 struct Service {
     door: Door,
     router: Router,
+    offer: Offer,
+}
+
+impl Service {
+    /// Answers a request by the routes.
+    fn call(&self, client: &Arc<Client>, request: Request) -> impl Future<Output = Response> + use<> {
+        let mut router = self.router.clone();
+        metering::serve(Arc::clone(client), request, move |request| {
+            let response = router.call(request);
+            async move { response.await.unwrap_or_else(|never| match never {}) }
+        })
+    }
+}
+
+fn log_stalled(client: SocketAddr, patience: Duration) {
+    tracing::warn!(
+        %client,
+        "responses cancelled: unread for etcd.unread_patience = {patience:?} while other clients wait for limits.client_memory_bytes"
+    );
 }
 
 /// Serves `routes` to clients on `listeners` until told to stop.
@@ -38,29 +69,26 @@ pub(super) async fn serve(
     listeners: Vec<TcpListener>,
     acceptor: Option<Arc<Acceptor>>,
     door: Door,
-    routes: Routes,
+    (offer, routes): (Offer, Routes),
     shutdown: Receiver<bool>,
 ) {
-    let (options, counts) = (Arc::clone(&door.options), Arc::clone(&door.counts));
-    let service = Arc::new(Service { door, router: routes.clone().prepare().into_axum_router() });
-    let (others, incoming) = mpsc::channel(OTHERS_AHEAD);
+    let counts = if offer == Offer::All { Arc::clone(&door.counts) } else { Arc::default() };
+    let service = Arc::new(Service { door, router: routes.prepare().into_axum_router(), offer });
     let tls = acceptor.map_or(TlsMode::Off, TlsMode::Required);
     let accepted = Incoming::new(listeners, AcceptOptions { tls, ..AcceptOptions::default() });
     let stopped = shutdown.clone();
     let serve_one = move |connection: Connection| {
-        let (service, others, shutdown) = (Arc::clone(&service), others.clone(), stopped.clone());
-        let mut connection = CountedConnection::new(connection, &counts);
+        let (service, shutdown) = (Arc::clone(&service), stopped.clone());
+        let client = service.door.client();
+        let mut connection = CountedConnection::new(connection, &counts, Arc::clone(&client.account));
         async move {
-            match connection.speaks_http2().await {
-                Ok(true) => connection::serve(connection, service, shutdown).await,
-                // It fails only if the member stops.
-                Ok(false) => drop(others.send(Ok(connection)).await),
-                Err(_) => {}
+            match timeout(client.options.receive_timeout, connection.speaks_http2()).await {
+                Ok(Ok(true)) => connection::serve(connection, service, client, shutdown).await,
+                // Boxed, so that the task of every other connection stays small.
+                Ok(Ok(false)) => Box::pin(http1::serve(connection, service, client, shutdown)).await,
+                Ok(Err(_)) | Err(_) => {}
             }
         }
     };
-    tokio::join!(
-        serve_connections(accepted, shutdown.clone(), serve_one),
-        super::serve(ReceiverStream::new(incoming), routes, &options, shutdown)
-    );
+    serve_connections(accepted, shutdown, serve_one).await;
 }
