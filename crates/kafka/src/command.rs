@@ -167,6 +167,11 @@ impl Command {
         out.into()
     }
 
+    /// The key of an encoded [`Command::Request`], without a copy of its body.
+    pub(crate) fn request_key(input: &[u8]) -> Option<i16> {
+        Asked::read(&mut input.strip_prefix(&[0])?, 0).ok().map(|asked| asked.key)
+    }
+
     pub(crate) fn decode(mut input: &[u8]) -> Result<Command, Malformed> {
         let input = &mut input;
         let command = match u8::read(input, 0)? {

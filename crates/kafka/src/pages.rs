@@ -12,7 +12,7 @@ use server::{MetricsPage, Pages};
 
 use crate::explain::explain;
 use crate::records::NO_LEADER;
-use crate::tables::Tables;
+use crate::tables::{TOPICS, Tables};
 
 /// Empty until brokers are served.
 pub(crate) type Served = Arc<OnceLock<Reports>>;
@@ -82,10 +82,12 @@ async fn metrics(State(served): State<Served>) -> Result<Response, Starting> {
 fn measured(tables: Tables<'_>, is_active: bool) -> String {
     let brokers = tables.brokers();
     let fenced = brokers.iter().filter(|broker| broker.fenced).count();
-    let offline = tables.partitions_where(|partition| partition.leader == NO_LEADER).len();
-    let misled = tables.partitions_where(|partition| partition.replicas.first() != Some(&partition.leader)).len();
-    let topics = tables.topics();
-    let partitions: usize = topics.iter().map(|(_, id)| tables.partition_count(*id)).sum();
+    let (mut partitions, mut offline, mut misled) = (0, 0, 0);
+    for partition in tables.partitions_under(&[]) {
+        partitions += 1;
+        offline += usize::from(partition.leader == NO_LEADER);
+        misled += usize::from(partition.replicas.first() != Some(&partition.leader));
+    }
     let quorum = tables.quorum().unwrap_or_default();
     let mut page = MetricsPage::default();
     let mut gauge = |name: &str, help: &str, value: i64| page.gauge(&format!("kafka_{name}"), help, value);
@@ -93,7 +95,7 @@ fn measured(tables: Tables<'_>, is_active: bool) -> String {
     gauge("controller_kafkacontroller_activecontrollercount", "1 on the active controller", i64::from(is_active));
     gauge("controller_kafkacontroller_activebrokercount", "Brokers that are not fenced", count(brokers.len() - fenced));
     gauge("controller_kafkacontroller_fencedbrokercount", "Fenced brokers", count(fenced));
-    gauge("controller_kafkacontroller_globaltopiccount", "Topics", count(topics.len()));
+    gauge("controller_kafkacontroller_globaltopiccount", "Topics", count(tables.0.len(TOPICS)));
     gauge("controller_kafkacontroller_globalpartitioncount", "Partitions", count(partitions));
     gauge("controller_kafkacontroller_offlinepartitionscount", "Partitions without a leader", count(offline));
     gauge(

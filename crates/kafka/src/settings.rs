@@ -25,6 +25,10 @@ pub(crate) struct Settings {
     pub(crate) connections_per_address: usize,
     /// The largest request.
     pub(crate) request_bytes: usize,
+    /// The largest AlterPartition, if that is more.
+    pub(crate) alter_partition_bytes: usize,
+    /// How long a client may take to finish a request or to read an answer.
+    pub(crate) transfer_timeout: Duration,
     /// The size at which the log is replaced by a snapshot.
     pub(crate) log_bytes: usize,
     /// How often leaders are looked at: `leader.imbalance.check.interval.seconds`.
@@ -162,6 +166,8 @@ impl Default for Settings {
             connections: 10_000,
             connections_per_address: 0,
             request_bytes: 2 << 20,
+            alter_partition_bytes: 16 << 20,
+            transfer_timeout: Duration::from_secs(30),
             log_bytes: 64 << 20,
             rebalance_interval: Duration::from_secs(300),
             fast_fencing: true,
@@ -216,6 +222,18 @@ const PORT: &[SettingKey<Settings>] = &[
         Kind::Bytes(Number::Word(|s| &mut s.request_bytes), 64 * KIB, 64 * MIB),
         Presence::Default,
         "Maximum size of a request (`socket.request.max.bytes`). Beyond it the connection is closed.",
+    ),
+    key(
+        "kafka.alter_partition_bytes",
+        Kind::Bytes(Number::Word(|s| &mut s.alter_partition_bytes), 64 * KIB, GIB),
+        Presence::Default,
+        "Maximum size of a broker's changes of in-sync sets, if above `kafka.request_bytes`. A partition with three replicas takes 54 bytes.",
+    ),
+    key(
+        "kafka.transfer_timeout",
+        Kind::Time(|s| &mut s.transfer_timeout, milliseconds(100), seconds(3600)),
+        Presence::Default,
+        "Time in which a client must finish a request that it has begun, or read an answer. After it the connection is closed.",
     ),
     key(
         "kafka.log_bytes",

@@ -4,8 +4,9 @@
 //! |---|---|---|
 //! | log | base offset | a batch as brokers read it |
 //! | quorum | nothing | [`Quorum`] |
+//! | quorum | 1, then resource, principal and ID of an ACL | nothing: the index of ACLs |
 //! | brokers | broker ID | `RegisterBrokerRecord`, with its changes since |
-//! | sessions | broker ID | the offset since which the broker stops, if it does; attached to the lease of its session |
+//! | sessions | broker ID | [`Session`]; attached to the lease of its session |
 //! | topics | topic ID | name |
 //! | topic names | name | topic ID |
 //! | partitions | topic ID, number | `PartitionRecord`, with its changes since |
@@ -101,6 +102,53 @@ structure! {
         0 raised_to: Vec<u8> = Vec::new();
         /// The revision of the state at that time.
         1 raised_at: u64 = 0;
+        /// Whether the index of ACLs agrees with the entries.
+        2 has_access_index: bool = false;
+        /// No record from this offset on has made a replica eligible as a leader. It holds within one term only.
+        3 eligible_until: i64 = 0;
+    }
+}
+
+structure! {
+    /// How far the fencing of a broker is.
+    Fencing {
+        /// The Raft term of the last step.
+        term: u64;
+        has_moved_leaders: bool;
+        /// The key of the last partition that is done.
+        key: Vec<u8>;
+    }
+}
+
+/// The row of a session. Its length tells the kind, and older releases take unknown lengths for [`Session::Alive`].
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Session {
+    Alive,
+    /// The broker stops, and its partitions are getting other leaders.
+    HandingOver,
+    /// They got other leaders by the record with this offset.
+    Stopping(i64),
+    /// The session has ended, and the broker is leaving its partitions.
+    Fencing(Fencing),
+}
+
+impl Session {
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        match self {
+            Session::Alive => Vec::new(),
+            Session::HandingOver => vec![1],
+            Session::Stopping(offset) => row_value(offset),
+            Session::Fencing(fencing) => row_value(fencing),
+        }
+    }
+
+    fn decode(value: &[u8]) -> Session {
+        match value.len() {
+            0 => Session::Alive,
+            1 => Session::HandingOver,
+            8 => Session::Stopping(read_row(value)),
+            _ => Session::Fencing(read_row(value)),
+        }
     }
 }
 
@@ -214,10 +262,13 @@ impl<'s> Tables<'s> {
         self.0.get(SESSIONS, &broker.to_be_bytes()).map(state::Row::lease)
     }
 
-    /// The offset of the record by which the partitions of a broker that stops got other leaders.
-    pub(crate) fn stopping_since(self, broker: i32) -> Option<i64> {
-        let row = self.0.get(SESSIONS, &broker.to_be_bytes())?;
-        row.value().try_into().ok().map(i64::from_be_bytes)
+    pub(crate) fn session_state(self, broker: i32) -> Option<Session> {
+        self.0.get(SESSIONS, &broker.to_be_bytes()).map(|row| Session::decode(row.value()))
+    }
+
+    /// Whether the fencing of a broker has begun and is not done.
+    pub(crate) fn is_being_fenced(self, broker: i32) -> bool {
+        matches!(self.session_state(broker), Some(Session::Fencing(_)))
     }
 
     pub(crate) fn topic_id(self, name: &str) -> Option<Uuid> {
@@ -253,40 +304,34 @@ impl<'s> Tables<'s> {
         self.0.count(PARTITIONS, Bound::Included(&first), Bound::Included(&last))
     }
 
-    /// Partitions that `wanted` takes, in the order of topic IDs.
-    pub(crate) fn partitions_where(self, wanted: impl Fn(&PartitionRecord) -> bool) -> Vec<PartitionRecord> {
-        let mut found = Vec::new();
-        let mut range = self.0.prefix(PARTITIONS, &[]);
-        while let Some((_, row)) = range.next() {
-            let partition = read_row(row.value());
-            if wanted(&partition) {
-                found.push(partition);
-            }
-        }
-        found
+    /// The partitions whose keys begin with `prefix`, in the order of topic IDs.
+    pub(crate) fn partitions_under(self, prefix: &[u8]) -> impl Iterator<Item = PartitionRecord> + use<'s> {
+        let mut range = self.0.prefix(PARTITIONS, prefix);
+        std::iter::from_fn(move || range.next().map(|(_, row)| read_row(row.value())))
     }
 
-    /// So many partitions at most, from the one behind this key on.
-    pub(crate) fn partitions_behind(self, key: &[u8], most: usize) -> Vec<PartitionRecord> {
+    /// At most `most` of them, from the one behind `key` on.
+    pub(crate) fn partitions_behind(self, prefix: &[u8], key: &[u8], most: usize) -> Vec<PartitionRecord> {
         let mut found = Vec::new();
-        let mut range = self.0.range(PARTITIONS, Bound::Excluded(key), Bound::Unbounded);
+        let mut range = self.0.range(PARTITIONS, Bound::Excluded(key.max(prefix)), Bound::Unbounded);
         while found.len() < most
-            && let Some((_, row)) = range.next()
+            && let Some((key, row)) = range.next()
+            && key.starts_with(prefix)
         {
             found.push(read_row(row.value()));
         }
         found
     }
 
-    /// Whether a broker leads a partition.
-    pub(crate) fn leads(self, broker: i32) -> bool {
-        let mut range = self.0.prefix(PARTITIONS, &[]);
-        while let Some((_, row)) = range.next() {
-            if read_row::<PartitionRecord>(row.value()).leader == broker {
-                return true;
-            }
+    /// A topic whose name is this one if dots count as underscores. It follows only the beginnings that names have.
+    pub(crate) fn topic_alike(self, name: &str) -> Option<String> {
+        let mut parts = name.split(['.', '_']);
+        let mut found = vec![parts.next()?.to_owned()];
+        for part in parts {
+            let longer = found.iter().flat_map(|start| ['.', '_'].map(|mark| format!("{start}{mark}{part}")));
+            found = longer.filter(|start| self.0.prefix(TOPIC_NAMES, start.as_bytes()).next().is_some()).collect();
         }
-        false
+        found.into_iter().rfind(|name| self.topic_id(name).is_some())
     }
 
     /// A setting that was made for this very resource.
@@ -362,8 +407,13 @@ impl<'s> Tables<'s> {
 
     /// All settings as records.
     pub(crate) fn all_settings(self) -> Vec<ConfigRecord> {
+        self.settings_under(&[])
+    }
+
+    /// The settings whose keys begin with `prefix`, as records.
+    pub(crate) fn settings_under(self, prefix: &[u8]) -> Vec<ConfigRecord> {
         let mut settings = Vec::new();
-        let mut range = self.0.prefix(SETTINGS, &[]);
+        let mut range = self.0.prefix(SETTINGS, prefix);
         while let Some((key, row)) = range.next() {
             let mut name = key;
             let broken = "keys of settings begin with the resource";

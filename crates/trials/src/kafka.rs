@@ -1,7 +1,9 @@
 //! Real Kafka brokers that an ensemble or Kafka's own controllers coordinate, and programs with the Java client.
 
 mod controllers;
+mod fencing;
 mod guarded;
+pub mod stand_in;
 mod tools;
 
 use std::fmt::Write as _;
@@ -16,6 +18,7 @@ use rustix::process::Signal;
 use tempfile::TempDir;
 
 pub use self::controllers::{Controllers, KafkaControllers, controller_addresses};
+pub use self::fencing::compare_fencing;
 pub use self::guarded::{Layout, move_with_guards};
 pub use self::tools::{Tools, administer};
 use crate::ensemble::Ensemble;

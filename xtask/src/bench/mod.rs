@@ -42,7 +42,8 @@ pub(crate) enum Benchmark {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
-    /// Kafka brokers under an ensemble beside Kafka's own controllers; a number is how many partitions are created
+    /// Kafka brokers under an ensemble beside Kafka's own controllers; a number is how many partitions are created. `fence [PARTITIONS...]`
+    /// measures the processor time to fence a dead broker
     Kafka {
         /// What the benchmark is told
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]

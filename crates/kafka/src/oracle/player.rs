@@ -60,10 +60,10 @@ impl<S: Side> Player<S> {
             transaction.finish();
             replayed.map_err(|missing| format!("a record changes {missing}, which does not exist"))?;
         }
-        let keeps_removed = self.tables().partitions_where(|partition| {
+        let keeps_removed = self.tables().partitions_under(&[]).any(|partition| {
             partition.eligible_leader_replicas.iter().flatten().any(|broker| !partition.replicas.contains(broker))
         });
-        if !keeps_removed.is_empty() {
+        if keeps_removed {
             return Err(KEEPS_REMOVED.to_owned());
         }
         // Kafka forgets to take replicas from its lists when `min.insync.replicas` changes, and then changes partitions twice.
@@ -225,7 +225,7 @@ impl<S: Side> Player<S> {
         // It was fenced before the feature was switched on.
         let is_left = || {
             tables.broker(broker).is_some_and(|known| known.fenced)
-                && !tables.partitions_where(|partition| partition.isr.contains(&broker)).is_empty()
+                && tables.partitions_under(&[]).any(|partition| partition.isr.contains(&broker))
         };
         let waits = !is_fenced || tables.feature(ELIGIBLE_REPLICAS) == 0 || is_left();
         self.side.end_session(broker, waits)

@@ -1,8 +1,9 @@
 //! Access control entries: made and deleted here, and applied by brokers and by [`authorize`](super::authorize).
 
 mod describe;
+pub(super) mod index;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::create_acls_request::AclCreation;
@@ -16,7 +17,7 @@ use uuid::Uuid;
 use super::Decision;
 use super::authorize::{CLUSTER, CLUSTER_NAME};
 use super::refusal::{Refusal, outcome};
-use crate::records::{AccessControlEntryRecord, Record, RemoveAccessControlEntryRecord};
+use crate::records::{AccessControlEntryRecord, RemoveAccessControlEntryRecord};
 use crate::tables::row_value;
 
 /// In a filter: any type, any operation.
@@ -26,40 +27,56 @@ const MATCHING: i8 = 2;
 const LITERAL: i8 = 3;
 const PREFIXED: i8 = 4;
 
-impl Decision<'_> {
+/// The most bytes of deleted entries in an answer. Each filter of a request can match all of them.
+const MATCHED_BYTES: usize = 32 << 20;
+
+impl Decision<'_, '_> {
     pub(super) fn create_acls(&mut self, request: &CreateAclsRequest) -> Result<CreateAclsResponse, Refusal> {
         self.check_authorizer()?;
-        let present = self.cluster.tables.access_entries().into_iter();
-        let mut present: BTreeSet<Vec<u8>> =
-            present.map(|entry| row_value(&AccessControlEntryRecord { id: Uuid::nil(), ..entry })).collect();
-        let mut results = Vec::new();
-        for wanted in &request.creations {
+        let mut created = BTreeSet::new();
+        let results = self.each(request.creations.iter(), |decision, wanted| {
             let checked = check(wanted);
             let (code, message) = outcome(&checked);
-            results.push(AclCreationResult::default().with_error_code(code).with_error_message(message));
             if let Ok(entry) = checked
-                && present.insert(row_value(&entry))
+                && !decision.has_entry(&entry)
+                && created.insert(row_value(&entry))
             {
-                let entry = AccessControlEntryRecord { id: self.random.uuid(), ..entry };
-                self.records.push(entry.into());
+                let entry = AccessControlEntryRecord { id: decision.random.uuid(), ..entry };
+                decision.records.push(entry.into());
             }
-        }
+            Some(AclCreationResult::default().with_error_code(code).with_error_message(message))
+        })?;
         Ok(CreateAclsResponse::default().with_results(results))
+    }
+
+    /// Whether an entry exists that differs from this one at most in its ID.
+    fn has_entry(&self, entry: &AccessControlEntryRecord) -> bool {
+        let pattern = (entry.resource_type, entry.pattern_type, &*entry.resource_name);
+        self.cluster.acls.any_with_pattern(pattern, Some(&entry.principal), |known| {
+            known.resource_name == entry.resource_name
+                && *known == AccessControlEntryRecord { id: known.id, ..entry.clone() }
+        })
     }
 
     pub(super) fn delete_acls(&mut self, request: &DeleteAclsRequest) -> Result<DeleteAclsResponse, Refusal> {
         self.check_authorizer()?;
-        let present = self.cluster.tables.access_entries();
-        let mut results = Vec::new();
+        let (mut results, mut removed, mut room) = (Vec::new(), BTreeSet::new(), MATCHED_BYTES);
         for filter in &request.filters {
-            let matching = check_filter(filter).map(|()| present.iter().filter(|entry| is_meant(filter, entry)));
+            let matching = check_filter(filter).map(|()| self.matching(filter));
             let (code, message) = outcome(&matching);
             let mut deleted = Vec::new();
             for entry in matching.into_iter().flatten() {
-                deleted.push(describe(entry));
-                let removed = Record::from(RemoveAccessControlEntryRecord { id: entry.id });
-                if !self.records.contains(&removed) {
-                    self.records.push(removed);
+                let bytes = size_of::<DeleteAclsMatchingAcl>()
+                    + entry.resource_name.len()
+                    + entry.principal.len()
+                    + entry.host.len();
+                room = room.checked_sub(bytes).ok_or_else(|| {
+                    let message = format!("The answer has more than {MATCHED_BYTES} bytes: name fewer filters.");
+                    Refusal::new(ResponseError::PolicyViolation, message)
+                })?;
+                deleted.push(describe(&entry));
+                if removed.insert(entry.id) {
+                    self.records.push(RemoveAccessControlEntryRecord { id: entry.id }.into());
                 }
             }
             let result = DeleteAclsFilterResult::default().with_error_code(code).with_error_message(message);
@@ -67,9 +84,31 @@ impl Decision<'_> {
         }
         Ok(DeleteAclsResponse::default().with_filter_results(results))
     }
+
+    /// The entries that a filter means, by their IDs. Only a filter without a resource reads all entries.
+    fn matching(&self, filter: &DeleteAclsFilter) -> Vec<AccessControlEntryRecord> {
+        let mut found = BTreeMap::new();
+        let mut collect = |entry: &AccessControlEntryRecord| {
+            if is_meant(filter, entry) {
+                found.insert(entry.id, entry.clone());
+            }
+            false
+        };
+        let (acls, kind, principal) =
+            (&self.cluster.acls, filter.resource_type_filter, filter.principal_filter.as_deref());
+        match (filter.resource_name_filter.as_deref().filter(|_| kind != ANY), filter.pattern_type_filter) {
+            (None, _) => acls.all().iter().any(collect),
+            (Some(name), MATCHING) => acls.any_covering((kind, name), None, collect),
+            (Some(name), ANY) => [LITERAL, PREFIXED]
+                .into_iter()
+                .any(|pattern| acls.any_with_pattern((kind, pattern, name), principal, &mut collect)),
+            (Some(name), pattern) => acls.any_with_pattern((kind, pattern, name), principal, collect),
+        };
+        found.into_values().collect()
+    }
 }
 
-impl Decision<'_> {
+impl Decision<'_, '_> {
     /// Entries that nobody applies would be a false comfort. And without the key, deleting the last entry would end all checks.
     fn check_authorizer(&self) -> Result<(), Refusal> {
         let message = "No Authorizer is configured: set kafka.authorization = true";

@@ -16,38 +16,39 @@ const HAS_BROKER_EPOCHS: i16 = 3;
 /// A broker whose epoch is not told: any will do.
 const ANY_EPOCH: i64 = -1;
 
-impl Decision<'_> {
+impl Decision<'_, '_> {
     pub(super) fn alter_partition(
         &mut self,
         request: &AlterPartitionRequest,
     ) -> Result<AlterPartitionResponse, Refusal> {
         let broker = request.broker_id.0;
         self.broker_in_epoch(broker, request.broker_epoch)?;
-        let mut topics = Vec::new();
-        for topic in &request.topics {
-            let is_known = self.cluster.tables.topic_name(topic.topic_id).is_some();
-            let partitions = topic.partitions.iter().map(|wanted| {
-                let partition = self.cluster.tables.partition(topic.topic_id, wanted.partition_index);
-                let altered = match partition {
-                    _ if !is_known => Err(ResponseError::UnknownTopicId),
-                    None => Err(ResponseError::UnknownTopicOrPartition),
-                    Some(partition) => self.alter_in_sync_set(broker, partition, wanted),
-                };
-                let answer = Answer::default().with_partition_index(wanted.partition_index);
-                match altered {
-                    Err(error) => answer.with_error_code(error.code()),
-                    Ok(partition) => answer
-                        .with_leader_id(partition.leader.into())
-                        .with_leader_epoch(partition.leader_epoch)
-                        .with_isr(partition.isr.iter().map(|&broker| broker.into()).collect())
-                        .with_leader_recovery_state(partition.leader_recovery_state)
-                        .with_partition_epoch(partition.partition_epoch),
-                }
-            });
-            let partitions = partitions.collect();
-            topics.push(TopicData::default().with_topic_id(topic.topic_id).with_partitions(partitions));
-        }
-        Ok(AlterPartitionResponse::default().with_topics(topics))
+        let wanted =
+            request.topics.iter().flat_map(|topic| topic.partitions.iter().map(|wanted| (topic.topic_id, wanted)));
+        let answers = self.each(wanted, |decision, (topic, wanted)| {
+            let tables = decision.cluster.tables;
+            let altered = match tables.partition(topic, wanted.partition_index) {
+                Some(partition) => decision.alter_in_sync_set(broker, partition, wanted),
+                None if tables.topic_name(topic).is_none() => Err(ResponseError::UnknownTopicId),
+                None => Err(ResponseError::UnknownTopicOrPartition),
+            };
+            let answer = Answer::default().with_partition_index(wanted.partition_index);
+            Some(match altered {
+                Err(error) => answer.with_error_code(error.code()),
+                Ok(partition) => answer
+                    .with_leader_id(partition.leader.into())
+                    .with_leader_epoch(partition.leader_epoch)
+                    .with_isr(partition.isr.iter().map(|&broker| broker.into()).collect())
+                    .with_leader_recovery_state(partition.leader_recovery_state)
+                    .with_partition_epoch(partition.partition_epoch),
+            })
+        })?;
+        let mut answers = answers.into_iter();
+        let topics = request.topics.iter().map(|topic| {
+            let partitions = answers.by_ref().take(topic.partitions.len()).collect();
+            TopicData::default().with_topic_id(topic.topic_id).with_partitions(partitions)
+        });
+        Ok(AlterPartitionResponse::default().with_topics(topics.collect()))
     }
 
     /// The partition as it is from now on.
@@ -79,7 +80,7 @@ impl Decision<'_> {
     }
 
     fn can_be_in_sync(&self, broker: i32, epoch: i64) -> bool {
-        let is_incarnation = || epoch == ANY_EPOCH || self.cluster.brokers[&broker].broker_epoch == epoch;
+        let is_incarnation = || epoch == ANY_EPOCH || self.cluster.brokers()[&broker].broker_epoch == epoch;
         self.cluster.is_active(broker) && is_incarnation()
     }
 }
@@ -98,9 +99,10 @@ fn check(broker: i32, partition: &PartitionRecord, wanted: &PartitionData, isr: 
     if wanted.partition_epoch < partition.partition_epoch {
         return Err(ResponseError::InvalidUpdateVersion);
     }
-    let is_unique = (0..isr.len()).all(|place| !isr[..place].contains(&isr[place]));
+    let is_unique = || (0..isr.len()).all(|place| !isr[..place].contains(&isr[place]));
     let is_recovering = wanted.leader_recovery_state == RECOVERING;
-    let is_valid = is_unique
+    let is_valid = isr.len() <= partition.replicas.len()
+        && is_unique()
         && contains(&partition.replicas, isr)
         && isr.contains(&partition.leader)
         && matches!(wanted.leader_recovery_state, 0 | RECOVERING)

@@ -15,6 +15,8 @@ pub(super) const CLUSTER: i8 = 4;
 /// The name of the only resource of its kind.
 pub(super) const CLUSTER_NAME: &str = "kafka-cluster";
 
+const EVERYONE: &str = "User:*";
+
 const LITERAL: i8 = 3;
 const PREFIXED: i8 = 4;
 const DENY: i8 = 2;
@@ -53,7 +55,7 @@ fn as_in_java(host: &str) -> String {
     }
 }
 
-impl Decision<'_> {
+impl Decision<'_, '_> {
     pub(super) fn demand_on_cluster(&self, operation: Operation) -> bool {
         self.demand(operation, CLUSTER, CLUSTER_NAME)
     }
@@ -86,25 +88,21 @@ impl Decision<'_> {
         if !applies(self.cluster.tables, rules, operation) || super_users.any(|user| user.trim() == principal) {
             return true;
         }
-        let entries = self.cluster.tables.access_entries();
-        let mut of_resource =
-            entries.iter().filter(|entry| entry.resource_type == resource_type && covers(entry, name)).peekable();
-        if of_resource.peek().is_none() {
-            return rules.allow_without_acl;
-        }
+        let (acls, resource) = (&self.cluster.acls, (resource_type, name));
+        let is_of_resource =
+            |entry: &AccessControlEntryRecord| entry.resource_type == resource_type && covers(entry, name);
         let host = as_in_java(&self.request.host);
         let mut is_allowed = false;
-        for entry in of_resource.filter(|entry| self.is_meant(entry, &host) && grants(entry, operation)) {
-            if entry.permission_type == DENY {
-                return false;
-            }
-            is_allowed = true;
-        }
-        is_allowed
+        let is_denied = acls.any_covering(resource, Some(&[principal, EVERYONE]), |entry| {
+            let is_meant = is_of_resource(entry) && self.is_meant(entry, &host) && grants(entry, operation);
+            is_allowed |= is_meant;
+            is_meant && entry.permission_type == DENY
+        });
+        !is_denied && (is_allowed || rules.allow_without_acl && !acls.any_covering(resource, None, is_of_resource))
     }
 
     fn is_meant(&self, entry: &AccessControlEntryRecord, host: &str) -> bool {
-        (entry.principal == self.request.principal || entry.principal == "User:*")
+        (entry.principal == self.request.principal || entry.principal == EVERYONE)
             && (entry.host == "*" || entry.host == host)
     }
 }

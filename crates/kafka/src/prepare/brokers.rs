@@ -1,23 +1,25 @@
 //! The life of a broker: registration, heartbeats, orderly stop.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::{
     AllocateProducerIdsRequest, AllocateProducerIdsResponse, BrokerHeartbeatRequest, BrokerHeartbeatResponse,
     BrokerRegistrationRequest, BrokerRegistrationResponse, UnregisterBrokerRequest, UnregisterBrokerResponse,
 };
+use uuid::Uuid;
 
 use super::Decision;
 use super::cluster::is_reserved;
 use super::features::{KRAFT_LEVEL, KRAFT_VERSION};
 use super::refusal::Refusal;
 use super::sessions::SessionChange;
+use super::steps::Walk;
 use crate::records::{
     BrokerRegistrationChangeRecord, Endpoint, FeatureRange, ProducerIdsRecord, RegisterBrokerRecord,
     UnregisterBrokerRecord,
 };
-use crate::tables::{METADATA_VERSION, Tables};
+use crate::tables::{METADATA_VERSION, Session, Tables};
 
 /// From this version on, a broker tells whether it stopped in order.
 const KNOWS_CLEAN_STOP: i16 = 3;
@@ -31,27 +33,35 @@ pub(crate) fn heartbeat_answer(
     request: &BrokerHeartbeatRequest,
 ) -> Option<BrokerHeartbeatResponse> {
     let broker = tables.broker(request.broker_id.0).filter(|broker| broker.broker_epoch == request.broker_epoch)?;
-    tables.session(broker.broker_id)?;
+    tables
+        .session_state(broker.broker_id)
+        .filter(|session| matches!(session, Session::Alive | Session::Stopping(_)))?;
     let is_caught_up = request.current_metadata_offset >= broker.broker_epoch;
     let changes = request.want_shut_down
         || broker.fenced && !request.want_fence && is_caught_up
         || !broker.fenced && request.want_fence
-        || request.offline_log_dirs.iter().any(|directory| broker.log_dirs.contains(directory));
+        || !lost_directories(&broker, request).is_empty();
     let answer = BrokerHeartbeatResponse::default().with_is_caught_up(is_caught_up).with_is_fenced(broker.fenced);
     (!changes).then_some(answer)
+}
+
+/// The directories of a broker that its heartbeat is the first to call offline.
+fn lost_directories(broker: &RegisterBrokerRecord, request: &BrokerHeartbeatRequest) -> BTreeSet<Uuid> {
+    let offline: BTreeSet<&Uuid> = request.offline_log_dirs.iter().collect();
+    broker.log_dirs.iter().filter(|directory| offline.contains(directory)).copied().collect()
 }
 
 /// What becomes of a broker by a heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Next {
-    Fenced,
+    Fenced = 1,
     Unfenced,
     /// Its partitions get other leaders while it serves on.
     Stopping,
     Stopped,
 }
 
-impl Decision<'_> {
+impl Decision<'_, '_> {
     pub(super) fn register(
         &mut self,
         request: &BrokerRegistrationRequest,
@@ -61,7 +71,12 @@ impl Decision<'_> {
         if *request.cluster_id != *quorum.cluster_id {
             return Err(ResponseError::InconsistentClusterId.into());
         }
-        let known = self.cluster.brokers.get(&id).cloned();
+        if self.cluster.tables.is_being_fenced(id) {
+            // The next step finds the ID free.
+            self.end_session(id)?;
+            return Err(self.pause());
+        }
+        let known = self.cluster.brokers().get(&id).cloned();
         let again = known.as_ref().filter(|known| known.incarnation_id == request.incarnation_id);
         if known.is_some() && again.is_none() && self.cluster.tables.session(id).is_some() {
             return Err(ResponseError::DuplicateBrokerRegistration.into());
@@ -79,11 +94,11 @@ impl Decision<'_> {
             let last_epoch = known.map_or(-2, |known| known.broker_epoch);
             let is_clean = self.request.version >= KNOWS_CLEAN_STOP && request.previous_broker_epoch == last_epoch;
             if self.cluster.has_eligible_replicas && !is_clean {
-                self.leave_uncleanly(id);
+                self.leave_uncleanly(id)?;
             } else {
-                self.leave_partitions(id);
+                self.leave_partitions(id)?;
             }
-            record.broker_epoch = self.next_offset;
+            record.broker_epoch = self.next_offset();
         }
         let epoch = record.broker_epoch;
         self.records.push(record.into());
@@ -95,12 +110,11 @@ impl Decision<'_> {
         if !self.cluster.has_directories() {
             return Ok(());
         }
-        let directories = &request.log_dirs;
-        let is_unique = |place| !directories[..place].contains(&directories[place]);
-        let others = self.cluster.brokers.values().filter(|broker| broker.broker_id != request.broker_id.0);
+        let directories: BTreeSet<Uuid> = request.log_dirs.iter().copied().collect();
+        let others = self.cluster.brokers().values().filter(|broker| broker.broker_id != request.broker_id.0);
         let is_valid = !directories.is_empty()
             && !directories.iter().any(|&directory| is_reserved(directory))
-            && (0..directories.len()).all(is_unique)
+            && directories.len() == request.log_dirs.len()
             && !others.flat_map(|broker| &broker.log_dirs).any(|directory| directories.contains(directory));
         if is_valid { Ok(()) } else { Err(ResponseError::InvalidRegistration) }
     }
@@ -124,92 +138,121 @@ impl Decision<'_> {
 
     pub(super) fn heartbeat(&mut self, request: &BrokerHeartbeatRequest) -> Result<BrokerHeartbeatResponse, Refusal> {
         let id = request.broker_id.0;
-        let broker = self.broker_in_epoch(id, request.broker_epoch)?.clone();
+        let broker = self.broker_in_epoch(id, request.broker_epoch)?;
         let is_caught_up = request.current_metadata_offset >= broker.broker_epoch;
-        let next = self.next_state(&broker, request, is_caught_up);
-        let stopping_since = self.cluster.tables.stopping_since(id);
-        let present = match stopping_since {
-            _ if broker.fenced => Next::Fenced,
-            Some(_) => Next::Stopping,
-            None => Next::Unfenced,
+        let states = [Next::Fenced, Next::Unfenced, Next::Stopping, Next::Stopped];
+        let next = match states.into_iter().find(|&next| next as u8 == self.progress.broker_state) {
+            Some(reached) => reached,
+            None => self.change_state(&broker, request, is_caught_up)?,
         };
-        self.session = Some(SessionChange::Begin(id)).filter(|_| self.cluster.tables.session(id).is_none());
-        if next != present {
-            match next {
-                Next::Fenced => self.write_fence(id),
-                Next::Unfenced => self.unfence(id),
-                Next::Stopping => {
-                    self.stop(&broker);
-                    self.session = Some(SessionChange::Stop(id));
-                }
-                Next::Stopped => {
-                    self.write_fence(id);
-                    // It leaves in order, so its next start need not wait for the end of its session.
-                    self.session = Some(SessionChange::End(id));
-                }
-            }
-        }
-        self.lose_directories(&broker, &request.offline_log_dirs);
+        self.progress.broker_state = next as u8;
+        self.lose_directories(&broker, request)?;
         Ok(BrokerHeartbeatResponse::default()
             .with_is_caught_up(is_caught_up)
             .with_is_fenced(matches!(next, Next::Fenced | Next::Stopped))
             .with_should_shut_down(next == Next::Stopped))
     }
 
-    fn next_state(&self, broker: &RegisterBrokerRecord, request: &BrokerHeartbeatRequest, is_caught_up: bool) -> Next {
+    fn change_state(
+        &mut self,
+        broker: &RegisterBrokerRecord,
+        request: &BrokerHeartbeatRequest,
+        is_caught_up: bool,
+    ) -> Result<Next, Refusal> {
+        let id = broker.broker_id;
+        let session = self.cluster.tables.session_state(id);
+        let next = self.next_state(broker, session.as_ref(), request, is_caught_up)?;
+        let present = match session {
+            _ if broker.fenced => Next::Fenced,
+            Some(Session::Stopping(_)) => Next::Stopping,
+            _ => Next::Unfenced,
+        };
+        // Invariant: a broker that is not fenced has a session, also between two steps.
+        self.session = matches!(session, None | Some(Session::Fencing(_))).then_some(SessionChange::Begin(id));
+        match next {
+            Next::Unfenced if self.progress.is_at(Walk::Unfence) => self.unfence(id)?,
+            _ if next == present => {}
+            Next::Unfenced => self.unfence(id)?,
+            Next::Fenced => self.write_fence(id)?,
+            Next::Stopping => self.stop(broker)?,
+            Next::Stopped => {
+                self.write_fence(id)?;
+                // It leaves in order, so its next start need not wait for the end of its session.
+                self.session = Some(SessionChange::End(id));
+            }
+        }
+        Ok(next)
+    }
+
+    fn next_state(
+        &mut self,
+        broker: &RegisterBrokerRecord,
+        session: Option<&Session>,
+        request: &BrokerHeartbeatRequest,
+        is_caught_up: bool,
+    ) -> Result<Next, Refusal> {
         let id = broker.broker_id;
         if broker.fenced {
-            return match (request.want_shut_down, request.want_fence) {
+            return Ok(match (request.want_shut_down, request.want_fence) {
                 (true, _) => Next::Stopped,
-                (false, false) if is_caught_up => Next::Unfenced,
+                // A broker that lost its session while this request was unfencing it stays fenced.
+                (false, false) if is_caught_up && !self.progress.is_at(Walk::Unfence) => Next::Unfenced,
                 (false, _) => Next::Fenced,
-            };
+            });
         }
-        if let Some(offset) = self.cluster.tables.stopping_since(id) {
-            // Clients find the new leaders by the other brokers, so these must know them first.
-            let is_known = offset <= self.request.read_offset;
-            return if is_known && !self.cluster.tables.leads(id) { Next::Stopped } else { Next::Stopping };
-        }
-        match (request.want_fence, request.want_shut_down) {
-            (true, true) => Next::Stopped,
-            (true, false) => Next::Fenced,
-            (false, true) if self.cluster.tables.leads(id) => Next::Stopping,
-            (false, true) => Next::Stopped,
-            (false, false) => Next::Unfenced,
-        }
+        let is_fencing = matches!(session, Some(Session::Fencing(_)));
+        Ok(match (session, request.want_fence || is_fencing, request.want_shut_down) {
+            (Some(Session::HandingOver), ..) => Next::Stopping,
+            (Some(&Session::Stopping(offset)), ..) => {
+                // Clients find the new leaders by the other brokers, so these must know them first.
+                let is_known = offset <= self.request.read_offset;
+                if is_known && !self.leads(id)? { Next::Stopped } else { Next::Stopping }
+            }
+            (_, true, true) => Next::Stopped,
+            (_, true, false) => Next::Fenced,
+            (_, false, true) if self.leads(id)? => Next::Stopping,
+            (_, false, true) => Next::Stopped,
+            (_, false, false) => Next::Unfenced,
+        })
     }
 
     /// An orderly stop begins: the broker leaves the in-sync sets, and others lead its partitions.
-    fn stop(&mut self, broker: &RegisterBrokerRecord) {
+    fn stop(&mut self, broker: &RegisterBrokerRecord) -> Result<(), Refusal> {
+        let id = broker.broker_id;
         if !broker.in_controlled_shutdown {
             let change = BrokerRegistrationChangeRecord {
-                broker_id: broker.broker_id,
+                broker_id: id,
                 broker_epoch: broker.broker_epoch,
                 in_controlled_shutdown: 1,
                 ..Default::default()
             };
             self.records.push(change.into());
         }
-        self.leave_partitions(broker.broker_id);
+        self.session = Some(SessionChange::HandOver(id));
+        self.hand_over_partitions(id)?;
+        self.session = Some(SessionChange::Stop(id));
+        Ok(())
     }
 
     /// Directories failed: the broker leaves the in-sync sets of the partitions in them.
-    fn lose_directories(&mut self, broker: &RegisterBrokerRecord, offline: &[uuid::Uuid]) {
-        let (lost, left): (Vec<_>, Vec<_>) =
-            broker.log_dirs.iter().copied().partition(|directory| offline.contains(directory));
+    fn lose_directories(
+        &mut self,
+        broker: &RegisterBrokerRecord,
+        request: &BrokerHeartbeatRequest,
+    ) -> Result<(), Refusal> {
+        let lost = lost_directories(broker, request);
         if lost.is_empty() || !self.cluster.has_directories() {
-            return;
+            return Ok(());
         }
-        for directory in lost {
-            self.leave_directory(broker.broker_id, directory);
-        }
+        self.leave_directories(broker.broker_id, &lost)?;
         let change = BrokerRegistrationChangeRecord {
             broker_id: broker.broker_id,
             broker_epoch: broker.broker_epoch,
-            log_dirs: left,
+            log_dirs: broker.log_dirs.iter().filter(|directory| !lost.contains(directory)).copied().collect(),
             ..Default::default()
         };
         self.records.push(change.into());
+        Ok(())
     }
 
     /// A block of producer IDs. None is given twice.
@@ -233,19 +276,19 @@ impl Decision<'_> {
         request: &UnregisterBrokerRequest,
     ) -> Result<UnregisterBrokerResponse, Refusal> {
         let id = request.broker_id.0;
-        let Some(broker_epoch) = self.cluster.brokers.get(&id).map(|broker| broker.broker_epoch) else {
+        let Some(broker_epoch) = self.cluster.brokers().get(&id).map(|broker| broker.broker_epoch) else {
             let message = format!("Broker ID {id} is not currently registered");
             return Err(Refusal::new(ResponseError::BrokerIdNotRegistered, message));
         };
-        self.leave_for_good(id);
+        self.leave_for_good(id)?;
         self.records.push(UnregisterBrokerRecord { broker_id: id, broker_epoch }.into());
         self.session = Some(SessionChange::End(id));
         Ok(UnregisterBrokerResponse::default())
     }
 
     /// A registered broker, if it is the incarnation that asks.
-    pub(super) fn broker_in_epoch(&self, id: i32, epoch: i64) -> Result<&RegisterBrokerRecord, Refusal> {
-        let broker = self.cluster.brokers.get(&id).filter(|broker| broker.broker_epoch == epoch);
+    pub(super) fn broker_in_epoch(&self, id: i32, epoch: i64) -> Result<RegisterBrokerRecord, Refusal> {
+        let broker = self.cluster.tables.broker(id).filter(|broker| broker.broker_epoch == epoch);
         broker.ok_or_else(|| ResponseError::StaleBrokerEpoch.into())
     }
 }

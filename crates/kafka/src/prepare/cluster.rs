@@ -1,10 +1,11 @@
-//! The cluster as decisions see it: the tables, the settings, and the brokers read once for each request.
+//! The cluster as decisions see it: the tables, the settings, and the brokers, which a step reads once if it needs them.
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 
 use uuid::Uuid;
 
+use super::acls::index::Acls;
 use crate::records::{PartitionRecord, RegisterBrokerRecord};
 use crate::settings::Rules;
 use crate::tables::{ELIGIBLE_REPLICAS, Tables};
@@ -38,7 +39,10 @@ pub(super) struct TopicRules {
 pub(super) struct Cluster<'s> {
     pub(super) tables: Tables<'s>,
     pub(super) rules: &'s Rules,
-    pub(super) brokers: BTreeMap<i32, RegisterBrokerRecord>,
+    brokers: OnceCell<BTreeMap<i32, RegisterBrokerRecord>>,
+    pub(super) acls: Acls<'s>,
+    /// Whether the fencing of a broker is under way, for those that were looked at.
+    being_fenced: RefCell<BTreeMap<i32, bool>>,
     /// The finalized `metadata.version`.
     pub(super) level: i16,
     /// Whether replicas that left the in-sync set can stay eligible as leaders.
@@ -52,16 +56,35 @@ pub(super) const ELIGIBLE_REPLICAS_LEVEL: i16 = 23;
 
 impl<'s> Cluster<'s> {
     pub(super) fn new(tables: Tables<'s>, rules: &'s Rules) -> Cluster<'s> {
-        let brokers = tables.brokers().into_iter().map(|broker| (broker.broker_id, broker)).collect();
         let level = tables.metadata_version();
         // Partition records of lower levels cannot hold eligible replicas.
         let has_eligible_replicas = level >= ELIGIBLE_REPLICAS_LEVEL && tables.feature(ELIGIBLE_REPLICAS) > 0;
-        Cluster { tables, rules, brokers, level, has_eligible_replicas, topic: RefCell::default() }
+        Cluster {
+            tables,
+            rules,
+            brokers: OnceCell::new(),
+            acls: Acls::new(tables),
+            being_fenced: RefCell::default(),
+            level,
+            has_eligible_replicas,
+            topic: RefCell::default(),
+        }
+    }
+
+    pub(super) fn brokers(&self) -> &BTreeMap<i32, RegisterBrokerRecord> {
+        self.brokers
+            .get_or_init(|| self.tables.brokers().into_iter().map(|broker| (broker.broker_id, broker)).collect())
+    }
+
+    /// Whether a broker is fenced, or is being fenced.
+    pub(super) fn is_fenced(&self, broker: &RegisterBrokerRecord) -> bool {
+        let id = broker.broker_id;
+        broker.fenced || *self.being_fenced.borrow_mut().entry(id).or_insert_with(|| self.tables.is_being_fenced(id))
     }
 
     /// Whether a broker can take part in partitions: registered, not fenced, not stopping.
     pub(super) fn is_active(&self, broker: i32) -> bool {
-        self.brokers.get(&broker).is_some_and(|broker| !broker.fenced && !broker.in_controlled_shutdown)
+        self.brokers().get(&broker).is_some_and(|broker| !self.is_fenced(broker) && !broker.in_controlled_shutdown)
     }
 
     /// Whether a broker has the directory in which its replica of a partition lies.
@@ -71,7 +94,7 @@ impl<'s> Cluster<'s> {
 
     /// Whether a directory of a broker works.
     pub(super) fn has_directory(&self, broker: i32, directory: Uuid) -> bool {
-        let Some(broker) = self.brokers.get(&broker) else { return false };
+        let Some(broker) = self.brokers().get(&broker) else { return false };
         match directory {
             UNASSIGNED | MIGRATING => true,
             LOST => false,
@@ -81,7 +104,7 @@ impl<'s> Cluster<'s> {
 
     /// Where a new replica of a broker lies: known if the broker has a single directory.
     pub(super) fn default_directory(&self, broker: i32) -> Uuid {
-        match self.brokers.get(&broker).map(|broker| &broker.log_dirs[..]) {
+        match self.brokers().get(&broker).map(|broker| &broker.log_dirs[..]) {
             None => UNASSIGNED,
             Some([]) => MIGRATING,
             Some([only]) => *only,

@@ -6,10 +6,11 @@ use kafka_protocol::messages::{AssignReplicasToDirsRequest, AssignReplicasToDirs
 use uuid::Uuid;
 
 use super::Decision;
-use super::partition::{Change, Moving};
+use super::fencing::leaving;
+use super::partition::Change;
 use super::refusal::Refusal;
 
-impl Decision<'_> {
+impl Decision<'_, '_> {
     pub(super) fn assign_directories(
         &mut self,
         request: &AssignReplicasToDirsRequest,
@@ -19,29 +20,24 @@ impl Decision<'_> {
         }
         let id = request.broker_id.0;
         self.broker_in_epoch(id, request.broker_epoch)?;
-        let mut lost = Vec::new();
-        let mut answers = Vec::new();
-        for directory in &request.directories {
-            let mut topics = Vec::new();
-            for topic in &directory.topics {
-                let mut partitions = Vec::new();
-                for wanted in &topic.partitions {
-                    let index = wanted.partition_index;
-                    let assigned = self.assign(id, topic.topic_id, index, directory.id);
-                    if assigned.is_ok() && !self.cluster.has_directory(id, directory.id) {
-                        lost.push((topic.topic_id, index));
-                    }
-                    let code = assigned.err().map_or(0, |error| error.code());
-                    partitions.push(PartitionData::default().with_partition_index(index).with_error_code(code));
-                }
-                topics.push(TopicData::default().with_topic_id(topic.topic_id).with_partitions(partitions));
-            }
-            answers.push(DirectoryData::default().with_id(directory.id).with_topics(topics));
-        }
-        // Replicas in a directory that has failed are gone.
-        let moving = Moving { leaving: Some(id), ..Moving::default() };
-        self.move_partitions(moving, |partition| lost.contains(&(partition.topic_id, partition.partition_id)));
-        Ok(AssignReplicasToDirsResponse::default().with_directories(answers))
+        let wanted = request.directories.iter().flat_map(|directory| {
+            directory.topics.iter().flat_map(move |topic| {
+                topic.partitions.iter().map(move |wanted| (directory.id, topic.topic_id, wanted.partition_index))
+            })
+        });
+        let results = self.each(wanted, |decision, (directory, topic, index)| {
+            let code = decision.assign(id, topic, index, directory).err().map_or(0, |error| error.code());
+            Some(PartitionData::default().with_partition_index(index).with_error_code(code))
+        })?;
+        let mut results = results.into_iter();
+        let answers = request.directories.iter().map(|directory| {
+            let topics = directory.topics.iter().map(|topic| {
+                let partitions = results.by_ref().take(topic.partitions.len()).collect();
+                TopicData::default().with_topic_id(topic.topic_id).with_partitions(partitions)
+            });
+            DirectoryData::default().with_id(directory.id).with_topics(topics.collect())
+        });
+        Ok(AssignReplicasToDirsResponse::default().with_directories(answers.collect()))
     }
 
     fn assign(&mut self, broker: i32, topic: Uuid, partition: i32, directory: Uuid) -> Result<(), ResponseError> {
@@ -54,6 +50,10 @@ impl Decision<'_> {
         let mut change = Change::new(&self.cluster, &partition);
         change.set_directory(broker, directory);
         self.records.extend(change.build().map(Into::into));
+        if !self.cluster.has_directory(broker, directory) {
+            // A replica in a directory that has failed is gone.
+            self.move_partition(leaving(broker), &partition);
+        }
         Ok(())
     }
 }

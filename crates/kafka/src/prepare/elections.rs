@@ -1,18 +1,22 @@
 //! Elections of leaders on request and on their own.
 
+use std::collections::BTreeMap;
+
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
 use kafka_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse, TopicName};
+use uuid::Uuid;
 
 use super::Decision;
 use super::partition::{Change, Election};
-use super::refusal::{Refusal, outcome};
-use crate::records::{NO_LEADER, PartitionChangeRecord, PartitionRecord};
+use super::refusal::{Refusal, outcome, shown};
+use super::steps::Walk;
+use crate::records::{NO_LEADER, PartitionRecord};
 
-/// Elections of one round of periodic work. The others wait for the next.
+/// Elections of one round of periodic work under a leader of an older release. The others wait for the next round.
 pub(crate) const ELECTIONS: usize = 1000;
 
-impl Decision<'_> {
+impl Decision<'_, '_> {
     pub(super) fn elect_leaders(&mut self, request: &ElectLeadersRequest) -> Result<ElectLeadersResponse, Refusal> {
         let election = match request.election_type {
             0 => Election::Preferred,
@@ -21,77 +25,89 @@ impl Decision<'_> {
                 return Err(Refusal::new(ResponseError::InvalidRequest, format!("Unknown election type {kind}")));
             }
         };
-        let tables = self.cluster.tables;
-        let all = || {
-            let topics = tables.topics().into_iter();
-            topics.map(|(name, id)| {
-                let partitions = tables.partitions(id).into_iter().map(|partition| partition.partition_id);
-                (TopicName(name.into()), partitions.collect::<Vec<_>>())
-            })
-        };
-        let wanted: Vec<(TopicName, Vec<i32>)> = match &request.topic_partitions {
-            None => all().collect(),
-            Some(topics) => topics.iter().map(|topic| (topic.topic.clone(), topic.partitions.clone())).collect(),
-        };
-        let mut answers = Vec::new();
-        for (topic, partitions) in wanted {
-            let mut results = Vec::new();
-            for partition in partitions {
-                let elected = self.elect(&topic, partition, election);
-                if let Ok(change) = &elected {
-                    self.records.push(change.clone().into());
-                }
-                // Asked about all partitions, Kafka leaves out those that need no election.
-                let is_needed =
-                    elected.as_ref().err().is_none_or(|error| error.code != ResponseError::ElectionNotNeeded);
-                if is_needed || request.topic_partitions.is_some() {
-                    let (code, message) = outcome(&elected);
-                    let result = PartitionResult::default().with_partition_id(partition);
-                    results.push(result.with_error_code(code).with_error_message(message));
-                }
-            }
-            answers.push(ReplicaElectionResult::default().with_topic(topic).with_partition_result(results));
-        }
-        Ok(ElectLeadersResponse::default().with_replica_election_results(answers))
+        let Some(topics) = &request.topic_partitions else { return self.elect_all(election) };
+        let wanted = topics.iter().flat_map(|topic| topic.partitions.iter().map(|&index| (&topic.topic, index)));
+        let results = self.each(wanted, |decision, (topic, index)| {
+            let tables = decision.cluster.tables;
+            let found = tables.topic_id(topic).and_then(|id| tables.partition(id, index)).ok_or_else(|| {
+                let message = format!("No such partition as {}-{index}", shown(topic));
+                Refusal::new(ResponseError::UnknownTopicOrPartition, message)
+            });
+            Some(result(index, &found.and_then(|found| decision.elect(&found, election))))
+        })?;
+        let mut results = results.into_iter();
+        let answers = topics.iter().map(|topic| {
+            let results = results.by_ref().take(topic.partitions.len()).collect();
+            ReplicaElectionResult::default().with_topic(topic.topic.clone()).with_partition_result(results)
+        });
+        Ok(ElectLeadersResponse::default().with_replica_election_results(answers.collect()))
     }
 
-    fn elect(&self, topic: &str, partition: i32, election: Election) -> Result<PartitionChangeRecord, Refusal> {
-        let tables = self.cluster.tables;
-        let found = tables.topic_id(topic).and_then(|id| tables.partition(id, partition));
-        let found = found.ok_or_else(|| {
-            let message = format!("No such partition as {topic}-{partition}");
-            Refusal::new(ResponseError::UnknownTopicOrPartition, message)
-        })?;
-        let is_needed = if election == Election::Preferred { !is_balanced(&found) } else { found.leader == NO_LEADER };
+    /// Asked about all partitions, Kafka names all topics, and leaves out the partitions that need no election.
+    fn elect_all(&mut self, election: Election) -> Result<ElectLeadersResponse, Refusal> {
+        let mut open: Option<(Uuid, ReplicaElectionResult)> = None;
+        let walked = self.walk(Walk::Elect, |decision, partition| {
+            if let Some((_, done)) = open.take_if(|(topic, _)| *topic != partition.topic_id) {
+                decision.keep(&done);
+            }
+            let (_, answer) = open.get_or_insert_with(|| {
+                let name = decision.cluster.tables.topic_name(partition.topic_id).unwrap_or_default();
+                (partition.topic_id, ReplicaElectionResult::default().with_topic(TopicName(name.into())))
+            });
+            let elected = decision.elect(&partition, election);
+            if elected.as_ref().err().is_none_or(|error| error.code != ResponseError::ElectionNotNeeded) {
+                answer.partition_result.push(result(partition.partition_id, &elected));
+            }
+            true
+        });
+        open.iter().for_each(|(_, answer)| self.keep(answer));
+        walked?;
+        let mut topics: BTreeMap<TopicName, Vec<PartitionResult>> = BTreeMap::new();
+        for part in self.kept::<ReplicaElectionResult>() {
+            topics.entry(part.topic).or_default().extend(part.partition_result);
+        }
+        let answer =
+            |(topic, results)| ReplicaElectionResult::default().with_topic(topic).with_partition_result(results);
+        Ok(ElectLeadersResponse::default().with_replica_election_results(topics.into_iter().map(answer).collect()))
+    }
+
+    fn elect(&mut self, found: &PartitionRecord, election: Election) -> Result<(), Refusal> {
+        let is_needed = if election == Election::Preferred { !is_balanced(found) } else { found.leader == NO_LEADER };
         if !is_needed {
             return Err(ResponseError::ElectionNotNeeded.into());
         }
-        let mut change = Change::new(&self.cluster, &found);
+        let mut change = Change::new(&self.cluster, found);
         change.election = election;
-        change.build().ok_or_else(|| match election {
-            Election::Preferred => ResponseError::PreferredLeaderNotAvailable.into(),
-            _ => ResponseError::EligibleLeadersNotAvailable.into(),
-        })
+        let change = change.build().ok_or(match election {
+            Election::Preferred => ResponseError::PreferredLeaderNotAvailable,
+            _ => ResponseError::EligibleLeadersNotAvailable,
+        })?;
+        self.records.push(change.into());
+        Ok(())
     }
 
-    /// Periodic work: preferred leaders lead again, and partitions without a leader get one where unclean elections are allowed.
-    pub(super) fn tick(&mut self) {
-        let partitions = self.cluster.tables.partitions_where(|partition| !is_balanced(partition));
-        for partition in &partitions {
-            if self.records.len() == ELECTIONS {
-                return;
+    /// Periodic work: preferred leaders lead again, and partitions without a leader get one if their topic's rules allow one.
+    pub(super) fn tick(&mut self) -> Result<(), Refusal> {
+        self.repair_access_index()?;
+        self.walk(Walk::Elect, |decision, partition| {
+            let is_offline = partition.leader == NO_LEADER;
+            if is_offline || decision.cluster.rules.rebalance_leaders && !is_balanced(&partition) {
+                let mut change = Change::new(&decision.cluster, &partition);
+                if is_offline {
+                    change = change.by_topic_rules();
+                } else {
+                    change.election = Election::Preferred;
+                }
+                decision.records.extend(change.build().map(Into::into));
             }
-            let mut change = Change::new(&self.cluster, partition);
-            if partition.leader == NO_LEADER {
-                change = change.by_topic_rules();
-            } else if self.cluster.rules.rebalance_leaders {
-                change.election = Election::Preferred;
-            } else {
-                continue;
-            }
-            self.records.extend(change.build().map(Into::into));
-        }
+            true
+        })
     }
+}
+
+fn result(partition: i32, elected: &Result<(), Refusal>) -> PartitionResult {
+    let (code, message) = outcome(elected);
+    PartitionResult::default().with_partition_id(partition).with_error_code(code).with_error_message(message)
 }
 
 /// Whether the first replica leads.

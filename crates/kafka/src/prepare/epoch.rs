@@ -3,14 +3,14 @@
 use node::Context;
 use state::{LeaseId, Transaction};
 
-use super::RECORDS;
 use super::cluster::{BROKER, MIN_IN_SYNC};
-use super::journal::{append, append_epoch, append_voters};
+use super::journal::{Journal, append_epoch, append_voters};
 use crate::command::Voter;
 use crate::records::{ConfigRecord, FeatureLevelRecord, ProducerIdsRecord, Record};
 use crate::settings::Rules;
 use crate::tables::{
-    ELIGIBLE_REPLICAS, LOG, METADATA_VERSION, PARTITIONS, PRODUCERS, QUORUM, Quorum, Tables, partition_key, row_value,
+    ELIGIBLE_REPLICAS, LOG, METADATA_VERSION, PARTITIONS, PRODUCERS, QUORUM, Quorum, Tables, partition_key, read_row,
+    row_value,
 };
 
 /// Features that records can be written for: name, lowest and highest level.
@@ -32,8 +32,11 @@ const FIRST_FEATURES: [(&str, i16); 4] =
 const RESTORED: u64 = 500_000_000;
 const QUIET: u64 = RESTORED / 10;
 
-/// Partitions whose epochs rise in one step after the restore of a backup. The change of a step must fit into an entry of the log.
-const STEP: usize = RECORDS;
+/// Partitions whose epochs rise between two looks at the budget, after the restore of a backup.
+const CHUNK: usize = 32;
+
+/// The most batches that one step drops.
+const TRIMMED: usize = 1024;
 
 /// How far a restored cluster is ahead of its backup, so that nothing that brokers know from the time after it looks newer.
 const OFFSETS_AHEAD: i64 = 1_000_000_000;
@@ -51,10 +54,8 @@ pub(super) fn obstacle(tables: Tables<'_>) -> Option<&'static str> {
 
 const IS_RAISING: &str = "the epochs of the partitions in the restored backup are still being raised";
 
-/// A member leads, or the members changed.
-///
-/// # Errors
-/// A backup was restored, and this was only a step. The next one goes on, also under another leader.
+/// A member leads, or the members changed. `false`: a backup was restored, and this was only a step. The next one goes on, also under
+/// another leader.
 pub(super) fn begin(
     context: &Context,
     transaction: &mut Transaction<'_>,
@@ -62,17 +63,20 @@ pub(super) fn begin(
     leader: i32,
     voters: Vec<Voter>,
     cluster_id: String,
-) -> Result<(), &'static str> {
+) -> bool {
     let Some(mut quorum) = Tables(transaction.state()).quorum() else {
         let mut quorum = Quorum { cluster_id, leader, voters, epoch: 1, term: context.term, ..Quorum::default() };
+        quorum.has_access_index = true;
         append_epoch(transaction, &mut quorum);
-        append(transaction, &mut quorum, &first_records(rules));
-        return Ok(());
+        let mut journal = Journal::new(transaction, quorum);
+        first_records(rules).iter().for_each(|record| journal.append(record));
+        journal.close_batch();
+        return true;
     };
     let is_restored = transaction.state().revision() - quorum.revision >= RESTORED;
     if is_restored {
         if !raise_epochs(transaction, &mut quorum) {
-            return Err(IS_RAISING);
+            return false;
         }
         skip_log(transaction, &mut quorum);
     }
@@ -84,7 +88,7 @@ pub(super) fn begin(
         quorum.voters = voters;
         append_voters(transaction, &mut quorum);
     }
-    Ok(())
+    true
 }
 
 fn first_records(rules: &Rules) -> Vec<Record> {
@@ -113,15 +117,20 @@ fn raise_epochs(transaction: &mut Transaction<'_>, quorum: &mut Quorum) -> bool 
         // A backup from the middle of the steps was restored in its turn: brokers may know the epochs that rose before it.
         quorum.raised_to.clear();
     }
-    let partitions = Tables(transaction.state()).partitions_behind(&quorum.raised_to, STEP);
-    let is_last = partitions.len() < STEP;
-    for mut partition in partitions {
-        partition.leader_epoch = partition.leader_epoch.saturating_add(EPOCHS_AHEAD);
-        partition.partition_epoch = partition.partition_epoch.saturating_add(EPOCHS_AHEAD);
-        let key = partition_key(partition.topic_id, partition.partition_id);
-        transaction.put(PARTITIONS, &key, &row_value(&partition), LeaseId::NONE);
-        quorum.raised_to = key.to_vec();
-    }
+    let is_last = loop {
+        let partitions = Tables(transaction.state()).partitions_behind(&[], &quorum.raised_to, CHUNK);
+        let is_last = partitions.len() < CHUNK;
+        for mut partition in partitions {
+            partition.leader_epoch = partition.leader_epoch.saturating_add(EPOCHS_AHEAD);
+            partition.partition_epoch = partition.partition_epoch.saturating_add(EPOCHS_AHEAD);
+            let key = partition_key(partition.topic_id, partition.partition_id);
+            transaction.put(PARTITIONS, &key, &row_value(&partition), LeaseId::NONE);
+            quorum.raised_to = key.to_vec();
+        }
+        if is_last || transaction.is_spent() {
+            break is_last;
+        }
+    };
     if is_last {
         (quorum.raised_to, quorum.raised_at) = (Vec::new(), 0);
     } else {
@@ -162,16 +171,18 @@ pub(super) fn stay(transaction: &mut Transaction<'_>) {
     }
 }
 
-/// Drops the batches that end below an offset. The last one stays: it tells the epoch.
-pub(super) fn trim(transaction: &mut Transaction<'_>, before: i64) {
+/// Drops the batches that end below an offset. The last one stays: it tells the epoch. `false`: this was only a step.
+pub(super) fn trim(transaction: &mut Transaction<'_>, before: i64) -> bool {
     let tables = Tables(transaction.state());
-    let Some(mut quorum) = tables.quorum() else { return };
-    let first_kept = tables.log_from(before.min(quorum.end_offset - 1)).next();
-    let Some(first_kept) = first_kept.map(|batch| batch.base_offset) else { return };
+    let Some(mut quorum) = tables.quorum() else { return true };
+    let furthest = tables.0.nth(LOG, TRIMMED).map_or(i64::MAX, |(key, _)| read_row(&key));
+    let first_kept = tables.log_from(before.min(furthest).min(quorum.end_offset - 1)).next();
+    let Some(first_kept) = first_kept.map(|batch| batch.base_offset) else { return true };
     if first_kept > quorum.start_offset {
         quorum.start_offset = first_kept;
         let end = std::ops::Bound::Excluded(&first_kept.to_be_bytes()[..]);
         transaction.delete_range(LOG, std::ops::Bound::Unbounded, end);
         transaction.put(QUORUM, &[], &row_value(&quorum), LeaseId::NONE);
     }
+    before <= furthest
 }

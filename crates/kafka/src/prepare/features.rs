@@ -29,7 +29,7 @@ const NEW_RECORDS: [i16; 7] = [8, 11, 13, 14, 15, 17, 23];
 /// Answers since this version tell only the outcome of the whole.
 const WITHOUT_RESULTS: i16 = 2;
 
-impl Decision<'_> {
+impl Decision<'_, '_> {
     /// All features change, or none.
     pub(super) fn update_features(
         &mut self,
@@ -108,7 +108,7 @@ impl Decision<'_> {
         if !(*lowest..=*highest).contains(&level) {
             return Err(format!("The controllers support versions {lowest} to {highest}."));
         }
-        for broker in self.cluster.brokers.values() {
+        for broker in self.cluster.brokers().values() {
             let range = broker.features.iter().find(|feature| feature.name == name);
             let (lowest, highest) = range.map_or((0, 0), |range| (range.min, range.max));
             if !(lowest..=highest).contains(&level) {
@@ -135,8 +135,8 @@ impl Decision<'_> {
         if tables.setting(BROKER, "", MIN_IN_SYNC).is_none() {
             records.push(setting("", Some(&self.cluster.rules.min_in_sync.to_string())));
         }
-        let settings = tables.all_settings().into_iter();
-        let own = settings.filter(|setting| setting.resource_type == BROKER && setting.name == MIN_IN_SYNC);
+        let settings = tables.settings_under(&BROKER.to_be_bytes()).into_iter();
+        let own = settings.filter(|setting| setting.name == MIN_IN_SYNC);
         records.extend(own.filter(|own| !own.resource_name.is_empty()).map(|own| setting(&own.resource_name, None)));
         records
     }

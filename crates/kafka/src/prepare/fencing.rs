@@ -1,70 +1,151 @@
-//! Brokers that come and go: their partitions get other in-sync sets and other leaders.
+//! Brokers that come and go: their partitions get other in-sync sets and other leaders, in steps.
+//!
+//! The record that fences a broker comes last, so a leader of any release finds a broker that is half fenced by its expired session.
+//! Until then the session's row says how far the fencing is. No decision takes such a broker as a leader or into an in-sync set.
+
+use std::collections::BTreeSet;
+
+use uuid::Uuid;
 
 use super::Decision;
 use super::cluster::directory_of;
 use super::partition::{Change, Moving};
+use super::refusal::Refusal;
+use super::sessions::SessionChange;
+use super::steps::Walk;
 use crate::records::{BrokerRegistrationChangeRecord, NO_LEADER, PartitionRecord};
+use crate::tables::{Fencing, Session};
 
-impl Decision<'_> {
-    /// Fences a broker, and takes it out of all in-sync sets. Does nothing if it is fenced.
-    pub(super) fn fence(&mut self, broker: i32) {
-        if self.cluster.brokers.get(&broker).is_some_and(|known| !known.fenced) {
-            self.write_fence(broker);
+impl Decision<'_, '_> {
+    /// Ends the session of a broker, and fences the broker unless it is fenced.
+    pub(super) fn end_session(&mut self, broker: i32) -> Result<(), Refusal> {
+        if self.cluster.tables.broker(broker).is_some_and(|known| !known.fenced) {
+            self.write_fence(broker)?;
         }
+        self.session = Some(SessionChange::End(broker));
+        Ok(())
     }
 
     /// Writes the record also for a broker that is fenced, as Kafka does for one that stops.
-    pub(super) fn write_fence(&mut self, broker: i32) {
-        self.leave_partitions(broker);
-        let broker_epoch = self.cluster.brokers[&broker].broker_epoch;
+    pub(super) fn write_fence(&mut self, broker: i32) -> Result<(), Refusal> {
+        self.leave_partitions(broker)?;
+        let broker_epoch = self.cluster.brokers()[&broker].broker_epoch;
         let change =
             BrokerRegistrationChangeRecord { broker_id: broker, broker_epoch, fenced: 1, ..Default::default() };
         self.records.push(change.into());
+        Ok(())
     }
 
-    /// Lets a broker lead again. Partitions without a leader may get one.
-    pub(super) fn unfence(&mut self, broker: i32) {
-        let broker_epoch = self.cluster.brokers[&broker].broker_epoch;
-        let change =
-            BrokerRegistrationChangeRecord { broker_id: broker, broker_epoch, fenced: -1, ..Default::default() };
-        self.records.push(change.into());
+    /// Lets a broker lead again. Partitions without a leader may get one. If the leader changes meanwhile, the periodic work of the
+    /// next one elects the rest.
+    pub(super) fn unfence(&mut self, broker: i32) -> Result<(), Refusal> {
+        let known = &self.cluster.brokers()[&broker];
+        if known.fenced {
+            let broker_epoch = known.broker_epoch;
+            let change =
+                BrokerRegistrationChangeRecord { broker_id: broker, broker_epoch, fenced: -1, ..Default::default() };
+            self.records.push(change.into());
+        }
         let moving = Moving { coming: Some(broker), ..Moving::default() };
-        self.move_partitions(moving, |partition| partition.leader == NO_LEADER);
+        self.move_partitions(Walk::Unfence, moving, |partition| partition.leader == NO_LEADER)
     }
 
-    /// Takes a broker out of the in-sync sets. It stays eligible as a leader where too few others are in sync.
-    pub(super) fn leave_partitions(&mut self, broker: i32) {
-        let moving = Moving { leaving: Some(broker), ..Moving::default() };
-        self.move_partitions(moving, |partition| partition.isr.contains(&broker));
+    /// Takes a broker out of the in-sync sets before it is fenced or replaced. It stays eligible as a leader where too few others
+    /// are in sync.
+    pub(super) fn leave_partitions(&mut self, broker: i32) -> Result<(), Refusal> {
+        if self.cluster.brokers().get(&broker).is_none_or(|known| known.fenced) {
+            return self
+                .move_partitions(Walk::LeaveInSync, leaving(broker), |partition| partition.isr.contains(&broker));
+        }
+        let mut fencing = match self.cluster.tables.session_state(broker) {
+            // A leader of an older release may have led since, and it takes the broker into in-sync sets again.
+            Some(Session::Fencing(fencing)) if fencing.term == self.term => fencing,
+            _ => Fencing { term: self.term, ..Fencing::default() },
+        };
+        let left = self.go_on_fencing(broker, &mut fencing);
+        if left.is_err() {
+            self.session = Some(SessionChange::Fence(broker, fencing));
+        }
+        left
+    }
+
+    /// Leaders move first: until then, their partitions take no writes.
+    fn go_on_fencing(&mut self, broker: i32, fencing: &mut Fencing) -> Result<(), Refusal> {
+        if !fencing.has_moved_leaders {
+            self.walk_from(&[], &mut fencing.key, mover(leaving(broker), |partition| partition.leader == broker))?;
+            (fencing.has_moved_leaders, fencing.key) = (true, Vec::new());
+        }
+        self.walk_from(&[], &mut fencing.key, mover(leaving(broker), |partition| partition.isr.contains(&broker)))
+    }
+
+    /// Takes a broker in controlled shutdown out of the in-sync sets.
+    pub(super) fn hand_over_partitions(&mut self, broker: i32) -> Result<(), Refusal> {
+        self.move_partitions(Walk::MoveLeaders, leaving(broker), |partition| partition.leader == broker)?;
+        self.move_partitions(Walk::LeaveInSync, leaving(broker), |partition| partition.isr.contains(&broker))
     }
 
     /// Takes a broker out of all sets: it may have lost records that it acknowledged.
-    pub(super) fn leave_uncleanly(&mut self, broker: i32) {
+    pub(super) fn leave_uncleanly(&mut self, broker: i32) -> Result<(), Refusal> {
         let moving = Moving { unclean: Some(broker), ..Moving::default() };
-        self.move_partitions(moving, |partition| partition.isr.contains(&broker) || is_eligible(partition, broker));
+        let affected = |partition: &PartitionRecord| partition.isr.contains(&broker) || is_eligible(partition, broker);
+        self.move_partitions(Walk::LeaveUncleanly, moving, affected)
     }
 
     /// Takes a broker out of the eligible sets as well.
-    pub(super) fn leave_for_good(&mut self, broker: i32) {
-        self.leave_partitions(broker);
-        let moving = Moving { leaving: Some(broker), ..Moving::default() };
-        self.move_partitions(moving, |partition| is_eligible(partition, broker));
+    pub(super) fn leave_for_good(&mut self, broker: i32) -> Result<(), Refusal> {
+        self.move_partitions(Walk::LeaveEligible, leaving(broker), |partition| is_eligible(partition, broker))?;
+        self.leave_partitions(broker)
     }
 
-    /// Takes a broker out of the in-sync sets of partitions in one of its directories.
-    pub(super) fn leave_directory(&mut self, broker: i32, directory: uuid::Uuid) {
-        let moving = Moving { leaving: Some(broker), ..Moving::default() };
-        self.move_partitions(moving, |partition| {
-            partition.replicas.contains(&broker) && directory_of(partition, broker) == directory
-        });
+    /// Takes a broker out of the in-sync sets of partitions in some of its directories.
+    pub(super) fn leave_directories(&mut self, broker: i32, directories: &BTreeSet<Uuid>) -> Result<(), Refusal> {
+        let is_lost = |partition: &PartitionRecord| {
+            partition.replicas.contains(&broker) && directories.contains(&directory_of(partition, broker))
+        };
+        let is_led = |partition: &PartitionRecord| partition.leader == broker && is_lost(partition);
+        self.move_partitions(Walk::MoveLeadersOfDirectories, leaving(broker), is_led)?;
+        self.move_partitions(Walk::LeaveDirectories, leaving(broker), is_lost)
     }
 
-    pub(super) fn move_partitions(&mut self, moving: Moving, affected: impl Fn(&PartitionRecord) -> bool) {
-        for partition in self.cluster.tables.partitions_where(affected) {
-            let change = Change::new(&self.cluster, &partition).by_topic_rules().with_moving(moving).build();
-            self.records.extend(change.map(Into::into));
+    /// Whether a broker leads a partition.
+    pub(super) fn leads(&mut self, broker: i32) -> Result<bool, Refusal> {
+        self.walk(Walk::FindLeader, |decision, partition| {
+            decision.progress.leads = partition.leader == broker;
+            !decision.progress.leads
+        })?;
+        Ok(self.progress.leads)
+    }
+
+    fn move_partitions(
+        &mut self,
+        walk: Walk,
+        moving: Moving,
+        affected: impl Fn(&PartitionRecord) -> bool,
+    ) -> Result<(), Refusal> {
+        self.walk(walk, mover(moving, affected))
+    }
+
+    pub(super) fn move_partition(&mut self, moving: Moving, partition: &PartitionRecord) {
+        let change = Change::new(&self.cluster, partition).by_topic_rules().with_moving(moving).build();
+        self.records.extend(change.map(Into::into));
+    }
+}
+
+/// The visitor of a walk that changes the affected partitions.
+fn mover(
+    moving: Moving,
+    affected: impl Fn(&PartitionRecord) -> bool,
+) -> impl FnMut(&mut Decision<'_, '_>, PartitionRecord) -> bool {
+    move |decision, partition| {
+        if affected(&partition) {
+            decision.move_partition(moving, &partition);
         }
+        true
     }
+}
+
+pub(super) fn leaving(broker: i32) -> Moving {
+    Moving { leaving: Some(broker), ..Moving::default() }
 }
 
 fn is_eligible(partition: &PartitionRecord, broker: i32) -> bool {

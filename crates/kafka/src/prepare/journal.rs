@@ -7,6 +7,7 @@ use kafka_protocol::messages::{KRaftVersionRecord, LeaderChangeMessage, VotersRe
 use kafka_protocol::protocol::{Encodable, StrBytes};
 use state::{LeaseId, Transaction};
 
+use super::acls::index;
 use super::replay::replay;
 use crate::command::Voter;
 use crate::records::{Batch, BatchRecord, Record, encode_batch};
@@ -15,35 +16,80 @@ use crate::tables::{LOG, METADATA_VERSION, QUORUM, Quorum, Tables, row_value};
 /// A batch that holds so much is closed before its next record.
 const BATCH_BYTES: usize = 8 << 20;
 
+/// The same between the items of a step. The budget of a step does not see the open batch.
+const STEP_BATCH_BYTES: usize = 8 << 10;
+
 /// Types of control records.
 const LEADER_CHANGE: i16 = 2;
 const KRAFT_VERSION: i16 = 5;
 const VOTERS: i16 = 6;
 
-/// Appends records, and changes the tables by them. `quorum` is the row as it is, and as it will be.
-pub(super) fn append(transaction: &mut Transaction<'_>, quorum: &mut Quorum, records: &[Record]) {
-    let mut level = Tables(transaction.state()).metadata_version();
-    let mut batch = Vec::new();
-    let mut bytes = 0;
-    for record in records {
-        if let Record::FeatureLevel(feature) = record
-            && feature.name == METADATA_VERSION
-        {
-            level = feature.level;
-        }
-        let value = Bytes::from(record.encode(record.version(level)));
-        if bytes + value.len() > BATCH_BYTES && !batch.is_empty() {
-            write(transaction, quorum, false, std::mem::take(&mut batch));
-            bytes = 0;
-        }
-        bytes += value.len();
-        // What brokers read counts, which may be less than what was decided: old versions have fewer fields.
-        let (written, _) = Record::decode(&value).expect("the record was just encoded");
-        replay(transaction, written).expect("decisions change what exists");
-        batch.push(BatchRecord { key: None, value });
+/// Writes records into the log and onto the tables. [`Journal::close_batch`] ends its use.
+pub(super) struct Journal<'j, 't> {
+    pub(super) transaction: &'j mut Transaction<'t>,
+    /// The row as it is, without the open batch.
+    pub(super) quorum: Quorum,
+    /// The partitions that `ClearElrRecord`s name are known to have no eligible replicas.
+    pub(super) is_cleared: bool,
+    level: i16,
+    batch: Vec<BatchRecord>,
+    bytes: usize,
+}
+
+impl<'j, 't> Journal<'j, 't> {
+    pub(super) fn new(transaction: &'j mut Transaction<'t>, quorum: Quorum) -> Journal<'j, 't> {
+        let level = Tables(transaction.state()).metadata_version();
+        Journal { transaction, quorum, is_cleared: false, level, batch: Vec::new(), bytes: 0 }
     }
-    if !batch.is_empty() {
-        write(transaction, quorum, false, batch);
+
+    /// The offset of the next record.
+    pub(super) fn next_offset(&self) -> i64 {
+        self.quorum.end_offset + self.batch.len() as i64
+    }
+
+    /// Appends a record, and changes the tables by it.
+    pub(super) fn append(&mut self, record: &Record) {
+        match record {
+            Record::FeatureLevel(feature) if feature.name == METADATA_VERSION => self.level = feature.level,
+            Record::PartitionChange(change) => {
+                let sets = [&change.eligible_leader_replicas, &change.last_known_elr];
+                if sets.into_iter().flatten().any(|set| !set.is_empty()) {
+                    self.quorum.eligible_until = self.next_offset() + 1;
+                }
+            }
+            _ => index::follow(self.transaction, record),
+        }
+        let value = Bytes::from(record.encode(record.version(self.level)));
+        if self.bytes + value.len() > BATCH_BYTES {
+            self.close_batch();
+        }
+        self.bytes += value.len();
+        if !(self.is_cleared && matches!(record, Record::ClearElr(_))) {
+            // What brokers read counts, which may be less than what was decided: old versions have fewer fields.
+            let (written, _) = Record::decode(&value).expect("the record was just encoded");
+            replay(self.transaction, written).expect("decisions change what exists");
+        }
+        self.batch.push(BatchRecord { key: None, value });
+    }
+
+    /// Whether the step is over. The next record may begin another batch.
+    pub(super) fn is_spent(&mut self) -> bool {
+        if self.bytes >= STEP_BATCH_BYTES {
+            self.close_batch();
+        }
+        self.transaction.is_spent()
+    }
+
+    /// Writes the open batch, if it has records.
+    pub(super) fn close_batch(&mut self) {
+        if !self.batch.is_empty() {
+            write(self.transaction, &mut self.quorum, false, std::mem::take(&mut self.batch));
+            self.bytes = 0;
+        }
+    }
+
+    pub(super) fn write_quorum(&mut self) {
+        self.transaction.put(QUORUM, &[], &row_value(&self.quorum), LeaseId::NONE);
     }
 }
 

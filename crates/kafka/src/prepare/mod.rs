@@ -1,7 +1,7 @@
 //! What the leader decides: requests become metadata records, and records change the tables.
 //!
-//! A decision reads the tables and the request, and writes nothing. [`journal`] then appends its records to the log and replays
-//! them, so the log and the tables always agree. Kafka's own controller is the specification: `cargo xtask oracle kafka` compares.
+//! A decision reads the tables and the request, and makes records. [`journal`] appends them to the log and replays them, so the log and
+//! the tables always agree. Large decisions go in [`steps`]. Kafka's own controller is the specification: `cargo xtask oracle kafka` compares.
 
 mod acls;
 mod alter_partition;
@@ -11,6 +11,7 @@ mod cluster;
 mod configs;
 mod directories;
 mod elections;
+mod eligible;
 mod epoch;
 mod features;
 mod fencing;
@@ -26,6 +27,7 @@ mod replay;
 mod rights;
 mod scram;
 mod sessions;
+mod steps;
 #[cfg(test)]
 mod tests;
 mod topics;
@@ -36,7 +38,7 @@ use bytes::Bytes;
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::ApiKey;
 use kafka_protocol::protocol::{Decodable, Encodable};
-use node::{Context, Protocol, ProtocolId};
+use node::{Context, Protocol, ProtocolId, Step};
 use state::{LeaseId, TableSpec, Transaction};
 use uuid::Uuid;
 
@@ -54,18 +56,26 @@ pub(crate) use self::replay::replay;
 pub(crate) use self::rights::{is_allowed_on_cluster, may_forward};
 
 use self::cluster::Cluster;
+use self::journal::Journal;
 use self::mutations::Mutations;
 use self::refusal::{Refusal, Refused};
 use self::sessions::SessionChange;
+use self::steps::Progress;
 use crate::command::{Command, Reply, Report, Terms};
 use crate::records::{NoOpRecord, Record};
 use crate::settings::Rules;
 use crate::tables::{PROTOCOL, SPECS, Tables};
 use crate::wire::decode;
 
-/// The most records of one decision, as in Kafka. A request of a client that needs more is refused. What a broker's death needs is
-/// done in parts.
+/// The most items of a client's request, and the most records of one that changes topics, settings or ACLs, as in Kafka. The work for
+/// brokers and for elections has no such limit.
 const RECORDS: usize = 10_000;
+
+/// The most bytes that the name of one resource takes in the records of a request. Each record repeats it.
+const NAME_BYTES_IN_RECORDS: usize = 8 << 20;
+
+/// The largest command that counts as a sign of life.
+const URGENT_BYTES: usize = 4 << 10;
 
 /// The decisions.
 #[derive(Clone, Debug)]
@@ -90,34 +100,45 @@ impl Protocol for Kafka {
     }
 
     fn prepare(&self, context: &Context, transaction: &mut Transaction<'_>, request: &[u8]) -> Bytes {
-        let reply = match Command::decode(request) {
-            Ok(command) => self.decide(context, transaction, command),
-            Err(_) => Reply::Malformed,
-        };
-        reply.encode()
+        let mut cursor = Bytes::new();
+        loop {
+            match self.step(context, transaction, request, &cursor) {
+                Step::Done(reply) => return reply,
+                Step::More(next) => cursor = next,
+            }
+        }
     }
 
-    /// A broker gave no sign of life for the whole session timeout.
+    fn step(&self, context: &Context, transaction: &mut Transaction<'_>, request: &[u8], cursor: &[u8]) -> Step {
+        let decided = match Command::decode(request) {
+            Ok(command) => self.decide(context, transaction, command, cursor),
+            Err(_) => Ok(Reply::Malformed),
+        };
+        decided.map_or_else(|Unfinished(cursor)| Step::More(cursor), |reply| Step::Done(reply.encode()))
+    }
+
+    fn is_urgent(&self, request: &[u8]) -> bool {
+        request.len() <= URGENT_BYTES && Command::request_key(request) == Some(ApiKey::BrokerHeartbeat as i16)
+    }
+
+    /// A broker gave no sign of life for the whole session timeout, or its fencing is under way.
     fn expire(&self, context: &Context, transaction: &mut Transaction<'_>, lease: LeaseId) {
         if epoch::obstacle(Tables(transaction.state())).is_some() {
             // Sessions count from the beginning of the epoch.
             return transaction.grant(lease, sessions::milliseconds(self.rules.session_timeout), PROTOCOL.0);
         }
-        let broker = sessions::broker_of(transaction.state(), lease);
-        if broker.is_none_or(|broker| self.fence(context, transaction, broker)) {
-            transaction.revoke(lease);
-        } else {
-            transaction.grant(lease, 0, PROTOCOL.0);
+        match sessions::broker_of(transaction.state(), lease) {
+            // The session's row says where the next step goes on.
+            Some(broker) => drop(
+                self.change(context, transaction, Request::default(), &[], |decision| decision.end_session(broker)),
+            ),
+            None => drop(transaction.revoke(lease)),
         }
     }
 
     /// Brokers and their partitions go on when the quota is used up, and clients can make room.
     fn is_essential(&self, request: &[u8]) -> bool {
-        let key = match Command::decode(request) {
-            Ok(Command::Request { key, .. }) => key,
-            Ok(Command::Idle) => return false,
-            _ => return true,
-        };
+        let Some(key) = Command::request_key(request) else { return Command::decode(request) != Ok(Command::Idle) };
         let adds = [
             ApiKey::CreateTopics,
             ApiKey::CreatePartitions,
@@ -131,58 +152,67 @@ impl Protocol for Kafka {
     }
 }
 
+/// A step has ended, and the next one goes on from this cursor.
+struct Unfinished(Bytes);
+
+impl Unfinished {
+    /// For work whose progress stands in the tables.
+    fn unless(is_done: bool) -> Result<(), Unfinished> {
+        if is_done { Ok(()) } else { Err(Unfinished(Progress::default().encode(&[]))) }
+    }
+}
+
 impl Kafka {
-    fn decide(&self, context: &Context, transaction: &mut Transaction<'_>, command: Command) -> Reply {
+    fn decide(
+        &self,
+        context: &Context,
+        transaction: &mut Transaction<'_>,
+        command: Command,
+        cursor: &[u8],
+    ) -> Result<Reply, Unfinished> {
         let obstacle = epoch::obstacle(Tables(transaction.state()));
         match command {
             Command::Begin { leader, voters, cluster_id, first_users } => {
-                if let Err(cause) = epoch::begin(context, transaction, &self.rules, leader, voters, cluster_id) {
-                    return Reply::Refused(cause.to_owned());
-                }
+                Unfinished::unless(epoch::begin(context, transaction, &self.rules, leader, voters, cluster_id))?;
                 self.begin_sessions(context, transaction);
                 // Later, this would bring back users that were deleted on purpose.
                 if Tables(transaction.state()).is_unused() {
-                    self.write(context, transaction, first_users.into_iter().map(Record::from));
+                    self.write(context, transaction, first_users.into_iter().map(Record::from))?;
                 }
             }
-            _ if let Some(cause) = obstacle => return Reply::Refused(cause.to_owned()),
+            _ if let Some(cause) = obstacle => return Ok(Reply::Refused(cause.to_owned())),
             Command::Request { principal, host, key, version, body, read_offset, terms } => {
                 let wants_report = terms.wants_report;
                 let request = Request { principal, host, version, read_offset, terms };
-                return self.change(context, transaction, request, |decision| match decision.answer(key, &body) {
-                    None => Reply::Malformed,
-                    Some(answer) if wants_report => Reply::Reported(answer, decision.report()),
-                    Some(answer) => Reply::Answer(answer),
+                return self.change(context, transaction, request, cursor, |decision| {
+                    match decision.answer(key, &body) {
+                        None => Reply::Malformed,
+                        Some(answer) if wants_report => Reply::Reported(answer, decision.report()),
+                        Some(answer) => Reply::Answer(answer),
+                    }
                 });
             }
             Command::Fence { broker, epoch, reason: _ } => {
                 let tables = Tables(transaction.state());
                 let is_known = tables.broker(broker).is_some_and(|known| known.broker_epoch == epoch);
-                // The end of its session fences the broker, and frees its ID for the next start.
-                if let Some(lease) = tables.session(broker).filter(|_| is_known) {
-                    self.expire(context, transaction, lease);
+                // The expiry of the session shares the work, and may have finished it.
+                let is_due =
+                    if cursor.is_empty() { tables.session(broker).is_some() } else { tables.is_being_fenced(broker) };
+                if is_known && is_due {
+                    // The end of its session fences the broker, and frees its ID for the next start.
+                    self.change(context, transaction, Request::default(), &[], |decision| {
+                        drop(decision.end_session(broker));
+                    })?;
                 }
             }
-            Command::Trim { before } => epoch::trim(transaction, before),
+            Command::Trim { before } => Unfinished::unless(epoch::trim(transaction, before))?,
             Command::Tick => {
-                self.change(context, transaction, Request::default(), |decision| {
-                    decision.tick();
-                });
+                self.change(context, transaction, Request::default(), cursor, |decision| drop(decision.tick()))?;
                 epoch::stay(transaction);
             }
-            Command::Idle => self.write(context, transaction, [NoOpRecord::default().into()]),
+            Command::Idle => self.write(context, transaction, [NoOpRecord::default().into()])?,
         }
-        Reply::Done
-    }
-
-    /// Fences a broker, or does a part of it: the answer is whether it is done.
-    fn fence(&self, context: &Context, transaction: &mut Transaction<'_>, broker: i32) -> bool {
-        self.change(context, transaction, Request::default(), |decision| {
-            decision.fence(broker);
-            let is_whole = decision.records.len() <= RECORDS;
-            decision.records.truncate(RECORDS);
-            is_whole
-        })
+        Ok(Reply::Done)
     }
 
     /// Gives each unfenced broker a session: imported ones have none. Without one, nobody would notice their death.
@@ -196,36 +226,44 @@ impl Kafka {
         }
     }
 
-    fn write(&self, context: &Context, transaction: &mut Transaction<'_>, records: impl IntoIterator<Item = Record>) {
-        self.change(context, transaction, Request::default(), |decision| decision.records.extend(records));
+    fn write(
+        &self,
+        context: &Context,
+        transaction: &mut Transaction<'_>,
+        records: impl IntoIterator<Item = Record>,
+    ) -> Result<(), Unfinished> {
+        self.change(context, transaction, Request::default(), &[], |decision| decision.records.extend(records))
     }
 
-    /// Makes a decision, and carries it out.
+    /// Makes one step of a decision, and carries it out.
     fn change<T>(
         &self,
         context: &Context,
         transaction: &mut Transaction<'_>,
         request: Request,
-        decide: impl FnOnce(&mut Decision<'_>) -> T,
-    ) -> T {
-        let tables = Tables(transaction.state());
-        let mut quorum = tables.quorum().expect("the log has begun before anything else is decided");
-        let mut decision = Decision {
-            next_offset: quorum.end_offset,
-            random: Random::new(context.random),
-            ..Decision::new(tables, &self.rules, request)
+        cursor: &[u8],
+        decide: impl FnOnce(&mut Decision<'_, '_>) -> T,
+    ) -> Result<T, Unfinished> {
+        let (progress, results) = match cursor {
+            [] => (Progress { random: context.random, ..Progress::default() }, Vec::new()),
+            cursor => Progress::decode(cursor).expect("the cursor is that of the last step"),
         };
+        let before = transaction.state().clone();
+        let quorum = Tables(&before).quorum().expect("the log has begun before anything else is decided");
+        let mut decision = Decision::resume(Tables(&before), &self.rules, request, progress);
+        (decision.term, decision.results) = (context.term, results);
+        decision.journal = Some(Journal::new(transaction, quorum));
         let decided = decide(&mut decision);
-        let Decision { records, session, .. } = decision;
-        journal::append(transaction, &mut quorum, &records);
+        let cursor = decision.is_paused.then(|| decision.cursor());
+        let Decision { records, session, journal, .. } = decision;
+        let mut journal = journal.expect("the decision keeps its journal");
+        records.iter().for_each(|record| journal.append(record));
+        journal.close_batch();
         if let Some(change) = session {
-            sessions::change(context, transaction, change, self.rules.session_timeout, quorum.end_offset - 1);
+            let last_offset = journal.next_offset() - 1;
+            sessions::change(context, journal.transaction, change, self.rules.session_timeout, last_offset);
         }
-        // Invariant: a broker that is not fenced has a session. A decision that was cut has no change of its own for that.
-        if records.iter().any(|record| matches!(record, Record::BrokerRegistrationChange(_))) {
-            self.begin_sessions(context, transaction);
-        }
-        decided
+        cursor.map_or(Ok(decided), |cursor| Err(Unfinished(cursor)))
     }
 }
 
@@ -241,42 +279,68 @@ struct Request {
     terms: Terms,
 }
 
-/// A decision in the making.
-struct Decision<'s> {
+/// One step of a decision in the making.
+struct Decision<'s, 't> {
     cluster: Cluster<'s>,
     request: Request,
-    /// The offset of the first record of this decision.
-    next_offset: i64,
+    /// The Raft term of the leader.
+    term: u64,
     random: Random,
+    /// `None` for a decision that writes nothing.
+    journal: Option<Journal<'s, 't>>,
+    /// The records that are not in the journal yet.
     records: Vec<Record>,
     session: Option<SessionChange>,
     mutations: Mutations,
     /// The first right that the request needed and did not have.
     denied: RefCell<Option<String>>,
+    progress: Progress,
+    /// The encoded results of the items so far.
+    results: Vec<u8>,
+    /// The request may yet be refused as a whole, so it is decided in one step.
+    is_atomic: bool,
+    /// The step is over, and the decision is not.
+    is_paused: bool,
 }
 
-impl<'s> Decision<'s> {
+impl<'s, 't> Decision<'s, 't> {
     /// A decision that writes nothing needs no more than this.
-    fn new(tables: Tables<'s>, rules: &'s Rules, request: Request) -> Decision<'s> {
+    fn new(tables: Tables<'s>, rules: &'s Rules, request: Request) -> Decision<'s, 't> {
+        Decision::resume(tables, rules, request, Progress::default())
+    }
+
+    fn resume(tables: Tables<'s>, rules: &'s Rules, request: Request, progress: Progress) -> Decision<'s, 't> {
         Decision {
             cluster: Cluster::new(tables, rules),
-            mutations: Mutations::new(&request.terms),
+            mutations: Mutations::new(&request.terms, &progress),
             request,
-            next_offset: 0,
-            random: Random::new(0),
+            term: 0,
+            random: Random::new(progress.random),
+            journal: None,
             records: Vec::new(),
             session: None,
-            denied: RefCell::default(),
+            denied: RefCell::new(Some(progress.report.denied.clone()).filter(|denied| !denied.is_empty())),
+            progress,
+            results: Vec::new(),
+            is_atomic: false,
+            is_paused: false,
         }
     }
 
-    fn report(&self) -> Report {
-        let deleted = self.records.iter().filter_map(|record| match record {
-            Record::RemoveTopic(removed) => self.cluster.tables.topic_name(removed.topic_id),
-            _ => None,
-        });
-        let denied = self.denied.take().unwrap_or_default();
-        Report { mutations: self.mutations.count(), denied, deleted: deleted.collect() }
+    /// The offset of the next record.
+    fn next_offset(&self) -> i64 {
+        self.journal.as_ref().map_or(0, Journal::next_offset) + self.records.len() as i64
+    }
+
+    fn report(&mut self) -> Report {
+        self.mutations.save(&mut self.progress);
+        self.progress.report.denied = self.denied.borrow().clone().unwrap_or_default();
+        self.progress.report.clone()
+    }
+
+    fn cursor(&mut self) -> Bytes {
+        (self.progress.report, self.progress.random) = (self.report(), self.random.0);
+        self.progress.encode(&self.results)
     }
 
     /// `None` if the leader does not know the request, or if its body is none.
@@ -307,7 +371,7 @@ impl<'s> Decision<'s> {
         }
     }
 
-    /// Decides a request whose principal needs a right on the cluster. A refused request changes nothing.
+    /// Decides a request whose principal needs a right on the cluster. A refused step changes nothing.
     fn reply<M: Decodable, A: Encodable + Refused<M>>(
         &mut self,
         body: &Bytes,
@@ -316,7 +380,6 @@ impl<'s> Decision<'s> {
     ) -> Option<Bytes> {
         let version = self.request.version;
         let message: M = decode(body, version).ok()?;
-        // Items are compared with each other, and all protocols wait for the answer.
         if A::items(&message) > RECORDS {
             let text = format!("The request names too many items: the limit is {RECORDS}.");
             return encode(&A::refused(&message, &Refusal::new(ResponseError::PolicyViolation, text)), version);
@@ -327,13 +390,10 @@ impl<'s> Decision<'s> {
         } else {
             Err(Refusal::new(ResponseError::ClusterAuthorizationFailed, "Cluster authorization failed."))
         };
-        let is_whole = self.records.len() <= RECORDS;
-        if !is_whole && right == Some(Operation::ClusterAction) {
-            // Partitions come first. The broker asks again, and the rest follows.
-            self.records.truncate(RECORDS);
-            self.session = None;
-            return encode(&A::refused(&message, &ResponseError::RequestTimedOut.into()), version);
+        if self.is_paused {
+            return None;
         }
+        let is_whole = self.records.len() <= RECORDS;
         let decided = decided.and_then(|answer| {
             let message = format!("The request changes too much at once: the limit is {RECORDS} records.");
             is_whole.then_some(answer).ok_or_else(|| Refusal::new(ResponseError::PolicyViolation, message))

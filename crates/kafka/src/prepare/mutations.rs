@@ -4,6 +4,7 @@
 use kafka_protocol::error::ResponseError;
 
 use super::refusal::Refusal;
+use super::steps::Progress;
 use crate::command::Terms;
 
 /// What a request has spent.
@@ -14,12 +15,13 @@ pub(super) struct Mutations {
 }
 
 impl Mutations {
-    pub(super) fn new(terms: &Terms) -> Mutations {
-        Mutations { terms: terms.clone(), count: 0, is_throttled: false }
+    /// With what the earlier steps have spent.
+    pub(super) fn new(terms: &Terms, progress: &Progress) -> Mutations {
+        Mutations { terms: terms.clone(), count: progress.report.mutations, is_throttled: progress.is_throttled }
     }
 
-    pub(super) fn count(&self) -> u64 {
-        self.count
+    pub(super) fn save(&self, progress: &mut Progress) {
+        (progress.report.mutations, progress.is_throttled) = (self.count, self.is_throttled);
     }
 
     /// Pays for the partitions of one topic. As in Kafka, a client without debt can pay for any number.

@@ -3,10 +3,14 @@
 use std::collections::BTreeMap;
 
 use kafka_protocol::error::ResponseError;
+use state::Work;
 
 use super::Random;
 use super::cluster::Cluster;
 use super::refusal::Refusal;
+
+/// Brokers that are sorted or placed in the time of reading a row.
+const BROKERS_PER_COST: u64 = 4;
 
 /// Brokers that take replicas in turn.
 #[derive(Default)]
@@ -53,11 +57,12 @@ pub(super) fn place(
     partitions: usize,
     replicas: usize,
 ) -> Result<Vec<Vec<i32>>, Refusal> {
+    Work::add((cluster.brokers().len() + partitions * replicas.min(cluster.brokers().len())) as u64 / BROKERS_PER_COST);
     let mut racks: BTreeMap<Option<&str>, Rack> = BTreeMap::new();
     // A broker that stops gets nothing new. Once it has stopped, it is one of the fenced.
-    for broker in cluster.brokers.values().filter(|broker| broker.fenced || !broker.in_controlled_shutdown) {
+    for broker in cluster.brokers().values().filter(|broker| broker.fenced || !broker.in_controlled_shutdown) {
         let rack = racks.entry(broker.rack.as_deref()).or_default();
-        let ring = if broker.fenced { &mut rack.fenced } else { &mut rack.living };
+        let ring = if cluster.is_fenced(broker) { &mut rack.fenced } else { &mut rack.living };
         ring.brokers.push(broker.broker_id);
     }
     let mut racks: Vec<Rack> = racks.into_values().collect();

@@ -1,5 +1,6 @@
 //! Quotas of users, clients and addresses.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use kafka_protocol::error::ResponseError;
@@ -7,8 +8,8 @@ use kafka_protocol::messages::alter_client_quotas_request::EntryData as Wanted;
 use kafka_protocol::messages::alter_client_quotas_response::{EntityData, EntryData};
 use kafka_protocol::messages::{AlterClientQuotasRequest, AlterClientQuotasResponse};
 
-use super::Decision;
 use super::refusal::{Refusal, outcome};
+use super::{Decision, NAME_BYTES_IN_RECORDS};
 use crate::records::{ClientQuotaRecord, QuotaEntity, Record};
 use crate::tables::quota_key;
 
@@ -26,14 +27,17 @@ const OF_CLIENTS: [Known; 4] = [
 ];
 const OF_ADDRESSES: [Known; 1] = [("connection_creation_rate", INT)];
 
-impl Decision<'_> {
+impl Decision<'_, '_> {
     pub(super) fn alter_quotas(
         &mut self,
         request: &AlterClientQuotasRequest,
     ) -> Result<AlterClientQuotasResponse, Refusal> {
         let mut answers = Vec::new();
-        for (place, entry) in request.entries.iter().enumerate() {
-            let is_repeated = request.entries[..place].iter().any(|other| is_same_entity(other, entry));
+        let mut seen = BTreeSet::new();
+        for entry in &request.entries {
+            let mut parts: Vec<_> = entry.entity.iter().map(|part| (&part.entity_type, &part.entity_name)).collect();
+            parts.sort_unstable();
+            let is_repeated = !seen.insert(parts);
             let altered = if is_repeated { Err(invalid("Ignoring duplicate entity")) } else { self.alter_quota(entry) };
             let (code, message) = outcome(&altered);
             self.records.extend(altered.into_iter().flatten());
@@ -54,10 +58,17 @@ impl Decision<'_> {
     fn alter_quota(&self, wanted: &Wanted) -> Result<Vec<Record>, Refusal> {
         let entity = entity(wanted);
         let known = known_keys(&entity)?;
+        let name_bytes: usize = entity.iter().filter_map(|part| part.entity_name.as_ref()).map(String::len).sum();
+        if name_bytes * wanted.ops.len() > NAME_BYTES_IN_RECORDS {
+            return Err(invalid(format!(
+                "The records of the entity have more than {NAME_BYTES_IN_RECORDS} bytes: name fewer quotas."
+            )));
+        }
         let mut records = Vec::new();
-        for (place, change) in wanted.ops.iter().enumerate() {
+        let mut seen = BTreeSet::new();
+        for change in &wanted.ops {
             let key = change.key.to_string();
-            if wanted.ops[..place].iter().any(|other| other.key == change.key) {
+            if !seen.insert(&change.key) {
                 return Err(invalid(format!("Duplicate quota key {key}")));
             }
             if !change.remove {
@@ -88,11 +99,6 @@ fn entity(wanted: &Wanted) -> Vec<QuotaEntity> {
         entity_name: part.entity_name.as_ref().map(ToString::to_string),
     });
     parts.collect()
-}
-
-fn is_same_entity(one: &Wanted, other: &Wanted) -> bool {
-    let (one, other) = (entity(one), entity(other));
-    one.len() == other.len() && one.iter().all(|part| other.contains(part))
 }
 
 /// The quotas that an entity can have.

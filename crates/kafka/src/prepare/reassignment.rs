@@ -15,32 +15,36 @@ use kafka_protocol::messages::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse, TopicName,
 };
 
-use super::Decision;
 use super::partition::Change;
-use super::refusal::{Refusal, outcome};
+use super::refusal::{Refusal, outcome, shown};
+use super::steps::Walk;
+use super::{Decision, RECORDS};
 use crate::records::{PartitionChangeRecord, PartitionRecord};
 
-impl Decision<'_> {
+impl Decision<'_, '_> {
     pub(super) fn reassign(
         &mut self,
         request: &AlterPartitionReassignmentsRequest,
     ) -> Result<AlterPartitionReassignmentsResponse, Refusal> {
         let can_resize = request.allow_replication_factor_change;
-        let mut answers = Vec::new();
-        for topic in &request.topics {
-            let mut results = Vec::new();
-            for partition in &topic.partitions {
-                let changed = self.reassign_partition(&topic.name, partition, can_resize);
-                let (code, message) = outcome(&changed);
-                self.records.extend(changed.ok().flatten().map(Into::into));
-                let result = ReassignablePartitionResponse::default().with_partition_index(partition.partition_index);
-                results.push(result.with_error_code(code).with_error_message(message));
-            }
-            answers.push(ReassignableTopicResponse::default().with_name(topic.name.clone()).with_partitions(results));
-        }
+        let wanted =
+            request.topics.iter().flat_map(|topic| topic.partitions.iter().map(|wanted| (&topic.name, wanted)));
+        self.is_atomic = wanted.clone().count() > RECORDS;
+        let results = self.each(wanted, |decision, (topic, partition)| {
+            let changed = decision.reassign_partition(topic, partition, can_resize);
+            let (code, message) = outcome(&changed);
+            decision.records.extend(changed.ok().flatten().map(Into::into));
+            let result = ReassignablePartitionResponse::default().with_partition_index(partition.partition_index);
+            Some(result.with_error_code(code).with_error_message(message))
+        })?;
+        let mut results = results.into_iter();
+        let answers = request.topics.iter().map(|topic| {
+            let results = results.by_ref().take(topic.partitions.len()).collect();
+            ReassignableTopicResponse::default().with_name(topic.name.clone()).with_partitions(results)
+        });
         Ok(AlterPartitionReassignmentsResponse::default()
             .with_allow_replication_factor_change(can_resize)
-            .with_responses(answers))
+            .with_responses(answers.collect()))
     }
 
     fn reassign_partition(
@@ -53,7 +57,7 @@ impl Decision<'_> {
         let index = wanted.partition_index;
         let partition = tables.topic_id(topic).and_then(|id| tables.partition(id, index));
         let partition = partition.ok_or_else(|| {
-            let message = format!("Unable to find partition {topic}:{index}.");
+            let message = format!("Unable to find partition {}:{index}.", shown(topic));
             Refusal::new(ResponseError::UnknownTopicOrPartition, message)
         })?;
         match &wanted.replicas {
@@ -121,18 +125,7 @@ impl Decision<'_> {
         request: &ListPartitionReassignmentsRequest,
     ) -> Result<ListPartitionReassignmentsResponse, Refusal> {
         let tables = self.cluster.tables;
-        let moving = match &request.topics {
-            None => tables.partitions_where(is_moving),
-            Some(topics) => {
-                let wanted = topics.iter().filter_map(|topic| Some((tables.topic_id(&topic.name)?, topic)));
-                let partitions = wanted.flat_map(|(id, topic)| {
-                    topic.partition_indexes.iter().filter_map(move |&index| tables.partition(id, index))
-                });
-                partitions.filter(is_moving).collect()
-            }
-        };
-        let mut answers: Vec<OngoingTopicReassignment> = Vec::new();
-        for partition in moving {
+        let ongoing = |partition: PartitionRecord| {
             let name = TopicName(tables.topic_name(partition.topic_id).unwrap_or_default().into());
             let brokers = |brokers: Vec<i32>| brokers.into_iter().map(BrokerId).collect();
             let ongoing = OngoingPartitionReassignment::default()
@@ -140,13 +133,30 @@ impl Decision<'_> {
                 .with_replicas(brokers(partition.replicas))
                 .with_adding_replicas(brokers(partition.adding_replicas))
                 .with_removing_replicas(brokers(partition.removing_replicas));
-            match answers.last_mut().filter(|topic| topic.name == name) {
-                Some(topic) => topic.partitions.push(ongoing),
-                None => {
-                    answers.push(OngoingTopicReassignment::default().with_name(name).with_partitions(vec![ongoing]));
+            OngoingTopicReassignment::default().with_name(name).with_partitions(vec![ongoing])
+        };
+        let mut answers: Vec<OngoingTopicReassignment> = if let Some(topics) = &request.topics {
+            let wanted =
+                topics.iter().flat_map(|topic| topic.partition_indexes.iter().map(|&index| (&topic.name, index)));
+            self.each(wanted, |_, (topic, index)| {
+                tables.partition(tables.topic_id(topic)?, index).filter(is_moving).map(ongoing)
+            })?
+        } else {
+            self.walk(Walk::ListReassignments, |decision, partition| {
+                if is_moving(&partition) {
+                    decision.keep(&ongoing(partition));
                 }
+                true
+            })?;
+            self.kept()
+        };
+        answers.dedup_by(|next, topic| {
+            let is_same = next.name == topic.name;
+            if is_same {
+                topic.partitions.append(&mut next.partitions);
             }
-        }
+            is_same
+        });
         Ok(ListPartitionReassignmentsResponse::default().with_topics(answers))
     }
 }

@@ -36,8 +36,15 @@ impl From<ResponseError> for Refusal {
     }
 }
 
+/// A name for a message, cut at the length of the longest topic name. A request can have one long name in many messages.
+pub(super) fn shown(name: &str) -> &str {
+    &name[..name.floor_char_boundary(249)]
+}
+
 /// The two fields of an answer that tell the outcome of an item.
-pub(super) fn outcome<T>(result: &Result<T, Refusal>) -> (i16, Option<StrBytes>) {
+pub(super) type Outcome = (i16, Option<StrBytes>);
+
+pub(super) fn outcome<T>(result: &Result<T, Refusal>) -> Outcome {
     match result {
         Ok(_) => (0, None),
         Err(refusal) => (refusal.code.code(), refusal.message()),

@@ -1,9 +1,12 @@
 //! What a metadata record does to the tables. Brokers do the same with their own image of the cluster, so both always agree.
 
+use std::ops::Bound;
+
 use state::{LeaseId, TableId, Transaction};
 use uuid::Uuid;
 
 use super::cluster::TOPIC;
+use super::eligible::cleared;
 use super::partition::apply_change;
 use crate::records::{
     BrokerRegistrationChangeRecord, ClientQuotaRecord, ConfigRecord, PartitionChangeRecord, Record, TopicRecord,
@@ -104,10 +107,8 @@ fn remove_topic(transaction: &mut Transaction<'_>, topic: Uuid) -> Result<(), &'
     let name = Tables(transaction.state()).topic_name(topic).ok_or("a topic")?;
     transaction.delete(TOPICS, topic.as_bytes());
     transaction.delete(TOPIC_NAMES, name.as_bytes());
-    let partitions = Tables(transaction.state()).partition_count(topic);
-    for partition in 0..i32::try_from(partitions).expect("partitions have numbers of 32 bits") {
-        transaction.delete(PARTITIONS, &partition_key(topic, partition));
-    }
+    let (first, last) = (partition_key(topic, 0), partition_key(topic, i32::MAX));
+    transaction.delete_range(PARTITIONS, Bound::Included(&first), Bound::Included(&last));
     for (setting, _) in Tables(transaction.state()).settings(TOPIC, &name) {
         transaction.delete(SETTINGS, &setting_key(TOPIC, &name, &setting));
     }
@@ -127,21 +128,9 @@ fn change_partition(transaction: &mut Transaction<'_>, change: PartitionChangeRe
 fn clear_eligible(transaction: &mut Transaction<'_>, topic: &str) -> Result<(), &'static str> {
     let tables = Tables(transaction.state());
     let topic = if topic.is_empty() { None } else { Some(tables.topic_id(topic).ok_or("a topic")?) };
-    let partitions = tables.partitions_where(|partition| {
-        topic.is_none_or(|topic| topic == partition.topic_id)
-            && (partition.eligible_leader_replicas.is_some() || partition.last_known_elr.is_some())
-    });
-    for partition in partitions {
-        let change = PartitionChangeRecord {
-            partition_id: partition.partition_id,
-            topic_id: partition.topic_id,
-            eligible_leader_replicas: Some(Vec::new()),
-            last_known_elr: Some(Vec::new()),
-            ..PartitionChangeRecord::default()
-        };
-        change_partition(transaction, change)?;
-    }
-    Ok(())
+    let partitions = tables.partitions_under(topic.as_ref().map_or(&[], |topic| topic.as_bytes()));
+    let changes: Vec<_> = partitions.filter_map(|partition| cleared(&partition)).collect();
+    changes.into_iter().try_for_each(|change| change_partition(transaction, change))
 }
 
 fn change_setting(transaction: &mut Transaction<'_>, setting: &ConfigRecord) {

@@ -12,13 +12,14 @@ use ring::{digest, hmac};
 use super::Decision;
 use super::refusal::{Refusal, outcome};
 use crate::records::{Record, RemoveUserScramCredentialRecord, UserScramCredentialRecord};
+use crate::tables::{SCRAM, scram_key};
 
 const SHA_256: i8 = 1;
 const SHA_512: i8 = 2;
 
 const ITERATIONS: std::ops::RangeInclusive<i32> = 4096..=16_384;
 
-impl Decision<'_> {
+impl Decision<'_, '_> {
     pub(super) fn alter_credentials(
         &mut self,
         request: &AlterUserScramCredentialsRequest,
@@ -44,8 +45,7 @@ impl Decision<'_> {
 
     fn delete(&self, name: &str, mechanism: i8) -> Result<Record, Refusal> {
         algorithms(name, mechanism)?;
-        let credentials = self.cluster.tables.scram_credentials();
-        if !credentials.iter().any(|known| known.name == name && known.mechanism == mechanism) {
+        if self.cluster.tables.0.get(SCRAM, &scram_key(name, mechanism)).is_none() {
             let message = "Attempt to delete a user credential that does not exist";
             return Err(Refusal::new(ResponseError::ResourceNotFound, message));
         }

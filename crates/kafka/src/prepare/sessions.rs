@@ -5,17 +5,21 @@ use std::time::Duration;
 use node::Context;
 use state::{LeaseId, State, Transaction};
 
-use crate::tables::{PROTOCOL, SESSIONS, Tables};
+use crate::tables::{Fencing, PROTOCOL, SESSIONS, Session, Tables};
 
 /// What a decision does to a session.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(super) enum SessionChange {
     /// The broker lives: it has a session from now on, with all its time.
     Begin(i32),
     /// The broker is gone: its ID is free for the next start at once.
     End(i32),
+    /// The broker stops, and some of its partitions have yet to get other leaders.
+    HandOver(i32),
     /// The broker waits for the others to learn of its partitions' new leaders.
     Stop(i32),
+    /// The fencing has come so far. The session has no time left, so its expiry does the rest if no request does.
+    Fence(i32, Fencing),
 }
 
 /// Carries out a change. `last_offset` is that of the last record.
@@ -26,27 +30,22 @@ pub(super) fn change(
     timeout: Duration,
     last_offset: i64,
 ) {
-    match change {
-        SessionChange::Begin(broker) => {
-            let session = Tables(transaction.state()).session(broker);
-            let lease = session.unwrap_or_else(|| unused_lease(transaction.state(), context.random));
-            transaction.grant(lease, milliseconds(timeout), PROTOCOL.0);
-            transaction.put(SESSIONS, &broker.to_be_bytes(), &[], lease);
-        }
+    let (broker, session, time) = match change {
+        SessionChange::Begin(broker) => (broker, Session::Alive, timeout),
+        SessionChange::HandOver(broker) => (broker, Session::HandingOver, timeout),
+        SessionChange::Stop(broker) => (broker, Session::Stopping(last_offset), timeout),
+        SessionChange::Fence(broker, fencing) => (broker, Session::Fencing(fencing), Duration::ZERO),
         SessionChange::End(broker) => {
             if let Some(lease) = Tables(transaction.state()).session(broker) {
                 transaction.revoke(lease);
             }
+            return;
         }
-        SessionChange::Stop(broker) => {
-            let tables = Tables(transaction.state());
-            if let Some(lease) = tables.session(broker)
-                && tables.stopping_since(broker).is_none()
-            {
-                transaction.put(SESSIONS, &broker.to_be_bytes(), &last_offset.to_be_bytes(), lease);
-            }
-        }
-    }
+    };
+    let lease = Tables(transaction.state()).session(broker);
+    let lease = lease.unwrap_or_else(|| unused_lease(transaction.state(), context.random));
+    transaction.grant(lease, milliseconds(time), PROTOCOL.0);
+    transaction.put(SESSIONS, &broker.to_be_bytes(), &session.encode(), lease);
 }
 
 /// A period as leases take it.

@@ -2,7 +2,9 @@
 
 mod guards;
 mod kafka;
+mod large;
 mod restored;
+mod steps;
 
 use bytes::Bytes;
 use kafka_protocol::messages::alter_partition_request::{BrokerState, PartitionData, TopicData};

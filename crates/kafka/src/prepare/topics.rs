@@ -18,6 +18,7 @@ use super::authorize::{Operation, TOPIC};
 use super::configs::{Resource, Setting};
 use super::placement::place;
 use super::refusal::{Refusal, outcome};
+use super::steps::distinct;
 use super::{Decision, RECORDS, cluster};
 use crate::records::{PartitionRecord, Record, RemoveTopicRecord, TopicRecord};
 
@@ -32,42 +33,52 @@ const BY_DEFAULT: i32 = -1;
 /// From this version on, clients know the error for `delete.topic.enable=false`.
 const KNOWS_DISABLED_DELETION: i16 = 3;
 
-impl Decision<'_> {
+impl Decision<'_, '_> {
     pub(super) fn create_topics(&mut self, request: &CreateTopicsRequest) -> Result<CreateTopicsResponse, Refusal> {
-        self.check_partitions(request.topics.iter().map(|topic| match topic.num_partitions {
+        let partitions = self.check_partitions(request.topics.iter().map(|topic| match topic.num_partitions {
             _ if !topic.assignments.is_empty() => topic.assignments.len() as i64,
             BY_DEFAULT => self.cluster.rules.partitions.into(),
             partitions => partitions.max(0).into(),
         }))?;
-        let names = Names::new(self, request.topics.iter().map(|topic| &*topic.name.0));
+        // A topic has a record for itself, for each setting, and perhaps one that clears eligible replicas.
+        let records =
+            request.topics.iter().map(|topic| 1 + topic.configs.len() + usize::from(!topic.configs.is_empty()));
+        self.is_atomic = !request.validate_only && partitions + records.sum::<usize>() > RECORDS;
         let may_create_all = self.is_allowed_on_cluster(Operation::Create);
-        let mut answers = Vec::new();
-        for topic in &request.topics {
-            if !names.is_first(&topic.name, &answers) {
-                continue;
-            }
-            let allowed = may_create_all || self.demand(Operation::Create, TOPIC, &topic.name);
+        let topics = distinct(&request.topics, |topic| &topic.name);
+        let answers = self.each(topics, |decision, (topic, is_repeated)| {
+            let allowed = may_create_all || decision.demand(Operation::Create, TOPIC, &topic.name);
             let created = match () {
-                () if names.repeated.contains(&*topic.name.0) => {
-                    Err(Refusal::new(ResponseError::InvalidRequest, "Duplicate topic name."))
-                }
+                () if is_repeated => Err(Refusal::new(ResponseError::InvalidRequest, "Duplicate topic name.")),
                 () if *topic.name.0 == *METADATA_TOPIC => {
                     let message = format!("Creation of internal topic {METADATA_TOPIC} is prohibited.");
                     Err(Refusal::new(ResponseError::InvalidRequest, message))
                 }
                 () if !allowed => Err(Refusal::new(ResponseError::TopicAuthorizationFailed, "Authorization failed.")),
-                () => names.check(self, &topic.name).and_then(|()| self.create_topic(topic)),
+                () => decision.check_new_name(&topic.name).and_then(|()| decision.create_topic(topic)),
             };
+            if request.validate_only {
+                decision.records.clear();
+            }
             let (code, message) = outcome(&created);
             let answer = created.unwrap_or_default();
-            answers.push(answer.with_name(topic.name.clone()).with_error_code(code).with_error_message(message));
-        }
-        if request.validate_only {
-            self.records.clear();
-        }
+            Some(answer.with_name(topic.name.clone()).with_error_code(code).with_error_message(message))
+        })?;
         Ok(CreateTopicsResponse::default()
             .with_topics(answers)
             .with_throttle_time_ms(self.mutations.throttle_milliseconds()))
+    }
+
+    fn check_new_name(&self, name: &str) -> Result<(), Refusal> {
+        if self.cluster.tables.topic_id(name).is_some() {
+            return Err(Refusal::new(ResponseError::TopicAlreadyExists, format!("Topic '{name}' already exists.")));
+        }
+        check_name(name)?;
+        // Metrics could not tell such names apart: dots and underscores are one character there.
+        self.cluster.tables.topic_alike(name).map_or(Ok(()), |other| {
+            let message = format!("Topic '{name}' collides with existing topic: {other}");
+            Err(Refusal::new(ResponseError::InvalidTopicException, message))
+        })
     }
 
     fn create_topic(&mut self, topic: &CreatableTopic) -> Result<CreatableTopicResult, Refusal> {
@@ -169,7 +180,7 @@ impl Decision<'_> {
             return refused("The manual partition assignment includes an empty replica list.".to_owned());
         }
         for (place, broker) in brokers.iter().enumerate() {
-            if !self.cluster.brokers.contains_key(broker) {
+            if !self.cluster.brokers().contains_key(broker) {
                 return refused(format!(
                     "The manual partition assignment includes broker {broker}, but no such broker is registered."
                 ));
@@ -194,31 +205,29 @@ impl Decision<'_> {
         &mut self,
         request: &CreatePartitionsRequest,
     ) -> Result<CreatePartitionsResponse, Refusal> {
-        self.check_partitions(request.topics.iter().map(|topic| {
-            let present = self.cluster.tables.topic_id(&topic.name).map(|id| self.cluster.tables.partition_count(id));
-            present.map_or(0, |present| (i64::from(topic.count) - present as i64).max(0))
-        }))?;
-        let names = Names::new(self, request.topics.iter().map(|topic| &*topic.name.0));
-        let mut answers: Vec<CreatePartitionsTopicResult> = Vec::new();
-        for topic in &request.topics {
-            if answers.iter().any(|answer| answer.name == topic.name) {
-                continue;
-            }
-            let created = if names.repeated.contains(&*topic.name.0) {
+        // Later steps would count without the partitions of the earlier ones, and read all topics again.
+        if self.progress.items == 0 {
+            self.check_partitions(request.topics.iter().map(|topic| {
+                let tables = self.cluster.tables;
+                let present = tables.topic_id(&topic.name).map(|id| tables.partition_count(id));
+                present.map_or(0, |present| (i64::from(topic.count) - present as i64).max(0))
+            }))?;
+        }
+        let answers = self.each(distinct(&request.topics, |topic| &topic.name), |decision, (topic, is_repeated)| {
+            let created = if is_repeated {
                 Err(Refusal::new(ResponseError::InvalidRequest, "Duplicate topic name."))
-            } else if self.demand(Operation::Alter, TOPIC, &topic.name) {
-                self.add_partitions(topic)
+            } else if decision.demand(Operation::Alter, TOPIC, &topic.name) {
+                decision.add_partitions(topic)
             } else {
                 Err(ResponseError::TopicAuthorizationFailed.into())
             };
             let (code, message) = outcome(&created);
-            self.records.extend(created.into_iter().flatten().map(Record::from));
+            if !request.validate_only {
+                decision.records.extend(created.into_iter().flatten().map(Record::from));
+            }
             let answer = CreatePartitionsTopicResult::default().with_name(topic.name.clone());
-            answers.push(answer.with_error_code(code).with_error_message(message));
-        }
-        if request.validate_only {
-            self.records.clear();
-        }
+            Some(answer.with_error_code(code).with_error_message(message))
+        })?;
         Ok(CreatePartitionsResponse::default()
             .with_results(answers)
             .with_throttle_time_ms(self.mutations.throttle_milliseconds()))
@@ -236,6 +245,8 @@ impl Decision<'_> {
             );
             Refusal::new(ResponseError::InvalidPartitions, message)
         })?;
+        // The topic may have been created or replaced since the first step.
+        self.check_partitions([additional as i64].into_iter())?;
         let first = tables.partition(topic_id, 0).expect("a topic has at least one partition");
         let replicas = first.replicas.len();
         let (placed, error) = match &topic.assignments {
@@ -260,10 +271,10 @@ impl Decision<'_> {
         Ok(partitions.into_iter().map(|partition| PartitionRecord { topic_id, ..partition }).collect())
     }
 
-    fn check_partitions(&self, counts: impl Iterator<Item = i64>) -> Result<(), Refusal> {
+    fn check_partitions(&self, counts: impl Iterator<Item = i64>) -> Result<usize, Refusal> {
         let partitions: i64 = counts.sum();
-        if partitions <= RECORDS as i64 {
-            return Ok(());
+        if let Ok(partitions @ ..=RECORDS) = usize::try_from(partitions) {
+            return Ok(partitions);
         }
         let message = format!("The request creates {partitions} partitions: the limit is {RECORDS} at a time.");
         Err(Refusal::new(ResponseError::PolicyViolation, message))
@@ -285,40 +296,40 @@ impl Decision<'_> {
         }
         let count = |name: Option<&str>, id: Uuid| counts.get(&(name, id)).copied().unwrap_or(0);
         let mut answered = BTreeSet::new();
-        let mut answers: Vec<DeletableTopicResult> = Vec::new();
-        for (name, id) in &wanted {
+        let distinct = wanted.iter().filter(|wanted| answered.insert(*wanted));
+        let answers = self.each(distinct, |decision, (name, id)| {
             let text = name.as_ref().map(|name| &*name.0);
-            if !answered.insert((text, *id)) {
-                continue;
-            }
             let refused = |message: &str| Err(Refusal::new(ResponseError::InvalidRequest, message));
             let found = match (name, id.is_nil()) {
                 (None, true) => refused("Neither topic name nor id were specified."),
                 (Some(_), false) => refused("You may not specify both topic name and topic id."),
                 (Some(_), true) if count(text, *id) > 1 => refused("Duplicate topic name."),
                 (None, false) if count(text, *id) > 1 => refused("Duplicate topic id."),
-                (Some(name), true) => self.deletable_by_name(name),
-                (None, false) => self.deletable_by_id(*id),
+                (Some(name), true) => decision.deletable_by_name(name),
+                (None, false) => decision.deletable_by_id(*id),
             };
             let found = match found {
                 Ok((_, id)) if name.is_some() && count(None, id) > 0 => {
                     refused("The provided topic name maps to an ID that was already supplied.")
                 }
                 // That is the answer for this topic.
-                Ok((name, _)) if text.is_none() && count(Some(&name.0), Uuid::nil()) == 1 => continue,
-                Ok((name, id)) => self.mutations.spend(self.cluster.tables.partition_count(id)).map(|()| (name, id)),
+                Ok((name, _)) if text.is_none() && count(Some(&name.0), Uuid::nil()) == 1 => return None,
+                Ok((name, id)) => {
+                    decision.mutations.spend(decision.cluster.tables.partition_count(id)).map(|()| (name, id))
+                }
                 refused => refused,
             };
             let (code, message) = outcome(&found);
             let answer = DeletableTopicResult::default().with_error_code(code).with_error_message(message);
-            answers.push(match found {
+            Some(match found {
                 Ok((name, topic_id)) => {
-                    self.records.push(RemoveTopicRecord { topic_id }.into());
+                    decision.records.push(RemoveTopicRecord { topic_id }.into());
+                    decision.progress.report.deleted.push(name.to_string());
                     answer.with_name(Some(name)).with_topic_id(topic_id)
                 }
                 Err(_) => answer.with_name(name.clone()).with_topic_id(*id),
-            });
-        }
+            })
+        })?;
         Ok(DeleteTopicsResponse::default()
             .with_responses(answers)
             .with_throttle_time_ms(self.mutations.throttle_milliseconds()))
@@ -349,45 +360,6 @@ impl Decision<'_> {
     fn configs_of_new_topic(&self, name: &str, settings: Vec<Setting>) -> Result<Vec<Record>, Refusal> {
         let resource = Resource { kind: cluster::TOPIC, name: name.to_owned() };
         self.set_configs(&resource, settings, true)
-    }
-}
-
-/// The names of topics in one request, beside those that exist.
-struct Names {
-    repeated: BTreeSet<String>,
-    /// Names that metrics could not tell apart: dots and underscores are one character there.
-    alike: BTreeMap<String, String>,
-}
-
-impl Names {
-    fn new<'n>(decision: &Decision<'_>, names: impl Iterator<Item = &'n str> + Clone) -> Names {
-        let mut seen = BTreeSet::new();
-        let repeated = names.clone().filter(|name| !seen.insert(*name)).map(str::to_owned).collect();
-        let mut alike = BTreeMap::new();
-        if names.into_iter().any(|name| name.contains(['.', '_'])) {
-            let topics = decision.cluster.tables.topics().into_iter();
-            alike = topics.map(|(name, _)| (name.replace('.', "_"), name)).collect();
-        }
-        Names { repeated, alike }
-    }
-
-    /// A repeated name gets one answer.
-    fn is_first(&self, name: &TopicName, answers: &[CreatableTopicResult]) -> bool {
-        !self.repeated.contains(&*name.0) || !answers.iter().any(|answer| answer.name == *name)
-    }
-
-    fn check(&self, decision: &Decision<'_>, name: &str) -> Result<(), Refusal> {
-        if decision.cluster.tables.topic_id(name).is_some() {
-            return Err(Refusal::new(ResponseError::TopicAlreadyExists, format!("Topic '{name}' already exists.")));
-        }
-        check_name(name)?;
-        match self.alike.get(&name.replace('.', "_")).filter(|_| name.contains(['.', '_'])) {
-            Some(other) => {
-                let message = format!("Topic '{name}' collides with existing topic: {other}");
-                Err(Refusal::new(ResponseError::InvalidTopicException, message))
-            }
-            None => Ok(()),
-        }
     }
 }
 

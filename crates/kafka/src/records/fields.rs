@@ -26,14 +26,14 @@ pub(crate) trait Field: Sized {
 }
 
 /// The next `length` bytes.
-pub(super) fn take<'a>(input: &mut &'a [u8], length: usize) -> Result<&'a [u8], Malformed> {
+pub(crate) fn take<'a>(input: &mut &'a [u8], length: usize) -> Result<&'a [u8], Malformed> {
     let (taken, rest) = input.split_at_checked(length).ok_or(Malformed)?;
     *input = rest;
     Ok(taken)
 }
 
 /// An unsigned number in groups of seven bits, the lowest first.
-pub(super) fn write_unsigned(out: &mut Vec<u8>, mut number: u64) {
+pub(crate) fn write_unsigned(out: &mut Vec<u8>, mut number: u64) {
     while number >= 0x80 {
         out.push(number.to_le_bytes()[0] | 0x80);
         number >>= 7;
@@ -41,7 +41,7 @@ pub(super) fn write_unsigned(out: &mut Vec<u8>, mut number: u64) {
     out.push(number.to_le_bytes()[0]);
 }
 
-pub(super) fn read_unsigned(input: &mut &[u8]) -> Result<u64, Malformed> {
+pub(crate) fn read_unsigned(input: &mut &[u8]) -> Result<u64, Malformed> {
     let mut number = 0;
     for shift in (0..64).step_by(7) {
         let byte = take(input, 1)?[0];

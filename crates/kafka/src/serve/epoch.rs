@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use node::Interest;
+use node::{Failure, Interest, Reason};
+use tokio::task::spawn_blocking;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 use tracing::{debug, info, warn};
 
@@ -69,7 +70,7 @@ pub(super) async fn lead(front: &Arc<Front>) {
                 Ok(()) => continue,
                 Err(_) => return,
             },
-            _ = log_check.tick() => trim(front),
+            _ = log_check.tick() => trim(front).await,
             _ = chores.tick() => Some(Command::Tick),
             () = front.unfinished.notified() => Some(Command::Tick),
         };
@@ -94,11 +95,17 @@ pub(super) async fn fill_silence(front: &Front) {
     }
 }
 
-/// Has periodic work done. After a full round of elections there may be more.
+/// Has periodic work done. A leader of an older release stops after a round of elections, so there may be more.
 async fn work(front: &Front, command: &Command) {
     let end = || front.quorum().map_or(0, |quorum| quorum.end_offset);
     let before = end();
     match front.submit(command).await {
+        // The steps so far stay, and the next round finds less to do.
+        Err(Undecided::Failed(Failure::Unknown(Reason::TimedOut { .. })))
+            if *command == Command::Tick && end() > before =>
+        {
+            front.unfinished.notify_one();
+        }
         Err(error) => warn!("periodic work of the Kafka controllers failed: {error}"),
         Ok(_) if *command == Command::Tick && end() - before >= ELECTIONS as i64 => front.unfinished.notify_one(),
         Ok(_) => {}
@@ -158,18 +165,19 @@ fn voters(front: &Front) -> Vec<Voter> {
 }
 
 /// Once the log is too long, its older half goes.
-fn trim(front: &Front) -> Option<Command> {
+async fn trim(front: &Front) -> Option<Command> {
     let view = front.member.view();
-    let tables = Tables(&view);
     let limit = front.settings.log_bytes as u64;
-    if tables.log_bytes() <= limit {
+    if Tables(&view).log_bytes() <= limit {
         return None;
     }
-    let start = tables.quorum()?.start_offset;
-    let mut dropped = 0;
-    let first_kept = tables.log_from(start).find(|batch| {
-        dropped += batch.bytes.len() as u64;
-        dropped > limit / 2
-    })?;
-    Some(Command::Trim { before: first_kept.base_offset })
+    let first_kept = spawn_blocking(move || {
+        let tables = Tables(&view);
+        let mut dropped = 0;
+        tables.log_from(tables.quorum()?.start_offset).find(|batch| {
+            dropped += batch.bytes.len() as u64;
+            dropped > limit / 2
+        })
+    });
+    Some(Command::Trim { before: first_kept.await.ok()??.base_offset })
 }

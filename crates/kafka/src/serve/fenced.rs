@@ -1,7 +1,7 @@
 //! A line in the log for each broker that is fenced. No request ends a session, so this follows the metadata log.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use node::Interest;
@@ -34,7 +34,7 @@ impl Causes {
     }
 
     fn locked(&self) -> MutexGuard<'_, BTreeMap<i32, (i64, Cause)>> {
-        self.0.lock().expect("nothing panics while the lock is held")
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

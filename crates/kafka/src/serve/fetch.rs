@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchRequest};
 use kafka_protocol::messages::fetch_response::{
@@ -15,6 +15,7 @@ use uuid::Uuid;
 
 use super::epoch::found;
 use super::front::{Front, Observer, endpoint};
+use super::memory::Held;
 use crate::tables::{LOG, Quorum, Tables};
 
 /// The only topic of a controller.
@@ -23,6 +24,9 @@ const METADATA_TOPIC_ID: Uuid = Uuid::from_u128(1);
 
 /// The longest wait that a request can ask for. Brokers ask for 500 ms.
 const LONGEST_WAIT: Duration = Duration::from_secs(10);
+
+/// The most bytes of records or of a snapshot in an answer, unless a single batch has more.
+pub(super) const ANSWER_BYTES: usize = 1 << 20;
 
 /// How far a broker's copy of the log agrees with the log.
 #[derive(Debug, PartialEq, Eq)]
@@ -36,7 +40,7 @@ enum Position {
 }
 
 /// Answers a fetch, once there are records or its time is over.
-pub(super) async fn fetch(front: &Front, request: &FetchRequest) -> FetchResponse {
+pub(super) async fn fetch(front: &Front, request: &FetchRequest, held: &mut Held) -> FetchResponse {
     let refused = |error: ResponseError| FetchResponse::default().with_error_code(error.code());
     if front.quorum().is_none() {
         found(front).await;
@@ -50,7 +54,7 @@ pub(super) async fn fetch(front: &Front, request: &FetchRequest) -> FetchRespons
     let [topic] = &request.topics[..] else { return refused(ResponseError::InvalidRequest) };
     let [partition] = &topic.partitions[..] else { return refused(ResponseError::InvalidRequest) };
     let (data, quorum) = if topic.topic_id == METADATA_TOPIC_ID && partition.partition == 0 {
-        read(front, request, partition).await
+        read(front, request, partition, held).await
     } else {
         let unknown = PartitionData::default().with_error_code(ResponseError::UnknownTopicId.code());
         (unknown.with_high_watermark(-1), quorum)
@@ -67,7 +71,12 @@ pub(super) fn broker_of(request: &FetchRequest) -> i32 {
     request.replica_state.replica_id.0
 }
 
-async fn read(front: &Front, request: &FetchRequest, partition: &FetchPartition) -> (PartitionData, Option<Quorum>) {
+async fn read(
+    front: &Front,
+    request: &FetchRequest,
+    partition: &FetchPartition,
+    held: &mut Held,
+) -> (PartitionData, Option<Quorum>) {
     let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)).min(LONGEST_WAIT);
     let deadline = tokio::time::Instant::now() + wait;
     let mut active = front.active.subscribe();
@@ -97,17 +106,21 @@ async fn read(front: &Front, request: &FetchRequest, partition: &FetchPartition)
         let answer = match position(tables, &quorum, partition.fetch_offset, partition.last_fetched_epoch) {
             Position::Agrees => {
                 note(front, request, partition, &quorum);
-                let records = records(tables, partition.fetch_offset, request.max_bytes);
-                if records.is_empty() {
+                let batches = batches(tables, partition.fetch_offset, request.max_bytes);
+                // A waiting fetch keeps no old state in memory.
+                drop(view);
+                if batches.is_empty() && tokio::time::Instant::now() < deadline {
                     tokio::select! {
-                        _ = mailbox.recv() => continue,
+                        _ = mailbox.recv() => {}
                         // The sender lives in `front`.
-                        _ = active.wait_for(|active| !active) => continue,
-                        () = sleep_until(deadline) => answer,
+                        _ = active.wait_for(|active| !active) => {}
+                        () = sleep_until(deadline) => {}
                     }
-                } else {
-                    answer.with_records(Some(records))
+                    continue;
                 }
+                // The records are copied here, and again into the encoded answer.
+                held.make_room(2 * batches.iter().map(Bytes::len).sum::<usize>()).await;
+                answer.with_records(Some(batches.concat().into()))
             }
             Position::Behind => match front.snapshots.newest(&front.member, quorum.start_offset).await {
                 Some(id) => {
@@ -164,18 +177,14 @@ fn position(tables: Tables<'_>, quorum: &Quorum, offset: i64, last_epoch: i32) -
 }
 
 /// Batches from the one with this offset on: as many as fit, and one at least.
-fn records(tables: Tables<'_>, offset: i64, most_bytes: i32) -> Bytes {
-    let most_bytes = usize::try_from(most_bytes).unwrap_or(0);
-    let mut batches = tables.log_from(offset);
-    let Some(first) = batches.next() else { return Bytes::new() };
-    let mut records = BytesMut::from(&*first.bytes);
-    for batch in batches {
-        if records.len() + batch.bytes.len() > most_bytes {
-            break;
-        }
-        records.extend_from_slice(&batch.bytes);
-    }
-    records.freeze()
+fn batches(tables: Tables<'_>, offset: i64, most_bytes: i32) -> Vec<Bytes> {
+    let most_bytes = usize::try_from(most_bytes).unwrap_or(0).min(ANSWER_BYTES);
+    let mut bytes = 0;
+    let fitting = tables.log_from(offset).map(|batch| batch.bytes).take_while(|batch| {
+        bytes += batch.len();
+        bytes <= most_bytes || bytes == batch.len()
+    });
+    fitting.collect()
 }
 
 /// Remembers what a registered broker has, for DescribeQuorum.

@@ -1,7 +1,7 @@
 //! What the connections of one member share: its part in the quorum, and what brokers tell of themselves.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use kafka_protocol::messages::BrokerId;
@@ -12,6 +12,7 @@ use tokio::sync::{Notify, watch};
 use uuid::Uuid;
 
 use super::fenced::Causes;
+use super::memory::Places;
 use super::presence::Presences;
 use super::snapshots::Snapshots;
 use super::throttle::Buckets;
@@ -29,6 +30,7 @@ pub(super) struct Front {
     pub(super) active: watch::Sender<bool>,
     pub(super) presences: Arc<Presences>,
     pub(super) snapshots: Snapshots,
+    pub(super) places: Places,
     /// Told when a decision left elections for periodic work.
     pub(super) unfinished: Notify,
     /// Locked from before a request with a quota is decided until it is paid for.
@@ -64,6 +66,7 @@ pub(super) enum Undecided {
 impl Front {
     pub(super) fn new(member: Handle, settings: Settings, access: Access) -> Front {
         Front {
+            places: Places::new(member.limits().client_memory_bytes),
             member,
             settings,
             access,
@@ -83,8 +86,9 @@ impl Front {
         i32::try_from(id).unwrap_or(i32::MAX)
     }
 
+    /// Whether this member answers as the active controller. A leader that no majority has lately confirmed may have been replaced.
     pub(super) fn is_active(&self) -> bool {
-        *self.active.borrow()
+        *self.active.borrow() && self.member.is_confirmed_leader()
     }
 
     /// The log's place and its leader. `None`: it has not begun.
@@ -101,20 +105,25 @@ impl Front {
         quorum.voters.iter().find(|voter| voter.id == quorum.leader)
     }
 
-    /// Has the leader decide a request; the answer is the one behind its header.
+    /// Has the leader decide a command of this member's own.
     pub(super) async fn submit(&self, command: &Command) -> Result<(bytes::Bytes, Report), Undecided> {
-        let reply = self.member.submit(PROTOCOL, StreamId::NONE, command.encode()).await?;
-        match Reply::decode(&reply.bytes) {
-            Ok(Reply::Answer(answer)) => Ok((answer, Report::default())),
-            Ok(Reply::Reported(answer, report)) => Ok((answer, report)),
-            Ok(Reply::Done) => Ok(Default::default()),
-            Ok(Reply::Refused(reason)) => Err(Undecided::Refused(reason)),
-            Ok(Reply::Malformed) | Err(_) => Err(Undecided::Malformed),
-        }
+        submit(&self.member, command).await
     }
 
     pub(super) fn observers(&self) -> MutexGuard<'_, BTreeMap<i32, Observer>> {
-        self.observers.lock().expect("nothing panics while the lock is held")
+        self.observers.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Has the leader decide a request in the turn of this connection; the answer is the one behind its header.
+pub(super) async fn submit(connection: &Handle, command: &Command) -> Result<(bytes::Bytes, Report), Undecided> {
+    let reply = connection.submit(PROTOCOL, StreamId::NONE, command.encode()).await?;
+    match Reply::decode(&reply.bytes) {
+        Ok(Reply::Answer(answer)) => Ok((answer, Report::default())),
+        Ok(Reply::Reported(answer, report)) => Ok((answer, report)),
+        Ok(Reply::Done) => Ok(Default::default()),
+        Ok(Reply::Refused(reason)) => Err(Undecided::Refused(reason)),
+        Ok(Reply::Malformed) | Err(_) => Err(Undecided::Malformed),
     }
 }
 

@@ -7,48 +7,58 @@ use kafka_protocol::protocol::Decodable as _;
 
 use super::fenced::Cause;
 use super::front::Front;
-use super::requests::decide;
+use super::requests::{Sender, decide, has_right};
 use crate::command::Terms;
-use crate::prepare::heartbeat_answer;
+use crate::prepare::{Operation, heartbeat_answer};
 use crate::tables::Tables;
 use crate::wire::{Frame, encode};
 
 /// Answers a heartbeat, and renews the broker's session.
 pub(super) async fn heartbeat(
     front: &Front,
-    principal: &str,
-    host: &str,
+    sender: &Sender,
     frame: &Frame,
     request: &BrokerHeartbeatRequest,
 ) -> Result<Bytes, ResponseError> {
-    let broker = request.broker_id.0;
+    let is_allowed = has_right(front, &sender.principal, &sender.host, Operation::ClusterAction);
+    // A follower renews no session: a broker that reaches only followers must be fenced.
+    if is_allowed && *front.active.borrow() {
+        renew(front, request);
+    }
+    // The leader refuses a principal without the right, and reports that for the log.
+    let known =
+        (is_allowed && front.is_active()).then(|| heartbeat_answer(Tables(&front.member.view()), request)).flatten();
+    if let Some(answer) = known {
+        return encode(&answer, frame.version).ok_or(ResponseError::UnsupportedVersion);
+    }
+    let read_offset = if request.want_shut_down { read_offset(front, request.broker_id.0) } else { i64::MIN };
+    note_wish(front, request);
+    let (answer, _) = decide(front, sender, frame, read_offset, Terms::default()).await?;
+    let code =
+        BrokerHeartbeatResponse::decode(&mut answer.clone(), frame.version).map_or(-1, |answer| answer.error_code);
+    // A leader of an older release leaves the rest of a large change to the periodic work.
+    if code == ResponseError::RequestTimedOut.code() {
+        front.unfinished.notify_one();
+    }
+    if is_allowed {
+        // The broker sent no heartbeat while it waited for this answer.
+        renew(front, request);
+    }
+    Ok(answer)
+}
+
+/// Notes the sign of life, if it comes from the registered incarnation of the broker.
+fn renew(front: &Front, request: &BrokerHeartbeatRequest) {
+    let (view, broker) = (front.member.view(), request.broker_id.0);
+    if Tables(&view).broker(broker).is_none_or(|known| known.broker_epoch != request.broker_epoch) {
+        return;
+    }
+    if let Some(session) = Tables(&view).session(broker) {
+        front.member.touch(session);
+    }
     if let Some(observer) = front.observers().get_mut(&broker) {
         observer.applied_offset = Some(request.current_metadata_offset);
     }
-    // With ACLs, the leader checks the principal of each heartbeat.
-    let known = (front.is_active() && front.settings.rules.authorization != Some(true))
-        .then(|| heartbeat_answer(Tables(&front.member.view()), request))
-        .flatten();
-    let answer = match known {
-        Some(answer) => encode(&answer, frame.version).ok_or(ResponseError::UnsupportedVersion)?,
-        None => {
-            let read_offset = if request.want_shut_down { read_offset(front, broker) } else { i64::MIN };
-            note_wish(front, request);
-            decide(front, principal, host, frame, read_offset, Terms::default()).await?.0
-        }
-    };
-    let code =
-        BrokerHeartbeatResponse::decode(&mut answer.clone(), frame.version).map_or(-1, |answer| answer.error_code);
-    let is_cut = code == ResponseError::RequestTimedOut.code();
-    if is_cut {
-        front.unfinished.notify_one();
-    }
-    if (code == 0 || is_cut)
-        && let Some(session) = Tables(&front.member.view()).session(broker)
-    {
-        front.member.touch(session);
-    }
-    Ok(answer)
 }
 
 /// Remembers that a broker asks to be fenced. One that starts asks for it too, but is fenced already.

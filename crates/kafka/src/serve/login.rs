@@ -2,7 +2,6 @@
 //! its password. Anything else closes the connection.
 
 use std::io;
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -17,17 +16,18 @@ use ring::rand::{SecureRandom as _, SystemRandom};
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
-use super::connection::{Input, Output, receive, send, understand};
+use super::connection::understand;
 use super::front::Front;
 use super::quorum::api_versions;
 use super::requests::body;
+use super::transport::{Limit, Transport};
 use crate::records::UserScramCredentialRecord;
 use crate::sasl::{Exchange, Hash, MECHANISMS, Step, Users};
 use crate::tables::{SCRAM, read_row, scram_key};
 use crate::wire::{Frame, encode};
 
 /// The largest request before the client is known.
-pub(super) const REQUEST_BYTES: usize = 64 << 10;
+const LIMIT: Limit = ("the limit before authentication", 64 << 10);
 
 /// How long a login may take, as long as a TLS handshake.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -53,15 +53,10 @@ struct Login<'f> {
 }
 
 /// The user at the other end. `None`: the connection closes.
-pub(super) async fn log_in(
-    front: &Front,
-    users: &Users,
-    input: &mut Input,
-    output: &mut Output,
-    client: SocketAddr,
-) -> io::Result<Option<String>> {
+pub(super) async fn log_in(front: &Front, users: &Users, transport: &mut Transport) -> io::Result<Option<String>> {
+    let client = transport.client;
     let mut login = Login { front, users, exchange: None };
-    let proven = timeout(PATIENCE, login.run(input, output, client)).await;
+    let proven = timeout(PATIENCE, login.run(transport)).await;
     proven.unwrap_or_else(|_| {
         info!(%client, "connection closed: authentication timed out after {PATIENCE:?}");
         Ok(None)
@@ -69,25 +64,29 @@ pub(super) async fn log_in(
 }
 
 impl Login<'_> {
-    async fn run(&mut self, input: &mut Input, output: &mut Output, client: SocketAddr) -> io::Result<Option<String>> {
+    async fn run(&mut self, transport: &mut Transport) -> io::Result<Option<String>> {
+        let client = transport.client;
         loop {
-            let Some(bytes) = receive("the limit before authentication", input, client).await? else { return Ok(None) };
-            let next = match understand(self.front, bytes, client) {
+            let Some(mut request) = transport.receive(|_| LIMIT).await? else { return Ok(None) };
+            // The request is read as a broker's: a tool's request ends the connection here.
+            request.held.take_place(&self.front.places, None, request.bytes.len()).await;
+            let next = match understand(self.front, request.bytes, client).await {
                 Some(Ok(frame)) => self.take(&frame),
                 Some(Err(answer)) => Some(Next::Answer(answer)),
                 None => None,
             };
+            drop(request.held);
             match next {
-                Some(Next::Answer(answer)) => send(output, answer).await?,
+                Some(Next::Answer(answer)) => transport.send(answer).await?,
                 Some(Next::Proven(user, answer)) => {
-                    send(output, answer).await?;
+                    transport.send(answer).await?;
                     return Ok(Some(user));
                 }
                 Some(Next::Refused(answer, cause)) => {
                     warn!(%client, "authentication failed: {cause}");
                     sleep(FAILURE_PAUSE).await;
                     if let Some(answer) = answer {
-                        send(output, answer).await?;
+                        transport.send(answer).await?;
                     }
                     return Ok(None);
                 }

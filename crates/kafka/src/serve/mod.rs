@@ -8,6 +8,7 @@ mod fetch;
 mod front;
 mod heartbeat;
 mod login;
+mod memory;
 mod presence;
 mod quorum;
 mod registration;
@@ -15,6 +16,7 @@ mod requests;
 mod signs;
 mod snapshots;
 mod throttle;
+mod transport;
 
 use std::sync::Arc;
 
@@ -29,6 +31,7 @@ use crate::access::Access;
 use crate::cluster::cluster_id;
 use crate::pages::{Reports, Served, pages};
 use crate::settings::Settings;
+use crate::tables::PROTOCOL;
 use front::Front;
 
 /// The protocol's name in the configuration and in the list of members.
@@ -63,7 +66,7 @@ impl OpenedFrontEnd for Service {
         };
         let options = AcceptOptions { tls, places: Places::new(limits), ..AcceptOptions::default() };
         let cluster_id = cluster_id(&settings, &member.status().ensemble);
-        let front = Arc::new(Front::new(member.clone(), settings, access));
+        let front = Arc::new(Front::new(member.connection(PROTOCOL), settings, access));
         let reports = Reports { member, cluster_id, active: front.active.subscribe() };
         assert!(served.set(reports).is_ok(), "a front end is started once");
         let (connected, stopping) = (Arc::clone(&front), shutdown.clone());

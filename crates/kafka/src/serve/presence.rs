@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -78,7 +78,7 @@ impl Presences {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<i32, Connected>> {
-        self.brokers.lock().expect("nothing panics while the lock is held")
+        self.brokers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

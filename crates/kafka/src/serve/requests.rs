@@ -13,15 +13,17 @@ use kafka_protocol::messages::{
     SaslAuthenticateResponse, SaslHandshakeResponse,
 };
 use kafka_protocol::protocol::Decodable;
-use node::{Failure, Reason};
+use node::{Failure, Handle, Reason};
 use server::Connection;
+use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::{debug, info, warn};
 
 use super::advice;
 use super::fetch::{broker_of, fetch};
-use super::front::{Front, Undecided};
+use super::front::{Front, Undecided, submit};
 use super::heartbeat::heartbeat;
+use super::memory::{Held, SMALL_REQUEST_BYTES};
 use super::presence::Presence;
 use super::quorum::{api_versions, describe_cluster, describe_quorum};
 use super::registration::explain_refusal;
@@ -29,14 +31,28 @@ use super::snapshots::fetch_snapshot;
 use super::throttle::{Quota, strict_since};
 use crate::command::{Command, Report, Terms};
 use crate::prepare::{Controller, Operation, cluster_min_in_sync, is_allowed_on_cluster, look_up, may_forward};
-use crate::tables::Tables;
-use crate::wire::{Frame, decode, encode};
+use crate::tables::{PROTOCOL, Tables};
+use crate::wire::{Frame, FrameError, Joined, PART_BYTES, decode, encode, split};
 
 /// The pause before a broker of another cluster is refused again.
 const REFUSAL_PAUSE: Duration = Duration::from_millis(500);
 
+/// The largest request that is decoded on an async worker.
+const INLINE_BYTES: usize = 32 << 10;
+
+/// The sender of a request: the connection's own user, or the client that a broker forwards for.
+#[derive(Clone)]
+pub(super) struct Sender {
+    /// The handle of the connection.
+    pub(super) member: Handle,
+    pub(super) principal: String,
+    pub(super) host: String,
+}
+
 /// A connection's other end.
 pub(super) struct Caller {
+    /// The handle of this connection.
+    pub(super) member: Handle,
     pub(super) principal: String,
     pub(super) address: IpAddr,
     /// The broker, once it has said which one it is.
@@ -60,12 +76,17 @@ impl Caller {
             })?,
         };
         Some(Caller {
+            member: front.member.connection(PROTOCOL),
             principal: format!("User:{user}"),
             address: connection.client.ip(),
             presence: None,
             is_stranger: false,
             was_denied: false,
         })
+    }
+
+    fn sender(&self) -> Sender {
+        Sender { member: self.member.clone(), principal: self.principal.clone(), host: self.address.to_string() }
     }
 
     /// The broker belongs to another cluster. It asks again without a pause, so all answers but the first one come late.
@@ -89,7 +110,7 @@ impl Caller {
 }
 
 /// The answer behind its header. `None`: the connection closes, and the client looks for the leader again.
-pub(super) async fn answer(front: &Arc<Front>, caller: &mut Caller, frame: &Frame) -> Option<Bytes> {
+pub(super) async fn answer(front: &Arc<Front>, caller: &mut Caller, frame: &Frame, held: &mut Held) -> Option<Bytes> {
     let version = frame.version;
     if !may_ask(front, caller, frame.key) {
         return refusal(frame, ResponseError::ClusterAuthorizationFailed);
@@ -97,18 +118,30 @@ pub(super) async fn answer(front: &Arc<Front>, caller: &mut Caller, frame: &Fram
     match frame.key {
         ApiKey::ApiVersions => encode(&api_versions(front), version),
         ApiKey::Fetch => {
-            let request: FetchRequest = body(frame);
+            let mut request: FetchRequest = body(frame);
+            if frame.body.len() > SMALL_REQUEST_BYTES {
+                // No broker sends such a fetch. It must not keep its place while it waits for records.
+                request.max_wait_ms = 0;
+            }
             caller.is_broker(front, broker_of(&request));
-            let answer = fetch(front, &request).await;
+            let answer = fetch(front, &request, held).await;
             if answer.error_code == ResponseError::InconsistentClusterId.code() {
                 caller.turn_away(front, &request).await;
             }
             encode(&answer, version)
         }
-        ApiKey::FetchSnapshot => encode(&fetch_snapshot(front, &body(frame), version), version),
+        ApiKey::FetchSnapshot => {
+            let answer = fetch_snapshot(front, &body(frame), version);
+            let pieces = answer.topics.iter().flat_map(|topic| &topic.partitions);
+            held.make_room(pieces.map(|piece| piece.unaligned_records.len()).sum()).await;
+            encode(&answer, version)
+        }
         ApiKey::DescribeCluster => encode(&describe_cluster(front, &body(frame)), version),
-        ApiKey::Envelope => encode(&forwarded(front, &body(frame)).await, version),
-        ApiKey::DescribeAcls | ApiKey::DescribeConfigs => describe(front, caller, frame),
+        ApiKey::Envelope => encode(&forwarded(front, &caller.member, &body(frame)).await, version),
+        ApiKey::DescribeAcls | ApiKey::DescribeConfigs => {
+            let (front, sender, frame) = (Arc::clone(front), caller.sender(), frame.clone());
+            spawn_blocking(move || describe(&front, &sender, &frame)).await.ok()?
+        }
         // Authentication is over, or there is none.
         ApiKey::SaslHandshake | ApiKey::SaslAuthenticate => {
             if !front.settings.has_sasl() {
@@ -117,13 +150,15 @@ pub(super) async fn answer(front: &Arc<Front>, caller: &mut Caller, frame: &Fram
             refusal(frame, ResponseError::IllegalSaslState)
         }
         _ => {
-            let host = caller.address.to_string();
-            let answered = if frame.key == ApiKey::BrokerHeartbeat {
-                let request: BrokerHeartbeatRequest = body(frame);
-                caller.is_broker(front, request.broker_id.0);
-                heartbeat(front, &caller.principal, &host, frame, &request).await
-            } else {
-                decide_within_quota(front, &caller.principal, &host, frame, false).await
+            let sender = caller.sender();
+            let answered = match frame.key {
+                ApiKey::BrokerHeartbeat => {
+                    let request: BrokerHeartbeatRequest = body(frame);
+                    caller.is_broker(front, request.broker_id.0);
+                    heartbeat(front, &sender, frame, &request).await
+                }
+                ApiKey::AlterPartition => decide_in_parts(front, &sender, frame).await,
+                _ => decide_within_quota(front, sender, frame, false).await,
             };
             answered.map_or_else(|error| refusal(frame, error), Some)
         }
@@ -168,19 +203,46 @@ fn log_report(front: &Front, principal: &str, host: &str, key: ApiKey, report: &
     }
 }
 
-fn has_right(front: &Front, principal: &str, host: &str, operation: Operation) -> bool {
+pub(super) fn has_right(front: &Front, principal: &str, host: &str, operation: Operation) -> bool {
     is_allowed_on_cluster(Tables(&front.member.view()), &front.settings.rules, principal, host, operation)
 }
 
 /// Tells tools of ACLs and settings.
-fn describe(front: &Front, caller: &Caller, frame: &Frame) -> Option<Bytes> {
+fn describe(front: &Front, Sender { principal, host, .. }: &Sender, frame: &Frame) -> Option<Bytes> {
     let id = front.controller_id(front.member.status().id);
     let controller = Controller { id, settings: front.settings.of_controller(id) };
-    let (view, host) = (front.member.view(), caller.address.to_string());
-    let (answer, report) =
-        look_up(Tables(&view), &front.settings.rules, &controller, (&caller.principal, &host), frame)?;
-    log_report(front, &caller.principal, &host, frame.key, &report);
+    let view = front.member.view();
+    let (answer, report) = look_up(Tables(&view), &front.settings.rules, &controller, (principal, host), frame)?;
+    log_report(front, principal, host, frame.key, &report);
     Some(answer)
+}
+
+/// Reads and checks a frame.
+pub(super) async fn read_frame(bytes: Bytes) -> Result<Frame, FrameError> {
+    if bytes.len() <= INLINE_BYTES {
+        return Frame::read(bytes);
+    }
+    spawn_blocking(move || Frame::read(bytes)).await.map_err(|error| FrameError::Invalid(error.into()))?
+}
+
+/// Has the leader decide the changes of in-sync sets, one part after the other.
+async fn decide_in_parts(front: &Front, sender: &Sender, frame: &Frame) -> Result<Bytes, ResponseError> {
+    let part_bytes = PART_BYTES.min(front.member.limits().request_bytes / 2);
+    let (body, version) = (frame.body.clone(), frame.version);
+    let parts = if body.len() <= part_bytes {
+        vec![body]
+    } else {
+        let parts = spawn_blocking(move || split(&body, version, part_bytes)).await;
+        parts.ok().and_then(Result::ok).ok_or(ResponseError::InvalidRequest)?
+    };
+    let mut joined = Joined::default();
+    for body in parts {
+        let (answer, _) = decide(front, sender, &Frame { body, ..frame.clone() }, i64::MIN, Terms::default()).await?;
+        if !joined.add(&answer) {
+            return Ok(answer);
+        }
+    }
+    Ok(joined.finish())
 }
 
 /// The request in a frame that was checked when it was read.
@@ -191,30 +253,29 @@ pub(super) fn body<T: Decodable>(frame: &Frame) -> T {
 /// Has the leader decide a request, and takes the partitions that it creates or deletes from the client's quota.
 async fn decide_within_quota(
     front: &Arc<Front>,
-    principal: &str,
-    host: &str,
+    sender: Sender,
     frame: &Frame,
     is_forwarded: bool,
 ) -> Result<Bytes, ResponseError> {
     let Some(strict_since) = strict_since(frame.key) else {
-        return Ok(decide(front, principal, host, frame, i64::MIN, Terms::default()).await?.0);
+        return Ok(decide(front, &sender, frame, i64::MIN, Terms::default()).await?.0);
     };
     // A broker makes an old client wait for the throttle time. Nothing does that for a client of this port.
     let is_strict = frame.version >= strict_since || !is_forwarded;
-    let quota = Quota::find(Tables(&front.member.view()), &front.settings, principal, &frame.client_id);
+    let quota = Quota::find(Tables(&front.member.view()), &front.settings, &sender.principal, &frame.client_id);
     let limited = match quota {
         Some(quota) => Some((quota, Arc::clone(&front.buckets).lock_owned().await)),
         None => None,
     };
-    let (front, principal, host, frame) = (Arc::clone(front), principal.to_owned(), host.to_owned(), frame.clone());
+    let (front, frame) = (Arc::clone(front), frame.clone());
     // A task of its own: a client that leaves before the answer still pays, and its deletions are logged.
     let decided = tokio::spawn(async move {
         let Some((quota, mut buckets)) = limited else {
-            return decide(&front, &principal, &host, &frame, i64::MIN, Terms::default()).await;
+            return decide(&front, &sender, &frame, i64::MIN, Terms::default()).await;
         };
         let now = Instant::now();
         let terms = Terms { rate: quota.rate, tokens: buckets.tokens(&quota, now), is_strict, ..Terms::default() };
-        let (answer, report) = decide(&front, &principal, &host, &frame, i64::MIN, terms).await?;
+        let (answer, report) = decide(&front, &sender, &frame, i64::MIN, terms).await?;
         buckets.spend(&quota, report.mutations, now);
         Ok((answer, report))
     });
@@ -224,8 +285,7 @@ async fn decide_within_quota(
 /// Has the leader decide a request.
 pub(super) async fn decide(
     front: &Front,
-    principal: &str,
-    host: &str,
+    Sender { member, principal, host }: &Sender,
     frame: &Frame,
     read_offset: i64,
     terms: Terms,
@@ -252,7 +312,7 @@ pub(super) async fn decide(
         terms: Terms { wants_report: true, ..terms },
     };
     let min_in_sync = cluster_min_in_sync(Tables(&front.member.view()));
-    let (answer, report) = front.submit(&command).await.map_err(|error| {
+    let (answer, report) = submit(member, &command).await.map_err(|error| {
         let code = code_of(&error);
         if code == ResponseError::NotController {
             debug!(key = ?frame.key, "request not decided: {error}");
@@ -307,9 +367,9 @@ fn refusal(frame: &Frame, error: ResponseError) -> Option<Bytes> {
 }
 
 /// Answers a request that a broker forwards for a client.
-async fn forwarded(front: &Arc<Front>, envelope: &EnvelopeRequest) -> EnvelopeResponse {
+async fn forwarded(front: &Arc<Front>, member: &Handle, envelope: &EnvelopeRequest) -> EnvelopeResponse {
     let refused = |error: ResponseError| EnvelopeResponse::default().with_error_code(error.code());
-    let frame = match Frame::read(envelope.request_data.clone()) {
+    let frame = match read_frame(envelope.request_data.clone()).await {
         Ok(frame) => frame,
         Err(error) => {
             warn!("forwarded request refused: {error}");
@@ -325,7 +385,7 @@ async fn forwarded(front: &Arc<Front>, envelope: &EnvelopeRequest) -> EnvelopeRe
         );
         return refused(ResponseError::PrincipalDeserializationFailure);
     };
-    match decide_within_quota(front, &principal, &host, &frame, true).await {
+    match decide_within_quota(front, Sender { member: member.clone(), principal, host }, &frame, true).await {
         Ok(answer) => EnvelopeResponse::default().with_response_data(Some(frame.answer(&answer))),
         Err(error) => refused(error),
     }

@@ -1,7 +1,7 @@
 //! Snapshots of the metadata log for brokers that are behind its start. A snapshot is made when a broker needs one, and its bytes stay
 //! the same while brokers read them.
 
-use std::sync::{Mutex, MutexGuard};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use kafka_protocol::error::ResponseError;
@@ -12,7 +12,7 @@ use kafka_protocol::messages::fetch_snapshot_response::{
 use node::Handle;
 use tracing::info;
 
-use super::fetch::METADATA_TOPIC;
+use super::fetch::{ANSWER_BYTES, METADATA_TOPIC};
 use super::front::{Front, endpoint};
 use crate::snapshot::snapshot;
 use crate::tables::Tables;
@@ -62,7 +62,7 @@ impl Snapshots {
     }
 
     fn kept(&self) -> MutexGuard<'_, Vec<(SnapshotId, Bytes)>> {
-        self.kept.lock().expect("nothing panics while the lock is held")
+        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -76,7 +76,7 @@ pub(super) fn fetch_snapshot(front: &Front, request: &FetchSnapshotRequest, vers
     let [topic] = &request.topics[..] else { return refused(ResponseError::InvalidRequest) };
     let [asked] = &topic.partitions[..] else { return refused(ResponseError::InvalidRequest) };
     let leader = front.leader_of(&quorum);
-    let most_bytes = usize::try_from(request.max_bytes).unwrap_or(0);
+    let most_bytes = usize::try_from(request.max_bytes).unwrap_or(0).min(ANSWER_BYTES);
     let answer = if **topic.name != *METADATA_TOPIC || asked.partition != 0 {
         Err(ResponseError::UnknownTopicOrPartition)
     } else if !front.is_active() {

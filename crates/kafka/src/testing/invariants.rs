@@ -12,7 +12,7 @@ pub(crate) fn check(before: Tables<'_>, after: Tables<'_>, may_be_unclean: bool)
         .into_iter()
         .map(|broker| (broker.broker_id, !broker.fenced && !broker.in_controlled_shutdown))
         .collect();
-    for partition in after.partitions_where(|_| true) {
+    for partition in after.partitions_under(&[]) {
         let broken = |rule: &str| Err(format!("{rule}: {partition:?}"));
         let serves = |broker: &i32| brokers.get(broker).copied().unwrap_or_default();
         if partition.leader != NO_LEADER {

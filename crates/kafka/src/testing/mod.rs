@@ -9,8 +9,8 @@ use bytes::Bytes;
 use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
 use kafka_protocol::messages::{BrokerHeartbeatRequest, BrokerRegistrationRequest};
 use kafka_protocol::protocol::{Decodable as _, Request as Message, StrBytes};
-use node::{Context, NodeId, Protocol as _};
-use state::State;
+use node::{Context, NodeId, Protocol as _, Step};
+use state::{State, Transaction, Work};
 use uuid::Uuid;
 
 use crate::command::{Command, FenceReason, Reply, Terms, Voter};
@@ -26,13 +26,18 @@ pub(crate) struct Leader {
     pub(crate) kafka: Kafka,
     pub(crate) state: State,
     pub(crate) term: u64,
+    /// The cost and the written bytes of a step.
+    pub(crate) budget: (u64, u64),
+    /// The work of each step so far, with the bytes of its delta.
+    pub(crate) steps: Vec<(Work, usize)>,
     random: u64,
 }
 
 impl Leader {
     /// A leader that has begun the log.
     pub(crate) fn new(rules: Rules, cluster_id: &str) -> Leader {
-        let mut leader = Leader { kafka: Kafka::new(rules), state: State::new(&SPECS), term: 1, random: 0 };
+        let (kafka, state, budget) = (Kafka::new(rules), State::new(&SPECS), (u64::MAX, u64::MAX));
+        let mut leader = Leader { kafka, state, term: 1, budget, steps: Vec::new(), random: 0 };
         leader.begin(3001, cluster_id);
         leader
     }
@@ -46,12 +51,34 @@ impl Leader {
         Context { random: self.random << 32, origin: NodeId(1), term: self.term }
     }
 
-    pub(crate) fn command(&mut self, command: &Command) -> Reply {
+    /// Calls the protocol within the budget.
+    pub(crate) fn call<T>(&mut self, call: impl FnOnce(&Kafka, &Context, &mut Transaction<'_>) -> T) -> T {
         let context = self.context();
         let mut transaction = self.state.begin(1_700_000_000_000 + self.random);
-        let reply = self.kafka.prepare(&context, &mut transaction, &command.encode());
-        transaction.finish();
-        Reply::decode(&reply).expect("a reply is a reply")
+        transaction.set_budget(self.budget.0, self.budget.1);
+        let result = call(&self.kafka, &context, &mut transaction);
+        let work = transaction.work();
+        self.steps.push((work, transaction.finish().map_or(0, |delta| delta.len())));
+        result
+    }
+
+    /// Does one step of an encoded command. `None`: there is more to do, from `cursor` on.
+    pub(crate) fn advance(&mut self, command: &[u8], cursor: &mut Bytes) -> Option<Reply> {
+        match self.call(|kafka, context, transaction| kafka.step(context, transaction, command, cursor)) {
+            Step::Done(reply) => return Some(Reply::decode(&reply).expect("a reply is a reply")),
+            Step::More(next) => *cursor = next,
+        }
+        None
+    }
+
+    /// Does all steps of a command.
+    pub(crate) fn command(&mut self, command: &Command) -> Reply {
+        let (command, mut cursor) = (command.encode(), Bytes::new());
+        loop {
+            if let Some(reply) = self.advance(&command, &mut cursor) {
+                return reply;
+            }
+        }
     }
 
     pub(crate) fn begin(&mut self, leader: i32, cluster_id: &str) {

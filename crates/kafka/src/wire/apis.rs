@@ -12,7 +12,8 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Decodable, Request};
 
-use super::careful::decode;
+use super::careful::{check_without_arrays, decode};
+use super::parts::{PART_BYTES, split};
 
 /// A kind of request that is served.
 pub(crate) struct Api {
@@ -58,6 +59,10 @@ fn check<T: Decodable>(body: &Bytes, version: i16) -> anyhow::Result<()> {
     decode::<T>(body, version).map(|_| ())
 }
 
+fn check_in_parts(body: &Bytes, version: i16) -> anyhow::Result<()> {
+    split(body, version, PART_BYTES)?.iter().try_for_each(|part| check::<AlterPartitionRequest>(part, version))
+}
+
 /// All of them, by their keys.
 pub(crate) static APIS: &[Api] = &[
     // Older versions know neither the topic's ID nor the leader's address.
@@ -81,9 +86,9 @@ pub(crate) static APIS: &[Api] = &[
     Api::forwardable::<AlterClientQuotasRequest>(ApiKey::AlterClientQuotas),
     Api::forwardable::<AlterUserScramCredentialsRequest>(ApiKey::AlterUserScramCredentials),
     Api::forwardable::<DescribeQuorumRequest>(ApiKey::DescribeQuorum),
-    Api::own::<AlterPartitionRequest>(ApiKey::AlterPartition),
+    Api { check: check_in_parts, ..Api::own::<AlterPartitionRequest>(ApiKey::AlterPartition) },
     Api::forwardable::<UpdateFeaturesRequest>(ApiKey::UpdateFeatures),
-    Api::own::<EnvelopeRequest>(ApiKey::Envelope),
+    Api { check: check_without_arrays::<EnvelopeRequest>, ..Api::own::<EnvelopeRequest>(ApiKey::Envelope) },
     Api::own::<FetchSnapshotRequest>(ApiKey::FetchSnapshot),
     Api::own::<DescribeClusterRequest>(ApiKey::DescribeCluster),
     Api::own::<BrokerRegistrationRequest>(ApiKey::BrokerRegistration),

@@ -3,17 +3,66 @@
 //! The decoders reserve memory for as many elements as an array claims to have, before they read the first one. So a message is read
 //! twice. The first reading refuses arrays that are longer than the rest of the message. For that it changes numbers that may be
 //! lengths, which spoils its result and never its course: no other number decides what is read next.
+//! It also counts the fields, and stops once the decoded message would be too large for its bytes.
 
 use bytes::{Buf, Bytes, TryGetError};
 use kafka_protocol::protocol::Decodable;
 use kafka_protocol::protocol::buf::ByteBuf;
+
+/// About what the decoded message takes for a length, flag or list of tags, for a number, and for a text or an unknown tagged field.
+const LENGTH_WEIGHT: usize = 64;
+const NUMBER_WEIGHT: usize = 32;
+const TEXT_WEIGHT: usize = 128;
+
+/// A decoded message may take this much, and [`FACTOR`] bytes for each of its own. That admits 10,000 topics with the shortest names.
+const BASE_BYTES: usize = 5 << 20;
+const FACTOR: usize = 20;
+
+/// The most elements of one array, and the most bytes of one text: the first reading cannot tell the two apart.
+const ELEMENTS: usize = 100_000;
+
+/// The longest header: a client ID has at most 32 KiB.
+const HEADER_BYTES: usize = 64 << 10;
+
+/// The most that a message of this length takes when it is decoded.
+pub(crate) fn decoded_bytes(length: usize) -> usize {
+    (length * (LENGTH_WEIGHT + TEXT_WEIGHT)).min(BASE_BYTES + length * FACTOR)
+}
+
+/// The first reading. No length may be above `longest`.
+fn probe<T: Decodable>(bytes: &Bytes, version: i16, longest: usize) -> anyhow::Result<()> {
+    let limit = decoded_bytes(bytes.len());
+    let mut probe = Probe {
+        bytes: bytes.clone(),
+        number: 0,
+        bits: 0,
+        remaining: 0,
+        weight: 0,
+        limit,
+        longest,
+        fields_left: usize::MAX,
+    };
+    let read = T::decode(&mut probe, version).map(drop);
+    let length = bytes.len();
+    anyhow::ensure!(probe.weight <= limit, "too many elements: {length} bytes decode to more than {limit} bytes");
+    anyhow::ensure!(probe.fields_left > 0, "too many elements: the limit is {longest} for an array or a text");
+    read
+}
+
+/// Checks a message that has no array, and whose fields may be as long as the message.
+///
+/// # Errors
+/// The bytes do not begin with such a message.
+pub(super) fn check_without_arrays<T: Decodable>(bytes: &Bytes, version: i16) -> anyhow::Result<()> {
+    probe::<T>(bytes, version, usize::MAX)
+}
 
 /// The message in `bytes`, which hold nothing else.
 ///
 /// # Errors
 /// The bytes are no such message.
 pub(crate) fn decode<T: Decodable>(bytes: &Bytes, version: i16) -> anyhow::Result<T> {
-    T::decode(&mut Probe::new(bytes.clone()), version)?;
+    probe::<T>(bytes, version, ELEMENTS)?;
     let mut rest = bytes.clone();
     let message = T::decode(&mut rest, version)?;
     anyhow::ensure!(rest.is_empty(), "{} bytes are left behind the message", rest.len());
@@ -25,7 +74,7 @@ pub(crate) fn decode<T: Decodable>(bytes: &Bytes, version: i16) -> anyhow::Resul
 /// # Errors
 /// The bytes do not begin with one.
 pub(crate) fn decode_front<T: Decodable>(bytes: &mut Bytes, version: i16) -> anyhow::Result<T> {
-    T::decode(&mut Probe::new(bytes.clone()), version)?;
+    probe::<T>(&bytes.slice(..bytes.len().min(HEADER_BYTES)), version, ELEMENTS)?;
     T::decode(bytes, version)
 }
 
@@ -36,11 +85,23 @@ struct Probe {
     number: u64,
     bits: u32,
     remaining: usize,
+    /// What the fields so far take, and the most that they may.
+    weight: usize,
+    limit: usize,
+    longest: usize,
+    /// Behind a number that was cut to `longest`, fewer fields than that may follow. Otherwise it may have been a length.
+    fields_left: usize,
 }
 
 impl Probe {
-    fn new(bytes: Bytes) -> Probe {
-        Probe { bytes, number: 0, bits: 0, remaining: 0 }
+    fn count(&mut self, weight: usize) -> Result<(), TryGetError> {
+        self.weight += weight;
+        self.fields_left = self.fields_left.saturating_sub(1);
+        if self.weight <= self.limit && self.fields_left > 0 {
+            Ok(())
+        } else {
+            Err(TryGetError { requested: self.weight, available: self.limit })
+        }
     }
 }
 
@@ -70,8 +131,12 @@ impl Buf for Probe {
         if byte & 0x80 == 0 || self.bits == 35 {
             let (number, bits) = (self.number, self.bits);
             (self.number, self.bits) = (0, 0);
+            self.count(LENGTH_WEIGHT)?;
             // A length is written plus one.
-            if bits > 7 && number > self.remaining as u64 + 1 {
+            if bits > 7 && number > self.remaining.min(self.longest) as u64 + 1 {
+                if number <= self.remaining as u64 + 1 {
+                    self.fields_left = 0;
+                }
                 let requested = usize::try_from(number).unwrap_or(usize::MAX);
                 return Err(TryGetError { requested, available: self.remaining });
             }
@@ -79,10 +144,20 @@ impl Buf for Probe {
         Ok(byte)
     }
 
+    /// The length of a text in the old versions.
+    fn try_get_i16(&mut self) -> Result<i16, TryGetError> {
+        self.count(LENGTH_WEIGHT)?;
+        self.bytes.try_get_i16()
+    }
+
     /// No element is shorter than a byte, so an array with one more element than there are bytes left fails at the last one.
     fn try_get_i32(&mut self) -> Result<i32, TryGetError> {
+        self.count(NUMBER_WEIGHT)?;
         let number = self.bytes.try_get_i32()?;
-        Ok(number.min(i32::try_from(self.bytes.remaining() + 1).unwrap_or(i32::MAX)))
+        if usize::try_from(number).is_ok_and(|number| number > self.longest) {
+            self.fields_left = self.fields_left.min(self.longest);
+        }
+        Ok(number.min(i32::try_from(self.longest.min(self.bytes.remaining() + 1)).unwrap_or(i32::MAX)))
     }
 }
 
@@ -92,12 +167,14 @@ impl ByteBuf for Probe {
     }
 
     fn get_bytes(&mut self, size: usize) -> Bytes {
+        self.weight += TEXT_WEIGHT;
         self.bytes.get_bytes(size)
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
     use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest, FetchRequest};
     use kafka_protocol::protocol::Encodable;
 
@@ -118,6 +195,33 @@ mod tests {
         assert!(reserved::<CreateTopicsRequest>(&[0x7f, 0xff, 0xff, 0xff], 2) < 10_000);
         assert!(reserved::<CreateTopicsRequest>(&[0xff, 0xff, 0xff, 0xff, 0x0f], 5) < 10_000);
         assert!(reserved::<DeleteTopicsRequest>(&[0xff, 0xff, 0x03, 0, 0, 0], 6) < 10_000);
+    }
+
+    #[test]
+    fn a_message_of_tiny_elements_is_refused_within_its_bound() {
+        let tagged = CreatableTopicConfig::default().with_unknown_tagged_field(9, Bytes::new());
+        for config in [CreatableTopicConfig::default(), tagged] {
+            let topic = CreatableTopic::default().with_configs(vec![config; 100]);
+            let request = CreateTopicsRequest::default().with_topics(vec![topic; 1000]);
+            let bytes = crate::testing::encoded(&request);
+            let measured = allocation_counter::measure(|| {
+                let refused = decode::<CreateTopicsRequest>(&bytes, 7).map(drop).unwrap_err();
+                assert!(refused.to_string().starts_with("too many elements"), "{refused}");
+            });
+            assert!(measured.bytes_max < decoded_bytes(bytes.len()) as u64, "{measured:?}");
+        }
+    }
+
+    #[test]
+    fn an_array_that_claims_each_byte_of_a_large_message_takes_little_memory() {
+        for (claim, version) in [(&[0, 0x1f, 0, 0][..], 2), (&[0x80, 0x80, 0x7c], 7)] {
+            let bytes = Bytes::from([claim, &vec![0; 2 << 20]].concat());
+            let measured = allocation_counter::measure(|| {
+                let refused = decode::<CreateTopicsRequest>(&bytes, version).map(drop).unwrap_err();
+                assert!(refused.to_string().starts_with("too many elements"), "{refused}");
+            });
+            assert!(measured.bytes_max < 16 << 20, "{measured:?}");
+        }
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 mod apis;
 mod careful;
+mod parts;
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use kafka_protocol::error::ResponseError;
@@ -10,7 +11,8 @@ use kafka_protocol::protocol::{Encodable, StrBytes};
 use tracing::error;
 
 pub(crate) use apis::{APIS, Api};
-pub(crate) use careful::decode;
+pub(crate) use careful::{decode, decoded_bytes};
+pub(crate) use parts::{Joined, PART_BYTES, split};
 
 /// A request behind its length.
 #[derive(Clone, Debug)]

@@ -16,7 +16,7 @@ use kafka_protocol::messages::{
     RequestHeader, TopicName,
 };
 use kafka_protocol::protocol::{Decodable as _, Encodable as _, Request, StrBytes};
-use node::{Limits, MemberAddress, NodeId, Options, Running, Timing, start};
+use node::{Limits, MemberAddress, MemoryUse, NodeId, Options, Running, Timing, start};
 use server::{FrontEnd as _, Listen, Opening, bind};
 use settings::Section;
 use tempfile::TempDir;
@@ -90,6 +90,20 @@ impl Member {
     pub(crate) async fn wait_until_it_leads(&self) {
         let mut status = self.running.handle().status_changes();
         timeout(PATIENCE, status.wait_for(|status| status.leader.is_some())).await.unwrap().unwrap();
+    }
+
+    /// Waits until the connections hold such a part of the budget of memory.
+    pub(crate) async fn wait_for_memory(&self, wanted: impl Fn(&MemoryUse) -> bool) -> MemoryUse {
+        let protocol = FRONT_END.protocol(&FRONT_END.settings()).id();
+        let reached = async {
+            loop {
+                match self.running.handle().memory().uses().remove(&protocol).filter(&wanted) {
+                    Some(used) => return used,
+                    None => sleep(Duration::from_millis(5)).await,
+                }
+            }
+        };
+        timeout(PATIENCE, reached).await.unwrap()
     }
 
     pub(crate) async fn connect(&self) -> Client {

@@ -3,13 +3,15 @@
 //!
 //! Three brokers, three controllers, a producer that writes each 2 ms and waits for all replicas in sync (`acks=all`). An argument is
 //! the number of partitions, 10000 without.
+//!
+//! `fence [PARTITIONS...]` measures the fencing of a dead broker instead, by default with 50,000 and 500,000 partitions.
 
 use std::io::Write as _;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use conclave_trials::ensemble::Ensemble;
-use conclave_trials::kafka::{Brokers, Controllers, KafkaControllers, Setup, ask, wait_for_replicas};
+use conclave_trials::kafka::{Brokers, Controllers, KafkaControllers, Setup, ask, compare_fencing, wait_for_replicas};
 use conclave_trials::process::{self, Process, processor_time, resident_bytes};
 use rustix::process::Signal;
 
@@ -21,6 +23,10 @@ const PARTITIONS: usize = 500;
 const FIRST_ID: usize = 3001;
 
 fn main() -> anyhow::Result<()> {
+    if std::env::args().nth(1).as_deref() == Some("fence") {
+        let sizes = std::env::args().skip(2).map(|text| text.parse()).collect::<Result<Vec<u32>, _>>()?;
+        return compare_fencing(if sizes.is_empty() { &[50_000, 500_000] } else { &sizes });
+    }
     let partitions: usize = std::env::args().nth(1).map_or(Ok(10_000), |text| text.parse())?;
     let mut out = std::io::stdout();
     let titles = ["broker killed", "controller killed", "create", "memory", "processor"];

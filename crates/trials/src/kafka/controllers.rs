@@ -64,7 +64,7 @@ pub(super) fn format_storage(jars: &str, properties: &Path, options: &[&str]) ->
     Ok(())
 }
 
-/// Three of Kafka's own controllers with the IDs from 3001 on. All are killed when this is dropped.
+/// Kafka's own controllers, usually three, with the IDs from 3001 on. All are killed when this is dropped.
 pub struct KafkaControllers {
     /// What brokers are told.
     pub controllers: Controllers,
@@ -86,11 +86,25 @@ impl KafkaControllers {
         Ok(controllers)
     }
 
+    /// Starts a single controller with this further line of properties, and does not wait for it. It logs no line for each partition,
+    /// and has memory for very many.
+    ///
+    /// # Errors
+    /// Fails if it cannot be started.
+    pub fn start_alone(property: &str) -> anyhow::Result<KafkaControllers> {
+        let mut alone = KafkaControllers::formatted(&free_addresses::<1>())?;
+        let properties = &alone.properties[0];
+        std::fs::write(properties, std::fs::read_to_string(properties)? + property)?;
+        let java = [&AS_SHIPPED[..], &["-Xmx2G", "-Dorg.apache.logging.log4j.level=ERROR"]].concat();
+        alone.processes.push(server("controller 3001", &java, &jars()?, properties)?);
+        Ok(alone)
+    }
+
     /// Formats their folders.
     ///
     /// # Errors
     /// Fails if Kafka's tool reports an error.
-    pub fn formatted(addresses: &[String; 3]) -> anyhow::Result<KafkaControllers> {
+    pub fn formatted(addresses: &[String]) -> anyhow::Result<KafkaControllers> {
         let (folder, jars) = (tempfile::tempdir()?, jars()?);
         let listed = addresses.join(",");
         let initial = addresses.iter().zip(DIRECTORIES).zip(3001..);

@@ -9,9 +9,9 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::super::Decision;
 use super::super::refusal::{Refusal, Refused, outcome};
-use super::{check_filter, is_meant};
+use super::check_filter;
 
-impl Decision<'_> {
+impl Decision<'_, '_> {
     pub(in crate::prepare) fn describe_acls(
         &mut self,
         request: &DescribeAclsRequest,
@@ -27,7 +27,7 @@ impl Decision<'_> {
             .with_permission_type(request.permission_type);
         check_filter(&filter)?;
         let mut resources: BTreeMap<(i8, String, i8), Vec<AclDescription>> = BTreeMap::new();
-        for entry in self.cluster.tables.access_entries().into_iter().filter(|entry| is_meant(&filter, entry)) {
+        for entry in self.matching(&filter) {
             let described = AclDescription::default()
                 .with_principal(StrBytes::from_string(entry.principal))
                 .with_host(StrBytes::from_string(entry.host))

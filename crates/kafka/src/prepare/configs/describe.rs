@@ -50,7 +50,7 @@ const OPEN_SETTINGS: [&str; 17] = [
     "unclean.leader.election.enable",
 ];
 
-impl Decision<'_> {
+impl Decision<'_, '_> {
     /// The answer of one controller. Each of them knows its own settings beside those of the cluster.
     pub(in crate::prepare) fn describe_configs(
         &mut self,
@@ -65,10 +65,9 @@ impl Decision<'_> {
         let results = request.resources.iter().map(|resource| {
             let described = self.describe(resource, controller);
             let (code, message) = outcome(&described);
-            let is_wanted = |setting: &DescribeConfigsResourceResult| {
-                let wanted = resource.configuration_keys.as_deref().unwrap_or_default();
-                wanted.is_empty() || wanted.contains(&setting.name)
-            };
+            let wanted: BTreeSet<&StrBytes> = resource.configuration_keys.iter().flatten().collect();
+            let is_wanted =
+                |setting: &DescribeConfigsResourceResult| wanted.is_empty() || wanted.contains(&setting.name);
             let mut settings = described.unwrap_or_default();
             settings.retain(is_wanted);
             if !request.include_synonyms {

@@ -7,7 +7,7 @@ mod period;
 mod schema;
 mod synonyms;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::alter_configs_response::AlterConfigsResourceResponse as ReplacedConfigs;
@@ -22,11 +22,12 @@ use kafka_protocol::protocol::StrBytes;
 pub(crate) use self::limits::GroupLimits;
 use self::schema::{GROUP_SETTINGS, Known, METRICS_SETTINGS, TOPIC_SETTINGS, list_default};
 use self::synonyms::from_node;
-use super::Decision;
 use super::authorize::{self, Operation};
 use super::cluster::{BROKER, MIN_IN_SYNC, TOPIC, UNCLEAN_ELECTIONS};
-use super::refusal::{Refusal, outcome};
+use super::refusal::{Outcome, Refusal, outcome};
+use super::steps::distinct;
 use super::topics::check_name;
+use super::{Decision, NAME_BYTES_IN_RECORDS, RECORDS};
 use crate::records::{ClearElrRecord, ConfigRecord, Record};
 
 const BROKER_LOGGER: i8 = 8;
@@ -59,7 +60,7 @@ pub(super) struct Setting {
     pub(super) value: Option<String>,
 }
 
-impl Decision<'_> {
+impl Decision<'_, '_> {
     /// Changes the settings that the request names, and leaves the others.
     pub(super) fn alter_configs(
         &mut self,
@@ -68,13 +69,18 @@ impl Decision<'_> {
         let resources = request.resources.iter().map(|resource| {
             (Resource { kind: resource.resource_type, name: resource.resource_name.to_string() }, &resource.configs)
         });
-        let answers = self.alter_resources(&resources.collect::<Vec<_>>(), |decision, resource, changes| {
-            let settings = changes.iter().map(|change| decision.new_value(resource, change));
-            decision.set_configs(resource, settings.collect::<Result<_, _>>()?, false)
-        });
-        if request.validate_only {
-            self.records.clear();
-        }
+        let answers = self.alter_resources(
+            &resources.collect::<Vec<_>>(),
+            request.validate_only,
+            |decision, resource, changes| {
+                // Only the last value of a setting counts, and each of them can be long.
+                let mut settings = BTreeMap::new();
+                for change in changes {
+                    settings.insert(&change.name, decision.new_value(resource, change)?);
+                }
+                decision.set_configs(resource, settings.into_values().collect(), false)
+            },
+        )?;
         let answers = answers.into_iter().map(|(resource, (code, message))| {
             AlterConfigsResourceResponse::default()
                 .with_resource_type(resource.kind)
@@ -90,19 +96,20 @@ impl Decision<'_> {
         let resources = request.resources.iter().map(|resource| {
             (Resource { kind: resource.resource_type, name: resource.resource_name.to_string() }, &resource.configs)
         });
-        let answers = self.alter_resources(&resources.collect::<Vec<_>>(), |decision, resource, configs| {
-            let value = |value: &Option<StrBytes>| value.as_ref().map(ToString::to_string);
-            let given = configs.iter().map(|config| (config.name.to_string(), value(&config.value)));
-            let mut settings: BTreeMap<String, Option<String>> = given.collect();
-            for (name, _) in decision.cluster.tables.settings(resource.kind, &resource.name) {
-                settings.entry(name).or_default();
-            }
-            let settings = settings.into_iter().map(|(name, value)| Setting { name, value });
-            decision.set_configs(resource, settings.collect(), false)
-        });
-        if request.validate_only {
-            self.records.clear();
-        }
+        let answers = self.alter_resources(
+            &resources.collect::<Vec<_>>(),
+            request.validate_only,
+            |decision, resource, configs| {
+                let value = |value: &Option<StrBytes>| value.as_ref().map(ToString::to_string);
+                let given = configs.iter().map(|config| (config.name.to_string(), value(&config.value)));
+                let mut settings: BTreeMap<String, Option<String>> = given.collect();
+                for (name, _) in decision.cluster.tables.settings(resource.kind, &resource.name) {
+                    settings.entry(name).or_default();
+                }
+                let settings = settings.into_iter().map(|(name, value)| Setting { name, value });
+                decision.set_configs(resource, settings.collect(), false)
+            },
+        )?;
         let answers = answers.into_iter().map(|(resource, (code, message))| {
             ReplacedConfigs::default()
                 .with_resource_type(resource.kind)
@@ -117,24 +124,25 @@ impl Decision<'_> {
     fn alter_resources<C>(
         &mut self,
         resources: &[(Resource, &C)],
+        validate_only: bool,
         alter: impl Fn(&Self, &Resource, &C) -> Result<Vec<Record>, Refusal>,
-    ) -> Vec<(Resource, (i16, Option<StrBytes>))> {
-        let mut answers: Vec<(Resource, (i16, Option<StrBytes>))> = Vec::new();
-        for (resource, changes) in resources {
-            if answers.iter().any(|(answered, _)| answered == resource) {
-                continue;
+    ) -> Result<Vec<(Resource, Outcome)>, Refusal> {
+        self.clearing_eligible(|decision| {
+            let mut answers = Vec::new();
+            for ((resource, changes), is_repeated) in distinct(resources, |(resource, _)| resource) {
+                let altered = if is_repeated {
+                    Err(Refusal::new(ResponseError::InvalidRequest, "Duplicate resource."))
+                } else {
+                    decision.may_alter(resource).and_then(|()| alter(decision, resource, changes))
+                };
+                answers.push((resource.clone(), outcome(&altered)));
+                // Beyond the limit the request is refused, so further records would only take memory.
+                if !validate_only && decision.records.len() <= RECORDS {
+                    decision.records.extend(altered.into_iter().flatten());
+                }
             }
-            let is_repeated = resources.iter().filter(|(other, _)| other == resource).count() > 1;
-            let altered = if is_repeated {
-                Err(Refusal::new(ResponseError::InvalidRequest, "Duplicate resource."))
-            } else {
-                self.may_alter(resource).and_then(|()| alter(self, resource, changes))
-            };
-            let outcome = outcome(&altered);
-            self.records.extend(altered.into_iter().flatten());
-            answers.push((resource.clone(), outcome));
-        }
-        answers
+            answers
+        })
     }
 
     fn may_alter(&self, resource: &Resource) -> Result<(), Refusal> {
@@ -179,14 +187,17 @@ impl Decision<'_> {
                 let mut items: Vec<&str> = present.split(',').filter(|item| !item.is_empty()).collect();
                 let given = given().unwrap_or_default();
                 // A comma at the end adds no item.
-                for item in given.strip_suffix(',').unwrap_or(&given).split(',') {
-                    match items.iter().position(|present| *present == item) {
-                        None if operation == 2 => items.push(item),
-                        Some(place) if operation == 3 => {
-                            items.remove(place);
-                        }
-                        _ => {}
-                    }
+                let given = given.strip_suffix(',').unwrap_or(&given).split(',');
+                if operation == 2 {
+                    let mut known: BTreeSet<&str> = items.iter().copied().collect();
+                    items.extend(given.filter(|item| known.insert(item)));
+                } else {
+                    // Each given item takes away one that is present.
+                    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+                    given.for_each(|item| *counts.entry(item).or_default() += 1);
+                    items.retain(|item| {
+                        counts.get_mut(item).filter(|count| **count > 0).map(|count| *count -= 1).is_none()
+                    });
                 }
                 Some(items.join(","))
             }
@@ -239,6 +250,12 @@ impl Decision<'_> {
                 let topic_name = if resource.kind == TOPIC { resource.name.clone() } else { String::new() };
                 cleared.push(ClearElrRecord { topic_name }.into());
             }
+            if (records.len() + 1) * resource.name.len() > NAME_BYTES_IN_RECORDS {
+                let message = format!(
+                    "The records of the resource have more than {NAME_BYTES_IN_RECORDS} bytes: name fewer settings."
+                );
+                return Err(Refusal::new(ResponseError::PolicyViolation, message));
+            }
             let (resource_type, resource_name) = (resource.kind, resource.name.clone());
             records.push(ConfigRecord { resource_type, resource_name, name, value }.into());
         }
@@ -278,7 +295,7 @@ impl Decision<'_> {
                 })?;
                 let quorum = self.cluster.tables.quorum();
                 let is_controller = quorum.is_some_and(|quorum| quorum.voters.iter().any(|voter| voter.id == id));
-                if is_controller || self.cluster.brokers.contains_key(&id) {
+                if is_controller || self.cluster.brokers().contains_key(&id) {
                     return Ok(());
                 }
                 Err(Refusal::new(ResponseError::BrokerIdNotRegistered, format!("No node with id {id} found.")))

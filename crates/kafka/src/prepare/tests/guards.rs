@@ -95,7 +95,7 @@ fn a_client_in_debt_neither_creates_nor_deletes_partitions() {
     assert_eq!((answer.results[0].error_code, answer.throttle_time_ms), (89, 500));
     let (answer, report) = leader.ask_on(&deletion("first"), 6, "::1", terms(-1.0, true));
     assert_eq!((answer.responses[0].error_code, answer.throttle_time_ms, report.mutations), (89, 500, 0));
-    assert_eq!(leader.tables().partitions_where(|_| true).len(), 30);
+    assert_eq!(leader.tables().partitions_under(&[]).count(), 30);
     // An old client is only told to wait.
     let (answer, _) = leader.ask_on(&creation("second", &[1], &[]), 5, "::1", terms(-1.0, false));
     assert_eq!((answer.topics[0].error_code, answer.throttle_time_ms), (0, 1000));
@@ -144,21 +144,6 @@ fn without_the_key_acls_hold_for_clients_and_brokers_go_on() {
 
     leader.kafka = Kafka::new(Rules { authorization: Some(false), ..Rules::default() });
     assert_eq!(delete(&mut leader, "orders"), 0);
-}
-
-#[test]
-fn a_broker_that_a_cut_heartbeat_unfences_has_a_session() {
-    let mut leader = one_broker(Rules::default());
-    for topic in ["first", "second"] {
-        assert_eq!(leader.ask(&create_topic(topic, &vec![vec![1]; RECORDS / 2 + 1], &[])).topics[0].error_code, 0);
-    }
-    while leader.tables().session(1).is_some() {
-        leader.kill(1);
-    }
-    assert_eq!(leader.heartbeat(1, false, false).error_code, ResponseError::RequestTimedOut.code());
-    assert!(!leader.tables().broker(1).unwrap().fenced && leader.tables().session(1).is_some());
-    leader.kill(1);
-    assert!(leader.tables().broker(1).unwrap().fenced && !leader.tables().leads(1));
 }
 
 #[test]

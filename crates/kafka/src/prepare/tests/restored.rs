@@ -18,13 +18,14 @@ impl Leader {
     }
 
     /// One step towards an epoch of another leader.
-    fn step(&mut self, leader: i32) -> Reply {
+    fn step(&mut self, leader: i32) -> Option<Reply> {
         let voters = vec![Voter { id: 3001, ..Voter::default() }];
-        self.command(&Command::Begin { leader, voters, cluster_id: CLUSTER.into(), first_users: Vec::new() })
+        let begin = Command::Begin { leader, voters, cluster_id: CLUSTER.into(), first_users: Vec::new() };
+        self.advance(&begin.encode(), &mut Bytes::new())
     }
 
     fn epochs(&self) -> Epochs {
-        let partitions = self.tables().partitions_where(|_| true).into_iter();
+        let partitions = self.tables().partitions_under(&[]);
         partitions
             .map(|partition| {
                 (partition.topic_id, partition.partition_id, partition.leader_epoch, partition.partition_epoch)
@@ -40,13 +41,14 @@ fn raised(epochs: &Epochs) -> Epochs {
 /// More partitions than one step takes, and a leader that dies between two steps.
 fn restored() -> (Leader, Epochs) {
     let mut leader = three_brokers();
-    leader.create_many("one", 7000);
-    leader.create_many("two", 7000);
+    leader.create_many("one", 70);
+    leader.create_many("two", 70);
     leader.kill(1);
     let before = leader.epochs();
     leader.state.begin_new_history(SKIPPED);
     leader.term += 1;
-    assert!(matches!(leader.step(3002), Reply::Refused(_)));
+    leader.budget.0 = 500;
+    assert_eq!(leader.step(3002), None);
     leader.term += 1;
     (leader, before)
 }
@@ -72,12 +74,12 @@ fn the_epochs_of_all_partitions_rise_once_though_the_leader_changes() {
     leader.kafka.expire(&context, &mut transaction, lease);
     transaction.finish();
     assert!(!leader.tables().broker(2).unwrap().fenced && leader.tables().session(2).is_some());
-    assert_eq!(leader.step(3003), Reply::Done);
+    assert_eq!(leader.step(3003), Some(Reply::Done));
     assert_eq!(leader.epochs(), raised(&before));
     let begun = leader.tables().quorum().unwrap();
     assert!(begun.epoch > quorum.epoch + 100_000 && begun.start_offset > quorum.end_offset + 900_000_000);
     assert_eq!((begun.leader, begun.raised_to.len(), begun.raised_at), (3003, 0, 0));
-    assert_eq!(leader.step(3003), Reply::Done);
+    assert_eq!(leader.step(3003), Some(Reply::Done));
     assert_eq!(leader.epochs(), raised(&before), "the same again changes nothing");
 }
 
@@ -85,7 +87,7 @@ fn the_epochs_of_all_partitions_rise_once_though_the_leader_changes() {
 fn a_backup_from_the_middle_of_the_steps_begins_anew() {
     let (mut leader, before) = restored();
     leader.state.begin_new_history(SKIPPED);
-    while leader.step(3001) != Reply::Done {}
+    while leader.step(3001).is_none() {}
     let after = leader.epochs();
     assert!(after.iter().zip(raised(&before)).all(|(after, raised)| after.2 >= raised.2 && after.3 >= raised.3));
 }
@@ -127,5 +129,8 @@ fn older_releases_read_the_row_and_write_one_that_is_read() {
     // By this revision, they find a restored backup as well, and raise all epochs.
     assert!(leader.state.revision() - old.revision >= SKIPPED / 2);
     let read = Quorum::read(&mut &row_value(&old)[..], ROW_VERSION).unwrap();
-    assert_eq!(read, Quorum { raised_to: Vec::new(), raised_at: 0, ..quorum });
+    assert_eq!(
+        read,
+        Quorum { raised_to: Vec::new(), raised_at: 0, has_access_index: false, eligible_until: 0, ..quorum }
+    );
 }

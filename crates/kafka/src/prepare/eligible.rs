@@ -1,0 +1,96 @@
+//! A change of `min.insync.replicas` clears eligible replicas. One record does that for all partitions at once, which is too much for
+//! one step. So many partitions are cleared one by one before it, and the record then finds nothing left.
+//!
+//! The setting must change last: with a lower value, writes are acknowledged that the eligible replicas do not have.
+
+use uuid::Uuid;
+
+use super::refusal::Refusal;
+use super::steps::Walk;
+use super::{Decision, RECORDS};
+use crate::records::{PartitionChangeRecord, PartitionRecord, Record};
+use crate::tables::PARTITIONS;
+
+/// The most partitions that the records clear by themselves.
+const AT_ONCE: usize = 128;
+
+/// How often the partitions are walked while other requests make replicas eligible. After that, the record clears the rest at once.
+const ROUNDS: u8 = 3;
+
+impl Decision<'_, '_> {
+    /// Decides a change of settings by `decide`, and clears the eligible replicas that its records name before they are written.
+    pub(super) fn clearing_eligible<T>(&mut self, decide: impl Fn(&mut Self) -> T) -> Result<T, Refusal> {
+        if self.progress.clearing.is_empty() {
+            let decided = decide(self);
+            let (prefixes, partitions) = self.to_clear();
+            if partitions <= AT_ONCE || self.records.len() > RECORDS {
+                return Ok(decided);
+            }
+            self.records.clear();
+            (self.progress.clearing, self.progress.clearing_since) = (prefixes, self.next_offset());
+        }
+        while self.progress.clearing_rounds < ROUNDS {
+            self.once(Walk::ClearEligible, Decision::clear_eligible)?;
+            if self.has_no_new_eligible() {
+                break;
+            }
+            self.progress.done.clear();
+            self.progress.clearing_rounds += 1;
+            self.progress.clearing_since = self.next_offset();
+        }
+        let decided = decide(self);
+        let (prefixes, _) = self.to_clear();
+        let was_walked = |prefix| self.progress.clearing.binary_search(prefix).is_ok();
+        let is_cleared = self.progress.clearing_rounds < ROUNDS && prefixes.iter().all(was_walked);
+        if let Some(journal) = &mut self.journal {
+            journal.is_cleared = is_cleared;
+        }
+        Ok(decided)
+    }
+
+    fn has_no_new_eligible(&self) -> bool {
+        self.journal.as_ref().is_some_and(|journal| journal.quorum.eligible_until <= self.progress.clearing_since)
+    }
+
+    /// The sorted prefixes of the partitions that the records clear, and the number of these partitions.
+    fn to_clear(&self) -> (Vec<Vec<u8>>, usize) {
+        let tables = self.cluster.tables;
+        let mut topics: Vec<Uuid> = Vec::new();
+        for record in &self.records {
+            match record {
+                Record::ClearElr(all) if all.topic_name.is_empty() => {
+                    return (vec![Vec::new()], tables.0.len(PARTITIONS));
+                }
+                Record::ClearElr(one) => topics.extend(tables.topic_id(&one.topic_name)),
+                _ => {}
+            }
+        }
+        topics.sort_unstable();
+        let partitions = topics.iter().map(|&topic| tables.partition_count(topic)).sum();
+        (topics.iter().map(|topic| topic.as_bytes().to_vec()).collect(), partitions)
+    }
+
+    fn clear_eligible(&mut self, key: &mut Vec<u8>) -> Result<(), Refusal> {
+        let first = self.progress.clearing.partition_point(|prefix| **prefix < key[..prefix.len().min(key.len())]);
+        for place in first..self.progress.clearing.len() {
+            let prefix = self.progress.clearing[place].clone();
+            self.walk_from(&prefix, key, |decision, partition| {
+                decision.records.extend(cleared(&partition).map(Record::from));
+                true
+            })?;
+        }
+        Ok(())
+    }
+}
+
+/// The change that leaves a partition without eligible replicas. `None`: it has none.
+pub(super) fn cleared(partition: &PartitionRecord) -> Option<PartitionChangeRecord> {
+    let has_any = partition.eligible_leader_replicas.is_some() || partition.last_known_elr.is_some();
+    has_any.then(|| PartitionChangeRecord {
+        partition_id: partition.partition_id,
+        topic_id: partition.topic_id,
+        eligible_leader_replicas: Some(Vec::new()),
+        last_known_elr: Some(Vec::new()),
+        ..PartitionChangeRecord::default()
+    })
+}

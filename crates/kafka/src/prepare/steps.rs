@@ -1,0 +1,215 @@
+//! Requests that need more than one step: walks over partitions, lists of items, and the cursor between the steps.
+//!
+//! Each step decides the request anew on the present tables, so it sees the requests that were decided meanwhile. It skips the walks and
+//! items that its [`Progress`] names as done. Each step does at least one partition or item.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use kafka_protocol::error::ResponseError;
+use kafka_protocol::protocol::{Decodable, Encodable};
+use state::Work;
+
+use super::Decision;
+use super::refusal::Refusal;
+use crate::command::Report;
+use crate::records::fields::structure;
+use crate::records::{Field as _, Malformed, PartitionRecord};
+use crate::tables::{Tables, partition_key};
+
+/// Partitions that a walk reads at a time.
+const CHUNK: usize = 32;
+
+/// The most bytes of results for the items of one request.
+const RESULT_BYTES: usize = 32 << 20;
+
+/// Bytes of results that are encoded or decoded in the time of reading a row.
+const RESULT_BYTES_PER_COST: usize = 64;
+
+/// The walks of one request. Each of them runs once.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Walk {
+    FindLeader = 1,
+    MoveLeaders,
+    LeaveInSync,
+    LeaveUncleanly,
+    LeaveEligible,
+    Unfence,
+    MoveLeadersOfDirectories,
+    LeaveDirectories,
+    Elect,
+    ListReassignments,
+    ClearEligible,
+    DropIndexRows,
+    AddIndexRows,
+}
+
+structure! {
+    /// How far a request has come. It stays in the memory of one leader, so it is no format.
+    Progress {
+        /// The walks that are done.
+        done: Vec<u8>;
+        /// The walk under way, and the last key that it visited.
+        walk: u8;
+        key: Vec<u8>;
+        /// The items that are decided.
+        items: u64;
+        /// Whether a walk found a partition that the broker leads.
+        leads: bool;
+        /// The state that a heartbeat has given its broker. 0: none yet.
+        broker_state: u8;
+        /// The prefixes of the partitions whose eligible replicas are being cleared, and the end of the log when that began.
+        clearing: Vec<Vec<u8>>;
+        clearing_since: i64;
+        clearing_rounds: u8;
+        random: u64;
+        is_throttled: bool;
+        report: Report;
+    }
+}
+
+impl Progress {
+    /// The progress in a cursor, and the encoded results behind it.
+    pub(super) fn decode(mut cursor: &[u8]) -> Result<(Progress, Vec<u8>), Malformed> {
+        Ok((Progress::read(&mut cursor, 0)?, cursor.to_vec()))
+    }
+
+    pub(super) fn encode(&self, results: &[u8]) -> Bytes {
+        let mut cursor = Vec::new();
+        self.write(&mut cursor, 0);
+        cursor.extend_from_slice(results);
+        cursor.into()
+    }
+
+    pub(super) fn is_at(&self, walk: Walk) -> bool {
+        self.walk == walk as u8
+    }
+}
+
+/// The first item with each key, and whether another item has that key too.
+pub(super) fn distinct<'i, I, K: Ord>(items: &'i [I], key: impl Fn(&'i I) -> K) -> impl Iterator<Item = (&'i I, bool)> {
+    let mut counts: BTreeMap<K, usize> = BTreeMap::new();
+    items.iter().for_each(|item| *counts.entry(key(item)).or_default() += 1);
+    items.iter().filter_map(move |item| Some((item, counts.remove(&key(item))? > 1)))
+}
+
+impl Decision<'_, '_> {
+    /// Writes the records so far, and tells whether the step is over. An atomic decision writes nothing before its end.
+    pub(super) fn is_spent(&mut self) -> bool {
+        let Some(journal) = self.journal.as_mut().filter(|_| !self.is_atomic) else { return false };
+        self.records.drain(..).for_each(|record| journal.append(&record));
+        journal.is_spent()
+    }
+
+    /// Ends the step. The error only leaves the decision: no client sees it.
+    pub(super) fn pause(&mut self) -> Refusal {
+        self.is_paused = true;
+        ResponseError::RequestTimedOut.into()
+    }
+
+    /// The tables with the writes of this step. `cluster.tables` are those at its beginning.
+    pub(super) fn written(&self) -> Tables<'_> {
+        self.journal.as_ref().map_or(self.cluster.tables, |journal| Tables(journal.transaction.state()))
+    }
+
+    /// Runs `work` with the key at which its last step ended, unless it is done.
+    pub(super) fn once(
+        &mut self,
+        walk: Walk,
+        work: impl FnOnce(&mut Self, &mut Vec<u8>) -> Result<(), Refusal>,
+    ) -> Result<(), Refusal> {
+        if self.progress.done.contains(&(walk as u8)) {
+            return Ok(());
+        }
+        let mut key = if self.progress.is_at(walk) { std::mem::take(&mut self.progress.key) } else { Vec::new() };
+        let worked = work(self, &mut key);
+        if worked.is_ok() {
+            self.progress.done.push(walk as u8);
+            self.progress.walk = 0;
+        } else {
+            (self.progress.walk, self.progress.key) = (walk as u8, key);
+        }
+        worked
+    }
+
+    /// Visits all partitions, until `visit` answers `false`.
+    pub(super) fn walk(
+        &mut self,
+        walk: Walk,
+        visit: impl FnMut(&mut Self, PartitionRecord) -> bool,
+    ) -> Result<(), Refusal> {
+        self.once(walk, |decision, key| decision.walk_from(&[], key, visit))
+    }
+
+    /// Visits the partitions behind `key` whose keys begin with `prefix`, and moves `key` along.
+    pub(super) fn walk_from(
+        &mut self,
+        prefix: &[u8],
+        key: &mut Vec<u8>,
+        mut visit: impl FnMut(&mut Self, PartitionRecord) -> bool,
+    ) -> Result<(), Refusal> {
+        loop {
+            let chunk = self.written().partitions_behind(prefix, key, CHUNK);
+            let is_last = chunk.len() < CHUNK;
+            for partition in chunk {
+                key.clear();
+                key.extend_from_slice(&partition_key(partition.topic_id, partition.partition_id));
+                if !visit(self, partition) {
+                    return Ok(());
+                }
+                if self.is_spent() {
+                    return Err(self.pause());
+                }
+            }
+            if is_last {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Decides the items of a request in their order, and returns the results of all steps. An item may have no result.
+    pub(super) fn each<I, R: Encodable + Decodable>(
+        &mut self,
+        items: impl Iterator<Item = I>,
+        mut decide: impl FnMut(&mut Self, I) -> Option<R>,
+    ) -> Result<Vec<R>, Refusal> {
+        let mut items = items.skip(usize::try_from(self.progress.items).unwrap_or(usize::MAX)).peekable();
+        while let Some(item) = items.next() {
+            self.progress.items += 1;
+            if let Some(result) = decide(self, item) {
+                self.keep(&result);
+            }
+            if self.results.len() > RESULT_BYTES {
+                let message = format!(
+                    "The answer has more than {RESULT_BYTES} bytes: name fewer items. The first {} may have taken effect.",
+                    self.progress.items
+                );
+                return Err(Refusal::new(ResponseError::PolicyViolation, message));
+            }
+            if items.peek().is_some() && self.is_spent() {
+                return Err(self.pause());
+            }
+        }
+        Ok(self.kept())
+    }
+
+    /// Keeps a result for the answer.
+    pub(super) fn keep(&mut self, result: &impl Encodable) {
+        let before = self.results.len();
+        result
+            .encode(&mut self.results, self.request.version)
+            .expect("a result has the fields of its request's version");
+        Work::add(((self.results.len() - before) / RESULT_BYTES_PER_COST) as u64);
+    }
+
+    /// The results of all steps.
+    pub(super) fn kept<R: Decodable>(&mut self) -> Vec<R> {
+        Work::add((self.results.len() / RESULT_BYTES_PER_COST) as u64);
+        let mut bytes = Bytes::from(std::mem::take(&mut self.results));
+        let mut results = Vec::new();
+        while !bytes.is_empty() {
+            results.push(R::decode(&mut bytes, self.request.version).expect("the results were encoded here"));
+        }
+        results
+    }
+}

@@ -1,0 +1,96 @@
+//! The processor time that one member, and one of Kafka's controllers, needs to fence a dead broker. Three stand-in brokers hold a
+//! replica of each partition. One of them stops its heartbeats, and its session ends.
+
+use std::io::Write as _;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use anyhow::ensure;
+
+use super::stand_in::{ControllerClient, StandInBroker};
+use super::{Controllers, KafkaControllers};
+use crate::PATIENCE;
+use crate::ensemble::Ensemble;
+use crate::process::processor_time;
+
+/// The session of a broker, on both sides.
+const SESSION: Duration = Duration::from_secs(4);
+/// Partitions of a topic.
+const PARTITIONS: u32 = 5000;
+/// The time between two looks at the end of the metadata log.
+const POLL: Duration = Duration::from_millis(100);
+/// The longest wait for a controller to finish the work for the new partitions, such as a snapshot.
+const SETTLING: Duration = Duration::from_secs(15);
+
+/// Prints a line for each number of partitions, and the two verdicts for the first and the last one.
+///
+/// # Errors
+/// Fails if a controller does not fence exactly the dead broker, or if a verdict is bad.
+pub fn compare_fencing(sizes: &[u32]) -> anyhow::Result<()> {
+    let mut out = std::io::stdout();
+    writeln!(out, "{:>12}{:>12}{:>12}   processor time to fence a broker", "partitions", "Conclave", "Kafka")?;
+    let mut rows = Vec::new();
+    for &partitions in sizes {
+        let session = format!("kafka.session_timeout={}s", SESSION.as_secs());
+        let ensemble = Ensemble::start_with(1, &[&session, "kafka.fast_fencing=false"])?;
+        let ours = measure(&Controllers::of(&ensemble)?, ensemble.members()[0].pid, partitions)?;
+        drop(ensemble);
+        write!(out, "{partitions:>12}{:>9} ms", ours.as_millis())?;
+        out.flush()?;
+        let kafka = KafkaControllers::start_alone(&format!("broker.session.timeout.ms={}", SESSION.as_millis()))?;
+        let theirs = measure(&kafka.controllers, kafka.numbers()[0], partitions)?;
+        writeln!(out, "{:>9} ms", theirs.as_millis())?;
+        rows.push((f64::from(partitions), ours, theirs));
+    }
+    let (Some(&(few, least, _)), Some(&(many, ours, theirs))) = (rows.first(), rows.last()) else { return Ok(()) };
+    let (growth, share) = (ours.div_duration_f64(least), ours.div_duration_f64(theirs));
+    writeln!(
+        out,
+        "{:.1} times the partitions cost {growth:.1} times as much, and {share:.2} of Kafka's time",
+        many / few
+    )?;
+    ensure!(ours < theirs, "Conclave needs more processor time than Kafka");
+    ensure!(growth <= 1.2 * many / few, "the processor time grows faster than the partitions");
+    Ok(())
+}
+
+/// The processor time from the last heartbeat until all changes are committed.
+fn measure(controllers: &Controllers, process: u32, partitions: u32) -> anyhow::Result<Duration> {
+    let Controllers { addresses: address, cluster_id } = controllers;
+    let start = |broker| StandInBroker::start(address, cluster_id, broker);
+    let (dying, living) = (start(1)?, [start(2)?, start(3)?]);
+    let mut client = ControllerClient::connect(address)?;
+    for first in (0..partitions).step_by(PARTITIONS as usize) {
+        client.create_topic(&format!("topic{first}"), PARTITIONS.min(partitions - first).cast_signed(), 3)?;
+    }
+    wait_until_idle(process)?;
+    // One record for each partition, and one for the broker.
+    let (end, epoch) = (client.high_watermark()? + i64::from(partitions) + 1, dying.epoch);
+    ensure!(!client.is_fenced(1, epoch)?, "broker 1 was fenced while it lived");
+    drop(dying);
+    // The session lasts longer than this, and the controller's idle time shall not count.
+    sleep(SESSION / 2);
+    let (begin, before) = (Instant::now(), processor_time(process)?);
+    while client.high_watermark()? < end {
+        ensure!(begin.elapsed() < PATIENCE, "the dead broker is not fenced after {PATIENCE:?}");
+        sleep(POLL);
+    }
+    let spent = processor_time(process)? - before;
+    ensure!(client.is_fenced(1, epoch)?, "the dead broker is not fenced");
+    for (id, broker) in (2..).zip(&living) {
+        ensure!(!client.is_fenced(id, broker.epoch)?, "the living broker {id} was fenced");
+    }
+    Ok(spent)
+}
+
+/// Idle means less than a tenth of a core.
+fn wait_until_idle(process: u32) -> anyhow::Result<()> {
+    let (begin, period) = (Instant::now(), 5 * POLL);
+    loop {
+        let before = processor_time(process)?;
+        sleep(period);
+        if processor_time(process)? - before < period / 10 || begin.elapsed() > SETTLING {
+            return Ok(());
+        }
+    }
+}
