@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::{Ipv6Addr, SocketAddr};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
@@ -16,8 +17,8 @@ use kafka_protocol::messages::{
     RequestHeader, TopicName,
 };
 use kafka_protocol::protocol::{Decodable as _, Encodable as _, Request, StrBytes};
-use node::{Limits, MemberAddress, MemoryUse, NodeId, Options, Running, Timing, start};
-use server::{FrontEnd as _, Listen, Opening, bind};
+use node::{Limits, MemberAddress, MemoryUse, NodeId, Options, Protocol, Running, Timing, start};
+use server::{FrontEnd as _, Listen, Opening, Port, bind};
 use settings::Section;
 use tempfile::TempDir;
 use tls::{Mutual, Wire};
@@ -32,11 +33,16 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
 pub(crate) const CLUSTER_ID: &str = "hYv6ErMhQUC93bEqWBO0Sw";
 
-/// A lone member that serves brokers.
+fn listed(id: u64, peer: String, port: &Port) -> MemberAddress {
+    let client = BTreeMap::from([("kafka".to_owned(), port.local_addr().unwrap().to_string())]);
+    MemberAddress { id: NodeId(id), name: format!("m{id}"), peer, client, priority: 0 }
+}
+
+/// A member that serves brokers.
 pub(crate) struct Member {
     pub(crate) address: SocketAddr,
     peer: String,
-    running: Running,
+    pub(crate) running: Running,
     shutdown: watch::Sender<bool>,
     folder: TempDir,
 }
@@ -54,23 +60,46 @@ impl Member {
         Member::start_in(self.folder, self.peer, further).await
     }
 
+    /// Three members, each with a further protocol that is made for its place.
+    pub(crate) async fn start_three(
+        further: &[(&str, &str)],
+        other: impl Fn(usize) -> Arc<dyn Protocol>,
+    ) -> Vec<Member> {
+        let mut ports = Vec::new();
+        for _ in 0..3 {
+            ports.push(bind(&Listen::at("127.0.0.1:0")).await.unwrap());
+        }
+        let all: Vec<_> = (1..).zip(&ports).map(|(id, port)| listed(id, ports::free_address(), port)).collect();
+        let mut members = Vec::new();
+        for (place, port) in ports.into_iter().enumerate() {
+            members.push(
+                Member::start_among(tempfile::tempdir().unwrap(), (&all, place), port, further, Some(other(place)))
+                    .await,
+            );
+        }
+        members
+    }
+
     async fn start_in(folder: TempDir, peer: String, further: &[(&str, &str)]) -> Member {
+        let port = bind(&Listen::at("127.0.0.1:0")).await.unwrap();
+        Member::start_among(folder, (&[listed(1, peer, &port)], 0), port, further, None).await
+    }
+
+    async fn start_among(
+        folder: TempDir,
+        (all, place): (&[MemberAddress], usize),
+        port: Port,
+        further: &[(&str, &str)],
+        other: Option<Arc<dyn Protocol>>,
+    ) -> Member {
         let mut settings: Section = FRONT_END.settings();
         settings.read("kafka.cluster_id", CLUSTER_ID).unwrap();
         further.iter().for_each(|(key, value)| settings.read(key, value).unwrap());
-        let port = bind(&Listen::at("127.0.0.1:0")).await.unwrap();
-        let address = port.local_addr().unwrap();
-        let member = MemberAddress {
-            id: NodeId(1),
-            name: "m1".into(),
-            peer: peer.clone(),
-            client: BTreeMap::from([("kafka".to_owned(), address.to_string())]),
-            priority: 0,
-        };
+        let (address, peer) = (port.local_addr().unwrap(), all[place].peer.clone());
         let options = Options {
             ensemble: "test".into(),
-            id: NodeId(1),
-            members: vec![member],
+            id: all[place].id,
+            members: all.to_vec(),
             join: false,
             listen_peer: None,
             encryption: None,
@@ -81,7 +110,7 @@ impl Member {
         let (base, data) = (folder.path(), folder.path());
         let opening = Opening { settings: &settings, base, data, ports: vec![port], encrypted_peers: false };
         let opened = FRONT_END.open(opening).await.unwrap();
-        let running = start(options, vec![FRONT_END.protocol(&settings)]).await.unwrap();
+        let running = start(options, other.into_iter().chain([FRONT_END.protocol(&settings)]).collect()).await.unwrap();
         let shutdown = watch::Sender::new(false);
         tokio::spawn(opened.serve(running.handle(), shutdown.subscribe()).unwrap());
         Member { address, peer, running, shutdown, folder }

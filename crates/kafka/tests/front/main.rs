@@ -9,3 +9,4 @@ mod logged;
 mod login;
 mod refusals;
 mod signs;
+mod stalled;
