@@ -47,8 +47,7 @@ pub(super) struct Held {
 impl Held {
     /// Waits until a request of this length may be read.
     pub(super) async fn reserve(share: &Share, length: usize) -> Held {
-        let bytes = if length <= SMALL_REQUEST_BYTES { length * SMALL_REQUEST_FACTOR } else { length };
-        Held { share: share.clone(), charge: Some(share.reserve(bytes).await), place: None }
+        Held { share: share.clone(), charge: Some(share.reserve(length).await), place: None }
     }
 
     /// Waits until the request may be decoded.
@@ -63,7 +62,7 @@ impl Held {
                 BrokerHeartbeat | BrokerRegistration | AlterPartition | AllocateProducerIds | AssignReplicasToDirs,
             ) => {
                 if length <= SMALL_REQUEST_BYTES {
-                    return;
+                    return self.resize(length * SMALL_REQUEST_FACTOR);
                 }
                 (&places.brokers, bytes)
             }
