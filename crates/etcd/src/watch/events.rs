@@ -6,20 +6,20 @@ use node::Notice;
 use prost::Message;
 use state::{Change, ChangeKind, HistoryError, State};
 
-use crate::table::{key_value, signed};
+use crate::table::{KEYS, key_value, signed};
 use crate::wire::etcdserverpb::WatchResponse;
 use crate::wire::etcdserverpb::watch_create_request::FilterType;
 use crate::wire::mvccpb::event::EventType;
 use crate::wire::mvccpb::{Event, KeyValue};
 
-/// The changes from a revision on. Those of other tables may be among them.
+/// The changes from a revision on. Those of etcd's other tables may be among them.
 pub(super) fn history(state: &State, from: u64) -> Result<impl Iterator<Item = Change> + Send, HistoryError> {
-    state.changes(from)
+    state.changes_of(KEYS, from)
 }
 
 /// The oldest revision that the history of the keys has.
 pub(super) fn compacted(state: &State) -> u64 {
-    state.compacted()
+    state.compacted_of(KEYS)
 }
 
 /// What a watch wants to see of a change.

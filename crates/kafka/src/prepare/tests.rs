@@ -2,8 +2,10 @@
 
 mod guards;
 mod kafka;
+mod large;
 mod loaded;
 mod restored;
+mod steps;
 
 use bytes::Bytes;
 use kafka_protocol::messages::alter_partition_request::{BrokerState, PartitionData, TopicData};
