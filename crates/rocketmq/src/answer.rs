@@ -6,6 +6,8 @@ use bytes::Bytes;
 use prost::Message;
 use serde::Serialize;
 
+use crate::json::{self, TooLarge};
+
 /// The codes of answers, by the names of the real server.
 pub(crate) mod code {
     pub(crate) const SUCCESS: i32 = 0;
@@ -50,6 +52,11 @@ impl Answer {
         Answer::default().with_body(body)
     }
 
+    /// The same for a body that grows with the state. It allocates at most `limit` bytes.
+    pub(crate) fn body_within(body: &impl Serialize, limit: usize) -> Result<Answer, TooLarge> {
+        Ok(Answer { body: json::write_within(body, limit)?, ..Answer::default() })
+    }
+
     /// A refusal.
     pub(crate) fn refused(code: i32, remark: impl Into<String>) -> Answer {
         Answer { code, remark: Some(remark.into()), ..Answer::default() }
@@ -64,7 +71,7 @@ impl Answer {
 
     /// The same with another body.
     pub(crate) fn with_body(mut self, body: &impl Serialize) -> Answer {
-        self.body = crate::json::write(body);
+        self.body = json::write(body);
         self
     }
 }

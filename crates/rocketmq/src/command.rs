@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use prost::{Message, Oneof};
 
 use crate::tables::{Broker, Queues};
@@ -53,6 +54,23 @@ pub(crate) enum Kind {
     #[prost(message, tag = "36")]
     Report(Report),
 }
+
+impl Kind {
+    /// The encoded command.
+    pub(crate) fn into_request(self) -> Bytes {
+        Command { kind: Some(self) }.encode_to_vec().into()
+    }
+}
+
+/// The tag of the [`Kind`] of an encoded command, without decoding the rest.
+pub(crate) fn tag(mut request: &[u8]) -> Option<u32> {
+    prost::encoding::decode_key(&mut request).ok().map(|(tag, _)| tag)
+}
+
+/// The tags of [`Kind::Trust`], [`Kind::Revive`] and [`Kind::Report`].
+pub(crate) const SIGNS_OF_LIFE: [u32; 3] = [9, 25, 36];
+/// The tags of [`Kind::RegisterTopic`], [`Kind::Configure`], [`Kind::ApplyId`] and [`Kind::Adopt`].
+pub(crate) const WITHIN_QUOTA: [u32; 4] = [3, 6, 20, 35];
 
 /// A broker says what it is and has: code 103.
 #[derive(Clone, PartialEq, Message)]

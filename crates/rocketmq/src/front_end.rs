@@ -62,8 +62,8 @@ impl FrontEnd for RocketMqFrontEnd {
         vec![ProtocolCommand::translation(crate::translate::translate)]
     }
 
-    fn protocol(&self, _: &Section) -> Arc<dyn Protocol> {
-        Arc::new(RocketMq)
+    fn protocol(&self, settings: &Section) -> Arc<dyn Protocol> {
+        Arc::new(RocketMq { limits: settings.values::<RocketMqSettings>().limits })
     }
 
     fn open<'a>(&'a self, opening: Opening<'a>) -> Work<'a, Result<Box<dyn OpenedFrontEnd>, FrontEndError>> {

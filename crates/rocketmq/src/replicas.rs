@@ -1,11 +1,12 @@
 //! What controllers answer, read from a state: masters, replicas and sets in sync. Changes nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 use state::State;
 
 use crate::answer::{Answer, code};
+use crate::json::{self, Entries, TooLarge};
 use crate::tables::{self, ReplicaSet};
 
 /// The replicas in sync, as a body.
@@ -45,10 +46,9 @@ pub(crate) fn of_set(state: &State, name: &str) -> Answer {
 }
 
 /// Everything of some sets, for tools: code 1006. Unknown sets are left out.
-pub(crate) fn of_sets(state: &State, names: &[String]) -> Answer {
-    let mut table = serde_json::Map::new();
-    for name in names {
-        let Some(set) = tables::replica_set(state, name) else { continue };
+pub(crate) fn of_sets(state: &State, names: &BTreeSet<String>, limit: usize) -> Result<Answer, TooLarge> {
+    let described = |name: &String| {
+        let set = tables::replica_set(state, name)?;
         let (in_sync, others): (Vec<_>, Vec<_>) = set.replicas.iter().partition(|(id, _)| set.in_sync.contains(id));
         let list = |replicas: Vec<(&u64, &tables::Replica)>| {
             let replica = |(id, replica): (&u64, &tables::Replica)| {
@@ -66,7 +66,8 @@ pub(crate) fn of_sets(state: &State, names: &[String]) -> Answer {
             "inSyncReplicas": list(in_sync),
             "notInSyncReplicas": list(others),
         });
-        table.insert(name.clone(), replicas);
-    }
-    Answer::body(&json!({"replicasInfoTable": table}))
+        Some((name.clone(), replicas))
+    };
+    let table = Entries(|| names.iter().filter_map(described));
+    Answer::body_within(&json::object("replicasInfoTable", &table), limit)
 }

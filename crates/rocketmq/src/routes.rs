@@ -1,15 +1,18 @@
 //! What name servers answer, read from a state: routes, clusters, lists of topics and settings. Changes nothing.
+//!
+//! An answer that grows with the state is written straight from the rows, and allocates at most the `limit` that it is given.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap, HashMap};
 use std::sync::{PoisonError, RwLock};
 
 use bytes::Bytes;
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::value::RawValue;
 use state::State;
 
 use crate::answer::{Answer, code};
-use crate::json;
+use crate::json::{self, Elements, Entries, TooLarge};
 use crate::settings::RocketMqSettings;
 use crate::tables::{self, Broker, MASTER, WRITE};
 
@@ -17,7 +20,9 @@ use crate::tables::{self, Broker, MASTER, WRITE};
 pub(crate) const ORDER: &str = "ORDER_TOPIC_CONFIG";
 
 /// The most bytes of answers that are kept.
-const KEPT_BYTES_MAX: usize = 64 << 20;
+const KEPT_BYTES_MAX: usize = 32 << 20;
+/// What a kept answer takes besides its topic and its body.
+const KEPT_ENTRY_BYTES: usize = 128;
 
 /// Brokers find the others of their set by the route of a topic with this prefix. It must show their true IDs.
 const MEMBERS_PREFIX: &str = "rmq_sys_SYNC_BROKER_MEMBER_";
@@ -54,12 +59,12 @@ struct QueueData<'a> {
 struct Route<'a> {
     broker_datas: Vec<BrokerData>,
     /// Always empty. Clients expect it.
-    filter_server_table: BTreeMap<String, Value>,
+    filter_server_table: BTreeMap<String, String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    order_topic_conf: Option<String>,
+    order_topic_conf: Option<&'a str>,
     queue_datas: Vec<QueueData<'a>>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    topic_queue_mapping_by_broker: BTreeMap<&'a str, Value>,
+    topic_queue_mapping_by_broker: BTreeMap<&'a str, &'a RawValue>,
 }
 
 /// How a client wants a route.
@@ -129,41 +134,52 @@ impl Routes {
         Routes { tell_order: settings.order_messages, acting_master: settings.acting_master, ..Routes::default() }
     }
 
-    /// The route of a topic: code 105.
-    pub(crate) fn of_topic(&self, state: &State, topic: &str, form: Form<'_>) -> Answer {
-        let changes = tables::changes(state);
-        // Clients choose the names of zones freely, so these routes are not kept.
-        let is_kept = |kept: &Kept| kept.changes == changes && form.zone.is_none();
-        let style = usize::from(form.has_bare_ids);
+    /// The route of a topic, if it is kept.
+    pub(crate) fn kept(&self, state: &State, topic: &str, form: Form<'_>) -> Option<Answer> {
         // The lock guards complete answers alone, so a panic elsewhere does not spoil them.
         let kept = self.kept.read().unwrap_or_else(PoisonError::into_inner);
-        if let Some(body) = kept.bodies[style].get(topic).filter(|_| is_kept(&kept)) {
-            return Answer { body: body.clone(), ..Answer::default() };
-        }
-        drop(kept);
-        let Some(body) = self.encode(state, topic, form) else {
+        let body = kept.bodies[usize::from(form.has_bare_ids)].get(topic)?;
+        let is_valid = kept.changes == tables::changes(state) && form.zone.is_none();
+        is_valid.then(|| Answer { body: body.clone(), ..Answer::default() })
+    }
+
+    /// The route of a topic: code 105.
+    pub(crate) fn of_topic(
+        &self,
+        state: &State,
+        topic: &str,
+        form: Form<'_>,
+        limit: usize,
+    ) -> Result<Answer, TooLarge> {
+        let Some(body) = self.encode(state, topic, form, limit).transpose()? else {
             let remark = format!(
                 "No topic route info in name server for the topic: {topic}\nSee https://rocketmq.apache.org/docs/bestPractice/06FAQ \
                  for further details."
             );
-            return Answer::refused(code::TOPIC_NOT_EXIST, remark);
+            return Ok(Answer::refused(code::TOPIC_NOT_EXIST, remark));
         };
+        let changes = tables::changes(state);
         let mut kept = self.kept.write().unwrap_or_else(PoisonError::into_inner);
         if kept.changes < changes {
             *kept = Kept { changes, ..Kept::default() };
         }
-        if is_kept(&kept) && kept.bytes + body.len() <= KEPT_BYTES_MAX {
-            let before = kept.bodies[style].insert(topic.to_owned(), body.clone());
-            kept.bytes += body.len() - before.map_or(0, |before| before.len());
+        let bytes = KEPT_ENTRY_BYTES + topic.len() + body.len();
+        // Clients choose the names of zones freely, so these routes are not kept.
+        if kept.changes == changes && form.zone.is_none() && kept.bytes + bytes <= KEPT_BYTES_MAX {
+            // The copy has no spare capacity.
+            let before =
+                kept.bodies[usize::from(form.has_bare_ids)].insert(topic.to_owned(), Bytes::copy_from_slice(&body));
+            kept.bytes += if before.is_none() { bytes } else { 0 };
         }
-        Answer { body, ..Answer::default() }
+        Ok(Answer { body, ..Answer::default() })
     }
 
-    fn encode(&self, state: &State, topic: &str, form: Form<'_>) -> Option<Bytes> {
+    fn encode(&self, state: &State, topic: &str, form: Form<'_>, limit: usize) -> Option<Result<Bytes, TooLarge>> {
         let sets = tables::sets(state);
         let (mut route, mut exists) = (Route::default(), false);
         for set in &sets {
-            if let Some(mapping) = tables::mapping(state, set, topic).and_then(|text| json::read(text).ok()) {
+            if let Some(mapping) = tables::mapping(state, set, topic).and_then(|text| serde_json::from_slice(text).ok())
+            {
                 route.topic_queue_mapping_by_broker.insert(set, mapping);
             }
             let Some(mut queues) = tables::queues(state, set, topic) else { continue };
@@ -189,24 +205,32 @@ impl Routes {
             });
         }
         if self.tell_order {
-            route.order_topic_conf = tables::settings(state, ORDER).remove(topic);
+            route.order_topic_conf = tables::setting(state, ORDER, topic);
         }
-        exists.then(|| if form.has_bare_ids { json::write_bare(&route) } else { json::write(&route) })
+        exists.then(
+            || if form.has_bare_ids { json::write_bare(&route, limit) } else { json::write_within(&route, limit) },
+        )
     }
 }
 
 /// What a broker learns from its registration: the master of its set, and the order of queues.
-pub(crate) fn of_broker(state: &State, settings: &RocketMqSettings, set: &str, id: u64) -> Answer {
-    let (brokers, order) = (tables::brokers(state, set), tables::settings(state, ORDER));
+pub(crate) fn of_broker(
+    state: &State,
+    tells_order: bool,
+    set: &str,
+    id: u64,
+    limit: usize,
+) -> Result<Answer, TooLarge> {
+    let brokers = tables::brokers(state, set);
     // Brokers before 5.0 end the order of each topic that the table lacks. A real name server that never had an entry sends no table.
     let is_old = brokers.iter().any(|(known, broker)| *known == id && broker.acting_master.is_none());
-    let tells_order = settings.order_to_brokers && !(is_old && order.is_empty());
-    let answer = if tells_order { Answer::body(&json!({"table": order})) } else { Answer::default() };
+    let tells_order = tells_order && !(is_old && tables::settings(state, ORDER).next().is_none());
+    let answer = if tells_order { table(state, ORDER, limit)? } else { Answer::default() };
     let master = brokers.into_iter().find(|(known, _)| *known == MASTER && id != MASTER);
-    match master {
+    Ok(match master {
         Some((_, master)) => answer.with("masterAddr", master.address).with("haServerAddr", master.replication_address),
         None => answer,
-    }
+    })
 }
 
 /// Whether a slave's set has a living master, as controllers know it, that is in no route yet.
@@ -217,30 +241,45 @@ pub(crate) fn lacks_master(state: &State, set: &str, id: u64) -> bool {
     id != MASTER && !has_master() && master().is_some_and(|master| master != id)
 }
 
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Clusters<'a> {
+    broker_addr_table: BTreeMap<&'a str, &'a BrokerData>,
+    cluster_addr_table: BTreeMap<&'a str, Vec<&'a str>>,
+}
+
 /// All clusters with their broker sets: code 106.
-pub(crate) fn clusters(state: &State) -> Answer {
+pub(crate) fn clusters(state: &State, limit: usize) -> Result<Answer, TooLarge> {
     let sets: Vec<BrokerData> = tables::sets(state).iter().filter_map(|set| broker_data(state, set)).collect();
-    let mut clusters: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    let mut cluster_addr_table: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for set in &sets {
-        clusters.entry(&set.cluster).or_default().push(&set.broker_name);
+        cluster_addr_table.entry(&set.cluster).or_default().push(&set.broker_name);
     }
-    let table: BTreeMap<&str, &BrokerData> = sets.iter().map(|set| (set.broker_name.as_str(), set)).collect();
-    Answer::body(&json!({"brokerAddrTable": table, "clusterAddrTable": clusters}))
+    let broker_addr_table = sets.iter().map(|set| (set.broker_name.as_str(), set)).collect();
+    Answer::body_within(&Clusters { broker_addr_table, cluster_addr_table }, limit)
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Members<'a> {
+    broker_addrs: BTreeMap<i64, String>,
+    broker_name: &'a str,
+    cluster: &'a str,
 }
 
 /// The brokers of a set: code 901.
-pub(crate) fn members(state: &State, cluster: &str, set: &str) -> Answer {
-    let addresses = broker_data(state, set).map(|set| set.broker_addrs).unwrap_or_default();
-    Answer::body(&json!({"brokerMemberGroup": {"brokerAddrs": addresses, "brokerName": set, "cluster": cluster}}))
+pub(crate) fn members(state: &State, cluster: &str, set: &str, limit: usize) -> Result<Answer, TooLarge> {
+    let broker_addrs = broker_data(state, set).map(|set| set.broker_addrs).unwrap_or_default();
+    let members = Members { broker_addrs, broker_name: set, cluster };
+    Answer::body_within(&json::object("brokerMemberGroup", &members), limit)
 }
 
 /// Which topics a list has.
-#[derive(Clone, Copy)]
-pub(crate) enum Listed<'a> {
+pub(crate) enum Listed {
     /// Code 206.
     All,
     /// Code 224.
-    OfCluster(&'a str),
+    OfCluster(String),
     /// Code 311.
     Units,
     /// Code 312.
@@ -249,56 +288,82 @@ pub(crate) enum Listed<'a> {
     UnitSubscriptionsAlone,
 }
 
-/// A list of topics.
-pub(crate) fn topics(state: &State, listed: Listed<'_>) -> Answer {
-    let mut topics = BTreeSet::new();
-    for set in tables::sets(state) {
-        let is_of = |cluster: &str| tables::brokers(state, &set).iter().any(|(_, broker)| broker.cluster == cluster);
-        if matches!(listed, Listed::OfCluster(cluster) if !is_of(cluster)) {
-            continue;
-        }
-        let is_listed = |flag: i32| match listed {
+impl Listed {
+    fn has(&self, system_flag: i32) -> bool {
+        match self {
             Listed::All | Listed::OfCluster(_) => true,
-            Listed::Units => flag & UNIT != 0,
-            Listed::UnitSubscriptions => flag & UNIT_SUBSCRIPTION != 0,
-            Listed::UnitSubscriptionsAlone => flag & (UNIT | UNIT_SUBSCRIPTION) == UNIT_SUBSCRIPTION,
-        };
-        let listed = tables::topics(state, &set).into_iter().filter(|(_, queues)| is_listed(queues.system_flag));
-        topics.extend(listed.map(|(topic, _)| topic));
+            Listed::Units => system_flag & UNIT != 0,
+            Listed::UnitSubscriptions => system_flag & UNIT_SUBSCRIPTION != 0,
+            Listed::UnitSubscriptionsAlone => system_flag & (UNIT | UNIT_SUBSCRIPTION) == UNIT_SUBSCRIPTION,
+        }
     }
-    Answer::body(&json!({"topicList": topics}))
+}
+
+/// A list of topics.
+pub(crate) fn topics(state: &State, listed: &Listed, limit: usize) -> Result<Answer, TooLarge> {
+    let mut sets = tables::sets(state);
+    if let Listed::OfCluster(cluster) = listed {
+        sets.retain(|set| tables::brokers(state, set).iter().any(|(_, broker)| broker.cluster == *cluster));
+    }
+    let of_set = |set: &String| {
+        let topics = tables::topics(state, set, "").filter(|(_, queues)| listed.has(queues.system_flag));
+        topics.map(|(topic, _)| topic)
+    };
+    let names = Elements(|| merged(sets.iter().map(of_set).collect()));
+    Answer::body_within(&json::object("topicList", &names), limit)
+}
+
+/// The names of several sorted lists in order, each name once.
+fn merged(mut lists: Vec<impl Iterator<Item = String>>) -> impl Iterator<Item = String> {
+    let first = lists.iter_mut().enumerate().filter_map(|(place, list)| Some(Reverse((list.next()?, place))));
+    let mut heads: BinaryHeap<_> = first.collect();
+    std::iter::from_fn(move || {
+        loop {
+            let Reverse((name, place)) = heads.pop()?;
+            heads.extend(lists[place].next().map(|next| Reverse((next, place))));
+            if heads.peek().is_none_or(|Reverse((next, _))| *next != name) {
+                return Some(name);
+            }
+        }
+    })
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct SystemTopics<'a> {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    broker_addr: Option<&'a str>,
+    topic_list: BTreeSet<&'a str>,
 }
 
 /// The topics that brokers make by themselves, named as clusters and sets: code 304.
-pub(crate) fn system_topics(state: &State) -> Answer {
-    let sets = tables::sets(state);
-    let brokers: Vec<Broker> =
-        sets.iter().flat_map(|set| tables::brokers(state, set)).map(|(_, broker)| broker).collect();
-    let mut topics: BTreeSet<&str> = sets.iter().map(String::as_str).collect();
-    topics.extend(brokers.iter().map(|broker| broker.cluster.as_str()));
-    let mut list = json!({"topicList": topics});
-    if let Some(broker) = brokers.first() {
-        list["brokerAddr"] = broker.address.as_str().into();
-    }
-    Answer::body(&list)
+pub(crate) fn system_topics(state: &State, limit: usize) -> Result<Answer, TooLarge> {
+    let brokers = tables::all_brokers(state);
+    let topic_list = brokers.iter().flat_map(|(set, _, broker)| [set.as_str(), &broker.cluster]).collect();
+    let broker_addr = brokers.first().map(|(_, _, broker)| broker.address.as_str());
+    Answer::body_within(&SystemTopics { broker_addr, topic_list }, limit)
 }
 
 /// A setting: code 101.
-pub(crate) fn setting(state: &State, namespace: &str, name: &str) -> Answer {
-    match tables::settings(state, namespace).remove(name) {
-        Some(value) => Answer::default().with("value", value),
-        None => {
-            let remark = format!("No config item, Namespace: {namespace} Key: {name}");
-            Answer::refused(code::QUERY_NOT_FOUND, remark)
-        }
-    }
+pub(crate) fn setting(state: &State, namespace: &str, name: &str, limit: usize) -> Result<Answer, TooLarge> {
+    let Some(value) = tables::setting(state, namespace, name) else {
+        let remark = format!("No config item, Namespace: {namespace} Key: {name}");
+        return Ok(Answer::refused(code::QUERY_NOT_FOUND, remark));
+    };
+    // The value stands in the header. That is written with escapes, into a buffer that doubles.
+    let written = json::write_within(&value, 0).err().map_or(0, |TooLarge(bytes)| bytes);
+    let needed = value.len() + 2 * written;
+    if needed > limit { Err(TooLarge(needed)) } else { Ok(Answer::default().with("value", value)) }
 }
 
 /// The settings of a namespace: code 219.
-pub(crate) fn settings(state: &State, namespace: &str) -> Answer {
-    let table = tables::settings(state, namespace);
-    if table.is_empty() {
-        return Answer::refused(code::QUERY_NOT_FOUND, format!("No config item, Namespace: {namespace}"));
+pub(crate) fn settings(state: &State, namespace: &str, limit: usize) -> Result<Answer, TooLarge> {
+    if tables::settings(state, namespace).next().is_none() {
+        return Ok(Answer::refused(code::QUERY_NOT_FOUND, format!("No config item, Namespace: {namespace}")));
     }
-    Answer::body(&json!({"table": table}))
+    table(state, namespace, limit)
+}
+
+fn table(state: &State, namespace: &str, limit: usize) -> Result<Answer, TooLarge> {
+    Answer::body_within(&json::object("table", &Entries(|| tables::settings(state, namespace))), limit)
 }

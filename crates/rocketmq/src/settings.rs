@@ -5,6 +5,8 @@ use std::time::Duration;
 use server::TlsFiles;
 use settings::{KIB, Keys, Kind, MIB, Number, Presence, key, seconds};
 
+use crate::prepare::Limits;
+
 /// The section `[rocketmq]` of a member's configuration.
 #[derive(Clone, Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a key of its own")]
@@ -12,6 +14,8 @@ pub(crate) struct RocketMqSettings {
     pub(crate) connections: usize,
     pub(crate) connections_per_address: usize,
     pub(crate) frame_bytes: usize,
+    pub(crate) frame_timeout: Duration,
+    pub(crate) limits: Limits,
     pub(crate) idle_timeout: Duration,
     pub(crate) disconnect_timeout: Duration,
     pub(crate) order_messages: bool,
@@ -32,6 +36,8 @@ impl Default for RocketMqSettings {
             connections: 0,
             connections_per_address: 0,
             frame_bytes: 16 << 20,
+            frame_timeout: Duration::from_secs(30),
+            limits: Limits::default(),
             idle_timeout: Duration::from_secs(120),
             disconnect_timeout: Duration::from_secs(2),
             order_messages: false,
@@ -75,6 +81,30 @@ pub(crate) const KEYS: Keys<RocketMqSettings> = &[&[
         Kind::Bytes(Number::Word(|s| &mut s.frame_bytes), 64 * KIB, 64 * MIB),
         Presence::Default,
         "Maximum size of a request (`com.rocketmq.remoting.frameMaxLength`). Beyond it the connection is closed.",
+    ),
+    key(
+        "rocketmq.frame_timeout",
+        Kind::Time(|s| &mut s.frame_timeout, seconds(1), seconds(3600)),
+        Presence::Default,
+        "Time for a client to send the rest of a request, or to read an answer. Beyond it the connection is closed.",
+    ),
+    key(
+        "rocketmq.brokers",
+        Kind::Count(Number::Word(|s| &mut s.limits.brokers), 1, 1_000_000),
+        Presence::Default,
+        "Maximum number of brokers in routes, and of broker sets of the controller.",
+    ),
+    key(
+        "rocketmq.topics",
+        Kind::Count(Number::Word(|s| &mut s.limits.topics), 1, 100_000_000),
+        Presence::Default,
+        "Maximum number of topics, counted once for each broker set. Further topics get no route.",
+    ),
+    key(
+        "rocketmq.route_bytes",
+        Kind::Bytes(Number::Word(|s| &mut s.limits.route_bytes), 64 * KIB, 65_536 * MIB),
+        Presence::Default,
+        "Maximum size of all topics and static topics. Further topics get no route.",
     ),
     key(
         "rocketmq.idle_timeout",

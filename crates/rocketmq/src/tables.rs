@@ -1,6 +1,7 @@
 //! The rows, and how they are read. Numbers of tables and fields are in the log, so they never change. Decides nothing.
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
 
 use prost::Message;
 use state::{History, LeaseId, Row, State, TableId, TableSpec, Transaction};
@@ -11,8 +12,9 @@ pub(crate) const BROKERS: TableId = TableId(0x90);
 pub(crate) const TOPICS: TableId = TableId(0x91);
 /// Static topics, each with a text in JSON: set, 0, topic.
 pub(crate) const MAPPINGS: TableId = TableId(0x92);
-/// One row, which is put at each change of the three tables above. Answers are kept as long as it is the same.
-const CHANGES: TableId = TableId(0x93);
+/// One row is put at each change of the three tables above. Answers are kept as long as it is the same. Further rows name sets that
+/// left the routes.
+pub(crate) const CHANGES: TableId = TableId(0x93);
 /// Settings of tools: namespace, 0, key.
 pub(crate) const SETTINGS: TableId = TableId(0x94);
 
@@ -33,8 +35,8 @@ pub(crate) const SPECS: [TableSpec; 7] = [
     TableSpec { id: ALIVE, name: "living replicas", history: History::Unversioned },
 ];
 
-/// The key of the only row of [`CHANGES`].
-const ONLY: &[u8] = b"routes";
+/// The key of the row of [`CHANGES`] that counts them.
+const COUNTER: &[u8] = b"routes";
 
 /// The ID of a master in routes. These IDs have a sign in Java, and rows hold their bits: -1, a broker without a role, comes last.
 pub(crate) const MASTER: u64 = 0;
@@ -44,7 +46,7 @@ pub(crate) const READ: i32 = 4;
 pub(crate) const WRITE: i32 = 2;
 
 /// The longest name of a broker set, cluster, topic, namespace or key, in bytes.
-const NAME_BYTES: usize = 1024;
+pub(crate) const NAME_BYTES: usize = 1024;
 
 /// A broker in a route.
 #[derive(Clone, PartialEq, Message)]
@@ -225,12 +227,12 @@ pub(crate) fn is_name(name: &str) -> bool {
 
 /// How often routes changed. Two states with the same number have the same routes.
 pub(crate) fn changes(state: &State) -> u64 {
-    state.get(CHANGES, ONLY).map_or(0, Row::version)
+    state.get(CHANGES, COUNTER).map_or(0, Row::version)
 }
 
 /// Notes a change of routes.
 pub(crate) fn note_change(transaction: &mut Transaction<'_>) {
-    transaction.put(CHANGES, ONLY, &[], LeaseId::NONE);
+    transaction.put(CHANGES, COUNTER, &[], LeaseId::NONE);
 }
 
 /// The brokers of a set, by their IDs.
@@ -269,7 +271,7 @@ pub(crate) fn brokers_of(state: &State, lease: LeaseId) -> Vec<(String, u64)> {
 /// Whether a broker with this address is in a route, or is a living replica.
 pub(crate) fn is_known(state: &State, address: &str) -> bool {
     let is_replica = || living(state).iter().any(|(_, _, known, _)| known == address);
-    sets(state).iter().any(|set| broker_at(state, set, address).is_some()) || is_replica()
+    all_brokers(state).iter().any(|(_, _, broker)| broker.address == address) || is_replica()
 }
 
 /// The names of all broker sets with a broker, in order.
@@ -295,16 +297,39 @@ pub(crate) fn mapping<'a>(state: &'a State, set: &str, topic: &str) -> Option<&'
     state.get(MAPPINGS, &key(set, topic.as_bytes())).map(Row::value)
 }
 
-/// All topics of a broker set.
-pub(crate) fn topics(state: &State, set: &str) -> Vec<(String, Queues)> {
-    let mut rows = state.prefix(TOPICS, &key(set, &[]));
-    let topic = |(key, row): (&[u8], &Row)| (text(parts(key).1).to_owned(), decode(row.value()));
-    std::iter::from_fn(|| rows.next().map(topic)).collect()
+/// The first key behind all keys of a set.
+pub(crate) fn end_of(set: &str) -> Vec<u8> {
+    [set.as_bytes(), &[1]].concat()
 }
 
-/// The settings of a namespace.
-pub(crate) fn settings(state: &State, namespace: &str) -> BTreeMap<String, String> {
+/// How many rows a set has in a table, without visiting them.
+pub(crate) fn count_of_set(state: &State, table: TableId, set: &str) -> usize {
+    state.count(table, Bound::Included(&key(set, &[])), Bound::Excluded(&end_of(set)))
+}
+
+/// How many topics a set has.
+pub(crate) fn topic_count(state: &State, set: &str) -> usize {
+    count_of_set(state, TOPICS, set)
+}
+
+/// The topics of a broker set in order, from the name `first` on.
+pub(crate) fn topics<'a>(state: &'a State, set: &str, first: &str) -> impl Iterator<Item = (String, Queues)> + use<'a> {
+    let mut rows = state.range(TOPICS, Bound::Included(&key(set, first.as_bytes())), Bound::Excluded(&end_of(set)));
+    std::iter::from_fn(move || rows.next().map(|(key, row)| (text(parts(key).1).to_owned(), decode(row.value()))))
+}
+
+/// The first set with a broker whose name is not below `first`.
+pub(crate) fn set_from(state: &State, first: &[u8]) -> Option<String> {
+    state.range(BROKERS, Bound::Included(first), Bound::Unbounded).next().map(|(key, _)| parts(key).0.to_owned())
+}
+
+/// A setting.
+pub(crate) fn setting<'a>(state: &'a State, namespace: &str, name: &str) -> Option<&'a str> {
+    state.get(SETTINGS, &key(namespace, name.as_bytes())).map(|row| text(row.value()))
+}
+
+/// The settings of a namespace, in order.
+pub(crate) fn settings<'a>(state: &'a State, namespace: &str) -> impl Iterator<Item = (String, &'a str)> + use<'a> {
     let mut rows = state.prefix(SETTINGS, &key(namespace, &[]));
-    let setting = |(key, row): (&[u8], &Row)| (text(parts(key).1).to_owned(), text(row.value()).to_owned());
-    std::iter::from_fn(|| rows.next().map(setting)).collect()
+    std::iter::from_fn(move || rows.next().map(|(key, row)| (text(parts(key).1).to_owned(), text(row.value()))))
 }

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use serde::{Deserialize, Serialize};
+use serde::de::{Error as _, MapAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
 
 use crate::answer::Answer;
@@ -21,6 +22,9 @@ const LANGUAGE: &str = "JAVA";
 /// The encoding of a header, in the upper byte of its length.
 const JSON: u8 = 0;
 const BINARY: u8 = 1;
+
+/// The most fields of a header. Requests have about a dozen.
+const FIELDS_MAX: usize = 128;
 
 /// A request, or an answer to one of ours.
 #[derive(Clone, Debug, PartialEq)]
@@ -46,15 +50,66 @@ pub(crate) enum FrameError {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Header<'a> {
+struct Header {
     code: i32,
     #[serde(default)]
     opaque: i32,
     #[serde(default)]
     flag: i32,
     version: Option<i32>,
-    #[serde(borrow)]
-    ext_fields: Option<BTreeMap<String, Option<&'a RawValue>>>,
+    ext_fields: Option<Fields>,
+}
+
+/// The fields of a header in JSON, counted while they are read.
+#[derive(Default)]
+struct Fields(BTreeMap<String, String>);
+
+impl<'de> Deserialize<'de> for Fields {
+    fn deserialize<D: Deserializer<'de>>(source: D) -> Result<Fields, D::Error> {
+        source.deserialize_map(Fields::default())
+    }
+}
+
+impl<'de> Visitor<'de> for Fields {
+    type Value = Fields;
+
+    fn expecting(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Fields, A::Error> {
+        for _ in 0..=FIELDS_MAX {
+            let Some((name, value)) = map.next_entry::<String, Option<&RawValue>>()? else { return Ok(self) };
+            let Some(value) = value.map(RawValue::get) else { continue };
+            // Some clients write numbers and booleans without quotes. The real server reads every value as its text.
+            let text = if value.starts_with('"') { serde_json::from_str(value) } else { Ok(value.to_owned()) };
+            self.0.insert(name, text.map_err(A::Error::custom)?);
+        }
+        Err(A::Error::custom("too many fields"))
+    }
+}
+
+/// The sizes that the start of a frame announces, in bytes.
+pub(crate) struct Lengths {
+    /// All that follows the first four bytes.
+    pub(crate) frame: usize,
+    pub(crate) header: usize,
+}
+
+impl Lengths {
+    /// None if the buffer does not have them yet.
+    pub(crate) fn of(mut buffer: &[u8], limit: usize) -> Result<Option<Lengths>, FrameError> {
+        let Ok(bytes) = buffer.try_get_u32() else { return Ok(None) };
+        let frame = bytes as usize;
+        if frame > limit {
+            return Err(FrameError::TooLong { bytes, limit });
+        }
+        if frame < 4 {
+            return Err(FrameError::Invalid("it is shorter than its header"));
+        }
+        let header = buffer.try_get_u32().ok().map(|head| frame.min((head & 0x00ff_ffff) as usize));
+        Ok(header.map(|header| Lengths { frame, header }))
+    }
 }
 
 #[derive(Serialize)]
@@ -119,11 +174,7 @@ impl Frame {
 
     /// Takes the next frame from the buffer; none if it is not there as a whole yet.
     pub(crate) fn take(buffer: &mut BytesMut, limit: usize) -> Result<Option<Frame>, FrameError> {
-        let Some(length) = buffer.first_chunk().map(|length| u32::from_be_bytes(*length)) else { return Ok(None) };
-        let bytes = length as usize;
-        if bytes > limit {
-            return Err(FrameError::TooLong { bytes: length, limit });
-        }
+        let Some(Lengths { frame: bytes, .. }) = Lengths::of(buffer, limit)? else { return Ok(None) };
         if buffer.len() < 4 + bytes {
             return Ok(None);
         }
@@ -132,7 +183,8 @@ impl Frame {
         Frame::decode(frame).map(Some)
     }
 
-    fn decode(mut frame: Bytes) -> Result<Frame, FrameError> {
+    /// Reads a frame without its first four bytes.
+    pub(crate) fn decode(mut frame: Bytes) -> Result<Frame, FrameError> {
         let head = frame.try_get_u32().map_err(|_| FrameError::Invalid("it is shorter than its header"))?;
         let [encoding, ..] = head.to_be_bytes();
         let length = (head & 0x00ff_ffff) as usize;
@@ -141,26 +193,24 @@ impl Frame {
         }
         let header = frame.split_to(length);
         match encoding {
-            JSON => decode_json(&header, frame).ok_or(FrameError::Invalid("its header is not the JSON of a request")),
-            BINARY => decode_binary(header, frame).ok_or(FrameError::Invalid("its binary header is cut off")),
+            JSON => decode_json(&header, frame)
+                .ok_or(FrameError::Invalid("its header is not the JSON of a request with at most 128 fields")),
+            BINARY => decode_binary(header, frame)
+                .ok_or(FrameError::Invalid("its binary header is cut off, or has more than 128 fields")),
             _ => Err(FrameError::Invalid("the encoding of its header is unknown")),
         }
     }
 
     /// Appends this request.
     pub(crate) fn encode(&self, output: &mut BytesMut) {
-        put_frame(output, self.code, self.flag, self.opaque, None, &self.fields, &self.body);
+        put_header(output, self.code, self.flag, self.opaque, None, &self.fields, self.body.len());
+        output.extend_from_slice(&self.body);
     }
 }
 
 fn decode_json(header: &[u8], body: Bytes) -> Option<Frame> {
     let Header { code, opaque, flag, version, ext_fields } = serde_json::from_slice(header).ok()?;
-    let mut fields = BTreeMap::new();
-    for (name, value) in ext_fields.unwrap_or_default() {
-        let Some(value) = value.map(RawValue::get) else { continue };
-        // Some clients write numbers and booleans without quotes. The real server reads every value as its text.
-        fields.insert(name, if value.starts_with('"') { serde_json::from_str(value).ok()? } else { value.to_owned() });
-    }
+    let Fields(fields) = ext_fields.unwrap_or_default();
     Some(Frame { code, opaque, flag, version: version.unwrap_or(0), fields, body })
 }
 
@@ -176,13 +226,16 @@ fn decode_binary(mut header: Bytes, body: Bytes) -> Option<Frame> {
     let length = header.try_get_u32().ok()? as usize;
     let mut pairs = (length <= header.len()).then(|| header.split_to(length))?;
     let mut fields = BTreeMap::new();
-    while pairs.has_remaining() {
+    for _ in 0..FIELDS_MAX {
+        if pairs.is_empty() {
+            break;
+        }
         let length = pairs.try_get_u16().ok()?.into();
         let name = text(&mut pairs, length)?;
         let length = pairs.try_get_u32().ok()? as usize;
         fields.insert(name, text(&mut pairs, length)?);
     }
-    Some(Frame { code, opaque, flag, version, fields, body })
+    pairs.is_empty().then_some(Frame { code, opaque, flag, version, fields, body })
 }
 
 fn text(bytes: &mut Bytes, length: usize) -> Option<String> {
@@ -190,19 +243,19 @@ fn text(bytes: &mut Bytes, length: usize) -> Option<String> {
     String::from_utf8(text.into()).ok()
 }
 
-/// Appends the answer to the request with this number.
-pub(crate) fn put_answer(output: &mut BytesMut, opaque: i32, answer: &Answer) {
-    put_frame(output, answer.code, IS_ANSWER, opaque, answer.remark.as_deref(), &answer.fields, &answer.body);
+/// Appends the answer to the request with this number, up to its body.
+pub(crate) fn put_head(output: &mut BytesMut, opaque: i32, answer: &Answer) {
+    put_header(output, answer.code, IS_ANSWER, opaque, answer.remark.as_deref(), &answer.fields, answer.body.len());
 }
 
-fn put_frame(
+fn put_header(
     output: &mut BytesMut,
     code: i32,
     flag: i32,
     opaque: i32,
     remark: Option<&str>,
     ext_fields: &BTreeMap<String, String>,
-    body: &[u8],
+    body_bytes: usize,
 ) {
     let start = output.len();
     output.put_u64(0);
@@ -211,8 +264,7 @@ fn put_frame(
     serde_json::to_writer((&mut *output).writer(), &header).expect("a header has texts and numbers alone");
     let length = |bytes: usize| u32::try_from(bytes).expect("answers are bounded").to_be_bytes();
     let header = length(output.len() - start - 8);
-    output.extend_from_slice(body);
-    let all = length(output.len() - start - 4);
+    let all = length(output.len() - start - 4 + body_bytes);
     output[start..start + 4].copy_from_slice(&all);
     output[start + 4..start + 8].copy_from_slice(&header);
 }

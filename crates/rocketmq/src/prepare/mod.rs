@@ -1,5 +1,10 @@
 //! What the leader decides. Knows no connection, clock or file.
 
+#[cfg(test)]
+mod bounds_tests;
+#[cfg(test)]
+pub(crate) mod harness;
+mod limits;
 mod names;
 mod replicas;
 mod takeover;
@@ -9,20 +14,60 @@ mod takeover_tests;
 mod tests;
 
 use bytes::Bytes;
-use node::{Context, Protocol, ProtocolId};
+use node::{Context, Protocol, ProtocolId, Step};
 use prost::Message as _;
-use state::{LeaseId, MAX_ROW_BYTES, TableSpec, Transaction};
+use state::{LeaseId, MAX_ROW_BYTES, TableSpec, Transaction, Work};
 
 use crate::answer::{Answer, code};
-use crate::command::{Command, Kind};
+use crate::command::{self, Command, Kind, SIGNS_OF_LIFE, WITHIN_QUOTA};
 use crate::tables::SPECS;
-pub(crate) use names::is_repetition;
+pub(crate) use limits::Limits;
+pub(crate) use names::{is_new, speaks_for_set};
+pub(crate) use replicas::REPLICAS_MAX;
 
 /// The protocol's number. The log holds it, so it never changes, and no other protocol gets it.
 pub(crate) const PROTOCOL: ProtocolId = ProtocolId(9);
 
+/// The field of a refusal that left out new topics and took the rest. Further parts of the registration may follow.
+pub(crate) const IS_PARTLY_TAKEN: &str = "isPartlyTaken";
+
+/// The largest sign of life that goes before other requests.
+const URGENT_BYTES_MAX: usize = 16 << 10;
+/// Bytes of a request that are decoded in the time of reading a row.
+const DECODED_BYTES_PER_COST: usize = 256;
+
 /// The decisions.
-pub(crate) struct RocketMq;
+#[derive(Default)]
+pub(crate) struct RocketMq {
+    pub(crate) limits: Limits,
+}
+
+/// Where a request goes on in its next step. It stays in the leader's memory, so it is no format.
+#[derive(Clone, PartialEq, prost::Message)]
+struct Cursor {
+    /// The items that earlier steps have dealt with. It is above 0 after the first step.
+    #[prost(uint64, tag = "1")]
+    done: u64,
+    /// The name of the next topic or set.
+    #[prost(string, tag = "2")]
+    next: String,
+    /// An earlier step left out a new topic.
+    #[prost(bool, tag = "3")]
+    has_refused: bool,
+}
+
+impl Cursor {
+    /// How many items of a list to skip.
+    fn skipped(&self) -> usize {
+        usize::try_from(self.done).unwrap_or(usize::MAX)
+    }
+}
+
+/// How far a step came.
+enum Outcome {
+    Done(Answer),
+    More(Cursor),
+}
 
 impl Protocol for RocketMq {
     fn id(&self) -> ProtocolId {
@@ -35,45 +80,72 @@ impl Protocol for RocketMq {
 
     /// The reply is an [`Answer`].
     fn prepare(&self, context: &Context, transaction: &mut Transaction<'_>, request: &[u8]) -> Bytes {
-        let answer = match Command::decode(request).map(|command| command.kind) {
-            // All of a request may become one row.
-            _ if request.len() > MAX_ROW_BYTES / 2 => {
-                let (bytes, limit) = (request.len(), MAX_ROW_BYTES / 2);
-                Answer::refused(code::SYSTEM_ERROR, format!("the request has {bytes} bytes, the limit is {limit}"))
+        let mut cursor = Bytes::new();
+        loop {
+            match self.step(context, transaction, request, &cursor) {
+                Step::Done(reply) => return reply,
+                Step::More(next) => cursor = next,
             }
-            Ok(Some(kind)) => decide(context, transaction, kind),
-            _ => Answer::refused(code::SYSTEM_ERROR, "the leader does not know this request: it runs another version"),
-        };
-        answer.encode_to_vec().into()
+        }
     }
 
-    /// Brokers must come back and get masters when the quota is used up. Their rows are small, and routes end with them.
+    fn step(&self, context: &Context, transaction: &mut Transaction<'_>, request: &[u8], cursor: &[u8]) -> Step {
+        let refused = |remark: String| Outcome::Done(Answer::refused(code::SYSTEM_ERROR, remark));
+        Work::add((request.len() / DECODED_BYTES_PER_COST) as u64);
+        let outcome = match Command::decode(request).map(|command| command.kind) {
+            // All of a request may become one row.
+            _ if request.len() > MAX_ROW_BYTES / 2 => {
+                refused(format!("the request has {} bytes, the limit is {}", request.len(), MAX_ROW_BYTES / 2))
+            }
+            Ok(Some(kind)) => decide(self.limits, context, transaction, kind, crate::tables::decode(cursor)),
+            _ => refused("the leader does not know this request: it runs another version".to_owned()),
+        };
+        match outcome {
+            Outcome::Done(answer) => Step::Done(answer.encode_to_vec().into()),
+            Outcome::More(cursor) => Step::More(cursor.encode_to_vec().into()),
+        }
+    }
+
+    fn is_urgent(&self, request: &[u8]) -> bool {
+        request.len() <= URGENT_BYTES_MAX && command::tag(request).is_some_and(|tag| SIGNS_OF_LIFE.contains(&tag))
+    }
+
+    /// Brokers must come back and get masters when the quota is used up. [`Limits`] bounds their rows, and routes end with them.
     fn is_essential(&self, request: &[u8]) -> bool {
-        let kind = Command::decode(request).ok().and_then(|command| command.kind);
-        !matches!(kind, None | Some(Kind::ApplyId(_) | Kind::Adopt(_) | Kind::RegisterTopic(_) | Kind::Configure(_)))
+        command::tag(request).is_some_and(|tag| !WITHIN_QUOTA.contains(&tag))
     }
 
     fn expire(&self, _: &Context, transaction: &mut Transaction<'_>, lease: LeaseId) {
         // A set that loses its master by this gets another one from the member that watches over replicas. It has heard their
         // offsets, which are in no log.
-        names::expire(transaction, lease);
+        let brokers = crate::tables::brokers_of(transaction.state(), lease);
         transaction.revoke(lease);
+        names::remove(self.limits, transaction, &brokers);
     }
 }
 
-fn decide(context: &Context, transaction: &mut Transaction<'_>, kind: Kind) -> Answer {
-    match kind {
-        Kind::Register(register) => names::register(context, transaction, register),
-        Kind::Unregister(unregister) => names::unregister(transaction, &unregister),
-        Kind::RegisterTopic(topic) => names::register_topic(transaction, &topic),
-        Kind::DeleteTopic(topic) => names::delete_topic(transaction, &topic),
-        Kind::Permit(permit) => names::permit(transaction, &permit),
+fn decide(limits: Limits, context: &Context, transaction: &mut Transaction<'_>, kind: Kind, cursor: Cursor) -> Outcome {
+    let replica = match &kind {
+        Kind::ApplyId(apply) => Some((&apply.set, apply.id)),
+        Kind::Adopt(adopt) => Some((&adopt.join.set, adopt.join.id)),
+        Kind::Report(report) => Some((&report.heard.set, report.heard.id)),
+        _ => None,
+    };
+    if let Some(Err(refusal)) = replica.map(|(set, id)| limits.admit_replica(transaction.state(), set, id)) {
+        return Outcome::Done(refusal);
+    }
+    Outcome::Done(match kind {
+        Kind::Register(register) => return names::register(limits, context, transaction, register, cursor),
+        Kind::RegisterTopic(topic) => return names::register_topic(limits, transaction, &topic, cursor),
+        Kind::DeleteTopic(topic) => return names::delete_topic(transaction, &topic, cursor),
+        Kind::Permit(permit) => return names::permit(transaction, &permit, cursor),
+        Kind::Unregister(unregister) => names::unregister(limits, transaction, &unregister),
         Kind::Configure(setting) => names::configure(transaction, &setting),
         Kind::Suspect(suspect) => names::suspect(transaction, &suspect.address, Some(suspect.timeout_milliseconds)),
         Kind::Trust(trust) => names::suspect(transaction, &trust.address, None),
         Kind::Lost(lost) => {
-            names::lose(transaction, &lost.address);
             replicas::lose(transaction, &lost);
+            names::lose(limits, transaction, &lost.address);
             Answer::default()
         }
         Kind::ApplyId(apply) => replicas::apply_id(transaction, apply),
@@ -85,7 +157,7 @@ fn decide(context: &Context, transaction: &mut Transaction<'_>, kind: Kind) -> A
         Kind::Import(import) => takeover::import(transaction, &import),
         Kind::Adopt(adopt) => takeover::adopt(context, transaction, adopt),
         Kind::Report(report) => takeover::report(context, transaction, &report),
-    }
+    })
 }
 
 /// A free lease ID.

@@ -1,10 +1,16 @@
 //! The decisions of a name server: brokers, their topics, and settings of tools.
+//!
+//! Work over many topics or sets goes on in steps. Each step leaves valid routes, and deals with one item at least.
+
+use std::collections::BTreeSet;
+use std::ops::Bound;
 
 use node::Context;
 use prost::Message as _;
-use state::{LeaseId, State, Transaction};
+use state::{LeaseId, Transaction};
 
-use super::{PROTOCOL, unused_lease};
+use super::limits::Room;
+use super::{Cursor, Limits, Outcome, PROTOCOL, unused_lease};
 use crate::answer::{Answer, code};
 use crate::command::{Configure, DeleteTopic, Permit, Register, RegisterTopic, Unregister};
 use crate::tables::{
@@ -15,8 +21,14 @@ use crate::tables::{
 const INCOMPLETE: i64 = -1;
 
 /// A broker says what it is and has. An unchanged registration writes nothing.
-pub(super) fn register(context: &Context, transaction: &mut Transaction<'_>, register: Register) -> Answer {
-    let Register { set, id, mut broker, topics, mappings, is_partial, deleted, has_unreadable } = register;
+pub(super) fn register(
+    limits: Limits,
+    context: &Context,
+    transaction: &mut Transaction<'_>,
+    mut register: Register,
+    mut cursor: Cursor,
+) -> Outcome {
+    let (set, id, mut broker) = (register.set.clone(), register.id, std::mem::take(&mut register.broker));
     let known = tables::brokers(transaction.state(), &set);
     let of_address = known.iter().find(|(_, known)| known.address == broker.address);
     let of_id = known.iter().find(|(known, _)| *known == id).map(|(_, broker)| broker);
@@ -25,76 +37,116 @@ pub(super) fn register(context: &Context, transaction: &mut Transaction<'_>, reg
     if of_id.is_some_and(is_outdated) {
         // The former master does not know its successor yet. It is no longer a broker of this route.
         if let Some((former, _)) = of_address {
-            remove(transaction, &set, &[*former]);
+            remove(limits, transaction, &[(set, *former)]);
         }
-        return Answer::default();
-    }
-    if of_id.is_none() && topics.len() == 1 && !is_partial && !has_unreadable {
-        return Answer::refused(code::SYSTEM_ERROR, "register broker failed");
+        return Outcome::Done(Answer::default());
     }
     let is_first = of_id.is_none();
+    let is_single = register.topics.len() == 1 && !register.is_partial && !register.has_unreadable;
+    // Behind the first step, the broker has left meanwhile.
+    if is_first && (is_single || cursor.done > 0) {
+        return Outcome::Done(Answer::refused(code::SYSTEM_ERROR, "register broker failed"));
+    }
+    if is_first
+        && of_address.is_none()
+        && let Err(refusal) = limits.admit_broker(transaction.state(), &set, known.len())
+    {
+        return Outcome::Done(refusal);
+    }
     let before = of_address.map(|(_, broker)| broker.clone());
     let is_changed = is_first || before.as_ref().is_none_or(|before| before.version != broker.version);
     if let Some((former, _)) = of_address.filter(|(former, _)| *former != id) {
         delete_broker(transaction, &set, *former);
     }
-    if speaks_for_set(&known, id, &broker) {
-        for (topic, queues) in topics {
-            let present = tables::queues(transaction.state(), &set, &topic);
-            if present != Some(queues) && (is_changed || is_new(present, queues, id)) {
-                put_queues(transaction, &set, &topic, queues);
-            }
-        }
-        for (topic, mapping) in mappings {
-            if tables::mapping(transaction.state(), &set, &topic) != Some(mapping.as_bytes()) {
-                transaction.put(MAPPINGS, &key(&set, topic.as_bytes()), mapping.as_bytes(), LeaseId::NONE);
-                note_change(transaction);
-            }
-        }
-        for topic in deleted {
-            if transaction.delete(TOPICS, &key(&set, topic.as_bytes())) {
-                note_change(transaction);
-            }
-        }
-    }
-    // The same registration may have come whole by another member already.
-    if is_partial && (is_first || before.as_ref() != Some(&broker)) {
+    let is_done =
+        !speaks_for_set(&known, id, &broker) || put_topics(limits, transaction, &register, is_changed, &mut cursor);
+    // The same registration may have come whole by another member already: then the version stays.
+    if is_changed && (register.is_partial || !is_done) {
         broker.version = DataVersion { counter: INCOMPLETE, ..broker.version };
     }
     if before.as_ref() != Some(&broker) || of_address.map(|(id, _)| *id) != Some(id) {
         put_broker(context, transaction, &set, id, &broker);
     }
-    Answer::default()
+    if is_done { finished(limits, &cursor) } else { Outcome::More(cursor) }
+}
+
+/// The end of a request that adds topics.
+fn finished(limits: Limits, cursor: &Cursor) -> Outcome {
+    Outcome::Done(if cursor.has_refused { limits.too_many_topics() } else { Answer::default() })
+}
+
+/// What a registration says of one topic.
+enum Told<'a> {
+    Mapping(&'a str),
+    Queues(Queues),
+    Deleted,
+}
+
+/// Writes the topics of a registration from the cursor on. Returns whether it came to their end.
+fn put_topics(
+    limits: Limits,
+    transaction: &mut Transaction<'_>,
+    register: &Register,
+    is_changed: bool,
+    cursor: &mut Cursor,
+) -> bool {
+    let Register { set, id, topics, mappings, deleted, .. } = register;
+    // Mappings come first, so that no static topic has a route without its mapping.
+    let items = mappings.iter().map(|(topic, mapping)| (topic, Told::Mapping(mapping)));
+    let items = items.chain(topics.iter().map(|(topic, queues)| (topic, Told::Queues(*queues))));
+    let mut items = items.chain(deleted.iter().map(|topic| (topic, Told::Deleted))).skip(cursor.skipped()).peekable();
+    let mut room = Room::of(limits, transaction.state(), set);
+    let written = transaction.work().rows_written;
+    for (topic, told) in items.by_ref() {
+        let (key, state) = (key(set, topic.as_bytes()), transaction.state());
+        match told {
+            Told::Mapping(mapping) => {
+                let present = state.get(MAPPINGS, &key).map(state::Row::value);
+                let fits = present.is_some_and(|present| present.len() >= mapping.len());
+                if present != Some(mapping.as_bytes()) && (fits || room.takes(state)) {
+                    transaction.put(MAPPINGS, &key, mapping.as_bytes(), LeaseId::NONE);
+                }
+            }
+            Told::Queues(queues) => {
+                let present = state.get(TOPICS, &key).map(|row| tables::decode(row.value()));
+                let differs = present != Some(queues) && (is_changed || is_new(present, queues, *id));
+                if differs && (present.is_some() || room.takes(state)) {
+                    transaction.put(TOPICS, &key, &queues.encode_to_vec(), LeaseId::NONE);
+                }
+            }
+            Told::Deleted => drop(transaction.delete(TOPICS, &key)),
+        }
+        cursor.done += 1;
+        cursor.has_refused |= room.has_refused();
+        if transaction.is_spent() {
+            break;
+        }
+    }
+    note_change_since(transaction, written);
+    items.peek().is_none()
+}
+
+/// Notes one change of routes for all rows that were written since the transaction had written `rows`.
+fn note_change_since(transaction: &mut Transaction<'_>, rows: u64) {
+    if transaction.work().rows_written > rows {
+        note_change(transaction);
+    }
 }
 
 /// Whether the topics of a broker count for its set: those of the master, or of the slave with the lowest ID in a set without one.
-fn speaks_for_set(known: &[(u64, Broker)], id: u64, broker: &Broker) -> bool {
+pub(crate) fn speaks_for_set(known: &[(u64, Broker)], id: u64, broker: &Broker) -> bool {
     let lowest = known.iter().filter(|(_, known)| known.address != broker.address).map(|(known, _)| *known).min();
     id == MASTER || (broker.acting_master.is_some() && lowest.is_none_or(|lowest| id < lowest))
 }
 
 /// Whether a topic is written although its version is known: brokers send different topics under one version. Permissions alone
 /// are no reason, because a tool may have changed them.
-fn is_new(present: Option<Queues>, told: Queues, id: u64) -> bool {
+pub(crate) fn is_new(present: Option<Queues>, told: Queues, id: u64) -> bool {
     present.is_none_or(|present| id == MASTER && Queues { permissions: told.permissions, ..present } != told)
-}
-
-/// Whether [`register`] would write nothing because the state has all of this. Any member can tell that without the leader.
-pub(crate) fn is_repetition(state: &State, register: &Register) -> bool {
-    let Register { set, id, broker, topics, mappings, deleted, .. } = register;
-    let known = tables::brokers(state, set);
-    let has_topics = || {
-        deleted.is_empty()
-            && topics.iter().all(|(topic, queues)| !is_new(tables::queues(state, set, topic), *queues, *id))
-            && mappings.iter().all(|(topic, mapping)| tables::mapping(state, set, topic) == Some(mapping.as_bytes()))
-    };
-    known.iter().any(|(known, row)| (known, row) == (id, broker))
-        && (!speaks_for_set(&known, *id, broker) || has_topics())
 }
 
 fn put_queues(transaction: &mut Transaction<'_>, set: &str, topic: &str, queues: Queues) {
     transaction.put(TOPICS, &key(set, topic.as_bytes()), &queues.encode_to_vec(), LeaseId::NONE);
-    note_change(transaction);
 }
 
 /// Puts the row, with a lease of its own.
@@ -125,33 +177,39 @@ pub(super) fn suspect(transaction: &mut Transaction<'_>, address: &str, timeout_
 }
 
 /// A broker leaves.
-pub(super) fn unregister(transaction: &mut Transaction<'_>, unregister: &Unregister) -> Answer {
+pub(super) fn unregister(limits: Limits, transaction: &mut Transaction<'_>, unregister: &Unregister) -> Answer {
     let known = tables::brokers(transaction.state(), &unregister.set);
-    let gone = known.iter().filter(|(_, broker)| broker.address == unregister.address).map(|(id, _)| *id);
-    remove(transaction, &unregister.set, &gone.collect::<Vec<_>>());
+    let gone = known.iter().filter(|(_, broker)| broker.address == unregister.address);
+    remove(limits, transaction, &gone.map(|(id, _)| (unregister.set.clone(), *id)).collect::<Vec<_>>());
     Answer::default()
 }
 
-/// A broker is dead: it leaves every set.
-pub(super) fn lose(transaction: &mut Transaction<'_>, address: &str) {
-    for set in tables::sets(transaction.state()) {
-        unregister(transaction, &Unregister { set, address: address.to_owned() });
-    }
+/// A broker is dead: it leaves every set. As [`remove`], this is the end of its transaction.
+pub(super) fn lose(limits: Limits, transaction: &mut Transaction<'_>, address: &str) {
+    let gone = tables::all_brokers(transaction.state()).into_iter().filter(|(_, _, broker)| broker.address == address);
+    remove(limits, transaction, &gone.map(|(set, id, _)| (set, id)).collect::<Vec<_>>());
 }
 
-/// Takes brokers out of their set. A set without brokers loses its topics.
-fn remove(transaction: &mut Transaction<'_>, set: &str, ids: &[u64]) {
-    for id in ids {
+/// Takes brokers out of their sets. A set without brokers loses its topics, in the same change.
+///
+/// The member deletes many rows in steps of its own, so the transaction must read no row afterwards.
+pub(super) fn remove(limits: Limits, transaction: &mut Transaction<'_>, brokers: &[(String, u64)]) {
+    if brokers.is_empty() {
+        return;
+    }
+    for (set, id) in brokers {
         delete_broker(transaction, set, *id);
     }
-    if !ids.is_empty() && tables::brokers(transaction.state(), set).is_empty() {
+    let mut emptied: BTreeSet<&str> = brokers.iter().map(|(set, _)| set.as_str()).collect();
+    emptied.retain(|set| tables::count_of_set(transaction.state(), BROKERS, set) == 0);
+    for set in &emptied {
+        limits.remember(transaction, set);
+    }
+    note_change(transaction);
+    transaction.look_away();
+    for set in emptied {
         for table in [TOPICS, MAPPINGS] {
-            let (from, to) = (key(set, &[]), [set.as_bytes(), &[1]].concat());
-            transaction.delete_range(
-                table,
-                std::ops::Bound::Included(from.as_slice()),
-                std::ops::Bound::Excluded(to.as_slice()),
-            );
+            transaction.delete_range(table, Bound::Included(&key(set, &[])), Bound::Excluded(&tables::end_of(set)));
         }
     }
 }
@@ -165,57 +223,86 @@ fn delete_broker(transaction: &mut Transaction<'_>, set: &str, id: u64) {
     }
 }
 
-/// The brokers of this lease were silent for too long.
-pub(super) fn expire(transaction: &mut Transaction<'_>, lease: LeaseId) {
-    for (set, id) in tables::brokers_of(transaction.state(), lease) {
-        remove(transaction, &set, &[id]);
-    }
-}
-
 /// A topic of some sets, before the next registration of their brokers. Unknown sets are ignored.
-pub(super) fn register_topic(transaction: &mut Transaction<'_>, register: &RegisterTopic) -> Answer {
-    for (set, queues) in &register.queues {
-        let is_known = !tables::brokers(transaction.state(), set).is_empty();
-        if is_known && tables::queues(transaction.state(), set, &register.topic) != Some(*queues) {
-            put_queues(transaction, set, &register.topic, *queues);
+pub(super) fn register_topic(
+    limits: Limits,
+    transaction: &mut Transaction<'_>,
+    register: &RegisterTopic,
+    mut cursor: Cursor,
+) -> Outcome {
+    let written = transaction.work().rows_written;
+    for (set, queues) in register.queues.iter().skip(cursor.skipped()) {
+        let state = transaction.state();
+        let present = tables::queues(state, set, &register.topic);
+        if present != Some(*queues) && tables::count_of_set(state, BROKERS, set) > 0 {
+            if present.is_some() || Room::of(limits, state, set).takes(state) {
+                put_queues(transaction, set, &register.topic, *queues);
+            } else {
+                cursor.has_refused = true;
+            }
+        }
+        cursor.done += 1;
+        if transaction.is_spent() {
+            break;
         }
     }
-    Answer::default()
+    note_change_since(transaction, written);
+    if cursor.skipped() < register.queues.len() { Outcome::More(cursor) } else { finished(limits, &cursor) }
 }
 
 /// Deletes a topic from the routes. A broker that still has it brings it back with its next registration.
-pub(super) fn delete_topic(transaction: &mut Transaction<'_>, delete: &DeleteTopic) -> Answer {
-    for set in tables::sets(transaction.state()) {
+pub(super) fn delete_topic(transaction: &mut Transaction<'_>, delete: &DeleteTopic, mut cursor: Cursor) -> Outcome {
+    let written = transaction.work().rows_written;
+    let mut next = tables::set_from(transaction.state(), cursor.next.as_bytes());
+    while let Some(set) = next {
         let brokers = tables::brokers(transaction.state(), &set);
         let is_meant = |cluster: &String| brokers.iter().any(|(_, broker)| broker.cluster == *cluster);
-        if !delete.cluster.as_ref().is_none_or(is_meant) {
-            continue;
-        }
         let row = key(&set, delete.topic.as_bytes());
-        let had_mapping = transaction.delete(MAPPINGS, &row);
-        if transaction.delete(TOPICS, &row) || had_mapping {
+        if delete.cluster.as_ref().is_none_or(is_meant)
+            && (transaction.delete(MAPPINGS, &row) | transaction.delete(TOPICS, &row))
+        {
             for (id, mut broker) in brokers {
                 broker.misses_topics = true;
                 let key = key(&set, &id.to_be_bytes());
                 let lease = transaction.state().get(BROKERS, &key).map_or(LeaseId::NONE, state::Row::lease);
                 transaction.put(BROKERS, &key, &broker.encode_to_vec(), lease);
             }
-            note_change(transaction);
+        }
+        cursor.done += 1;
+        next = tables::set_from(transaction.state(), &tables::end_of(&set));
+        if transaction.is_spent() {
+            break;
         }
     }
-    Answer::default()
+    note_change_since(transaction, written);
+    next.map_or_else(|| Outcome::Done(Answer::default()), |next| Outcome::More(Cursor { next, ..cursor }))
 }
 
 /// Gives or takes the permission to write to all topics of a set. It lasts until the broker's topics change.
-pub(super) fn permit(transaction: &mut Transaction<'_>, permit: &Permit) -> Answer {
-    let topics = tables::topics(transaction.state(), &permit.set);
-    for (topic, queues) in &topics {
-        let permissions = if permit.may_write { READ | WRITE } else { queues.permissions & !WRITE };
-        if permissions != queues.permissions {
-            put_queues(transaction, &permit.set, topic, Queues { permissions, ..*queues });
+pub(super) fn permit(transaction: &mut Transaction<'_>, permit: &Permit, mut cursor: Cursor) -> Outcome {
+    /// The topics that are read at a time.
+    const BATCH: usize = 32;
+    let written = transaction.work().rows_written;
+    let is_done = loop {
+        let mut topics: Vec<_> =
+            tables::topics(transaction.state(), &permit.set, &cursor.next).take(BATCH + 1).collect();
+        let next = if topics.len() > BATCH { topics.pop() } else { None };
+        for (topic, queues) in topics {
+            let permissions = if permit.may_write { READ | WRITE } else { queues.permissions & !WRITE };
+            if permissions != queues.permissions {
+                put_queues(transaction, &permit.set, &topic, Queues { permissions, ..queues });
+            }
+            cursor.done += 1;
         }
-    }
-    Answer::default().with(if permit.may_write { "addTopicCount" } else { "wipeTopicCount" }, topics.len())
+        let Some((next, _)) = next else { break true };
+        cursor.next = next;
+        if transaction.is_spent() {
+            break false;
+        }
+    };
+    note_change_since(transaction, written);
+    let field = if permit.may_write { "addTopicCount" } else { "wipeTopicCount" };
+    if is_done { Outcome::Done(Answer::default().with(field, cursor.done)) } else { Outcome::More(cursor) }
 }
 
 /// Puts or deletes a setting. Tools send the same to every member: a repetition writes nothing.

@@ -24,7 +24,7 @@ use crate::takeover::{self, EPOCH_GAP};
 const FIRST_TIMEOUT_MILLISECONDS: u64 = 10_000;
 
 /// The most replicas of a set, which share a row. `mqadmin cleanBrokerMetadata` deletes those that are gone.
-pub(super) const REPLICAS_MAX: usize = 1024;
+pub(crate) const REPLICAS_MAX: usize = 1024;
 
 pub(super) fn put(transaction: &mut Transaction<'_>, name: &str, set: &ReplicaSet) {
     transaction.put(SETS, name.as_bytes(), &set.encode_to_vec(), LeaseId::NONE);

@@ -1,6 +1,6 @@
 //! Sets that come with messages, in every order in which their brokers can start.
 
-use node::{Context, NodeId};
+use node::{Context, NodeId, Protocol as _};
 use state::State;
 
 use crate::answer::{Answer, code};
@@ -41,10 +41,13 @@ impl Ensemble {
     fn decide(&mut self, kind: Kind) -> Answer {
         self.random += 1;
         let mut transaction = self.state.begin(0);
-        let answer =
-            super::decide(&Context { random: self.random, origin: NodeId(1), term: 1 }, &mut transaction, kind);
+        let answer = super::RocketMq::default().prepare(
+            &Context { random: self.random, origin: NodeId(1), term: 1 },
+            &mut transaction,
+            &kind.into_request(),
+        );
         transaction.finish();
-        answer
+        tables::decode(&answer)
     }
 
     fn set(&self) -> ReplicaSet {

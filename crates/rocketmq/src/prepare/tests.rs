@@ -1,40 +1,19 @@
 //! Decisions that no recorded frame shows, on a state without members.
 
-use node::{Context, NodeId, Protocol as _};
-use prost::Message as _;
+use node::Protocol as _;
 use serde_json::{Value, json};
-use state::State;
 
 use super::RocketMq;
-use crate::answer::{Answer, code};
+use super::harness::Ensemble;
+use crate::answer::code;
 use crate::command::{
-    AlterInSync, ApplyId, Candidate, Clean, Command, Configure, DeleteTopic, Elect, Join, Kind, Lost, Permit, Register,
-    Revive, Suspect, Trust, Unregister,
+    AlterInSync, ApplyId, Candidate, Clean, Configure, DeleteTopic, Elect, Join, Kind, Lost, Permit, Register, Revive,
+    Suspect, Trust, Unregister,
 };
 use crate::routes::{self, Routes};
 use crate::tables::{self, Broker, DataVersion, Queues, SPECS};
 
-struct Ensemble {
-    state: State,
-    random: u64,
-}
-
 impl Ensemble {
-    fn new() -> Ensemble {
-        Ensemble { state: State::new(&SPECS), random: 0 }
-    }
-
-    /// Decides, and tells whether the log gets an entry.
-    fn decide(&mut self, kind: Kind) -> (Answer, bool) {
-        self.random += 1;
-        let mut transaction = self.state.begin(0);
-        let request = Command { kind: Some(kind) }.encode_to_vec();
-        let reply =
-            RocketMq.prepare(&Context { random: self.random, origin: NodeId(1), term: 1 }, &mut transaction, &request);
-        let entry = transaction.finish();
-        (Answer::decode(reply).unwrap(), entry.is_some())
-    }
-
     fn code(&mut self, kind: Kind) -> i32 {
         self.decide(kind).0.code
     }
@@ -45,16 +24,8 @@ impl Ensemble {
     }
 
     fn route(&self, topic: &str) -> Option<Value> {
-        let answer = Routes::default().of_topic(&self.state, topic, routes::Form::default());
+        let answer = Routes::default().of_topic(&self.state, topic, routes::Form::default(), usize::MAX).unwrap();
         (answer.code == code::SUCCESS).then(|| serde_json::from_slice(&answer.body).unwrap())
-    }
-
-    /// Lets the lease of a broker in a route run out.
-    fn expire(&mut self, address: &str) {
-        let (_, lease, _) = tables::broker_at(&self.state, "b", address).unwrap();
-        let mut transaction = self.state.begin(0);
-        RocketMq.expire(&Context { random: 0, origin: NodeId(1), term: 1 }, &mut transaction, lease);
-        transaction.finish();
     }
 
     /// Two replicas with the addresses `one` and `two`; the first is master, and both are in sync.
@@ -76,7 +47,7 @@ impl Ensemble {
     }
 }
 
-fn register(id: u64, address: &str, state_version: i64, topics: &[&str]) -> Register {
+pub(super) fn register(id: u64, address: &str, state_version: i64, topics: &[&str]) -> Register {
     let broker = Broker {
         cluster: "C".to_owned(),
         address: address.to_owned(),
@@ -170,7 +141,7 @@ fn a_set_that_an_older_member_registered_is_in_every_zone() {
         let mut registration = register(0, "one", 1, &["T", "U"]);
         registration.broker.has_no_zone = has_no_zone;
         ensemble.decide(Kind::Register(registration));
-        let route = Routes::default().of_topic(&ensemble.state, "T", form).body;
+        let route = Routes::default().of_topic(&ensemble.state, "T", form, usize::MAX).unwrap().body;
         let route: Value = serde_json::from_slice(&route).unwrap();
         assert_eq!(route["brokerDatas"].as_array().unwrap().len(), expected);
     }
@@ -331,7 +302,16 @@ fn a_row_has_a_limit() {
 
 #[test]
 fn brokers_come_back_when_the_quota_is_used_up() {
-    let is_essential = |kind| RocketMq.is_essential(&Command { kind: Some(kind) }.encode_to_vec());
+    let is_essential = |kind| RocketMq::default().is_essential(&Kind::into_request(kind));
     assert!(is_essential(Kind::Elect(Elect::default())) && is_essential(Kind::Revive(Revive::default())));
     assert!(!is_essential(apply(1, "a")) && !is_essential(Kind::Configure(Configure::default())));
+    assert!(!is_essential(Kind::Adopt(Default::default())) && !is_essential(Kind::RegisterTopic(Default::default())));
+}
+
+#[test]
+fn signs_of_life_are_urgent_and_data_are_not() {
+    let is_urgent = |kind: Kind| RocketMq::default().is_urgent(&kind.into_request());
+    let signs = [revive(1, "one"), Kind::Trust(Trust::default()), Kind::Report(crate::command::Report::default())];
+    assert!(signs.into_iter().all(is_urgent));
+    assert!(!is_urgent(Kind::Register(register(0, "one", 1, &["T"]))) && !is_urgent(Kind::Permit(Permit::default())));
 }

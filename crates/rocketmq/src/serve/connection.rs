@@ -1,31 +1,40 @@
-//! One connection: frames in, answers out. Answers from the state leave at once; those that wait for the leader overtake nothing and
-//! delay nothing. Knows no request by its code.
+//! One connection: frames in, answers out. Small answers from the state leave at once; those that wait overtake nothing and delay
+//! nothing. Knows no request by its code.
+//!
+//! Beyond two small buffers, all that a connection holds is charged to its share: large frames, requests that wait, large answers, and
+//! answers that the client does not read.
 
 use std::io;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::task::Poll;
+use std::time::Duration;
 
-use bytes::BytesMut;
+use bytes::{Buf, Bytes, BytesMut};
+use node::{Charge, Reason};
 use server::{Connection, is_stopping, told_to_stop};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::task::JoinSet;
+use tokio::io::AsyncWriteExt as _;
+use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, sleep_until, timeout};
 use tracing::info;
 
 use super::Front;
+use super::client::{Client, INLINE_BYTES, Reply, WAITING_BYTES, blocking};
+use super::input::{Input, Progress, Received};
 use super::presence::{self, Sign};
-use super::requests::{Reply, reply};
+use super::requests::reply;
 use crate::answer::Answer;
-use crate::wire::{Frame, FrameError, put_answer};
+use crate::wire::{Frame, FrameError, put_head};
 
-/// The most requests of one connection that wait for the leader. Further ones wait in the client.
+/// The most requests of one connection that wait. Further ones wait in the client.
 const WAITING_MAX: usize = 64;
-/// Room for what comes next.
-const READ_BYTES: usize = 8 << 10;
-/// Answers are written once they have this size, and at the end of each read.
-const WRITE_BYTES: usize = 256 << 10;
-/// Buffers above this size are given back once they are empty.
-const KEPT_BYTES: usize = 64 << 10;
+/// Answers are written once they have this size, and at the end of each read. A larger body is not copied.
+const WRITE_BYTES: usize = 16 << 10;
+/// A buffer above this size is given back once it is empty.
+const KEPT_BYTES: usize = 32 << 10;
+/// How often the leases of a connection are renewed while the member does not read it. The shortest lease has a second.
+const TOUCH_PAUSE: Duration = Duration::from_millis(200);
 
 /// Why a connection ends.
 #[derive(Debug, thiserror::Error)]
@@ -34,18 +43,31 @@ enum End {
     Garbage(#[from] FrameError),
     #[error(transparent)]
     Lost(#[from] io::Error),
+    #[error("{0} within rocketmq.frame_timeout")]
+    Late(&'static str),
+    #[error("the client does not read its answers: {0}")]
+    Unread(Reason),
+    #[error("a request failed: {0}")]
+    Panicked(#[from] JoinError),
 }
+
+/// The answer to a request that waited, with the request's number. A one-way request has none.
+type Answered = Option<(i32, Answer, Charge)>;
 
 /// Serves a connection to its end. If it was a broker's last one, finds out whether the broker is dead.
 pub(super) async fn serve(front: Arc<Front>, connection: Connection) {
-    let client = connection.client;
-    if !server::has_state_for(client, &front.member, &front.stopping).await {
+    let address = connection.client;
+    if !server::has_state_for(address, &front.member, &front.stopping).await {
         return;
     }
-    let mut served = Served { front: &front, connection, sign: None, output: BytesMut::new(), waiting: JoinSet::new() };
-    if let Err(End::Garbage(error)) = served.run().await {
-        front.counters.garbage.fetch_add(1, Ordering::Relaxed);
-        info!(%client, "connection closed: {error}");
+    let client = Client::new(Arc::clone(&front));
+    let mut served = Served { client, connection, sign: None, output: BytesMut::new(), waiting: JoinSet::new() };
+    match served.run().await {
+        Ok(()) | Err(End::Lost(_)) => {}
+        Err(end) => {
+            front.counters.garbage.fetch_add(u64::from(matches!(end, End::Garbage(_))), Ordering::Relaxed);
+            info!(client = %address, "connection closed: {end}");
+        }
     }
     let sign = served.sign.take();
     // The port closes, and the place is free, before the broker is looked for.
@@ -58,89 +80,143 @@ pub(super) async fn serve(front: Arc<Front>, connection: Connection) {
     examinations.join_all().await;
 }
 
-struct Served<'a> {
-    front: &'a Arc<Front>,
+struct Served {
+    client: Arc<Client>,
     connection: Connection,
     /// The broker on the other side, if it is one.
     sign: Option<Sign>,
     output: BytesMut,
-    waiting: JoinSet<Option<(i32, Answer)>>,
+    waiting: JoinSet<Answered>,
 }
 
-impl Served<'_> {
+impl Served {
     async fn run(&mut self) -> Result<(), End> {
-        let mut input = BytesMut::new();
-        let idle = self.front.settings.idle_timeout;
-        let mut deadline = Instant::now() + idle;
+        let client = Arc::clone(&self.client);
+        let (settings, mut input) = (&client.front.settings, Input::default());
+        let mut idle_at = Instant::now() + settings.idle_timeout;
+        // When the frame that has begun must be whole.
+        let mut whole_at = None;
         loop {
             while self.waiting.len() < WAITING_MAX {
-                let Some(frame) = Frame::take(&mut input, self.front.settings.frame_bytes)? else { break };
-                self.take(&frame);
-                if self.output.len() >= WRITE_BYTES {
-                    self.write().await?;
-                }
+                let Some(received) = input.take(settings.frame_bytes, client.member.share())? else { break };
+                whole_at = None;
+                self.take(received).await?;
             }
-            self.write().await?;
-            if input.is_empty() && input.capacity() > KEPT_BYTES {
-                input = BytesMut::new();
+            self.write(Bytes::new(), false).await?;
+            let reads = self.waiting.len() < WAITING_MAX;
+            if reads && !input.is_empty() {
+                whole_at.get_or_insert_with(|| Instant::now() + settings.frame_timeout);
             }
-            input.reserve(READ_BYTES);
+            let deadline = whole_at.map_or(idle_at, |whole_at: Instant| whole_at.min(idle_at));
+            let mut wake_at = deadline;
+            if !reads || input.is_waiting() {
+                client.touch_all();
+                wake_at = deadline.min(Instant::now() + TOUCH_PAUSE);
+            }
             tokio::select! {
-                read = self.connection.read_buf(&mut input), if self.waiting.len() < WAITING_MAX => {
-                    if read? == 0 {
-                        return Ok(());
+                progress = input.read(&mut self.connection), if reads => {
+                    match progress? {
+                        Progress::End => return Ok(()),
+                        // The wait for memory is not the client's time.
+                        Progress::Memory => whole_at = None,
+                        Progress::Bytes => {}
                     }
-                    deadline = Instant::now() + idle;
+                    idle_at = Instant::now() + settings.idle_timeout;
                 }
-                Some(answered) = self.waiting.join_next() => {
-                    if let Ok(Some((opaque, answer))) = answered {
-                        put_answer(&mut self.output, opaque, &answer);
-                    }
-                }
-                () = sleep_until(deadline) => return Ok(()),
-                () = told_to_stop(self.front.stopping.clone()) => return self.finish().await,
+                Some(answered) = self.waiting.join_next() => self.put_answered(answered?).await?,
+                () = sleep_until(wake_at) => match whole_at {
+                    _ if wake_at < deadline => {}
+                    Some(_) if input.is_waiting() => return Err(End::Late("limits.client_memory_bytes had no room for a request")),
+                    Some(at) if at == deadline => return Err(End::Late("the client did not send its whole request")),
+                    _ => return Ok(()),
+                },
+                () = told_to_stop(client.front.stopping.clone()) => break,
             }
         }
+        // A frame that is half read may hold memory that an answer waits for.
+        drop(input);
+        self.finish().await
     }
 
-    fn take(&mut self, frame: &Frame) {
+    async fn take(&mut self, received: Received) -> Result<(), End> {
+        let Received { bytes, header_bytes, charge } = received;
+        let length = bytes.len();
+        let mut frame =
+            if header_bytes > INLINE_BYTES { blocking(|| Frame::decode(bytes)).await? } else { Frame::decode(bytes)? };
         if frame.is_answer() {
-            return;
+            return Ok(());
+        }
+        if charge.is_none() && !frame.body.is_empty() {
+            // A request that waits must not keep the buffer of the connection.
+            frame.body = Bytes::copy_from_slice(&frame.body);
         }
         let (opaque, is_answered) = (frame.opaque, frame.wants_answer());
-        match reply(self.front, frame, &mut self.sign) {
-            Reply::Now(answer) if is_answered => put_answer(&mut self.output, opaque, &answer),
-            Reply::Now(_) => {}
-            Reply::Later(answer) => {
-                self.waiting.spawn(async move {
-                    let answer = answer.await;
-                    is_answered.then_some((opaque, answer))
-                });
+        let answer = match reply(&self.client, frame, &mut self.sign) {
+            Reply::Now(answer) => answer,
+            later => {
+                let share = self.client.member.share();
+                match charge.map_or_else(|| share.try_reserve(WAITING_BYTES.max(2 * length)), Ok) {
+                    Ok(request) => {
+                        self.waiting.spawn(async move {
+                            let (answer, charge) = later.answer(request).await;
+                            is_answered.then_some((opaque, answer, charge))
+                        });
+                        return Ok(());
+                    }
+                    Err(_) => self.client.out_of_memory(),
+                }
             }
-        }
+        };
+        if is_answered { self.put(opaque, answer, false).await } else { Ok(()) }
     }
 
-    /// Sends what is there. A client that does not read is given up after the idle timeout.
-    async fn write(&mut self) -> io::Result<()> {
+    async fn put_answered(&mut self, answered: Answered) -> Result<(), End> {
+        let Some((opaque, answer, _charge)) = answered else { return Ok(()) };
+        self.put(opaque, answer, true).await
+    }
+
+    async fn put(&mut self, opaque: i32, answer: Answer, is_charged: bool) -> Result<(), End> {
+        put_head(&mut self.output, opaque, &answer);
+        if self.output.len() + answer.body.len() >= WRITE_BYTES {
+            return self.write(answer.body, is_charged).await;
+        }
+        self.output.extend_from_slice(&answer.body);
+        Ok(())
+    }
+
+    /// Sends what is there, and then `body`. Bytes that the system does not take at once are charged, unless they are already.
+    async fn write(&mut self, body: Bytes, is_charged: bool) -> Result<(), End> {
         if self.output.is_empty() {
             return Ok(());
         }
-        timeout(self.front.settings.idle_timeout, self.connection.write_all(&self.output)).await??;
+        let mut bytes = Buf::chain(&self.output[..], body);
+        let length = bytes.remaining();
+        {
+            let mut written = pin!(self.connection.write_all_buf(&mut bytes));
+            // Without this, a task that has run for long would seem to have a full socket.
+            let first_try = std::future::poll_fn(|context| Poll::Ready(written.as_mut().poll(context)));
+            if let Poll::Ready(result) = tokio::task::unconstrained(first_try).await {
+                result?;
+            } else {
+                let _charges = self.client.charge_unread(if is_charged { 0 } else { length }).map_err(End::Unread)?;
+                let written = timeout(self.client.front.settings.frame_timeout, written).await;
+                written.map_err(|_| End::Late("the client did not read its answer"))??;
+            }
+        }
         self.output.clear();
         if self.output.capacity() > KEPT_BYTES {
             self.output = BytesMut::new();
         }
+        // A client that sends many requests at once lets other connections run.
+        tokio::task::consume_budget().await;
         Ok(())
     }
 
     /// The member stops: requests under way are answered.
     async fn finish(&mut self) -> Result<(), End> {
         while let Some(answered) = self.waiting.join_next().await {
-            if let Ok(Some((opaque, answer))) = answered {
-                put_answer(&mut self.output, opaque, &answer);
-            }
+            self.put_answered(answered?).await?;
         }
-        self.write().await?;
-        Ok(())
+        self.write(Bytes::new(), false).await
     }
 }

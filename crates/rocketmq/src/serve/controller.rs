@@ -1,18 +1,22 @@
 //! The requests of brokers and tools to a controller. Knows no connection.
 
+use std::collections::BTreeSet;
 use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use node::View;
+use node::{Interest, View};
 use serde::Deserialize;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tracing::warn;
 
-use super::requests::{Reply, decide, name, with_leader};
+use super::client::{Client, Reply};
+use super::requests::{decide, name, sought, with_leader};
 use super::{Front, PROTOCOL_NAME, previous};
 use crate::answer::{Answer, code};
 use crate::command::{Adopt, AlterInSync, ApplyId, Candidate, Clean, Elect, Join, Kind, Report, Revive};
+use crate::json::List;
+use crate::prepare::REPLICAS_MAX;
 use crate::takeover::Position;
 use crate::wire::Frame;
 use crate::{json, replicas, tables};
@@ -41,31 +45,30 @@ const DEFAULT_TIMEOUT_MILLISECONDS: u64 = 10_000;
 const DEFAULT_PRIORITY: i32 = i32::MAX;
 /// How long the last order of the previous controllers may take to reach a broker, and that broker to register its role.
 const LAST_ORDER: Duration = Duration::from_secs(3);
-/// How long an election waits for the first heartbeat of its replica, and how often the member looks. Brokers wait three seconds.
+/// How long an election waits for the first heartbeat of its replica. Brokers wait three seconds.
 const HEARTBEAT_PATIENCE: Duration = Duration::from_secs(2);
-const PAUSE: Duration = Duration::from_millis(10);
 
 /// Answers a request to a controller; none if it is another one.
-pub(super) fn reply(front: &Arc<Front>, view: &View, frame: &Frame) -> Option<Reply> {
-    let field = |name: &str| frame.field(name).unwrap_or_default();
+pub(super) fn reply(client: &Arc<Client>, view: &View, frame: &Frame) -> Option<Reply> {
+    let (front, field) = (&client.front, |name: &str| sought(frame, name));
     let kind = match frame.code {
         request::BROKER_HEARTBEAT => {
-            return heartbeat(front, view, frame).unwrap_or_else(|refusal| Some(Reply::Now(refusal)));
+            return heartbeat(client, view, frame).unwrap_or_else(|refusal| Some(Reply::Now(refusal)));
         }
         request::CONTROLLER_GET_METADATA_INFO => return Some(Reply::Now(metadata(front))),
         request::CONTROLLER_GET_REPLICA_INFO => return Some(Reply::Now(replicas::of_set(view, field("brokerName")))),
         request::CONTROLLER_GET_NEXT_BROKER_ID => return Some(next_id(front, view, frame).unwrap_or_else(Reply::Now)),
-        request::CONTROLLER_GET_SYNC_STATE_DATA => return Some(Reply::Now(sets(view, frame))),
+        request::CONTROLLER_GET_SYNC_STATE_DATA => return Some(sets(client, view, frame).unwrap_or_else(Reply::Now)),
         request::GET_CONTROLLER_CONFIG => return Some(Reply::Now(super::requests::configuration(front))),
         request::UPDATE_CONTROLLER_CONFIG => return Some(Reply::Now(super::requests::no_configuration())),
         request::CONTROLLER_APPLY_BROKER_ID => apply_id(frame),
-        request::CONTROLLER_REGISTER_BROKER => return Some(join(front, view, frame).unwrap_or_else(Reply::Now)),
-        request::CONTROLLER_ELECT_MASTER => return Some(elect(front, frame).unwrap_or_else(Reply::Now)),
+        request::CONTROLLER_REGISTER_BROKER => return Some(join(client, view, frame).unwrap_or_else(Reply::Now)),
+        request::CONTROLLER_ELECT_MASTER => return Some(elect(client, frame).unwrap_or_else(Reply::Now)),
         request::CONTROLLER_ALTER_SYNC_STATE_SET => alter_in_sync(frame),
         request::CLEAN_BROKER_DATA => clean(frame),
         _ => return None,
     };
-    Some(with_leader(front, kind))
+    Some(with_leader(client, kind))
 }
 
 fn invalid(what: &str) -> Answer {
@@ -88,7 +91,8 @@ fn replica_id(id: i64, unknown: i32) -> Result<u64, Answer> {
 }
 
 /// A heartbeat of a replica. None if it is left to the name server, which gets heartbeats without an ID.
-fn heartbeat(front: &Arc<Front>, view: &View, frame: &Frame) -> Result<Option<Reply>, Answer> {
+fn heartbeat(client: &Client, view: &View, frame: &Frame) -> Result<Option<Reply>, Answer> {
+    let front = &client.front;
     let (name, address) = (name(frame, "brokerName")?, name(frame, "brokerAddr")?);
     let Some(id) = optional::<i64>(frame, "brokerId")? else {
         let has_route = tables::broker_at(view, &name, &address).is_some();
@@ -114,7 +118,7 @@ fn heartbeat(front: &Arc<Front>, view: &View, frame: &Frame) -> Result<Option<Re
         *known == address && view.lease(*lease).is_some_and(|lease| lease.ttl_milliseconds == timeout_milliseconds)
     });
     if let Some((lease, _)) = lease {
-        front.member.touch(lease);
+        client.touch(lease);
     }
     let is_reported = match replica {
         Some(replica) if waits => replica.arrival.is_some_and(|arrival| {
@@ -134,7 +138,7 @@ fn heartbeat(front: &Arc<Front>, view: &View, frame: &Frame) -> Result<Option<Re
         let cluster = self::name(frame, "clusterName")?;
         Kind::Report(Report { cluster, address, timeout_milliseconds, heard, is_settled, candidates })
     };
-    Ok(Some(with_leader(front, Ok(kind))))
+    Ok(Some(with_leader(client, Ok(kind))))
 }
 
 /// The next free ID. The previous controllers are asked first: they may have given IDs of this set.
@@ -144,12 +148,12 @@ fn next_id(front: &Arc<Front>, view: &View, frame: &Frame) -> Result<Reply, Answ
         return Ok(Reply::Now(replicas::next_id(view, &cluster, &set)));
     }
     let front = Arc::clone(front);
-    Ok(Reply::Later(Box::pin(async move {
+    Ok(Reply::later(async move {
         match previous::import(&front, std::slice::from_ref(&set)).await {
             Ok(()) => replicas::next_id(&front.member.view(), &cluster, &set),
             Err(problem) => logged(&front, &format!("of set {set}"), Answer::refused(code::SYSTEM_ERROR, problem)),
         }
-    })))
+    }))
 }
 
 /// Logs a refusal that keeps a broker from starting.
@@ -160,15 +164,18 @@ fn logged(front: &Front, broker: &str, answer: Answer) -> Answer {
     answer
 }
 
-fn sets(view: &View, frame: &Frame) -> Answer {
+fn sets(client: &Arc<Client>, view: &View, frame: &Frame) -> Result<Reply, Answer> {
     if frame.field(previous::ASKED_BY_MEMBER).is_some() {
-        return invalid("rocketmq.previous_controllers names a member of Conclave");
+        return Err(invalid("rocketmq.previous_controllers names a member of Conclave"));
     }
-    match json::read::<Vec<String>>(&frame.body) {
-        Ok(names) => replicas::of_sets(view, &names),
-        Err(_) if frame.body.is_empty() => replicas::of_sets(view, &[]),
-        Err(error) => invalid(&format!("the body is no list of broker names: {error}")),
-    }
+    let mut names = match json::read::<List<String>>(&frame.body) {
+        Ok(List(names)) => names,
+        Err(_) if frame.body.is_empty() => Vec::new(),
+        Err(error) => return Err(invalid(&format!("the body is no list of broker names: {error}"))),
+    };
+    names.retain(|name| view.get(tables::SETS, name.as_bytes()).is_some());
+    let names: BTreeSet<String> = names.into_iter().collect();
+    Ok(client.read(view, view.table_bytes(tables::SETS), move |state, limit| replicas::of_sets(state, &names, limit)))
 }
 
 /// The ensemble as a group of controllers. A broker asks the leader's address alone, until it asks for the group again.
@@ -177,8 +184,10 @@ fn metadata(front: &Front) -> Answer {
     let address = |member: &node::MemberStatus| member.client.get(PROTOCOL_NAME).cloned();
     let peers = status.members.iter().filter_map(|member| Some(format!("{}:{};", member.name, address(member)?)));
     let peers: String = peers.collect();
+    // Without a majority, another member may lead already. A broker that is told of no leader asks the next member.
+    let leader = status.leader.filter(|leader| *leader != status.id || front.member.is_confirmed_leader());
+    let leader = leader.and_then(|leader| status.member(leader));
     // A leader that serves no brokers is stood in for by this member.
-    let leader = status.leader.and_then(|leader| status.member(leader));
     let leader = leader.filter(|leader| address(leader).is_some()).or_else(|| leader.and(status.member(status.id)));
     let answer = Answer::default().with("group", &status.ensemble).with("peers", peers);
     match leader {
@@ -199,19 +208,19 @@ fn apply_id(frame: &Frame) -> Result<Kind, Answer> {
     }))
 }
 
-fn join(front: &Arc<Front>, view: &View, frame: &Frame) -> Result<Reply, Answer> {
+fn join(client: &Arc<Client>, view: &View, frame: &Frame) -> Result<Reply, Answer> {
     let (set, address) = (name(frame, "brokerName")?, name(frame, "brokerAddress")?);
     let id = replica_id(number(frame, "brokerId")?, code::CONTROLLER_BROKER_NEED_TO_BE_REGISTERED)?;
-    front.heard.forget(&set, id);
+    client.front.heard.forget(&set, id);
     let is_known = tables::replica_set(view, &set).is_some_and(|set| set.replicas.contains_key(&id));
     let join = Join { set, id, address: address.clone() };
     let kind =
         if is_known { Kind::Join(join) } else { Kind::Adopt(Adopt { cluster: name(frame, "clusterName")?, join }) };
-    let front = Arc::clone(front);
-    Ok(Reply::Later(Box::pin(async move { logged(&front, &address, decide(&front.member, kind).await.0) })))
+    let client = Arc::clone(client);
+    Ok(Reply::later(async move { logged(&client.front, &address, decide(&client.member, kind).await.0) }))
 }
 
-fn elect(front: &Arc<Front>, frame: &Frame) -> Result<Reply, Answer> {
+fn elect(client: &Arc<Client>, frame: &Frame) -> Result<Reply, Answer> {
     let set = name(frame, "brokerName")?;
     // Tools leave the ID out, or send -1, if any replica may be the master.
     let id = optional::<i64>(frame, "brokerId")?.filter(|id| *id != -1);
@@ -222,44 +231,59 @@ fn elect(front: &Arc<Front>, frame: &Frame) -> Result<Reply, Answer> {
         Some(id) => format!("replica {id} asked for a master"),
         None => "a tool asked for a master".to_owned(),
     };
-    let front = Arc::clone(front);
-    Ok(Reply::Later(Box::pin(async move {
+    let client = Arc::clone(client);
+    Ok(Reply::later(async move {
+        let front = &client.front;
         if let Some(id) = id
-            && timeout(HEARTBEAT_PATIENCE, first_heartbeat(&front, &set, id)).await.is_err()
+            && !first_heartbeat(front, &set, id).await
         {
             let remark = "no heartbeat tells whether the broker has messages. Its controllerAddr must name the members";
             let refusal = Answer::refused(code::CONTROLLER_ELECT_MASTER_FAILED, remark);
-            return logged(&front, &format!("{id} of set {set}"), refusal);
+            return logged(front, &format!("{id} of set {set}"), refusal);
         }
         let candidates = front.heard.candidates(&front.member.view(), &set);
-        decide(&front.member, Kind::Elect(Elect { set, id, is_designated, candidates, cause })).await.0
-    })))
+        decide(&client.member, Kind::Elect(Elect { set, id, is_designated, candidates, cause })).await.0
+    }))
 }
 
 /// Waits until a new replica has told the end of its log. A broker sends that heartbeat and its election at the same time.
-async fn first_heartbeat(front: &Front, name: &str, id: u64) {
+/// Returns false if none comes.
+async fn first_heartbeat(front: &Front, name: &str, id: u64) -> bool {
     let is_unheard = || {
         let view = front.member.view();
         let replica = tables::replica_set(&view, name).and_then(|mut set| set.replicas.remove(&id));
         replica.is_some_and(|replica| replica.is_new && replica.position().is_none())
             && front.heard.candidates(&view, name).iter().all(|heard| heard.id != id)
     };
-    while is_unheard() {
-        sleep(PAUSE).await;
-    }
+    // A heartbeat to another member changes the row of the set.
+    let changes = front.member.mailbox();
+    changes.watch(tables::SETS, Interest::Exact(name.to_owned().into()), 0);
+    let heard = async {
+        loop {
+            let heartbeat = front.heard.noted.notified();
+            if !is_unheard() {
+                return;
+            }
+            tokio::select! {
+                () = heartbeat => {}
+                _ = changes.recv() => {}
+            }
+        }
+    };
+    timeout(HEARTBEAT_PATIENCE, heard).await.is_ok() || !is_unheard()
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct InSync {
-    sync_state_set: Vec<i64>,
+    sync_state_set: List<i64>,
     sync_state_set_epoch: i32,
 }
 
 fn alter_in_sync(frame: &Frame) -> Result<Kind, Answer> {
     let body: InSync = json::read(&frame.body)
         .map_err(|error| Answer::refused(code::CONTROLLER_INVALID_REQUEST, format!("invalid syncStateSet: {error}")))?;
-    let in_sync = body.sync_state_set.iter().map(|id| replica_id(*id, code::CONTROLLER_INVALID_REPLICAS));
+    let in_sync = body.sync_state_set.0.iter().map(|id| replica_id(*id, code::CONTROLLER_INVALID_REPLICAS));
     Ok(Kind::AlterInSync(AlterInSync {
         set: name(frame, "brokerName")?,
         master: replica_id(number(frame, "masterBrokerId")?, code::CONTROLLER_INVALID_MASTER)?,
@@ -273,11 +297,16 @@ fn clean(frame: &Frame) -> Result<Kind, Answer> {
     let ids = frame.field("brokerControllerIdsToClean").unwrap_or_default();
     let ids = ids.split(';').map(str::trim).filter(|id| !id.is_empty()).map(|id| {
         id.parse::<i64>().ok().and_then(|id| u64::try_from(id).ok()).ok_or_else(|| {
-            let remark = format!("invalid broker ID {id:?}: use numbers, separated by semicolons");
+            let start = format!("{id:.40}");
+            let remark = format!("invalid broker ID {start:?}: use numbers, separated by semicolons");
             Answer::refused(code::CONTROLLER_INVALID_CLEAN_BROKER_METADATA, remark)
         })
     });
-    let ids = ids.collect::<Result<Vec<u64>, Answer>>()?;
+    let ids = ids.take(REPLICAS_MAX + 1).collect::<Result<Vec<u64>, Answer>>()?;
+    if ids.len() > REPLICAS_MAX {
+        let remark = format!("too many broker IDs: a set has at most {REPLICAS_MAX}");
+        return Err(Answer::refused(code::CONTROLLER_INVALID_CLEAN_BROKER_METADATA, remark));
+    }
     let with_living = frame.is_true("isCleanLivingBroker");
     Ok(Kind::Clean(Clean { set: name(frame, "brokerName")?, ids, with_living }))
 }

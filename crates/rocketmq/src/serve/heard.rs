@@ -6,6 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use state::State;
+use tokio::sync::Notify;
 
 use crate::command::Candidate;
 use crate::tables;
@@ -23,6 +24,8 @@ pub(super) struct Heard {
     replicas: Mutex<BTreeMap<(String, u64), Heartbeats>>,
     /// When each broker's refusal was logged, by its address.
     refused: Mutex<BTreeMap<String, Instant>>,
+    /// Wakes its waiters at each heartbeat.
+    pub(super) noted: Notify,
 }
 
 /// Heartbeats without a gap.
@@ -44,6 +47,7 @@ impl Heard {
         let last = Instant::now();
         let first = heard.get(&key).filter(|known| last - known.last < GAP).map_or(last, |known| known.first);
         heard.insert(key, Heartbeats { first, last, candidate });
+        self.noted.notify_waiters();
         last - first
     }
 

@@ -1,24 +1,30 @@
 //! The connections of brokers, clients and tools. Decides nothing: changes go to the leader, and reads come from the member's state.
 
 mod brokers;
+mod client;
 mod connection;
 mod controller;
 mod heard;
+mod input;
 mod metrics;
 mod presence;
 mod previous;
+mod register;
 mod requests;
 mod warden;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use node::Handle;
+use node::{Handle, MemberRole};
 use server::{AcceptOptions, ConnectionLimits, Incoming, Places, TlsMode, serve_connections, while_leading};
 use tokio::net::TcpListener;
+use tokio::sync::Semaphore;
 use tokio::sync::watch::Receiver;
 
 use crate::pages::Served;
+use crate::prepare::PROTOCOL;
+use crate::registration::Repetitions;
 use crate::routes::Routes;
 use crate::settings::RocketMqSettings;
 use heard::Heard;
@@ -28,11 +34,19 @@ use presence::Presence;
 /// The key under which the addresses of members for this protocol stand.
 pub(crate) const PROTOCOL_NAME: &str = "rocketmq";
 
+/// The most threads that read large bodies or write large answers.
+const READERS: usize = 2;
+/// The most threads that turn large registrations into commands. They wait for the leader most of the time.
+const ENCODERS: usize = 4;
+
 /// What all connections share.
 pub(crate) struct Front {
     member: Handle,
     settings: RocketMqSettings,
     routes: Routes,
+    repetitions: Repetitions,
+    readers: Arc<Semaphore>,
+    encoders: Arc<Semaphore>,
     presence: Presence,
     heard: Heard,
     counters: Counters,
@@ -41,6 +55,13 @@ pub(crate) struct Front {
     address: SocketAddr,
     /// Becomes true when the member stops.
     stopping: Receiver<bool>,
+}
+
+impl Front {
+    /// Whether this member takes itself for the leader, although no majority has confirmed that lately.
+    fn is_unconfirmed_leader(&self) -> bool {
+        self.member.status().role == MemberRole::Leader && !self.member.is_confirmed_leader()
+    }
 }
 
 /// Serves clients until `shutdown` becomes true. `served` gets what the pages read.
@@ -58,10 +79,15 @@ pub(crate) async fn serve(
     let places = Places::new(ConnectionLimits { connections, connections_per_address });
     let options = AcceptOptions { tls, places: Arc::clone(&places), ..AcceptOptions::default() };
     let routes = Routes::new(&settings);
+    // The member's own requests, such as elections, take turns with those of connections.
+    let member = member.connection(PROTOCOL);
     let front = Arc::new(Front {
         member,
         settings,
         routes,
+        repetitions: Repetitions::default(),
+        readers: Arc::new(Semaphore::new(READERS)),
+        encoders: Arc::new(Semaphore::new(ENCODERS)),
         presence: Presence::default(),
         heard: Heard::default(),
         counters: Counters::default(),

@@ -1,27 +1,24 @@
 //! What each request is answered with: from the member's state at once, or by the leader. Knows no connection.
 
-use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
+use bytes::Bytes;
 use node::{Handle, StreamId, View};
 use prost::Message as _;
 use serde::Deserialize;
-use server::told_to_stop;
-use tokio::time::{sleep, timeout};
-use tracing::warn;
 
+use super::client::{Client, INLINE_BYTES, Reply};
 use super::presence::Sign;
-use super::{Front, controller};
+use super::{Front, controller, register};
 use crate::answer::{Answer, code};
-use crate::command::{Command, Configure, DeleteTopic, Kind, Permit, RegisterTopic, Unregister};
-use crate::json;
-use crate::prepare::{PROTOCOL, is_repetition};
-use crate::registration::{Announcement, ZONE_NAME};
+use crate::command::{Configure, DeleteTopic, Kind, Permit, RegisterTopic, Unregister};
+use crate::json::{self, List};
+use crate::prepare::PROTOCOL;
+use crate::registration::ZONE_NAME;
 use crate::routes::{self, Form, Listed};
 use crate::settings::RocketMqSettings;
-use crate::tables::{self, DataVersion, Queues, is_name};
+use crate::tables::{self, BROKERS, DataVersion, NAME_BYTES, Queues, SETTINGS, TOPICS, is_name};
 use crate::wire::Frame;
 
 /// The codes of requests, by the names of the real server.
@@ -51,47 +48,64 @@ mod request {
     pub(super) const BROKER_HEARTBEAT: i32 = 904;
 }
 
-/// How long the registration of a slave may wait for that of its new master, and how often the member looks.
-const MASTER_PATIENCE: Duration = Duration::from_secs(10);
-const PAUSE: Duration = Duration::from_millis(50);
-
 /// The first release whose clients read routes in strict JSON: 4.9.4.
 const STRICT_JSON_VERSION: i32 = 401;
-/// The most bytes of topics in one command.
-const COMMAND_BYTES_MAX: usize = 512 << 10;
-
-/// An answer that waits for the leader.
-pub(super) type Work = Pin<Box<dyn Future<Output = Answer> + Send>>;
-
-/// An answer, at once or later.
-pub(super) enum Reply {
-    Now(Answer),
-    Later(Work),
-}
 
 /// Answers a request. `sign` is the broker on the connection, if it is known to be one.
-pub(super) fn reply(front: &Arc<Front>, frame: &Frame, sign: &mut Option<Sign>) -> Reply {
+pub(super) fn reply(client: &Arc<Client>, frame: Frame, sign: &mut Option<Sign>) -> Reply {
+    let front = &client.front;
     front.counters.requests.fetch_add(1, Ordering::Relaxed);
-    let view = front.member.view();
     if frame.code == request::GET_ROUTEINFO_BY_TOPIC {
         front.counters.routes.fetch_add(1, Ordering::Relaxed);
-        let form = Form {
-            has_bare_ids: frame.version < STRICT_JSON_VERSION && !frame.is_true("acceptStandardJsonOnly"),
-            zone: frame.field(ZONE_NAME).filter(|zone| frame.is_true("__ZONE_MODE") && !zone.trim().is_empty()),
-        };
-        return Reply::Now(front.routes.of_topic(&view, frame.field("topic").unwrap_or_default(), form));
+        return route(client, &frame);
     }
     if let Some(address) = frame.field("brokerAddr").filter(|_| is_sign_of_life(frame.code)) {
         front.presence.note(sign, address);
     }
-    if let Some(reply) = controller::reply(front, &view, frame) {
-        return reply;
+    if frame.body.len() <= INLINE_BYTES || frame.code == request::REGISTER_BROKER {
+        return decode(client, &frame);
     }
-    if let Some(answer) = read(front, &view, frame) {
+    let client = Arc::clone(client);
+    Reply::Behind(Box::pin(async move {
+        let decoder = Arc::clone(&client);
+        client.on_thread(&client.front.readers, move || decode(&decoder, &frame)).await
+    }))
+}
+
+/// A field that names something to look for. One that is too long for a name is cut, and still too long.
+pub(super) fn sought<'a>(frame: &'a Frame, field: &str) -> &'a str {
+    let text = frame.field(field).unwrap_or_default();
+    (NAME_BYTES + 1..text.len()).find_map(|end| text.get(..end)).unwrap_or(text)
+}
+
+fn route(client: &Arc<Client>, frame: &Frame) -> Reply {
+    let (view, topic) = (client.member.view(), sought(frame, "topic"));
+    let has_bare_ids = frame.version < STRICT_JSON_VERSION && !frame.is_true("acceptStandardJsonOnly");
+    let zone = Some(sought(frame, ZONE_NAME)).filter(|zone| !zone.trim().is_empty() && frame.is_true("__ZONE_MODE"));
+    if let Some(answer) = client.front.routes.kept(&view, topic, Form { has_bare_ids, zone }) {
         return Reply::Now(answer);
     }
+    let (front, topic, zone) = (Arc::clone(&client.front), topic.to_owned(), zone.map(str::to_owned));
+    client.read(&view, view.table_bytes(BROKERS), move |state, limit| {
+        front.routes.of_topic(state, &topic, Form { has_bare_ids, zone: zone.as_deref() }, limit)
+    })
+}
+
+/// Decodes the body of a request, and begins its answer.
+fn decode(client: &Arc<Client>, frame: &Frame) -> Reply {
+    let view = client.member.view();
+    if let Some(reply) = controller::reply(client, &view, frame).or_else(|| read(client, &view, frame)) {
+        return reply;
+    }
     let kind = match frame.code {
-        request::REGISTER_BROKER => return register(front, &view, frame),
+        request::REGISTER_BROKER => return register::reply(client, &view, frame),
+        request::GET_NAMESRV_CONFIG => return Reply::Now(configuration(&client.front)),
+        request::UPDATE_NAMESRV_CONFIG => Err(no_configuration()),
+        request::BROKER_HEARTBEAT => {
+            renew(client, &view, frame);
+            return Reply::Now(Answer { remark: Some("Heart beat success".to_owned()), ..Answer::default() });
+        }
+        request::QUERY_DATA_VERSION => return Reply::Now(data_version(client, &view, frame)),
         request::UNREGISTER_BROKER => unregistration(frame),
         request::REGISTER_TOPIC_IN_NAMESRV => topic(frame),
         request::DELETE_TOPIC_IN_NAMESRV => {
@@ -109,15 +123,15 @@ pub(super) fn reply(front: &Arc<Front>, frame: &Frame, sign: &mut Option<Sign>) 
             Err(Answer::refused(code::REQUEST_CODE_NOT_SUPPORTED, remark))
         }
     };
-    with_leader(front, kind)
+    with_leader(client, kind)
 }
 
 /// The leader's answer, or the refusal of a request that cannot be sent to it.
-pub(super) fn with_leader(front: &Front, kind: Result<Kind, Answer>) -> Reply {
+pub(super) fn with_leader(client: &Client, kind: Result<Kind, Answer>) -> Reply {
     match kind {
         Ok(kind) => {
-            let member = front.member.clone();
-            Reply::Later(Box::pin(async move { decide(&member, kind).await.0 }))
+            let (member, request) = (client.member.clone(), kind.into_request());
+            Reply::later(async move { submit(&member, request).await.0 })
         }
         Err(refusal) => Reply::Now(refusal),
     }
@@ -127,50 +141,55 @@ fn is_sign_of_life(code: i32) -> bool {
     matches!(code, request::REGISTER_BROKER | request::BROKER_HEARTBEAT | request::QUERY_DATA_VERSION)
 }
 
-/// What the member answers from its own state; none if the leader is needed.
-fn read(front: &Front, view: &View, frame: &Frame) -> Option<Answer> {
-    let field = |name: &str| frame.field(name).unwrap_or_default();
-    let list = |listed: Listed<'_>| {
-        let RocketMqSettings { list_all_topics, list_topics, .. } = front.settings;
-        let is_allowed = if matches!(listed, Listed::All) { list_all_topics } else { list_topics };
-        // The remark is the real server's.
-        if is_allowed { routes::topics(view, listed) } else { Answer::refused(code::SYSTEM_ERROR, "disable") }
+/// What the member reads from its own state; none if the request is another one.
+fn read(client: &Arc<Client>, view: &View, frame: &Frame) -> Option<Reply> {
+    let field = |name: &str| sought(frame, name).to_owned();
+    let list = |listed: Listed| {
+        let RocketMqSettings { list_all_topics, list_topics, .. } = client.front.settings;
+        if !(if matches!(listed, Listed::All) { list_all_topics } else { list_topics }) {
+            // The remark is the real server's.
+            return Reply::Now(Answer::refused(code::SYSTEM_ERROR, "disable"));
+        }
+        let row_bytes = view.table_bytes(BROKERS) + view.table_bytes(TOPICS);
+        client.read(view, row_bytes, move |state, limit| routes::topics(state, &listed, limit))
     };
     Some(match frame.code {
-        request::GET_BROKER_CLUSTER_INFO => routes::clusters(view),
-        request::GET_BROKER_MEMBER_GROUP => routes::members(view, field("clusterName"), field("brokerName")),
+        request::GET_BROKER_CLUSTER_INFO => client.read(view, view.table_bytes(BROKERS), routes::clusters),
+        request::GET_SYSTEM_TOPIC_LIST_FROM_NS => client.read(view, view.table_bytes(BROKERS), routes::system_topics),
+        request::GET_BROKER_MEMBER_GROUP => {
+            let (cluster, set) = (field("clusterName"), field("brokerName"));
+            client.read(view, 0, move |state, limit| routes::members(state, &cluster, &set, limit))
+        }
         request::GET_ALL_TOPIC_LIST_FROM_NAMESERVER => list(Listed::All),
         request::GET_TOPICS_BY_CLUSTER => list(Listed::OfCluster(field("cluster"))),
-        request::GET_SYSTEM_TOPIC_LIST_FROM_NS => routes::system_topics(view),
         request::GET_UNIT_TOPIC_LIST => list(Listed::Units),
         request::GET_HAS_UNIT_SUB_TOPIC_LIST => list(Listed::UnitSubscriptions),
         request::GET_HAS_UNIT_SUB_UNUNIT_TOPIC_LIST => list(Listed::UnitSubscriptionsAlone),
-        request::GET_KV_CONFIG => routes::setting(view, field("namespace"), field("key")),
-        request::GET_KVLIST_BY_NAMESPACE => routes::settings(view, field("namespace")),
-        request::GET_NAMESRV_CONFIG => configuration(front),
-        request::UPDATE_NAMESRV_CONFIG => no_configuration(),
-        request::BROKER_HEARTBEAT => {
-            renew(front, view, frame);
-            Answer { remark: Some("Heart beat success".to_owned()), ..Answer::default() }
+        request::GET_KV_CONFIG => {
+            let (namespace, key) = (field("namespace"), field("key"));
+            client.read(view, 0, move |state, limit| routes::setting(state, &namespace, &key, limit))
         }
-        request::QUERY_DATA_VERSION => {
-            renew(front, view, frame);
-            let known =
-                tables::broker_at(view, field("brokerName"), field("brokerAddr")).map(|(_, _, broker)| broker.version);
-            let asked: DataVersion = match json::read(&frame.body) {
-                Ok(asked) => asked,
-                Err(error) => {
-                    return Some(Answer::refused(code::SYSTEM_ERROR, format!("invalid dataVersion: {error}")));
-                }
-            };
-            let answer = Answer::default().with("changed", known != Some(asked));
-            match known {
-                Some(known) => answer.with_body(&known),
-                None => answer,
-            }
+        request::GET_KVLIST_BY_NAMESPACE => {
+            let namespace = field("namespace");
+            client
+                .read(view, view.table_bytes(SETTINGS), move |state, limit| routes::settings(state, &namespace, limit))
         }
         _ => return None,
     })
+}
+
+/// Whether the routes have another version of a broker's topics.
+fn data_version(client: &Client, view: &View, frame: &Frame) -> Answer {
+    let known = renew(client, view, frame);
+    let asked: DataVersion = match json::read(&frame.body) {
+        Ok(asked) => asked,
+        Err(error) => return Answer::refused(code::SYSTEM_ERROR, format!("invalid dataVersion: {error}")),
+    };
+    let answer = Answer::default().with("changed", known != Some(asked));
+    match known {
+        Some(known) => answer.with_body(&known),
+        None => answer,
+    }
 }
 
 /// The refusal to change settings.
@@ -197,74 +216,11 @@ pub(super) fn configuration(front: &Front) -> Answer {
     Answer { body: body.into(), ..Answer::default() }
 }
 
-/// A sign of life of a broker in a route.
-fn renew(front: &Front, view: &View, frame: &Frame) {
-    let field = |name: &str| frame.field(name).unwrap_or_default();
-    if let Some((_, lease, _)) = tables::broker_at(view, field("brokerName"), field("brokerAddr")) {
-        front.member.touch(lease);
-    }
-}
-
-/// Reads a registration. Brokers log little of the answer, so the member logs what it does not take.
-fn announcement(front: &Front, view: &View, frame: &Frame) -> Result<Announcement, Answer> {
-    let broker = frame.field("brokerAddr").filter(|address| is_name(address)).unwrap_or_default();
-    let mut announcement = Announcement::read(frame).map_err(|remark| {
-        warn!(?broker, "registration refused: {remark:.300}");
-        Answer::refused(code::SYSTEM_ERROR, remark)
-    })?;
-    if let Some((topic, cause)) = announcement.left_out.first_key_value() {
-        let (topic, topics) = (format!("{topic:.127}"), announcement.left_out.len());
-        warn!(?broker, topics, "topic {topic:?} is left out of the registration: {cause:.300}");
-    }
-    if front.settings.delete_topics_with_registration {
-        let known = tables::topics(view, &announcement.whole.set);
-        announcement.delete_others(known.into_iter().map(|(topic, _)| topic).collect());
-    }
-    Ok(announcement)
-}
-
-/// A registration. One that says what is known already is a sign of life, and goes no further.
-fn register(front: &Arc<Front>, view: &View, frame: &Frame) -> Reply {
-    let announcement = match announcement(front, view, frame) {
-        Ok(announcement) => announcement,
-        Err(refusal) => return Reply::Now(refusal),
-    };
-    let (set, id) = (announcement.whole.set.clone(), announcement.whole.id);
-    // The leader renews a lease only with a changed row, and new topics may come without one.
-    renew(front, view, frame);
-    let front = Arc::clone(front);
-    if is_repetition(view, &announcement.whole) {
-        if !routes::lacks_master(view, &set, id) {
-            return Reply::Now(routes::of_broker(view, &front.settings, &set, id));
-        }
-        return Reply::Later(Box::pin(async move { registered(&front, &set, id).await }));
-    }
-    Reply::Later(Box::pin(async move {
-        for command in announcement.commands(COMMAND_BYTES_MAX.min(front.member.limits().request_bytes / 2)) {
-            let (answer, _) = decide(&front.member, Kind::Register(command)).await;
-            if answer.code != code::SUCCESS {
-                warn!(?set, "registration refused: {}", answer.remark.as_deref().unwrap_or_default());
-                return answer;
-            }
-        }
-        registered(&front, &set, id).await
-    }))
-}
-
-/// The answer to a registration. It says where a slave gets messages, and the slave asks again only after 30 seconds. So it waits for
-/// a new master that is about to register.
-async fn registered(front: &Front, set: &str, id: u64) -> Answer {
-    let master = async {
-        while routes::lacks_master(&front.member.view(), set, id) {
-            sleep(PAUSE).await;
-        }
-    };
-    tokio::select! {
-        // Without the master, the answer says nothing of it.
-        _ = timeout(MASTER_PATIENCE, master) => {}
-        () = told_to_stop(front.stopping.clone()) => {}
-    }
-    routes::of_broker(&front.member.view(), &front.settings, set, id)
+/// A sign of life of a broker. Returns the version of its topics, if it is in a route.
+pub(super) fn renew(client: &Client, view: &View, frame: &Frame) -> Option<DataVersion> {
+    let (_, lease, broker) = tables::broker_at(view, sought(frame, "brokerName"), sought(frame, "brokerAddr"))?;
+    client.touch(lease);
+    Some(broker.version)
 }
 
 fn unregistration(frame: &Frame) -> Result<Kind, Answer> {
@@ -277,7 +233,7 @@ fn unregistration(frame: &Frame) -> Result<Kind, Answer> {
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct TopicRoute {
-    queue_datas: Vec<TopicQueues>,
+    queue_datas: List<TopicQueues>,
 }
 
 #[derive(Deserialize)]
@@ -296,7 +252,7 @@ fn topic(frame: &Frame) -> Result<Kind, Answer> {
         |error: &dyn std::fmt::Display| Answer::refused(code::SYSTEM_ERROR, format!("invalid topic: {error}"));
     let route: TopicRoute = json::read(&frame.body).map_err(|error| invalid(&error))?;
     let mut queues = std::collections::BTreeMap::new();
-    for TopicQueues { broker_name, perm, read_queue_nums, write_queue_nums, topic_sys_flag } in route.queue_datas {
+    for TopicQueues { broker_name, perm, read_queue_nums, write_queue_nums, topic_sys_flag } in route.queue_datas.0 {
         if !is_name(&broker_name) {
             return Err(invalid(&"the name of a broker set is empty or longer than 1024 bytes"));
         }
@@ -321,7 +277,11 @@ pub(super) fn name(frame: &Frame, field: &str) -> Result<String, Answer> {
 
 /// Has the leader decide. The view has what was decided; there is none if the leader could not be asked.
 pub(super) async fn decide(member: &Handle, kind: Kind) -> (Answer, Option<Arc<View>>) {
-    let request = Command { kind: Some(kind) }.encode_to_vec().into();
+    submit(member, kind.into_request()).await
+}
+
+/// The same for an encoded command.
+pub(super) async fn submit(member: &Handle, request: Bytes) -> (Answer, Option<Arc<View>>) {
     match member.submit(PROTOCOL, StreamId::NONE, request).await {
         Ok(reply) => match Answer::decode(reply.bytes) {
             Ok(answer) => (answer, Some(reply.view)),

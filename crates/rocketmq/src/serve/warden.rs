@@ -28,6 +28,9 @@ pub(super) async fn watch(front: Arc<Front>) {
     let silence = front.settings.probe_after;
     loop {
         sleep(PAUSE).await;
+        if front.is_unconfirmed_leader() {
+            continue;
+        }
         let view = front.member.view();
         examined.retain(|_, since| since.elapsed() < silence.max(PATIENCE));
         while examinations.try_join_next().is_some() {}

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use conclave_rocketmq::FRONT_END;
-use node::{Limits, MemberAddress, NodeId, Options, Running, Timing, start};
+use node::{Handle, Limits, MemberAddress, NodeId, Options, Running, Timing, start};
 use server::{FrontEnd as _, Listen, Opening, bind};
 use settings::Section;
 use tempfile::TempDir;
@@ -36,6 +36,7 @@ pub(crate) struct Ensemble {
     addresses: Vec<MemberAddress>,
     members: Vec<Member>,
     settings: Section,
+    limits: Limits,
 }
 
 impl Ensemble {
@@ -46,6 +47,11 @@ impl Ensemble {
 
     /// The same with these keys and their values.
     pub(crate) async fn start_with(members: u64, keys: &[(&str, &str)]) -> Ensemble {
+        Ensemble::start_within(members, keys, Limits::default()).await
+    }
+
+    /// The same with other limits of the members.
+    pub(crate) async fn start_within(members: u64, keys: &[(&str, &str)], limits: Limits) -> Ensemble {
         let mut settings = FRONT_END.settings();
         for (key, value) in keys {
             settings.read(key, value).unwrap();
@@ -58,14 +64,15 @@ impl Ensemble {
             priority: 0,
         };
         let addresses = (1..=members).map(address).collect();
-        let mut ensemble = Ensemble { folder: tempfile::tempdir().unwrap(), addresses, members: Vec::new(), settings };
+        let mut ensemble =
+            Ensemble { folder: tempfile::tempdir().unwrap(), addresses, members: Vec::new(), settings, limits };
         ensemble.run().await;
         ensemble
     }
 
     async fn run(&mut self) {
         for address in &self.addresses {
-            self.members.push(member(self.folder.path(), &self.addresses, address, &self.settings).await);
+            self.members.push(member(self.folder.path(), &self.addresses, address, &self.settings, self.limits).await);
         }
         for member in &self.members {
             let others = self.members.len() - 1;
@@ -76,6 +83,11 @@ impl Ensemble {
             });
             assert!(timeout(PATIENCE, ready).await.is_ok(), "{:?}", member.running.handle().status());
         }
+    }
+
+    /// The first member.
+    pub(crate) fn handle(&self) -> Handle {
+        self.members[0].running.handle()
     }
 
     /// Where brokers and clients reach the members.
@@ -115,7 +127,13 @@ impl Ensemble {
     }
 }
 
-async fn member(data: &Path, members: &[MemberAddress], address: &MemberAddress, settings: &Section) -> Member {
+async fn member(
+    data: &Path,
+    members: &[MemberAddress],
+    address: &MemberAddress,
+    settings: &Section,
+    limits: Limits,
+) -> Member {
     let options = Options {
         ensemble: "test".into(),
         id: address.id,
@@ -125,7 +143,7 @@ async fn member(data: &Path, members: &[MemberAddress], address: &MemberAddress,
         encryption: None,
         data: data.join(&address.name),
         timing: STEADY,
-        limits: Limits::default(),
+        limits,
     };
     let ports = vec![bind(&Listen::at(&address.client["rocketmq"])).await.unwrap()];
     let opening = Opening { settings, base: data, data, ports, encrypted_peers: false };

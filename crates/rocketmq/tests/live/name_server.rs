@@ -61,7 +61,7 @@ async fn topics(client: &mut Client) -> Value {
     client.ask(206, json!({}), Value::Null).await.body["topicList"].take()
 }
 
-async fn wait_until(mut holds: impl AsyncFnMut() -> bool) {
+pub(crate) async fn wait_until(mut holds: impl AsyncFnMut() -> bool) {
     let mut beat = interval(Duration::from_millis(20));
     let held = async {
         while !holds().await {

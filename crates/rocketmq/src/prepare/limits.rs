@@ -1,0 +1,120 @@
+//! How many brokers and topics the tables take. Registrations pass the quota, so these limits bound them.
+//!
+//! A set that leaves the routes is remembered with its number of topics. It may bring as many back although other sets have reached
+//! the limits meanwhile. All sets together never pass twice the limits.
+
+use state::{LeaseId, State, Transaction};
+
+use super::replicas::REPLICAS_MAX;
+use crate::answer::{Answer, code};
+use crate::tables::{self, BROKERS, CHANGES, MAPPINGS, SETS, TOPICS, key};
+
+/// The first part of the keys of former sets in [`CHANGES`]. The value is the number of topics as eight bytes.
+const FORMER: &str = "former";
+
+/// The keys of the same names in the section `[rocketmq]`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Limits {
+    pub(crate) brokers: usize,
+    pub(crate) topics: usize,
+    pub(crate) route_bytes: usize,
+}
+
+impl Default for Limits {
+    fn default() -> Limits {
+        Limits { brokers: 4096, topics: 1_000_000, route_bytes: 192 << 20 }
+    }
+}
+
+/// Whether one set may add topics. It is asked before each new row.
+pub(super) struct Room {
+    limits: Limits,
+    /// How many more rows the set had when it left.
+    returning: usize,
+    /// How many rows were refused.
+    refused: usize,
+}
+
+impl Room {
+    pub(super) fn of(limits: Limits, state: &State, set: &str) -> Room {
+        let returning = former_rows(state, set).map_or(0, |rows| rows.saturating_sub(rows_of(state, set)));
+        Room { limits, returning, refused: 0 }
+    }
+
+    /// Whether a topic or a mapping may be added. The last one may pass the limit in bytes. So after a mapping without room, its topic
+    /// has none either.
+    pub(super) fn takes(&mut self, state: &State) -> bool {
+        let factor = if self.returning > 0 { 2 } else { 1 };
+        let held = state.table_bytes(TOPICS) + state.table_bytes(MAPPINGS);
+        let fits = state.len(TOPICS) < factor * self.limits.topics && held < (factor * self.limits.route_bytes) as u64;
+        self.returning = self.returning.saturating_sub(1);
+        self.refused += usize::from(!fits);
+        fits
+    }
+
+    pub(super) fn has_refused(&self) -> bool {
+        self.refused > 0
+    }
+}
+
+impl Limits {
+    /// The answer to a request whose new topics were left out. All else of it is written.
+    pub(super) fn too_many_topics(self) -> Answer {
+        let Limits { topics, route_bytes, .. } = self;
+        let remark = format!(
+            "too many topics: new topics get no route, the limits are rocketmq.topics = {topics} and rocketmq.route_bytes = \
+             {route_bytes}. Delete topics, or raise the limits"
+        );
+        Answer::refused(code::SYSTEM_ERROR, remark).with(super::IS_PARTLY_TAKEN, true)
+    }
+
+    /// Refuses a further broker of a set that has `known` ones, if there is no room for it.
+    pub(super) fn admit_broker(self, state: &State, set: &str, known: usize) -> Result<(), Answer> {
+        if known >= REPLICAS_MAX {
+            let remark = format!("too many brokers in set {set}: the limit is {REPLICAS_MAX}");
+            return Err(Answer::refused(code::SYSTEM_ERROR, remark));
+        }
+        let factor = if known > 0 || former_rows(state, set).is_some() { 2 } else { 1 };
+        if state.len(BROKERS) < factor * self.brokers { Ok(()) } else { Err(self.too_many_brokers()) }
+    }
+
+    /// Refuses a replica that the controller does not know, if there is no room for it.
+    pub(super) fn admit_replica(self, state: &State, set: &str, id: u64) -> Result<(), Answer> {
+        if state.len(SETS) >= self.brokers && state.get(SETS, set.as_bytes()).is_none() {
+            return Err(self.too_many_brokers());
+        }
+        // Several tasks read all of these rows, a few times a second.
+        let limit = self.brokers as u64 * REPLICA_BYTES;
+        let is_known = || tables::replica_set(state, set).is_some_and(|set| set.replicas.contains_key(&id));
+        if state.table_bytes(SETS) < limit || is_known() { Ok(()) } else { Err(self.too_many_brokers()) }
+    }
+
+    fn too_many_brokers(self) -> Answer {
+        let remark = format!("too many brokers: the limit is rocketmq.brokers = {}. Raise it", self.brokers);
+        Answer::refused(code::SYSTEM_ERROR, remark)
+    }
+
+    /// Remembers a set that loses its topics. Beyond `rocketmq.brokers` such sets, one of them is forgotten.
+    pub(super) fn remember(self, transaction: &mut Transaction<'_>, set: &str) {
+        let state = transaction.state();
+        let (rows, is_new) = (rows_of(state, set) as u64, former_rows(state, set).is_none());
+        let first = state.prefix(CHANGES, &key(FORMER, &[])).next().map(|(key, _)| key.to_vec());
+        if let Some(first) = first.filter(|_| is_new && state.len(CHANGES) > self.brokers) {
+            transaction.delete(CHANGES, &first);
+        }
+        transaction.put(CHANGES, &key(FORMER, set.as_bytes()), &rows.to_be_bytes(), LeaseId::NONE);
+    }
+}
+
+/// What the controller may hold for each broker of `rocketmq.brokers`. A usual replica takes a tenth of it.
+const REPLICA_BYTES: u64 = 1024;
+
+/// The topics and mappings of a set.
+fn rows_of(state: &State, set: &str) -> usize {
+    tables::count_of_set(state, TOPICS, set) + tables::count_of_set(state, MAPPINGS, set)
+}
+
+fn former_rows(state: &State, set: &str) -> Option<usize> {
+    let row = state.get(CHANGES, &key(FORMER, set.as_bytes()))?;
+    usize::try_from(tables::id(row.value())).ok()
+}
