@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use node::{Delivery, Failure, Handle, Interest, Mailbox, StreamId, View};
+use node::{Charge, Delivery, Failure, Handle, Interest, Mailbox, StreamId, View};
 use server::{
     AcceptOptions, Connection, ConnectionLimits, Incoming, ListenError, OpenedFrontEnd, Places, Port, Work,
     has_state_for, listen_on, serve_connections, told_to_stop,
@@ -16,6 +16,11 @@ use tokio_util::codec::{FramedRead, LinesCodec, LinesCodecError};
 
 use crate::front_end::Settings;
 use crate::prepare::{PROTOCOL, TOTALS, addition, decode, total};
+
+/// The copies of a line that a connection holds at most: as read, as words, as request and as answer.
+const LINE_COPIES: usize = 4;
+/// What a watch takes besides two copies of its name.
+const WATCH_BYTES: usize = 256;
 
 /// The protocol with its ports open.
 pub(crate) struct Service {
@@ -30,11 +35,12 @@ impl OpenedFrontEnd for Service {
         let options = AcceptOptions { places: Places::new(limits), ..AcceptOptions::default() };
         let stopping = shutdown.clone();
         Ok(Box::pin(serve_connections(Incoming::new(listen_on(ports)?, options), shutdown, move |connection| {
-            let (settings, member, stopping) = (settings.clone(), member.clone(), stopping.clone());
+            // Each connection has its own share of the memory, and its own turns at the leader.
+            let (settings, member, stopping) = (settings.clone(), member.connection(PROTOCOL), stopping.clone());
             async move {
                 if has_state_for(connection.client, &member, &stopping).await {
                     // An error is a lost connection, which the client notices.
-                    let _ = Client::new(connection, settings, member).serve(stopping).await;
+                    let _ = Client::run(connection, settings, member, stopping).await;
                 }
             }
         })))
@@ -49,15 +55,26 @@ struct Client {
     member: Handle,
     /// Changes of the counters that this client watches.
     mailbox: Mailbox,
-    /// Names of these counters. The place of a name is the token of its watch.
-    watched: Vec<String>,
+    /// Names of these counters, each with its memory. The place of a name is the token of its watch.
+    watched: Vec<(String, Charge)>,
 }
 
 impl Client {
-    fn new(connection: Connection, settings: Settings, member: Handle) -> Client {
-        let (input, output) = split(connection);
-        let input = FramedRead::new(input, LinesCodec::new_with_max_length(settings.line_bytes));
-        Client { input, output, settings, mailbox: member.mailbox(), member, watched: Vec::new() }
+    /// Charges the memory for one line before it reads any. A protocol with large requests charges each one once it knows the length.
+    async fn run(
+        connection: Connection,
+        settings: Settings,
+        member: Handle,
+        shutdown: Receiver<bool>,
+    ) -> io::Result<()> {
+        let (input, mut output) = split(connection);
+        let _lines = match member.share().try_reserve(LINE_COPIES * settings.line_bytes) {
+            Ok(charge) => charge,
+            Err(reason) => return output.write_all(format!("error: {reason}\n").as_bytes()).await,
+        };
+        let codec = LinesCodec::new_with_max_length(settings.line_bytes);
+        let input = FramedRead::with_capacity(input, codec, settings.line_bytes);
+        Client { input, output, settings, mailbox: member.mailbox(), member, watched: Vec::new() }.serve(shutdown).await
     }
 
     /// Answers one line after the other until the client or the member stops. A request under way is answered first.
@@ -87,7 +104,7 @@ impl Client {
     }
 
     async fn answer(&mut self, line: &str) -> io::Result<String> {
-        let words: Vec<&str> = line.split_whitespace().collect();
+        let words: Vec<&str> = line.split_whitespace().take(4).collect();
         let answered = match words[..] {
             ["add", name, number] => match number.parse() {
                 Ok(number) => self.add(name, number).await,
@@ -117,19 +134,23 @@ impl Client {
     }
 
     fn watch(&mut self, name: &str) -> String {
-        if !self.watched.iter().any(|watched| watched == name) {
+        if !self.watched.iter().any(|(watched, _)| watched == name) {
             let limit = self.settings.watches;
             if self.watched.len() == limit {
                 return format!("error: too many watches on this connection: the limit is counter.watches = {limit}");
             }
-            self.watched.push(name.to_owned());
+            // This task holds a charge already, so it must not wait for another one.
+            match self.member.share().try_reserve(WATCH_BYTES + 2 * name.len()) {
+                Ok(charge) => self.watched.push((name.to_owned(), charge)),
+                Err(reason) => return format!("error: {reason}"),
+            }
             self.listen(self.watched.len() - 1);
         }
         format!("watching {name}")
     }
 
     fn listen(&self, place: usize) {
-        let name = Bytes::copy_from_slice(self.watched[place].as_bytes());
+        let name = Bytes::copy_from_slice(self.watched[place].0.as_bytes());
         self.mailbox.watch(TOTALS, Interest::Exact(name), place as u64);
     }
 
@@ -145,7 +166,7 @@ impl Client {
             Delivery::Lost { token, .. } => {
                 let place = usize::try_from(token).expect("a token is a place in `watched`");
                 self.listen(place);
-                let name = &self.watched[place];
+                let (name, _) = &self.watched[place];
                 let total = total(&self.member.view(), name);
                 self.say(format!("changed {name} {total}")).await?;
             }

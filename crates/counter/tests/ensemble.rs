@@ -129,6 +129,10 @@ async fn clients_of_different_members_count_together_and_hear_of_changes() {
     let three = Member::start(folder.path(), &addresses, 3, true).await;
     let (mut adder, mut watcher) = (Client::of(&one).await, Client::of(&two).await);
     assert_eq!(watcher.ask("watch apples").await, "watching apples");
+    let held = || two.running.handle().memory().uses()[&FRONT_END.protocol(&FRONT_END.settings()).id()].bytes;
+    let before = held();
+    assert_eq!(watcher.ask("watch plums").await, "watching plums");
+    assert!(before > 1024 && held() > before, "lines and watches are charged");
     assert_eq!(adder.insist("add apples 3").await, "3");
     assert_eq!(adder.insist("add pears 1").await, "1");
     assert_eq!(adder.insist("add apples -1").await, "2");
