@@ -192,7 +192,11 @@ impl Served {
         let mut bytes = Buf::chain(&self.output[..], body);
         let length = bytes.remaining();
         {
-            let mut written = pin!(self.connection.write_all_buf(&mut bytes));
+            let mut written = pin!(async {
+                self.connection.write_all_buf(&mut bytes).await?;
+                // TLS keeps the end of a large answer while the socket is full.
+                self.connection.flush().await
+            });
             // Without this, a task that has run for long would seem to have a full socket.
             let first_try = std::future::poll_fn(|context| Poll::Ready(written.as_mut().poll(context)));
             if let Poll::Ready(result) = tokio::task::unconstrained(first_try).await {
