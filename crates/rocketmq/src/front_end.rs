@@ -66,8 +66,8 @@ impl FrontEnd for RocketMqFrontEnd {
         &crate::prepare::loading::Loading
     }
 
-    fn protocol(&self, _: &Section) -> Arc<dyn Protocol> {
-        Arc::new(RocketMq)
+    fn protocol(&self, settings: &Section) -> Arc<dyn Protocol> {
+        Arc::new(RocketMq { limits: settings.values::<RocketMqSettings>().limits })
     }
 
     fn open<'a>(&'a self, opening: Opening<'a>) -> Work<'a, Result<Box<dyn OpenedFrontEnd>, FrontEndError>> {
