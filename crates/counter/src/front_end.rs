@@ -63,6 +63,10 @@ impl FrontEnd for CounterFrontEnd {
         7290
     }
 
+    fn sample_client(&self) -> Box<dyn server::sample::SampleClient> {
+        Box::new(crate::sample::Client)
+    }
+
     fn settings(&self) -> Section {
         Section::new(KEYS)
     }

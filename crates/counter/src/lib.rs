@@ -15,10 +15,12 @@
 //! |---|---|
 //! | [`front_end`] | the description of the protocol for the program |
 //! | [`prepare`] | the decisions, as functions of state and request |
+//! | [`sample`] | sample requests, for the tests that every protocol gets |
 //! | [`serve`] | the connections of clients |
 
 mod front_end;
 mod prepare;
+mod sample;
 mod serve;
 
 pub use front_end::{CounterFrontEnd, FRONT_END};

@@ -35,6 +35,10 @@ impl FrontEnd for EtcdFrontEnd {
         2379
     }
 
+    fn sample_client(&self) -> Box<dyn server::sample::SampleClient> {
+        Box::new(crate::sample::Client::default())
+    }
+
     fn settings(&self) -> Section {
         Section::new(KEYS)
     }

@@ -8,6 +8,7 @@
 //! The room's layout:
 //! - [`FRONT_END`]: how the program sees this protocol; `settings`: its configuration keys.
 //! - `translate`, `fenced`: its commands, `conclave config from-etcd` and `conclave etcd`.
+//! - `sample`: sample requests, for the tests that every protocol gets.
 //! - `moving`: `conclave import etcd` and `conclave export etcd`.
 //! - [`wire`]: the messages of the public API; [`Refusal`]: its errors, whose codes and texts are a contract.
 //! - `check`: what is malformed whatever the state; `keys`, `range`: what a range means, and its answer.
@@ -40,6 +41,7 @@ mod options;
 mod prepare;
 mod range;
 mod refusal;
+mod sample;
 mod serve;
 mod settings;
 mod table;

@@ -38,6 +38,10 @@ impl FrontEnd for KafkaFrontEnd {
         9093
     }
 
+    fn sample_client(&self) -> Box<dyn server::sample::SampleClient> {
+        Box::new(crate::sample::Client::default())
+    }
+
     fn settings(&self) -> Section {
         Section::new(KEYS)
     }

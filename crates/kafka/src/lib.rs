@@ -11,6 +11,7 @@
 //! | [`moving`], [`translate`] | clusters from and to Kafka's own controllers, and their configuration |
 //! | [`wire`], [`serve`] | frames and connections of brokers |
 //! | [`access`], [`sasl`], [`principal`] | users, the proofs of their passwords, and the users of certificates |
+//! | [`sample`] | sample requests, for the tests that every protocol gets |
 //! | [`pattern`] | regular expressions as Java reads them |
 //! | [`pages`], [`explain`] | pages on the admin address |
 
@@ -29,6 +30,7 @@ mod pattern;
 mod prepare;
 mod principal;
 mod records;
+mod sample;
 mod sasl;
 mod serve;
 mod settings;

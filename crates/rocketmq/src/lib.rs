@@ -11,6 +11,7 @@
 //! | `prepare` | the decisions, as functions of state and request |
 //! | `routes`, `replicas` | what name servers and controllers answer, read from the state |
 //! | `takeover` | which replica may be the master of a set that comes from other controllers |
+//! | `sample` | sample requests, for the tests that every protocol gets |
 //! | `translate` | `conclave config from-rocketmq` |
 //! | `serve` | connections, signs of life of brokers, and messages to them |
 //! | `front_end`, `settings`, `pages` | the description of the protocol for the program |
@@ -26,6 +27,7 @@ mod prepare;
 mod registration;
 mod replicas;
 mod routes;
+mod sample;
 mod serve;
 mod settings;
 mod tables;

@@ -66,6 +66,9 @@ pub trait FrontEnd: Send + Sync {
     /// A command that tries this protocol, or lines of a configuration file, for people to paste. Several lines stand below each other.
     fn example(&self, ensemble: &Ensemble<'_>) -> String;
 
+    /// A client that makes sample requests. With them the protocol gets the tests of isolation, so there is no default.
+    fn sample_client(&self) -> Box<dyn crate::sample::SampleClient>;
+
     /// What clients must know of the ensemble beside its addresses, by name. `conclave dev --json` prints it as `PROTOCOL_NAME`.
     fn facts(&self, _ensemble: &Ensemble<'_>) -> Vec<(&'static str, String)> {
         Vec::new()

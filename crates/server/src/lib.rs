@@ -11,6 +11,7 @@
 //! | [`listen`] | opening ports, with errors that say what to do |
 //! | [`live`] | data of another system, while it still runs |
 //! | [`metrics`] | metrics in the text format of Prometheus |
+//! | [`sample`] | sample requests, for the tests that every protocol gets |
 //! | [`serving`] | serving connections until the member stops, and work of the leader |
 //! | [`tls_files`] | the configuration keys for certificates |
 //!
@@ -27,6 +28,7 @@ pub mod limits;
 pub mod listen;
 pub mod live;
 pub mod metrics;
+pub mod sample;
 pub mod serving;
 pub mod tls_files;
 

@@ -42,6 +42,10 @@ impl FrontEnd for ZooKeeperFrontEnd {
         2181
     }
 
+    fn sample_client(&self) -> Box<dyn server::sample::SampleClient> {
+        Box::new(crate::sample::Client::default())
+    }
+
     fn settings(&self) -> Section {
         Section::new(KEYS)
     }

@@ -8,6 +8,7 @@
 //! - `watch` turns changes of rows into a connection's events.
 //! - `serve` is the front end: connections, order, sessions, four-letter words ([`serve`](fn@serve)).
 //! - `front_end` describes all of that to the program, `settings` has the configuration keys, `pages` the admin pages.
+//! - `sample` has sample requests, for the tests that every protocol gets.
 //! - `translate` is the command `conclave config from-zoo-cfg`; `moving` has `conclave import zookeeper` and `conclave export zookeeper`.
 //!
 //! A session is a lease of the member's, a zxid is a revision of its state. It may not know of another protocol, of
@@ -28,6 +29,7 @@ mod path;
 mod prepare;
 mod quota;
 mod read;
+mod sample;
 mod serve;
 mod settings;
 mod tables;
