@@ -163,7 +163,11 @@ impl Ensemble {
         Ensemble::start_all(&binary(), folder, count, settings)
     }
 
-    fn start_all(program: &Path, folder: TempDir, count: usize, settings: &[&str]) -> anyhow::Result<Ensemble> {
+    /// The same, by this program.
+    ///
+    /// # Errors
+    /// Fails if they do not serve.
+    pub fn start_all(program: &Path, folder: TempDir, count: usize, settings: &[&str]) -> anyhow::Result<Ensemble> {
         let data = folder.path().join("ensemble");
         let count = count.to_string();
         let mut options = vec!["--json", "--members", &count, "--fresh"];

@@ -48,6 +48,13 @@ pub(crate) enum Benchmark {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
+    /// Quiet clients of each protocol beside a heavy load of another one; `memory` for a member's memory under large inputs;
+    /// names choose rows, `--scale PERCENT` shrinks them
+    Neighbours {
+        /// What the benchmark is told
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
     /// Routes and elections beside a real name server and a real controller of RocketMQ
     Rocketmq,
     /// A million leases that are kept alive: time and memory of each, entries of the log; a number is how many leases
@@ -73,6 +80,7 @@ pub(crate) fn run(root: &Path, benchmark: &Benchmark) -> anyhow::Result<ExitCode
         Benchmark::Ranges { arguments } => long::trial(root, "bench_ranges", arguments),
         Benchmark::Watchers { arguments } => long::trial(root, "bench_watchers", arguments),
         Benchmark::Kafka { arguments } => long::kafka(root, arguments),
+        Benchmark::Neighbours { arguments } => long::trial(root, "bench_neighbours", arguments),
         Benchmark::Rocketmq => long::rocketmq(root),
         Benchmark::Leases { arguments } => leases::run(root, arguments),
         Benchmark::State { arguments } => state::run(root, arguments),

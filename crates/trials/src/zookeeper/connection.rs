@@ -82,6 +82,12 @@ impl Connection {
         Ok(reply)
     }
 
+    /// The socket, for a second thread that writes to it.
+    #[must_use]
+    pub fn socket(&self) -> &TcpStream {
+        &self.writer
+    }
+
     /// The socket. No reply may be outstanding.
     #[must_use]
     pub fn into_socket(self) -> TcpStream {

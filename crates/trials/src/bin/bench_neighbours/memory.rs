@@ -1,0 +1,149 @@
+//! The table of memory: one client sends each input to a new member with default settings, under a cap of its state and the budget.
+
+use std::any::Any;
+use std::io::Write as _;
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use conclave_trials::command_line::say;
+use conclave_trials::etcd::wire::etcdserverpb::{PutRequest, RangeRequest};
+use conclave_trials::process::{is_there, processor_time};
+
+use crate::cluster::{BUDGET_BYTES, Cluster, capped, connect, send_on_each, with_length};
+use crate::etcd::{Etcd, FILLED, Stalled, message};
+use crate::loads::{self, HISTORY, WRITTEN_MEBIBYTES};
+use crate::rocketmq::{self, Broker, unknown_list};
+use crate::{NAME_COLUMNS, Row, Scale};
+
+/// Sends an input, and says what became of it. The connections that it returns stay open until the member is idle.
+type Send = fn(&Cluster, Scale) -> anyhow::Result<(String, Box<dyn Any>)>;
+
+/// The rows with other members than the default ones.
+const IDLE_CONNECTIONS: &str = "idle-connections";
+const UNREAD_WATCH: &str = "etcd-unread-watch";
+
+/// The name of each row, the MiB of history that it leaves, and its input.
+const INPUTS: [(&str, usize, Send); 12] = [
+    (IDLE_CONNECTIONS, WRITTEN_MEBIBYTES, idle_connections),
+    ("etcd-half-sent", 0, etcd_half_sent),
+    ("kafka-half-sent", 0, |cluster, scale| half_sent(&cluster.leader.kafka, scale.of(250), 2 << 20)),
+    ("rocketmq-half-sent", 0, |cluster, scale| half_sent(&cluster.leader.rocketmq, scale.of(32), 16 << 20)),
+    ("etcd-unread-gets", 0, etcd_unread_gets),
+    (UNREAD_WATCH, 16, etcd_unread_watch),
+    ("etcd-many-watches", 0, etcd_many_watches),
+    ("etcd-gateway-json", 0, etcd_gateway_json),
+    ("rocketmq-json-7mib", 0, |cluster, scale| rocketmq_json(cluster, r#"{"":0}"#, scale.of(1 << 20))),
+    ("rocketmq-json-6kb", 0, |cluster, scale| rocketmq_json(cluster, r#"{"a":0}"#, scale.of(500_000))),
+    ("rocketmq-json-47kb", 0, |cluster, scale| rocketmq_json(cluster, r#"{"a":0}"#, scale.of(4_000_000))),
+    ("rocketmq-topics", 0, rocketmq_topics),
+];
+
+pub(crate) fn head() -> String {
+    let titles = ["peak", "state", "above state", "cap"].map(|title| format!("{title:>13}")).concat();
+    format!("{:<NAME_COLUMNS$}{titles}  result", "input")
+}
+
+pub(crate) fn rows() -> Vec<Row> {
+    INPUTS.map(|(name, history, send)| (name, Box::new(move |scale| run(name, history, send, scale)) as _)).into()
+}
+
+fn run(name: &str, history_mebibytes: usize, send: Send, scale: Scale) -> anyhow::Result<bool> {
+    let settings: &[&str] = if name == UNREAD_WATCH { &HISTORY } else { &[] };
+    let cluster = Cluster::start(1, settings, name == IDLE_CONNECTIONS)?;
+    let mut bystander = Etcd::connect(&cluster)?;
+    let (outcome, footprint) = capped(&cluster.leader, (history_mebibytes as u64) << 20, || {
+        let (text, _connections) = send(&cluster, scale)?;
+        wait_until_idle(cluster.leader.pid)?;
+        bystander.put("bystander", 16).context("another client cannot write")?;
+        anyhow::Ok(text)
+    })?;
+    let outcome = match outcome {
+        _ if footprint.above_state() > BUDGET_BYTES => Err(anyhow::anyhow!("the member passed the cap and was killed")),
+        _ if !is_there(cluster.leader.pid)? => Err(anyhow::anyhow!("the member has exited")),
+        outcome => outcome,
+    };
+    let sizes = [footprint.peak, footprint.state, footprint.above_state(), BUDGET_BYTES];
+    let sizes = sizes.map(|bytes| format!("{:>9} MiB", bytes >> 20)).concat();
+    let result = outcome.as_ref().map_or_else(|error| format!("FAILED: {error:#}"), |text| format!("ok: {text}"));
+    say(&format!("{name:<NAME_COLUMNS$}{sizes}  {result}"))?;
+    Ok(outcome.is_ok())
+}
+
+/// Waits until the member has done all that it does for an input: it takes next to no CPU time for a second.
+fn wait_until_idle(process: u32) -> anyhow::Result<()> {
+    for _ in 0..60 {
+        let before = processor_time(process)?;
+        std::thread::sleep(Duration::from_secs(1));
+        if processor_time(process)?.saturating_sub(before) <= Duration::from_millis(50) {
+            return Ok(());
+        }
+    }
+    anyhow::bail!("the member is still busy after a minute")
+}
+
+fn idle_connections(cluster: &Cluster, scale: Scale) -> anyhow::Result<(String, Box<dyn Any>)> {
+    Ok((loads::idle_connections(cluster, scale)?()?.text, Box::new(())))
+}
+
+/// Frames of this size without their last byte, each on a connection of its own.
+fn half_sent(address: &str, count: usize, bytes: usize) -> anyhow::Result<(String, Box<dyn Any>)> {
+    let frame = with_length(&vec![0; bytes - 4]);
+    let (sockets, sent) = send_on_each(address, count, &frame[..bytes - 1])?;
+    Ok((format!("{count} connections sent {} of {} MiB", sent >> 20, (count * bytes) >> 20), Box::new(sockets)))
+}
+
+fn etcd_half_sent(cluster: &Cluster, scale: Scale) -> anyhow::Result<(String, Box<dyn Any>)> {
+    let put = message(&PutRequest { key: "half".into(), value: vec![b'v'; 1500 << 10], ..PutRequest::default() });
+    let mut client = Stalled::connect(cluster)?;
+    let started = client.call("KV/Put", scale.of(400), &put.slice(..put.len() - 1), false)?;
+    Ok((format!("{started} puts of 1500 KiB without their last byte"), Box::new(client)))
+}
+
+fn etcd_unread_gets(cluster: &Cluster, scale: Scale) -> anyhow::Result<(String, Box<dyn Any>)> {
+    Etcd::connect(cluster)?.put("large", 900 << 10)?;
+    let get = message(&RangeRequest { key: "large".into(), ..RangeRequest::default() });
+    let mut client = Stalled::connect(cluster)?;
+    let started = client.call("KV/Range", scale.of(800), &get, true)?;
+    Ok((format!("{started} gets of 900 KiB at once"), Box::new(client)))
+}
+
+fn etcd_unread_watch(cluster: &Cluster, scale: Scale) -> anyhow::Result<(String, Box<dyn Any>)> {
+    let (mut watcher, mut writer, puts) = (Stalled::connect(cluster)?, Etcd::connect(cluster)?, scale.of(800));
+    watcher.watch(("watched", ""), 1)?;
+    (0..puts).try_for_each(|_| writer.put("watched", 1 << 20).map(drop))?;
+    Ok((format!("{puts} puts of 1 MiB to the key of a watch"), Box::new(watcher)))
+}
+
+fn etcd_many_watches(cluster: &Cluster, scale: Scale) -> anyhow::Result<(String, Box<dyn Any>)> {
+    let (mut writer, keys) = (Etcd::connect(cluster)?, scale.of(20_000));
+    writer.fill(keys)?;
+    let mut watcher = Stalled::connect(cluster)?;
+    watcher.watch(FILLED, 400)?;
+    ensure!(writer.delete_filled()? == keys, "not all {keys} keys are deleted");
+    Ok((format!("400 watches of {keys} deleted keys"), Box::new(watcher)))
+}
+
+fn etcd_gateway_json(cluster: &Cluster, scale: Scale) -> anyhow::Result<(String, Box<dyn Any>)> {
+    let body = unknown_list(r#"{"":0}"#, scale.of(4 << 20) / 7 - 2);
+    let head = format!("POST /v3/kv/range HTTP/1.1\r\nHost: conclave\r\nContent-Length: {}\r\n\r\n", body.len());
+    let mut socket = connect(&cluster.leader.etcd)?;
+    // The member may refuse the request before its end.
+    let _ = socket.write_all((head + &body).as_bytes());
+    let mut status = String::new();
+    let answered = std::io::BufRead::read_line(&mut std::io::BufReader::new(&socket), &mut status);
+    let status = answered.map_or_else(|error| error.to_string(), |_| status.trim_end().to_owned());
+    Ok((format!("{} KiB under an unknown name: {status}", body.len() >> 10), Box::new(socket)))
+}
+
+fn rocketmq_json(cluster: &Cluster, item: &str, count: usize) -> anyhow::Result<(String, Box<dyn Any>)> {
+    let broker = Broker::new("large")?;
+    Ok((rocketmq::offer(cluster, &broker.inflating(&unknown_list(item, count))?)?, Box::new(broker)))
+}
+
+fn rocketmq_topics(cluster: &Cluster, scale: Scale) -> anyhow::Result<(String, Box<dyn Any>)> {
+    let (broker, topics) = (Broker::new("large")?, scale.of(100_000));
+    let (registration, mut socket) =
+        (broker.registration(rocketmq::VERSION, topics, &[])?, connect(&cluster.leader.rocketmq)?);
+    (0..2).try_for_each(|_| rocketmq::succeed(&mut socket, &registration).map(drop))?;
+    Ok((format!("registered {topics} topics twice"), Box::new((broker, socket))))
+}
