@@ -9,13 +9,12 @@ pub(crate) struct Files {
     pub(crate) limit: u64,
 }
 
-/// With fewer than these, the clients of one busy service can leave none for the log.
+/// With fewer than these, the clients of one busy service can reach the limit.
 const FEW: u64 = 8192;
 
 /// Raises the limit as far as the system allows it to this user.
 ///
-/// Each client is an open file, and so is the next segment of the log: a member that has none left for that must stop, its
-/// clients move on to the next member, and end that one, too.
+/// Each client is an open file. [`node::FileBudget`] keeps a part of the limit for the log, and clients beyond the rest are refused.
 pub(crate) fn raise_limit() {
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
     // Where this is refused the limit stays as it is, and the advice below names it.

@@ -1,23 +1,19 @@
 //! Protocols that get their data by a live import. Their ports are closed until it is over, and then open while the member runs: clients
 //! never see a part of the data, and the system that is replaced can keep its addresses until the end. Knows no protocol by name.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context as _, Error, bail};
+use anyhow::{Error, bail};
 use node::{Handle, ProtocolId, View};
+use server::FrontEnd;
 use server::live::{Stage, standing};
-use server::{FrontEnd, OpenedFrontEnd, Opening, Pages, Work, bind_each, told_to_stop};
-use tokio::sync::watch::Receiver;
-use tokio::task::JoinSet;
 use tokio::time::sleep;
-use tracing::{info, warn};
+use tracing::info;
 
-use crate::admin::Admin;
 use crate::config::Configuration;
 use crate::protocols::FRONT_ENDS;
 
-/// How often a member looks whether an import is over, and then whether its ports are free.
+/// How often a member looks whether an import is over.
 const LOOK: Duration = Duration::from_millis(100);
 
 /// Whether this protocol's ports open only after an import.
@@ -30,20 +26,15 @@ pub(crate) fn number(front_end: &dyn FrontEnd) -> ProtocolId {
     front_end.protocol(&front_end.settings()).id()
 }
 
-/// Has each protocol that awaits its import served from then on.
-pub(crate) fn start(
-    configuration: &Configuration,
-    member: &Handle,
-    admin: &Arc<Admin>,
-    stop: &Receiver<bool>,
-    front_ends: &mut JoinSet<()>,
-) {
-    for front_end in served(configuration).filter(|front_end| awaits(configuration, *front_end)) {
-        if is_open(&member.view(), number(front_end)) != Some(true) {
-            let name = front_end.name();
-            info!("the port for {name} stays closed until `conclave import open {name}`");
-        }
-        front_ends.spawn(serve(front_end, configuration.clone(), member.clone(), Arc::clone(admin), stop.clone()));
+/// Waits until the import of this protocol is over.
+pub(crate) async fn until_imported(front_end: &dyn FrontEnd, member: &Handle) {
+    let (protocol, name) = (number(front_end), front_end.name());
+    let is_over = || is_open(&member.view(), protocol) == Some(true);
+    if !is_over() {
+        info!("the port for {name} stays closed until `conclave import open {name}`");
+    }
+    while !is_over() {
+        sleep(LOOK).await;
     }
 }
 
@@ -70,67 +61,12 @@ pub(crate) async fn until_refused(configuration: &Configuration, member: Handle)
     }
 }
 
-fn served(configuration: &Configuration) -> impl Iterator<Item = &'static dyn FrontEnd> {
+/// The protocols for which this member has an address.
+pub(crate) fn served(configuration: &Configuration) -> impl Iterator<Item = &'static dyn FrontEnd> {
     FRONT_ENDS.iter().copied().filter(|front_end| configuration.listen_on(front_end.name()).is_some())
 }
 
 /// Whether the import of a protocol's data is over. `None`: there was none.
 fn is_open(view: &View, protocol: ProtocolId) -> Option<bool> {
     standing(view, protocol).map(|standing| standing.stage == Stage::Open)
-}
-
-async fn serve(
-    front_end: &'static dyn FrontEnd,
-    configuration: Configuration,
-    member: Handle,
-    admin: Arc<Admin>,
-    stop: Receiver<bool>,
-) {
-    let opened = async {
-        let protocol = number(front_end);
-        while is_open(&member.view(), protocol) != Some(true) {
-            sleep(LOOK).await;
-        }
-        let mut is_told = false;
-        loop {
-            match open(front_end, &configuration).await.and_then(|opened| listen(opened, &member, &stop)) {
-                Ok(opened) => return opened,
-                // The system that was replaced may still have to be stopped.
-                Err(error) if !is_told => {
-                    warn!("{error:#}. Trying again until it works");
-                    is_told = true;
-                }
-                Err(_) => {}
-            }
-            sleep(LOOK).await;
-        }
-    };
-    tokio::select! {
-        () = told_to_stop(stop.clone()) => {}
-        (pages, serving) = opened => {
-            info!("the import is over: serving {} clients", front_end.title());
-            admin.add_pages(pages);
-            serving.await;
-        }
-    }
-}
-
-fn listen(
-    opened: Box<dyn OpenedFrontEnd>,
-    member: &Handle,
-    stop: &Receiver<bool>,
-) -> anyhow::Result<(Pages, Work<'static, ()>)> {
-    Ok((opened.pages(), opened.serve(member.clone(), stop.clone())?))
-}
-
-async fn open(front_end: &dyn FrontEnd, configuration: &Configuration) -> anyhow::Result<Box<dyn OpenedFrontEnd>> {
-    let listen = configuration.listen_on(front_end.name()).context("a protocol without an address is not served")?;
-    let opening = Opening {
-        settings: configuration.protocols.of(front_end),
-        base: &configuration.base,
-        data: &configuration.data_folder(),
-        ports: bind_each(&listen).await?,
-        encrypted_peers: configuration.peers_tls.certificate.is_some(),
-    };
-    front_end.open(opening).await.map_err(Error::from_boxed)
 }

@@ -4,6 +4,8 @@
 //! |---|---|
 //! | [`config`] | the table of keys, and reading a configuration file by it |
 //! | [`serve`] | one member: binds its ports, starts the member's room and the protocols, stops them in order |
+//! | [`supervisor`], [`scopes`] | each protocol's own threads and limits, and its restart after a failure |
+//! | [`panics`] | which panics abort the process |
 //! | [`admin`] | the HTTP address of a member: health, metrics, status |
 //! | [`dev`] | a whole ensemble on this machine, as processes of this same binary |
 //! | [`member`] | who belongs to the ensemble, and changes of it |
@@ -40,12 +42,15 @@ mod member;
 mod moment;
 mod moving;
 mod owner;
+mod panics;
 mod preflight;
 mod protocols;
 mod restore;
+mod scopes;
 mod screen;
 mod serve;
 mod snapshot;
+mod supervisor;
 mod upgrade;
 mod why;
 
@@ -139,6 +144,7 @@ enum ConfigCommand {
 const REMOVED: u8 = 4;
 
 fn main() -> ExitCode {
+    panics::abort_on_panic();
     match run(Arguments::parse().command) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -196,7 +202,7 @@ fn run(command: Command) -> anyhow::Result<()> {
     }
 }
 
-/// The runtime for sockets and timers. The future given to `block_on` stays on the main thread, which [`dev`] relies on.
+/// The runtime for sockets and timers, except those of served protocols. The future given to `block_on` stays on the main thread, which [`dev`] relies on.
 fn runtime() -> anyhow::Result<tokio::runtime::Runtime> {
     tokio::runtime::Builder::new_multi_thread().enable_all().build().context("cannot start the network threads")
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use server::{ListenError, Opening, bind, bind_each};
+use server::{ListenError, bind};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -19,7 +19,9 @@ use crate::files::{self, Files};
 use crate::life::Life;
 use crate::logging::Logging;
 use crate::protocols::{FRONT_ENDS, with_imports};
-use crate::{admin, late, logging};
+use crate::scopes::Scopes;
+use crate::supervisor::Supervisor;
+use crate::{admin, late, logging, panics};
 
 /// Runs one member.
 #[derive(clap::Args)]
@@ -53,7 +55,7 @@ const CAUGHT_UP_WITHIN: Duration = Duration::from_secs(5);
 /// What listens, in the order in which it ends.
 #[derive(Default)]
 struct Servers {
-    /// Clients of each protocol.
+    /// The supervisor of each served protocol.
     front_ends: JoinSet<()>,
     admin: JoinSet<()>,
 }
@@ -66,7 +68,9 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     for warning in loaded.warnings.iter().chain(&Files::now().advice()) {
         warn!("{warning}");
     }
-    let configuration = loaded.configuration;
+    let configuration = Arc::new(loaded.configuration);
+    let scopes = Arc::new(Scopes::new(&configuration));
+    panics::contain(Arc::clone(&scopes));
     let mut interrupted = signal(SignalKind::interrupt()).context("cannot handle SIGINT")?;
     let mut terminated = signal(SignalKind::terminate()).context("cannot handle SIGTERM")?;
     // A write beyond the limit on the size of files fails then, and the member says which; it would be killed without a word.
@@ -77,7 +81,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
         let (shutdown, told_to_stop) = watch::channel(false);
         let mut servers = Servers::default();
         let impatient = tokio::spawn(end_at_a_signal(Arc::clone(&logging)));
-        let started = start(&configuration, &mut servers, &told_to_stop).await;
+        let started = start(&configuration, &scopes, &mut servers, &told_to_stop).await;
         // A signal from here on is for the streams above, which have heard every one so far.
         impatient.abort();
         // It holds the log, whose last lines are written when nobody does.
@@ -129,41 +133,33 @@ async fn end_at_a_signal(logging: Arc<Logging>) {
 /// address answers from the start, so that a probe can tell a long recovery from death. The other ports refuse connections until
 /// the member can serve, so that clients go to another member.
 async fn start(
-    configuration: &Configuration,
+    configuration: &Arc<Configuration>,
+    scopes: &Arc<Scopes>,
     servers: &mut Servers,
     told_to_stop: &watch::Receiver<bool>,
 ) -> anyhow::Result<node::Running> {
     let admin_listener = bind(&configuration.listen_on(ADMIN).expect(REQUIRED)).await?.listen()?;
-    let mut served = Vec::new();
-    for &front_end in FRONT_ENDS {
-        if let Some(listen) =
-            configuration.listen_on(front_end.name()).filter(|_| !late::awaits(configuration, front_end))
-        {
-            served.push((front_end, bind_each(&listen).await?));
-        }
-    }
-
     let encryption = configuration.encryption().context("peers.tls_*")?;
-    let data = configuration.data_folder();
-    let mut opened = Vec::new();
-    for (front_end, ports) in served {
-        let opening = Opening {
-            settings: configuration.protocols.of(front_end),
-            base: &configuration.base,
-            data: &data,
-            ports,
-            encrypted_peers: encryption.is_some(),
+    let admin = Arc::new(Admin::new(configuration, Arc::clone(scopes)));
+    let mut served = Vec::new();
+    for front_end in late::served(configuration) {
+        let supervisor = Supervisor {
+            front_end,
+            scope: Arc::clone(scopes.of(late::number(front_end))),
+            configuration: Arc::clone(configuration),
+            admin: Arc::clone(&admin),
+            stop: told_to_stop.clone(),
         };
-        opened.push(front_end.open(opening).await.map_err(anyhow::Error::from_boxed)?);
-    }
-    let admin = Arc::new(Admin::new(configuration));
-    for opened in &opened {
-        admin.add_pages(opened.pages());
+        let opened = if late::awaits(configuration, front_end) { None } else { Some(supervisor.open().await?) };
+        served.push((supervisor, opened));
     }
     servers.admin.spawn(admin::serve(admin_listener, encryption.clone(), Arc::clone(&admin), told_to_stop.clone()));
 
     let protocols = FRONT_ENDS.iter().map(|front_end| front_end.protocol(configuration.protocols.of(*front_end)));
     let protocols = with_imports(protocols.collect());
+    #[cfg(debug_assertions)]
+    let protocols: Vec<_> =
+        protocols.iter().map(|one| server::faults::with_decision_fault(one, scopes.of(one.id()))).collect();
     let options = node::Options { encryption, ..configuration.node_options() };
     backup::begin_at(configuration.first_revision, &options, &protocols)
         .with_context(|| format!("cannot apply first_revision to data folder {}", options.data.display()))?;
@@ -180,18 +176,22 @@ async fn start(
         // The caller hears of it again.
         _ = member.failed() => {}
     }
-    let serving = late::check(configuration, &handle).and_then(|()| {
-        late::start(configuration, &handle, &admin, told_to_stop, &mut servers.front_ends);
-        for opened in opened {
-            servers.front_ends.spawn(opened.serve(handle.clone(), told_to_stop.clone())?);
+    let serving = async {
+        late::check(configuration, &handle)?;
+        for (supervisor, opened) in served {
+            let serving = match opened {
+                Some(opened) => Some(supervisor.listen(opened, &handle).await?),
+                None => None,
+            };
+            servers.front_ends.spawn(supervisor.run(handle.clone(), serving));
         }
         Ok(())
-    });
-    if let Err(error) = serving {
+    };
+    if let Err(error) = serving.await {
         member.stop().await;
         return Err(error);
     }
-    admin.attach(handle);
+    admin.attach(&member);
 
     let ports =
         ports().filter_map(|port| Some(format!("{} {}", port.name, configuration.listen_on(port.name)?.address)));

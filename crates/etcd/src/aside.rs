@@ -15,11 +15,11 @@ pub(crate) fn aside<T: Send + 'static>(
 ) -> Result<oneshot::Receiver<T>, Refusal> {
     let (tell, told) = oneshot::channel();
     let thread = std::thread::Builder::new().name("etcd aside".to_owned());
-    let started = thread.spawn(move || {
+    let started = thread.spawn(server::inherit_scope(move || {
         node::stand_back();
         // Whoever asked may be gone.
         let _ = tell.send(work());
-    });
+    }));
     match started {
         Ok(_) => Ok(told),
         Err(error) => {

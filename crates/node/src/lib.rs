@@ -9,10 +9,13 @@ mod hub;
 mod inspect;
 mod memory;
 mod numbering;
+mod open_files;
 mod options;
 mod port;
 mod restart;
 mod shell;
+mod slots;
+mod throttle;
 mod timings;
 mod traffic;
 
@@ -21,6 +24,7 @@ pub use handle::{Changed, Handle, Pending, Renewed, Reply, View};
 pub use hub::{Delivery, Hub, Interest, Mailbox, Notice, Watched};
 pub use inspect::{ChangeLine, EntryLine, LogLine, LogSummary, inspect_log};
 pub use log::sites as crash_sites;
+pub use member::deciding_protocol;
 pub use member::{
     Answer, Archived, BackupStatus, BadFrame, Batch, Context, Counters, Decline, Diary, DiaryEntry, DiaryKind,
     DiskFacts, DiskShortage, Event, Facts, Failure, Fold, Greeter, Histogram, Lane, Limits, Logged, Member,
@@ -32,6 +36,7 @@ pub use member::{
 };
 pub use memory::{Charge, Memory, MemoryUse, Share};
 pub use numbering::NumberError;
+pub use open_files::FileBudget;
 pub use options::{Encryption, Options};
 pub use port::BoundPort;
 pub use restart::Unconfirmed;
@@ -44,4 +49,6 @@ pub use shell::{
     SNAPSHOT_FOLDER, ScrubRound, Scrubbed, SnapshotFile, Snapshots, carry_over, load_stream, recover_from,
     snapshot_head, snapshot_pieces, unfinished_recovery,
 };
+pub use slots::{Slot, Slots};
+pub use throttle::LogThrottle;
 pub use traffic::{PeerTraffic, Transfers};

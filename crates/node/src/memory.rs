@@ -4,19 +4,22 @@
 //!
 //! | part | size | for |
 //! |---|---|---|
-//! | common | a half | every connection, in the order of asking |
+//! | common | a half | every connection: protocols take turns, and their connections come in order |
 //! | reserve of a protocol | a sixteenth each | its connections, while the common part is full |
 //! | small messages | an eighth | the first 64 KiB of each connection, so that signs of life never wait |
 //!
 //! A connection holds at most an eighth of the budget. A larger message waits until its connection holds nothing else.
 //! It does not know what the bytes are.
 
+mod pool;
+#[cfg(test)]
+mod tests;
+
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use tokio::sync::Semaphore;
-
+use self::pool::Pool;
 use crate::{ProtocolId, Reason};
 
 /// The configuration key of the budget.
@@ -40,6 +43,8 @@ pub struct Memory {
 #[derive(Debug)]
 struct Account {
     reserve: Pool,
+    /// Only its holder waits for the common part, so another protocol waits behind one connection of this one.
+    turn: tokio::sync::Mutex<()>,
     held: AtomicUsize,
     waits: AtomicU64,
 }
@@ -65,15 +70,15 @@ impl Memory {
     #[must_use]
     pub fn share(self: &Arc<Self>, protocol: ProtocolId) -> Share {
         let account = || {
-            let reserve = Pool::new(self.limit / 16);
-            Arc::new(Account { reserve, held: AtomicUsize::new(0), waits: AtomicU64::new(0) })
+            let (reserve, turn) = (Pool::new(self.limit / 16), tokio::sync::Mutex::new(()));
+            Arc::new(Account { reserve, turn, held: AtomicUsize::new(0), waits: AtomicU64::new(0) })
         };
         let mut protocols = self.protocols.lock().unwrap_or_else(PoisonError::into_inner);
         Share(Arc::new(Holder {
             memory: Arc::clone(self),
             account: Arc::clone(protocols.entry(protocol).or_insert_with(account)),
             own: Pool::new(self.limit / 8),
-            small: AtomicUsize::new(0),
+            small: Pool::new(SMALL_BYTES),
             number: self.connections.fetch_add(1, Ordering::Relaxed),
         }))
     }
@@ -100,7 +105,7 @@ struct Holder {
     account: Arc<Account>,
     own: Pool,
     /// Bytes that it holds in small messages.
-    small: AtomicUsize,
+    small: Pool,
     number: u64,
 }
 
@@ -110,8 +115,6 @@ enum Part {
     Small,
     Common,
     Reserve,
-    /// The connection's share alone, while it waits for one of the others.
-    Waiting,
 }
 
 impl Share {
@@ -123,16 +126,35 @@ impl Share {
         if let Ok(charge) = self.try_reserve(bytes) {
             return charge;
         }
-        let Holder { memory, account, own, .. } = &*self.0;
-        own.take(bytes).await;
-        let mut charge = self.charge_of(bytes, Part::Waiting);
-        charge.part = tokio::select! {
-            biased;
-            () = memory.common.take(bytes) => Part::Common,
-            () = account.reserve.take(bytes), if bytes <= account.reserve.size => Part::Reserve,
+        // On the heap, so that the future of each caller stays small.
+        let part = Box::pin(self.wait(bytes)).await;
+        self.charge_of(bytes, part)
+    }
+
+    /// Takes `bytes` from the first part that has room for them.
+    async fn wait(&self, bytes: usize) -> Part {
+        let Holder { memory, account, own, small, .. } = &*self.0;
+        let as_small = async { (Part::Small, small.take(bytes).await, memory.small.take(bytes).await) };
+        let common = async {
+            let _turn = account.turn.lock().await;
+            memory.common.take(bytes).await
         };
-        account.held.fetch_add(bytes, Ordering::Relaxed);
-        charge
+        let as_large = async {
+            let own = own.take(bytes).await;
+            tokio::select! {
+                biased;
+                taken = common => (Part::Common, own, taken),
+                taken = account.reserve.take(bytes), if bytes <= account.reserve.size => (Part::Reserve, own, taken),
+            }
+        };
+        let (part, own, shared) = tokio::select! {
+            biased;
+            taken = as_small, if bytes <= SMALL_MESSAGE_BYTES => taken,
+            taken = as_large => taken,
+        };
+        own.keep();
+        shared.keep();
+        part
     }
 
     /// The same without waiting.
@@ -169,36 +191,37 @@ impl Share {
     }
 
     fn try_small(&self, bytes: usize) -> Option<Part> {
-        let Holder { memory, small, .. } = &*self.0;
-        if bytes > SMALL_MESSAGE_BYTES {
-            return None;
-        }
-        if small.fetch_add(bytes, Ordering::Relaxed) + bytes <= SMALL_BYTES && memory.small.try_take(bytes) {
-            return Some(Part::Small);
-        }
-        small.fetch_sub(bytes, Ordering::Relaxed);
-        None
+        (bytes == 0 || bytes <= SMALL_MESSAGE_BYTES && self.try_take(bytes, Part::Small)).then_some(Part::Small)
     }
 
     fn try_large(&self, bytes: usize) -> Option<Part> {
-        let Holder { memory, account, own, .. } = &*self.0;
-        if !own.try_take(bytes) {
-            return None;
-        }
-        if memory.common.try_take(bytes) {
+        if self.try_take(bytes, Part::Common) {
             return Some(Part::Common);
         }
-        if bytes <= account.reserve.size && account.reserve.try_take(bytes) {
-            return Some(Part::Reserve);
+        (bytes <= self.0.account.reserve.size && self.try_take(bytes, Part::Reserve)).then_some(Part::Reserve)
+    }
+
+    fn try_take(&self, bytes: usize, part: Part) -> bool {
+        let [own, shared] = self.pools(part);
+        let Some(own) = own.try_take(bytes) else { return false };
+        let Some(shared) = shared.try_take(bytes) else { return false };
+        own.keep();
+        shared.keep();
+        true
+    }
+
+    /// The connection's pool and the shared one. A charge counts in both.
+    fn pools(&self, part: Part) -> [&Pool; 2] {
+        let Holder { memory, account, own, small, .. } = &*self.0;
+        match part {
+            Part::Small => [small, &memory.small],
+            Part::Common => [own, &memory.common],
+            Part::Reserve => [own, &account.reserve],
         }
-        own.give_back(bytes);
-        None
     }
 
     fn charge_of(&self, bytes: usize, part: Part) -> Charge {
-        if part != Part::Waiting {
-            self.0.account.held.fetch_add(bytes, Ordering::Relaxed);
-        }
+        self.0.account.held.fetch_add(bytes, Ordering::Relaxed);
         Charge { share: self.clone(), bytes, part }
     }
 }
@@ -228,78 +251,21 @@ impl Charge {
             *self = self.share.charge(bytes);
             return;
         }
-        let (Holder { memory, account, own, .. }, more) = (&*self.share.0, bytes - self.bytes);
-        own.take_anyway(more);
-        let pool = if self.part == Part::Reserve { &account.reserve } else { &memory.common };
-        pool.take_anyway(more);
-        account.held.fetch_add(more, Ordering::Relaxed);
+        let more = bytes - self.bytes;
+        self.share.pools(self.part).into_iter().for_each(|pool| pool.take_anyway(more));
+        self.share.0.account.held.fetch_add(more, Ordering::Relaxed);
         self.bytes = bytes;
     }
 
     fn release(&mut self, bytes: usize) {
-        let Holder { memory, account, own, small, .. } = &*self.share.0;
         self.bytes -= bytes;
-        match self.part {
-            Part::Waiting => return own.give_back(bytes),
-            Part::Small => {
-                small.fetch_sub(bytes, Ordering::Relaxed);
-                memory.small.give_back(bytes);
-            }
-            Part::Common => [own, &memory.common].into_iter().for_each(|pool| pool.give_back(bytes)),
-            Part::Reserve => [own, &account.reserve].into_iter().for_each(|pool| pool.give_back(bytes)),
-        }
-        account.held.fetch_sub(bytes, Ordering::Relaxed);
+        self.share.0.account.held.fetch_sub(bytes, Ordering::Relaxed);
+        self.share.pools(self.part).into_iter().for_each(|pool| pool.give_back(bytes));
     }
 }
 
 impl Drop for Charge {
     fn drop(&mut self) {
         self.release(self.bytes);
-    }
-}
-
-/// Bytes that are handed out in the order of asking. Bytes beyond its size are a debt, which is paid before anybody gets more.
-#[derive(Debug)]
-struct Pool {
-    size: usize,
-    free: Semaphore,
-    debt: AtomicUsize,
-}
-
-impl Pool {
-    fn new(size: usize) -> Pool {
-        let size = size.clamp(1, Semaphore::MAX_PERMITS);
-        Pool { size, free: Semaphore::new(size), debt: AtomicUsize::new(0) }
-    }
-
-    /// What must be free before `bytes` are taken.
-    fn needed(&self, bytes: usize) -> u32 {
-        u32::try_from(bytes.min(self.size)).unwrap_or(u32::MAX)
-    }
-
-    async fn take(&self, bytes: usize) {
-        let needed = self.needed(bytes);
-        self.free.acquire_many(needed).await.expect("a pool is never closed").forget();
-        self.take_anyway(bytes - needed as usize);
-    }
-
-    fn try_take(&self, bytes: usize) -> bool {
-        let needed = self.needed(bytes);
-        let Ok(permits) = self.free.try_acquire_many(needed) else { return false };
-        permits.forget();
-        self.take_anyway(bytes - needed as usize);
-        true
-    }
-
-    fn take_anyway(&self, bytes: usize) {
-        if bytes > 0 {
-            self.debt.fetch_add(bytes - self.free.forget_permits(bytes), Ordering::Relaxed);
-        }
-    }
-
-    fn give_back(&self, bytes: usize) {
-        let pay = |debt: usize| (debt > 0).then(|| debt.saturating_sub(bytes));
-        let paid = self.debt.fetch_update(Ordering::Relaxed, Ordering::Relaxed, pay).map_or(0, |debt| debt.min(bytes));
-        self.free.add_permits(bytes - paid);
     }
 }

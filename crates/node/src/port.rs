@@ -3,11 +3,17 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::time::Duration;
 
+use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpListener, TcpSocket, lookup_host};
 
 /// Connections that wait to be accepted. The system lowers it to `net.core.somaxconn`.
 const BACKLOG: u32 = 4096;
+
+/// A client whose machine vanished closes nothing. With these probes, its connection ends after two minutes.
+const KEEP_ALIVE: TcpKeepalive =
+    TcpKeepalive::new().with_time(Duration::from_secs(60)).with_interval(Duration::from_secs(10)).with_retries(6);
 
 /// A socket that is bound and does not listen yet.
 #[derive(Debug)]
@@ -48,12 +54,13 @@ impl BoundPort {
         self.0.local_addr()
     }
 
-    /// Takes connections from now on.
+    /// Takes connections from now on. They inherit TCP keep-alive from the listener.
     ///
     /// # Errors
     /// The system refuses.
     pub fn listen(self) -> io::Result<TcpListener> {
         self.0.set_reuseaddr(true)?;
+        SockRef::from(&self.0).set_tcp_keepalive(&KEEP_ALIVE)?;
         self.0.listen(BACKLOG)
     }
 }
@@ -63,6 +70,16 @@ mod tests {
     use tokio::net::TcpStream;
 
     use super::*;
+
+    #[tokio::test]
+    async fn accepted_connections_have_tcp_keep_alive() {
+        let listener = BoundPort::bind("127.0.0.1:0").await.unwrap().listen().unwrap();
+        let _client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let (accepted, _) = listener.accept().await.unwrap();
+        let socket = SockRef::from(&accepted);
+        assert!(socket.keepalive().unwrap());
+        assert_eq!(socket.tcp_keepalive_time().unwrap(), Duration::from_secs(60));
+    }
 
     #[tokio::test]
     async fn a_bound_port_is_taken_and_refuses_connections_until_it_listens() {

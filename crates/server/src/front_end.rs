@@ -57,7 +57,8 @@ pub trait FrontEnd: Send + Sync {
     /// What decides its requests. Every member has it, whether it serves clients of this protocol or not.
     fn protocol(&self, settings: &Section) -> Arc<dyn Protocol>;
 
-    /// Reads the files that the settings name and binds further ports. The member does not run yet, and nothing is served.
+    /// Reads the files that the settings name and binds further ports. Nothing is served yet. It runs on the protocol's own runtime,
+    /// and again for each restart of its server.
     ///
     /// # Errors
     /// What cannot be read or opened. The member does not start then.

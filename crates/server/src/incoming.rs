@@ -7,17 +7,19 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures_core::Stream;
+use node::LogThrottle;
 use tls::{Acceptor, Wire};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::{Sleep, sleep, timeout};
-use tracing::{info, warn};
+use tracing::{debug, info, warn};
 
+use crate::Scope;
 use crate::limits::{Place, Places};
 
 /// The most TLS handshakes at a time on the ports of one [`Incoming`]. Further clients wait.
@@ -43,16 +45,23 @@ pub enum TlsMode {
 pub struct AcceptOptions {
     /// Whether they are encrypted.
     pub tls: TlsMode,
-    /// How long a client may take to begin its TLS handshake, and again to complete it.
+    /// How long a client may take to complete its TLS handshake. Outside a [`Scope`], it has as long again to begin it.
     pub handshake_timeout: Duration,
-    /// Their limits.
+    /// How long a client may take to send its first byte, if that is less than the [`Scope`] allows.
+    pub first_byte_timeout: Option<Duration>,
+    /// The protocol's own limits. Those of the [`Scope`] apply as well.
     pub places: Arc<Places>,
 }
 
 impl Default for AcceptOptions {
     /// Plain connections without a limit on their number.
     fn default() -> AcceptOptions {
-        AcceptOptions { tls: TlsMode::Off, handshake_timeout: Duration::from_secs(10), places: Arc::default() }
+        AcceptOptions {
+            tls: TlsMode::Off,
+            handshake_timeout: Duration::from_secs(10),
+            first_byte_timeout: None,
+            places: Arc::default(),
+        }
     }
 }
 
@@ -69,6 +78,8 @@ pub struct Connection {
 
 /// Accepts the connections that come to some ports. A slow handshake delays no other client. The ports close when this value is
 /// dropped.
+///
+/// In a [`Scope`], a connection is handed out only once its client has sent a byte. So silent ones cost the protocol nothing.
 #[derive(Debug)]
 pub struct Incoming {
     listeners: Vec<TcpListener>,
@@ -76,6 +87,8 @@ pub struct Incoming {
     handshakes: JoinSet<Option<Connection>>,
     handshake_places: Arc<Semaphore>,
     pause: Option<Pin<Box<Sleep>>>,
+    scope: Option<Arc<Scope>>,
+    refusal_lines: LogThrottle,
 }
 
 impl Incoming {
@@ -83,7 +96,8 @@ impl Incoming {
     #[must_use]
     pub fn new(listeners: Vec<TcpListener>, options: AcceptOptions) -> Incoming {
         let handshake_places = Arc::new(Semaphore::new(HANDSHAKES));
-        Incoming { listeners, options, handshakes: JoinSet::new(), handshake_places, pause: None }
+        let (scope, refusal_lines) = (Scope::current(), LogThrottle::default());
+        Incoming { listeners, options, handshakes: JoinSet::new(), handshake_places, pause: None, scope, refusal_lines }
     }
 
     /// The next connection. Nothing is lost if the future is dropped.
@@ -119,26 +133,55 @@ impl Incoming {
         }
     }
 
-    /// The connection, if there is a place for it and it needs no handshake. Handshakes go on beside the accepting.
-    fn admit(&mut self, socket: TcpStream, client: SocketAddr) -> Option<Connection> {
-        let client = SocketAddr::new(client.ip().to_canonical(), client.port());
-        let place = match self.options.places.take(client.ip()) {
-            Ok(place) => place,
-            Err(error) => {
-                warn!(%client, "{error}");
-                return None;
+    /// A place within the protocol's own limits and those of all protocols.
+    fn place(&self, client: SocketAddr) -> Option<Place> {
+        let refused = |reason: &dyn Fn() -> String| {
+            if self.refusal_lines.allows(Instant::now()) {
+                warn!(%client, "{}", reason());
             }
         };
+        let mut place =
+            self.options.places.take(client.ip()).inspect_err(|error| refused(&|| error.to_string())).ok()?;
+        if let Some(scope) = &self.scope {
+            place.admitted = scope.connections.admit();
+            if place.admitted.is_none() {
+                refused(&|| scope.connections.refusal(scope.name));
+                return None;
+            }
+        }
+        Some(place)
+    }
+
+    /// The connection, if there is a place for it and nothing to wait for. First bytes and handshakes are awaited in tasks.
+    fn admit(&mut self, socket: TcpStream, client: SocketAddr) -> Option<Connection> {
+        let client = SocketAddr::new(client.ip().to_canonical(), client.port());
+        let place = self.place(client)?;
         // Small answers must not wait for the acknowledgement of earlier ones. A lost connection fails at its first read.
         let _ = socket.set_nodelay(true);
-        let (acceptor, is_required) = match &self.options.tls {
-            TlsMode::Off => return Some(Connection { client, wire: Wire::Plain(socket), place }),
-            TlsMode::Required(acceptor) => (Arc::clone(acceptor), true),
-            TlsMode::Optional(acceptor) => (Arc::clone(acceptor), false),
+        let own = self.options.first_byte_timeout;
+        let silence = self.scope.as_ref().map(|scope| scope.first_byte_timeout.min(own.unwrap_or(Duration::MAX)));
+        let (acceptor, is_required) = match (&self.options.tls, silence) {
+            (TlsMode::Off, None) => return Some(Connection { client, wire: Wire::Plain(socket), place }),
+            (TlsMode::Off, Some(silence)) => {
+                self.handshakes.spawn(async move {
+                    has_spoken(&socket, client, silence).await.then(|| Connection {
+                        client,
+                        wire: Wire::Plain(socket),
+                        place,
+                    })
+                });
+                return None;
+            }
+            (TlsMode::Required(acceptor), _) => (Arc::clone(acceptor), true),
+            (TlsMode::Optional(acceptor), _) => (Arc::clone(acceptor), false),
         };
         let (patience, places) = (self.options.handshake_timeout, Arc::clone(&self.handshake_places));
         self.handshakes.spawn(async move {
-            match encrypt(socket, &acceptor, is_required, patience, &places).await {
+            if !has_spoken(&socket, client, silence.unwrap_or(patience)).await {
+                return None;
+            }
+            // On the heap, so that a silent client does not cost the memory of a handshake.
+            match Box::pin(encrypt(socket, &acceptor, is_required, patience, &places)).await {
                 Ok(wire) => return Some(Connection { client, wire, place }),
                 Err(error) => match tls::certificate_refusal(&error) {
                     Some(reason) => warn!(%client, reason, "client certificate rejected"),
@@ -154,6 +197,15 @@ impl Incoming {
     }
 }
 
+/// Waits for the client's first byte, and leaves it in the socket. False if the client closes or is silent for too long.
+async fn has_spoken(socket: &TcpStream, client: SocketAddr, silence: Duration) -> bool {
+    let peeked = timeout(silence, socket.peek(&mut [0])).await;
+    if peeked.is_err() {
+        debug!(%client, "connection closed: no first byte within {silence:?}");
+    }
+    matches!(peeked, Ok(Ok(1)))
+}
+
 async fn encrypt(
     socket: TcpStream,
     acceptor: &Acceptor,
@@ -161,8 +213,7 @@ async fn encrypt(
     patience: Duration,
     places: &Semaphore,
 ) -> io::Result<Wire> {
-    // A client that sends nothing takes no place from the others.
-    let is_encrypted = timeout(patience, tls::begins_encrypted(&socket)).await??;
+    let is_encrypted = tls::begins_encrypted(&socket).await?;
     if !is_encrypted && !is_required {
         return Ok(Wire::Plain(socket));
     }

@@ -3,6 +3,7 @@
 //! | module | what it holds |
 //! |---|---|
 //! | [`command`] | commands that a protocol adds to the command line |
+//! | [`connection_budget`] | the limit on connections for all protocols together |
 //! | [`explanation`] | the answer of a protocol to `conclave why` |
 //! | [`front_end`] | the description of a protocol: its names, settings, ports, pages and how it is served |
 //! | [`import`] | rows of another system, on their way into a backup |
@@ -11,6 +12,7 @@
 //! | [`listen`] | opening ports, with errors that say what to do |
 //! | [`live`] | data of another system, while it still runs |
 //! | [`metrics`] | metrics in the text format of Prometheus |
+//! | [`scope`] | a protocol's threads, connections and panics |
 //! | [`serving`] | serving connections until the member stops, and work of the leader |
 //! | [`tls_files`] | the configuration keys for certificates |
 //!
@@ -19,7 +21,10 @@
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
 
 pub mod command;
+pub mod connection_budget;
 pub mod explanation;
+#[cfg(debug_assertions)]
+pub mod faults;
 pub mod front_end;
 pub mod import;
 pub mod incoming;
@@ -27,6 +32,7 @@ pub mod limits;
 pub mod listen;
 pub mod live;
 pub mod metrics;
+pub mod scope;
 pub mod serving;
 pub mod tls_files;
 
@@ -34,6 +40,7 @@ pub use command::{
     CommandAction, CommandError, CommandResult, ExportData, FollowData, Followed, ImportData, ImportResult, ImportRows,
     Imported, ProtocolCommand,
 };
+pub use connection_budget::{ConnectionBudget, ConnectionShare};
 pub use explanation::{Explanation, ProtocolEvent};
 pub use front_end::{Ensemble, FrontEnd, FrontEndError, OpenedFrontEnd, Opening, Pages, Work};
 pub use import::{Import, ImportError, ImportedRows};
@@ -41,6 +48,7 @@ pub use incoming::{AcceptOptions, Connection, Incoming, TlsMode};
 pub use limits::{ConnectionLimits, Place, Places, TooManyConnections};
 pub use listen::{Listen, ListenError, Port, bind, bind_each, listen_on};
 pub use metrics::MetricsPage;
+pub use scope::{Scope, inherit_scope};
 pub use serving::{has_state_for, is_stopping, serve_connections, told_to_stop, while_leading};
 pub use sorting::Scratch;
 pub use tls_files::TlsFiles;

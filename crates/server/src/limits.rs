@@ -5,6 +5,8 @@ use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use crate::connection_budget::Admitted;
+
 /// The most connections at a time; 0 means no limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ConnectionLimits {
@@ -33,6 +35,8 @@ struct Taken {
 pub struct Place {
     places: Arc<Places>,
     address: IpAddr,
+    /// The connection in the budget of all protocols.
+    pub(crate) admitted: Option<Admitted>,
 }
 
 /// A connection has no place.
@@ -68,7 +72,7 @@ impl Places {
         }
         taken.count += 1;
         taken.by_address.insert(address, from_address + 1);
-        Ok(Place { places: Arc::clone(self), address })
+        Ok(Place { places: Arc::clone(self), address, admitted: None })
     }
 
     /// How many connections were refused so far.

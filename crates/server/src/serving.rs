@@ -1,19 +1,26 @@
 //! Serving connections until the member stops, and work that belongs to the leader. Knows no request.
 
+use std::future::poll_fn;
 use std::net::SocketAddr;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::pin;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use node::{Handle, MemberRole, MemberStatus, Status};
 use tokio::sync::watch::Receiver;
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tracing::info;
 
 use crate::incoming::{Connection, Incoming};
 
 /// How long requests under way may take once the member stops. It is shorter than the member itself waits.
 pub const STOP_GRACE: Duration = Duration::from_secs(1);
+
+/// The pause before work of the leader begins again after a panic.
+const PANIC_PAUSE: Duration = Duration::from_millis(250);
 
 /// Waits until the member stops: the value becomes true, or its sender is gone.
 pub async fn told_to_stop(mut shutdown: Receiver<bool>) {
@@ -41,7 +48,12 @@ pub async fn serve_connections<F: Future<Output = ()> + Send + 'static>(
         tokio::select! {
             () = &mut stopped => break,
             connection = incoming.accept() => {
-                served.spawn(serve(connection));
+                // A panic before the task exists ends only this connection too.
+                if let Ok(task) = catch_unwind(AssertUnwindSafe(|| serve(connection))) {
+                    #[cfg(debug_assertions)]
+                    let task = crate::faults::with_connection_fault(task);
+                    served.spawn(task);
+                }
             }
             Some(_) = served.join_next() => {}
         }
@@ -55,6 +67,7 @@ pub async fn serve_connections<F: Future<Output = ()> + Send + 'static>(
 
 /// Runs `work` while this member leads: from its beginning in each term, and dropped at its next pause once the term is over. If the
 /// leader does not serve clients of `protocol`, the first connected member that does takes its place. Ends when the member stops.
+/// After a panic, `work` begins again.
 pub async fn while_leading<F: Future<Output = ()>>(member: &Handle, protocol: &str, work: impl FnMut() -> F) {
     let led = |status: &Arc<Status>| is_in_charge(status, protocol).then_some(status.term);
     in_each_term(member.status_changes(), led, work).await;
@@ -80,9 +93,10 @@ async fn in_each_term<T, F: Future<Output = ()>>(
     loop {
         let leading = standing.wait_for(|status| led(status).is_some()).await;
         let Ok(term) = leading.map(|status| led(&status)) else { return };
-        let work = work();
         let work = async {
-            work.await;
+            while has_panicked(async { work().await }).await {
+                sleep(PANIC_PAUSE).await;
+            }
             std::future::pending::<()>().await;
         };
         tokio::select! {
@@ -90,6 +104,16 @@ async fn in_each_term<T, F: Future<Output = ()>>(
             ended = standing.wait_for(|status| led(status) != term) => if ended.is_err() { return },
         }
     }
+}
+
+/// Runs `work` until it ends or panics.
+async fn has_panicked(work: impl Future<Output = ()>) -> bool {
+    let mut work = pin!(work);
+    poll_fn(|context| match catch_unwind(AssertUnwindSafe(|| work.as_mut().poll(context))) {
+        Ok(polled) => polled.map(|()| false),
+        Err(_) => Poll::Ready(true),
+    })
+    .await
 }
 
 /// Waits until a member that starts has caught up, for a protocol whose clients read the member's own state. If it is false, the
@@ -147,6 +171,20 @@ mod tests {
         serving.await.unwrap();
         assert!(silent.read_u8().await.is_err(), "a silent connection is closed");
         assert!(TcpStream::connect(address).await.is_err(), "the port is closed");
+    }
+
+    #[tokio::test]
+    async fn work_of_the_leader_begins_again_after_a_panic() {
+        let (_standing, changes) = watch::channel(Some(3));
+        let (events, mut attempts) = mpsc::unbounded_channel();
+        let mut count = 0;
+        let work = move || {
+            count += 1;
+            events.send(count).unwrap();
+            async move { assert!(count > 1, "the first attempt panics") }
+        };
+        tokio::spawn(in_each_term(changes, |term| *term, work));
+        assert_eq!([attempts.recv().await, attempts.recv().await], [Some(1), Some(2)]);
     }
 
     #[tokio::test]

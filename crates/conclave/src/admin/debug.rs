@@ -1,5 +1,5 @@
 //! What only a debug build does, for the trials: `POST /debug/damage` turns one bit of this member's state, `POST
-//! /debug/crash` tells the process at which crash site to die.
+//! /debug/crash` tells the process at which crash site to die, and `POST /debug/panic` makes a protocol or the member panic.
 
 use std::sync::Arc;
 
@@ -25,4 +25,22 @@ pub(super) async fn crash(site: String) -> Response {
         Ok(()) => StatusCode::NO_CONTENT.into_response(),
         Err(problem) => (StatusCode::BAD_REQUEST, problem).into_response(),
     }
+}
+
+/// The body is `PROTOCOL:SITE` with a site of [`server::faults::Faults`], or `member:task`. The site `threads` blocks them instead.
+pub(super) async fn panic(State(shared): State<Arc<Shared>>, site: String) -> StatusCode {
+    assert!(site != "member:task", "a test asked for this panic");
+    let (name, site) = site.split_once(':').unwrap_or_default();
+    let Some((_, scope)) = shared.admin.scopes.front_ends().find(|(_, scope)| scope.name == name) else {
+        return StatusCode::BAD_REQUEST;
+    };
+    match site {
+        "decision" => scope.faults.decision.arm(),
+        "connection" => scope.faults.connection.arm(),
+        "page" => scope.faults.page.arm(),
+        "serving" => scope.faults.serving.notify_one(),
+        "threads" => scope.faults.block_threads().await,
+        _ => return StatusCode::BAD_REQUEST,
+    }
+    StatusCode::NO_CONTENT
 }

@@ -10,15 +10,17 @@ use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
 
+use super::clients::{ClientsReport, Usage};
 use crate::files::Files;
 
 /// The content type of [`text`].
 pub(super) const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-/// All metrics of the member with this status and these files.
-pub(super) fn text(status: &Status, files: Files) -> String {
+/// All metrics of the member with this status, these files and these clients.
+pub(super) fn text(status: &Status, files: Files, clients: ClientsReport) -> String {
     let mut registry = Registry::with_prefix("conclave");
     registry.register_collector(Box::new(Scrape(status.clone(), files)));
+    registry.register_collector(Box::new(clients));
     let mut text = String::new();
     prometheus_client::encoding::text::encode(&mut text, &registry).expect("text can be written to a string");
     text
@@ -67,6 +69,47 @@ impl Scrape {
         Ok(())
     }
 }
+
+impl Collector for ClientsReport {
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
+        let gauge = |value: u64| ConstGauge::new(i64::try_from(value).unwrap_or(i64::MAX));
+        for (name, help, value) in [
+            (
+                "client_connections_limit",
+                "Maximum number of connections of all protocols",
+                self.client_connections_limit,
+            ),
+            ("client_memory_limit_bytes", "Budget of memory for all clients", self.client_memory_limit_bytes),
+        ] {
+            gauge(value).encode(encoder.encode_descriptor(name, help, None, MetricType::Gauge)?)?;
+        }
+        for (name, help, kind, value) in BY_PROTOCOL {
+            let mut family = encoder.encode_descriptor(name, help, None, kind)?;
+            for (protocol, usage) in &self.clients {
+                let labels = [("protocol", *protocol)];
+                match kind {
+                    MetricType::Counter => ConstCounter::new(value(usage)).encode(family.encode_family(&labels)?)?,
+                    _ => gauge(value(usage)).encode(family.encode_family(&labels)?)?,
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+type Family = (&'static str, &'static str, MetricType, fn(&Usage) -> u64);
+
+const BY_PROTOCOL: [Family; 5] = [
+    ("client_connections", "Open connections", MetricType::Gauge, |usage| usage.connections),
+    ("client_connections_refused", "Connections closed at the limit", MetricType::Counter, |usage| {
+        usage.connections_refused
+    }),
+    ("client_memory_bytes", "Bytes of requests, answers and watches", MetricType::Gauge, |usage| usage.memory_bytes),
+    ("client_memory_waits", "Waits and refusals at the budget of memory", MetricType::Counter, |usage| {
+        usage.memory_waits
+    }),
+    ("protocol_panics", "Panics in the code of a protocol", MetricType::Counter, |usage| usage.panics),
+];
 
 type Value = (&'static str, &'static str, u64);
 

@@ -1,6 +1,8 @@
 //! The admin address of a member: `/health`, `/metrics`, `/status`, `/diary` and `/members` by HTTP, and the pages of protocols. It
 //! reads what the member tells of itself; the only thing it changes is who belongs to the ensemble, and who leads it.
 
+mod clients;
+mod connections;
 #[cfg(debug_assertions)]
 mod debug;
 mod diary;
@@ -19,6 +21,7 @@ mod upgrade;
 
 use std::convert::Infallible;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use axum::Router;
 use axum::body::{Body, Bytes};
@@ -27,14 +30,13 @@ use axum::http::{StatusCode, header};
 use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse, Json, Response};
 use axum::routing::{get, post};
-use node::{Encryption, Handle, Status};
+use node::{Encryption, FileBudget, Handle, Running, Slots, Status};
 use server::Pages;
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
-use tracing::warn;
 
-use door::{Door, IsTrusted};
+use clients::ClientsReport;
 pub(crate) use import::ImportLine;
 pub(crate) use members::{MemberLine, MembersReport, Order};
 use pages::ProtocolPages;
@@ -46,10 +48,11 @@ pub(crate) use report::{ChangeReport, MemberReport, Report};
 use site::Hosts;
 pub(crate) use upgrade::{UpgradeOrder, UpgradeReport, VersionLine};
 
-use crate::config::Configuration;
+use crate::config::{ADMIN, Configuration};
 use crate::files::Files;
 use crate::late;
 use crate::protocols::FRONT_ENDS;
+use crate::scopes::Scopes;
 
 /// What the admin address knows of its member.
 pub(crate) struct Admin {
@@ -62,10 +65,15 @@ pub(crate) struct Admin {
     /// Empty until the member has recovered its log and is running.
     handle: OnceLock<Handle>,
     pages: ProtocolPages,
+    scopes: Arc<Scopes>,
+    connections: Arc<Slots>,
+    peer_handshakes: OnceLock<Arc<Slots>>,
+    /// The time that a client has for its first byte, for each head and for each body.
+    timeout: Duration,
 }
 
 impl Admin {
-    pub(crate) fn new(configuration: &Configuration) -> Admin {
+    pub(crate) fn new(configuration: &Configuration, scopes: Arc<Scopes>) -> Admin {
         let awaiting = FRONT_ENDS.iter().filter(|front_end| late::awaits(configuration, **front_end));
         Admin {
             member: configuration.member.clone(),
@@ -74,17 +82,22 @@ impl Admin {
             awaiting: awaiting.map(|front_end| front_end.name()).collect(),
             handle: OnceLock::new(),
             pages: ProtocolPages::default(),
+            scopes,
+            connections: Slots::new(ADMIN, FileBudget::of_process().admin),
+            peer_handshakes: OnceLock::new(),
+            timeout: configuration.clients.first_byte_timeout,
         }
     }
 
     /// The member is running from now on.
-    pub(crate) fn attach(&self, handle: Handle) {
-        assert!(self.handle.set(handle).is_ok(), "a member is started once");
+    pub(crate) fn attach(&self, member: &Running) {
+        self.peer_handshakes.get_or_init(|| member.peer_handshakes());
+        assert!(self.handle.set(member.handle()).is_ok(), "a member is started once");
     }
 
-    /// Answers these pages of a protocol from now on.
-    pub(crate) fn add_pages(&self, pages: Pages) {
-        self.pages.add(pages, &self.hosts, self.needs_certificate);
+    /// Answers these pages of a protocol from now on, on the protocol's runtime.
+    pub(crate) fn set_pages(&self, protocol: &'static str, pages: Pages, runtime: &tokio::runtime::Handle) {
+        self.pages.set(protocol, pages, runtime, &self.hosts, self.needs_certificate);
     }
 
     fn status(&self) -> Option<Arc<Status>> {
@@ -97,21 +110,16 @@ pub(crate) async fn serve(
     listener: TcpListener,
     encryption: Option<Encryption>,
     admin: Arc<Admin>,
-    mut told_to_stop: watch::Receiver<bool>,
+    told_to_stop: watch::Receiver<bool>,
 ) {
-    let shared =
-        Shared { admin, told_to_stop: told_to_stop.clone(), probe: Probe::default(), snapshots: snapshot::places() };
-    let router = router(&Arc::new(shared));
-    let door = Door::open(listener, encryption);
-    let stop = async move {
-        // An error means that the sender is gone, which is the end as well.
-        let _ = told_to_stop.wait_for(|stop| *stop).await;
+    let shared = Shared {
+        admin: Arc::clone(&admin),
+        told_to_stop: told_to_stop.clone(),
+        probe: Probe::default(),
+        snapshots: snapshot::places(),
     };
-    if let Err(error) =
-        axum::serve(door, router.into_make_service_with_connect_info::<IsTrusted>()).with_graceful_shutdown(stop).await
-    {
-        warn!("admin address failed: {error}");
-    }
+    let router = router(&Arc::new(shared));
+    connections::serve(listener, connections::Server { admin, router, encryption, stop: told_to_stop }).await;
 }
 
 struct Shared {
@@ -138,6 +146,8 @@ fn router(shared: &Arc<Shared>) -> Router {
     let router = router.route("/upgrade", post(upgrade::order)).route("/import", post(import::order));
     #[cfg(debug_assertions)]
     let router = router.route("/debug/damage", post(debug::damage)).route("/debug/crash", post(debug::crash));
+    #[cfg(debug_assertions)]
+    let router = router.route("/debug/panic", post(debug::panic));
     let guarded = router
         .route_layer(from_fn_with_state(shared.admin.needs_certificate, door::guard))
         // These need no certificate.
@@ -221,20 +231,25 @@ fn starting(admin: &Admin) -> Response {
     (StatusCode::SERVICE_UNAVAILABLE, message).into_response()
 }
 
+/// The answer of `/status`.
+#[derive(serde::Serialize)]
+struct StatusPage {
+    #[serde(flatten)]
+    member: Report,
+    #[serde(flatten)]
+    clients: ClientsReport,
+}
+
 async fn status(State(shared): State<Arc<Shared>>) -> Response {
-    match shared.admin.status() {
-        Some(status) => Json(Report::of(&status)).into_response(),
-        None => starting(&shared.admin),
-    }
+    let Some(handle) = shared.admin.handle.get() else { return starting(&shared.admin) };
+    let (member, clients) = (Report::of(&handle.status()), ClientsReport::of(&shared.admin, handle));
+    Json(StatusPage { member, clients }).into_response()
 }
 
 async fn metrics(State(shared): State<Arc<Shared>>) -> Response {
-    match shared.admin.status() {
-        Some(status) => {
-            ([(header::CONTENT_TYPE, metrics::CONTENT_TYPE)], metrics::text(&status, Files::now())).into_response()
-        }
-        None => starting(&shared.admin),
-    }
+    let Some(handle) = shared.admin.handle.get() else { return starting(&shared.admin) };
+    let text = metrics::text(&handle.status(), Files::now(), ClientsReport::of(&shared.admin, handle));
+    ([(header::CONTENT_TYPE, metrics::CONTENT_TYPE)], text).into_response()
 }
 
 async fn diary(State(shared): State<Arc<Shared>>, Query(wanted): Query<diary::Wanted>) -> Response {

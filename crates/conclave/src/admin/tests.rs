@@ -113,7 +113,7 @@ fn a_report_names_members_instead_of_numbers_and_survives_json() {
 
 #[test]
 fn metrics_are_open_metrics_text() {
-    let text = metrics::text(&leading(), Files { open: 12, limit: 1024 });
+    let text = metrics::text(&leading(), Files { open: 12, limit: 1024 }, super::ClientsReport::default());
     for line in [
         "conclave_open_files 12",
         "conclave_open_files_limit 1024",

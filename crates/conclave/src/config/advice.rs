@@ -146,6 +146,7 @@ pub(super) fn warnings(configuration: &Configuration) -> Vec<String> {
         ));
     }
     found.extend(refused_all_the_same(configuration));
+    found.extend(weak_isolation(configuration));
     found.extend(switched_off(configuration));
     // Who votes, a member that joins is told by the others.
     if configuration.members.len().is_multiple_of(2) && !configuration.join {
@@ -154,6 +155,33 @@ pub(super) fn warnings(configuration: &Configuration) -> Vec<String> {
     }
     found
 }
+
+/// Limits with which one protocol can delay the others.
+fn weak_isolation(configuration: &Configuration) -> Vec<String> {
+    let node::Limits { client_memory_bytes, request_bytes, step_rows, .. } = configuration.limits;
+    let mut found = Vec::new();
+    // Connections share half of the budget.
+    if client_memory_bytes < 2 * request_bytes {
+        found.push(format!(
+            "limits.client_memory_bytes = {client_memory_bytes} is below twice limits.request_bytes = {request_bytes}: \
+             large requests wait for all others"
+        ));
+    }
+    if step_rows < FEW_STEP_ROWS {
+        found.push(format!("limits.step_rows = {step_rows} is below {FEW_STEP_ROWS}: ordinary requests become slow"));
+    }
+    // A row takes about a microsecond, and a decision is interrupted at four times its budget.
+    let election_min = configuration.timing.election_min;
+    if step_rows > node::Limits::default().step_rows && 4 * step_rows as u128 > election_min.as_micros() {
+        found.push(format!(
+            "limits.step_rows = {step_rows} is too high for timing.election_min = {election_min:?}: large requests can cause elections"
+        ));
+    }
+    found
+}
+
+/// With fewer rows in a step, requests of a usual size are split or decided in the background.
+const FEW_STEP_ROWS: usize = 256;
 
 /// Protocols that this member does not serve although its file speaks of them, or none at all.
 fn switched_off(configuration: &Configuration) -> Vec<String> {

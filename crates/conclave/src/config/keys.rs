@@ -174,6 +174,30 @@ const LIMITS: &[SettingKey<Configuration>] = &[
         "Maximum size of all queued requests. Further requests get `too many requests`.",
     ),
     key(
+        "limits.client_memory_bytes",
+        Kind::Bytes(Number::Word(|c| &mut c.limits.client_memory_bytes), MIB, 1024 * GIB),
+        Presence::Default,
+        "Memory for the requests, answers and watches of all clients. At the limit the member stops reading, or refuses requests.",
+    ),
+    key(
+        "limits.client_connections",
+        Kind::Count(Number::Word(|c| &mut c.clients.connections), 16, 16_777_216),
+        Presence::Default,
+        "Maximum number of connections of all protocols. Further ones are closed. The limit on open files can lower it.",
+    ),
+    key(
+        "limits.first_byte_timeout",
+        Kind::Time(|c| &mut c.clients.first_byte_timeout, milliseconds(100), seconds(86_400)),
+        Presence::Default,
+        "Time in which a new connection must send its first byte. On the admin address also the time for each HTTP head and body.",
+    ),
+    key(
+        "limits.step_rows",
+        Kind::Count(Number::Word(|c| &mut c.limits.step_rows), 16, 16_777_216),
+        Presence::Default,
+        "Number of rows that the leader reads or writes for one request before other requests get a turn.",
+    ),
+    key(
         "limits.uncommitted_bytes",
         Kind::Bytes(Number::Word(|c| &mut c.limits.uncommitted_bytes), MIB, 16 * GIB),
         Presence::Default,

@@ -24,6 +24,7 @@ use server::{FrontEnd, TlsFiles};
 use settings::{Addresses, Section};
 
 use crate::protocols::FRONT_ENDS;
+use crate::scopes::ClientLimits;
 
 /// The port for the other members, in `members.peer` and `listen.peer`.
 pub(crate) const PEER: &str = "peer";
@@ -81,6 +82,8 @@ pub(crate) struct Configuration {
     pub(crate) timing: node::Timing,
     /// The member's bounds.
     pub(crate) limits: node::Limits,
+    /// The bounds of its clients' connections.
+    pub(crate) clients: ClientLimits,
     /// Where this member keeps a continuous backup.
     pub(crate) backup_folder: Option<String>,
     /// How it keeps it; the folder is the one above.

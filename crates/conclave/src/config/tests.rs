@@ -184,6 +184,21 @@ fn sizes_that_leave_no_room_for_each_other_are_refused() {
 }
 
 #[test]
+fn limits_that_let_one_protocol_delay_the_others_are_warned_of() {
+    let warnings = |line: &str| load(&file("", &format!("[limits]\n{line}"))).unwrap().warnings;
+    for (line, warning) in [
+        ("client_memory_bytes = \"3MiB\"", "is below twice limits.request_bytes = 2097152"),
+        ("step_rows = 255", "limits.step_rows = 255 is below 256"),
+        ("step_rows = 75001", "is too high for timing.election_min = 300ms"),
+    ] {
+        assert!(matches!(&warnings(line)[..], [only] if only.contains(warning)), "{:?}", warnings(line));
+    }
+    for line in ["client_memory_bytes = \"4MiB\"", "step_rows = 256", "step_rows = 75000"] {
+        assert_eq!(warnings(line), [""; 0], "{line}");
+    }
+}
+
+#[test]
 fn requests_that_another_limit_refuses_are_warned_of() {
     let warnings = |sections: &str| load(&file("", sections)).unwrap().warnings;
     assert_eq!(

@@ -33,7 +33,7 @@ use super::handshake::{Handshake, HandshakeError, OTHER_FOLDER, Purpose, turn_aw
 use super::outbox::Outbox;
 use super::transfer::Store;
 use crate::handle::Shared;
-use crate::{Encryption, MemberAddress, Options};
+use crate::{Encryption, FileBudget, MemberAddress, Options, Slot, Slots};
 use member::PeerMessage;
 use member::beginning;
 use member::id_of;
@@ -75,9 +75,14 @@ pub(super) struct Links {
     replacing: Mutex<()>,
     /// The tasks of all connections: those that keep them up, and those that hear peers.
     tasks: Mutex<JoinSet<()>>,
+    /// Bounds the connections that are not known to be a peer's yet.
+    pub(super) handshakes: Arc<Slots>,
     store: Store,
     shared: Arc<Shared>,
 }
+
+/// A connection whose handshake is accepted.
+type Identified = (Wire, Arc<Peer>, Purpose, Release);
 
 /// The era of a connection, and the news of its end.
 struct Generation {
@@ -108,6 +113,7 @@ impl Links {
             circle: ArcSwap::default(),
             replacing: Mutex::default(),
             tasks: Mutex::default(),
+            handshakes: Slots::new("peer", FileBudget::of_process().peer_handshakes),
             store,
             shared,
         })
@@ -226,9 +232,9 @@ impl Links {
         loop {
             match listener.accept().await {
                 Ok((stream, address)) => {
-                    let links = self.clone();
+                    let (links, slot) = (self.clone(), self.handshakes.take().await);
                     self.tasks().spawn(async move {
-                        if let Err(problem) = links.hear(stream).await {
+                        if let Err(problem) = links.hear(stream, slot).await {
                             debug!("peer connection from {address} ended: {problem}");
                         }
                     });
@@ -241,33 +247,43 @@ impl Links {
         }
     }
 
-    /// One connection on which a peer speaks.
-    async fn hear(self: Arc<Self>, socket: TcpStream) -> Result<(), HandshakeError> {
+    /// The handshake of a connection that came in. `None`: it is no peer's, and was told so.
+    async fn identify(self: &Arc<Self>, socket: TcpStream) -> Result<Option<Identified>, HandshakeError> {
         let mut stream = channel::take(socket, self.encryption.as_ref()).await?;
         let handshake =
             match timeout(HANDSHAKE_WITHIN, Handshake::receive(&mut stream)).await.map_err(|_| HandshakeError::Late)? {
                 Err(HandshakeError::Http) => {
                     let told = timeout(HANDSHAKE_WITHIN, turn_away(&mut stream, &self.own.client)).await;
-                    return Ok(told.map_err(|_| HandshakeError::Late)??);
+                    told.map_err(|_| HandshakeError::Late)??;
+                    return Ok(None);
                 }
-                Err(problem @ HandshakeError::Version(_)) => return refuse(&mut stream, problem, true).await,
+                Err(problem @ HandshakeError::Version(_)) => {
+                    return refuse(&mut stream, problem, true).await.map(|()| None);
+                }
                 received => received?,
             };
-        let from = handshake.from;
         let release = handshake.release.clone();
-        let is_first = release.newest == FIRST_VERSION;
         let must_encrypt = self.encryption.as_ref().is_some_and(|encryption| !encryption.optional);
-        if must_encrypt && matches!(stream, Wire::Plain(_)) {
-            return refuse(&mut stream, HandshakeError::Plain(from), is_first).await;
-        }
-        let (peer, purpose) = match self.admit(handshake) {
-            Ok(admitted) => admitted,
-            Err(problem) => return refuse(&mut stream, problem, is_first).await,
+        let admitted = if must_encrypt && matches!(stream, Wire::Plain(_)) {
+            Err(HandshakeError::Plain(handshake.from))
+        } else {
+            self.admit(handshake)
         };
+        match admitted {
+            Ok((peer, purpose)) => Ok(Some((stream, peer, purpose, release))),
+            Err(problem) => refuse(&mut stream, problem, release.newest == FIRST_VERSION).await.map(|()| None),
+        }
+    }
+
+    /// One connection on which a peer speaks.
+    async fn hear(self: Arc<Self>, socket: TcpStream, slot: Slot) -> Result<(), HandshakeError> {
+        let identified = slot.unless_evicted(self.identify(socket)).await.ok_or(HandshakeError::Late)??;
+        drop(slot);
+        let Some((mut stream, peer, purpose, release)) = identified else { return Ok(()) };
         Handshake::welcome(&mut stream, &release, &self.release).await?;
         let lane = match purpose {
             Purpose::Lane(lane) => lane,
-            Purpose::Snapshot => return Ok(self.store.receive(from, &mut stream).await?),
+            Purpose::Snapshot => return Ok(self.store.receive(peer.id, &mut stream).await?),
         };
         let mut generation = self.stands(&peer, lane, Direction::Hears, release, || {});
         peer.there.notify_waiters();

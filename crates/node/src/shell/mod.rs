@@ -249,6 +249,12 @@ impl Running {
         self.handle.clone()
     }
 
+    /// The connections to the peer port that have not finished their handshake.
+    #[must_use]
+    pub fn peer_handshakes(&self) -> Arc<crate::Slots> {
+        Arc::clone(&self.links.handshakes)
+    }
+
     /// Resolves when the member had to stop by itself, with the reason.
     pub async fn failed(&mut self) -> Fatal {
         let stopped = self.fatal.wait_for(Option::is_some).await;

@@ -116,8 +116,8 @@ async fn serve_ports(
     is_secure: bool,
     shutdown: &watch::Receiver<bool>,
 ) {
-    let options =
-        AcceptOptions { tls, handshake_timeout: front.options.handshake_timeout, places: Arc::clone(&front.places) };
+    let (handshake_timeout, places) = (front.options.handshake_timeout, Arc::clone(&front.places));
+    let options = AcceptOptions { tls, handshake_timeout, first_byte_timeout: Some(handshake_timeout), places };
     let serve = |connection| connection::serve(Arc::clone(front), connection, is_secure, shutdown.clone());
     serve_connections(Incoming::new(listeners, options), shutdown.clone(), serve).await;
 }

@@ -1,7 +1,11 @@
 //! One member as a process, in surroundings that are not kind to it: few files, a log that nobody reads, a file that does not
 //! say who it is. It knows a configuration file, ports and exit codes, and nothing of any protocol.
 
-use std::fs::OpenOptions;
+mod connections;
+#[cfg(debug_assertions)]
+mod panics;
+
+use std::fs::{File, OpenOptions};
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::TcpStream;
 use std::os::fd::OwnedFd;
@@ -22,6 +26,12 @@ use rustix::process::{Pid, Signal, kill_process};
 const PATIENCE: Duration = Duration::from_secs(180);
 /// How often is looked.
 const EVERY: Duration = Duration::from_millis(5);
+
+/// The positions in [`Solo::addresses`].
+const PEER: usize = 0;
+const ETCD: usize = 1;
+const ZOOKEEPER: usize = 2;
+const ADMIN: usize = 3;
 
 /// A member alone. Its process ends with it.
 struct Solo {
@@ -93,7 +103,24 @@ impl Solo {
         wait("a member that is well", || self.get("/health").is_some_and(|answer| answer.starts_with("HTTP/1.0 200")));
     }
 
-    /// The same without waiting for it.
+    /// The same with a log that [`Solo::log`] reads.
+    fn start_logged(&mut self, first: &str) {
+        self.start(first, File::create(self.folder.path().join("stderr")).expect("it can be written").into());
+    }
+
+    fn log(&self) -> String {
+        std::fs::read_to_string(self.folder.path().join("stderr")).expect("it was started with a log")
+    }
+
+    /// The value of a metric for one protocol.
+    fn metric(&self, name: &str, protocol: &str) -> u64 {
+        let (page, name) =
+            (self.get("/metrics").expect("it answers"), format!("conclave_{name}{{protocol={protocol:?}}} "));
+        let value = page.lines().find_map(|line| line.strip_prefix(&name)?.parse().ok());
+        value.unwrap_or_else(|| panic!("{name} is not in\n{page}"))
+    }
+
+    /// Starts it without waiting for it.
     fn launch(&mut self, first: &str, errors: Stdio) {
         let mut command = Command::new("sh");
         command.args(["-c", &format!("{first}; exec \"$0\" \"$@\""), env!("CARGO_BIN_EXE_conclave"), "serve"]);
@@ -121,6 +148,12 @@ impl Solo {
         let process = self.process.as_mut().expect("it was started");
         let pid = i32::try_from(process.id()).ok().and_then(Pid::from_raw).expect("a process has a number");
         kill_process(pid, Signal::TERM).expect("it runs");
+        self.exit_status()
+    }
+
+    /// Waits for the end of the member.
+    fn exit_status(&mut self) -> ExitStatus {
+        let process = self.process.as_mut().expect("it was started");
         let mut status = None;
         wait("the end of the member", || {
             status = process.try_wait().expect("it is ours");

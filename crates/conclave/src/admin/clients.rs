@@ -1,0 +1,60 @@
+//! What the clients of each protocol and port hold of this member, for `/status` and `/metrics`. Nothing is counted here.
+
+use std::collections::BTreeMap;
+
+use node::{Handle, ProtocolId, Slots};
+use serde::Serialize;
+
+use super::Admin;
+use crate::config::{ADMIN, PEER};
+
+/// The part of `/status` about clients.
+#[derive(Clone, Debug, Default, Serialize)]
+pub(super) struct ClientsReport {
+    /// By protocol, and for `admin`, `peer` and `import`.
+    pub(super) clients: BTreeMap<&'static str, Usage>,
+    /// The most connections of all protocols: the configured limit, or what the open files allow.
+    pub(super) client_connections_limit: u64,
+    pub(super) client_memory_limit_bytes: u64,
+}
+
+/// One protocol or port. Counters run since the start.
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+pub(super) struct Usage {
+    pub(super) connections: u64,
+    pub(super) connections_refused: u64,
+    pub(super) memory_bytes: u64,
+    pub(super) memory_waits: u64,
+    pub(super) panics: u64,
+}
+
+impl ClientsReport {
+    pub(super) fn of(admin: &Admin, member: &Handle) -> ClientsReport {
+        let uses = member.memory().uses();
+        let with_memory = |protocol, usage| match uses.get(&protocol) {
+            Some(used) => Usage { memory_bytes: used.bytes as u64, memory_waits: used.waits, ..usage },
+            None => usage,
+        };
+        let of_port = |slots: &Slots| Usage {
+            connections: slots.taken() as u64,
+            connections_refused: slots.evictions(),
+            ..Usage::default()
+        };
+        let mut clients = BTreeMap::new();
+        for (protocol, scope) in admin.scopes.front_ends() {
+            let (connections, connections_refused) = (scope.connections.open() as u64, scope.connections.refused());
+            let usage = Usage { connections, connections_refused, panics: scope.panic_count(), ..Usage::default() };
+            clients.insert(scope.name, with_memory(*protocol, usage));
+        }
+        let import = &admin.scopes.import;
+        clients.insert(import.name, Usage { panics: import.panic_count(), ..Usage::default() });
+        // The admin address charges the share of the member's first handle, which belongs to no protocol.
+        clients.insert(ADMIN, with_memory(ProtocolId(0), of_port(&admin.connections)));
+        clients.extend(admin.peer_handshakes.get().map(|slots| (PEER, of_port(slots))));
+        ClientsReport {
+            clients,
+            client_connections_limit: admin.scopes.connection_limit as u64,
+            client_memory_limit_bytes: member.limits().client_memory_bytes as u64,
+        }
+    }
+}

@@ -1,0 +1,172 @@
+//! Connections to the admin address: their number, their deadlines and the memory of their messages. Knows no page.
+
+use std::convert::Infallible;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::body::{Body, Bytes, HttpBody as _, to_bytes};
+use axum::extract::ConnectInfo;
+use axum::http::{Request, StatusCode};
+use axum::response::{IntoResponse as _, Response};
+use http_body_util::BodyExt as _;
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use node::{Charge, Encryption, Slot};
+use server::told_to_stop;
+use socket2::SockRef;
+use tls::Wire;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch::Receiver;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+use tower_service::Service as _;
+use tracing::debug;
+
+use super::door::IsTrusted;
+use super::{Admin, starting};
+
+/// The pause after the system refuses to hand over a connection.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+/// The buffer of a connection, and so the largest head.
+const BUFFER_BYTES: usize = 64 * 1024;
+/// Messages up to this size are not charged: probes and orders must work while the budget is used up.
+const UNCHARGED_BYTES: usize = 16 * 1024;
+/// The largest body, unless `limits.request_bytes` is more.
+const BODY_BYTES: usize = 2 * 1024 * 1024;
+/// A connection is closed if its client takes no byte of an answer for this long.
+const UNREAD_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// What all connections serve.
+pub(super) struct Server {
+    pub(super) admin: Arc<Admin>,
+    pub(super) router: Router,
+    pub(super) encryption: Option<Encryption>,
+    pub(super) stop: Receiver<bool>,
+}
+
+/// Serves until told to stop, and then until the requests under way are answered.
+pub(super) async fn serve(listener: TcpListener, server: Server) {
+    let (server, mut connections) = (Arc::new(server), JoinSet::new());
+    let accept = async {
+        loop {
+            let Ok((socket, client)) = listener.accept().await else {
+                sleep(ACCEPT_PAUSE).await;
+                continue;
+            };
+            while connections.try_join_next().is_some() {}
+            let (server, slot) = (Arc::clone(&server), Arc::new(server.admin.connections.take().await));
+            connections.spawn(async move {
+                if let Some(Err(error)) = slot.unless_evicted(server.serve(socket, &slot)).await {
+                    debug!(%client, %error, "connection to the admin address failed");
+                }
+            });
+        }
+    };
+    tokio::select! {
+        () = accept => {}
+        () = told_to_stop(server.stop.clone()) => {}
+    }
+    drop(listener);
+    while connections.join_next().await.is_some() {}
+}
+
+impl Server {
+    async fn serve(&self, socket: TcpStream, slot: &Arc<Slot>) -> io::Result<()> {
+        SockRef::from(&socket).set_tcp_user_timeout(Some(UNREAD_TIMEOUT))?;
+        let wire = tokio::select! {
+            wire = timeout(self.admin.timeout, self.handshake(socket)) => wire??,
+            () = told_to_stop(self.stop.clone()) => return Ok(()),
+        };
+        let is_trusted = IsTrusted(matches!(wire, Wire::Encrypted(_)));
+        let service = hyper::service::service_fn(|mut request: Request<Incoming>| async move {
+            slot.touch();
+            request.extensions_mut().insert(ConnectInfo(is_trusted));
+            let response = self.answer(request).await;
+            Ok::<_, Infallible>(self.charged(response, slot).await)
+        });
+        let mut builder = http1::Builder::new();
+        builder.timer(TokioTimer::new()).header_read_timeout(self.admin.timeout).max_buf_size(BUFFER_BYTES);
+        let mut connection = std::pin::pin!(builder.serve_connection(TokioIo::new(wire), service));
+        tokio::select! {
+            ended = connection.as_mut() => return ended.map_err(io::Error::other),
+            () = told_to_stop(self.stop.clone()) => connection.as_mut().graceful_shutdown(),
+        }
+        connection.await.map_err(io::Error::other)
+    }
+
+    /// Waits for the first byte, and for the TLS handshake if the client begins one.
+    async fn handshake(&self, socket: TcpStream) -> io::Result<Wire> {
+        match (tls::begins_encrypted(&socket).await?, &self.encryption) {
+            (true, Some(encryption)) => encryption.mutual.accept(socket).await,
+            _ => Ok(Wire::Plain(socket)),
+        }
+    }
+
+    /// Reads the whole body within the budget and the deadline, and calls the page.
+    async fn answer(&self, request: Request<Incoming>) -> Response {
+        let (head, body) = request.into_parts();
+        let member = self.admin.handle.get();
+        let limit = member.map_or(0, |member| member.limits().request_bytes).max(BODY_BYTES);
+        let announced = body.size_hint().upper().and_then(|bytes| usize::try_from(bytes).ok());
+        let bytes = announced.map_or(limit, |bytes| bytes.min(limit));
+        if bytes > UNCHARGED_BYTES && member.is_none() {
+            return starting(&self.admin);
+        }
+        let read = async {
+            let charge = match member.filter(|_| bytes > UNCHARGED_BYTES) {
+                // The pieces, and their copy in one buffer.
+                Some(member) => Some(member.share().reserve(2 * bytes).await),
+                None => None,
+            };
+            (charge, to_bytes(Body::new(body), limit).await)
+        };
+        let Ok((_charge, body)) = timeout(self.admin.timeout, read).await else {
+            let why =
+                format!("request body not received within limits.first_byte_timeout = {:?}\n", self.admin.timeout);
+            return (StatusCode::REQUEST_TIMEOUT, why).into_response();
+        };
+        // The page refuses a body that is too large in its own words.
+        let failed = |error: axum::Error| Body::from_stream(tokio_stream::once(Err::<Bytes, _>(error.into_inner())));
+        let Ok(response) =
+            self.router.clone().call(Request::from_parts(head, body.map_or_else(failed, Body::from))).await;
+        response
+    }
+
+    /// The answer, charged until its last byte is sent. A stream holds little, and each piece counts as a use of its connection.
+    async fn charged(&self, response: Response, slot: &Arc<Slot>) -> Response {
+        let Some(bytes) = response.body().size_hint().exact() else {
+            let slot = Arc::clone(slot);
+            let touch = move |frame| {
+                slot.touch();
+                frame
+            };
+            return response.map(|body| Body::new(body.map_frame(touch)));
+        };
+        let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
+        let Some(member) = self.admin.handle.get().filter(|_| bytes > UNCHARGED_BYTES) else { return response };
+        let charge = match member.share().try_reserve(bytes) {
+            Ok(charge) => charge,
+            Err(reason) => return (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")).into_response(),
+        };
+        let (head, body) = response.into_parts();
+        match to_bytes(body, bytes).await {
+            Ok(bytes) => Response::from_parts(head, Bytes::from_owner(Charged { bytes, _charge: charge }).into()),
+            Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")).into_response(),
+        }
+    }
+}
+
+/// The bytes of an answer, with their charge.
+struct Charged {
+    bytes: Bytes,
+    _charge: Charge,
+}
+
+impl AsRef<[u8]> for Charged {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}

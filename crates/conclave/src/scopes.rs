@@ -1,0 +1,64 @@
+//! The scope of each protocol in this process, with the limits that the configuration and the open files give it. Knows no protocol
+//! by name.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use node::{FileBudget, ProtocolId};
+use server::{ConnectionBudget, Scope};
+
+use crate::config::Configuration;
+use crate::late;
+use crate::protocols::FRONT_ENDS;
+
+/// Limits on the connections of clients.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ClientLimits {
+    /// Connections of all protocols together.
+    pub(crate) connections: usize,
+    /// How long a new connection may be silent.
+    pub(crate) first_byte_timeout: Duration,
+}
+
+impl Default for ClientLimits {
+    fn default() -> ClientLimits {
+        ClientLimits { connections: 20_000, first_byte_timeout: Duration::from_secs(30) }
+    }
+}
+
+/// The scopes of all protocols. Protocols that this member does not serve have one too, because it decides for them as leader.
+#[derive(Debug)]
+pub(crate) struct Scopes {
+    front_ends: Vec<(ProtocolId, Arc<Scope>)>,
+    /// For decisions that belong to no front end.
+    pub(crate) import: Arc<Scope>,
+    /// The most connections of all protocols.
+    pub(crate) connection_limit: usize,
+}
+
+impl Scopes {
+    pub(crate) fn new(configuration: &Configuration) -> Scopes {
+        let ClientLimits { connections, first_byte_timeout } = configuration.clients;
+        let (served, files) = (late::served(configuration).count(), FileBudget::of_process().clients);
+        let budget = if files < connections {
+            ConnectionBudget::new(files, served, "Allow more open files: LimitNOFILE= (systemd) or `ulimit -n`")
+        } else {
+            ConnectionBudget::new(connections, served, "Raise limits.client_connections")
+        };
+        let scope = |name| Scope::new(name, budget.share(), first_byte_timeout);
+        Scopes {
+            front_ends: FRONT_ENDS.iter().map(|protocol| (late::number(*protocol), scope(protocol.name()))).collect(),
+            import: scope("import"),
+            connection_limit: budget.limit(),
+        }
+    }
+
+    /// The scope in which the decisions of this protocol count.
+    pub(crate) fn of(&self, protocol: ProtocolId) -> &Arc<Scope> {
+        self.front_ends().find(|(id, _)| *id == protocol).map_or(&self.import, |(_, scope)| scope)
+    }
+
+    pub(crate) fn front_ends(&self) -> impl Iterator<Item = &(ProtocolId, Arc<Scope>)> {
+        self.front_ends.iter()
+    }
+}

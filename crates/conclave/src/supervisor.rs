@@ -1,0 +1,167 @@
+//! Serves one protocol on a runtime of its own, and starts it again if it fails. Knows no protocol by name.
+//!
+//! A protocol that blocks its threads delays no other protocol, no peer and no probe. Each start has a new runtime, so no task or
+//! connection of the last one remains.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context as _, Error};
+use node::Handle;
+use server::{FrontEnd, OpenedFrontEnd, Opening, Scope, Work, bind_each, is_stopping, told_to_stop};
+use tokio::runtime::{self, Runtime};
+use tokio::sync::watch::Receiver;
+use tokio::task::JoinHandle;
+use tokio::time::sleep;
+use tracing::{error, info, warn};
+
+use crate::admin::Admin;
+use crate::config::Configuration;
+use crate::late;
+
+/// The pause before a start after a failure, and between attempts to open the ports.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// The longest pause, for a server that fails again and again.
+const PAUSE_MAX: Duration = Duration::from_secs(5);
+
+/// Runs one protocol that this member serves.
+pub(crate) struct Supervisor {
+    pub(crate) front_end: &'static dyn FrontEnd,
+    pub(crate) scope: Arc<Scope>,
+    pub(crate) configuration: Arc<Configuration>,
+    pub(crate) admin: Arc<Admin>,
+    pub(crate) stop: Receiver<bool>,
+}
+
+/// A protocol whose ports are bound.
+pub(crate) struct Opened {
+    threads: Threads,
+    front_end: Box<dyn OpenedFrontEnd>,
+}
+
+/// A protocol that serves clients.
+pub(crate) struct Serving {
+    _threads: Threads,
+    task: JoinHandle<()>,
+}
+
+/// A runtime whose tasks end when this value is dropped. That does not wait for a blocked thread.
+struct Threads(Option<Runtime>);
+
+impl Threads {
+    fn start(scope: &Arc<Scope>) -> anyhow::Result<Threads> {
+        let entered = Arc::clone(scope);
+        let mut builder = runtime::Builder::new_multi_thread();
+        builder.enable_all().thread_name(scope.name).on_thread_start(move || entered.enter());
+        Ok(Threads(Some(builder.build().with_context(|| format!("cannot start the threads for {}", scope.name))?)))
+    }
+
+    fn handle(&self) -> &runtime::Handle {
+        self.0.as_ref().expect("only the drop takes the runtime").handle()
+    }
+}
+
+impl Drop for Threads {
+    fn drop(&mut self) {
+        if let Some(runtime) = self.0.take() {
+            runtime.shutdown_background();
+        }
+    }
+}
+
+impl Supervisor {
+    /// Starts the protocol's threads, binds its ports and adds its pages to the admin address.
+    pub(crate) async fn open(&self) -> anyhow::Result<Opened> {
+        let threads = Threads::start(&self.scope)?;
+        let (front_end, configuration) = (self.front_end, Arc::clone(&self.configuration));
+        let opening = threads.handle().spawn(async move {
+            let listen =
+                configuration.listen_on(front_end.name()).context("a protocol without an address is not served")?;
+            let opening = Opening {
+                settings: configuration.protocols.of(front_end),
+                base: &configuration.base,
+                data: &configuration.data_folder(),
+                ports: bind_each(&listen).await?,
+                encrypted_peers: configuration.peers_tls.certificate.is_some(),
+            };
+            let opened = front_end.open(opening).await.map_err(Error::from_boxed)?;
+            anyhow::Ok((opened.pages(), opened))
+        });
+        let (pages, front_end) = opening.await.with_context(|| format!("cannot open {}", self.scope.name))??;
+        self.admin.set_pages(self.scope.name, pages, threads.handle());
+        Ok(Opened { threads, front_end })
+    }
+
+    /// Listens on the protocol's ports, and serves them.
+    pub(crate) async fn listen(&self, opened: Opened, member: &Handle) -> anyhow::Result<Serving> {
+        let Opened { threads, front_end } = opened;
+        let (member, stop) = (member.connection(late::number(self.front_end)), self.stop.clone());
+        // A socket belongs to the runtime on which it begins to listen.
+        let listening = threads.handle().spawn(async move { front_end.serve(member, stop) });
+        let work: Work<'static, ()> =
+            listening.await.with_context(|| format!("cannot serve {}", self.scope.name))??;
+        #[cfg(debug_assertions)]
+        let work = server::faults::with_serving_fault(work, Arc::clone(&self.scope));
+        Ok(Serving { task: threads.handle().spawn(work), _threads: threads })
+    }
+
+    /// Keeps the protocol served until the member stops. Without `serving`, it first waits for the protocol's live import.
+    pub(crate) async fn run(self, member: Handle, serving: Option<Serving>) {
+        let first = async {
+            if serving.is_some() {
+                return serving;
+            }
+            self.unless_stopped(late::until_imported(self.front_end, &member)).await?;
+            let serving = self.unless_stopped(self.start(&member)).await?;
+            info!("the import is over: serving {} clients", self.front_end.title());
+            Some(serving)
+        };
+        let (mut next, mut pause) = (first.await, PAUSE);
+        while let Some(serving) = next {
+            let started = tokio::time::Instant::now();
+            self.until_ended(serving).await;
+            if is_stopping(&self.stop) {
+                return;
+            }
+            pause = if started.elapsed() > PAUSE_MAX { PAUSE } else { PAUSE_MAX.min(2 * pause) };
+            error!("the server for {} failed: starting it again in {pause:?}", self.scope.name);
+            let again = async {
+                sleep(pause).await;
+                self.start(&member).await
+            };
+            next = self.unless_stopped(again).await;
+        }
+    }
+
+    /// Waits until the server ends or must start again. Its connections close then.
+    async fn until_ended(&self, mut serving: Serving) {
+        tokio::select! {
+            // The panic hook has reported a panic.
+            _ = &mut serving.task => {}
+            () = self.scope.broken.notified() => {}
+        }
+    }
+
+    /// Tries until the protocol is served. The system that it replaces may still hold the ports, and so may its own last threads.
+    async fn start(&self, member: &Handle) -> Serving {
+        let mut is_logged = false;
+        loop {
+            match async { self.listen(self.open().await?, member).await }.await {
+                Ok(serving) => return serving,
+                Err(error) if !std::mem::replace(&mut is_logged, true) => {
+                    warn!("{error:#}. Trying again until it works");
+                }
+                Err(_) => {}
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
+    async fn unless_stopped<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            () = told_to_stop(self.stop.clone()) => None,
+            done = work => Some(done),
+        }
+    }
+}

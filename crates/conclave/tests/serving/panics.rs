@@ -1,0 +1,101 @@
+//! Protocols that panic or block their threads, and a member that panics itself.
+
+use std::io::{Read as _, Write as _};
+use std::os::unix::process::ExitStatusExt as _;
+
+use etcd_client::Client;
+use rustix::process::Signal;
+
+use super::{ADMIN, ETCD, Solo, ZOOKEEPER, wait};
+
+fn started() -> Solo {
+    let mut solo = Solo::new();
+    solo.start_logged("ulimit -c 0");
+    solo
+}
+
+/// What comes back on a new connection. Empty if the connection fails.
+fn exchange(solo: &Solo, port: usize, request: &str) -> String {
+    let mut answer = String::new();
+    let exchanged = solo.connect(port).and_then(|mut stream| {
+        stream.write_all(request.as_bytes())?;
+        stream.read_to_string(&mut answer)
+    });
+    exchanged.map(|_| answer).unwrap_or_default()
+}
+
+fn order(solo: &Solo, site: &str) -> String {
+    exchange(solo, ADMIN, &format!("POST /debug/panic HTTP/1.0\r\nContent-Length: {}\r\n\r\n{site}", site.len()))
+}
+
+fn arm(solo: &Solo, site: &str) {
+    assert!(order(solo, site).starts_with("HTTP/1.0 204"), "{site}");
+}
+
+fn zookeeper_answers(solo: &Solo) -> bool {
+    exchange(solo, ZOOKEEPER, "srvr").contains("Mode: ")
+}
+
+fn page_status(solo: &Solo) -> String {
+    solo.get("/metrics/zookeeper").expect("it answers")["HTTP/1.0 ".len()..][..3].to_owned()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_panic_in_a_connection_a_page_or_a_server_ends_only_that() {
+    let mut solo = started();
+    let mut neighbour = Client::connect([&solo.addresses[ETCD]], None).await.unwrap();
+    let (watcher, mut events) = neighbour.watch("k", None).await.unwrap().split();
+    let panics = |solo: &Solo| ["zookeeper", "etcd"].map(|protocol| solo.metric("protocol_panics_total", protocol));
+
+    arm(&solo, "zookeeper:connection");
+    assert!(!zookeeper_answers(&solo));
+    assert_eq!(panics(&solo), [1, 0]);
+    assert!(zookeeper_answers(&solo));
+
+    arm(&solo, "zookeeper:page");
+    assert_eq!([page_status(&solo), page_status(&solo)], ["500", "200"]);
+    assert_eq!(panics(&solo), [2, 0]);
+
+    arm(&solo, "zookeeper:serving");
+    wait("the restart", || solo.log().contains("the server for zookeeper failed"));
+    wait("the port", || zookeeper_answers(&solo));
+    assert_eq!((page_status(&solo).as_str(), panics(&solo)), ("200", [3, 0]));
+
+    neighbour.put("k", "v", None).await.unwrap();
+    while events.message().await.unwrap().expect("the watch has stayed open").events().is_empty() {}
+    drop((neighbour, events, watcher));
+    assert!(solo.stop().success());
+    assert!(solo.log().contains("panic in zookeeper, the member continues: a test asked"), "{}", solo.log());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_panic_in_a_decision_fails_its_request_and_writes_nothing() {
+    let mut solo = started();
+    let mut client = Client::connect([&solo.addresses[ETCD]], None).await.unwrap();
+    client.put("k", "before", None).await.unwrap();
+    arm(&solo, "etcd:decision");
+    client.put("k", "lost", None).await.unwrap_err();
+    assert_eq!(solo.metric("protocol_panics_total", "etcd"), 1);
+    assert_eq!(client.get("k", None).await.unwrap().kvs()[0].value(), b"before");
+    client.put("k", "after", None).await.unwrap();
+    drop(client);
+    assert!(solo.stop().success());
+}
+
+#[test]
+fn a_panic_in_a_task_of_the_member_aborts_the_process() {
+    let mut solo = started();
+    assert_eq!(order(&solo, "member:task"), "");
+    assert_eq!(solo.exit_status().signal(), Some(Signal::ABORT.as_raw()));
+    assert!(solo.log().contains("a test asked for this panic"), "{}", solo.log());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_protocol_that_blocks_its_threads_stops_no_other_protocol_no_probe_and_no_shutdown() {
+    let mut solo = started();
+    arm(&solo, "zookeeper:threads");
+    let mut client = Client::connect([&solo.addresses[ETCD]], None).await.unwrap();
+    client.put("k", "v", None).await.unwrap();
+    wait("its health", || solo.get("/health").expect("it answers").starts_with("HTTP/1.0 200"));
+    assert!(solo.stop().success());
+}

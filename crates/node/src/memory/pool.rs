@@ -1,0 +1,84 @@
+//! One part of the budget: bytes that are handed out in the order of asking. It does not know who holds them.
+//!
+//! While no task waits, taking and releasing cost one atomic operation each, and no lock.
+
+use std::sync::atomic::AtomicUsize;
+// A release must see a new waiter, or that waiter must see the release.
+use std::sync::atomic::Ordering::SeqCst;
+
+use tokio::sync::{Mutex, Notify};
+
+/// An amount of bytes. More than its size is handed out only while it is empty.
+#[derive(Debug)]
+pub(super) struct Pool {
+    pub(super) size: usize,
+    held: AtomicUsize,
+    waiters: AtomicUsize,
+    /// The first waiter holds it. Tokio's mutex is fair.
+    queue: Mutex<()>,
+    released: Notify,
+}
+
+/// Bytes that go back to their pool unless they are kept.
+#[must_use]
+pub(super) struct Taken<'a>(&'a Pool, usize);
+
+/// Counts a waiter until it is dropped.
+struct Waiter<'a>(&'a Pool);
+
+impl Pool {
+    pub(super) fn new(size: usize) -> Pool {
+        let (held, waiters) = (AtomicUsize::new(0), AtomicUsize::new(0));
+        Pool { size, held, waiters, queue: Mutex::new(()), released: Notify::new() }
+    }
+
+    pub(super) async fn take(&self, bytes: usize) -> Taken<'_> {
+        self.waiters.fetch_add(1, SeqCst);
+        let _waiter = Waiter(self);
+        let _first = self.queue.lock().await;
+        while !self.take_if_free(bytes) {
+            self.released.notified().await;
+        }
+        Taken(self, bytes)
+    }
+
+    /// It does not overtake a waiter.
+    pub(super) fn try_take(&self, bytes: usize) -> Option<Taken<'_>> {
+        (self.waiters.load(SeqCst) == 0 && self.take_if_free(bytes)).then(|| Taken(self, bytes))
+    }
+
+    pub(super) fn take_anyway(&self, bytes: usize) {
+        self.held.fetch_add(bytes, SeqCst);
+    }
+
+    pub(super) fn give_back(&self, bytes: usize) {
+        self.held.fetch_sub(bytes, SeqCst);
+        if self.waiters.load(SeqCst) > 0 {
+            self.released.notify_one();
+        }
+    }
+
+    fn take_if_free(&self, bytes: usize) -> bool {
+        let add = |held: usize| held.checked_add(bytes).filter(|sum| held == 0 || *sum <= self.size);
+        self.held.fetch_update(SeqCst, SeqCst, add).is_ok()
+    }
+}
+
+impl Taken<'_> {
+    /// The caller gives them back by [`Pool::give_back`].
+    pub(super) fn keep(self) {
+        std::mem::forget(self);
+    }
+}
+
+impl Drop for Taken<'_> {
+    fn drop(&mut self) {
+        self.0.give_back(self.1);
+    }
+}
+
+impl Drop for Waiter<'_> {
+    fn drop(&mut self) {
+        self.0.waiters.fetch_sub(1, SeqCst);
+    }
+}

@@ -1,0 +1,114 @@
+//! The limit on connections for all protocols together. Each protocol has a reserve, so one protocol cannot take all of it. Knows no
+//! socket.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// The connections of one member.
+#[derive(Clone, Debug)]
+pub struct ConnectionBudget {
+    limit: usize,
+    reserve: usize,
+    common: Arc<Semaphore>,
+    remedy: &'static str,
+}
+
+/// One protocol's view of the budget.
+#[derive(Debug)]
+pub struct ConnectionShare {
+    budget: ConnectionBudget,
+    reserve: Arc<Semaphore>,
+    open: AtomicUsize,
+    refused: AtomicU64,
+}
+
+/// One connection in the budget, until this value is dropped.
+#[derive(Debug)]
+pub(crate) struct Admitted {
+    share: Arc<ConnectionShare>,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl ConnectionBudget {
+    /// At most `limit` connections for this many served protocols. Each has a sixteenth as its reserve, and all reserves are at most
+    /// a half. A refusal ends with `remedy`.
+    #[must_use]
+    pub fn new(limit: usize, protocols: usize, remedy: &'static str) -> ConnectionBudget {
+        let reserve = limit / (2 * protocols).max(16);
+        ConnectionBudget { limit, reserve, common: Arc::new(Semaphore::new(limit - protocols * reserve)), remedy }
+    }
+
+    /// The share of one protocol.
+    #[must_use]
+    pub fn share(&self) -> Arc<ConnectionShare> {
+        Arc::new(ConnectionShare {
+            budget: self.clone(),
+            reserve: Arc::new(Semaphore::new(self.reserve)),
+            open: AtomicUsize::new(0),
+            refused: AtomicU64::new(0),
+        })
+    }
+
+    /// The most connections of all protocols.
+    #[must_use]
+    pub fn limit(&self) -> usize {
+        self.limit
+    }
+}
+
+impl ConnectionShare {
+    /// The protocol's connections now.
+    #[must_use]
+    pub fn open(&self) -> usize {
+        self.open.load(Ordering::Relaxed)
+    }
+
+    /// Connections that the budget refused since the start.
+    #[must_use]
+    pub fn refused(&self) -> u64 {
+        self.refused.load(Ordering::Relaxed)
+    }
+
+    /// Counts a new connection, unless the protocol's reserve and the common part are full.
+    pub(crate) fn admit(self: &Arc<Self>) -> Option<Admitted> {
+        let parts = [&self.reserve, &self.budget.common];
+        let Some(permit) = parts.into_iter().find_map(|part| Arc::clone(part).try_acquire_owned().ok()) else {
+            self.refused.fetch_add(1, Ordering::Relaxed);
+            return None;
+        };
+        self.open.fetch_add(1, Ordering::Relaxed);
+        Some(Admitted { share: Arc::clone(self), _permit: permit })
+    }
+
+    /// The log line for a refused connection.
+    pub(crate) fn refusal(&self, protocol: &str) -> String {
+        let (ConnectionBudget { limit, remedy, .. }, open) = (&self.budget, self.open());
+        format!("too many connections: {protocol} has {open}, and the limit for all protocols is {limit}. {remedy}")
+    }
+}
+
+impl Drop for Admitted {
+    fn drop(&mut self) {
+        self.share.open.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_protocol_that_takes_all_it_can_leaves_the_others_their_reserve() {
+        let budget = ConnectionBudget::new(160, 3, "Raise it");
+        let shares = [(); 3].map(|()| budget.share());
+        let fill = |share: &Arc<ConnectionShare>| std::iter::from_fn(|| share.admit()).collect::<Vec<_>>();
+        let [greedy, _second, _third] = shares.each_ref().map(fill);
+        assert_eq!(shares.each_ref().map(|share| (share.open(), share.refused())), [(140, 1), (10, 1), (10, 1)]);
+        let refusal = "too many connections: first has 140, and the limit for all protocols is 160. Raise it";
+        assert_eq!(shares[0].refusal("first"), refusal);
+        drop(greedy);
+        assert_eq!((shares[0].open(), fill(&shares[1]).len()), (0, 130));
+    }
+}

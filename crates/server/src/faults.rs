@@ -1,0 +1,146 @@
+//! Panics and stalls that tests of real processes ask for, in any protocol and without its help. Debug builds only.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use axum::body::Bytes;
+use node::{Context, Protocol, ProtocolId, Step};
+use state::{LeaseId, TableSpec, Transaction};
+use tokio::runtime::Handle;
+use tokio::sync::{Notify, oneshot};
+
+use crate::{Scope, Work};
+
+/// The places where a protocol can be made to panic.
+#[derive(Debug, Default)]
+pub struct Faults {
+    /// In its next decision, after the writes.
+    pub decision: Fault,
+    /// In the task of its next connection.
+    pub connection: Fault,
+    /// In its next page on the admin address.
+    pub page: Fault,
+    /// In its main task, at once.
+    pub serving: Notify,
+    block: Notify,
+    blocked: Notify,
+}
+
+impl Faults {
+    /// Blocks all worker threads of the protocol for ever, and returns when they are blocked.
+    pub async fn block_threads(&self) {
+        self.block.notify_one();
+        self.blocked.notified().await;
+    }
+}
+
+/// One panic on demand.
+#[derive(Debug, Default)]
+pub struct Fault(AtomicBool);
+
+impl Fault {
+    /// The next [`Fault::trigger`] panics.
+    pub fn arm(&self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+
+    /// # Panics
+    /// Once after each [`Fault::arm`].
+    #[track_caller]
+    pub fn trigger(&self) {
+        assert!(!self.0.swap(false, Ordering::Relaxed), "a test asked for this panic");
+    }
+}
+
+/// The main task of a protocol, with [`Faults::serving`] and [`Faults::block_threads`].
+pub async fn with_serving_fault(work: Work<'static, ()>, scope: Arc<Scope>) {
+    tokio::select! {
+        () = work => {}
+        () = scope.faults.serving.notified() => panic!("a test asked for this panic"),
+        () = scope.faults.block.notified() => {
+            let (runtime, scope) = (Handle::current(), Arc::clone(&scope));
+            // From another thread: a task that a worker spawns may wait for that very worker.
+            std::thread::spawn(move || block_workers(&runtime, &scope));
+            std::future::pending::<()>().await;
+        }
+    }
+}
+
+fn block_workers(runtime: &Handle, scope: &Scope) {
+    for _ in 0..runtime.metrics().num_workers() {
+        let (started, has_started) = oneshot::channel();
+        runtime.spawn(async move {
+            let _ = started.send(());
+            loop {
+                std::thread::park();
+            }
+        });
+        // It fails only if the member stops.
+        let _ = has_started.blocking_recv();
+    }
+    scope.faults.blocked.notify_one();
+}
+
+/// The task of a connection, with [`Faults::connection`].
+pub(crate) async fn with_connection_fault(work: impl Future<Output = ()>) {
+    if let Some(scope) = Scope::current() {
+        scope.faults.connection.trigger();
+    }
+    work.await;
+}
+
+/// A protocol's decisions, with [`Faults::decision`].
+#[must_use]
+pub fn with_decision_fault(protocol: &Arc<dyn Protocol>, scope: &Arc<Scope>) -> Arc<dyn Protocol> {
+    Arc::new(Faulty(Arc::clone(protocol), Arc::clone(scope)))
+}
+
+struct Faulty(Arc<dyn Protocol>, Arc<Scope>);
+
+#[deny(clippy::missing_trait_methods, reason = "a default method would hide the protocol's own")]
+impl Protocol for Faulty {
+    fn id(&self) -> ProtocolId {
+        self.0.id()
+    }
+
+    fn tables(&self) -> &'static [TableSpec] {
+        self.0.tables()
+    }
+
+    fn prepare(&self, context: &Context, transaction: &mut Transaction<'_>, request: &[u8]) -> Bytes {
+        let reply = self.0.prepare(context, transaction, request);
+        self.after(request);
+        reply
+    }
+
+    fn step(&self, context: &Context, transaction: &mut Transaction<'_>, request: &[u8], cursor: &[u8]) -> Step {
+        let step = self.0.step(context, transaction, request, cursor);
+        self.after(request);
+        step
+    }
+
+    fn is_urgent(&self, request: &[u8]) -> bool {
+        self.0.is_urgent(request)
+    }
+
+    fn writes_other_tables(&self) -> bool {
+        self.0.writes_other_tables()
+    }
+
+    fn is_essential(&self, request: &[u8]) -> bool {
+        self.0.is_essential(request)
+    }
+
+    fn expire(&self, context: &Context, transaction: &mut Transaction<'_>, lease: LeaseId) {
+        self.0.expire(context, transaction, lease);
+    }
+}
+
+impl Faulty {
+    /// Heartbeats come at any time, and would take the panic from the test's request.
+    fn after(&self, request: &[u8]) {
+        if !self.0.is_urgent(request) {
+            self.1.faults.decision.trigger();
+        }
+    }
+}
