@@ -78,6 +78,25 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has {{ $value }} open files, more than 80 % of its limit"
           action: Raise LimitNOFILE.
+      - alert: ConclaveConnectionsRefused
+        expr: increase(conclave_client_connections_refused_total[5m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} closes {{ $labels.protocol }} connections at its limit"
+          action: Find the client that opens them, or raise limits.client_connections and LimitNOFILE.
+      - alert: ConclaveClientMemory
+        expr: increase(conclave_client_memory_waits_total[1m]) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.protocol }} clients of {{ $labels.instance }} wait for memory"
+          action: Find the client that floods or does not read, or raise limits.client_memory_bytes.
+      - alert: ConclaveProtocolPanic
+        expr: increase(conclave_protocol_panics_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "The code of {{ $labels.protocol }} panicked on {{ $labels.instance }}"
+          action: Report the log line as a bug. The member continues.
       - alert: ConclaveDamagedFile
         expr: increase(conclave_scrub_damage_found_total[1h]) > 0
         labels: { severity: warning }
