@@ -36,6 +36,7 @@ pub(crate) async fn until_imported(front_end: &dyn FrontEnd, member: &Handle) {
     while !is_over() {
         sleep(LOOK).await;
     }
+    info!("the import is over: opening the port for {name}");
 }
 
 /// Checks the other protocols, if the member has caught up: before that, its state tells of the past.

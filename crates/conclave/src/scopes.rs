@@ -22,6 +22,7 @@ pub(crate) struct ClientLimits {
 
 impl Default for ClientLimits {
     fn default() -> ClientLimits {
+        // One protocol gets 16,250 of them, at nearly 8 KiB each. With its 132 MiB of the default budget, that is below 256 MiB.
         ClientLimits { connections: 20_000, first_byte_timeout: Duration::from_secs(30) }
     }
 }

@@ -4,7 +4,7 @@
 //! connection of the last one remains.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Error};
 use node::Handle;
@@ -106,31 +106,38 @@ impl Supervisor {
         Ok(Serving { task: threads.handle().spawn(work), _threads: threads })
     }
 
-    /// Keeps the protocol served until the member stops. Without `serving`, it first waits for the protocol's live import.
-    pub(crate) async fn run(self, member: Handle, serving: Option<Serving>) {
-        let first = async {
-            if serving.is_some() {
-                return serving;
-            }
-            self.unless_stopped(late::until_imported(self.front_end, &member)).await?;
-            let serving = self.unless_stopped(self.start(&member)).await?;
-            info!("the import is over: serving {} clients", self.front_end.title());
-            Some(serving)
-        };
-        let (mut next, mut pause) = (first.await, PAUSE);
-        while let Some(serving) = next {
-            let started = tokio::time::Instant::now();
+    /// Keeps the protocol served until the member stops. Without `first`, it opens the ports when the protocol's data are ready.
+    pub(crate) async fn run(self, member: Handle, mut first: Option<Serving>) {
+        let mut pause = Duration::ZERO;
+        loop {
+            let serving = match first.take() {
+                Some(serving) => serving,
+                None => {
+                    let next = async {
+                        sleep(pause).await;
+                        self.until_ready(&member).await;
+                        self.start(&member).await
+                    };
+                    tokio::select! {
+                        serving = next => serving,
+                        () = told_to_stop(self.stop.clone()) => return,
+                    }
+                }
+            };
+            let started = Instant::now();
             self.until_ended(serving).await;
             if is_stopping(&self.stop) {
                 return;
             }
-            pause = if started.elapsed() > PAUSE_MAX { PAUSE } else { PAUSE_MAX.min(2 * pause) };
+            pause = if started.elapsed() > PAUSE_MAX { PAUSE } else { (2 * pause).clamp(PAUSE, PAUSE_MAX) };
             error!("the server for {} failed: starting it again in {pause:?}", self.scope.name);
-            let again = async {
-                sleep(pause).await;
-                self.start(&member).await
-            };
-            next = self.unless_stopped(again).await;
+        }
+    }
+
+    /// Waits until clients may see the protocol's data.
+    async fn until_ready(&self, member: &Handle) {
+        if late::awaits(&self.configuration, self.front_end) {
+            late::until_imported(self.front_end, member).await;
         }
     }
 
@@ -148,20 +155,16 @@ impl Supervisor {
         let mut is_logged = false;
         loop {
             match async { self.listen(self.open().await?, member).await }.await {
-                Ok(serving) => return serving,
+                Ok(serving) => {
+                    info!("serving {} clients", self.front_end.title());
+                    return serving;
+                }
                 Err(error) if !std::mem::replace(&mut is_logged, true) => {
                     warn!("{error:#}. Trying again until it works");
                 }
                 Err(_) => {}
             }
             sleep(PAUSE).await;
-        }
-    }
-
-    async fn unless_stopped<T>(&self, work: impl Future<Output = T>) -> Option<T> {
-        tokio::select! {
-            () = told_to_stop(self.stop.clone()) => None,
-            done = work => Some(done),
         }
     }
 }

@@ -52,3 +52,10 @@ pub use shell::{
 pub use slots::{Slot, Slots};
 pub use throttle::LogThrottle;
 pub use traffic::{PeerTraffic, Transfers};
+
+/// # Panics
+/// Always, for a test of the panic hook, which goes by the panic's crate. Debug builds only.
+#[cfg(debug_assertions)]
+pub fn panic_on_demand() {
+    panic!("a test asked for this panic");
+}

@@ -33,9 +33,10 @@ pub(crate) struct Admitted {
 
 impl ConnectionBudget {
     /// At most `limit` connections for this many served protocols. Each has a sixteenth as its reserve, and all reserves are at most
-    /// a half. A refusal ends with `remedy`.
+    /// a half. Four reserves are kept even for fewer protocols, which bounds the memory of one protocol. A refusal ends with `remedy`.
     #[must_use]
     pub fn new(limit: usize, protocols: usize, remedy: &'static str) -> ConnectionBudget {
+        let protocols = protocols.max(4);
         let reserve = limit / (2 * protocols).max(16);
         ConnectionBudget { limit, reserve, common: Arc::new(Semaphore::new(limit - protocols * reserve)), remedy }
     }
@@ -105,10 +106,10 @@ mod tests {
         let shares = [(); 3].map(|()| budget.share());
         let fill = |share: &Arc<ConnectionShare>| std::iter::from_fn(|| share.admit()).collect::<Vec<_>>();
         let [greedy, _second, _third] = shares.each_ref().map(fill);
-        assert_eq!(shares.each_ref().map(|share| (share.open(), share.refused())), [(140, 1), (10, 1), (10, 1)]);
-        let refusal = "too many connections: first has 140, and the limit for all protocols is 160. Raise it";
+        assert_eq!(shares.each_ref().map(|share| (share.open(), share.refused())), [(130, 1), (10, 1), (10, 1)]);
+        let refusal = "too many connections: first has 130, and the limit for all protocols is 160. Raise it";
         assert_eq!(shares[0].refusal("first"), refusal);
         drop(greedy);
-        assert_eq!((shares[0].open(), fill(&shares[1]).len()), (0, 130));
+        assert_eq!((shares[0].open(), fill(&shares[1]).len()), (0, 120));
     }
 }

@@ -1,7 +1,8 @@
 //! Panics and stalls that tests of real processes ask for, in any protocol and without its help. Debug builds only.
 
-use std::sync::Arc;
+use std::panic::{catch_unwind, resume_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 
 use axum::body::Bytes;
 use node::{Context, Protocol, ProtocolId, Step};
@@ -11,6 +12,8 @@ use tokio::sync::{Notify, oneshot};
 
 use crate::{Scope, Work};
 
+const ASKED: &str = "a test asked for this panic";
+
 /// The places where a protocol can be made to panic.
 #[derive(Debug, Default)]
 pub struct Faults {
@@ -18,10 +21,14 @@ pub struct Faults {
     pub decision: Fault,
     /// In the task of its next connection.
     pub connection: Fault,
+    /// In the task of its next connection, at a poisoned lock.
+    pub poison: Fault,
     /// In its next page on the admin address.
     pub page: Fault,
     /// In its main task, at once.
     pub serving: Notify,
+    /// In the member's code on one of its threads, at once.
+    pub member: Notify,
     block: Notify,
     blocked: Notify,
 }
@@ -48,7 +55,11 @@ impl Fault {
     /// Once after each [`Fault::arm`].
     #[track_caller]
     pub fn trigger(&self) {
-        assert!(!self.0.swap(false, Ordering::Relaxed), "a test asked for this panic");
+        assert!(!self.take(), "{ASKED}");
+    }
+
+    fn take(&self) -> bool {
+        self.0.swap(false, Ordering::Relaxed)
     }
 }
 
@@ -56,7 +67,8 @@ impl Fault {
 pub async fn with_serving_fault(work: Work<'static, ()>, scope: Arc<Scope>) {
     tokio::select! {
         () = work => {}
-        () = scope.faults.serving.notified() => panic!("a test asked for this panic"),
+        () = scope.faults.serving.notified() => panic!("{ASKED}"),
+        () = scope.faults.member.notified() => node::panic_on_demand(),
         () = scope.faults.block.notified() => {
             let (runtime, scope) = (Handle::current(), Arc::clone(&scope));
             // From another thread: a task that a worker spawns may wait for that very worker.
@@ -81,12 +93,20 @@ fn block_workers(runtime: &Handle, scope: &Scope) {
     scope.faults.blocked.notify_one();
 }
 
-/// The task of a connection, with [`Faults::connection`].
-pub(crate) async fn with_connection_fault(work: impl Future<Output = ()>) {
-    if let Some(scope) = Scope::current() {
-        scope.faults.connection.trigger();
+/// The panic that a test wants in place of a connection's task. Other tasks are not wrapped, because that would double their size.
+pub(crate) fn connection_fault() -> Option<fn()> {
+    let faults = &Scope::current()?.faults;
+    if faults.connection.take() {
+        return Some(|| panic!("{ASKED}"));
     }
-    work.await;
+    faults.poison.take().then_some(|| {
+        let lock = Mutex::new(());
+        let _ = catch_unwind(|| {
+            let _held = lock.lock();
+            resume_unwind(Box::new(()))
+        });
+        drop(lock.lock().expect(ASKED));
+    })
 }
 
 /// A protocol's decisions, with [`Faults::decision`].

@@ -51,7 +51,13 @@ pub async fn serve_connections<F: Future<Output = ()> + Send + 'static>(
                 // A panic before the task exists ends only this connection too.
                 if let Ok(task) = catch_unwind(AssertUnwindSafe(|| serve(connection))) {
                     #[cfg(debug_assertions)]
-                    let task = crate::faults::with_connection_fault(task);
+                    if let Some(panic) = crate::faults::connection_fault() {
+                        served.spawn(async move {
+                            let _connection = task;
+                            panic();
+                        });
+                        continue;
+                    }
                     served.spawn(task);
                 }
             }

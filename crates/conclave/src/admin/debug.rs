@@ -37,6 +37,8 @@ pub(super) async fn panic(State(shared): State<Arc<Shared>>, site: String) -> St
     match site {
         "decision" => scope.faults.decision.arm(),
         "connection" => scope.faults.connection.arm(),
+        "poison" => scope.faults.poison.arm(),
+        "member" => scope.faults.member.notify_one(),
         "page" => scope.faults.page.arm(),
         "serving" => scope.faults.serving.notify_one(),
         "threads" => scope.faults.block_threads().await,

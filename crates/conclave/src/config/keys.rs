@@ -183,7 +183,7 @@ const LIMITS: &[SettingKey<Configuration>] = &[
         "limits.client_connections",
         Kind::Count(Number::Word(|c| &mut c.clients.connections), 16, 16_777_216),
         Presence::Default,
-        "Maximum number of connections of all protocols. Further ones are closed. The limit on open files can lower it.",
+        "Maximum number of connections of all protocols. One protocol gets at most 13/16 of it. The limit on open files can lower it.",
     ),
     key(
         "limits.first_byte_timeout",

@@ -42,9 +42,9 @@ fn idle_connections_leave_files_for_the_log_the_other_protocols_and_the_probes()
     let floods =
         [(&solo.addresses[ETCD], 560), (&pages, 40), (&solo.addresses[ADMIN], 100), (&solo.addresses[PEER], 300)];
     let floods = floods.map(|(address, count)| idle(address, count));
-    // 320 files are for clients, and 20 of them for the other protocol.
-    wait("the refusals", || solo.metric("client_connections_refused_total", "etcd") == 1 + 560 + 40 - 300);
-    assert_eq!(solo.metric("client_connections", "etcd"), 300);
+    // 320 files are for clients, and 60 of them are reserved for other protocols.
+    wait("the refusals", || solo.metric("client_connections_refused_total", "etcd") == 1 + 560 + 40 - 260);
+    assert_eq!(solo.metric("client_connections", "etcd"), 260);
     assert_eq!(solo.metric("client_connections", "admin"), 32);
     wait("evicted handshakes", || solo.metric("client_connections_refused_total", "peer") > 0);
 
@@ -54,14 +54,14 @@ fn idle_connections_leave_files_for_the_log_the_other_protocols_and_the_probes()
     assert!(segments() > before, "the log made new files");
     assert!(until_closed(&solo.addresses[ZOOKEEPER], "srvr").contains("Mode: "));
     let status = solo.get("/status").expect("it answers");
-    assert!(status.contains(r#""etcd":{"connections":300,"connections_refused":301,"#), "{status}");
+    assert!(status.contains(r#""etcd":{"connections":260,"connections_refused":341,"#), "{status}");
 
     drop((floods, client, runtime));
     wait("free connections", || solo.metric("client_connections", "etcd") == 0);
     assert!(until_closed(&pages, "GET /metrics HTTP/1.0\r\n\r\n").contains(" 200 OK"));
     assert!(solo.stop().success());
     let lines =
-        solo.log().matches("too many connections: etcd has 300, and the limit for all protocols is 320").count();
+        solo.log().matches("too many connections: etcd has 260, and the limit for all protocols is 320").count();
     assert!((1..100).contains(&lines), "{}", solo.log());
 }
 
@@ -71,7 +71,7 @@ fn the_configured_limit_on_connections_applies_where_files_are_plenty() {
     solo.sections = "[limits]\nfirst_byte_timeout = \"1h\"\nclient_connections = 32\n".to_owned();
     solo.start_logged("true");
     let _idle = idle(&solo.addresses[ETCD], 40);
-    wait("the refusals", || solo.metric("client_connections_refused_total", "etcd") == 10);
+    wait("the refusals", || solo.metric("client_connections_refused_total", "etcd") == 14);
     wait("the log line", || solo.log().contains("Raise limits.client_connections"));
     assert!(solo.stop().success());
 }

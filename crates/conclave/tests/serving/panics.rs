@@ -61,6 +61,11 @@ async fn a_panic_in_a_connection_a_page_or_a_server_ends_only_that() {
     wait("the port", || zookeeper_answers(&solo));
     assert_eq!((page_status(&solo).as_str(), panics(&solo)), ("200", [3, 0]));
 
+    arm(&solo, "zookeeper:poison");
+    assert!(!zookeeper_answers(&solo));
+    wait("the second restart", || solo.log().matches("the server for zookeeper failed").count() == 2);
+    wait("the port", || zookeeper_answers(&solo));
+
     neighbour.put("k", "v", None).await.unwrap();
     while events.message().await.unwrap().expect("the watch has stayed open").events().is_empty() {}
     drop((neighbour, events, watcher));
@@ -88,6 +93,14 @@ fn a_panic_in_a_task_of_the_member_aborts_the_process() {
     assert_eq!(order(&solo, "member:task"), "");
     assert_eq!(solo.exit_status().signal(), Some(Signal::ABORT.as_raw()));
     assert!(solo.log().contains("a test asked for this panic"), "{}", solo.log());
+}
+
+#[test]
+fn a_panic_in_the_members_code_aborts_the_process_on_a_protocols_thread_too() {
+    let mut solo = started();
+    order(&solo, "zookeeper:member");
+    assert_eq!(solo.exit_status().signal(), Some(Signal::ABORT.as_raw()));
+    assert!(solo.log().contains("thread 'zookeeper'") && solo.log().contains("crates/node/"), "{}", solo.log());
 }
 
 #[tokio::test(flavor = "multi_thread")]
