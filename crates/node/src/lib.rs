@@ -10,10 +10,13 @@ mod hub;
 mod inspect;
 mod memory;
 mod numbering;
+mod open_files;
 mod options;
 mod port;
 mod restart;
 mod shell;
+mod slots;
+mod throttle;
 mod timings;
 mod traffic;
 
@@ -35,6 +38,7 @@ pub use member::{
 pub use member::{ProtocolQuota, ProtocolUsage, QuotaRefusal, Usage, bytes_used};
 pub use memory::{Charge, Memory, MemoryUse, Share};
 pub use numbering::NumberError;
+pub use open_files::FileBudget;
 pub use options::{Encryption, Options};
 pub use port::BoundPort;
 pub use restart::Unconfirmed;
@@ -47,4 +51,13 @@ pub use shell::{
     SNAPSHOT_FOLDER, ScrubRound, Scrubbed, SnapshotFile, Snapshots, carry_over, load_stream, recover_from,
     snapshot_head, snapshot_pieces, unfinished_recovery,
 };
+pub use slots::{Slot, Slots};
+pub use throttle::LogThrottle;
 pub use traffic::{PeerTraffic, Transfers};
+
+/// # Panics
+/// Always, for a test of the panic hook, which goes by the panic's crate. Debug builds only.
+#[cfg(debug_assertions)]
+pub fn panic_on_demand() {
+    panic!("a test asked for this panic");
+}
