@@ -6,8 +6,6 @@ use server::FrontEnd;
 use server::live::LiveImport;
 use server::live::load::Guarded;
 
-use crate::late;
-
 /// All protocols, in the order in which people read of them.
 pub(crate) static FRONT_ENDS: &[&dyn FrontEnd] =
     &[&etcd::FRONT_END, &zookeeper::FRONT_END, &kafka::FRONT_END, &rocketmq::FRONT_END];
@@ -27,7 +25,7 @@ pub(crate) fn with_imports(protocols: Vec<Arc<dyn node::Protocol>>) -> Vec<Arc<d
 /// What decides about live imports and loads of these protocols' data.
 pub(crate) fn imports(protocols: &[Arc<dyn node::Protocol>]) -> LiveImport {
     FRONT_ENDS.iter().fold(LiveImport::new(protocols), |imports, front_end| {
-        imports.with_rules(late::number(*front_end), front_end.load_rules())
+        imports.with_rules(front_end.protocol(&front_end.settings()).id(), front_end.load_rules())
     })
 }
 

@@ -47,9 +47,9 @@ impl LoadRules for Loading {
         transaction.finish();
     }
 
-    fn merge(&self, table: TableId, _: &[u8], present: &[u8], loaded: Option<&[u8]>) -> Option<Vec<u8>> {
+    fn merge(&self, table: TableId, key: &[u8], present: &[u8], loaded: Option<&[u8]>) -> Option<Vec<u8>> {
         match table {
-            QUORUM => {
+            QUORUM if key.is_empty() => {
                 let (present, loaded): (Quorum, Quorum) = (read(present)?, read(loaded?)?);
                 let (epoch, end_offset) = (present.epoch.max(loaded.epoch), present.end_offset.max(loaded.end_offset));
                 Some(row_value(&Quorum { epoch, start_offset: end_offset, end_offset, ..loaded }))
