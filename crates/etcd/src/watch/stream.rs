@@ -21,7 +21,7 @@ use super::behind::Behind;
 use super::due::{Due, Source};
 use super::events::{Lens, compacted, fragments, history};
 use crate::keys::KeyRange;
-use crate::table::{KEYS, signed};
+use crate::table::signed;
 use crate::wire::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse};
 
 /// The id in responses that concern no watch, or all.

@@ -78,8 +78,15 @@ impl Member {
         let mut members = Vec::new();
         for (place, port) in ports.into_iter().enumerate() {
             members.push(
-                Member::start_among(tempfile::tempdir().unwrap(), (&all, place), port, further, Some(other(place)), Limits::default())
-                    .await,
+                Member::start_among(
+                    tempfile::tempdir().unwrap(),
+                    (&all, place),
+                    port,
+                    further,
+                    Some(other(place)),
+                    Limits::default(),
+                )
+                .await,
             );
         }
         members
