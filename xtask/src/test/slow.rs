@@ -47,7 +47,14 @@ mod tests {
         let both = |program| [Selection::Ordinary, Selection::Slow].map(|selection| selection.arguments(program));
         assert_eq!(both("healing"), [Some(vec![]), None]);
         assert_eq!(both("drill"), [None, Some(vec![""])]);
-        let slow = ["backups::a_backup_comes", "large_values::", "live_import::", "secure_cluster::", "storm::"];
+        let slow = [
+            "backups::a_backup_comes",
+            "large_values::",
+            "live_import::",
+            "loading::slow::",
+            "secure_cluster::",
+            "storm::",
+        ];
         let skipped = slow.iter().flat_map(|tests| ["--skip", tests]).collect();
         assert_eq!(both("trials"), [Some(skipped), Some(slow.to_vec())]);
     }
