@@ -28,6 +28,7 @@ fn rows<S: Submission>(ensemble: &Ensemble, request: &S) -> u64 {
     transaction.postpone_above(1000);
     let context = Context { random: 7, origin: NodeId(1), term: 1 };
     let (reply, work) = Work::of(|| ensemble.protocol.prepare(&context, &mut transaction, &request));
+    transaction.finish();
     assert_eq!(decode_reply::<S>(reply).err(), None);
     work.rows_read + work.rows_written
 }
