@@ -26,6 +26,10 @@ pub(super) struct Usage {
     pub(super) memory_bytes: u64,
     pub(super) memory_waits: u64,
     pub(super) panics: u64,
+    /// What its decisions cost this member as leader: see [`node::ProtocolWork`].
+    pub(super) work: u64,
+    pub(super) steps: u64,
+    pub(super) background_decisions: u64,
 }
 
 impl ClientsReport {
@@ -33,6 +37,11 @@ impl ClientsReport {
         let uses = member.memory().uses();
         let with_memory = |protocol, usage| match uses.get(&protocol) {
             Some(used) => Usage { memory_bytes: used.bytes as u64, memory_waits: used.waits, ..usage },
+            None => usage,
+        };
+        let status = member.status();
+        let with_work = |protocol, usage| match status.work.get(&protocol) {
+            Some(work) => Usage { work: work.cost, steps: work.steps, background_decisions: work.background, ..usage },
             None => usage,
         };
         let of_port = |slots: &Slots| Usage {
@@ -44,10 +53,11 @@ impl ClientsReport {
         for (protocol, scope) in admin.scopes.front_ends() {
             let (connections, connections_refused) = (scope.connections.open() as u64, scope.connections.refused());
             let usage = Usage { connections, connections_refused, panics: scope.panic_count(), ..Usage::default() };
-            clients.insert(scope.name, with_memory(*protocol, usage));
+            clients.insert(scope.name, with_work(*protocol, with_memory(*protocol, usage)));
         }
         let import = &admin.scopes.import;
-        clients.insert(import.name, Usage { panics: import.panic_count(), ..Usage::default() });
+        let usage = Usage { panics: import.panic_count(), ..Usage::default() };
+        clients.insert(import.name, with_work(server::live::PROTOCOL, usage));
         // The admin address charges the share of the member's first handle, which belongs to no protocol.
         clients.insert(ADMIN, with_memory(ProtocolId(0), of_port(&admin.connections)));
         clients.extend(admin.peer_handshakes.get().map(|slots| (PEER, of_port(slots))));

@@ -32,8 +32,8 @@ use super::{Admin, starting};
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// The buffer of a connection, and so the largest head.
 const BUFFER_BYTES: usize = 64 * 1024;
-/// Messages up to this size are not charged: probes and orders must work while the budget is used up.
-const UNCHARGED_BYTES: usize = 16 * 1024;
+/// Messages up to this size are not charged: probes, metrics and orders must work while the budget is used up.
+const UNCHARGED_BYTES: usize = 64 * 1024;
 /// The largest body, unless `limits.request_bytes` is more.
 const BODY_BYTES: usize = 2 * 1024 * 1024;
 /// A connection is closed if its client takes no byte of an answer for this long.
@@ -89,6 +89,8 @@ impl Server {
         });
         let mut builder = http1::Builder::new();
         builder.timer(TokioTimer::new()).header_read_timeout(self.admin.timeout).max_buf_size(BUFFER_BYTES);
+        // An answer then waits in its own buffer, which is charged, and not in a copy.
+        builder.writev(true);
         let mut connection = std::pin::pin!(builder.serve_connection(TokioIo::new(wire), service));
         tokio::select! {
             ended = connection.as_mut() => return ended.map_err(io::Error::other),

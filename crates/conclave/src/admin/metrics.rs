@@ -114,7 +114,7 @@ impl Collector for ClientsReport {
 
 type Family = (&'static str, &'static str, MetricType, fn(&Usage) -> u64);
 
-const BY_PROTOCOL: [Family; 5] = [
+const BY_PROTOCOL: [Family; 8] = [
     ("client_connections", "Open connections", MetricType::Gauge, |usage| usage.connections),
     ("client_connections_refused", "Connections closed at the limit", MetricType::Counter, |usage| {
         usage.connections_refused
@@ -124,6 +124,11 @@ const BY_PROTOCOL: [Family; 5] = [
         usage.memory_waits
     }),
     ("protocol_panics", "Panics in the code of a protocol", MetricType::Counter, |usage| usage.panics),
+    ("protocol_work", "Counted work of decisions as leader, in rows", MetricType::Counter, |usage| usage.work),
+    ("protocol_steps", "Steps after which a request went on, as leader", MetricType::Counter, |usage| usage.steps),
+    ("protocol_background_decisions", "Decisions in the background as leader", MetricType::Counter, |usage| {
+        usage.background_decisions
+    }),
 ];
 
 type Value = (&'static str, &'static str, u64);

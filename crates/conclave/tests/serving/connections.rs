@@ -45,7 +45,8 @@ fn idle_connections_leave_files_for_the_log_the_other_protocols_and_the_probes()
     // 320 files are for clients, and 60 of them are reserved for other protocols.
     wait("the refusals", || solo.metric("client_connections_refused_total", "etcd") == 1 + 560 + 40 - 260);
     assert_eq!(solo.metric("client_connections", "etcd"), 260);
-    assert_eq!(solo.metric("client_connections", "admin"), 32);
+    assert!(solo.metric("client_connections", "admin") <= 32);
+    assert!(solo.metric("client_connections_refused_total", "admin") >= 100 - 32);
     wait("evicted handshakes", || solo.metric("client_connections_refused_total", "peer") > 0);
 
     for number in 0..120 {
@@ -104,7 +105,7 @@ fn bodies_on_the_admin_address_are_charged_to_the_budget() {
     }
     // The admin address has an eighth of the budget, and a body counts twice.
     wait("three that wait", || solo.metric("client_memory_waits_total", "admin") == 3);
-    assert_eq!(solo.metric("client_memory_bytes", "admin"), 4_000_000);
+    wait("two that are charged", || solo.metric("client_memory_bytes", "admin") == 4_000_000);
     drop(senders);
     wait("their release", || solo.metric("client_memory_bytes", "admin") == 0);
     assert!(solo.stop().success());

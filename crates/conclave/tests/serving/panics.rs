@@ -83,6 +83,7 @@ async fn a_panic_in_a_decision_fails_its_request_and_writes_nothing() {
     assert_eq!(solo.metric("protocol_panics_total", "etcd"), 1);
     assert_eq!(client.get("k", None).await.unwrap().kvs()[0].value(), b"before");
     client.put("k", "after", None).await.unwrap();
+    wait("the counted work", || solo.metric("protocol_work_total", "etcd") > 0);
     drop(client);
     assert!(solo.stop().success());
 }
