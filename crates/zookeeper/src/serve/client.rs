@@ -14,9 +14,9 @@ use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use node::{Delivery, Failure, Mailbox, Pending, Reason, Reply, View};
+use node::{Delivery, Failure, Mailbox, Pending, Reply, View};
 use tokio::time::Instant;
-use tracing::{debug, info, warn};
+use tracing::debug;
 
 use super::delays::Delays;
 use super::front::{Front, Guest, Place};
@@ -28,28 +28,19 @@ use super::query::Query;
 use super::reading::Need;
 use super::reconfigure::{Unfulfilled, reconfigure};
 use crate::identity::{self, Exchange};
-use crate::prepare::{Decision, Hold, PROTOCOL, REMOVED_MAX, Request};
+use crate::prepare::{Hold, PROTOCOL, REMOVED_MAX, Request};
 use crate::quota;
-use crate::watch::{Audience, Order, Watches};
-use crate::wire::{
-    Code, Dialect, Event, Identity, OpCode, Reader, ReplyHeader, RequestHeader, begin_reply, write_event, write_reply,
-    xid,
-};
+use crate::watch::Watches;
+use crate::wire::{Code, Dialect, Identity, OpCode, Reader, RequestHeader, xid};
 
 /// The watch for the session's own row; those of the client are numbered from 1.
-const SESSION_TOKEN: u64 = 0;
+pub(super) const SESSION_TOKEN: u64 = 0;
 
 /// How long a connection that is over may take to hand over its last answers.
 pub(super) const FAREWELL: Duration = Duration::from_secs(1);
 
 /// Unsent bytes of answers to reads at which the next read waits. The socket has a buffer too, and a read can be done at any time.
 pub(super) const READ_OUTPUT_BYTES: usize = 64 * 1024;
-
-/// Bytes of an event beside its path.
-const EVENT_BYTES: usize = 32;
-
-/// Output that events may fill although the budget of memory is used up. Beyond it the connection closes.
-const EVENT_BYTES_OVER_BUDGET: usize = 512 * 1024;
 
 /// A request that waits for its turn or its answer.
 pub(super) struct Waiting {
@@ -130,7 +121,9 @@ pub(super) struct Client {
     /// An answer that has begun, and that nothing may interrupt.
     pub(super) rest: Option<Rest>,
     /// The newest transaction that an answer told of.
-    seen: i64,
+    pub(super) seen: i64,
+    /// Events were dropped, so nothing newer is sent.
+    pub(super) has_lost_events: bool,
     pub(super) pulse: Pulse,
     /// Nothing more is done; what is in `out` may leave until then.
     pub(super) closing: Option<Instant>,
@@ -195,6 +188,7 @@ impl Client {
             out,
             rest: None,
             seen: zxid,
+            has_lost_events: false,
             pulse: Pulse::new(timeout, Instant::now()),
             closing: None,
         };
@@ -319,7 +313,7 @@ impl Client {
     }
 
     /// Whether the client has asked for the end of its session.
-    fn is_leaving(&self) -> bool {
+    pub(super) fn is_leaving(&self) -> bool {
         self.queue.iter().any(|waiting| matches!(waiting.state, Stage::Decided { opcode: OpCode::CloseSession, .. }))
     }
 
@@ -361,7 +355,7 @@ impl Client {
     }
 
     /// Counts a request that left the queue as answered.
-    fn finish(&mut self, waiting: &mut Waiting) {
+    pub(super) fn finish(&mut self, waiting: &mut Waiting) {
         self.requests.release(&mut waiting.memory);
         self.queued_bytes -= waiting.weight;
         self.queued_changes -= waiting.changes;
@@ -422,212 +416,6 @@ impl Client {
         if self.closing.is_none() {
             self.submit_unsent();
         }
-    }
-
-    /// The answer for the request at the head of the queue came.
-    pub(super) async fn complete(&mut self, answer: Answer) {
-        let Some(mut waiting) = self.queue.pop_front() else { return };
-        if let (Stage::Barred { query, .. }, Answer::Synced(Ok(_))) = (&waiting.state, &answer) {
-            waiting.state = Stage::Read(query.clone());
-            return self.queue.push_front(waiting);
-        }
-        self.finish(&mut waiting);
-        let Waiting { xid, state, .. } = waiting;
-        match (state, answer) {
-            (Stage::Decided { opcode, namespace, .. }, Answer::Decided(Ok(reply))) => {
-                let mut decision = Decision::decode(&reply.bytes).expect("the leader answers with a decision");
-                // A refusal that was decided in the background saw a revision that the state need not reach.
-                decision.zxid = decision.zxid.min(crate::tables::zxid(reply.view.revision()));
-                if decision.code == Code::QuotaExceeded.number() {
-                    self.front.counters.note_quota_error(namespace.as_deref().unwrap_or_default());
-                }
-                self.tell_decision(xid, opcode, &decision).await;
-            }
-            (Stage::Synced { path, .. }, Answer::Synced(Ok(view))) => {
-                self.queued_reads -= 1;
-                let mut body = crate::wire::Writer::new();
-                body.string(&path);
-                // The barrier was raised when the request came: a write before it may be newer, and is seen already.
-                let zxid = crate::tables::zxid(view.revision()).max(self.seen);
-                self.answer_after_events(xid, zxid, Code::Ok, &body.finish()).await;
-            }
-            (Stage::Reconfigured { .. }, Answer::Reconfigured(Ok((zxid, record)))) => {
-                self.queued_reads -= 1;
-                self.answer_after_events(xid, zxid.max(self.seen), Code::Ok, &record).await;
-            }
-            (Stage::Reconfigured { .. }, Answer::Reconfigured(Err(Unfulfilled::Refused(code)))) => {
-                self.queued_reads -= 1;
-                self.answer(xid, self.seen, code, &[]);
-            }
-            // Decided in its turn, and nothing was changed: the connection goes on. Clients older than ZooKeeper 3.7 do not
-            // know the code of its quotas: kazoo up to 2.8 waits for ever when it gets it.
-            (
-                Stage::Decided { opcode, .. },
-                Answer::Decided(Err(Failure::NotApplied(
-                    Reason::OverQuota { .. } | Reason::NoSpace { .. } | Reason::Panicked,
-                ))),
-            ) => {
-                let refused = Decision::refused(Code::SystemError, self.seen);
-                self.tell_decision(xid, opcode, &refused).await;
-            }
-            // Nothing was changed, and asking again would not help: who asks is told before the connection ends.
-            (
-                _,
-                Answer::Decided(Err(
-                    failure @ Failure::NotApplied(Reason::TooLarge { .. } | Reason::ChangesTooMuch { .. }),
-                )),
-            ) => {
-                warn!(%failure, session = %self.hold.session, "request refused, connection closed");
-                self.answer(xid, self.seen, Code::BadArguments, &[]);
-                self.close("a request was too large");
-            }
-            (
-                _,
-                Answer::Decided(Err(failure))
-                | Answer::Synced(Err(failure))
-                | Answer::Reconfigured(Err(Unfulfilled::Failed(failure))),
-            ) => {
-                info!(%failure, session = %self.hold.session, "request failed, connection closed");
-                self.close("a request failed");
-            }
-            _ => unreachable!("what is awaited is what the head of the queue waits for"),
-        }
-    }
-
-    async fn tell_decision(&mut self, xid: i32, opcode: OpCode, decision: &Decision) {
-        if decision.code == Code::SessionMoved.number() {
-            return self.close("its session moved to another connection");
-        }
-        self.settle(decision.zxid).await;
-        self.answer_number(xid, decision.zxid, decision.code, &decision.body);
-        if decision.code == Code::SessionExpired.number() {
-            self.close("its session expired");
-        } else if opcode == OpCode::CloseSession {
-            self.close("the client closed its session");
-        }
-    }
-
-    /// Answers with what a state of this revision showed.
-    pub(super) async fn answer_after_events(&mut self, xid: i32, zxid: i64, code: Code, body: &[u8]) {
-        self.settle(zxid).await;
-        self.answer(xid, zxid, code, body);
-    }
-
-    /// Lets all events up to a transaction out.
-    pub(super) async fn settle(&mut self, zxid: i64) {
-        if self.watches().is_empty() {
-            return;
-        }
-        self.mailbox.settled(zxid.cast_unsigned()).await;
-        while let Some(delivery) = self.held.take().or_else(|| self.mailbox.try_recv()) {
-            match &delivery {
-                Delivery::Changes { revision, .. } if crate::tables::zxid(*revision) > zxid => {
-                    self.held = Some(delivery);
-                    return;
-                }
-                _ => self.deliver(&delivery),
-            }
-        }
-    }
-
-    /// Something changed that this connection watches.
-    pub(super) fn deliver(&mut self, delivery: &Delivery) {
-        let Delivery::Changes { revision, changes } = delivery else {
-            // The client comes back and says what it watched; what it missed is told from there.
-            return self
-                .close("slow client: limits.mailbox_changes exceeded, or its share of limits.client_memory_bytes");
-        };
-        for (_, change) in changes.iter().filter(|(token, _)| *token == SESSION_TOKEN) {
-            match &change.after {
-                // The answer to the client's own farewell closes the connection, once it is on its way.
-                None if self.is_leaving() => {}
-                None => self.close("its session ended"),
-                Some(row) if row.modified() != self.hold.revision => self.close("its session moved"),
-                Some(_) => {}
-            }
-        }
-        let outcome = self.watches().observe(crate::tables::zxid(*revision), changes);
-        if !outcome.events.is_empty() {
-            self.tell(*revision, &outcome.events);
-        }
-        self.carry_out(outcome.orders);
-    }
-
-    fn tell(&mut self, revision: u64, events: &[Event]) {
-        let bytes = self.out.len() + events.iter().map(|event| EVENT_BYTES + event.path.len()).sum::<usize>();
-        if bytes > EVENT_BYTES_OVER_BUDGET && !self.output.try_cover(self.stream.handle.share(), bytes) {
-            return self.close("slow client: no room for its events in limits.client_memory_bytes");
-        }
-        let view = self.front.handle.view();
-        let audience = Audience::new(&view, revision);
-        for event in events {
-            match audience
-                .as_ref()
-                .map_err(|&forgotten| forgotten)
-                .and_then(|all| all.may_hear(event, &self.identities))
-            {
-                Ok(true) => {
-                    write_event(&mut self.out, event);
-                    self.count_sent(event.path.len());
-                }
-                Ok(false) => {}
-                Err(forgotten) => return self.close(&format!("slow client: {forgotten}")),
-            }
-        }
-    }
-
-    /// Tells the mailbox.
-    pub(super) fn carry_out(&mut self, orders: Vec<Order>) {
-        for order in orders {
-            match order {
-                Order::Watch { token, table, interest } => {
-                    self.mailbox.watch(table, interest, token);
-                }
-                Order::Unwatch { token } => self.mailbox.unwatch(token),
-            }
-        }
-        let present = {
-            let watches = self.watches();
-            (watches.len(), watches.bytes())
-        };
-        self.count_watches(present);
-    }
-
-    pub(super) fn count_watches(&mut self, (paths, bytes): (usize, usize)) {
-        let (paths_before, bytes_before) = std::mem::replace(&mut self.counted_watches, (paths, bytes));
-        self.front.counters.watches.fetch_add(paths as i64 - paths_before as i64, Ordering::Relaxed);
-        self.front.watch_bytes.fetch_add(bytes.wrapping_sub(bytes_before), Ordering::Relaxed);
-    }
-
-    pub(super) fn answer(&mut self, xid: i32, zxid: i64, code: Code, body: &[u8]) {
-        self.answer_number(xid, zxid, code.number(), body);
-    }
-
-    fn answer_number(&mut self, xid: i32, zxid: i64, code: i32, body: &[u8]) {
-        self.seen = self.seen.max(zxid);
-        write_reply(&mut self.out, ReplyHeader { xid, zxid, code }, body);
-        self.guest().tally.last_zxid.store(zxid, Ordering::Relaxed);
-        self.count_sent(body.len());
-    }
-
-    /// Begins to answer with bytes that leave piece by piece.
-    pub(super) async fn answer_at_length(&mut self, xid: i32, zxid: i64, rest: Rest, bytes: usize) {
-        self.settle(zxid).await;
-        self.seen = self.seen.max(zxid);
-        begin_reply(&mut self.out, ReplyHeader { xid, zxid, code: Code::Ok.number() }, bytes);
-        if let Rest::List(list) = &rest {
-            list.begin(&mut self.out);
-        }
-        self.rest = Some(rest);
-        self.guest().tally.last_zxid.store(zxid, Ordering::Relaxed);
-        self.count_sent(bytes);
-    }
-
-    pub(super) fn count_sent(&self, bytes: usize) {
-        self.front.counters.tally.sent(bytes);
-        self.front.counters.sent_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
-        self.guest().tally.sent(bytes);
-        self.guest().last_answer.store(self.front.up(), Ordering::Relaxed);
     }
 
     /// Its watches. Never held while anything is waited for.

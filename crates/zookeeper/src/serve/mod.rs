@@ -3,12 +3,14 @@
 //! It moves bytes, keeps order and decides nothing: what a request does is decided by the leader, what a read shows
 //! by the committed state, what an event is by the connection's watches.
 
+mod answers;
 mod client;
 mod commands;
 mod connection;
 mod delays;
 mod disk;
 mod durations;
+mod events;
 mod flow;
 mod front;
 mod handshake;

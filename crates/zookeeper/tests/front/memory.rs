@@ -138,6 +138,22 @@ async fn at_the_limit_large_requests_wait_and_their_sessions_live() {
 }
 
 #[tokio::test]
+async fn a_client_whose_events_find_no_memory_gets_no_answer_that_is_newer_than_them() {
+    const ADD_WATCH: i32 = 106;
+    const REMOVE_RECURSIVE: i32 = 503;
+    let member = Member::start(ZooKeeperOptions::default()).await;
+    let mut client = member.client().await;
+    client.call(CREATE, &create("/tree", 0)).await;
+    client.call(MULTI, &create_all((0..700).map(|number| format!("/tree/{number:01000}")))).await;
+    let with_number = |number: i32| [buffer(b"/tree"), number.to_be_bytes().to_vec()].concat();
+    assert_eq!(client.call(ADD_WATCH, &with_number(1)).await.code, 0);
+    let _all = use_up(&member);
+    client.ask(REMOVE_RECURSIVE, &with_number(-1)).await;
+    assert_eq!(client.next().await, None);
+    assert_eq!(member.client().await.call(EXISTS, &with_watch("/tree", false)).await.code, NO_NODE);
+}
+
+#[tokio::test]
 async fn clients_that_hold_memory_and_give_signs_of_life_meet_a_deadline() {
     let short = Duration::from_millis(400);
     let options =

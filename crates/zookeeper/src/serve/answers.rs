@@ -1,0 +1,140 @@
+//! A connection's answers: what the member's results become for the client. [`super::client`] states their order.
+
+use std::sync::atomic::Ordering;
+
+use node::{Failure, Reason};
+use tracing::{info, warn};
+
+use super::client::{Answer, Client, Stage, Waiting};
+use super::long_list::Rest;
+use super::reconfigure::Unfulfilled;
+use crate::prepare::Decision;
+use crate::wire::{Code, OpCode, ReplyHeader, begin_reply, write_reply};
+
+impl Client {
+    /// The answer for the request at the head of the queue came.
+    pub(super) async fn complete(&mut self, answer: Answer) {
+        let Some(mut waiting) = self.queue.pop_front() else { return };
+        if let (Stage::Barred { query, .. }, Answer::Synced(Ok(_))) = (&waiting.state, &answer) {
+            waiting.state = Stage::Read(query.clone());
+            return self.queue.push_front(waiting);
+        }
+        self.finish(&mut waiting);
+        let Waiting { xid, state, .. } = waiting;
+        match (state, answer) {
+            (Stage::Decided { opcode, namespace, .. }, Answer::Decided(Ok(reply))) => {
+                let mut decision = Decision::decode(&reply.bytes).expect("the leader answers with a decision");
+                // A refusal that was decided in the background saw a revision that the state need not reach.
+                decision.zxid = decision.zxid.min(crate::tables::zxid(reply.view.revision()));
+                if decision.code == Code::QuotaExceeded.number() {
+                    self.front.counters.note_quota_error(namespace.as_deref().unwrap_or_default());
+                }
+                self.tell_decision(xid, opcode, &decision).await;
+            }
+            (Stage::Synced { path, .. }, Answer::Synced(Ok(view))) => {
+                self.queued_reads -= 1;
+                let mut body = crate::wire::Writer::new();
+                body.string(&path);
+                // The barrier was raised when the request came: a write before it may be newer, and is seen already.
+                let zxid = crate::tables::zxid(view.revision()).max(self.seen);
+                self.answer_after_events(xid, zxid, Code::Ok, &body.finish()).await;
+            }
+            (Stage::Reconfigured { .. }, Answer::Reconfigured(Ok((zxid, record)))) => {
+                self.queued_reads -= 1;
+                self.answer_after_events(xid, zxid.max(self.seen), Code::Ok, &record).await;
+            }
+            (Stage::Reconfigured { .. }, Answer::Reconfigured(Err(Unfulfilled::Refused(code)))) => {
+                self.queued_reads -= 1;
+                self.answer(xid, self.seen, code, &[]);
+            }
+            // Decided in its turn, and nothing was changed: the connection goes on. Clients older than ZooKeeper 3.7 do not
+            // know the code of its quotas: kazoo up to 2.8 waits for ever when it gets it.
+            (
+                Stage::Decided { opcode, .. },
+                Answer::Decided(Err(Failure::NotApplied(
+                    Reason::OverQuota { .. } | Reason::NoSpace { .. } | Reason::Panicked,
+                ))),
+            ) => {
+                let refused = Decision::refused(Code::SystemError, self.seen);
+                self.tell_decision(xid, opcode, &refused).await;
+            }
+            // Nothing was changed, and asking again would not help: who asks is told before the connection ends.
+            (
+                _,
+                Answer::Decided(Err(
+                    failure @ Failure::NotApplied(Reason::TooLarge { .. } | Reason::ChangesTooMuch { .. }),
+                )),
+            ) => {
+                warn!(%failure, session = %self.hold.session, "request refused, connection closed");
+                self.answer(xid, self.seen, Code::BadArguments, &[]);
+                self.close("a request was too large");
+            }
+            (
+                _,
+                Answer::Decided(Err(failure))
+                | Answer::Synced(Err(failure))
+                | Answer::Reconfigured(Err(Unfulfilled::Failed(failure))),
+            ) => {
+                info!(%failure, session = %self.hold.session, "request failed, connection closed");
+                self.close("a request failed");
+            }
+            _ => unreachable!("what is awaited is what the head of the queue waits for"),
+        }
+    }
+
+    async fn tell_decision(&mut self, xid: i32, opcode: OpCode, decision: &Decision) {
+        if decision.code == Code::SessionMoved.number() {
+            return self.close("its session moved to another connection");
+        }
+        self.settle(decision.zxid).await;
+        self.answer_number(xid, decision.zxid, decision.code, &decision.body);
+        if decision.code == Code::SessionExpired.number() {
+            self.close("its session expired");
+        } else if opcode == OpCode::CloseSession {
+            self.close("the client closed its session");
+        }
+    }
+
+    /// Answers with what a state of this revision showed.
+    pub(super) async fn answer_after_events(&mut self, xid: i32, zxid: i64, code: Code, body: &[u8]) {
+        self.settle(zxid).await;
+        self.answer(xid, zxid, code, body);
+    }
+
+    pub(super) fn answer(&mut self, xid: i32, zxid: i64, code: Code, body: &[u8]) {
+        self.answer_number(xid, zxid, code.number(), body);
+    }
+
+    fn answer_number(&mut self, xid: i32, zxid: i64, code: i32, body: &[u8]) {
+        if self.has_lost_events {
+            return;
+        }
+        self.seen = self.seen.max(zxid);
+        write_reply(&mut self.out, ReplyHeader { xid, zxid, code }, body);
+        self.guest().tally.last_zxid.store(zxid, Ordering::Relaxed);
+        self.count_sent(body.len());
+    }
+
+    /// Begins to answer with bytes that leave piece by piece.
+    pub(super) async fn answer_at_length(&mut self, xid: i32, zxid: i64, rest: Rest, bytes: usize) {
+        self.settle(zxid).await;
+        if self.has_lost_events {
+            return;
+        }
+        self.seen = self.seen.max(zxid);
+        begin_reply(&mut self.out, ReplyHeader { xid, zxid, code: Code::Ok.number() }, bytes);
+        if let Rest::List(list) = &rest {
+            list.begin(&mut self.out);
+        }
+        self.rest = Some(rest);
+        self.guest().tally.last_zxid.store(zxid, Ordering::Relaxed);
+        self.count_sent(bytes);
+    }
+
+    pub(super) fn count_sent(&self, bytes: usize) {
+        self.front.counters.tally.sent(bytes);
+        self.front.counters.sent_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+        self.guest().tally.sent(bytes);
+        self.guest().last_answer.store(self.front.up(), Ordering::Relaxed);
+    }
+}

@@ -1,0 +1,109 @@
+//! A connection's events: from its mailbox through its watches into its output. [`super::client`] states their order.
+
+use std::sync::atomic::Ordering;
+
+use node::Delivery;
+
+use super::client::{Client, SESSION_TOKEN};
+use crate::watch::{Audience, Order};
+use crate::wire::{Event, write_event};
+
+/// Bytes of an event beside its path.
+const EVENT_BYTES: usize = 32;
+
+/// Output that events may fill although the budget of memory is used up. Beyond it the connection closes.
+const EVENT_BYTES_OVER_BUDGET: usize = 512 * 1024;
+
+impl Client {
+    /// Lets all events up to a transaction out.
+    pub(super) async fn settle(&mut self, zxid: i64) {
+        if self.watches().is_empty() {
+            return;
+        }
+        self.mailbox.settled(zxid.cast_unsigned()).await;
+        while let Some(delivery) = self.held.take().or_else(|| self.mailbox.try_recv()) {
+            match &delivery {
+                Delivery::Changes { revision, .. } if crate::tables::zxid(*revision) > zxid => {
+                    self.held = Some(delivery);
+                    return;
+                }
+                _ => self.deliver(&delivery),
+            }
+        }
+    }
+
+    /// Something changed that this connection watches.
+    pub(super) fn deliver(&mut self, delivery: &Delivery) {
+        let Delivery::Changes { revision, changes } = delivery else {
+            // The client comes back and says what it watched; what it missed is told from there.
+            return self.lose_events("limits.mailbox_changes exceeded, or its share of limits.client_memory_bytes");
+        };
+        for (_, change) in changes.iter().filter(|(token, _)| *token == SESSION_TOKEN) {
+            match &change.after {
+                // The answer to the client's own farewell closes the connection, once it is on its way.
+                None if self.is_leaving() => {}
+                None => self.close("its session ended"),
+                Some(row) if row.modified() != self.hold.revision => self.close("its session moved"),
+                Some(_) => {}
+            }
+        }
+        let outcome = self.watches().observe(crate::tables::zxid(*revision), changes);
+        if !outcome.events.is_empty() && !self.has_lost_events {
+            self.tell(*revision, &outcome.events);
+        }
+        self.carry_out(outcome.orders);
+    }
+
+    fn tell(&mut self, revision: u64, events: &[Event]) {
+        let bytes = self.out.len() + events.iter().map(|event| EVENT_BYTES + event.path.len()).sum::<usize>();
+        if bytes > EVENT_BYTES_OVER_BUDGET && !self.output.try_cover(self.stream.handle.share(), bytes) {
+            return self.lose_events("no room for its events in limits.client_memory_bytes");
+        }
+        let view = self.front.handle.view();
+        let audience = Audience::new(&view, revision);
+        for event in events {
+            match audience
+                .as_ref()
+                .map_err(|&forgotten| forgotten)
+                .and_then(|all| all.may_hear(event, &self.identities))
+            {
+                Ok(true) => {
+                    write_event(&mut self.out, event);
+                    self.count_sent(event.path.len());
+                }
+                Ok(false) => {}
+                Err(forgotten) => return self.lose_events(&forgotten.to_string()),
+            }
+        }
+    }
+
+    /// Tells the mailbox.
+    pub(super) fn carry_out(&mut self, orders: Vec<Order>) {
+        for order in orders {
+            match order {
+                Order::Watch { token, table, interest } => {
+                    self.mailbox.watch(table, interest, token);
+                }
+                Order::Unwatch { token } => self.mailbox.unwatch(token),
+            }
+        }
+        let present = {
+            let watches = self.watches();
+            (watches.len(), watches.bytes())
+        };
+        self.count_watches(present);
+    }
+
+    pub(super) fn count_watches(&mut self, (paths, bytes): (usize, usize)) {
+        let (paths_before, bytes_before) = std::mem::replace(&mut self.counted_watches, (paths, bytes));
+        self.front.counters.watches.fetch_add(paths as i64 - paths_before as i64, Ordering::Relaxed);
+        self.front.watch_bytes.fetch_add(bytes.wrapping_sub(bytes_before), Ordering::Relaxed);
+    }
+
+    /// Ends the connection of a client that misses events. It gets no further answer: with the zxid of one, its next connection
+    /// would not be told what it missed.
+    fn lose_events(&mut self, reason: &str) {
+        self.has_lost_events = true;
+        self.close(&format!("slow client: {reason}"));
+    }
+}
