@@ -18,7 +18,7 @@ pub(super) static KEYS: LazyLock<Vec<SettingKey<Option<usize>>>> = LazyLock::new
             "Maximum size of the {} data. Beyond it, writes that add data are refused in this protocol only.",
             front_end.title()
         );
-        let kind = Kind::OptionalBytes(|bytes| bytes, 64 * KIB, 1024 * GIB, "only quota.hard_bytes");
+        let kind = Kind::OptionalBytes(|bytes| bytes, 64 * KIB, 1024 * GIB, "no limit");
         key(format!("{}.quota_bytes", front_end.name()).leak(), kind, Presence::Default, help.leak())
     });
     keys.collect()
