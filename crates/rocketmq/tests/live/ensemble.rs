@@ -113,6 +113,20 @@ impl Ensemble {
         last
     }
 
+    /// Stops all members but the leader, which is the first member from then on.
+    pub(crate) async fn isolate_leader(&mut self) {
+        let leader = self.handle().status().leader;
+        for (member, address) in std::mem::take(&mut self.members).into_iter().zip(std::mem::take(&mut self.addresses))
+        {
+            if leader == Some(address.id) {
+                self.members.push(member);
+                self.addresses.push(address);
+            } else {
+                end(member).await;
+            }
+        }
+    }
+
     pub(crate) async fn restart(&mut self) {
         for member in self.members.drain(..) {
             end(member).await;

@@ -208,3 +208,15 @@ async fn a_slave_that_registers_before_its_new_master_is_told_where_it_is() {
     assert_eq!((master.code, master.fields), (0, json!({})));
     ensemble.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_without_a_majority_names_no_leader_of_the_controllers() {
+    let mut ensemble = Ensemble::start(3).await;
+    ensemble.settled().await;
+    ensemble.isolate_leader().await;
+    let (member, mut client) = (ensemble.handle(), ensemble.clients().await.remove(0));
+    name_server::wait_until(async || !member.is_confirmed_leader()).await;
+    let fields = client.ask(1005, json!({}), Value::Null).await.fields;
+    assert_eq!((&fields["isLeader"], &fields["controllerLeaderAddress"]), (&json!("false"), &Value::Null));
+    ensemble.stop().await;
+}
