@@ -149,6 +149,8 @@ impl<'s, 't> Switch<'s, 't> {
     }
 
     fn revoke(&mut self, id: LeaseId) {
+        // Followers require a revision if the lease had rows when this step began.
+        self.transaction.revision();
         self.transaction.revoke(id);
         if let Some(staged) = self.staged_lease(id).filter(|staged| staged.unmatched_rows > 0) {
             StagedLease { id: LeaseId::NONE, ..staged }.put(self.transaction, self.protocol, id);
