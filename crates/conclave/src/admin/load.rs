@@ -21,6 +21,10 @@ pub(crate) struct LoadReport {
     /// The data of all protocols.
     pub(crate) state_bytes: u64,
     pub(crate) quota_hard_bytes: u64,
+    /// Bytes that each protocol may hold although the quota is full.
+    pub(crate) quota_reserve_bytes: u64,
+    /// `NAME.quota_bytes` by the name, where it is set.
+    pub(crate) protocol_quotas: BTreeMap<String, u64>,
     /// `limits.request_bytes`.
     pub(crate) request_bytes: usize,
     /// The data of each protocol, by its name.
@@ -37,7 +41,10 @@ pub(super) async fn show(State(shared): State<Arc<Shared>>) -> Response {
         let protocol = front_end.protocol(&front_end.settings());
         (front_end.name().to_owned(), Holdings::of(&view, protocol.id(), protocol.tables(), front_end.load_rules()))
     };
+    let quotas = handle.limits().protocol_quotas.iter();
     let report = LoadReport {
+        quota_reserve_bytes: handle.limits().quota_reserve_bytes(),
+        protocol_quotas: quotas.filter_map(|quota| Some((quota.name.to_owned(), quota.bytes?))).collect(),
         state_bytes: view.bytes(),
         quota_hard_bytes: handle.limits().quota_hard_bytes,
         request_bytes: handle.limits().request_bytes,

@@ -61,7 +61,7 @@ pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
         arguments.replace || !present.holds_data,
         "the cluster has data of {name}: add --replace to replace them. Nothing was changed"
     );
-    check_room(&report, present, staged_bytes(&source))?;
+    check_room(&report, name, present, staged_bytes(&source))?;
     if !arguments.yes {
         confirm()?;
     }
@@ -106,10 +106,15 @@ async fn look(reached: &Reached) -> anyhow::Result<(String, LoadReport)> {
 }
 
 /// Refuses a load that would fill the quota on its way, and keep other clients from writing until it fails.
-fn check_room(report: &LoadReport, present: &Holdings, needed: u64) -> anyhow::Result<()> {
+fn check_room(report: &LoadReport, name: &str, present: &Holdings, needed: u64) -> anyhow::Result<()> {
+    if let Some(limit) = report.protocol_quotas.get(name).filter(|limit| needed > **limit) {
+        bail!(
+            "quota exceeded: the load needs {needed} bytes, {name}.quota_bytes = {limit}. Raise it. Nothing was changed"
+        );
+    }
     let (used, limit) = (report.state_bytes.saturating_sub(present.staged_bytes), report.quota_hard_bytes);
     ensure!(
-        used + needed <= limit,
+        used + needed <= limit || needed <= report.quota_reserve_bytes,
         "quota exceeded: the load needs {needed} bytes beside the {used} bytes in use, quota.hard_bytes = {limit}. Delete data or \
          raise the quota. Nothing was changed"
     );

@@ -89,10 +89,10 @@ fn ask_controller(member: &Member, request: &[u8]) -> anyhow::Result<[u8; 15]> {
     Ok(answer)
 }
 
-/// Registers broker 1 by a `BrokerRegistration` of version 0.
+/// Registers broker 1 by a `BrokerRegistration` of version 2.
 fn register_broker(member: &Member) -> anyhow::Result<()> {
     let compact = |text: &str| [&[u8::try_from(text.len() + 1).unwrap()], text.as_bytes()].concat();
-    let header = [0, 62, 0, 0, 0, 0, 0, 1, 0, 0, 0];
+    let header = [0, 62, 0, 2, 0, 0, 0, 1, 0, 0, 0];
     let cluster = compact(kafka_cluster(member)["cluster_id"].as_str().unwrap());
     let listeners = [&[2], &compact("PLAINTEXT")[..], &compact("127.0.0.1"), &[0, 1, 0, 0, 0]].concat();
     let feature = |name, most| [&compact(name)[..], &[0, 0, 0, most, 0]].concat();
@@ -103,12 +103,30 @@ fn register_broker(member: &Member) -> anyhow::Result<()> {
         feature("transaction.version", 2),
         feature("eligible.leader.replicas.version", 1),
     ];
-    let request = [&header[..], &[0, 0, 0, 1], &cluster, &[9; 16], &listeners, &features.concat(), &[0, 0]].concat();
+    // No rack, no migration, and one log directory.
+    let rest = [&[0, 0, 2][..], &[8; 16], &[0]].concat();
+    let request = [&header[..], &[0, 0, 0, 1], &cluster, &[9; 16], &listeners, &features.concat(), &rest].concat();
     // A `Fetch` of version 17 without topics begins the metadata log.
     ask_controller(member, &[&[0, 1, 0, 17, 0, 0, 0, 1, 0, 0, 0][..], &[0; 21], &[1, 1, 1, 0]].concat())?;
     let answer = ask_controller(member, &request)?;
     anyhow::ensure!(answer[13..] == [0, 0], "the registration is refused: {answer:?}");
     Ok(())
+}
+
+/// The backup that `conclave import` makes of one protocol's data in the files of its original.
+fn imported(backup: &Path, protocol: &str) -> PathBuf {
+    let original = backup.with_file_name(if protocol == "kafka" { "__cluster_metadata-0" } else { protocol });
+    let output = backup.with_extension(protocol);
+    let (exporting, importing): (&[&str], &[&str]) = match protocol {
+        "kafka" => (
+            &["--initial-controllers", "3000@127.0.0.1:9093:3Db5QLSqSZieL3rJBUUegA"],
+            &["--cluster-id", "the-old-cluster", "--allow-incomplete"],
+        ),
+        _ => (&[], &[]),
+    };
+    well(&[&["export", protocol, text(backup), "--output", text(&original)], exporting].concat());
+    well(&[&["import", protocol, text(&original), "--output", text(&output)], importing].concat());
+    output
 }
 
 #[test]
@@ -121,13 +139,14 @@ fn three_protocols_move_into_one_cluster_in_any_order() {
     once_served(|| register_broker(from));
     let backup = save(&source, "all");
     // The first load has a higher revision than the cluster, and the later ones have a lower one.
-    for order in [["etcd", "zookeeper", "kafka"], ["kafka", "zookeeper", "etcd"]] {
+    for (order, imports) in [(["etcd", "zookeeper", "kafka"], true), (["kafka", "zookeeper", "etcd"], false)] {
         let ensemble = Ensemble::start(1).unwrap();
         let member = &ensemble.members()[0];
         // A session brings built-in nodes, which are no data.
         session(member, Session::default());
         for protocol in order {
-            let told = load(member, &backup, protocol, &[]);
+            let file = if imports { imported(&backup, protocol) } else { backup.clone() };
+            let told = load(member, &file, protocol, &[]);
             assert!(told.contains(&format!("replace: no data of {protocol}")) && told.contains("100%"), "{told}");
         }
         assert_eq!(keys(member), keys(from));
@@ -197,6 +216,9 @@ async fn a_load_that_the_quota_has_no_room_for_changes_nothing() {
     let errors = refused(&loading(member, &backup, "etcd", &["--replace", "--yes"]));
     assert!(errors.contains("quota.hard_bytes = 1048576"), "{errors}");
     assert_eq!(page(member, "/load"), before);
+    let limited = Ensemble::start_with(1, &["etcd.quota_bytes=512KiB"]).unwrap();
+    let errors = refused(&loading(&limited.members()[0], &backup, "etcd", &["--yes"]));
+    assert!(errors.contains("etcd.quota_bytes = 524288"), "{errors}");
 }
 
 mod slow {
@@ -235,7 +257,9 @@ mod slow {
         let mut ensemble = Ensemble::start_as_shipped(3, &[]).unwrap();
         ensemble.make_leader("m1").unwrap();
         let members = ensemble.members().to_vec();
-        fill(&members[0].etcd, Fill { keys: KEYS, value: 10 }).await.unwrap();
+        fill(&members[0].etcd, Fill { keys: KEYS - 1, value: 10 }).await.unwrap();
+        etcd(&members[0], "lease/grant", &json!({"ID": 7, "TTL": 1000})).unwrap();
+        etcd(&members[0], "kv/put", &json!({"key": "a2V5", "lease": 7})).unwrap();
         let backup = save(&ensemble, "backup");
         etcdctl(&members[2].etcd, &["put", "later", "value"], "").unwrap();
 
