@@ -9,6 +9,7 @@ const SLOW: &[(&str, &str)] = &[
     ("drill", ""),
     ("model", ""),
     ("conclave_backup", "archive::tests::faults::"),
+    ("conclave_kafka", "prepare::tests::large::the_largest"),
     ("conclave_kafka", "testing::replication::"),
     ("conclave_zookeeper", "moving::follow::"),
     ("trials", "backups::a_backup_comes"),

@@ -59,6 +59,9 @@ pub(super) async fn lead(front: &Arc<Front>) {
                 continue;
             }
             told = voters;
+            if front.quorum().is_some_and(|quorum| !quorum.has_access_index) {
+                front.unfinished.notify_one();
+            }
             if leading.is_none() {
                 front.presences.forget_gone();
                 front.observers().clear();

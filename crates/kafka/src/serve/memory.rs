@@ -85,10 +85,15 @@ impl Held {
         }
     }
 
-    /// Only the answer is left.
+    /// Only the answer is left. It keeps the place only if it does not fit into the budget, so unread answers within the budget delay
+    /// no other request.
     pub(super) fn keep_answer(&mut self, bytes: usize) {
+        if self.place.is_some() {
+            self.charge = None;
+            self.charge = self.share.try_reserve(bytes).ok();
+            self.place.take_if(|_| self.charge.is_some());
+        }
         self.resize(bytes);
-        self.place = self.place.take().and_then(|mut place| place.split(bytes.min(place.num_permits())));
     }
 
     fn bytes(&self) -> usize {

@@ -6,15 +6,16 @@ use super::*;
 use crate::testing::requests::*;
 
 const BUDGET: u64 = 400;
-/// The items of a large request.
-const ITEMS: i32 = 100;
 
-/// The cost of all steps, and that of the largest one.
-fn cost(leader: &mut Leader, work: impl FnOnce(&mut Leader)) -> (u64, u64) {
+/// The cost of all steps, and that of the largest one before the last. The last one also makes the answer.
+type Cost = (u64, u64);
+
+fn cost(leader: &mut Leader, work: impl FnOnce(&mut Leader)) -> Cost {
     leader.steps.clear();
     work(leader);
-    let costs = leader.steps.iter().map(|(work, _)| work.cost());
-    (costs.clone().sum(), costs.max().unwrap())
+    let costs: Vec<u64> = leader.steps.iter().map(|(work, _)| work.cost()).collect();
+    let before_last = costs[..costs.len() - 1].iter().max();
+    (costs.iter().sum(), *before_last.unwrap_or(&costs[0]))
 }
 
 fn acl(topic: &str, pattern: i8, user: &str, permission: i8) -> create_acls_request::AclCreation {
@@ -46,18 +47,18 @@ fn cluster(size: i32) -> Leader {
 }
 
 /// One request with the items of many.
-fn many<M: Default, I>(one: impl Fn(&str) -> M, items: impl Fn(&mut M) -> &mut Vec<I>) -> M {
+fn many<M, I>(count: usize, one: impl Fn(&str) -> M, items: impl Fn(&mut M) -> &mut Vec<I>) -> M {
     let mut all = one("new_0");
-    for number in 1..ITEMS {
+    for number in 1..count {
         items(&mut all).append(items(&mut one(&format!("new_{number}"))));
     }
     all
 }
 
 /// Changes of in-sync sets and of directories, for the new topics.
-fn requests_of_a_broker(leader: &Leader) -> (AlterPartitionRequest, AssignReplicasToDirsRequest) {
+fn requests_of_a_broker(leader: &Leader, count: usize) -> (AlterPartitionRequest, AssignReplicasToDirsRequest) {
     let epoch = leader.tables().broker(1).unwrap().broker_epoch;
-    let ids = (0..ITEMS).map(|number| leader.tables().topic_id(&format!("new_{number}")).unwrap());
+    let ids = (0..count).map(|number| leader.tables().topic_id(&format!("new_{number}")).unwrap());
     let alone = BrokerState::default().with_broker_id(1.into()).with_broker_epoch(epoch);
     let shrunk = vec![PartitionData::default().with_new_isr_with_epochs(vec![alone])];
     let topics = ids.clone().map(|id| TopicData::default().with_topic_id(id).with_partitions(shrunk.clone()));
@@ -76,7 +77,7 @@ fn requests_of_a_broker(leader: &Leader) -> (AlterPartitionRequest, AssignReplic
 }
 
 /// The costs of requests that name their items. `true`: the request goes in steps.
-fn costs_of_named_items(leader: &mut Leader) -> Vec<(&'static str, bool, (u64, u64))> {
+fn costs_of_named_items(leader: &mut Leader, count: usize) -> Vec<(&'static str, bool, Cost)> {
     let mut costs = Vec::new();
     macro_rules! measure {
         ($name:literal, $in_steps:literal, $user:literal, $request:expr, $answer:ident => $codes:expr, $code:literal) => {
@@ -84,41 +85,44 @@ fn costs_of_named_items(leader: &mut Leader) -> Vec<(&'static str, bool, (u64, u
             let cost = cost(leader, |leader| {
                 let $answer = leader.ask_as(concat!("User:", $user), &request, 0);
                 let codes: Vec<i16> = $codes.map(|item| item.error_code).collect();
-                assert_eq!(codes, [$code; ITEMS as usize], $name);
+                assert_eq!(codes, vec![$code; count], $name);
             });
             costs.push(($name, $in_steps, cost));
         };
     }
-    let topics = many(|name| creation(name, &[1, 2], &[("min.insync.replicas", "2")]), |all| &mut all.topics);
+    let topics = many(count, |name| creation(name, &[1, 2], &[("min.insync.replicas", "2")]), |all| &mut all.topics);
     measure!("denied", true, "eve", topics.clone(), answer => answer.topics.iter(), 29);
     measure!("create", true, "admin", topics, answer => answer.topics.iter(), 0);
-    let (alter, assign) = requests_of_a_broker(leader);
+    let (alter, assign) = requests_of_a_broker(leader, count);
     measure!("alter", true, "admin", alter, answer => answer.topics.iter().flat_map(|topic| &topic.partitions), 0);
-    let set = many(|name| configure(2, name, "min.insync.replicas", 0, "1"), |all| &mut all.resources);
+    let set = many(count, |name| configure(2, name, "min.insync.replicas", 0, "1"), |all| &mut all.resources);
     measure!("configure", false, "admin", set, answer => answer.responses.iter(), 0);
-    let replaced = many(|name| replace(name, &[]), |all| &mut all.resources);
+    let replaced = many(count, |name| replace(name, &[]), |all| &mut all.resources);
     measure!("replace", false, "admin", replaced, answer => answer.responses.iter(), 0);
-    let grown = many(|name| create_partitions(name, 1, &[vec![1, 2]]), |all| &mut all.topics);
+    let grown = many(count, |name| create_partitions(name, 1, &[vec![1, 2]]), |all| &mut all.topics);
     measure!("grow", true, "admin", grown, answer => answer.results.iter(), 0);
-    let moved = many(|name| reassign(name, 1, Some(&[2, 1])), |all| &mut all.topics);
+    let moved = many(count, |name| reassign(name, 1, Some(&[2, 1])), |all| &mut all.topics);
     measure!("reassign", true, "admin", moved, answer => answer.responses.iter().flat_map(|topic| &topic.partitions), 0);
-    let elected = many(|name| elect(Some((name.into(), 1)), false), |all| all.topic_partitions.as_mut().unwrap());
+    let elected =
+        many(count, |name| elect(Some((name.into(), 1)), false), |all| all.topic_partitions.as_mut().unwrap());
     measure!("elect", true, "admin", elected,
         answer => answer.replica_election_results.iter().flat_map(|topic| &topic.partition_result), 0);
     measure!("assign", true, "admin", assign,
         answer => answer.directories[0].topics.iter().flat_map(|topic| &topic.partitions), 0);
     let acls = many(
+        count,
         |name| CreateAclsRequest::default().with_creations(vec![acl(name, 3, "eve", 3)]),
         |all| &mut all.creations,
     );
     measure!("allow", true, "admin", acls, answer => answer.results.iter(), 0);
-    let names = many(deletion_of, |all| &mut all.topics);
+    let names = many(count, deletion_of, |all| &mut all.topics);
     measure!("delete", true, "eve", names, answer => answer.responses.iter(), 0);
-    let filters = many(|name| delete_acls(2, Some(name), 3, None), |all| &mut all.filters);
+    let filters = many(count, |name| delete_acls(2, Some(name), 3, None), |all| &mut all.filters);
     measure!("disallow", false, "admin", filters, answer => answer.filter_results.iter(), 0);
-    let users = many(|name| credential(name, 1, 0, true), |all| &mut all.deletions);
+    let users = many(count, |name| credential(name, 1, 0, true), |all| &mut all.deletions);
     measure!("users", false, "admin", users, answer => answer.results.iter(), 91);
-    let quotas = many(|name| quota(&[("user", Some(name))], "producer_byte_rate", Some(1.0)), |all| &mut all.entries);
+    let quotas =
+        many(count, |name| quota(&[("user", Some(name))], "producer_byte_rate", Some(1.0)), |all| &mut all.entries);
     measure!("quotas", false, "admin", quotas, answer => answer.entries.iter(), 0);
     costs.push(("heartbeat", true, cost(leader, |leader| assert!(!leader.heartbeat(1, false, false).is_fenced))));
     let feature = upgrade("eligible.leader.replicas.version", 1, 1);
@@ -131,14 +135,29 @@ fn deletion_of(name: &str) -> DeleteTopicsRequest {
     DeleteTopicsRequest::default().with_topics(vec![topic])
 }
 
-#[test]
-fn the_cost_of_a_request_follows_its_items_and_not_the_cluster() {
-    let [small, large] = [20, 2000].map(|size| costs_of_named_items(&mut cluster(size)));
+/// Compares requests with `items` items in a tiny cluster and in one with `size` partitions.
+fn check_named_items(items: usize, size: i32, budget: u64) {
+    let [small, large] = [20, size].map(|size| {
+        let mut leader = cluster(size);
+        leader.budget.0 = budget;
+        costs_of_named_items(&mut leader, items)
+    });
     for ((name, in_steps, (small, _)), (_, _, (large, step))) in small.into_iter().zip(large) {
         assert!(large <= small + small / 20, "{name} costs {small} in a small cluster and {large} in a large one");
-        assert!(large <= 100 * ITEMS as u64, "{name} costs {large}");
-        assert!(!in_steps || step < 2 * BUDGET, "a step of {name} costs {step}");
+        assert!(large <= 100 * items as u64, "{name} costs {large}");
+        assert!(!in_steps || step < 2 * budget, "a step of {name} costs {step}");
     }
+}
+
+#[test]
+fn the_cost_of_a_request_follows_its_items_and_not_the_cluster() {
+    check_named_items(100, 2000, BUDGET);
+}
+
+/// The creation of 2,500 topics with a setting has the 10,000 records that a request may have.
+#[test]
+fn the_largest_requests_stay_within_the_default_budget() {
+    check_named_items(2500, 20_000, node::Limits::default().step_rows as u64);
 }
 
 #[test]
@@ -165,8 +184,7 @@ fn ten_times_the_partitions_cost_at_most_twelve_times_as_much() {
     });
     for (((name, _), (small, _)), (large, step)) in cases.into_iter().zip(small).zip(large) {
         assert!((3000..=12 * small).contains(&large), "{name}: {small}, then {large}");
-        // The answer to an election has a result for each partition.
-        assert!(step < 2 * BUDGET || name == "elections", "a step of {name} costs {step}");
+        assert!(step < 2 * BUDGET, "a step of {name} costs {step}");
     }
 }
 
