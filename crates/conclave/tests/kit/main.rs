@@ -72,15 +72,20 @@ async fn connection(member: &Member, protocol: &dyn FrontEnd) -> anyhow::Result<
     Ok(connections(member, protocol, 1).await?.remove(0))
 }
 
-/// All protocols are served, and the process has kept its budget since its peak was `before`. The peak also shows memory that a
-/// protocol does not charge.
-async fn serves_all_within_budget(member: &Member, before: usize) -> anyhow::Result<()> {
-    member.serves_all().await?;
-    let grown = member.peak_bytes()?.saturating_sub(before) >> 20;
+/// The peak of the process is within the budget, above the size that `base` gives. The peak also shows memory that a protocol does not
+/// charge.
+async fn kept_budget(member: &Member, base: impl Fn() -> usize) -> anyhow::Result<()> {
     // A protocol that drops the older half of its own log has had twice its present data.
     let allowed = (BUDGET_BYTES + OTHER_BYTES + 2 * member.metric("conclave_state_bytes ").await?) >> 20;
+    let grown = member.peak_bytes()?.saturating_sub(base()) >> 20;
     ensure!(grown <= allowed, "the member has grown by {grown} MiB: the limit is {allowed} MiB");
     Ok(())
+}
+
+/// All protocols are served, and the process has kept its budget since its peak was `before`.
+async fn serves_all_within_budget(member: &Member, before: usize) -> anyhow::Result<()> {
+    member.serves_all().await?;
+    kept_budget(member, || before).await
 }
 
 /// Bytes without sense, the same in every run.
@@ -198,12 +203,15 @@ async fn answers_that_are_never_read_stay_within_the_budget() {
     .await;
 }
 
+/// The size of the values of a flood.
+const FLOOD_BYTES: usize = 64 << 10;
+
 /// Keeps many writes under way on one connection, and counts those that succeed. It ends only with an error.
 async fn flood(member: &Member, protocol: &dyn FrontEnd, written: &Cell<usize>) -> anyhow::Result<()> {
     loop {
         // A member may close a connection in place of a refusal.
         let (mut client, key) = (connection(member, protocol).await?, member.new_key());
-        let write = Sample::Write { key: &key, bytes: client.largest_value().min(64 << 10) };
+        let write = Sample::Write { key: &key, bytes: client.largest_value().min(FLOOD_BYTES) };
         (0..512).for_each(|_| client.queue(write));
         while let Some(answer) = client.ask(write).await? {
             written.set(written.get() + usize::from(answer == Done));
@@ -220,7 +228,9 @@ async fn a_flood_of_writes_stops_no_other_client() {
         let others = async {
             for round in 1..=3 {
                 wait_until("a write of the flood", async || Ok(written.get() >= 16 * round)).await?;
-                serves_all_within_budget(member, before).await?;
+                member.serves_all().await?;
+                // A lone member keeps its log in memory, and an entry may have a value twice.
+                kept_budget(member, || before + 2 * written.get() * FLOOD_BYTES).await?;
             }
             Ok(())
         };
@@ -296,29 +306,45 @@ async fn a_panic_fails_only_its_request_or_connection() {
     .await;
 }
 
-/// Usual are 10 connections with a request each under way, and 50 values of 1 KiB.
-#[tokio::test]
-async fn ten_times_the_usual_connections_keys_and_values_are_served() {
-    for_each_protocol(Members::Shared, &[], async |member, protocol| {
-        let mut clients = connections(member, protocol, 100).await?;
-        let bytes = clients[0].largest_value().min(10 << 10);
-        let keys: Vec<[String; 5]> = clients.iter().map(|_| std::array::from_fn(|_| member.new_key())).collect();
+/// All clients write a new value of 10 KiB at once and read it, `rounds` times. Returns the leader's counted work for each write.
+async fn write_together(
+    member: &Member,
+    protocol: &dyn FrontEnd,
+    clients: &mut [Connection],
+    rounds: usize,
+) -> anyhow::Result<usize> {
+    let work = format!("conclave_protocol_work_total{{protocol=\"{}\"}}", protocol.name());
+    let counts = async || member.metrics([&work, "conclave_requests_prepared_total "]).await;
+    let [work_before, requests_before] = counts().await?;
+    let bytes = clients[0].largest_value().min(10 << 10);
+    for _ in 0..rounds {
+        let keys: Vec<String> = clients.iter().map(|_| member.new_key()).collect();
         for writes in [true, false] {
-            for round in 0..5 {
-                for (client, key) in clients.iter_mut().zip(keys.iter().map(|own| own[round].as_str())) {
-                    client.queue(if writes { Sample::Write { key, bytes } } else { Sample::Read { key, bytes } });
-                    client.push();
-                }
-                for client in &mut clients {
-                    let answer = client.answer().await?;
-                    ensure!(
-                        answer == Some(Done),
-                        "a {} is answered with {answer:?}",
-                        if writes { "write" } else { "read" }
-                    );
-                }
+            for (client, key) in clients.iter_mut().zip(&keys) {
+                client.queue(if writes { Sample::Write { key, bytes } } else { Sample::Read { key, bytes } });
+                client.push();
+            }
+            for client in &mut *clients {
+                let answer = client.answer().await?;
+                ensure!(answer == Some(Done), "a request is answered with {answer:?}");
             }
         }
+    }
+    let written = requests_before + rounds * clients.len();
+    wait_until("the count of the writes", async || Ok(counts().await?[1] >= written)).await?;
+    let [work, requests] = counts().await?;
+    Ok((work - work_before) / (requests - requests_before))
+}
+
+#[tokio::test]
+async fn ten_times_the_connections_and_keys_do_not_make_a_write_cost_more() {
+    for_each_protocol(Members::OneEach, &[], async |member, protocol| {
+        let mut clients = connections(member, protocol, 10).await?;
+        let usual = write_together(member, protocol, &mut clients, 5).await?;
+        clients.extend(connections(member, protocol, 90).await?);
+        write_together(member, protocol, &mut clients, 4).await?;
+        let large = write_together(member, protocol, &mut clients, 1).await?;
+        ensure!(usual > 0 && large <= 2 * usual, "a write costs {usual} among 50 keys, and {large} among 500");
         member.serves_all().await
     })
     .await;

@@ -24,6 +24,18 @@ const PAUSE: Duration = Duration::from_millis(10);
 const SETTINGS: [&str; 3] =
     ["limits.history_bytes=4MiB", "limits.request_timeout=10m", "limits.first_byte_timeout=10m"];
 
+/// The protocols' own timeouts at an hour, or as long as their keys allow. No client is then served only because another one timed out.
+fn long_timeouts() -> Vec<String> {
+    let mut all = Vec::new();
+    for protocol in FRONT_ENDS {
+        for (key, _) in protocol.sample_client().short_timeouts().iter().filter_map(|setting| setting.split_once('=')) {
+            let longest = ["1h", "10m", "1m"].into_iter().find(|time| protocol.settings().read(key, time).is_ok());
+            all.extend(longest.map(|time| format!("{key}={time}")));
+        }
+    }
+    all
+}
+
 /// A member alone. It is killed when this value is dropped.
 pub(crate) struct Member {
     dev: Child,
@@ -52,8 +64,10 @@ impl Member {
         command.arg("--data").arg(folder.path().join("ensemble"));
         let budget = format!("limits.client_memory_bytes={BUDGET_BYTES}B");
         let key = |setting: &str| setting.split('=').next().map(str::to_owned);
-        let kept = SETTINGS.iter().filter(|usual| settings.iter().all(|setting| key(setting) != key(usual)));
-        command.args(kept.chain(settings).chain([&budget.as_str()]).flat_map(|setting| ["--set", setting]));
+        let timeouts = long_timeouts();
+        let usual = SETTINGS.into_iter().chain(timeouts.iter().map(String::as_str)).chain([budget.as_str()]);
+        let kept = usual.filter(|usual| settings.iter().all(|setting| key(setting) != key(usual)));
+        command.args(kept.chain(settings.iter().copied()).flat_map(|setting| ["--set", setting]));
         let mut dev = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
         let mut line = String::new();
         BufReader::new(dev.stdout.as_mut().context("its output is piped")?).read_line(&mut line)?;
@@ -101,10 +115,19 @@ impl Member {
 
     /// The sum of the metrics whose lines begin with this text.
     pub(crate) async fn metric(&self, start: &str) -> anyhow::Result<usize> {
-        let page = self.ask("GET /metrics", "").await?;
-        let lines: Vec<&str> = page.lines().filter(|line| line.starts_with(start)).collect();
-        ensure!(!lines.is_empty(), "the metric {start} is missing");
-        lines.iter().map(|line| Ok(line.rsplit(' ').next().unwrap_or_default().parse::<usize>()?)).sum()
+        self.metrics([start]).await.map(|[sum]| sum)
+    }
+
+    /// Several such sums of one moment.
+    pub(crate) async fn metrics<const N: usize>(&self, starts: [&str; N]) -> anyhow::Result<[usize; N]> {
+        let (page, mut sums) = (self.ask("GET /metrics", "").await?, [0; N]);
+        for (start, sum) in starts.into_iter().zip(&mut sums) {
+            ensure!(page.lines().any(|line| line.starts_with(start)), "the metric {start} is missing");
+            for line in page.lines().filter(|line| line.starts_with(start)) {
+                *sum += line.rsplit(' ').next().unwrap_or_default().parse::<usize>()?;
+            }
+        }
+        Ok(sums)
     }
 
     /// Sends a request to the admin address, and returns the whole answer. Any status but success is an error.

@@ -49,7 +49,9 @@ pub(crate) fn rows() -> Vec<Row> {
 
 fn run(name: &str, history_mebibytes: usize, send: Send, scale: Scale) -> anyhow::Result<bool> {
     let settings: &[&str] = if name == UNREAD_WATCH { &HISTORY } else { &[] };
-    let cluster = Cluster::start(1, settings, name == IDLE_CONNECTIONS)?;
+    // A lone member keeps its log in memory, so the inputs that write much go to the leader of three.
+    let members = if history_mebibytes > 0 { 3 } else { 1 };
+    let cluster = Cluster::start(members, settings, name == IDLE_CONNECTIONS)?;
     let mut bystander = Etcd::connect(&cluster)?;
     let (outcome, footprint) = capped(&cluster.leader, (history_mebibytes as u64) << 20, || {
         let (text, _connections) = send(&cluster, scale)?;
