@@ -91,7 +91,8 @@ async fn look(reached: &Reached) -> anyhow::Result<(String, LoadReport)> {
         let asked = async {
             let status = member.status().await?;
             ensure!(status.can_read, "{} has no quorum", member.name);
-            let versions: UpgradeReport = insist(&member.admin, None, "/upgrade").await?;
+            let versions = insist::<UpgradeReport>(&member.admin, None, "/upgrade").await;
+            let versions = versions.with_context(|| format!("{} tells no version: upgrade it", member.name))?;
             if versions.peer_protocol < PEER_VERSION {
                 return Ok(None);
             }
@@ -102,7 +103,7 @@ async fn look(reached: &Reached) -> anyhow::Result<(String, LoadReport)> {
             Err(error) => failures.push(format!("{error:#}")),
         }
     }
-    bail!("no member with a quorum is reachable:\n{}", failures.join("\n"))
+    bail!("no member can take the load:\n{}", failures.join("\n"))
 }
 
 /// Refuses a load that would fill the quota on its way, and keep other clients from writing until it fails.

@@ -97,7 +97,8 @@ fn register_broker(member: &Member) -> anyhow::Result<()> {
     let listeners = [&[2], &compact("PLAINTEXT")[..], &compact("127.0.0.1"), &[0, 1, 0, 0, 0]].concat();
     let feature = |name, most| [&compact(name)[..], &[0, 0, 0, most, 0]].concat();
     let features = [
-        vec![5],
+        vec![6],
+        feature("kraft.version", 1),
         feature("metadata.version", 29),
         feature("group.version", 1),
         feature("transaction.version", 2),
@@ -122,6 +123,7 @@ fn imported(backup: &Path, protocol: &str) -> PathBuf {
             &["--initial-controllers", "3000@127.0.0.1:9093:3Db5QLSqSZieL3rJBUUegA"],
             &["--cluster-id", "the-old-cluster", "--allow-incomplete"],
         ),
+        "zookeeper" => (&[], &["--log-dir", text(&original)]),
         _ => (&[], &[]),
     };
     well(&[&["export", protocol, text(backup), "--output", text(&original)], exporting].concat());
@@ -154,12 +156,17 @@ fn three_protocols_move_into_one_cluster_in_any_order() {
             node(&mut session(member, Session::default()).0, "/node").unwrap(),
             node(&mut client, "/node").unwrap()
         );
+        // The export and the load each raise Kafka's epoch by 100,000. The loads of other protocols do not.
+        let raised = 100_000 * (1 + u64::from(imports));
         let cluster = once_served(|| {
             let cluster = kafka_cluster(member);
-            anyhow::ensure!(cluster["epoch"].as_u64() > Some(100_000), "the epoch has not begun: {cluster}");
+            anyhow::ensure!(cluster["epoch"].as_u64() > Some(raised), "the epoch has not begun: {cluster}");
             Ok(cluster)
         });
-        assert!(cluster["cluster_id"] == "the-old-cluster" && cluster["epoch"].as_u64() < Some(200_000), "{cluster}");
+        assert!(
+            cluster["cluster_id"] == "the-old-cluster" && cluster["epoch"].as_u64() < Some(raised + 100),
+            "{cluster}"
+        );
         assert!(page(member, "/metrics/kafka").contains("fencedbrokercount 1"));
     }
 }
@@ -188,7 +195,7 @@ fn a_load_replaces_one_protocol_and_the_others_notice_nothing() {
     node(&mut client, "/later").unwrap();
     assert!(asking("y\n").unwrap().success);
 
-    assert!(node(&mut client, "/saved").is_err(), "the connection is closed");
+    assert!(!matches!(client.receive(), Ok(Some(_))), "the connection is closed");
     let (mut client, _) = session(member, Session::default());
     assert_eq!(["/saved", "/saved/lock", "/later"].map(|path| node(&mut client, path).is_ok()), [true, false, false]);
     assert!(!Connection::open(&member.zookeeper, old_session, 40_000).is_ok_and(|(_, new)| new.id == old_session.id));

@@ -144,7 +144,7 @@ impl Target for Leader {
 #[tokio::test]
 async fn each_state_of_a_load_is_the_old_data_or_closed_or_the_new_data() {
     let (mut old, new) = (filled("old", 2100, 10_000), filled("new", 2500, -1000));
-    put(&mut old, OTHER, "neighbour", 5);
+    put(&mut old, OTHER, "neighbour", 6);
     let leader = Leader::new(old.clone());
     let loaded = leader.load(&new, true).await.unwrap();
     let states = leader.0.into_inner().unwrap();
