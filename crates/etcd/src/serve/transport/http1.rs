@@ -11,8 +11,9 @@ use hyper::server::conn::http1::Builder;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use server::told_to_stop;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::watch::Receiver;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::{Service, log_stalled};
 use crate::budget::Progress;
@@ -22,13 +23,30 @@ use crate::serve::connections::CountedConnection;
 /// Bytes of the buffer for reading, and so of the head of a request: the same limit as in HTTP/2.
 const BUFFER_BYTES: usize = 16 * 1024;
 
+/// About the memory of a connection with its buffers. hyper keeps them while it is idle, so the budget limits the connections.
+pub(super) const CONNECTION_BYTES: usize = 2 * BUFFER_BYTES;
+
+const REFUSAL: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\nconnection: close\r\n\r\n\
+    too many HTTP/1.1 connections: limits.client_memory_bytes allows one for each 32 KiB; close some, or raise it\n";
+
 /// Serves a connection until it ends, or the member stops and its request is answered.
 pub(super) async fn serve(
-    socket: CountedConnection,
+    mut socket: CountedConnection,
     service: Arc<Service>,
     client: Arc<Client>,
     shutdown: Receiver<bool>,
 ) {
+    let Ok(_place) = service.http1.try_acquire() else {
+        // To close a socket with unread bytes discards what the client has not received yet.
+        let refuse = async {
+            socket.write_all(REFUSAL).await?;
+            socket.shutdown().await?;
+            let mut unread = [0; 256];
+            while socket.read(&mut unread).await? > 0 {}
+            std::io::Result::Ok(())
+        };
+        return drop(timeout(client.options.receive_timeout, refuse).await);
+    };
     let (name, address) = (socket.name(), socket.client());
     let answer = service_fn(|mut request: Request<Incoming>| {
         request.extensions_mut().insert(name.clone());

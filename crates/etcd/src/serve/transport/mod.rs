@@ -21,6 +21,7 @@ use server::serving::serve_connections;
 use server::{AcceptOptions, Connection, Incoming, TlsMode};
 use tls::Acceptor;
 use tokio::net::TcpListener;
+use tokio::sync::Semaphore;
 use tokio::sync::watch::Receiver;
 use tokio::time::timeout;
 use tonic::codegen::Service as _;
@@ -44,6 +45,8 @@ struct Service {
     door: Door,
     router: Router,
     offer: Offer,
+    /// Places for connections of HTTP/1.1.
+    http1: Semaphore,
 }
 
 impl Service {
@@ -73,7 +76,8 @@ pub(super) async fn serve(
     shutdown: Receiver<bool>,
 ) {
     let counts = if offer == Offer::All { Arc::clone(&door.counts) } else { Arc::default() };
-    let service = Arc::new(Service { door, router: routes.prepare().into_axum_router(), offer });
+    let http1 = Semaphore::new(door.handle.limits().client_memory_bytes / http1::CONNECTION_BYTES);
+    let service = Arc::new(Service { door, http1, router: routes.prepare().into_axum_router(), offer });
     let tls = acceptor.map_or(TlsMode::Off, TlsMode::Required);
     let accepted = Incoming::new(listeners, AcceptOptions { tls, ..AcceptOptions::default() });
     let stopped = shutdown.clone();

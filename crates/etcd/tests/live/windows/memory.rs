@@ -265,3 +265,21 @@ async fn a_reply_that_is_larger_than_its_estimate_comes_whole_and_is_applied_onc
     assert_eq!((deleted.deleted, deleted.prev_kvs[1].value.len(), deleted.header.unwrap().revision), (2, 300_000, 4));
     live.stop().await;
 }
+
+#[tokio::test]
+async fn connections_of_http_1_beyond_the_memory_are_refused_and_grpc_goes_on() {
+    let live = Live::start_with(unhurried(), node::Limits { client_memory_bytes: 1 << 20, ..patient() }).await;
+    let (mut sockets, mut statuses) = (Vec::new(), Vec::new());
+    for _ in 0..33 {
+        let mut socket = TcpStream::connect(live.url.strip_prefix("http://").unwrap()).await.unwrap();
+        socket.write_all(b"GET /version HTTP/1.1\r\nhost: a\r\n\r\n").await.unwrap();
+        let mut status = [0; 12];
+        within(socket.read_exact(&mut status)).await.unwrap();
+        statuses.push(status);
+        sockets.push(socket);
+    }
+    assert_eq!(statuses, [vec![*b"HTTP/1.1 200"; 32], vec![*b"HTTP/1.1 503"]].concat());
+    within(KvClient::new(live.another().await).put(put("k", 1))).await.unwrap();
+    drop(sockets);
+    live.stop().await;
+}
