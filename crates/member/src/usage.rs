@@ -34,7 +34,7 @@ pub struct ProtocolUsage {
     pub quota_bytes: Option<u64>,
 }
 
-/// The data of all protocols. It is displayed as `zookeeper 4000, etcd 120`: the largest first, and without empty protocols.
+/// The data of all protocols. It is displayed as `NAME 4000, NAME 120`: the largest first, and without empty protocols.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Usage(pub Vec<ProtocolUsage>);
 

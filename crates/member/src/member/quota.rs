@@ -98,7 +98,7 @@ impl Member {
     /// too, because some protocols can send their clients only a code.
     pub(super) fn explain_quota_refusals(&mut self, now: Now) {
         for (_, answer) in &mut self.effects.answers {
-            let Err(Failure::NotApplied(reason)) = answer else { continue };
+            let Err(Failure::NotApplied(reason) | Failure::Unknown(reason)) = answer else { continue };
             let Reason::OverQuota { limit, details, .. } = reason else { continue };
             details.usage = Usage::of(&self.committed, &self.protocols, &self.options.limits);
             let (protocol, all) = (details.protocol, &details.usage.0);
