@@ -163,15 +163,15 @@ pub struct Limits {
 }
 
 impl Limits {
-    /// The cost from which on a decision runs in the background, and a leader's turn ends.
-    pub(crate) fn turn_cost(&self) -> u64 {
+    /// The cost from which on a decision runs in the background.
+    pub(crate) fn background_cost(&self) -> u64 {
         (self.step_rows as u64).saturating_mul(4)
     }
 
     /// Bytes of one protocol that may be under way to the leader, and as many in entries that are not committed. Another protocol's
     /// request waits behind these.
     pub(crate) fn protocol_window_bytes(&self) -> usize {
-        (self.uncommitted_bytes / 16).max(self.entry_bytes)
+        (self.uncommitted_bytes / 32).max(self.entry_bytes)
     }
 
     /// What `segment_bytes` must be at least: a segment holds several of the largest entries.

@@ -21,6 +21,8 @@ pub(super) struct Announced {
     after: u64,
     delta: Bytes,
     branch: Option<Branch>,
+    /// The branch of the delta before, until `after` is applied. The leader announces a delta before the earlier one is committed.
+    earlier: Option<Branch>,
     /// When it is forgotten, in nanoseconds.
     until: u64,
 }
@@ -28,12 +30,12 @@ pub(super) struct Announced {
 impl Announced {
     /// Whether a branch rests on the state, whose history must therefore stay as it is.
     pub(super) fn has_branch(&self) -> bool {
-        self.branch.is_some()
+        self.branch.is_some() || self.earlier.is_some()
     }
 }
 
 impl Member {
-    /// Tells the followers of a delta that this leader will propose. It waits for those that apply the log as it comes.
+    /// Tells the followers of a delta that this leader will propose. It waits a bounded time for them.
     pub(super) fn announce(&mut self, delta: &Bytes) {
         let after = self.raft.last().index.0;
         let followers: BTreeSet<NodeId> = self.connected.iter().copied().filter(|peer| self.is_recent(*peer)).collect();
@@ -46,9 +48,10 @@ impl Member {
 
     /// The leader announces a delta.
     pub(super) fn take_announcement(&mut self, now: Now, leader: NodeId, after: u64, delta: Bytes) {
+        let earlier = self.announced.as_mut().and_then(|before| before.branch.take().or(before.earlier.take()));
         self.forget_announced();
         let until = now.nanoseconds.saturating_add(self.asking.timeout().saturating_mul(KEPT_TIMEOUTS));
-        self.announced = Some(Announced { leader, after, delta, branch: None, until });
+        self.announced = Some(Announced { leader, after, delta, branch: None, earlier, until });
     }
 
     /// Goes on with the announced delta, as far as one turn should.
@@ -58,6 +61,7 @@ impl Member {
             return self.forget_announced();
         }
         if announced.branch.is_none() && self.applied.0 >= announced.after && self.ahead.is_none() {
+            self.effects.discarded.extend(announced.earlier.take().map(Branch::abandon));
             announced.branch = Branch::new(&self.committed, announced.delta.clone()).ok();
             if announced.branch.is_none() {
                 return self.forget_announced();
@@ -73,13 +77,15 @@ impl Member {
 
     /// The branch of one of an entry's deltas, if there is one.
     pub(super) fn take_branch(&mut self, batch: &Batch) -> Option<Branch> {
-        self.announced.take_if(|announced| batch.deltas().contains(&announced.delta))?.branch
+        let deltas = batch.deltas();
+        let earlier = self.announced.as_mut()?.earlier.take_if(|branch| deltas.contains(branch.delta()));
+        earlier.or_else(|| self.announced.take_if(|announced| deltas.contains(&announced.delta))?.branch)
     }
 
     /// The leader need not wait for this member any more.
     pub(super) fn forget_announced(&mut self) {
-        let Some(Announced { leader, after, branch, .. }) = self.announced.take() else { return };
-        self.effects.discarded.extend(branch.map(Branch::abandon));
+        let Some(Announced { leader, after, branch, earlier, .. }) = self.announced.take() else { return };
+        self.effects.discarded.extend(branch.or(earlier).map(Branch::abandon));
         if self.connected.contains(&leader) {
             self.effects.send.push((leader, PeerMessage::Branched { after }));
         }

@@ -403,7 +403,9 @@ impl Asking {
         for &tag in &asked.tags {
             self.fail(tag, failure.clone());
         }
-        if asked.stream != StreamId::NONE && self.broken.insert(asked.stream) {
+        if asked.stream != StreamId::NONE {
+            // A refusal at the door may have broken it already. That leaves the earlier requests under way.
+            self.broken.insert(asked.stream);
             self.break_stream(asked.stream);
         }
         self.tidy(asked.stream);

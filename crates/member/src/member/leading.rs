@@ -54,7 +54,7 @@ pub(super) struct Leading {
     checkpoints: Checkpoints,
     /// Bytes of each protocol in `in_flight`.
     uncommitted: Tally,
-    /// What the decisions since the last call of [`Leading::expire`] cost.
+    /// What the decisions of this turn cost. Requests may spend one step, and so may the ends of each protocol's leases.
     spent: u64,
     /// Decisions that take long, at most one of each protocol.
     background: VecDeque<Background>,
@@ -268,8 +268,7 @@ impl Leading {
         let steps = self.working.history_steps();
         while self.takes_more(limits)
             && self.working.history_steps().saturating_sub(steps) < Self::CHANGES_PER_ENTRY
-            // Ends of leases may have used up one such budget.
-            && self.spent < 2 * limits.turn_cost()
+            && self.spent < limits.step_rows as u64
             && self.has_room(limits)
         {
             let mut backlog = std::mem::take(&mut self.backlog);

@@ -116,3 +116,19 @@ fn what_a_former_leader_says_nothing_of_is_unknown_and_never_asked_again() {
     asking.expire(TIMEOUT / 2);
     unknown(asking.take_answers());
 }
+
+#[test]
+fn nothing_overtakes_a_lost_request_in_a_stream_that_was_refused_at_the_door() {
+    let (mut asking, stream) = (Asking::new(1, TIMEOUT, 1), StreamId(3));
+    for tag in [7, 8] {
+        let question = Question::Decide { protocol: ProtocolId(1), client: 0, stream, request: Bytes::new() };
+        asking.post(0, RequestTag(tag), stream, question, false);
+    }
+    assert_eq!(asking.send(true).len(), 1, "the second request waits for the window");
+    asking.break_off(stream);
+    asking.leader_lost();
+    assert!(asking.send(true).is_empty());
+    let lost = (RequestTag(7), Err(Failure::Unknown(Reason::LeaderLost)));
+    let behind = (RequestTag(8), Err(Failure::NotApplied(Reason::StreamBroken)));
+    assert_eq!(asking.take_answers(), [lost, behind]);
+}

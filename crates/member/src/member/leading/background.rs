@@ -188,8 +188,9 @@ impl Leading {
         let most = desk.limits.deleted_per_turn.max(1) as u64;
         if applying.branch.as_mut().is_none_or(|branch| branch.go_on(most)) {
             let whole_at = *applying.whole_at.get_or_insert(desk.awake);
-            // A slow follower delays only its own clients.
-            if desk.awake - whole_at > (whole_at - applying.began).max(desk.patience) {
+            // A slow follower delays only its own clients. No follower is waited for while all protocols wait.
+            let others_wait = first.attempts == 0 && self.working.revision() >= first.revision;
+            if others_wait || desk.awake - whole_at > (whole_at - applying.began).max(desk.patience) {
                 applying.followers.1.clear();
             }
             if applying.followers.1.is_empty() && self.report.announcement.is_none() && self.takes_more(desk.limits) {

@@ -33,7 +33,7 @@ impl Leading {
         let call = Call {
             context: Context { random: (desk.random)(), origin, term: self.term.0 },
             unix_milliseconds: desk.now.unix_milliseconds,
-            limit: if is_exclusive { u64::MAX } else { limits.turn_cost() },
+            limit: if is_exclusive { u64::MAX } else { limits.background_cost() },
             deleted_at_once: if is_exclusive { usize::MAX } else { limits.deleted_per_turn },
         };
         let is_near = source.is_some() && quota::is_near(desk, protocol.as_ref(), &self.working);
@@ -85,6 +85,7 @@ impl Leading {
         }
         self.note(advance, desk.awake);
         self.turn.uncommitted.add(protocol.id(), decided.delta.as_ref().map_or(0, Bytes::len));
+        let is_idle = matches!(task, Task::Expiry(_)) && decided.delta.as_deref().is_some_and(has_one_edit);
         let going = self.note(decided.delta, desk.awake);
         match (task, decided.step) {
             (Task::Request(request), Some(Step::Done(reply))) => self.reply(&request, reply, going),
@@ -95,6 +96,8 @@ impl Leading {
             (Task::Request(_), None) => unreachable!("the call for a request gives a step"),
             (Task::Expiry(lease), _) => match self.working.lease(lease) {
                 None => self.report.of(protocol.id()).expired += 1,
+                // The protocol did nothing but leave it no time. Asking again in each turn would only fill the log.
+                Some(left) if left.ttl_milliseconds == 0 && is_idle => self.deadlines.ran_out(lease, 0, desk.awake),
                 // The protocol left it no time, and is asked again. Or it did not end it.
                 Some(left) if left.ttl_milliseconds == 0 && self.deadlines.knows(lease) => {}
                 Some(_) => self.retry_expiry(desk, lease),
@@ -197,4 +200,8 @@ pub(super) fn too_large(desk: &Desk<'_>, task: &Task, decided: &Decided) -> Opti
     };
     exceeds(decided.delta.as_ref().map_or(0, Bytes::len), desk.limits.change_bytes)
         .or_else(|| exceeds(reply, desk.limits.peer_queue_bytes))
+}
+
+fn has_one_edit(delta: &[u8]) -> bool {
+    Delta::decode(delta).is_ok_and(|delta| delta.edits().nth(1).is_none())
 }

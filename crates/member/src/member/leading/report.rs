@@ -29,7 +29,7 @@ impl Report {
     }
 }
 
-/// Bytes by protocol.
+/// An amount for each protocol.
 #[derive(Default)]
 pub(super) struct Tally(Vec<(ProtocolId, usize)>);
 

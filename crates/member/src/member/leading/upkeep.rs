@@ -3,6 +3,7 @@
 
 use state::Lease;
 
+use super::report::Tally;
 use super::task::Task;
 use super::{Desk, Leading};
 
@@ -23,10 +24,12 @@ impl Leading {
         if self.deadlines.is_due(desk.awake) {
             // The sign of life of an owner may be a request that waits.
             self.decide_some(desk, true);
+            self.spent = 0;
         }
         if !self.takes_more(limits) || !self.has_room(limits) {
             return;
         }
+        let mut spent = Tally::default();
         for id in self.deadlines.take_expired(desk.awake, Self::EXPIRIES_PER_TURN) {
             let Some(&Lease { owner, ttl_milliseconds, .. }) = self.working.lease(id) else { continue };
             let Some(protocol) = protocols.iter().find(|known| known.id().0 == owner) else {
@@ -35,8 +38,9 @@ impl Leading {
                 continue;
             };
             let is_open = self.is_open(protocol.id(), ttl_milliseconds > 0, protocols, limits);
-            if is_open && self.spent < limits.turn_cost() && self.takes_more(limits) {
+            if is_open && spent.of(protocol.id()) < limits.step_rows && self.takes_more(limits) {
                 self.decide_one(desk, protocol, Task::Expiry(id));
+                spent.add(protocol.id(), usize::try_from(std::mem::take(&mut self.spent)).unwrap_or(limits.step_rows));
             } else {
                 self.deadlines.ran_out(id, ttl_milliseconds, desk.awake);
             }

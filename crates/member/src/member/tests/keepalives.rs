@@ -48,7 +48,7 @@ fn a_mass_expiry_goes_on_in_several_turns_however_much_hangs_on_each_lease() {
     ensemble.pass(Duration::from_secs(1));
     let state = &ensemble.seat(leader).member.committed;
     assert_eq!((state.lease_count(), state.get(TABLE, &[1_i64.to_le_bytes(), [0; 8]].concat()).is_none()), (0, true));
-    assert_eq!(ensemble.seat(leader).logged - logged, 5, "four leases cost as much as a turn may");
+    assert_eq!(ensemble.seat(leader).logged - logged, 20, "each lease costs as much as a turn may");
 }
 
 #[test]

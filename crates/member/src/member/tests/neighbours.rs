@@ -147,6 +147,36 @@ fn a_decision_beyond_its_budget_is_made_in_the_background_at_a_reserved_revision
 }
 
 #[test]
+fn a_follower_keeps_its_branch_when_the_next_delta_is_announced_before_the_commit() {
+    let mut ensemble = shared(limits());
+    let leader = ensemble.leader();
+    let revision = ensemble.seat(leader).member.committed.revision();
+    let (fill, clear) = (post(&mut ensemble, 1, &Ask::Fill(ROWS)), post(&mut ensemble, 1, &Ask::Clear));
+    while ensemble.seat(leader).member.committed.revision() == revision {
+        turn(&mut ensemble);
+    }
+    let (answer, turns) = wait(&mut ensemble, fill);
+    assert!(answer.is_ok() && turns <= QUIET_TURNS, "{answer:?} after {turns} turns");
+    assert!(wait(&mut ensemble, clear).1 > QUIET_TURNS);
+    assert_eq!(rows_of_all(&mut ensemble), 0);
+}
+
+#[test]
+fn a_follower_that_stands_still_does_not_delay_a_deletion_for_which_all_protocols_wait() {
+    let mut ensemble = Ensemble::new(3, limits());
+    introduce(&mut ensemble, None);
+    ensemble.pass(Duration::from_secs(1));
+    let fill = post(&mut ensemble, 1, &Ask::Fill(100));
+    assert_eq!(wait(&mut ensemble, fill).0, done());
+    let running = [ensemble.leader(), ensemble.follower()];
+    let slow = *ensemble.seats.keys().find(|id| !running.contains(id)).unwrap();
+    ensemble.still.insert(slow, Vec::new());
+    let clear = post(&mut ensemble, 1, &Ask::Clear);
+    let (answer, turns) = wait(&mut ensemble, clear);
+    assert!(answer.is_ok() && turns <= 4 * QUIET_TURNS, "{answer:?} after {turns} turns");
+}
+
+#[test]
 fn revisions_have_no_gap_while_no_other_protocol_writes() {
     let mut ensemble = shared(limits());
     let revision = ensemble.seat(ensemble.leader()).member.committed.revision();
