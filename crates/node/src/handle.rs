@@ -372,7 +372,7 @@ impl Handle {
     /// A box for the changes that one connection or one watch stream is interested in.
     #[must_use]
     pub fn mailbox(&self) -> Mailbox {
-        self.shared.hub.mailbox()
+        self.shared.hub.mailbox().until(self.cutoff.clone())
     }
 
     /// Changes of this table that were handed out to mailboxes and not taken yet.

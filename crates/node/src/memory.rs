@@ -9,6 +9,7 @@
 //! | small messages | an eighth | the first 64 KiB of each connection, so that signs of life never wait |
 //!
 //! A connection holds at most an eighth of the budget. A larger message waits until its connection holds nothing else.
+//! One message larger than a reserve may overdraw the common part, so memory that stays, such as open streams, cannot block it.
 //! It does not know what the bytes are.
 
 mod pool;
@@ -62,7 +63,7 @@ impl Memory {
     /// A budget of `limit` bytes.
     #[must_use]
     pub fn new(limit: usize) -> Arc<Memory> {
-        let (common, small) = (Pool::new(limit / 2), Pool::new(limit / 8));
+        let (common, small) = (Pool::with_overdraft(limit / 2), Pool::new(limit / 8));
         Arc::new(Memory { limit, common, small, protocols: Mutex::default(), connections: AtomicU64::new(1) })
     }
 
@@ -185,6 +186,18 @@ impl Share {
     #[must_use]
     pub fn limit(&self) -> usize {
         self.0.own.size
+    }
+
+    /// Whether a connection of this protocol waits for more than its own share. All later ones wait behind it.
+    #[must_use]
+    pub fn is_reserve_awaited(&self) -> bool {
+        self.0.account.reserve.waiters() > 0
+    }
+
+    /// How many protocols wait for the common part.
+    #[must_use]
+    pub fn waiting_protocols(&self) -> usize {
+        self.0.memory.common.waiters()
     }
 
     pub(crate) fn protocol(&self) -> ProtocolId {

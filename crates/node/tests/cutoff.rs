@@ -6,7 +6,9 @@ mod notes;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use conclave_node::{Failure, Handle, Limits, MemberAddress, NodeId, Options, Reason, StreamId, Timing, start};
+use conclave_node::{
+    Failure, Handle, Interest, Limits, MemberAddress, NodeId, Options, Reason, StreamId, Timing, start,
+};
 
 use crate::notes::{NOTES, TABLE, protocols};
 
@@ -35,6 +37,8 @@ async fn a_handle_that_is_cut_off_shows_and_changes_nothing_later() {
     member.clone().until_caught_up().await;
     let has_stop = |state: &state::State| state.get(TABLE, b"stop").is_some();
     let connection = member.until(has_stop).unwrap().connection(NOTES);
+    let mailbox = connection.mailbox();
+    mailbox.watch(TABLE, Interest::Prefix(Bytes::new()), 0);
 
     put(&connection, b"seen").await.unwrap();
     assert_eq!(put(&connection, b"stop").await, Err(Failure::Unknown(Reason::Stopping)));
@@ -43,6 +47,9 @@ async fn a_handle_that_is_cut_off_shows_and_changes_nothing_later() {
     assert_eq!(put(&connection, b"late").await, Err(Failure::NotApplied(Reason::Stopping)));
     assert!(connection.barrier().await.is_err());
     assert_eq!([connection.view().len(TABLE), member.view().len(TABLE)], [1, 3]);
+    let newest = member.view().revision();
+    mailbox.settled(newest).await;
+    assert_eq!(std::iter::from_fn(|| mailbox.try_recv()).count(), 1, "only the first change is delivered");
     assert!(member.until(has_stop).is_none());
     running.stop().await;
 }

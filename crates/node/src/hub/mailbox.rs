@@ -9,6 +9,7 @@ use tokio::sync::Notify;
 
 use super::registry::Capacity;
 use super::{Hub, Notice, groups};
+use crate::cutoff::{Cutoff, last_view};
 
 /// What a change takes for each watch that it concerns: its place in a list that grows by doubling.
 const WATCH_BYTES: usize = 32;
@@ -186,11 +187,19 @@ pub struct Mailbox {
     queue: Arc<Queue>,
     /// A bit for each protocol in which it ever had a watch.
     groups: AtomicU16,
+    /// That of its handle.
+    cutoff: Option<Arc<Cutoff>>,
 }
 
 impl Mailbox {
     pub(super) fn new(hub: Arc<Hub>, number: u64) -> Mailbox {
-        Mailbox { id: MailboxId(number << 1 | 1), hub, queue: Arc::default(), groups: AtomicU16::new(0) }
+        Mailbox { id: MailboxId(number << 1 | 1), hub, queue: Arc::default(), groups: AtomicU16::new(0), cutoff: None }
+    }
+
+    /// Delivers nothing behind the last view of this cutoff.
+    pub(crate) fn until(mut self, cutoff: Option<Arc<Cutoff>>) -> Mailbox {
+        self.cutoff = cutoff;
+        self
     }
 
     /// For an owner that needs only keys and the numbers of rows: a value above 256 bytes arrives empty, and fills no mailbox.
@@ -242,6 +251,14 @@ impl Mailbox {
     /// The next delivery, if there is one.
     #[must_use]
     pub fn try_recv(&self) -> Option<Delivery> {
+        // A client that got a change from behind a load would resume its watch in the other history.
+        std::iter::from_fn(|| self.pop()).find(|delivery| {
+            let (Delivery::Changes { revision, .. } | Delivery::Lost { from_revision: revision, .. }) = delivery;
+            last_view(self.cutoff.as_ref()).is_none_or(|last| *revision <= last.revision())
+        })
+    }
+
+    fn pop(&self) -> Option<Delivery> {
         let mut content = self.queue.lock();
         Some(match content.items.pop_front()? {
             Item::Changes { group, revision, batch } => {

@@ -8,10 +8,12 @@ use std::sync::atomic::Ordering::SeqCst;
 
 use tokio::sync::{Mutex, Notify};
 
-/// An amount of bytes. More than its size is handed out only while it is empty.
+/// An amount of bytes. More than its size is handed out only while it is empty, or as an overdraft.
 #[derive(Debug)]
 pub(super) struct Pool {
     pub(super) size: usize,
+    /// A larger amount needs only so many free bytes.
+    largest: usize,
     held: AtomicUsize,
     waiters: AtomicUsize,
     /// The first waiter holds it. Tokio's mutex is fair.
@@ -29,7 +31,12 @@ struct Waiter<'a>(&'a Pool);
 impl Pool {
     pub(super) fn new(size: usize) -> Pool {
         let (held, waiters) = (AtomicUsize::new(0), AtomicUsize::new(0));
-        Pool { size, held, waiters, queue: Mutex::new(()), released: Notify::new() }
+        Pool { size, largest: usize::MAX, held, waiters, queue: Mutex::new(()), released: Notify::new() }
+    }
+
+    /// A pool of which up to seven eighths may be held for ever. One large amount may overdraw it, or it would never fit.
+    pub(super) fn with_overdraft(size: usize) -> Pool {
+        Pool { largest: size / 8, ..Pool::new(size) }
     }
 
     pub(super) async fn take(&self, bytes: usize) -> Taken<'_> {
@@ -47,6 +54,10 @@ impl Pool {
         (self.waiters.load(SeqCst) == 0 && self.take_if_free(bytes)).then(|| Taken(self, bytes))
     }
 
+    pub(super) fn waiters(&self) -> usize {
+        self.waiters.load(SeqCst)
+    }
+
     pub(super) fn take_anyway(&self, bytes: usize) {
         self.held.fetch_add(bytes, SeqCst);
     }
@@ -59,7 +70,9 @@ impl Pool {
     }
 
     fn take_if_free(&self, bytes: usize) -> bool {
-        let add = |held: usize| held.checked_add(bytes).filter(|sum| held == 0 || *sum <= self.size);
+        let add = |held: usize| {
+            held.checked_add(bytes).filter(|_| held == 0 || held.saturating_add(bytes.min(self.largest)) <= self.size)
+        };
         self.held.fetch_update(SeqCst, SeqCst, add).is_ok()
     }
 }

@@ -134,6 +134,8 @@ pub(super) enum HandshakeError {
         id_of(*from)
     )]
     NotItself { from: NodeId, why: MeetError },
+    #[error("cannot accept member {} yet: {why}. Check the disk of the member that refuses", id_of(*from))]
+    Unsaved { from: NodeId, why: MeetError },
     #[error(
         "member number mismatch: member {} is number {} here, and number {} in the ensemble. If the member was removed before, \
          start it with an empty data folder", id_of(*own), own.0, number.0
@@ -143,6 +145,16 @@ pub(super) enum HandshakeError {
     Expelled(String),
     #[error("connection refused by the peer: {0}")]
     Refused(String),
+}
+
+impl HandshakeError {
+    /// Only another folder tells the peer that this member has data. After a failed write, it just tries again.
+    pub(super) fn unmet(from: NodeId, why: MeetError) -> HandshakeError {
+        match why {
+            MeetError::OtherFolder { .. } => HandshakeError::NotItself { from, why },
+            MeetError::Unwritten(_) => HandshakeError::Unsaved { from, why },
+        }
+    }
 }
 
 impl Handshake {
@@ -367,6 +379,13 @@ mod tests {
     use super::*;
 
     const PATIENCE: Duration = Duration::from_secs(30);
+
+    #[test]
+    fn a_full_disk_at_the_first_meeting_is_not_taken_for_a_changed_data_folder() {
+        let says_changed = |why| HandshakeError::unmet(NodeId(2), why).to_string().starts_with(OTHER_FOLDER);
+        assert!(says_changed(MeetError::OtherFolder { known: 1, found: 2 }));
+        assert!(!says_changed(MeetError::Unwritten(std::io::ErrorKind::StorageFull.into())));
+    }
 
     /// Sends a request piece by piece, of which only the last may be answered, and returns the answer.
     async fn answer_to(pieces: &[&[u8]], last: &[u8]) -> String {

@@ -339,7 +339,7 @@ impl Links {
         };
         let mut acquaintances = self.acquaintances.lock().expect("no holder of the acquaintances panics");
         let met = acquaintances.meet(handshake.from, handshake.folder);
-        met.map_err(|why| HandshakeError::NotItself { from: handshake.from, why })?;
+        met.map_err(|why| HandshakeError::unmet(handshake.from, why))?;
         if self.is_unplaced() && handshake.knows_ensemble() && peer.address().name != handshake.name {
             // The configuration gives this ID to another member.
             peer.locate(&handshake);

@@ -138,6 +138,7 @@ fn three_protocols_move_into_one_cluster_in_any_order() {
     etcdctl(&from.etcd, &["put", "key", "value"], "").unwrap();
     let (mut client, _) = session(from, Session::default());
     client.ask(&create(1, "/node", Some(b"data"), 0, 0)).unwrap();
+    let saved_node = node(&mut client, "/node").unwrap();
     once_served(|| register_broker(from));
     let backup = save(&source, "all");
     // The first load has a higher revision than the cluster, and the later ones have a lower one.
@@ -152,10 +153,7 @@ fn three_protocols_move_into_one_cluster_in_any_order() {
             assert!(told.contains(&format!("replace: no data of {protocol}")) && told.contains("100%"), "{told}");
         }
         assert_eq!(keys(member), keys(from));
-        assert_eq!(
-            node(&mut session(member, Session::default()).0, "/node").unwrap(),
-            node(&mut client, "/node").unwrap()
-        );
+        assert_eq!(node(&mut session(member, Session::default()).0, "/node").unwrap(), saved_node);
         // The export and the load each raise Kafka's epoch by 100,000. The loads of other protocols do not.
         let raised = 100_000 * (1 + u64::from(imports));
         let cluster = once_served(|| {
