@@ -240,19 +240,22 @@ impl Decision<'_, '_> {
         broker: &RegisterBrokerRecord,
         request: &BrokerHeartbeatRequest,
     ) -> Result<(), Refusal> {
-        let lost = lost_directories(broker, request);
-        if lost.is_empty() || !self.cluster.has_directories() {
-            return Ok(());
+        if !self.progress.is_at(Walk::LeaveDirectoriesAgain) {
+            let lost = lost_directories(broker, request);
+            if lost.is_empty() || !self.cluster.has_directories() {
+                return Ok(());
+            }
+            self.leave_directories(broker.broker_id, &lost)?;
+            let change = BrokerRegistrationChangeRecord {
+                broker_id: broker.broker_id,
+                broker_epoch: broker.broker_epoch,
+                log_dirs: broker.log_dirs.iter().filter(|directory| !lost.contains(directory)).copied().collect(),
+                ..Default::default()
+            };
+            self.records.push(change.into());
         }
-        self.leave_directories(broker.broker_id, &lost)?;
-        let change = BrokerRegistrationChangeRecord {
-            broker_id: broker.broker_id,
-            broker_epoch: broker.broker_epoch,
-            log_dirs: broker.log_dirs.iter().filter(|directory| !lost.contains(directory)).copied().collect(),
-            ..Default::default()
-        };
-        self.records.push(change.into());
-        Ok(())
+        let offline = request.offline_log_dirs.iter().copied().filter(|&directory| !is_reserved(directory));
+        self.leave_directories_again(broker.broker_id, &offline.collect())
     }
 
     /// A block of producer IDs. None is given twice.

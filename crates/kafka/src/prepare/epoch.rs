@@ -52,6 +52,11 @@ pub(super) fn obstacle(tables: Tables<'_>) -> Option<&'static str> {
     }
 }
 
+/// Whether this is a restored backup whose next epoch has yet to begin. Any record would remove that mark.
+pub(super) fn is_restored(tables: Tables<'_>) -> bool {
+    tables.quorum().is_some_and(|quorum| tables.0.revision().saturating_sub(quorum.revision) >= RESTORED)
+}
+
 const IS_RAISING: &str = "the epochs of the partitions in the restored backup are still being raised";
 
 /// A member leads, or the members changed. `false`: a backup was restored, and this was only a step. The next one goes on, also under

@@ -107,6 +107,13 @@ impl Decision<'_, '_> {
         self.move_partitions(Walk::LeaveDirectories, leaving(broker), is_lost)
     }
 
+    /// Until the record about failed directories, other requests can elect replicas in them. This comes behind that record.
+    pub(super) fn leave_directories_again(&mut self, broker: i32, directories: &BTreeSet<Uuid>) -> Result<(), Refusal> {
+        self.move_partitions(Walk::LeaveDirectoriesAgain, leaving(broker), |partition| {
+            partition.isr.contains(&broker) && directories.contains(&directory_of(partition, broker))
+        })
+    }
+
     /// Whether a broker leads a partition.
     pub(super) fn leads(&mut self, broker: i32) -> Result<bool, Refusal> {
         self.walk(Walk::FindLeader, |decision, partition| {

@@ -39,7 +39,7 @@ use std::cell::RefCell;
 use bytes::Bytes;
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::ApiKey;
-use kafka_protocol::protocol::{Decodable, Encodable};
+use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion};
 use node::{Context, Protocol, ProtocolId, Step};
 use state::{LeaseId, TableSpec, Transaction};
 use uuid::Uuid;
@@ -67,7 +67,7 @@ use crate::command::{Command, Reply, Report, Terms};
 use crate::records::{NoOpRecord, Record};
 use crate::settings::Rules;
 use crate::tables::{PROTOCOL, SPECS, Tables};
-use crate::wire::decode;
+use crate::wire::decode_request;
 
 /// The most items of a client's request, and the most records of one that changes topics, settings or ACLs, as in Kafka. The work for
 /// brokers and for elections has no such limit.
@@ -125,7 +125,8 @@ impl Protocol for Kafka {
 
     /// A broker gave no sign of life for the whole session timeout, or its fencing is under way.
     fn expire(&self, context: &Context, transaction: &mut Transaction<'_>, lease: LeaseId) {
-        if epoch::obstacle(Tables(transaction.state())).is_some() {
+        let tables = Tables(transaction.state());
+        if epoch::obstacle(tables).is_some() || epoch::is_restored(tables) {
             // Sessions count from the beginning of the epoch.
             return transaction.grant(lease, sessions::milliseconds(self.rules.session_timeout), PROTOCOL.0);
         }
@@ -374,19 +375,20 @@ impl<'s, 't> Decision<'s, 't> {
     }
 
     /// Decides a request whose principal needs a right on the cluster. A refused step changes nothing.
-    fn reply<M: Decodable, A: Encodable + Refused<M>>(
+    fn reply<M: Decodable + HeaderVersion, A: Encodable + Refused<M>>(
         &mut self,
         body: &Bytes,
         right: Option<Operation>,
         decide: impl FnOnce(&mut Self, &M) -> Result<A, Refusal>,
     ) -> Option<Bytes> {
         let version = self.request.version;
-        let message: M = decode(body, version).ok()?;
+        let message: M = decode_request(body, version).ok()?;
         if A::items(&message) > RECORDS {
             let text = format!("The request names too many items: the limit is {RECORDS}.");
             return encode(&A::refused(&message, &Refusal::new(ResponseError::PolicyViolation, text)), version);
         }
-        let is_allowed = right.is_none_or(|operation| self.demand_on_cluster(operation));
+        let is_allowed = self.progress.is_allowed || right.is_none_or(|operation| self.demand_on_cluster(operation));
+        self.progress.is_allowed = is_allowed;
         let decided = if is_allowed {
             decide(self, &message)
         } else {

@@ -37,6 +37,7 @@ pub(super) enum Walk {
     Unfence,
     MoveLeadersOfDirectories,
     LeaveDirectories,
+    LeaveDirectoriesAgain,
     Elect,
     ListReassignments,
     ClearEligible,
@@ -52,6 +53,8 @@ structure! {
         /// The walk under way, and the last key that it visited.
         walk: u8;
         key: Vec<u8>;
+        /// Whether the first step found the right on the cluster. The request's own ACLs may take it away.
+        is_allowed: bool;
         /// The items that are decided.
         items: u64;
         /// Whether a walk found a partition that the broker leads.

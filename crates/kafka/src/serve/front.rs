@@ -87,8 +87,14 @@ impl Front {
     }
 
     /// Whether this member answers as the active controller. A leader that no majority has lately confirmed may have been replaced.
+    /// A follower takes the place of a leader that does not serve brokers.
     pub(super) fn is_active(&self) -> bool {
-        *self.active.borrow() && self.member.is_confirmed_leader()
+        let follows = || {
+            let status = self.member.status();
+            status.leader.is_some_and(|leader| leader != status.id)
+        };
+        let has_epoch = *self.active.borrow();
+        has_epoch && (self.member.is_confirmed_leader() || follows())
     }
 
     /// The log's place and its leader. `None`: it has not begun.

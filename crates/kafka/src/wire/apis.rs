@@ -10,9 +10,9 @@ use kafka_protocol::messages::{
     IncrementalAlterConfigsRequest, ListPartitionReassignmentsRequest, SaslAuthenticateRequest, SaslHandshakeRequest,
     UnregisterBrokerRequest, UpdateFeaturesRequest,
 };
-use kafka_protocol::protocol::{Decodable, Request};
+use kafka_protocol::protocol::Request;
 
-use super::careful::{check_without_arrays, decode};
+use super::careful::{check_without_arrays, decode_request};
 use super::parts::{PART_BYTES, split};
 
 /// A kind of request that is served.
@@ -55,8 +55,8 @@ impl Api {
     }
 }
 
-fn check<T: Decodable>(body: &Bytes, version: i16) -> anyhow::Result<()> {
-    decode::<T>(body, version).map(|_| ())
+fn check<T: Request>(body: &Bytes, version: i16) -> anyhow::Result<()> {
+    decode_request::<T>(body, version).map(|_| ())
 }
 
 fn check_in_parts(body: &Bytes, version: i16) -> anyhow::Result<()> {

@@ -6,8 +6,8 @@
 //! It also counts the fields, and stops once the decoded message would be too large for its bytes.
 
 use bytes::{Buf, Bytes, TryGetError};
-use kafka_protocol::protocol::Decodable;
 use kafka_protocol::protocol::buf::ByteBuf;
+use kafka_protocol::protocol::{Decodable, HeaderVersion};
 
 /// About what the decoded message takes for a length, flag or list of tags, for a number, and for a text or an unknown tagged field.
 const LENGTH_WEIGHT: usize = 64;
@@ -24,13 +24,16 @@ const ELEMENTS: usize = 100_000;
 /// The longest header: a client ID has at most 32 KiB.
 const HEADER_BYTES: usize = 64 << 10;
 
+/// The version of the header of requests in flexible versions.
+const FLEXIBLE_HEADER: i16 = 2;
+
 /// The most that a message of this length takes when it is decoded.
 pub(crate) fn decoded_bytes(length: usize) -> usize {
     (length * (LENGTH_WEIGHT + TEXT_WEIGHT)).min(BASE_BYTES + length * FACTOR)
 }
 
 /// The first reading. No length may be above `longest`.
-fn probe<T: Decodable>(bytes: &Bytes, version: i16, longest: usize) -> anyhow::Result<()> {
+fn probe<T: Decodable>(bytes: &Bytes, version: i16, longest: usize, is_flexible: bool) -> anyhow::Result<()> {
     let limit = decoded_bytes(bytes.len());
     let mut probe = Probe {
         bytes: bytes.clone(),
@@ -41,6 +44,7 @@ fn probe<T: Decodable>(bytes: &Bytes, version: i16, longest: usize) -> anyhow::R
         limit,
         longest,
         fields_left: usize::MAX,
+        is_flexible,
     };
     let read = T::decode(&mut probe, version).map(drop);
     let length = bytes.len();
@@ -54,7 +58,7 @@ fn probe<T: Decodable>(bytes: &Bytes, version: i16, longest: usize) -> anyhow::R
 /// # Errors
 /// The bytes do not begin with such a message.
 pub(super) fn check_without_arrays<T: Decodable>(bytes: &Bytes, version: i16) -> anyhow::Result<()> {
-    probe::<T>(bytes, version, usize::MAX)
+    probe::<T>(bytes, version, usize::MAX, false)
 }
 
 /// The message in `bytes`, which hold nothing else.
@@ -62,7 +66,19 @@ pub(super) fn check_without_arrays<T: Decodable>(bytes: &Bytes, version: i16) ->
 /// # Errors
 /// The bytes are no such message.
 pub(crate) fn decode<T: Decodable>(bytes: &Bytes, version: i16) -> anyhow::Result<T> {
-    probe::<T>(bytes, version, ELEMENTS)?;
+    read(bytes, version, false)
+}
+
+/// Like [`decode`], for a request. In flexible versions, any number of fields may follow a large timeout or ID.
+///
+/// # Errors
+/// The bytes are no such request.
+pub(crate) fn decode_request<T: Decodable + HeaderVersion>(bytes: &Bytes, version: i16) -> anyhow::Result<T> {
+    read(bytes, version, T::header_version(version) >= FLEXIBLE_HEADER)
+}
+
+fn read<T: Decodable>(bytes: &Bytes, version: i16, is_flexible: bool) -> anyhow::Result<T> {
+    probe::<T>(bytes, version, ELEMENTS, is_flexible)?;
     let mut rest = bytes.clone();
     let message = T::decode(&mut rest, version)?;
     anyhow::ensure!(rest.is_empty(), "{} bytes are left behind the message", rest.len());
@@ -74,7 +90,7 @@ pub(crate) fn decode<T: Decodable>(bytes: &Bytes, version: i16) -> anyhow::Resul
 /// # Errors
 /// The bytes do not begin with one.
 pub(crate) fn decode_front<T: Decodable>(bytes: &mut Bytes, version: i16) -> anyhow::Result<T> {
-    probe::<T>(&bytes.slice(..bytes.len().min(HEADER_BYTES)), version, ELEMENTS)?;
+    probe::<T>(&bytes.slice(..bytes.len().min(HEADER_BYTES)), version, ELEMENTS, false)?;
     T::decode(bytes, version)
 }
 
@@ -91,6 +107,8 @@ struct Probe {
     longest: usize,
     /// Behind a number that was cut to `longest`, fewer fields than that may follow. Otherwise it may have been a length.
     fields_left: usize,
+    /// No number of four bytes is a length.
+    is_flexible: bool,
 }
 
 impl Probe {
@@ -154,7 +172,7 @@ impl Buf for Probe {
     fn try_get_i32(&mut self) -> Result<i32, TryGetError> {
         self.count(NUMBER_WEIGHT)?;
         let number = self.bytes.try_get_i32()?;
-        if usize::try_from(number).is_ok_and(|number| number > self.longest) {
+        if !self.is_flexible && usize::try_from(number).is_ok_and(|number| number > self.longest) {
             self.fields_left = self.fields_left.min(self.longest);
         }
         Ok(number.min(i32::try_from(self.longest.min(self.bytes.remaining() + 1)).unwrap_or(i32::MAX)))
@@ -233,6 +251,15 @@ mod tests {
             let read: FetchRequest = decode(&bytes.into(), version).unwrap();
             assert_eq!((read.max_wait_ms, read.max_bytes), (i32::MAX, i32::MAX));
         }
+    }
+
+    #[test]
+    fn many_partitions_may_follow_a_long_timeout() {
+        use kafka_protocol::messages::ListPartitionReassignmentsRequest as Listing;
+        use kafka_protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsTopics as Topic;
+        let topics = vec![Topic::default().with_partition_indexes((0..1000).collect()); 200];
+        let request = Listing::default().with_timeout_ms(180_000).with_topics(Some(topics));
+        assert!(decode_request::<Listing>(&crate::testing::encoded(&request), 0).is_ok());
     }
 
     #[test]

@@ -11,7 +11,7 @@ use kafka_protocol::protocol::{Encodable, StrBytes};
 use tracing::error;
 
 pub(crate) use apis::{APIS, Api};
-pub(crate) use careful::{decode, decoded_bytes};
+pub(crate) use careful::{decode, decode_request, decoded_bytes};
 pub(crate) use parts::{Joined, PART_BYTES, split};
 
 /// A request behind its length.

@@ -14,7 +14,7 @@ impl Leader {
         terms.wants_report = true;
         let (principal, host) = ("User:eve".into(), host.into());
         match self.command(&Command::Request { principal, host, key: M::KEY, version, body, read_offset: 0, terms }) {
-            Reply::Reported(answer, report) => (decode(&answer, version).unwrap(), report),
+            Reply::Reported(answer, report) => (crate::wire::decode(&answer, version).unwrap(), report),
             reply => panic!("{reply:?}"),
         }
     }

@@ -134,3 +134,20 @@ fn older_releases_read_the_row_and_write_one_that_is_read() {
         Quorum { raised_to: Vec::new(), raised_at: 0, has_access_index: false, eligible_until: 0, ..quorum }
     );
 }
+
+#[test]
+fn a_fencing_that_began_before_the_backup_waits_for_the_next_epoch() {
+    let mut leader = three_brokers();
+    leader.fill("orders", 300, &[]);
+    leader.budget.0 = 200;
+    leader.expire(1);
+    leader.state.begin_new_history(SKIPPED);
+    leader.term += 1;
+    leader.budget.0 = u64::MAX;
+    // The session has no time left, so it expires before the epoch begins.
+    let lease = leader.tables().session(1).unwrap();
+    leader.call(|kafka, context, transaction| kafka.expire(context, transaction, lease));
+    let before = leader.epochs();
+    leader.begin(3002, CLUSTER);
+    assert_eq!(leader.epochs(), raised(&before));
+}

@@ -269,3 +269,38 @@ fn a_creation_with_too_many_records_is_refused_as_a_whole() {
     assert!(leader.ask(&request).topics.iter().all(|topic| topic.error_code == ResponseError::PolicyViolation.code()));
     assert!(leader.tables().topic_id("first").is_none());
 }
+
+#[test]
+fn the_first_acls_of_a_request_do_not_deny_the_others() {
+    let rules = Rules { authorization: Some(true), allow_without_acl: true, ..Rules::default() };
+    let mut leader = Leader::new(rules, CLUSTER);
+    leader.budget.0 = BUDGET;
+    let creations = (0..100).map(|number| {
+        kafka_protocol::messages::create_acls_request::AclCreation::default()
+            .with_resource_type(authorize::CLUSTER)
+            .with_resource_name(authorize::CLUSTER_NAME.into())
+            .with_resource_pattern_type(3)
+            .with_principal(format!("User:{number}").into())
+            .with_host("*".into())
+            .with_operation(2)
+            .with_permission_type(3)
+    });
+    let request = CreateAclsRequest::default().with_creations(creations.collect());
+    let pending = Pending::begin(&request, &mut leader, 1);
+    assert!(pending.finish(&mut leader).results.iter().all(|result| result.error_code == 0));
+    assert_eq!(leader.tables().access_entries().len(), 100);
+}
+
+#[test]
+fn elections_between_the_steps_leave_no_leader_in_a_failed_directory() {
+    let mut leader = Leader::new(Rules::default(), CLUSTER);
+    leader.start(1);
+    leader.ask(&plan_topic("orders", 300, 1, &[]).with_validate_only(false));
+    leader.ask(&registration(1, CLUSTER, 1, -1).with_log_dirs(vec![directory(1), directory(9)]));
+    leader.budget.0 = BUDGET;
+    let mut pending = Pending::new(&leader.beat(1, false).with_offline_log_dirs(vec![directory(1)]));
+    while pending.step(&mut leader).is_none() {
+        leader.command(&Command::Tick);
+    }
+    assert_eq!(leader.count(|partition| partition.leader == NO_LEADER), 300);
+}
