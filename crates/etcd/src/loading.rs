@@ -36,7 +36,7 @@ impl LoadRules for Loading {
     }
 
     fn consequences(&self) -> &'static str {
-        "etcd clients are disconnected, and their watches end as compacted."
+        "etcd clients are disconnected, and their watches end as compacted. A backup without authentication turns it off."
     }
 }
 

@@ -120,8 +120,14 @@ impl Account {
     }
 
     /// Whether calls of other connections wait for memory that this one could release.
+    ///
+    /// A watch is not polled while its socket is full. If it is the first to wait, the others wait behind it although memory is free.
     pub(crate) fn is_contended(&self) -> bool {
-        self.budget.waiting.load(Ordering::Relaxed) > self.waiting.load(Ordering::Relaxed) && self.budget.is_tight()
+        let waiting = self.budget.waiting.load(Ordering::Relaxed);
+        if self.share.waiting_protocols() > usize::from(waiting > 0) {
+            return true;
+        }
+        waiting > self.waiting.load(Ordering::Relaxed) && (self.share.is_reserve_awaited() || self.budget.is_tight())
     }
 
     /// The socket took `bytes`, or none because it is full.
@@ -200,5 +206,30 @@ impl Progress {
         let since = self.0.filter(|(_, before)| is_unread && written - before < PROGRESS_BYTES);
         self.0 = since.or(is_unread.then_some((now, written)));
         since.is_some_and(|(since, _)| now - since >= patience) && account.is_contended()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+    use std::task::{Context, Waker};
+
+    use super::*;
+
+    #[test]
+    fn a_waiter_that_is_not_polled_is_in_the_way_although_memory_is_free() {
+        const LIMIT: usize = 64 << 20;
+        let memory = Memory::new(LIMIT);
+        let budget = Budget::new(&memory, LIMIT);
+        let [blocked, other, busy] = [(); 3].map(|()| budget.account(memory.share(PROTOCOL)));
+        let full = (memory.share(PROTOCOL).charge(LIMIT / 2), busy.charge(LIMIT / 16));
+        let mut context = Context::from_waker(Waker::noop());
+        let mut first = pin!(blocked.reserve(1 << 20));
+        assert!(first.as_mut().poll(&mut context).is_pending());
+        drop(full);
+        assert!(!blocked.is_contended(), "no other call waits");
+        let mut second = pin!(other.reserve(1 << 20));
+        assert!(second.as_mut().poll(&mut context).is_pending());
+        assert!(blocked.is_contended());
     }
 }

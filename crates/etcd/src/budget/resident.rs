@@ -15,7 +15,7 @@ use crate::refusal::{Refusal, limited};
 const FREE_BYTES: usize = 24 * 1024;
 
 /// The unit in which the rest is charged.
-const UNIT_BYTES: usize = 32 * 1024;
+const UNIT_BYTES: usize = 8 * 1024;
 
 /// A connection with more than this holds much.
 const LITTLE_BYTES: usize = 1024 * 1024;
@@ -110,6 +110,15 @@ mod tests {
     use super::*;
     use crate::budget::Budget;
     use crate::table::PROTOCOL;
+
+    #[test]
+    fn thousands_of_connections_may_hold_a_little_more_than_is_free() {
+        const LIMIT: usize = 192 << 20;
+        let memory = Memory::new(LIMIT);
+        let budget = Budget::new(&memory, LIMIT);
+        let mut all: Vec<_> = (0..9000).map(|_| Resident::new(&budget.account(memory.share(PROTOCOL)))).collect();
+        assert!(all.iter_mut().all(|resident| resident.try_resize(FREE_BYTES + 1024).is_ok()));
+    }
 
     #[test]
     fn a_greedy_connection_leaves_room_for_modest_ones_and_for_reservations() {
