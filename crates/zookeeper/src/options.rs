@@ -45,7 +45,8 @@ pub struct ZooKeeperOptions {
     /// Bytes of answers that wait for one slow client. At the bound nothing more is done for it until it reads.
     /// 4 MiB by default; an answer larger than that still goes out whole.
     pub output_bytes: usize,
-    /// Bytes of memory for the watches of all connections. Further watches are refused (SystemError). 96 MiB by default.
+    /// Bytes of memory for the watches from one address, and a sixteenth of that for all.
+    /// Further watches are refused (SystemError). 96 MiB by default.
     pub watch_bytes: usize,
     /// How long a connection may take to send its first request. 10 s by default.
     pub handshake_timeout: Duration,

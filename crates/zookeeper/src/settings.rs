@@ -81,7 +81,7 @@ const TABLE: &[SettingKey<ZooKeeperSettings>] = &[
         "zookeeper.watch_bytes",
         Kind::Bytes(Number::Word(|s| &mut s.options.watch_bytes), 64 * KIB, 64 * GIB),
         Presence::Default,
-        "Memory for the watches of all connections of a member. Further watches are refused.",
+        "Memory for the watches from one client address. All addresses together get 16 times as much. Further watches are refused.",
     ),
     key(
         "zookeeper.handshake_timeout",

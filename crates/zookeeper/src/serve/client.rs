@@ -27,6 +27,7 @@ use super::pulse::Pulse;
 use super::query::Query;
 use super::reading::Need;
 use super::reconfigure::{Unfulfilled, reconfigure};
+use super::watch_memory::WatchAccount;
 use crate::identity::{self, Exchange};
 use crate::prepare::{Hold, PROTOCOL, REMOVED_MAX, Request};
 use crate::quota;
@@ -94,6 +95,7 @@ pub(super) struct Client {
     pub(super) mailbox: Mailbox,
     /// Watched paths and their bytes, as the counters of the front end have them.
     pub(super) counted_watches: (usize, usize),
+    pub(super) watch_account: WatchAccount,
     pub(super) was_refused_watch: bool,
     /// A delivery that is newer than the answers that left so far allow.
     pub(super) held: Option<Delivery>,
@@ -169,6 +171,7 @@ impl Client {
             room: None,
             delays: Delays::default(),
             check_at: None,
+            watch_account: front.watch_memory.account(place.guest.peer.ip()),
             front,
             place,
             hold: attached.hold,

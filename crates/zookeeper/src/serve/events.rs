@@ -97,7 +97,7 @@ impl Client {
     pub(super) fn count_watches(&mut self, (paths, bytes): (usize, usize)) {
         let (paths_before, bytes_before) = std::mem::replace(&mut self.counted_watches, (paths, bytes));
         self.front.counters.watches.fetch_add(paths as i64 - paths_before as i64, Ordering::Relaxed);
-        self.front.watch_bytes.fetch_add(bytes.wrapping_sub(bytes_before), Ordering::Relaxed);
+        self.watch_account.change(bytes_before, bytes);
     }
 
     /// Ends the connection of a client that misses events. It gets no further answer: with the zxid of one, its next connection

@@ -1,6 +1,5 @@
 //! Back-pressure: when a connection takes its next request, what it waits for, and how its session lives meanwhile.
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -149,13 +148,13 @@ impl Client {
             let present = self.watches();
             (present.bytes(), watches.into_iter().map(|(path, mark)| present.growth(path, mark)).sum::<usize>())
         };
-        let (limit, all) = (self.front.options.watch_bytes, self.front.watch_bytes.load(Ordering::Relaxed));
-        let left = limit.saturating_sub(all + more);
+        let limit = self.front.options.watch_bytes;
+        let left = self.watch_account.left(limit).saturating_sub(more);
         let fits = more == 0 || own + more <= WATCH_BYTES_MIN.max(left.saturating_mul(WATCH_BYTES_PER_BYTE_LEFT));
         if !fits && !std::mem::replace(&mut self.was_refused_watch, true) {
             warn!(
                 session = %self.hold.session, peer = %self.guest().peer,
-                "watch refused: the watches of this connection take {own} bytes and all watches {all}, zookeeper.watch_bytes = {limit}. \
+                "watch refused: the watches of this connection take {own} bytes and {left} are left for its address, zookeeper.watch_bytes = {limit}. \
                  Set fewer watches, or raise the limit"
             );
         }

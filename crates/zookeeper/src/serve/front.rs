@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
@@ -15,6 +15,7 @@ use tracing::{debug, info, warn};
 
 use super::memory::AllRequests;
 use super::tally::Tally;
+use super::watch_memory::WatchMemory;
 use crate::identity;
 use crate::members::{self, Advertised};
 use crate::options::ZooKeeperOptions;
@@ -45,8 +46,7 @@ pub(super) struct Front {
     /// How many connections there may be.
     pub(super) places: Arc<Places>,
     pub(super) requests: Arc<AllRequests>,
-    /// Bytes that the watches of all connections take.
-    pub(super) watch_bytes: AtomicUsize,
+    pub(super) watch_memory: Arc<WatchMemory>,
     /// Held during a [turn](super::large::Turn).
     pub(super) large_work: Arc<tokio::sync::Mutex<()>>,
     guests: Mutex<Guests>,
@@ -161,7 +161,7 @@ impl Front {
             read_only: watch::Sender::new(false),
             closing: watch::Sender::new(()),
             places,
-            watch_bytes: AtomicUsize::new(0),
+            watch_memory: Arc::default(),
             large_work: Arc::default(),
             guests: Mutex::default(),
             secret: RandomState::new(),

@@ -27,6 +27,7 @@ mod rewatch;
 mod standing;
 mod sweep;
 mod tally;
+mod watch_memory;
 mod words;
 
 use std::net::SocketAddr;

@@ -73,7 +73,13 @@ impl Client {
             }
         }
         self.output.cover(self.stream.handle.share(), self.out.len());
-        self.answer_after_events(xid, zxid(view.revision()), Code::Ok, &[]).await;
+        let newest = zxid(view.revision());
+        self.settle(newest).await;
+        // Clients send many watches in several requests, and near the limit the next one may be refused. With a newer zxid, the
+        // client's next connection would not be told what the refused watches missed.
+        let is_near_limit =
+            self.watch_account.left(self.front.options.watch_bytes) < self.front.options.watch_bytes / 2;
+        self.answer(xid, if is_near_limit { request.relative_zxid.min(newest) } else { newest }, Code::Ok, &[]);
     }
 
     /// Whether the client may read the node. One that is gone has no access list.

@@ -116,7 +116,8 @@ async fn at_the_limit_large_requests_wait_and_their_sessions_live() {
     put(&mut other, "/n", 200_000).await;
     let all = use_up(&member);
     // One request is larger than what is read ahead. The other one is smaller, but its reply is not.
-    let (mut unread, mut pinging) = (member.client_for(4000).await, member.client().await);
+    // The short session comes last, so that it waits for no disk before its request.
+    let (mut pinging, mut unread) = (member.client().await, member.client_for(4000).await);
     let write = unread
         .ask(CREATE, &[buffer(b"/w"), buffer(&vec![7; 100_000]), create("", EPHEMERAL)[12..].to_vec()].concat())
         .await;
@@ -228,7 +229,8 @@ fn watches_take_no_more_memory_than_their_limit() {
         assert_eq!(greedy.call(EXISTS, &with_watch("/one/more/path", true)).await.code, SYSTEM_ERROR);
         assert_eq!(greedy.call(EXISTS, &with_watch("/other/0", true)).await.code, NO_NODE, "it has this watch");
         let mut modest = member.client().await;
-        assert_eq!(modest.call(SET_WATCHES, &set_watches(0..300)).await.code, 0);
+        let taken = modest.call(SET_WATCHES, &set_watches(0..300)).await;
+        assert_eq!((taken.code, taken.zxid), (0, 0), "near the limit the client keeps its own zxid");
         greedy.ask(SET_WATCHES, &set_watches(2500..3000)).await;
         assert_eq!(greedy.next().await, None, "no watch is lost silently");
         assert_eq!(modest.call(SET_WATCHES, &set_watches(0..2500)).await.code, 0, "its watches made room");

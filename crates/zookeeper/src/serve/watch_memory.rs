@@ -1,0 +1,77 @@
+//! The memory that watches take: those of one client address, and those of all. Knows no watch.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+
+/// All addresses together may take so many times the limit of one.
+const ADDRESSES: usize = 16;
+
+/// The counts of a member.
+#[derive(Default)]
+pub(super) struct WatchMemory {
+    all: AtomicUsize,
+    /// The bytes and the connections of each address.
+    addresses: Mutex<BTreeMap<IpAddr, (Arc<AtomicUsize>, usize)>>,
+}
+
+/// One connection's access to the counts.
+pub(super) struct WatchAccount {
+    memory: Arc<WatchMemory>,
+    address: IpAddr,
+    bytes: Arc<AtomicUsize>,
+}
+
+impl WatchMemory {
+    pub(super) fn account(self: &Arc<Self>, address: IpAddr) -> WatchAccount {
+        let mut addresses = self.addresses.lock().unwrap_or_else(PoisonError::into_inner);
+        let (bytes, connections) = addresses.entry(address).or_default();
+        *connections += 1;
+        WatchAccount { memory: Arc::clone(self), address, bytes: Arc::clone(bytes) }
+    }
+}
+
+impl WatchAccount {
+    /// The connection's watches took `before` bytes, and take `after` now.
+    pub(super) fn change(&self, before: usize, after: usize) {
+        for count in [&*self.bytes, &self.memory.all] {
+            count.fetch_add(after.wrapping_sub(before), Ordering::Relaxed);
+        }
+    }
+
+    /// The bytes that this address may still take, if one address may take `limit`.
+    pub(super) fn left(&self, limit: usize) -> usize {
+        let of_all = limit.saturating_mul(ADDRESSES).saturating_sub(self.memory.all.load(Ordering::Relaxed));
+        limit.saturating_sub(self.bytes.load(Ordering::Relaxed)).min(of_all)
+    }
+}
+
+impl Drop for WatchAccount {
+    fn drop(&mut self) {
+        let mut addresses = self.memory.addresses.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, connections)) = addresses.get_mut(&self.address) {
+            *connections -= 1;
+            if *connections == 0 {
+                addresses.remove(&self.address);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_address_has_the_limit_and_all_together_have_sixteen_times_as_much() {
+        let memory = Arc::<WatchMemory>::default();
+        let accounts: Vec<_> = (0..=16).map(|host| memory.account([10, 0, 0, host].into())).collect();
+        accounts[0].change(0, 70);
+        assert_eq!([memory.account([10, 0, 0, 0].into()).left(100), accounts[1].left(100)], [30, 100]);
+        accounts[1..16].iter().for_each(|account| account.change(0, 100));
+        assert_eq!(accounts[16].left(100), 30);
+        drop(accounts);
+        assert!(memory.addresses.lock().unwrap().is_empty());
+    }
+}
