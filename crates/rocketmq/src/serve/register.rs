@@ -53,7 +53,8 @@ pub(super) fn reply(client: &Arc<Client>, view: &View, frame: &Frame) -> Reply {
     if deletes_many || registration.plain_bytes().is_none_or(|bytes| bytes > INLINE_BYTES) {
         return Reply::Behind(Box::pin(async move {
             let outcome = registering.take_large(registration).await;
-            registering.finish(outcome).await
+            // The frame's charge ends first: a slave may wait for a master whose registration needs that memory.
+            Reply::Behind(Box::pin(registering.finish(outcome)))
         }));
     }
     let checked = match registration.check(view, deletes) {
