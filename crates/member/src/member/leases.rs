@@ -115,6 +115,12 @@ impl Deadlines {
     /// A lease that was taken out as expired is not ended yet: it is due still, unless its owner is heard meanwhile.
     pub(super) fn ran_out(&mut self, lease: LeaseId, ttl_milliseconds: u64, awake: u64) {
         self.insert(lease, ttl_milliseconds.saturating_mul(MILLISECOND), awake);
+        self.queue_at(lease, awake / SLOT);
+    }
+
+    /// The same for a lease that the next turn cannot end either. It is due in the next slot.
+    pub(super) fn defer(&mut self, lease: LeaseId, ttl_milliseconds: u64, awake: u64) {
+        self.ran_out(lease, ttl_milliseconds, awake);
         self.queue_at(lease, awake / SLOT + 1);
     }
 

@@ -63,9 +63,10 @@ fn a_small_message_goes_on_when_another_small_one_is_released() {
 }
 
 #[test]
-fn a_message_beyond_the_budget_waits_until_it_is_alone_and_is_not_overtaken() {
+fn a_message_beyond_the_budget_overdraws_it_beside_memory_that_stays_and_is_not_overtaken() {
     let memory = memory();
     let (share, other) = (memory.share(GREEDY), memory.share(GREEDY));
+    let _stays = memory.share(QUIET).try_reserve(6 * MIB).unwrap();
     let held = other.try_reserve(2 * MIB).unwrap();
     let mut huge = pin!(share.reserve(20 * MIB));
     assert!(poll(huge.as_mut()).is_none());

@@ -97,7 +97,7 @@ impl Leading {
             (Task::Expiry(lease), _) => match self.working.lease(lease) {
                 None => self.report.of(protocol.id()).expired += 1,
                 // The protocol did nothing but leave it no time. Asking again in each turn would only fill the log.
-                Some(left) if left.ttl_milliseconds == 0 && is_idle => self.deadlines.ran_out(lease, 0, desk.awake),
+                Some(left) if left.ttl_milliseconds == 0 && is_idle => self.deadlines.defer(lease, 0, desk.awake),
                 // The protocol left it no time, and is asked again. Or it did not end it.
                 Some(left) if left.ttl_milliseconds == 0 && self.deadlines.knows(lease) => {}
                 Some(_) => self.retry_expiry(desk, lease),

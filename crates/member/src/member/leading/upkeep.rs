@@ -37,8 +37,9 @@ impl Leading {
                 self.retry_expiry(desk, id);
                 continue;
             };
-            let is_open = self.is_open(protocol.id(), ttl_milliseconds > 0, protocols, limits);
-            if is_open && spent.of(protocol.id()) < limits.step_rows && self.takes_more(limits) {
+            if !self.is_open(protocol.id(), ttl_milliseconds > 0, protocols, limits) {
+                self.deadlines.defer(id, ttl_milliseconds, desk.awake);
+            } else if spent.of(protocol.id()) < limits.step_rows && self.takes_more(limits) {
                 self.decide_one(desk, protocol, Task::Expiry(id));
                 spent.add(protocol.id(), usize::try_from(std::mem::take(&mut self.spent)).unwrap_or(limits.step_rows));
             } else {

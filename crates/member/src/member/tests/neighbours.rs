@@ -13,6 +13,8 @@ use crate::clock::MILLISECOND;
 use crate::{DiaryKind, Failure, ProtocolId, ProtocolWork, Reason, StreamId};
 
 const ROWS: u64 = 4_000;
+/// Rows that are put in steps.
+const SPREAD: u64 = 5_000;
 /// Turns that a request through a follower takes when nothing else happens.
 const QUIET_TURNS: u64 = 8;
 
@@ -218,24 +220,24 @@ fn a_renewal_in_the_turn_of_the_deadline_keeps_the_lease() {
 fn other_requests_are_decided_between_steps_but_none_of_the_same_stream() {
     let mut ensemble = shared(limits());
     let before = work(&ensemble);
-    let (spread, behind) = (post(&mut ensemble, 1, &Ask::Spread(3 * ROWS)), post(&mut ensemble, 1, &Ask::Put(b"z", 1)));
+    let (spread, behind) = (post(&mut ensemble, 1, &Ask::Spread(SPREAD)), post(&mut ensemble, 1, &Ask::Put(b"z", 1)));
     let beside = post(&mut ensemble, 2, &Ask::Put(b"beside", 1));
     assert!(wait(&mut ensemble, beside).1 <= QUIET_TURNS);
     let (writes, longest) = write_beside(&mut ensemble, spread);
     assert!(writes >= 5 && longest <= QUIET_TURNS, "{writes} writes, of which one waited {longest} turns");
     assert_eq!((wait(&mut ensemble, spread).0, wait(&mut ensemble, behind).0), (done(), done()));
-    assert_eq!(rows_of_all(&mut ensemble), 3 * ROWS + 2);
+    assert_eq!(rows_of_all(&mut ensemble), SPREAD + 2);
     let state = &ensemble.seat(ensemble.leader()).member.committed;
     let modified = |key: &[u8]| state.get(TABLE, key).unwrap().modified();
-    assert!(modified(b"z") > modified(&(3 * ROWS - 1).to_be_bytes()));
-    assert_eq!((work(&ensemble).steps - before.steps, work(&ensemble).background), (3 * ROWS / 25 - 1, 0));
+    assert!(modified(b"z") > modified(&(SPREAD - 1).to_be_bytes()));
+    assert_eq!((work(&ensemble).steps - before.steps, work(&ensemble).background), (SPREAD / 25 - 1, 0));
 }
 
 #[test]
 fn a_request_whose_leader_goes_between_its_steps_has_an_unknown_outcome() {
     let mut ensemble = shared(limits());
     let (spread, behind) = (post(&mut ensemble, 1, &Ask::Spread(9 * ROWS)), post(&mut ensemble, 1, &Ask::Put(b"z", 1)));
-    (0..100).for_each(|_| turn(&mut ensemble));
+    (0..500).for_each(|_| turn(&mut ensemble));
     let (leader, to) = (ensemble.leader(), ensemble.follower());
     ensemble.step(leader, Event::Lead { tag: RequestTag(9_000), to: Some(to) });
     assert_eq!(wait(&mut ensemble, spread).0, Err(Failure::Unknown(Reason::LeaderLost)));
