@@ -1,7 +1,9 @@
-//! A limit on the connections of a port that must stay reachable. At the limit, the least recently used connection is closed, so idle
-//! connections cannot lock out a new one. It knows no socket.
+//! A limit on the connections of a port that must stay reachable. At the limit, the address with the most connections loses its least
+//! recently used one. So idle connections cannot lock out a new one, and a flood closes only its own. It knows no socket.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
@@ -11,14 +13,19 @@ use tracing::warn;
 
 use crate::LogThrottle;
 
+/// Addresses with up to this many connections count as equal: a member dials two lanes and a snapshot at once.
+const FEW: usize = 4;
+
+/// The address of each connection and the signal that closes it, by the number of its last use.
+type ByUse = BTreeMap<u64, (IpAddr, Arc<Notify>)>;
+
 /// Slots for the connections of one port.
 #[derive(Debug)]
 pub struct Slots {
     port: &'static str,
     limit: usize,
     free: Arc<Semaphore>,
-    /// The signal that closes each connection, by the number of its last use.
-    by_use: Mutex<BTreeMap<u64, Arc<Notify>>>,
+    by_use: Mutex<ByUse>,
     uses: AtomicU64,
     evictions: AtomicU64,
     throttle: LogThrottle,
@@ -48,8 +55,8 @@ impl Slots {
         })
     }
 
-    /// A slot for a new connection. At the limit, it evicts the least recently used one and waits until that is dropped.
-    pub async fn take(self: &Arc<Self>) -> Slot {
+    /// A slot for a new connection from `address`. At the limit, it evicts another one and waits until that is dropped.
+    pub async fn take(self: &Arc<Self>, address: IpAddr) -> Slot {
         let permit = match Arc::clone(&self.free).try_acquire_owned() {
             Ok(permit) => permit,
             Err(_) => {
@@ -58,7 +65,7 @@ impl Slots {
             }
         };
         let (number, eviction) = (self.uses.fetch_add(1, Ordering::Relaxed), Arc::new(Notify::new()));
-        self.by_use().insert(number, Arc::clone(&eviction));
+        self.by_use().insert(number, (address, Arc::clone(&eviction)));
         Slot { slots: Arc::clone(self), last_use: AtomicU64::new(number), eviction, _permit: permit }
     }
 
@@ -75,18 +82,28 @@ impl Slots {
     }
 
     fn evict(&self) {
-        let Some((_, eviction)) = self.by_use().pop_first() else { return };
+        let Some((address, eviction)) = remove_next(&mut self.by_use()) else { return };
         self.evictions.fetch_add(1, Ordering::Relaxed);
         eviction.notify_one();
         if self.throttle.allows(Instant::now()) {
             let Slots { port, limit, .. } = self;
-            warn!("too many connections to the {port} port: the limit is {limit}, closing the least recently used");
+            warn!("too many connections to the {port} port: the limit is {limit}, closing one from {address}");
         }
     }
 
-    fn by_use(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<Notify>>> {
+    fn by_use(&self) -> MutexGuard<'_, ByUse> {
         self.by_use.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Removes the least recently used connection of the address that has the most.
+fn remove_next(by_use: &mut ByUse) -> Option<(IpAddr, Arc<Notify>)> {
+    let mut counts: BTreeMap<IpAddr, usize> = BTreeMap::new();
+    for (address, _) in by_use.values() {
+        *counts.entry(*address).or_default() += 1;
+    }
+    let (_, number) = by_use.iter().map(|(number, (address, _))| (Reverse(counts[address].max(FEW)), *number)).min()?;
+    by_use.remove(&number)
 }
 
 impl Slot {
@@ -94,8 +111,8 @@ impl Slot {
     pub fn touch(&self) {
         let mut by_use = self.slots.by_use();
         let number = self.slots.uses.fetch_add(1, Ordering::Relaxed);
-        if let Some(eviction) = by_use.remove(&self.last_use.swap(number, Ordering::Relaxed)) {
-            by_use.insert(number, eviction);
+        if let Some(connection) = by_use.remove(&self.last_use.swap(number, Ordering::Relaxed)) {
+            by_use.insert(number, connection);
         }
     }
 
@@ -116,15 +133,33 @@ impl Drop for Slot {
 
 #[cfg(test)]
 mod tests {
+    use std::net::Ipv4Addr;
+
     use super::*;
+
+    const CLIENT: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
+
+    #[tokio::test]
+    async fn a_flood_evicts_no_connection_of_another_address() {
+        let slots = Slots::new("test", 16);
+        let member = slots.take(IpAddr::from([127, 0, 0, 2])).await;
+        let flood = async {
+            for _ in 0..100 {
+                let slot = slots.take(CLIENT).await;
+                tokio::spawn(async move { slot.unless_evicted(std::future::pending::<()>()).await });
+            }
+        };
+        assert_eq!(member.unless_evicted(flood).await, Some(()));
+        assert_eq!(slots.evictions(), 85);
+    }
 
     #[tokio::test]
     async fn the_least_recently_used_connection_makes_room() {
         let slots = Slots::new("test", 2);
-        let (first, second) = (slots.take().await, slots.take().await);
+        let (first, second) = (slots.take(CLIENT).await, slots.take(CLIENT).await);
         first.touch();
         let idle = tokio::spawn(async move { second.unless_evicted(std::future::pending::<()>()).await });
-        let third = slots.take().await;
+        let third = slots.take(CLIENT).await;
         assert_eq!(idle.await.unwrap(), None);
         assert_eq!((slots.taken(), slots.evictions()), (2, 1));
         assert_eq!(first.unless_evicted(tokio::task::yield_now()).await, Some(()));

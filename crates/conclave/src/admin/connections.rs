@@ -57,7 +57,7 @@ pub(super) async fn serve(listener: TcpListener, server: Server) {
                 continue;
             };
             while connections.try_join_next().is_some() {}
-            let (server, slot) = (Arc::clone(&server), Arc::new(server.admin.connections.take().await));
+            let (server, slot) = (Arc::clone(&server), Arc::new(server.admin.connections.take(client.ip()).await));
             connections.spawn(async move {
                 if let Some(Err(error)) = slot.unless_evicted(server.serve(socket, &slot)).await {
                     debug!(%client, %error, "connection to the admin address failed");
@@ -84,7 +84,7 @@ impl Server {
         let service = hyper::service::service_fn(|mut request: Request<Incoming>| async move {
             slot.touch();
             request.extensions_mut().insert(ConnectInfo(is_trusted));
-            let response = self.answer(request).await;
+            let response = self.answer(request, is_trusted).await;
             Ok::<_, Infallible>(self.charged(response, slot).await)
         });
         let mut builder = http1::Builder::new();
@@ -108,10 +108,15 @@ impl Server {
     }
 
     /// Reads the whole body within the budget and the deadline, and calls the page.
-    async fn answer(&self, request: Request<Incoming>) -> Response {
+    async fn answer(&self, request: Request<Incoming>, IsTrusted(is_trusted): IsTrusted) -> Response {
         let (head, body) = request.into_parts();
         let member = self.admin.handle.get();
-        let limit = member.map_or(0, |member| member.limits().request_bytes).max(BODY_BYTES);
+        // A client that may give no order must not hold the memory that imports and loads wait for.
+        let limit = if self.admin.needs_certificate && !is_trusted {
+            UNCHARGED_BYTES
+        } else {
+            member.map_or(0, |member| member.limits().request_bytes).max(BODY_BYTES)
+        };
         let announced = body.size_hint().upper().and_then(|bytes| usize::try_from(bytes).ok());
         let bytes = announced.map_or(limit, |bytes| bytes.min(limit));
         if bytes > UNCHARGED_BYTES && member.is_none() {

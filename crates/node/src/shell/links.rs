@@ -232,7 +232,7 @@ impl Links {
         loop {
             match listener.accept().await {
                 Ok((stream, address)) => {
-                    let (links, slot) = (self.clone(), self.handshakes.take().await);
+                    let (links, slot) = (self.clone(), self.handshakes.take(address.ip()).await);
                     self.tasks().spawn(async move {
                         if let Err(problem) = links.hear(stream, slot).await {
                             debug!("peer connection from {address} ended: {problem}");
