@@ -72,12 +72,11 @@ async fn connection(member: &Member, protocol: &dyn FrontEnd) -> anyhow::Result<
     Ok(connections(member, protocol, 1).await?.remove(0))
 }
 
-/// The peak of the process is within the budget, above the size that `base` gives. The peak also shows memory that a protocol does not
-/// charge.
-async fn kept_budget(member: &Member, base: impl Fn() -> usize) -> anyhow::Result<()> {
+/// This peak of the process is within the budget, above `base`. The peak also shows memory that a protocol does not charge.
+async fn kept_budget(member: &Member, peak: usize, base: usize) -> anyhow::Result<()> {
     // A protocol that drops the older half of its own log has had twice its present data.
     let allowed = (BUDGET_BYTES + OTHER_BYTES + 2 * member.metric("conclave_state_bytes ").await?) >> 20;
-    let grown = member.peak_bytes()?.saturating_sub(base()) >> 20;
+    let grown = peak.saturating_sub(base) >> 20;
     ensure!(grown <= allowed, "the member has grown by {grown} MiB: the limit is {allowed} MiB");
     Ok(())
 }
@@ -85,7 +84,7 @@ async fn kept_budget(member: &Member, base: impl Fn() -> usize) -> anyhow::Resul
 /// All protocols are served, and the process has kept its budget since its peak was `before`.
 async fn serves_all_within_budget(member: &Member, before: usize) -> anyhow::Result<()> {
     member.serves_all().await?;
-    kept_budget(member, || before).await
+    kept_budget(member, member.peak_bytes()?, before).await
 }
 
 /// Bytes without sense, the same in every run.
@@ -224,13 +223,18 @@ async fn flood(member: &Member, protocol: &dyn FrontEnd, written: &Cell<usize>) 
 async fn a_flood_of_writes_stops_no_other_client() {
     for_each_protocol(Members::OneEach, &[], async |member, protocol| {
         let (before, written) = (member.peak_bytes()?, Cell::new(0));
+        let prepared = async || member.metric("conclave_requests_prepared_total ").await;
+        let prepared_before = prepared().await?;
         let one = || flood(member, protocol, &written);
         let others = async {
             for round in 1..=3 {
                 wait_until("a write of the flood", async || Ok(written.get() >= 16 * round)).await?;
                 member.serves_all().await?;
+                let peak = member.peak_bytes()?;
+                // While this test stalls, the member decides writes whose answers are not counted yet.
+                let decided = (prepared().await? - prepared_before).max(written.get());
                 // A lone member keeps its log in memory, and an entry may have a value twice.
-                kept_budget(member, || before + 2 * written.get() * FLOOD_BYTES).await?;
+                kept_budget(member, peak, before + 2 * decided * FLOOD_BYTES).await?;
             }
             Ok(())
         };
@@ -259,7 +263,8 @@ async fn a_full_quota_stops_only_the_protocol_that_filled_it() {
             ensure!(stored <= QUOTA_BYTES, "{stored} bytes are stored: the quota is {QUOTA_BYTES}");
         }
         ensure!(stored >= QUOTA_BYTES / 4, "writes are refused after {stored} bytes: the quota is {QUOTA_BYTES}");
-        ensure!(member.metric("conclave_requests_over_quota_total").await? > 0, "the quota has refused no write");
+        let is_counted = async || Ok(member.metric("conclave_requests_over_quota_total").await? > 0);
+        wait_until("a refusal by the quota", is_counted).await?;
         let answer = client.ask(Sample::Read { key: "first", bytes: 100 }).await?;
         ensure!(answer == Some(Done), "a read is answered with {answer:?}");
         for &other in FRONT_ENDS.iter().filter(|other| other.name() != protocol.name()) {

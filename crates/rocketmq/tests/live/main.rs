@@ -215,8 +215,14 @@ async fn a_leader_without_a_majority_names_no_leader_of_the_controllers() {
     ensemble.settled().await;
     ensemble.isolate_leader().await;
     let (member, mut client) = (ensemble.handle(), ensemble.clients().await.remove(0));
-    name_server::wait_until(async || !member.is_confirmed_leader()).await;
-    let fields = client.ask(1005, json!({}), Value::Null).await.fields;
+    let fields = loop {
+        name_server::wait_until(async || !member.is_confirmed_leader()).await;
+        let fields = client.ask(1005, json!({}), Value::Null).await.fields;
+        // A member that notices its own stall lets the last confirmation count for longer.
+        if !member.is_confirmed_leader() {
+            break fields;
+        }
+    };
     assert_eq!((&fields["isLeader"], &fields["controllerLeaderAddress"]), (&json!("false"), &Value::Null));
     ensemble.stop().await;
 }

@@ -259,7 +259,7 @@ mod slow {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn readers_see_all_old_or_all_new_keys_though_the_command_and_the_leader_are_killed() {
-        let mut ensemble = Ensemble::start_as_shipped(3, &[]).unwrap();
+        let mut ensemble = Ensemble::start(3).unwrap();
         ensemble.make_leader("m1").unwrap();
         let members = ensemble.members().to_vec();
         fill(&members[0].etcd, Fill { keys: KEYS - 1, value: 10 }).await.unwrap();

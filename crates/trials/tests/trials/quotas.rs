@@ -32,7 +32,7 @@ async fn etcd_writes_and_is_healthy_when_zookeeper_has_filled_the_quota() {
     assert!(holders.starts_with("zookeeper 205") && holders.contains(", etcd 80"), "{holders}");
 
     let has_bytes = |status: &serde_json::Value| status["protocol_bytes"]["etcd"].as_u64() > Some(80_000);
-    let status = admin::wait_until(&member.admin, "the bytes of etcd", has_bytes).unwrap();
+    let status = admin::ask_until(&member.admin, "the bytes of etcd", has_bytes).unwrap();
     assert_eq!(status["protocol_quota_bytes"], serde_json::json!({"etcd": 102_400}));
     let metrics = admin::get(&member.admin, "/metrics").unwrap().1;
     assert!(metrics.contains("conclave_protocol_bytes{protocol=\"zookeeper\"} 205"), "{metrics}");
