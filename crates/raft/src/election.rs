@@ -13,6 +13,9 @@
 //! term, old votes would come in for a log it no longer has. Its own ballot may still be on its way to the
 //! disk while it asks, but it does not lead before that is durable.
 //!
+//! A leader that removes itself may lose its place while it alone holds the last membership. It cannot campaign then, and the others
+//! may still need its vote. So it does not hold that last membership against them.
+//!
 //! A member whose disk was damaged knows how far it had acknowledged the log, and its ballot survived. It judges a candidate
 //! by that place, not by where its log ends now: so it votes for nobody for whom it would not have voted undamaged, and
 //! whatever it helped to commit is in the log of every leader that it helps to elect. It does not campaign, for it would
@@ -140,7 +143,7 @@ impl<P: Payload> Raft<P> {
         let refusal = if self.protects_leader_from(from) {
             Some(VoteRefusal::LeaderAlive(self.leader()))
         } else {
-            self.refusal_by_log(last)
+            self.refusal_of_candidate(last)
         };
         if let Some(VoteRefusal::LogBehind { .. }) = refusal
             && !matches!(self.post, Post::Candidate(_))
@@ -163,7 +166,7 @@ impl<P: Payload> Raft<P> {
             Some(other) if other != from => Some(VoteRefusal::VotedFor(other)),
             _ => match self.leader() {
                 Some(leader) if leader != from => Some(VoteRefusal::LeaderAlive(Some(leader))),
-                _ => self.refusal_by_log(last),
+                _ => self.refusal_of_candidate(last),
             },
         };
         if let Some(why) = refusal {
@@ -210,6 +213,23 @@ impl<P: Payload> Raft<P> {
     pub(crate) fn refuse_vote(&mut self, to: NodeId, asked: Term, why: VoteRefusal) {
         self.event(RaftEvent::Refused { kind: Ballotage::Vote, to, term: asked, why });
         self.send(to, Message::Vote { asked, refusal: Some(why) }, Gate::Now);
+    }
+
+    /// What speaks against a candidate's log, except for entries that the new voters alone protect.
+    fn refusal_of_candidate(&self, asker: LogId) -> Option<VoteRefusal> {
+        let refusal = self.refusal_by_log(asker)?;
+        (!matches!(refusal, VoteRefusal::LogBehind { .. }) || !self.is_outgoing_for(asker)).then_some(refusal)
+    }
+
+    /// Whether this member votes no more, and the candidate's log ends in the joint membership that removes it. The candidate then
+    /// needs a majority of the new voters as well, and every later commit needed one too. So those voters protect all that it lacks.
+    fn is_outgoing_for(&self, asker: LogId) -> bool {
+        let own = self.config.id;
+        if self.log.membership().is_voter(own) || asker.index < self.log.base().index || !self.log.holds(asker) {
+            return false;
+        }
+        let membership = self.log.membership_at(asker.index);
+        membership.outgoing.contains(&own) && !membership.voters.contains(&own)
     }
 
     /// An answer to a pre-vote that was asked in term `asked`.

@@ -59,6 +59,12 @@ fn a_healed_world_has_no_slow_transfer() {
     passes(114);
 }
 
+/// One of two voters leads and removes itself. It hands over while it alone holds the membership without itself.
+#[test]
+fn a_removed_leader_with_the_longer_log_votes_for_the_last_voter() {
+    passes(56);
+}
+
 /// The first violation that a broken world shows in a few seeds.
 fn caught(sabotage: Sabotage) -> Violation {
     let seeds = 1..=40;
