@@ -128,7 +128,7 @@ impl Hub {
         }
     }
 
-    /// Nothing will be dispatched any more: whoever waits for it goes on.
+    /// Nothing will be dispatched any more: waiting tasks go on.
     pub(crate) fn close(&self) {
         self.dispatchers.iter().for_each(|dispatcher| dispatcher.announce(u64::MAX));
     }

@@ -173,7 +173,7 @@ impl Backlog {
         self.len == 0
     }
 
-    /// Whoever asked what still waits and may be asked again.
+    /// The askers of the waiting requests that may be asked again.
     pub(super) fn into_askers(self) -> impl Iterator<Item = Asker> {
         let requests = self.queues.into_iter().flat_map(|queue| queue.requests.into_items());
         requests.filter(|request| !request.is_begun()).map(|request| request.asker)

@@ -54,7 +54,7 @@ impl Notice {
         notice
     }
 
-    /// The change in one of the forms that its protocol gives it, made by whoever asks first.
+    /// The change in one of the forms that its protocol gives it, made by the first watcher that asks.
     ///
     /// # Panics
     /// If there is no such form.
