@@ -223,6 +223,10 @@ impl<P: Payload> Raft<P> {
 
     /// Whether this member votes no more, and the candidate's log ends in the joint membership that removes it. The candidate then
     /// needs a majority of the new voters as well, and every later commit needed one too. So those voters protect all that it lacks.
+    ///
+    /// - This log holds the settled membership, so the joint one is committed. The candidate has it and all entries before it.
+    /// - A later entry is committed by a majority of the new voters, or behind an entry that is. New voters make no exception.
+    /// - The member still votes once a term, so two majorities of one term still meet.
     fn is_outgoing_for(&self, asker: LogId) -> bool {
         let own = self.config.id;
         if self.log.membership().is_voter(own) || asker.index < self.log.base().index || !self.log.holds(asker) {

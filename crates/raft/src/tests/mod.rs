@@ -2,5 +2,6 @@
 
 mod failover;
 mod garbage;
+mod removal;
 mod scripts;
 mod walker;
