@@ -110,3 +110,16 @@ fn bodies_on_the_admin_address_are_charged_to_the_budget() {
     wait("their release", || solo.metric("client_memory_bytes", "admin") == 0);
     assert!(solo.stop().success());
 }
+
+#[test]
+fn a_large_body_without_the_required_certificate_is_refused_before_its_end() {
+    let mut solo = Solo::new();
+    solo.certify();
+    solo.sections += "[limits]\nfirst_byte_timeout = \"1h\"\n";
+    solo.start_logged("true");
+    let head = "POST /import HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nContent-Length: 1000000\r\n\r\n";
+    // One byte more than the member takes uncharged. It reads them all, so no reset destroys the answer.
+    let answer = until_closed(&solo.addresses[ADMIN], &format!("{head}{}", " ".repeat(64 * 1024 + 1)));
+    assert!(answer.starts_with("HTTP/1.1 403") && answer.contains("client certificate required"), "{answer}");
+    assert!(solo.stop().success());
+}

@@ -70,11 +70,21 @@ impl Member {
         further: &[(&str, &str)],
         other: impl Fn(usize) -> Arc<dyn Protocol>,
     ) -> Vec<Member> {
+        Member::start_three_serving(0, further, |place| Some(other(place))).await
+    }
+
+    /// The same, but the members before the place `first` serve no brokers.
+    pub(crate) async fn start_three_serving(
+        first: usize,
+        further: &[(&str, &str)],
+        other: impl Fn(usize) -> Option<Arc<dyn Protocol>>,
+    ) -> Vec<Member> {
         let mut ports = Vec::new();
         for _ in 0..3 {
             ports.push(bind(&Listen::at("127.0.0.1:0")).await.unwrap());
         }
-        let all: Vec<_> = (1..).zip(&ports).map(|(id, port)| listed(id, ports::free_address(), port)).collect();
+        let mut all: Vec<_> = (1..).zip(&ports).map(|(id, port)| listed(id, ports::free_address(), port)).collect();
+        all[..first].iter_mut().for_each(|member| member.client.clear());
         let mut members = Vec::new();
         for (place, port) in ports.into_iter().enumerate() {
             members.push(
@@ -83,7 +93,7 @@ impl Member {
                     (&all, place),
                     port,
                     further,
-                    Some(other(place)),
+                    other(place),
                     Limits::default(),
                 )
                 .await,
@@ -125,7 +135,9 @@ impl Member {
         let opened = FRONT_END.open(opening).await.unwrap();
         let running = start(options, other.into_iter().chain([FRONT_END.protocol(&settings)]).collect()).await.unwrap();
         let shutdown = watch::Sender::new(false);
-        tokio::spawn(opened.serve(running.handle(), shutdown.subscribe()).unwrap());
+        if !all[place].client.is_empty() {
+            tokio::spawn(opened.serve(running.handle(), shutdown.subscribe()).unwrap());
+        }
         Member { address, peer, running, shutdown, folder }
     }
 

@@ -4,6 +4,7 @@
 mod bounds;
 mod client;
 mod described;
+mod following;
 mod guards;
 mod logged;
 mod login;

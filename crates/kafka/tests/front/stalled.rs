@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 use crate::client::{CLUSTER_ID, Member, PATIENCE, fetch, registration};
 
 const STALLING: ProtocolId = ProtocolId(9);
-const PAUSE: Duration = Duration::from_millis(10);
+pub(crate) const PAUSE: Duration = Duration::from_millis(10);
 
 /// A protocol whose decision tells the place of its member, and then waits for a lock.
 struct Stalling {
@@ -39,8 +39,8 @@ impl Protocol for Stalling {
     fn expire(&self, _: &Context, _: &mut Transaction<'_>, _: LeaseId) {}
 }
 
-/// Registers and unfences broker 1 at the member that leads, and returns its epoch.
-async fn start_broker(members: &[Member]) -> i64 {
+/// Registers and unfences broker 1 at the active controller, and returns its epoch.
+pub(crate) async fn start_broker(members: &[Member]) -> i64 {
     for member in members.iter().cycle() {
         let mut client = member.connect().await;
         client.ask(&fetch(CLUSTER_ID, 1, 0, 0), 17).await;

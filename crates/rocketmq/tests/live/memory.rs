@@ -4,6 +4,7 @@ use node::{Limits, ProtocolId};
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt as _;
 
+use super::broker::Broker;
 use super::ensemble::Ensemble;
 use super::name_server::wait_until;
 use super::{Client, frame};
@@ -149,5 +150,29 @@ async fn a_broker_stays_alive_while_its_heartbeats_wait_behind_a_request_without
     drop(all);
     client.send(&large[1000..]).await;
     assert_eq!(client.hear().await.unwrap().code, 0);
+    ensemble.stop().await;
+}
+
+/// The master's registration may need that memory.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_slave_that_waits_for_its_master_holds_no_memory_for_its_registration() {
+    const COUNT: usize = 2000;
+    let (ensemble, _) = start(&[]).await;
+    let (mut one, mut two) = (Broker::start(1, &ensemble).await, Broker::start(2, &ensemble).await);
+    one.joins().await;
+    two.joins().await;
+    assert_eq!(one.ask(1002, json!({}), Value::Null).await.fields["masterBrokerId"], "1");
+    let registers = async {
+        wait_until(async || {
+            one.ask(901, json!({}), Value::Null).await.body["brokerMemberGroup"]["brokerAddrs"]["2"].is_string()
+        })
+        .await;
+        // The names of the topics alone take this much.
+        wait_until(async || held(&ensemble).bytes < COUNT * 100).await;
+        one.ask(103, json!({"brokerId": "0", "haServerAddr": "127.0.0.1:1"}), topics(2)).await
+    };
+    let (slave, master) = tokio::join!(two.ask(103, json!({}), topics(COUNT)), registers);
+    assert_eq!((master.code, slave.code), (0, 0));
+    assert_eq!(slave.fields["haServerAddr"], "127.0.0.1:1", "the slave still waited when its memory was free");
     ensemble.stop().await;
 }
