@@ -7,7 +7,7 @@ use bytes::Bytes;
 use conclave_trials::etcd::wire::etcdserverpb::watch_request::RequestUnion;
 use conclave_trials::etcd::wire::etcdserverpb::{WatchCreateRequest, WatchRequest};
 use conclave_trials::fill::{Fill, fill};
-use etcd_client::{Client, DeleteOptions, GetOptions};
+use etcd_client::{Client, ConnectOptions, DeleteOptions, GetOptions, WatchOptions};
 use h2::client::{ResponseFuture, SendRequest};
 use h2::{RecvStream, SendStream};
 use prost::Message;
@@ -63,6 +63,32 @@ impl Etcd {
             self.call(async |client| client.delete(FILLED.0, Some(DeleteOptions::new().with_prefix())).await)?;
         Ok(usize::try_from(answer.deleted())?)
     }
+
+    /// Deletes the same keys under a watch with previous values. Returns why the member cancels the watch, if it does.
+    pub(crate) fn delete_watched(&mut self) -> anyhow::Result<Option<String>> {
+        let answer = self.call(async |client| {
+            let mut watch = client.watch(FILLED.0, Some(WatchOptions::new().with_prefix().with_prev_key())).await?;
+            // The first response confirms the watch.
+            watch.message().await?;
+            client.delete(FILLED.0, Some(DeleteOptions::new().with_prefix())).await?;
+            watch.message().await
+        })?;
+        let answer = answer.context("the stream of watches has ended")?;
+        Ok(answer.canceled().then(|| answer.cancel_reason().to_owned()))
+    }
+
+    /// Runs `input` while the member demands a login.
+    pub(crate) fn with_authentication<T>(&mut self, input: impl FnOnce() -> anyhow::Result<T>) -> anyhow::Result<T> {
+        self.call(async |client| {
+            client.user_add("root", "secret", None).await?;
+            client.user_grant_role("root", "root").await?;
+            client.auth_enable().await
+        })?;
+        let outcome = input()?;
+        let (address, root) = (self.address.clone(), ConnectOptions::new().with_user("root", "secret"));
+        self.call(async |_| Client::connect([address], Some(root)).await?.auth_disable().await)?;
+        Ok(outcome)
+    }
 }
 
 /// A client that puts keys and keeps a lease.
@@ -112,7 +138,8 @@ impl Stalled {
             let request = http::Request::post(format!("http://conclave/etcdserverpb.{method}"));
             let request = request.header("content-type", "application/grpc").body(())?;
             let (answer, mut stream) = self.sender.send_request(request, false)?;
-            stream.send_data(body.clone(), ends)?;
+            // It fails if the member has refused the stream already.
+            let _ = stream.send_data(body.clone(), ends);
             self.calls.push((stream, answer));
         }
         Ok(count)

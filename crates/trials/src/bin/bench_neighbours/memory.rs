@@ -21,9 +21,13 @@ type Send = fn(&Cluster, Scale) -> anyhow::Result<(String, Box<dyn Any>)>;
 /// The rows with other members than the default ones.
 const IDLE_CONNECTIONS: &str = "idle-connections";
 const UNREAD_WATCH: &str = "etcd-unread-watch";
+const HUGE_RESPONSE: &str = "etcd-huge-response";
+
+/// The event of a delete with the previous value holds its key twice. So this many keys of 1 MiB make a response above 4 GiB.
+const HUGE_KEYS: usize = 2060;
 
 /// The name of each row, the MiB of history that it leaves, and its input.
-const INPUTS: [(&str, usize, Send); 12] = [
+const INPUTS: [(&str, usize, Send); 17] = [
     (IDLE_CONNECTIONS, WRITTEN_MEBIBYTES, idle_connections),
     ("etcd-half-sent", 0, etcd_half_sent),
     ("kafka-half-sent", 0, |cluster, scale| half_sent(&cluster.leader.kafka, scale.of(250), 2 << 20)),
@@ -31,11 +35,18 @@ const INPUTS: [(&str, usize, Send); 12] = [
     ("etcd-unread-gets", 0, etcd_unread_gets),
     (UNREAD_WATCH, 16, etcd_unread_watch),
     ("etcd-many-watches", 0, etcd_many_watches),
+    (HUGE_RESPONSE, 0, etcd_huge_response),
+    ("etcd-open-streams", 0, etcd_open_streams),
     ("etcd-gateway-json", 0, etcd_gateway_json),
+    ("etcd-gateway-no-token", 0, |cluster, scale| {
+        Etcd::connect(cluster)?.with_authentication(|| etcd_gateway_json(cluster, scale))
+    }),
     ("rocketmq-json-7mib", 0, |cluster, scale| rocketmq_json(cluster, r#"{"":0}"#, scale.of(1 << 20))),
     ("rocketmq-json-6kb", 0, |cluster, scale| rocketmq_json(cluster, r#"{"a":0}"#, scale.of(500_000))),
     ("rocketmq-json-47kb", 0, |cluster, scale| rocketmq_json(cluster, r#"{"a":0}"#, scale.of(4_000_000))),
     ("rocketmq-topics", 0, rocketmq_topics),
+    ("rocketmq-plain-topics", 0, |cluster, scale| rocketmq_plain(cluster, scale.of(90_000), 12)),
+    ("rocketmq-long-topics", 0, |cluster, scale| rocketmq_plain(cluster, scale.of(70_000), 112)),
 ];
 
 pub(crate) fn head() -> String {
@@ -48,11 +59,22 @@ pub(crate) fn rows() -> Vec<Row> {
 }
 
 fn run(name: &str, history_mebibytes: usize, send: Send, scale: Scale) -> anyhow::Result<bool> {
-    let settings: &[&str] = if name == UNREAD_WATCH { &HISTORY } else { &[] };
+    let settings: &[&str] = match name {
+        UNREAD_WATCH => &HISTORY,
+        // A smaller history is compacted before the watch sees the delete.
+        HUGE_RESPONSE => &["limits.history_bytes=6GiB"],
+        _ => &[],
+    };
     // A lone member keeps its log in memory, so the inputs that write much go to the leader of three.
     let members = if history_mebibytes > 0 { 3 } else { 1 };
     let cluster = Cluster::start(members, settings, name == IDLE_CONNECTIONS)?;
     let mut bystander = Etcd::connect(&cluster)?;
+    if name == HUGE_RESPONSE {
+        // These keys are the state, and only their delete is the input.
+        let key = |number| format!("{}{number:04}{}", FILLED.0, "k".repeat(1 << 20));
+        (0..scale.of(HUGE_KEYS)).try_for_each(|number| bystander.put(&key(number), 0).map(drop))?;
+        wait_until_idle(cluster.leader.pid)?;
+    }
     let (outcome, footprint) = capped(&cluster.leader, (history_mebibytes as u64) << 20, || {
         let (text, _connections) = send(&cluster, scale)?;
         wait_until_idle(cluster.leader.pid)?;
@@ -125,6 +147,23 @@ fn etcd_many_watches(cluster: &Cluster, scale: Scale) -> anyhow::Result<(String,
     Ok((format!("400 watches of {keys} deleted keys"), Box::new(watcher)))
 }
 
+fn etcd_huge_response(cluster: &Cluster, scale: Scale) -> anyhow::Result<(String, Box<dyn Any>)> {
+    let (mut etcd, keys) = (Etcd::connect(cluster)?, scale.of(HUGE_KEYS));
+    if keys <= 2048 {
+        // The member would send this response, and the library takes none of its size.
+        return Ok((format!("deleted {} keys; the watch needs the full scale", etcd.delete_filled()?), Box::new(())));
+    }
+    let reason = etcd.delete_watched()?.context("the watch is not cancelled")?;
+    ensure!(reason.contains("response too large"), "the watch is cancelled for another reason: {reason:?}");
+    Ok((format!("the watch of {keys} deleted keys of 1 MiB is cancelled"), Box::new(etcd)))
+}
+
+fn etcd_open_streams(cluster: &Cluster, scale: Scale) -> anyhow::Result<(String, Box<dyn Any>)> {
+    let mut client = Stalled::connect(cluster)?;
+    let started = client.call("KV/Range", scale.of(50_000), &vec![0].into(), false)?;
+    Ok((format!("{started} calls with only their first byte"), Box::new(client)))
+}
+
 fn etcd_gateway_json(cluster: &Cluster, scale: Scale) -> anyhow::Result<(String, Box<dyn Any>)> {
     let body = unknown_list(r#"{"":0}"#, scale.of(4 << 20) / 7 - 2);
     let head = format!("POST /v3/kv/range HTTP/1.1\r\nHost: conclave\r\nContent-Length: {}\r\n\r\n", body.len());
@@ -148,4 +187,11 @@ fn rocketmq_topics(cluster: &Cluster, scale: Scale) -> anyhow::Result<(String, B
         (broker.registration(rocketmq::VERSION, topics, &[])?, connect(&cluster.leader.rocketmq)?);
     (0..2).try_for_each(|_| rocketmq::succeed(&mut socket, &registration).map(drop))?;
     Ok((format!("registered {topics} topics twice"), Box::new((broker, socket))))
+}
+
+fn rocketmq_plain(cluster: &Cluster, topics: usize, name_bytes: usize) -> anyhow::Result<(String, Box<dyn Any>)> {
+    let (broker, mut socket) = (Broker::new("large")?, connect(&cluster.leader.rocketmq)?);
+    rocketmq::succeed(&mut socket, &broker.plain_registration(topics, name_bytes))?;
+    rocketmq::succeed(&mut socket, &broker.wipe())?;
+    Ok((format!("registered {topics} topics, and took their permission to write"), Box::new((broker, socket))))
 }

@@ -13,6 +13,7 @@ use crate::quiet::{Renew, SESSION_SECONDS, Write, reconnecting};
 
 const PUT_KV_CONFIG: i32 = 100;
 const REGISTER_BROKER: i32 = 103;
+const WIPE_WRITE_PERM_OF_BROKER: i32 = 205;
 const QUERY_DATA_VERSION: i32 = 322;
 
 /// The version of a broker's topics.
@@ -67,6 +68,20 @@ impl Broker {
         let mut fields = self.fields.clone();
         fields["compressed"] = "true".into();
         Ok(frame(REGISTER_BROKER, &fields, &body.finish()?))
+    }
+
+    /// A registration without compression, of topics whose names have this size.
+    pub(crate) fn plain_registration(&self, topics: usize, name_bytes: usize) -> Vec<u8> {
+        let topic =
+            |number| (format!("{number:0name_bytes$}"), json!({"readQueueNums": 8, "writeQueueNums": 8, "perm": 6}));
+        let table: serde_json::Map<_, _> = (0..topics).map(topic).collect();
+        let body = json!({"topicConfigSerializeWrapper": {"topicConfigTable": table}});
+        frame(REGISTER_BROKER, &self.fields, body.to_string().as_bytes())
+    }
+
+    /// Takes the permission to write from all its topics.
+    pub(crate) fn wipe(&self) -> Vec<u8> {
+        frame(WIPE_WRITE_PERM_OF_BROKER, &self.fields, b"")
     }
 
     /// A registration with `json` as its version, and one with it as a mapping.
