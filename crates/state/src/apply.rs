@@ -117,6 +117,7 @@ pub(crate) struct Applying {
 
 impl Applying {
     /// Checks the whole delta. Nothing has changed if it cannot be applied.
+    #[inline]
     pub(crate) fn begin(state: &mut State, delta: &[u8]) -> Result<Applying, Malformed> {
         let delta = Delta::decode(delta)?;
         state.check_delta(&delta)?;
@@ -128,6 +129,7 @@ impl Applying {
     }
 
     /// Goes on with so many edits and deleted rows. Once it is through it gives how many more there might have been.
+    #[inline]
     pub(crate) fn go_on(&mut self, state: &mut State, delta: &[u8], most: u64) -> Option<u64> {
         let left = self.edit(state, delta, most)?;
         state.seal(self.time_milliseconds, std::mem::take(&mut self.pending));

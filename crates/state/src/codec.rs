@@ -2,6 +2,9 @@
 //!
 //! Reading borrows from the input and allocates nothing. Integers have one encoding each, the shortest.
 
+/// The most bytes of an integer.
+const INTEGER_BYTES: usize = 10;
+
 /// Why bytes could not be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Broken {
@@ -58,22 +61,21 @@ impl<'a> Input<'a> {
 
     fn long_integer(&mut self) -> Result<u64, Broken> {
         let mut number = 0;
-        for shift in (0..u64::BITS).step_by(7) {
-            let byte = self.byte()?;
-            let bits = u64::from(byte & 0x7f);
-            if bits << shift >> shift != bits {
-                return Err(Broken::Integer);
-            }
-            number |= bits << shift;
+        for (at, &byte) in self.0.iter().take(INTEGER_BYTES).enumerate() {
+            number |= u64::from(byte & 0x7f) << (7 * at);
             if byte & 0x80 == 0 {
-                let shortest = byte != 0 || shift == 0;
-                return if shortest { Ok(number) } else { Err(Broken::Integer) };
+                self.0 = &self.0[at + 1..];
+                let shortest = byte != 0 || at == 0;
+                // The last of ten bytes has room for one bit.
+                let fits = at + 1 < INTEGER_BYTES || byte <= 1;
+                return if shortest && fits { Ok(number) } else { Err(Broken::Integer) };
             }
         }
-        Err(Broken::Integer)
+        Err(if self.0.len() < INTEGER_BYTES { Broken::Truncated } else { Broken::Integer })
     }
 
     /// A length and so many bytes.
+    #[inline]
     pub(crate) fn counted(&mut self) -> Result<&'a [u8], Broken> {
         let length = self.integer()?;
         self.slice(usize::try_from(length).map_err(|_| Broken::Truncated)?)

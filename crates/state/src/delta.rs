@@ -198,6 +198,7 @@ impl<'a> Delta<'a> {
     ///
     /// # Errors
     /// If the head is not one of a known format version.
+    #[inline]
     pub fn decode(bytes: &'a [u8]) -> Result<Delta<'a>, Malformed> {
         let mut input = Input::new(bytes);
         let version = input.byte()?;
@@ -264,6 +265,7 @@ impl<'a> Edits<'a> {
 impl<'a> Iterator for Edits<'a> {
     type Item = Result<Edit<'a>, Malformed>;
 
+    #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         if self.left == 0 {
             let trailing = self.input.len();

@@ -9,14 +9,15 @@
 //! start there; only what lies below is dropped.
 
 mod changes;
+mod moments;
 mod packed;
 mod pending;
 
-use std::ops::Bound;
 use std::slice;
 use std::sync::Arc;
 
 pub use self::changes::Changes;
+use self::moments::Moments;
 pub use self::packed::Seen;
 use self::packed::{Packed, Unpacking};
 pub(crate) use self::pending::Pending;
@@ -24,7 +25,6 @@ use self::pending::Portion;
 use crate::key::Key;
 use crate::row::Row;
 use crate::table::{History, TableId};
-use crate::tree::{Tree, Value};
 
 /// What one remembered change costs beside its key and row: its place in the feed and in the history, and the
 /// headers of their allocations. A figure for deciding, equal on all members, not a measurement.
@@ -92,6 +92,7 @@ impl Moment {
     }
 
     /// Its changes, without so many of the first ones.
+    #[inline]
     pub(crate) fn changes_from(&self, place: usize) -> MomentChanges<'_> {
         let mut changes = MomentChanges { part: self.first.unpack(), others: self.others().iter() };
         let parts = if self.others.is_some() { place / PART_CHANGES } else { 0 };
@@ -104,21 +105,14 @@ impl Moment {
         changes
     }
 
-    /// The same without its last part; `None` if it has but one.
-    fn without_last_part(&self) -> Option<Moment> {
-        let (_, rest) = self.others().split_last()?;
-        let others = (!rest.is_empty()).then(|| Arc::new(rest.to_vec()));
-        Some(Moment { others, ..self.clone() })
+    /// The same with only the first `parts` of its other parts.
+    fn with_others(&self, parts: usize) -> Moment {
+        let others = (parts > 0).then(|| Arc::new(self.others()[..parts].to_vec()));
+        Moment { others, ..self.clone() }
     }
 
     fn others(&self) -> &[Packed] {
         self.others.as_deref().map_or(&[], Vec::as_slice)
-    }
-}
-
-impl Value for Moment {
-    fn touch(&self) -> usize {
-        self.first.touch()
     }
 }
 
@@ -136,6 +130,7 @@ impl MomentChanges<'_> {
     }
 
     /// The next change.
+    #[inline]
     pub(crate) fn next(&mut self) -> Option<Seen<'_>> {
         while self.part.is_done() {
             self.part = self.others.next()?.unpack();
@@ -153,12 +148,12 @@ struct Progress {
     changes: usize,
 }
 
-/// Every remembered revision that changed a row. Clone is a pointer.
+/// Every remembered revision that changed a row. Clone is two pointers.
 #[derive(Clone)]
 pub(crate) struct Feed {
     /// The first number that the protocol's tables can have.
     table: TableId,
-    moments: Tree<Moment>,
+    moments: Moments,
     /// The revision that was pushed last.
     newest: Option<u64>,
     /// The compaction point.
@@ -177,7 +172,7 @@ impl Feed {
     pub(crate) fn new(table: TableId) -> Feed {
         Feed {
             table: TableId::first_of_group(table.group()),
-            moments: Tree::default(),
+            moments: Moments::default(),
             newest: None,
             compacted: 0,
             revisions: 0,
@@ -226,7 +221,7 @@ impl Feed {
         let moment = Moment { time_milliseconds, weight_through: self.weight, first, others };
         let before = self.newest.replace(revision);
         assert!(before < self.newest, "revision {revision} follows revision {before:?} in the feed");
-        self.moments.insert_absent(&revision.to_be_bytes(), moment);
+        self.moments.push(revision, moment);
     }
 
     /// Changes from `revision` on, in order.
@@ -236,25 +231,23 @@ impl Feed {
 
     /// How many changes there are from the compaction point on.
     pub(crate) fn count_changes(&self) -> usize {
-        let mut moments = self.moments.range(Bound::Included(&self.compacted.to_be_bytes()), Bound::Unbounded);
-        std::iter::from_fn(|| moments.next().map(|(_, moment)| moment.len())).sum()
+        let mut moments = self.moments.iter_from(self.compacted);
+        std::iter::from_fn(|| moments.read().map(|(_, moment)| moment.len())).sum()
     }
 
     /// The oldest remembered revision at or above `revision`.
     pub(crate) fn first_from(&self, revision: u64) -> Option<(u64, &Moment)> {
-        let (key, moment) = self.moments.first_at_or_after(&revision.to_be_bytes())?;
-        Some(moment_of((&key, moment)))
+        self.moments.iter_from(revision).next()
     }
 
     /// The newest remembered revision at or below `revision`.
     pub(crate) fn last_through(&self, revision: u64) -> Option<(u64, &Moment)> {
-        let (key, moment) = self.moments.last_at_or_before(&revision.to_be_bytes())?;
-        Some(moment_of((&key, moment)))
+        self.moments.last_through(revision)
     }
 
     /// How many revisions above `revision` changed a row.
     pub(crate) fn count_above(&self, revision: u64) -> usize {
-        self.moments.count(Bound::Excluded(&revision.to_be_bytes()), Bound::Unbounded)
+        self.moments.count_above(revision)
     }
 
     /// What is remembered above the compaction point.
@@ -281,12 +274,13 @@ impl Feed {
     /// drops what lies below it. Returns how much of the budget was used; less than `budget` only when all is done.
     pub(crate) fn reclaim(&mut self, budget: usize, mut forget: impl FnMut(u64, &Seen<'_>)) -> usize {
         let (compacted, mut used) = (self.compacted, 0);
+        let (mut dropped, mut shortened) = (0, None);
+        let mut moments = self.moments.iter_from(0);
         while used < budget {
-            let Some((revision, moment)) = self.first_from(0).filter(|&(revision, _)| revision <= compacted) else {
+            let Some((revision, moment)) = moments.next().filter(|&(revision, _)| revision <= compacted) else {
                 self.progress = Progress { revision: compacted, changes: 0 };
                 break;
             };
-            let moment = moment.clone();
             if revision > self.progress.revision {
                 let here = (moment.len() - self.progress.changes).min(budget - used);
                 let mut changes = moment.changes_from(self.progress.changes);
@@ -303,18 +297,18 @@ impl Feed {
             if revision == compacted {
                 break;
             }
-            let key = revision.to_be_bytes();
-            match moment.without_last_part() {
-                Some(shorter) => {
-                    self.moments.insert(&key, shorter);
-                    used += PART_CHANGES;
-                }
-                None => {
-                    self.moments.remove(&key);
-                    used += 1;
-                }
+            // The other parts go first, from the last one, and at least one of them.
+            let parts = moment.others().len();
+            let freed = parts.min((budget - used).div_ceil(PART_CHANGES).max(1));
+            used += freed * PART_CHANGES;
+            if freed > 0 && used >= budget {
+                shortened = Some(moment.with_others(parts - freed));
+                break;
             }
+            dropped += 1;
+            used += 1;
         }
+        self.moments.drop_oldest(dropped, shortened);
         used
     }
 
@@ -335,10 +329,8 @@ impl Feed {
 
     /// How many revisions wait to be forgotten.
     pub(crate) fn reclaimable(&self) -> usize {
-        let key = self.compacted.to_be_bytes();
-        let below = self.moments.count(Bound::Unbounded, Bound::Excluded(&key));
-        let point = self.moments.get(&key).is_some() && self.progress.revision < self.compacted;
-        below + usize::from(point)
+        let has_point = self.first_from(self.compacted).is_some_and(|(revision, _)| revision == self.compacted);
+        self.moments.count_below(self.compacted) + usize::from(has_point && self.progress.revision < self.compacted)
     }
 
     /// A restored state has forgotten everything at or below its compaction point.
@@ -346,9 +338,4 @@ impl Feed {
         self.progress = Progress { revision: compacted, changes: 0 };
         self.compact(compacted);
     }
-}
-
-fn moment_of<'a>((key, moment): (&[u8], &'a Moment)) -> (u64, &'a Moment) {
-    let key = key.try_into().expect("feed keys are eight bytes");
-    (u64::from_be_bytes(key), moment)
 }

@@ -280,11 +280,15 @@ const REVISION_BYTES: usize = 8;
 /// (key, revision) in bytes that sort as the pair does.
 fn filed_key(key: &[u8], revision: u64) -> Vec<u8> {
     let mut filed = Vec::with_capacity(key.len() + 10);
-    for &byte in key {
-        filed.push(byte);
-        if byte == 0 {
-            filed.push(0xff);
+    if key.contains(&0) {
+        for &byte in key {
+            filed.push(byte);
+            if byte == 0 {
+                filed.push(0xff);
+            }
         }
+    } else {
+        filed.extend_from_slice(key);
     }
     filed.extend_from_slice(&[0, 0]);
     filed.extend_from_slice(&revision.to_be_bytes());

@@ -28,6 +28,9 @@ const COPIED_VALUE_BYTES: usize = 256;
 /// The two bytes that say how wide the four numbers are.
 const SHAPE_BYTES: usize = 2;
 
+/// Lines of the cache that are fetched at once when a row is found: all of a row with a value of 100 bytes.
+const FETCHED_LINES: usize = 3;
+
 /// One version of one record. Clone is a reference count.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Row(Shared);
@@ -50,6 +53,12 @@ impl Value for Row {
         self.0.touch()
     }
 
+    #[inline]
+    fn fetch(&self) {
+        self.0.fetch_lines(FETCHED_LINES);
+    }
+
+    #[inline]
     fn bytes_read(&self) -> usize {
         self.encoded().len()
     }
@@ -68,7 +77,8 @@ impl Row {
         head[1] = shape(widths[2], widths[3]);
         let mut end = SHAPE_BYTES;
         for (number, width) in numbers.into_iter().zip(widths) {
-            head[end..end + width].copy_from_slice(&number.to_le_bytes()[..width]);
+            // A whole word needs no call. The next number overwrites what is too much.
+            head[end..end + size_of::<u64>()].copy_from_slice(&number.to_le_bytes());
             end += width;
         }
         Row(Shared::concat(iter::once(&head[..end]).chain(parts.iter().copied())))
@@ -92,26 +102,31 @@ impl Row {
     }
 
     /// Revision at which the key came into being. Deleting a key and putting it again starts anew.
+    #[inline]
     pub fn created(&self) -> u64 {
         self.number(0)
     }
 
     /// Revision of this version.
+    #[inline]
     pub fn modified(&self) -> u64 {
         self.number(0) + self.number(1)
     }
 
     /// How many times the key was put since it came into being: 1 at creation.
+    #[inline]
     pub fn version(&self) -> u64 {
         self.number(2) + 1
     }
 
     /// The lease this row is attached to, or [`LeaseId::NONE`].
+    #[inline]
     pub fn lease(&self) -> LeaseId {
         LeaseId(self.number(3).cast_signed())
     }
 
     /// The value.
+    #[inline]
     pub fn value(&self) -> &[u8] {
         &self.0[self.value_start()..]
     }
@@ -127,6 +142,7 @@ impl Row {
     }
 
     /// The whole row, header and value: what snapshots hold and the running hash covers.
+    #[inline]
     pub fn encoded(&self) -> &[u8] {
         &self.0
     }
@@ -142,6 +158,11 @@ impl Row {
         self.0.is(&other.0)
     }
 
+    /// Asks for the header and the reference count to be brought from memory, and waits for nothing.
+    pub(crate) fn fetch_header(&self) {
+        self.0.fetch_lines(1);
+    }
+
     #[inline]
     fn widths(&self) -> [usize; 4] {
         let (first, second) = (usize::from(self.0[0]), usize::from(self.0[1]));
@@ -152,12 +173,18 @@ impl Row {
         [self.number(0), self.number(1), self.number(2), self.number(3)]
     }
 
+    #[inline(always)]
     fn number(&self, position: usize) -> u64 {
         let widths = self.widths();
         let at = SHAPE_BYTES + widths[..position].iter().sum::<usize>();
-        self.0[at..at + widths[position]].iter().rev().fold(0, |number, &byte| number << 8 | u64::from(byte))
+        let (bytes, width) = (&self.0[at..], widths[position]);
+        match bytes.first_chunk() {
+            Some(word) if width < size_of::<u64>() => u64::from_le_bytes(*word) & ((1 << (8 * width)) - 1),
+            _ => bytes[..width].iter().rev().fold(0, |number, &byte| number << 8 | u64::from(byte)),
+        }
     }
 
+    #[inline]
     fn value_start(&self) -> usize {
         SHAPE_BYTES + self.widths().iter().sum::<usize>()
     }

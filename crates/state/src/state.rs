@@ -154,7 +154,7 @@ impl State {
 
     /// One row as it is now.
     pub fn get(&self, table: TableId, key: &[u8]) -> Option<&Row> {
-        let row = self.table(table).rows.get(key);
+        let row = self.table(table).rows.get(key).inspect(|row| row.fetch());
         work::read(row.map_or(0, Row::bytes_read));
         row
     }

@@ -147,18 +147,15 @@ impl Table {
 
     /// Puts a row at `revision`, deriving its header from the row it replaces.
     pub(crate) fn put(&mut self, key: &[u8], value: &[&[u8]], lease: LeaseId, revision: u64) -> Replaced {
-        let present = self.rows.get(key);
-        let header = match present {
-            Some(row) => Header { created: row.created(), modified: revision, version: row.version() + 1, lease },
-            None => Header { created: revision, modified: revision, version: 1, lease },
-        };
-        let after = Row::build(header, value);
-        let before = if present.is_some() {
-            self.rows.insert(key, after.clone())
-        } else {
-            self.rows.insert_absent(key, after.clone());
-            None
-        };
+        let mut after = None;
+        let before = self.rows.insert_with(key, |present| {
+            let header = match present {
+                Some(row) => Header { created: row.created(), modified: revision, version: row.version() + 1, lease },
+                None => Header { created: revision, modified: revision, version: 1, lease },
+            };
+            after.insert(Row::build(header, value)).clone()
+        });
+        let after = after.expect("a put makes its row");
         self.bytes += weight(key, &after);
         if let Some(before) = &before {
             self.bytes -= weight(key, before);

@@ -51,6 +51,7 @@ thread_local! {
 
 impl Work {
     /// All work of this thread so far. Only differences mean anything.
+    #[inline]
     pub fn so_far() -> Work {
         COUNTS.with(Counts::work)
     }
@@ -63,6 +64,7 @@ impl Work {
     }
 
     /// The work of this thread since [`Work::so_far`] gave `before`.
+    #[inline]
     pub fn since(before: Work) -> Work {
         Work::so_far().minus(before)
     }
@@ -77,6 +79,7 @@ impl Work {
     }
 
     /// The work as one number, in rows read. A written row counts as four, and 256 bytes count as one.
+    #[inline]
     pub fn cost(self) -> u64 {
         self.rows_read + self.rows_written * WRITE_COST + (self.bytes_read + self.bytes_written) / BYTES_PER_COST
     }

@@ -1,10 +1,8 @@
 //! Reading one feed, or several side by side. It does not know what may be read.
 
-use std::ops::Bound;
-
-use super::{Change, Feed, Moment, MomentChanges, Seen, moment_of};
+use super::moments::Ascending;
+use super::{Change, Feed, Moment, MomentChanges, Seen};
 use crate::table::TableId;
-use crate::tree::Range;
 
 /// Changes in the order in which they happened. Where one revision changed several protocols, they follow each other in the order
 /// of their tables.
@@ -16,7 +14,7 @@ pub struct Changes<'a> {
 
 /// A place in one feed.
 struct Cursor<'a> {
-    moments: Range<'a, Moment>,
+    moments: Ascending<'a>,
     /// The revision of the current changes.
     at: Option<(u64, &'a Moment)>,
     current: MomentChanges<'a>,
@@ -26,7 +24,7 @@ impl<'a> Cursor<'a> {
     /// The revision of the next change.
     fn peek(&mut self) -> Option<(u64, &'a Moment)> {
         while self.current.is_done() {
-            let (revision, moment) = moment_of(self.moments.next()?);
+            let (revision, moment) = self.moments.read()?;
             (self.at, self.current) = (Some((revision, moment)), moment.changes_from(0));
         }
         self.at
@@ -44,7 +42,7 @@ impl<'a> Changes<'a> {
     /// The changes of these feeds, each from the revision on that `from` gives for it.
     pub(crate) fn new(feeds: &'a [Feed], from: impl Fn(&Feed) -> u64) -> Changes<'a> {
         let mut cursors = feeds.iter().map(|feed| Cursor {
-            moments: feed.moments.range(Bound::Included(&from(feed).to_be_bytes()), Bound::Unbounded),
+            moments: feed.moments.iter_from(from(feed)),
             at: None,
             current: MomentChanges::default(),
         });
@@ -60,6 +58,10 @@ impl<'a> Changes<'a> {
 
     /// The next change and its revision, to look at until the next call. Unlike `next`, it does not copy the key.
     pub fn look(&mut self) -> Option<(u64, Seen<'_>)> {
+        if self.others.is_empty() {
+            let cursor = self.first.as_mut()?;
+            return Some((cursor.peek()?.0, cursor.current.next()?));
+        }
         let next = self.cursors().filter_map(|cursor| Some((cursor.peek()?.0, cursor)));
         let (revision, cursor) = next.min_by_key(|(revision, _)| *revision)?;
         Some((revision, cursor.current.next()?))

@@ -21,13 +21,16 @@ use crate::codec::{Broken, Input, put_counted, put_integer};
 use crate::key::Key;
 use crate::row::Row;
 use crate::table::TableId;
-use crate::tree::{Shared, Value};
+use crate::tree::Shared;
 
 const BEFORE: u8 = 1;
 const AFTER: u8 = 2;
 
 /// The most bytes that a change has beside its key, for keys below 16 KiB.
 const CHANGE_BYTES: usize = 6;
+
+/// How many rows of a revision are fetched ahead. Nearly every revision has no more.
+const FETCHED_ROWS: usize = 4;
 
 /// Changes in order. Clone is a few reference counts.
 #[derive(Clone)]
@@ -83,7 +86,19 @@ impl Packed {
         self.unpack().left
     }
 
+    /// Asks for the text to be brought from memory, and waits for nothing.
+    pub(super) fn fetch_text(&self) {
+        self.text.fetch_lines(1);
+    }
+
+    /// The same for the text and the reference counts of the first rows.
+    pub(super) fn fetch(&self) {
+        self.fetch_text();
+        self.rows.as_slice().iter().take(FETCHED_ROWS).for_each(Row::fetch_header);
+    }
+
     /// Goes through all of them.
+    #[inline]
     pub(crate) fn unpack(&self) -> Unpacking<'_> {
         let mut unpacking =
             Unpacking { text: Input::new(&self.text), rows: self.rows.as_slice().iter(), ..Unpacking::default() };
@@ -120,12 +135,6 @@ fn text_of_many(changes: &[Change]) -> Shared {
         last = &change.key;
     }
     Shared::from(&text[..])
-}
-
-impl Value for Packed {
-    fn touch(&self) -> usize {
-        self.text.touch()
-    }
 }
 
 /// A change as it is found among others.

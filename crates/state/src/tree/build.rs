@@ -37,6 +37,7 @@ pub(super) fn blank<V>(length: usize) -> Blank<V> {
 }
 
 /// Puts a branch together from slots, those of one part behind those of another, as many as there is room for.
+#[inline(always)]
 fn fill<V>(mut node: Blank<V>, stamp: Stamp, head: Head, count: u32, parts: [&[Slot<V>]; 4]) -> Branch<V> {
     node.stamp = stamp;
     node.count = count;
@@ -57,12 +58,22 @@ fn replace<V>(version: &mut Version<V>, branch: &mut Branch<V>, new: Branch<V>) 
 }
 
 /// The node of a branch, made ours by a copy if another version made it.
+#[inline]
 pub(super) fn own<'a, V>(version: &mut Version<V>, branch: &'a mut Branch<V>) -> &'a mut Node<[Slot<V>]> {
     if branch.stamp() != version.stamp() {
-        let new = renewed(version, branch, branch.head, [&branch.node.places, &[], &[], &[]]);
-        replace(version, branch, new);
+        copy(version, branch);
     }
     branch.node.exclusive()
+}
+
+/// Gives a branch a copy of its node. Only the link is written: moving the whole branch would wait until the copy is in the cache.
+fn copy<V>(version: &mut Version<V>, branch: &mut Branch<V>) {
+    let old = *branch;
+    let length = old.node.places.len();
+    let mut node = version.spare(length).unwrap_or_else(|| blank(length));
+    (node.stamp, node.count) = (version.stamp(), old.node.count);
+    branch.node = NodeLink::new(node, [&old.node.places, &[], &[], &[]]);
+    version.discard_branch(old);
 }
 
 /// Puts a slot into the branch: for `byte`, or as the terminal if there is none. The count is the caller's to keep.

@@ -86,13 +86,13 @@ impl<V: Value> Loader<V> {
     /// The tree of all that was pushed.
     #[must_use]
     pub fn finish(mut self) -> Tree<V> {
-        self.take()
+        self.take(V::touch)
     }
 }
 
 impl<V> Loader<V> {
     /// The tree of all that was pushed; nothing is left here.
-    fn take(&mut self) -> Tree<V> {
+    fn take(&mut self, touch: fn(&V) -> usize) -> Tree<V> {
         let Some(last) = self.last.take() else {
             return Tree::default();
         };
@@ -101,7 +101,7 @@ impl<V> Loader<V> {
         }
         let pending = self.pending.take().expect("a last key was pushed");
         let root = edge(STAMP, &last[..pending.depth], pending.subtree.build());
-        Tree { root, version: Some(Arc::new(Version::first())) }
+        Tree { root, version: Some(Arc::new(Version::first(touch))) }
     }
 
     /// Finishes every branch below the place where the next key leaves the way to the last one, and opens a branch
@@ -182,7 +182,7 @@ fn run<V>(byte: u8, text: &[u8], terminal: Option<(Kept<V>, Born)>, slots: Bound
 /// What was loaded and never became a tree goes as a tree goes.
 impl<V> Drop for Loader<V> {
     fn drop(&mut self) {
-        drop(self.take());
+        drop(self.take(|_| 0));
     }
 }
 

@@ -7,7 +7,7 @@ pub(super) const WIDTH: usize = 16;
 /// How many slots a wide branch has at most beside the terminal.
 pub(super) const WIDE: usize = 64;
 /// The head of a wide branch has the byte of one in so many slots.
-const STRIDE: usize = WIDE / WIDTH;
+pub(super) const STRIDE: usize = WIDE / WIDTH;
 
 /// What is known of the slots of a branch. It stands beside the pointer to them, so that a search goes to the right one
 /// at once, or nearly: one wait for memory on each level instead of two.
@@ -51,24 +51,13 @@ impl Head {
     }
 
     /// How many keys are smaller than `byte`. Written so that it compiles to a single comparison of all 16.
+    #[inline]
     pub(super) fn smaller(&self, byte: u8) -> usize {
         let mut smaller = 0u8;
         for &key in &self.keys {
             smaller += u8::from(key < byte);
         }
         usize::from(smaller)
-    }
-
-    /// The lowest and the highest index that the first way can have whose byte is not smaller than `byte`: one and the same, or
-    /// in a wide branch less than [`STRIDE`] apart. The highest may lie behind the last way.
-    #[inline]
-    pub(super) fn around(&self, byte: u8) -> (usize, usize) {
-        let smaller = self.smaller(byte);
-        if self.is_wide() {
-            ((smaller * STRIDE + 1).saturating_sub(STRIDE), smaller * STRIDE)
-        } else {
-            (smaller, smaller)
-        }
     }
 
     /// How many slots stand before the first that has a byte.
@@ -137,8 +126,12 @@ impl ByteList {
         self.length += 1;
     }
 
+    /// # Panics
+    /// If there are [`WIDE`] already.
     pub(super) fn push(&mut self, byte: u8) {
-        self.insert(self.length, byte);
+        assert!(self.length < WIDE, "a branch has at most {WIDE} ways");
+        self.bytes[self.length] = byte;
+        self.length += 1;
     }
 
     pub(super) fn remove(&mut self, at: usize) {

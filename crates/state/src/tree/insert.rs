@@ -1,9 +1,8 @@
 //! Putting a key in: replacing its value where it is, or adding a slot, or cutting an edge in two.
 //!
-//! A key is added only once it is known to be absent, by a failed replacement or by the caller. So the counts are right on the way down.
+//! A key is added only once it is known to be absent, by a search or by the caller. So the counts are right on the way down.
 
 use std::mem;
-use std::slice;
 
 use super::build::{grow, own, single};
 use super::divide::{HALF, divide, gather_byte, is_indivisible};
@@ -12,41 +11,45 @@ use super::head::{WIDE, WIDTH};
 use super::link::Kept;
 use super::node::{Branch, LEAF_TEXT, Place, Slot};
 use super::text::{behind, equal};
-use super::touch::{Value, touch};
-use super::version::{Stamp, Version};
+use super::touch::Value;
+use super::version::{Born, Stamp, Version};
 
-/// Gives a key another value and returns the one it had.
-///
-/// # Errors
-/// The key is not there, and the value is given back. Nodes on the way to it may have been made ours, which adding the key
-/// does anyway.
-pub(super) fn replace<V: Value>(version: &mut Version<V>, slot: &mut Slot<V>, rest: &[u8], value: V) -> Result<V, V> {
+/// The leaf of a key, in a node that was made ours; none if the key is not there. Nodes on the way to it may have been made ours
+/// even then, which adding the key does anyway.
+pub(super) fn own_leaf<'a, V: Value>(
+    version: &mut Version<V>,
+    slot: &'a mut Slot<V>,
+    rest: &[u8],
+) -> Option<(&'a mut Kept<V>, &'a mut Born)> {
     let mut slot = slot;
     let mut rest = rest;
     loop {
-        let Some(below) = behind(rest, slot.text()) else { return Err(value) };
+        let below = behind(rest, slot.text())?;
         match slot {
-            Slot::Leaf { value: old, born, .. } | Slot::LongLeaf { value: old, born, .. } if below.is_empty() => {
-                let old_born = mem::replace(born, version.stamp().to_born());
-                return Ok(version.take_value(mem::replace(old, Kept::new(value)), old_born));
+            Slot::Leaf { value, born, .. } | Slot::LongLeaf { value, born, .. } => {
+                return below.is_empty().then_some((value, born));
             }
-            Slot::Vacant | Slot::ByteList(_) | Slot::Leaf { .. } | Slot::LongLeaf { .. } => return Err(value),
+            Slot::Vacant | Slot::ByteList(_) => return None,
             Slot::Branch { branch, .. } | Slot::LongBranch { branch, .. } => {
-                let Some(index) = branch.way(below) else { return Err(value) };
+                let index = branch.way(below)?;
                 rest = below.get(branch.head.step()..).unwrap_or_default();
-                let next = &branch.slots()[index];
-                if matches!(next, Slot::Leaf { text, .. } if !equal(text.as_slice(), rest)) {
-                    return Err(value);
-                }
                 // What comes next is on its way from memory while this node is copied.
-                match next.branch() {
-                    Some(next) => next.node.fetch(),
-                    None => touch(slice::from_ref(next)),
+                match &branch.slots()[index] {
+                    Slot::Leaf { text, .. } if !equal(text.as_slice(), rest) => return None,
+                    Slot::Leaf { value, .. } | Slot::LongLeaf { value, .. } => value.fetch(),
+                    Slot::Branch { branch: next, .. } | Slot::LongBranch { branch: next, .. } => next.node.fetch(),
+                    Slot::Vacant | Slot::ByteList(_) => {}
                 }
                 slot = &mut own(version, branch).places[index];
             }
         }
     }
+}
+
+/// Gives a leaf of [`own_leaf`] another value and returns the one it had.
+pub(super) fn replace<V: Value>(version: &mut Version<V>, kept: &mut Kept<V>, born: &mut Born, value: V) -> V {
+    let old_born = mem::replace(born, version.stamp().to_born());
+    version.take_value(mem::replace(kept, Kept::new(value)), old_born)
 }
 
 /// Adds a key that is not there.

@@ -45,10 +45,14 @@ use std::ptr::{self, NonNull};
 use std::slice;
 use std::sync::atomic::{AtomicU32, Ordering, fence};
 
+use super::head::STRIDE;
 use super::node::{Node, Slot};
 use super::spares::Blank;
 use super::touch::Value;
 use super::version::Born;
+
+/// The bytes of a line of the cache.
+const LINE: usize = 64;
 
 /// A pointer to a node of slots, and how many these are: nine bytes wherever they come to stand, so that it fits into a
 /// slot beside the bytes that lead to each of its own.
@@ -71,6 +75,7 @@ impl<V> NodeLink<V> {
     ///
     /// # Panics
     /// If these are not as many as the node has room for, or more than 255.
+    #[inline(always)]
     pub(super) fn new(mut node: Blank<V>, parts: [&[Slot<V>]; 4]) -> Self {
         let length = u8::try_from(node.places.len()).expect("no node has more than 255 slots");
         let mut left = &mut node.places[..];
@@ -97,14 +102,24 @@ impl<V> NodeLink<V> {
         self.fetch_bytes(0..size_of::<Node<[Slot<V>; 0]>>() + usize::from(self.length) * size_of::<Slot<V>>());
     }
 
-    /// The same for some slots.
-    pub(super) fn fetch_slots(self, slots: Range<usize>) {
-        let offset = |index: usize| size_of::<Node<[Slot<V>; 0]>>() + index * size_of::<Slot<V>>();
-        self.fetch_bytes(offset(slots.start)..offset(slots.end));
+    /// The same for its first line, which an allocator writes to when the node is freed.
+    pub(super) fn fetch_start(self) {
+        fetch_line(self.node().cast());
+    }
+
+    /// The same for [`STRIDE`] slots. It asks for as many lines wherever they begin, so the processor has no branch to guess.
+    #[inline]
+    pub(super) fn fetch_slots(self, first: usize) {
+        let start: *const u8 = self.node().cast();
+        let start = start.wrapping_add(size_of::<Node<[Slot<V>; 0]>>() + first * size_of::<Slot<V>>());
+        let bytes = STRIDE * size_of::<Slot<V>>();
+        for line in 0..bytes.div_ceil(LINE) {
+            fetch_line(start.wrapping_add(line * LINE));
+        }
+        fetch_line(start.wrapping_add(bytes - 1));
     }
 
     fn fetch_bytes(self, bytes: Range<usize>) {
-        const LINE: usize = 64;
         let start: *const u8 = self.node().cast();
         let lead = start.addr() % LINE;
         for line in (bytes.start + lead) / LINE..(bytes.end + lead).div_ceil(LINE) {
@@ -312,6 +327,15 @@ impl Shared {
         unsafe { self.start.as_ref() }
     }
 
+    /// Asks for the first lines to be brought from memory. It reads nothing, not even the length, so it waits for nothing.
+    #[inline]
+    pub(crate) fn fetch_lines(&self, lines: usize) {
+        let start: *const u8 = self.start.as_ptr().cast();
+        for line in 0..lines {
+            fetch_line(start.wrapping_add(line * LINE));
+        }
+    }
+
     /// Whether both are the very same memory.
     pub(crate) fn is(&self, other: &Shared) -> bool {
         self.start == other.start
@@ -321,6 +345,7 @@ impl Shared {
 impl Deref for Shared {
     type Target = [u8];
 
+    #[inline]
     fn deref(&self) -> &[u8] {
         // SAFETY: this handle keeps the memory alive, and nothing behind the count ever changes. `concat` wrote the length there, and
         // that many bytes behind it.

@@ -1,5 +1,7 @@
 //! Finding one key.
 
+use std::ops::Bound;
+
 use super::node::{Branch, Slot};
 use super::text::{behind, equal};
 
@@ -12,6 +14,16 @@ pub(super) fn find<'a, V>(slot: &'a Slot<V>, rest: &[u8]) -> Option<&'a V> {
 /// is gone, and not level by level.
 pub(super) fn find_to_copy<'a, V>(slot: &'a Slot<V>, rest: &[u8]) -> Option<&'a V> {
     walk(slot, rest, |branch| branch.node.fetch())
+}
+
+/// The key between two bounds, if no other key can lie between them.
+pub(super) fn only_key<'a>(from: Bound<&'a [u8]>, to: Bound<&[u8]>) -> Option<&'a [u8]> {
+    match (from, to) {
+        (Bound::Included(key), Bound::Included(last) | Bound::Excluded([last @ .., 0])) => {
+            equal(key, last).then_some(key)
+        }
+        _ => None,
+    }
 }
 
 #[inline(always)]

@@ -151,14 +151,18 @@ impl<V: Value> Tree<V> {
 
     /// Gives the key a value and returns the one it had. In place where nodes are unshared, copied where shared.
     pub fn insert(&mut self, key: &[u8], value: V) -> Option<V> {
+        self.insert_with(key, |_| value)
+    }
+
+    /// [`Tree::insert`] of a value that is made from the present one. This saves the search of [`Tree::get`].
+    pub(crate) fn insert_with(&mut self, key: &[u8], make: impl FnOnce(Option<&V>) -> V) -> Option<V> {
         let version = Version::to_write(&mut self.version);
-        match insert::replace(version, &mut self.root, key, value) {
-            Ok(before) => Some(before),
-            Err(value) => {
-                insert::add(version, &mut self.root, key, value);
-                None
-            }
-        }
+        let Some((kept, born)) = insert::own_leaf(version, &mut self.root, key) else {
+            insert::add(version, &mut self.root, key, make(None));
+            return None;
+        };
+        let value = make(Some(&**kept));
+        Some(insert::replace(version, kept, born, value))
     }
 
     /// Adds a key that the caller knows to be absent. This saves the search of [`Tree::insert`].

@@ -26,7 +26,7 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-use super::head::{ByteList, Head, WIDE};
+use super::head::{ByteList, Head, STRIDE, WIDE};
 use super::link::{Kept, NodeLink, TextLink};
 use super::text::{Text, equal};
 use super::version::{Born, Stamp};
@@ -177,13 +177,21 @@ impl<V> Branch<V> {
         if !self.head.is_wide() {
             return self.head.key(at);
         }
-        match &self.node.places[self.slots().len() + at / LISTED] {
-            Slot::ByteList(bytes) => bytes[at % LISTED],
+        self.list_of_way(at)[at % LISTED]
+    }
+
+    /// The part of a wide branch's byte list that has the byte of this way.
+    #[inline]
+    fn list_of_way(&self, at: usize) -> &[u8; LISTED] {
+        let places = &self.node.places;
+        match &places[places.len() - LISTS + at / LISTED] {
+            Slot::ByteList(bytes) => bytes,
             _ => unreachable!("the byte list of a wide branch stands behind its slots"),
         }
     }
 
     /// The byte that a slot stands for (in a fan: the first that belongs to its blade); none for the terminal.
+    #[inline]
     pub(super) fn byte(&self, index: usize) -> Option<u8> {
         let at = index.checked_sub(self.head.terminals())?;
         Some(self.byte_of_way(at))
@@ -197,18 +205,19 @@ impl<V> Branch<V> {
     }
 
     /// How many slots stand for smaller bytes; not in a fan.
-    #[inline]
+    #[inline(always)]
     fn smaller(&self, byte: u8) -> usize {
-        let (mut at, end) = self.head.around(byte);
-        if at < end {
-            // The slots are on their way from memory while it is found out which of them it is.
-            self.node.fetch_slots(at + self.head.terminals()..end + self.head.terminals() + 1);
-            let end = end.min(self.ways());
-            while at < end && self.byte_of_way(at) < byte {
-                at += 1;
-            }
+        let smaller = self.head.smaller(byte);
+        if !self.head.is_wide() || smaller == 0 {
+            return smaller;
         }
-        at
+        // The head has the byte of this way, which is smaller. The next byte that it has is not.
+        let first = (smaller - 1) * STRIDE;
+        // The slots are on their way from memory while it is found out which of them it is.
+        self.node.fetch_slots(first + 1 + self.head.terminals());
+        // Behind the last way stands 0xff, which is never smaller.
+        let bytes = &self.list_of_way(first).as_chunks::<STRIDE>().0[first % LISTED / STRIDE];
+        first + bytes.iter().map(|&listed| usize::from(listed < byte)).sum::<usize>()
     }
 
     /// Where the way to the key goes on of which `rest` lies below this branch.
@@ -241,6 +250,7 @@ impl<V> Branch<V> {
     /// Through which slot the way to the key goes on of which `rest` lies below this branch; none if surely nowhere. What is
     /// found may be a leaf of another key: of leaves with the same byte the last is not looked at, which is mostly the only
     /// one.
+    #[inline(always)]
     pub(super) fn way(&self, rest: &[u8]) -> Option<usize> {
         let Some((&byte, below)) = rest.split_first() else {
             return self.head.is_terminal().then_some(0);
@@ -263,6 +273,7 @@ impl<V> Branch<V> {
     }
 
     /// The slot of the blade, in this fan, to which a byte belongs.
+    #[inline]
     pub(super) fn blade(&self, byte: u8) -> usize {
         let smaller = self.head.smaller(byte);
         let begins = smaller < self.ways() && self.head.key(smaller) == byte;

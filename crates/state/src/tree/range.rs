@@ -3,6 +3,7 @@
 use std::fmt;
 use std::ops::Bound;
 
+use super::lookup::only_key;
 use super::node::Slot;
 use super::touch::Value;
 use super::walk::Walk;
@@ -73,6 +74,10 @@ impl<'a, V: Value> Ends<'a, V> {
             Bound::Excluded(key) => front.seek(key, false),
         }
         front.leaf()?;
+        if let Some(key) = only_key(from, to) {
+            let back = (front.key() == key).then(|| front.marker())?;
+            return Some(Ends { front, front_taken: false, back, back_taken: false });
+        }
         let mut back = Walk::new(root);
         match to {
             Bound::Unbounded => back.last(),

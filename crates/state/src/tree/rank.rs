@@ -3,10 +3,22 @@
 use std::cmp::Ordering;
 use std::ops::Bound;
 
+use super::lookup::{find, only_key};
 use super::node::{Branch, Place, Slot};
+use super::text::behind;
 
 /// How many keys lie between two bounds.
 pub(super) fn between<V>(root: &Slot<V>, from: Bound<&[u8]>, to: Bound<&[u8]>) -> usize {
+    if let Some(key) = only_key(from, to) {
+        return usize::from(find(root, key).is_some());
+    }
+    let (root, depth) = match (from, to) {
+        (Bound::Included(from) | Bound::Excluded(from), Bound::Included(to) | Bound::Excluded(to)) => {
+            fork(root, from, to)
+        }
+        _ => (root, 0),
+    };
+    let (from, to) = (from.map(|key| &key[depth..]), to.map(|key| &key[depth..]));
     let before = match from {
         Bound::Unbounded => 0,
         Bound::Included(key) => rank(root, key, false),
@@ -18,6 +30,22 @@ pub(super) fn between<V>(root: &Slot<V>, from: Bound<&[u8]>, to: Bound<&[u8]>) -
         Bound::Excluded(key) => rank(root, key, false),
     };
     upto.saturating_sub(before)
+}
+
+/// The last slot that the ways to both keys go through, and how many of their bytes lead to it. Each key outside of it is on the
+/// same side of both, so it need not be counted.
+fn fork<'a, V>(root: &'a Slot<V>, one: &[u8], other: &[u8]) -> (&'a Slot<V>, usize) {
+    let (mut slot, mut depth) = (root, 0);
+    while let Some(node) = slot.branch()
+        && let Some(one @ [_, ..]) = behind(&one[depth..], slot.text())
+        && let Some(other @ [_, ..]) = behind(&other[depth..], slot.text())
+        && let Place::Found(index) = node.place(one)
+        && node.place(other) == Place::Found(index)
+    {
+        depth += slot.text().len() + node.head.step();
+        slot = &node.slots()[index];
+    }
+    (slot, depth)
 }
 
 /// How many keys are smaller than `key` (or equal, if `inclusive`).
@@ -34,11 +62,11 @@ fn rank<V>(root: &Slot<V>, key: &[u8], inclusive: bool) -> usize {
                 Ordering::Equal | Ordering::Greater => smaller,
             };
         };
-        let Some(behind) = rest.strip_prefix(text) else {
+        let Some(below) = behind(rest, text) else {
             // The way leaves inside the edge, so all keys below lie on one side of it.
             return smaller + if text < rest { slot.count() } else { 0 };
         };
-        rest = behind;
+        rest = below;
         match node.place(rest) {
             Place::Missing(index) => return smaller + before(node, index),
             Place::Found(index) => {

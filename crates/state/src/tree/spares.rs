@@ -43,7 +43,9 @@ impl<V> Spares<V> {
     /// The node of a length that was given back last.
     pub(super) fn take(&mut self, length: usize) -> Option<Blank<V>> {
         let sorted = self.sorted.get_or_insert_with(|| Box::new([const { Vec::new() }; PLACES]));
-        self.loose.drain(..).for_each(|blank| sort_in(sorted, blank));
+        if !self.loose.is_empty() {
+            self.loose.drain(..).for_each(|blank| sort_in(sorted, blank));
+        }
         sorted[length - 1].pop()
     }
 

@@ -37,12 +37,14 @@ impl<const N: usize> Text<N> {
 }
 
 /// What is left of `rest` behind `text`, if it begins so.
+#[inline]
 pub(super) fn behind<'a>(rest: &'a [u8], text: &[u8]) -> Option<&'a [u8]> {
     let (beginning, left) = rest.split_at_checked(text.len())?;
     equal(beginning, text).then_some(left)
 }
 
 /// Whether two strings are equal. Those that fit into a slot are compared by words that may overlap, without a call.
+#[inline]
 pub(super) fn equal(one: &[u8], other: &[u8]) -> bool {
     fn ends<const N: usize>(one: &[u8], other: &[u8]) -> Option<bool> {
         let firsts = one.first_chunk::<N>()? == other.first_chunk::<N>()?;

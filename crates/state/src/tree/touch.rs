@@ -18,6 +18,9 @@ pub trait Value: Clone {
         0
     }
 
+    /// Asks for what a write reads of the value that it replaces, and waits for nothing.
+    fn fetch(&self) {}
+
     /// The bytes that count as [work](crate::Work) when it is read.
     fn bytes_read(&self) -> usize {
         0

@@ -18,6 +18,7 @@
 //! was cloned meanwhile, and soon after if not.
 
 use std::collections::BTreeMap;
+use std::hint::black_box;
 use std::mem;
 use std::sync::atomic::{AtomicBool, Ordering, fence};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -118,14 +119,16 @@ struct Notes<V> {
 const HANDED_OVER: usize = 4096;
 /// Among how many things that nobody sees any more nodes for copies are looked for at once.
 const LOOKED_AT: usize = 2 * HANDED_OVER;
+/// How many retired things are fetched from memory at once before they are freed.
+const FREED_TOGETHER: usize = 32;
 
 impl<V> Version<V> {
     /// The first version of a lineage of its own.
-    pub(super) fn first() -> Self {
+    pub(super) fn first(touch: fn(&V) -> usize) -> Self {
         let record = Record { parent: Stamp::BEFORE_ALL, children: Vec::new(), ended: false, replaced: Vec::new() };
         let versions = BTreeMap::from([(Stamp::FIRST, record)]);
         let records = Records { newest: Stamp::FIRST, versions, spares: Spares::default() };
-        Version::new(Stamp::FIRST, Spares::default(), Arc::new(Lineage { records: Mutex::new(records) }))
+        Version::new(Stamp::FIRST, Spares::default(), Arc::new(Lineage { records: Mutex::new(records), touch }))
     }
 
     fn new(stamp: Stamp, spares: Spares<V>, lineage: Arc<Lineage<V>>) -> Self {
@@ -134,9 +137,12 @@ impl<V> Version<V> {
     }
 
     /// The version in which a tree can be changed: its own if it alone has it, else one that is made of it.
-    pub(super) fn to_write(version: &mut Option<Arc<Self>>) -> &mut Self {
+    pub(super) fn to_write(version: &mut Option<Arc<Self>>) -> &mut Self
+    where
+        V: Value,
+    {
         match version {
-            None => *version = Some(Arc::new(Version::first())),
+            None => *version = Some(Arc::new(Version::first(V::touch))),
             Some(current) => {
                 // As `Arc::get_mut` would, but without a locked operation, of which this happens for each write: that waits
                 // for all that was written before, which may be far away. Nobody has weak references.
@@ -182,7 +188,7 @@ impl<V> Version<V> {
         records.keep_some(&mut garbage);
         drop(records);
         drop(values);
-        garbage.into_iter().flatten().for_each(Retired::free);
+        self.lineage.free(garbage);
     }
 
     /// Hands over what it replaced, so that it can be freed by others, and the nodes that it has no use for. Frees what nobody
@@ -203,7 +209,7 @@ impl<V> Version<V> {
         record.replaced.extend(Batch::new(replaced));
         records.keep_some(&mut gone);
         drop(records);
-        gone.into_iter().flatten().for_each(Retired::free);
+        self.lineage.free(gone);
     }
 
     /// A node of this length, if one was given back lately.
@@ -216,6 +222,7 @@ impl<V> Version<V> {
     }
 
     /// This version uses a branch no more.
+    #[inline]
     pub(super) fn discard_branch(&mut self, branch: Branch<V>) {
         let node = branch.node;
         if node.stamp == self.stamp {
@@ -231,6 +238,7 @@ impl<V> Version<V> {
         if born.stamp() == self.stamp { text.free() } else { self.retire(Retired::Text(text, born)) }
     }
 
+    #[inline]
     fn retire(&mut self, retired: Retired<V>) {
         let replaced = &mut self.notes().replaced;
         replaced.push(retired);
@@ -286,6 +294,27 @@ fn free_made<V>(root: Slot<V>, parent: Stamp) -> Vec<V> {
 /// All versions of which one was made of another.
 struct Lineage<V> {
     records: Mutex<Records<V>>,
+    /// [`Value::touch`], for a tree that is dropped: it does not know that it holds values.
+    touch: fn(&V) -> usize,
+}
+
+impl<V> Lineage<V> {
+    /// Frees garbage. Each reference count waits for its memory alone, so that of several is asked for first.
+    fn free(&self, garbage: Garbage<V>) {
+        for batch in garbage {
+            let mut left = batch.into_iter();
+            while left.len() > 0 {
+                for retired in left.as_slice().iter().take(FREED_TOGETHER) {
+                    match retired {
+                        Retired::Node(node, _) => node.fetch_start(),
+                        Retired::Text(..) => {}
+                        Retired::Value(value, _) => _ = black_box((self.touch)(value)),
+                    }
+                }
+                left.by_ref().take(FREED_TOGETHER).for_each(Retired::free);
+            }
+        }
+    }
 }
 
 struct Records<V> {
@@ -421,7 +450,7 @@ mod tests {
 
     #[test]
     fn what_a_long_held_version_alone_could_see_is_not_gone_through_while_others_wait() {
-        let version = Version::<u64>::first();
+        let version = Version::first(u64::touch);
         let node = || NodeLink::new(blank(1), [&[Slot::Vacant], &[], &[], &[]]);
         let batch = || (0..HANDED_OVER).map(|_| Retired::Node(node(), Stamp::FIRST.to_born())).collect();
         let mut garbage: Garbage<u64> = (0..100).map(|_| batch()).collect();

@@ -8,6 +8,10 @@ use super::node::{Branch, Place, Slot};
 use super::text::common;
 use super::touch::{Value, touch};
 
+/// The room that a walk begins with, so that most walks allocate their frames and their key once.
+const USUAL_FRAMES: usize = 12;
+const USUAL_KEY_BYTES: usize = 96;
+
 /// A branch on the way down, and which of its slots the way takes.
 struct Frame<'a, V> {
     node: &'a Branch<V>,
@@ -44,8 +48,16 @@ impl<'a, V: Value> Walk<'a, V> {
     /// Stands at the root, or nowhere if the tree is empty.
     pub(super) fn new(root: &'a Slot<V>) -> Self {
         let mut walk = Walk { root, frames: Vec::new(), key: Vec::new(), here: None };
+        if root.branch().is_some() {
+            (walk.frames, walk.key) = (Vec::with_capacity(USUAL_FRAMES), Vec::with_capacity(USUAL_KEY_BYTES));
+        }
         walk.restart();
         walk
+    }
+
+    /// The same place without the way to it, for a walk that never moves.
+    pub(super) fn marker(&self) -> Self {
+        Walk { root: self.root, frames: Vec::new(), key: self.key.clone(), here: self.here }
     }
 
     pub(super) fn here(&self) -> Option<Here<'a, V>> {
