@@ -7,6 +7,7 @@ mod dispatcher;
 mod mailbox;
 mod notice;
 mod registry;
+mod waking;
 
 use std::ops::Deref;
 use std::sync::Arc;

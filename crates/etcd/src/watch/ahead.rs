@@ -26,6 +26,9 @@ pub(super) const ROOM_BYTES: usize = 128 * 1024;
 /// What stands before a message of gRPC.
 const PREFIX_BYTES: usize = 5;
 
+/// About the bytes of a response beside its events.
+const FRAME_BYTES: usize = 64;
+
 /// The end at which responses are put in.
 pub(crate) struct Ahead(Arc<Shared>);
 
@@ -40,7 +43,7 @@ struct Shared {
 #[derive(Default)]
 struct Content {
     /// Whole messages as gRPC frames them.
-    bytes: BytesMut,
+    bytes: Vec<u8>,
     /// Their memory, unless they are few.
     reserved: Option<Reserved>,
     /// Why the stream ends.
@@ -58,6 +61,19 @@ impl Shared {
 impl Content {
     fn has_room(&self, bytes: usize) -> bool {
         self.bytes.is_empty() || self.bytes.len() + bytes <= ROOM_BYTES
+    }
+
+    fn has_room_and_memory(&mut self, bytes: usize, account: &Account) -> bool {
+        if !self.has_room(bytes) {
+            return false;
+        }
+        if self.bytes.len() + bytes <= SMALL_BYTES {
+            return true;
+        }
+        if self.reserved.is_none() {
+            self.reserved = account.try_reserve(ROOM_BYTES);
+        }
+        self.reserved.is_some()
     }
 }
 
@@ -99,17 +115,26 @@ impl Ahead {
 
     /// Whether a response of about so many bytes has room and memory now.
     pub(crate) fn has_room(&self, bytes: usize) -> bool {
+        self.0.lock().has_room_and_memory(bytes, self.account())
+    }
+
+    /// Sends the response that `encode` appends, if about `bytes` have room now. `due` responses wait, this one included.
+    pub(crate) fn try_encode(&self, bytes: usize, due: usize, encode: impl FnOnce(&mut Vec<u8>)) -> bool {
         let mut content = self.0.lock();
-        if !content.has_room(bytes) {
+        if !content.has_room_and_memory(bytes, self.account()) {
             return false;
         }
-        if content.bytes.len() + bytes <= SMALL_BYTES {
-            return true;
+        let (start, own) = (content.bytes.len(), FRAME_BYTES + bytes);
+        if content.bytes.capacity() < start + own {
+            let most = if content.reserved.is_some() { ROOM_BYTES } else { SMALL_BYTES };
+            content.bytes.reserve(own.saturating_mul(due).min(most.saturating_sub(start)).max(own));
         }
-        if content.reserved.is_none() {
-            content.reserved = self.account().try_reserve(ROOM_BYTES);
-        }
-        content.reserved.is_some()
+        content.bytes.extend_from_slice(&[0; PREFIX_BYTES]);
+        encode(&mut content.bytes);
+        let length =
+            u32::try_from(content.bytes.len() - start - PREFIX_BYTES).expect("a large response goes in pieces");
+        content.bytes[start + 1..start + PREFIX_BYTES].copy_from_slice(&length.to_be_bytes());
+        true
     }
 
     /// Sends a response that has room.
@@ -129,7 +154,7 @@ impl Ahead {
     pub(crate) fn put(&self, piece: BytesMut, reserved: Reserved) {
         let mut content = self.0.lock();
         assert!(content.bytes.is_empty(), "a piece waits until the responses before it are taken");
-        (content.bytes, content.reserved) = (piece, Some(reserved));
+        (content.bytes, content.reserved) = (piece.into(), Some(reserved));
     }
 
     /// Says why the stream ends. It waits for nobody: a client that does not read will not miss the reason either.
@@ -151,7 +176,7 @@ impl Outgoing {
         let mut content = self.0.lock();
         if !content.bytes.is_empty() {
             let capacity = content.bytes.capacity();
-            let mut bytes = std::mem::take(&mut content.bytes).freeze();
+            let mut bytes = Bytes::from(std::mem::take(&mut content.bytes));
             if let Some(mut reserved) = content.reserved.take() {
                 reserved.resize(capacity);
                 bytes = holding(bytes, reserved);

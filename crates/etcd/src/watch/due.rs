@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use node::Notice;
+use prost::encoding::{WireType, encode_key, encode_varint, int64};
 use state::{Change, State};
 
 use super::events::{Lens, event, history};
@@ -15,6 +16,10 @@ use crate::wire::mvccpb::Event;
 
 /// The numbers of an encoded event, with room to spare.
 const EVENT_BYTES: usize = 64;
+
+/// Fields of `WatchResponse`.
+const WATCH_ID_FIELD: u32 = 2;
+const EVENTS_FIELD: u32 = 11;
 
 /// Changes, each with the token of a watch. Those of one watch stand together, in their order.
 pub(super) type Notices = Arc<Vec<(u64, Arc<Notice>)>>;
@@ -66,12 +71,27 @@ impl Due {
     }
 
     /// Its events, in the encodings that all watches share. Empty for [`Source::History`].
-    pub(super) fn shared_events(&self) -> Vec<Bytes> {
-        let Source::Notices(notices, own) = &self.source else { return Vec::new() };
-        let own = &notices[own.clone()];
-        own.iter()
-            .filter_map(|(_, notice)| self.lens_at(notice.revision).event(notice, || first_of(own, notice)))
-            .collect()
+    pub(super) fn shared_events(&self) -> impl Iterator<Item = &Bytes> {
+        let own = match &self.source {
+            Source::Notices(notices, own) => &notices[own.clone()],
+            Source::History(..) => &[],
+        };
+        own.iter().filter_map(move |(_, notice)| self.lens_at(notice.revision).event(notice, || first_of(own, notice)))
+    }
+
+    /// Encodes what follows the header in its response. Gives the number of its events.
+    pub(super) fn encode_behind_header(&self, output: &mut Vec<u8>) -> usize {
+        if self.id != 0 {
+            int64::encode(WATCH_ID_FIELD, &self.id, output);
+        }
+        let mut count = 0;
+        for event in self.shared_events() {
+            encode_key(EVENTS_FIELD, WireType::LengthDelimited, output);
+            encode_varint(event.len() as u64, output);
+            output.extend_from_slice(event);
+            count += 1;
+        }
+        count
     }
 
     /// Its events one after the other, and `None` for each change that it looks at in vain.

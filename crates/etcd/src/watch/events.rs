@@ -47,10 +47,11 @@ impl Lens {
     /// The event of a change as it is sent, unless it is filtered away: encoded by the first watch that wants it in this
     /// form, of whichever stream, and shared by all. `first` finds the first change of the same key in the same revision: it
     /// concerns every watch that this one concerns, so all make the same event.
-    pub(super) fn event(self, notice: &Notice, first: impl FnOnce() -> Option<Change>) -> Option<Bytes> {
+    pub(super) fn event(self, notice: &Notice, first: impl FnOnce() -> Option<Change>) -> Option<&Bytes> {
         let form = usize::from(self.previous);
-        self.keeps(notice)
-            .then(|| notice.form(form, |change| event(change, self.previous.then_some(first)).encode_to_vec().into()))
+        self.keeps(notice).then(|| {
+            notice.borrowed_form(form, |change| event(change, self.previous.then_some(first)).encode_to_vec().into())
+        })
     }
 }
 

@@ -443,7 +443,8 @@ impl Stream {
             Owed::Response(response) => return Some(response),
             Owed::Events { due, .. } => due,
         };
-        let response = WatchResponse { events: due.shared_events(), ..response(due.id, due.revision) };
+        let response =
+            WatchResponse { events: due.shared_events().cloned().collect(), ..response(due.id, due.revision) };
         if !due.fragment {
             return Some(response);
         }
@@ -451,6 +452,12 @@ impl Stream {
             self.outbox.push_front(Owed::Response(fragment));
         }
         self.pop()
+    }
+
+    /// Offers the next response and about its bytes to `send`, if it is one message of events. It is sent if `send` says so.
+    pub(crate) fn send_events(&mut self, send: impl FnOnce(&Due, usize) -> bool) -> bool {
+        let Some(Owed::Events { due, bytes }) = self.outbox.front() else { return false };
+        !due.fragment && *bytes <= self.limits.whole_bytes && send(due, *bytes) && self.outbox.pop_front().is_some()
     }
 
     /// The events of the next response if it is large, and the response without them.

@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use node::{Delivery, Mailbox};
+use prost::Message as _;
 use tokio::sync::watch::Receiver;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 use tonic::{Code, Status, Streaming};
@@ -20,9 +21,9 @@ use crate::budget::{Account, Resident};
 use crate::gate::Gate;
 use crate::refusal::{Refusal, too_long};
 use crate::serve::{Counts, Credentials, Door, Guard, Present};
-use crate::table::KEYS;
-use crate::wire::etcdserverpb::WatchRequest;
+use crate::table::{KEYS, signed};
 use crate::wire::etcdserverpb::watch_request::RequestUnion;
+use crate::wire::etcdserverpb::{WatchRequest, WatchResponse};
 
 /// Requests are read no further while this many responses wait, so a client that does not read cannot fill memory.
 const OUTBOX_RESPONSES: usize = 64;
@@ -213,11 +214,25 @@ impl<'d> Session<'d> {
             return;
         }
         let (term, mut events) = (self.door.handle.view().term, 0);
-        while self.stream.outgoing() > 0
-            && !self.stream.is_next_large()
-            && responses.has_room(self.stream.next_bytes())
-            && let Some(mut response) = self.stream.pop()
-        {
+        // Most responses differ only in their watch, so their header is encoded once for each revision.
+        let (mut header, mut header_revision) = (Vec::new(), None);
+        while self.stream.outgoing() > 0 {
+            let waiting = self.stream.outgoing();
+            let is_sent = self.stream.send_events(|due, bytes| {
+                if header_revision.replace(due.revision) != Some(due.revision) {
+                    let fields = Some(self.door.header_at(signed(due.revision), term));
+                    header = WatchResponse { header: fields, ..WatchResponse::default() }.encode_to_vec();
+                }
+                responses.try_encode(bytes, waiting, |output| {
+                    output.extend_from_slice(&header);
+                    events += due.encode_behind_header(output);
+                })
+            });
+            if is_sent {
+                continue;
+            }
+            let has_room = !self.stream.is_next_large() && responses.has_room(self.stream.next_bytes());
+            let Some(mut response) = has_room.then(|| self.stream.pop()).flatten() else { break };
             events += response.events.len();
             self.door.complete(&mut response, term);
             responses.send(&response);

@@ -130,7 +130,7 @@ impl Queue {
         self.lock().bytes
     }
 
-    /// Adds a batch, or gives it back if there is no room. In an empty queue only its bytes count.
+    /// Adds a batch, or gives it back if there is no room. In an empty queue only its bytes count. The caller wakes the reader.
     pub(super) fn push(&self, group: usize, revision: u64, batch: Batch, capacity: Capacity) -> Result<(), Batch> {
         let mut content = self.lock();
         let (changes, bytes) = (content.changes + batch.changes.len(), content.bytes + batch.bytes());
@@ -139,9 +139,11 @@ impl Queue {
         }
         (content.changes, content.bytes) = (changes, bytes);
         content.items.push_back(Item::Changes { group, revision, batch });
-        drop(content);
-        self.arrived.notify_one();
         Ok(())
+    }
+
+    pub(super) fn wake(&self) {
+        self.arrived.notify_one();
     }
 
     /// Tells watches, by their tokens, from which revision on they read history.

@@ -59,12 +59,20 @@ impl Notice {
     /// # Panics
     /// If there is no such form.
     pub fn form(&self, number: usize, make: impl FnOnce(&Change) -> Bytes) -> Bytes {
+        self.borrowed_form(number, make).clone()
+    }
+
+    /// [`Notice::form`] for a watcher that only copies it.
+    ///
+    /// # Panics
+    /// If there is no such form.
+    pub fn borrowed_form(&self, number: usize, make: impl FnOnce(&Change) -> Bytes) -> &Bytes {
         let make = || {
             let form = make(&self.change);
             self.held.iter().for_each(|held| held.add(form.len()));
             form
         };
-        self.forms[number].get_or_init(make).clone()
+        self.forms[number].get_or_init(make)
     }
 
     /// What it holds without its forms. The rows count, because it keeps them alive after a compaction.

@@ -11,6 +11,7 @@ use state::{Row, Seen, TableId};
 
 use super::mailbox::{Batch, MailboxId, Queue};
 use super::notice::{Held, Notice};
+use super::waking::Waking;
 
 /// A mailbox that holds no more is never emptied to make room for others.
 const SMALL_MAILBOX_BYTES: usize = 4096;
@@ -37,6 +38,7 @@ pub(super) struct Registry {
     held: Held,
     /// The fewest bytes that were held since room was last made.
     held_least: usize,
+    waking: Waking,
 }
 
 struct Subscription {
@@ -68,7 +70,7 @@ impl Due {
 impl Registry {
     pub(super) fn new(group: usize, capacity: Capacity, held: Held) -> Registry {
         let (index, mailboxes) = (InterestIndex::new(), HashMap::new());
-        Registry { dispatched: 0, group, index, mailboxes, capacity, held, held_least: 0 }
+        Registry { dispatched: 0, group, index, mailboxes, capacity, held, held_least: 0, waking: Waking::default() }
     }
 
     pub(super) fn has_watches(&self) -> bool {
@@ -92,6 +94,7 @@ impl Registry {
 
     /// Sets a watch in place of the one that had this token.
     pub(super) fn watch(&mut self, mailbox: MailboxId, queue: &Arc<Queue>, token: u64, watched: (TableId, Interest)) {
+        self.waking.note_reader();
         let new = || Subscription { queue: queue.clone(), watches: BTreeMap::new() };
         let watches = &mut self.mailboxes.entry(mailbox).or_insert_with(new).watches;
         if let Some((table, interest)) = watches.remove(&token) {
@@ -153,14 +156,18 @@ impl Registry {
             return;
         }
         self.held.add(due.list_bytes);
+        let mut filled = Vec::with_capacity(due.batches.len());
         for (mailbox, batch) in due.batches {
             let queue = &self.mailboxes.get(&mailbox).expect("a mailbox with a watch is registered").queue;
             // Only the watches that were due lose their place; the quiet ones of the same box keep theirs.
             if let Err(batch) = queue.push(self.group, due.revision, batch, self.capacity) {
                 self.held.release(batch.list_bytes());
                 self.lose(mailbox, batch.places(due.revision));
+            } else {
+                filled.push(Arc::clone(queue));
             }
         }
+        self.waking.wake(filled);
     }
 
     pub(super) fn lose_all(&mut self, from_revision: u64) {

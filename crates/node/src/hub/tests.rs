@@ -341,3 +341,33 @@ fn a_huge_revision_delays_no_other_protocol() {
         assert_eq!(counts(&own), [(huge, Some(ROWS))]);
     });
 }
+
+#[test]
+fn many_readers_are_woken_also_if_their_runtime_has_stopped() {
+    struct Woken(std::sync::mpsc::Sender<()>);
+    impl std::task::Wake for Woken {
+        fn wake(self: Arc<Self>) {
+            self.0.send(()).expect("the test waits for each reader");
+        }
+    }
+    for is_stopped in [false, true] {
+        let mut desk = Desk::new();
+        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).build().expect("a runtime");
+        let mailboxes: Vec<Mailbox> = (0..8).map(|_| desk.hub.mailbox()).collect();
+        for mailbox in &mailboxes {
+            let _entered = runtime.enter();
+            mailbox.watch(TABLE, Interest::Prefix(Bytes::new()), BUSY);
+        }
+        let _running = (!is_stopped).then_some(runtime);
+        let (sender, woken) = std::sync::mpsc::channel();
+        let waker = std::task::Waker::from(Arc::new(Woken(sender)));
+        let mut context = std::task::Context::from_waker(&waker);
+        let mut readers: Vec<_> = mailboxes.iter().map(|mailbox| Box::pin(mailbox.recv())).collect();
+        assert!(readers.iter_mut().all(|reader| reader.as_mut().poll(&mut context).is_pending()));
+        desk.put(&["key"]);
+        for _ in &readers {
+            woken.recv_timeout(std::time::Duration::from_secs(60)).expect("each reader is woken");
+        }
+        assert!(readers.iter_mut().all(|reader| reader.as_mut().poll(&mut context).is_ready()));
+    }
+}

@@ -112,3 +112,27 @@ fn a_watch_whose_response_fits_no_message_is_cancelled_and_the_others_go_on() {
     let begins: Vec<&str> = lines.iter().filter_map(|line| line.split(' ').next()).collect();
     assert_eq!(begins, ["0@1+", "1@1+", "0@0-", "1@2", "1@3"]);
 }
+
+#[test]
+fn events_that_are_encoded_in_place_are_the_bytes_of_their_response() {
+    let stream = || {
+        let mut bench = Bench::new(LIMITS);
+        bench.put("a", "0");
+        bench.dispatch_all();
+        for prev_kv in [false, true] {
+            bench.create(WatchCreateRequest { prev_kv, ..watch("a", "c", 0) });
+        }
+        bench.read();
+        bench.write(&[("a", None), ("b", Some(&"v".repeat(300)))]);
+        bench.dispatch_all();
+        bench.stream
+    };
+    let (mut whole, mut in_place) = (stream(), stream());
+    assert_eq!(whole.outgoing(), 2);
+    while let Some(response) = whole.pop() {
+        let mut encoded = Vec::new();
+        assert!(!in_place.send_events(|_, _| false), "a response without room stays");
+        assert!(in_place.send_events(|due, _| due.encode_behind_header(&mut encoded) == 2));
+        assert_eq!(encoded, prost::Message::encode_to_vec(&WatchResponse { header: None, ..response }));
+    }
+}

@@ -1,0 +1,55 @@
+//! Wakes the readers of mailboxes. It does not know what they hold.
+//!
+//! Each wake-up of a task from another thread can cost a system call and a switch of threads. So one task on the readers' own
+//! threads wakes them, if they are many.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use tokio::runtime::{Handle, RuntimeFlavor};
+
+use super::mailbox::Queue;
+
+/// Fewer readers are woken directly.
+const MANY_READERS: usize = 4;
+
+/// Wakes the readers of one protocol.
+#[derive(Default)]
+pub(super) struct Waking {
+    /// That of the newest watch.
+    runtime: Option<Handle>,
+    /// At most one task waits for its turn. Meanwhile the readers' threads are awake, so a direct wake-up costs little.
+    is_queued: Arc<AtomicBool>,
+}
+
+/// Wakes its readers when it is dropped, so also if the runtime has stopped.
+struct Readers {
+    queues: Vec<Arc<Queue>>,
+    is_queued: Arc<AtomicBool>,
+}
+
+impl Waking {
+    /// A reader calls this on its own thread.
+    pub(super) fn note_reader(&mut self) {
+        // A runtime without threads runs no task while its owner does something else.
+        self.runtime =
+            Handle::try_current().ok().filter(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread);
+    }
+
+    pub(super) fn wake(&self, queues: Vec<Arc<Queue>>) {
+        match &self.runtime {
+            Some(runtime) if queues.len() >= MANY_READERS && !self.is_queued.swap(true, Ordering::Relaxed) => {
+                let readers = Readers { queues, is_queued: Arc::clone(&self.is_queued) };
+                runtime.spawn(async move { drop(readers) });
+            }
+            _ => queues.iter().for_each(|queue| queue.wake()),
+        }
+    }
+}
+
+impl Drop for Readers {
+    fn drop(&mut self) {
+        self.is_queued.store(false, Ordering::Relaxed);
+        self.queues.iter().for_each(|queue| queue.wake());
+    }
+}
