@@ -114,7 +114,7 @@ pub(crate) fn admit(state: &State, request: &Request) -> Result<(), Refusal> {
 /// # Errors
 /// [`Refusal::Corrupt`].
 pub(crate) fn admit_read(state: &State) -> Result<(), Refusal> {
-    if stands(state, AlarmType::Corrupt) { Err(Refusal::Corrupt) } else { Ok(()) }
+    if state.len(ALARMS) > 0 && stands(state, AlarmType::Corrupt) { Err(Refusal::Corrupt) } else { Ok(()) }
 }
 
 /// Whether a branch of it, or of what is nested in it, puts.

@@ -4,7 +4,7 @@
 //! The byte of a request names its kind, and its upper bit that the caller stands before the request, with his length;
 //! the byte of a reply is 0 for a decision and otherwise the number of a refusal.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Buf as _, BufMut, Bytes};
 use prost::Message;
 
 use crate::auth::Caller;
@@ -162,13 +162,13 @@ pub(crate) fn encode_allowing<S: Submission>(caller: &Caller, request: &S, reply
     let (nobody, allowance) = (Caller::nobody(), Allowance { reply_bytes: reply_bytes as u64 });
     let caller = if caller.is_nobody() { &nobody } else { caller };
     let head = caller.encoded_len() + allowance.encoded_len();
-    let mut bytes = BytesMut::with_capacity(1 + prost::length_delimiter_len(head) + head + request.encoded_len());
+    let mut bytes = Vec::with_capacity(1 + prost::length_delimiter_len(head) + head + request.encoded_len());
     bytes.put_u8(S::KIND | CALLED);
     prost::encoding::encode_varint(head as u64, &mut bytes);
     caller.encode_raw(&mut bytes);
     allowance.encode_raw(&mut bytes);
     request.encode_raw(&mut bytes);
-    bytes.freeze()
+    bytes.into()
 }
 
 /// The bytes that the reply to an encoded request may show.
@@ -200,17 +200,17 @@ pub(crate) fn decode_reply<S: Submission>(mut reply: Bytes) -> Result<S::Respons
     if reply.is_empty() {
         return Err(Refusal::Unreadable);
     }
-    match reply.split_to(1)[0] {
+    match reply.get_u8() {
         DECIDED => S::Response::decode(reply).map_err(|_| Refusal::Unreadable),
         number => Err(Refusal::from_number(number).unwrap_or(Refusal::Unreadable)),
     }
 }
 
 fn framed<M: Message>(first: u8, message: &M) -> Bytes {
-    let mut bytes = BytesMut::with_capacity(1 + message.encoded_len());
+    let mut bytes = Vec::with_capacity(1 + message.encoded_len());
     bytes.put_u8(first);
     message.encode_raw(&mut bytes);
-    bytes.freeze()
+    bytes.into()
 }
 
 #[cfg(test)]

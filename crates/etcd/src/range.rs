@@ -31,6 +31,9 @@ pub(crate) fn answer_up_to(
     request: &RangeRequest,
     most: usize,
 ) -> Result<(RangeResponse, bool), Refusal> {
+    if request.range_end.is_empty() && revision_to_read(state, request.revision)?.is_none() {
+        return Ok((answer_one(state, request), false));
+    }
     let answer = Answer::new(state, request)?;
     let (mut kvs, mut bytes, mut is_cut) = (Vec::new(), 0, false);
     let more = answer.each(|kv| {
@@ -43,6 +46,22 @@ pub(crate) fn answer_up_to(
         ControlFlow::Continue(())
     })?;
     Ok((RangeResponse { kvs, more: more || is_cut, ..answer.frame() }, is_cut))
+}
+
+/// Answers a request for one key at the newest revision with one look-up. Order and limit change nothing for it.
+fn answer_one(state: &State, request: &RangeRequest) -> RangeResponse {
+    let row = state.get(KEYS, &request.key);
+    let shown = row.filter(|row| !request.count_only && Filter::new(request).keeps(row));
+    let entry = |row| {
+        let key = request.key.clone();
+        if request.keys_only { key_only(key, row) } else { key_value(key, row) }
+    };
+    RangeResponse {
+        header: Some(ResponseHeader { revision: signed(state.revision()), ..ResponseHeader::default() }),
+        kvs: shown.map_or_else(Vec::new, |row| vec![entry(row)]),
+        count: i64::from(row.is_some()),
+        more: false,
+    }
 }
 
 /// An answer that gives its keys one after the other, as often as it is asked, so that it need not lie in memory whole.

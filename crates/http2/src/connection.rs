@@ -199,8 +199,9 @@ impl Http2Connection {
             let stream = u32::from_be_bytes([a, b, c, d]) & MAX;
             let frame = Frame { kind, flags, stream };
             let event = if kind == frame::DATA {
-                let content = input.split_to(length).freeze();
-                self.check_order(frame).and_then(|()| self.data(frame, &content))
+                // Many clients end each request with an empty frame.
+                let content = if length == 0 { Bytes::new() } else { input.split_to(length).freeze() };
+                self.check_order(frame).and_then(|()| self.data(frame, content))
             } else {
                 let event = self.check_order(frame).and_then(|()| self.frame(frame, &input[..length]));
                 input.advance(length);

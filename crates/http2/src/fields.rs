@@ -15,6 +15,10 @@ const TABLE_BYTES: usize = 4096;
 /// What a field counts for beside its name and its value.
 const FIELD_BYTES: usize = 32;
 
+/// The most bytes of a short block, and the most fields of its head.
+const SHORT_BYTES: usize = 256;
+const SHORT_FIELDS: usize = 16;
+
 /// The fields that every peer knows, from place 1 on. Those without a value have only a name.
 const KNOWN: [(&str, &str); 61] = [
     (":authority", ""),
@@ -127,6 +131,8 @@ pub(crate) struct Decoder {
     /// Most bytes of the fields of one request.
     limit: usize,
     last: Option<Last>,
+    /// The one before, if it is short: a client that reads and writes takes turns with two heads.
+    earlier: Option<Last>,
 }
 
 /// A block that changed nothing, and what it says. Clients repeat it with each call.
@@ -140,15 +146,13 @@ struct Last {
 impl Decoder {
     pub(crate) fn new(limit: usize) -> Decoder {
         let table = VecDeque::new();
-        Decoder { table, table_bytes: 0, table_limit: TABLE_BYTES, version: 0, limit, last: None }
+        Decoder { table, table_bytes: 0, table_limit: TABLE_BYTES, version: 0, limit, last: None, earlier: None }
     }
 
     /// Reads the head of a request.
     pub(crate) fn head(&mut self, block: &[u8]) -> Result<Result<Arc<Head>, Refused>, Unreadable> {
-        if let Some(last) = &self.last
-            && last.version == self.version
-            && last.block == block
-        {
+        let mut known = self.last.iter().chain(&self.earlier);
+        if let Some(last) = known.find(|last| last.version == self.version && last.block == block) {
             return Ok(Ok(Arc::clone(&last.head)));
         }
         let version = self.version;
@@ -157,7 +161,9 @@ impl Decoder {
             Err(refused) => return Ok(Err(refused)),
         };
         if version == self.version {
-            self.last = Some(Last { block: block.to_vec(), version, head: Arc::clone(&head) });
+            let before = self.last.replace(Last { block: block.to_vec(), version, head: Arc::clone(&head) });
+            self.earlier =
+                before.filter(|before| before.block.len() <= SHORT_BYTES && before.head.headers.len() <= SHORT_FIELDS);
         }
         Ok(Ok(head))
     }
@@ -431,6 +437,8 @@ mod tests {
         let head = decoder.head(repeated).unwrap().unwrap();
         assert_eq!(head.headers["a"], "b");
         assert!(Arc::ptr_eq(&head, &decoder.head(repeated).unwrap().unwrap()));
+        let other = decoder.head(b"\x82\x86\x84\xbe").unwrap().unwrap();
+        assert!(Arc::ptr_eq(&head, &decoder.head(repeated).unwrap().unwrap()) && other.method == "GET");
         // The same bytes mean another field now.
         decoder.head(b"\x83\x86\x84\x40\x01c\x01d").unwrap().unwrap();
         assert_eq!(decoder.head(repeated).unwrap().unwrap().headers["c"], "d");

@@ -55,9 +55,8 @@ pub enum ErrorCode {
 /// Writes what stands before a frame's content.
 pub(crate) fn put_head(output: &mut BytesMut, length: usize, kind: u8, flags: u8, stream: u32) {
     let length = u32::try_from(length).expect("the content of a frame is short");
-    output.put_u32(length << 8 | u32::from(kind));
-    output.put_u8(flags);
-    output.put_u32(stream);
+    let ([_, high, middle, low], [a, b, c, d]) = (length.to_be_bytes(), stream.to_be_bytes());
+    output.extend_from_slice(&[high, middle, low, kind, flags, a, b, c, d]);
 }
 
 /// Writes a frame whose content is one number.

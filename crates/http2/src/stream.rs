@@ -79,6 +79,12 @@ pub(crate) fn put_part(output: &mut BytesMut, stream: u32, allowed: i64, part: P
         Part::Last(block) => put_block(output, stream, frame::END_STREAM, &block),
         Part::End => put_head(output, 0, frame::DATA, frame::END_STREAM, stream),
         Part::Data(mut data) => {
+            if data.len() > frame::CONTENT_MAX {
+                // Once, and not for each frame: growing copies all that the output holds.
+                let room = OUTPUT_BYTES.saturating_sub(output.len());
+                let bytes = usize::try_from(allowed).unwrap_or(0).min(data.len()).min(room);
+                output.reserve(bytes + bytes.div_ceil(frame::CONTENT_MAX) * frame::HEAD_BYTES);
+            }
             while !data.is_empty() {
                 let length = usize::try_from(allowed - sent).unwrap_or(0).min(frame::CONTENT_MAX).min(data.len());
                 if length == 0 || output.len() >= OUTPUT_BYTES && data.len() > SHORT_BYTES {

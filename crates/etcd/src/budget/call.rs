@@ -7,7 +7,8 @@ use std::cell::RefCell;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use node::{Handle, Pending, Reply, StreamId};
+use node::{Failure, Handle, Pending, Reply, StreamId, View};
+use tokio::sync::OnceCell;
 use tonic::Status;
 
 use super::{Account, Reserved, Resident, SMALL_BYTES, holding};
@@ -25,8 +26,12 @@ pub(crate) struct Client {
     pub(crate) account: Arc<Account>,
 }
 
+/// One question to the leader for several reads. It is asked only after all of them have arrived, so its view is new enough for each.
+pub(crate) type Barrier = Arc<OnceCell<Result<Arc<View>, Failure>>>;
+
 struct Call {
     client: Arc<Client>,
+    barrier: Option<Barrier>,
     request: Option<Arc<Reserved>>,
     answer: Option<Reserved>,
     resident: Option<Resident>,
@@ -39,7 +44,22 @@ tokio::task_local! {
 
 /// Runs a call of this client. Its memory is released at the end, unless [`take_answer`] took it.
 pub(crate) fn scope<F: Future>(client: Arc<Client>, call: F) -> impl Future<Output = F::Output> {
-    CALL.scope(RefCell::new(Call { client, request: None, answer: None, resident: None, is_json: false }), call)
+    scope_sharing(client, None, call)
+}
+
+/// The same for a call that arrived together with others.
+pub(crate) fn scope_sharing<F: Future>(
+    client: Arc<Client>,
+    barrier: Option<Barrier>,
+    call: F,
+) -> impl Future<Output = F::Output> {
+    let state = Call { client, barrier, request: None, answer: None, resident: None, is_json: false };
+    CALL.scope(RefCell::new(state), call)
+}
+
+/// The barrier that the call shares. The call gives it up, because it holds a view once another call has passed it.
+pub(crate) fn take_barrier() -> Option<Barrier> {
+    with(|call| call.barrier.take()).flatten()
 }
 
 fn with<T>(work: impl FnOnce(&mut Call) -> T) -> Option<T> {
@@ -65,9 +85,13 @@ pub(crate) fn is_json() -> bool {
 
 /// Submits a request in the turn of the call's connection. Its memory stays charged while the member holds it, also if the client
 /// cancels the call.
-pub(crate) fn submit(otherwise: &Handle, request: Bytes) -> Pending<Reply> {
+pub(crate) fn submit(otherwise: &Handle, mut request: Bytes) -> Pending<Reply> {
     let submitted = with(|call| {
-        let request = call.request.clone().map_or_else(|| request.clone(), |held| holding(request.clone(), held));
+        let request = std::mem::take(&mut request);
+        let request = match call.request.clone() {
+            Some(held) => holding(request, held),
+            None => request,
+        };
         call.client.handle.submit(PROTOCOL, StreamId::NONE, request)
     });
     submitted.unwrap_or_else(|| otherwise.submit(PROTOCOL, StreamId::NONE, request))

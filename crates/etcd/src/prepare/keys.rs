@@ -37,7 +37,8 @@ pub(super) fn key_exists_if_needed(state: &State, request: &PutRequest) -> Resul
 
 /// Writes a put that was found to be in order.
 pub(super) fn apply_put(transaction: &mut Transaction<'_>, request: &PutRequest) -> PutResponse {
-    let before = transaction.state().get(KEYS, &request.key).cloned();
+    let needs_before = request.prev_kv || request.ignore_value || request.ignore_lease;
+    let before = needs_before.then(|| transaction.state().get(KEYS, &request.key).cloned()).flatten();
     let prev_kv = before.as_ref().filter(|_| request.prev_kv).map(|row| key_value(request.key.clone(), row));
     let value = before.as_ref().filter(|_| request.ignore_value).map_or(&*request.value, |row| row.value());
     let lease = before.as_ref().filter(|_| request.ignore_lease).map_or(LeaseId(request.lease), Row::lease);

@@ -74,7 +74,29 @@ pub(crate) struct Calls {
     /// By `/service/method`.
     methods: BTreeMap<String, Arc<Method>>,
     /// Unary ones and streams, by the version that the client says it speaks.
-    versions: Mutex<BTreeMap<String, [u64; 2]>>,
+    versions: Mutex<BTreeMap<String, Arc<[AtomicU64; 2]>>>,
+}
+
+/// The counters of all calls that have the same path and fields.
+pub(super) struct Counters {
+    method: Arc<Method>,
+    version: Arc<[AtomicU64; 2]>,
+    allowed: Option<Allowed>,
+}
+
+impl Counters {
+    /// `None` if the API has no such method.
+    pub(super) fn of(door: &Door, path: &str, headers: &HeaderMap) -> Option<Counters> {
+        let version = headers.get(VERSION).and_then(|version| version.to_str().ok());
+        door.counts.calls.counters(path, version, Allowed::of(headers))
+    }
+
+    /// A call begins.
+    pub(super) fn begin(&self) -> Call {
+        self.method.started.fetch_add(1, Ordering::Relaxed);
+        self.version[usize::from(self.method.kind != UNARY)].fetch_add(1, Ordering::Relaxed);
+        Call { method: Arc::clone(&self.method), answer: None, began: Instant::now(), allowed: self.allowed }
+    }
 }
 
 /// In which a client says which version of the API it speaks.
@@ -115,30 +137,30 @@ impl Calls {
 
     /// Unary calls and streams so far, by the version of their clients.
     pub(super) fn versions(&self) -> BTreeMap<String, [u64; 2]> {
-        self.versions.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        let versions = self.versions.lock().unwrap_or_else(PoisonError::into_inner);
+        let read = |counts: &[AtomicU64; 2]| counts.each_ref().map(|count| count.load(Ordering::Relaxed));
+        versions.iter().map(|(version, counts)| (version.clone(), read(counts))).collect()
     }
 
-    /// A call begins. `None` if there is no such method.
-    fn begin(&self, path: &str, version: Option<&str>) -> Option<Arc<Method>> {
-        let method = self.methods.get(path)?;
-        method.started.fetch_add(1, Ordering::Relaxed);
-        let stream = usize::from(method.kind != UNARY);
+    /// `None` if there is no such method.
+    fn counters(&self, path: &str, version: Option<&str>, allowed: Option<Allowed>) -> Option<Counters> {
+        let method = Arc::clone(self.methods.get(path)?);
         let mut versions = self.versions.lock().unwrap_or_else(PoisonError::into_inner);
         let version = version.unwrap_or(UNKNOWN);
-        if let Some(counts) = versions.get_mut(version) {
-            counts[stream] += 1;
-            return Some(Arc::clone(method));
+        if let Some(counts) = versions.get(version) {
+            return Some(Counters { method, version: Arc::clone(counts), allowed });
         }
         let plain = |byte: u8| byte.is_ascii_alphanumeric() || b".+-".contains(&byte);
         let told_apart = versions.len() < VERSIONS_MAX && version.len() <= VERSION_MAX && version.bytes().all(plain);
-        versions.entry(if told_apart { version } else { OTHER }.to_owned()).or_default()[stream] += 1;
-        Some(Arc::clone(method))
+        let counts = versions.entry(if told_apart { version } else { OTHER }.to_owned()).or_default();
+        Some(Counters { method, version: Arc::clone(counts), allowed })
     }
 }
 
 /// Counts a call from here on, and answers it when the time that its client allows is over.
 pub(super) async fn count(State(door): State<Door>, request: Request, next: Next) -> Response {
-    let Some(call) = Call::begin(&door, request.uri().path(), request.headers()) else {
+    let Some(call) = Counters::of(&door, request.uri().path(), request.headers()).map(|counters| counters.begin())
+    else {
         return next.run(request).await;
     };
     let method = Arc::clone(&call.method);
@@ -171,13 +193,6 @@ pub(super) struct Call {
 }
 
 impl Call {
-    /// A call with these fields begins. `None` if the API has no such method.
-    pub(super) fn begin(door: &Door, path: &str, headers: &HeaderMap) -> Option<Call> {
-        let version = headers.get(VERSION).and_then(|version| version.to_str().ok());
-        let method = door.counts.calls.begin(path, version)?;
-        Some(Call { method, answer: None, began: Instant::now(), allowed: Allowed::of(headers) })
-    }
-
     /// How long the answer may take.
     pub(super) fn patience(&self) -> Option<Duration> {
         self.allowed.map(Allowed::patience)
@@ -307,6 +322,12 @@ const CODES: [&str; 17] = [
 mod tests {
     use super::*;
 
+    impl Calls {
+        fn begin(&self, path: &str, version: Option<&str>) -> Option<Call> {
+            Some(self.counters(path, version, None)?.begin())
+        }
+    }
+
     fn answers(method: &Method) -> Vec<(&'static str, u64)> {
         method.answered().filter(|(_, count)| *count > 0).collect()
     }
@@ -316,8 +337,10 @@ mod tests {
         let calls = Calls::default();
         assert!(calls.methods().len() > 40, "the services have so many methods");
         assert!(calls.begin("/etcdserverpb.KV/Bogus", None).is_none() && calls.begin("/", None).is_none());
-        let watch = calls.begin("/etcdserverpb.Watch/Watch", None).unwrap();
-        watch.end(Code::Unavailable, Instant::now());
+        let mut call = calls.begin("/etcdserverpb.Watch/Watch", None).unwrap();
+        let watch = Arc::clone(&call.method);
+        call.answer = Some(Code::Unavailable);
+        drop(call);
         assert_eq!((watch.kind, watch.started.load(Ordering::Relaxed)), ("bidi_stream", 1));
         assert_eq!((answers(&watch), watch.took.read().count()), (vec![("Unavailable", 1)], 1));
     }

@@ -262,7 +262,10 @@ impl Door {
     /// The state to read, not older than this call.
     pub(crate) async fn view_of_leader(&self) -> Result<Arc<View>, Failure> {
         let began = std::time::Instant::now();
-        let view = self.handle.barrier().await;
+        let view = match call::take_barrier() {
+            Some(shared) => shared.get_or_init(|| self.handle.barrier()).await.clone(),
+            None => self.handle.barrier().await,
+        };
         self.counts.barrier(began, view.is_ok());
         view
     }

@@ -188,7 +188,8 @@ impl Door {
         };
         match self.within_budget(view, read).await? {
             Read::Done(response) => Ok(Response::new(response)),
-            Read::Large(view) => large::answer(self, view, request).await,
+            // Boxed, so that the future of every other range stays small.
+            Read::Large(view) => Box::pin(large::answer(self, view, request)).await,
         }
     }
 

@@ -86,7 +86,7 @@ impl Http2Connection {
         Ok(Some(Http2Event::Data { stream, data: Bytes::new(), is_complete: true }))
     }
 
-    pub(super) fn data(&mut self, frame: Frame, content: &Bytes) -> Result<Option<Http2Event>, Broken> {
+    pub(super) fn data(&mut self, frame: Frame, content: Bytes) -> Result<Option<Http2Event>, Broken> {
         let Frame { flags, stream, .. } = frame;
         self.check_opened(stream)?;
         let length = u32::try_from(content.len()).expect("the content of a frame is short");
@@ -95,7 +95,7 @@ impl Http2Connection {
             return Err(TOO_MUCH);
         }
         self.give_back();
-        let data = content.slice_ref(unpadded(flags, content)?);
+        let data = if flags & frame::PADDED == 0 { content } else { content.slice_ref(unpadded(flags, &content)?) };
         let Some(open) = self.streams.get_mut(&stream) else {
             if stream <= self.newest && self.closed.closure(stream) != Closure::Reset {
                 self.put_reset(stream, ErrorCode::StreamClosed);
@@ -107,16 +107,16 @@ impl Http2Connection {
         }
         open.allowed = open.allowed.checked_sub(length).ok_or(TOO_MUCH)?;
         open.untaken += length;
-        self.untaken += content.len();
+        self.untaken += length as usize;
         self.may_shed |= length > 0;
         open.is_asked = flags & frame::END_STREAM != 0;
         let is_complete = open.is_asked;
         if !open.fits_content_length(data.len()) {
             return Ok(self.fail(stream, ErrorCode::ProtocolError));
         }
-        if data.len() < content.len() {
+        if data.len() < length as usize {
             // Nobody will take the padding.
-            self.take(stream, content.len() - data.len());
+            self.take(stream, length as usize - data.len());
         }
         Ok(Some(Http2Event::Data { stream, data, is_complete }))
     }

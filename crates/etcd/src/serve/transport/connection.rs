@@ -26,9 +26,9 @@ use tokio::time::{Instant, Sleep, sleep};
 use super::Service;
 use super::body::Pieces;
 use super::ready::{Alarm, Ready};
-use super::unary::{self, Answer};
+use super::unary::{self, Answer, Known};
 use crate::budget::Resident;
-use crate::budget::call::Client;
+use crate::budget::call::{Barrier, Client};
 use crate::gate::Gate;
 use crate::serve::connections::{CertifiedName, CountedConnection};
 use deadlines::Deadlines;
@@ -78,6 +78,10 @@ struct Task {
     /// The requests that are not complete: those that may be small calls, and those that a service reads.
     small: BTreeMap<u32, Small>,
     bodies: BTreeMap<u32, Pieces>,
+    /// The last short head of each method of small calls.
+    known: [Option<Arc<Known>>; 3],
+    /// That of the reads in the bytes that were read last. It is `None` whenever the socket is read.
+    barrier: Option<Barrier>,
     calls: BTreeMap<u32, (Call, Arc<Alarm>, Waker)>,
     ready: Arc<Ready>,
     /// Calls that stopped because too much waits for the client.
@@ -118,6 +122,8 @@ pub(super) async fn serve(
         deadlines: Deadlines::new(options),
         small: BTreeMap::new(),
         bodies: BTreeMap::new(),
+        known: Default::default(),
+        barrier: None,
         calls: BTreeMap::new(),
         ready: Arc::default(),
         held_up: VecDeque::new(),
@@ -284,6 +290,8 @@ impl Task {
                 }
             }
         }
+        // A read that arrives later may follow a write that this barrier has not seen.
+        self.barrier = None;
         let is_within_head = self.http2.is_within_head();
         let Deadlines { partial_since, ticks, .. } = &mut self.deadlines;
         let is_same = !has_event && (is_within_head || self.input.len() == before);

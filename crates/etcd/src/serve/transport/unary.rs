@@ -1,20 +1,24 @@
 //! Small calls that make up nearly all traffic: a message of a few kilobytes, and an answer to it. They are decoded and encoded here.
 //! Whatever is unusual about a call leaves it to the services as they stand behind all other paths.
 
+use std::pin::{Pin, pin};
 use std::sync::{Arc, LazyLock};
 
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, Response, StatusCode, header};
-use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use bytes::{Buf as _, BufMut as _, Bytes};
 use http2::{Head, Part, head_block, trailer_block};
 use prost::Message;
 use tokio::time::timeout;
 use tonic::Status;
 
-use crate::budget::{call, holding};
-use crate::serve::calls::{Call, late};
+use super::Service;
+use crate::budget::call::{self, Barrier, Client};
+use crate::budget::holding;
+use crate::serve::calls::{Call, Counters, late};
 use crate::serve::connections::CertifiedName;
 use crate::serve::{Credentials, Door, ENCODING, large, leader, metering};
+use crate::wire::etcdserverpb::RangeRequest;
 
 /// What stands before a message of gRPC: whether it is compressed, and its length.
 pub(super) const PREFIX: usize = 5;
@@ -37,45 +41,103 @@ pub(super) enum Answer {
     Other(Response<Body>),
 }
 
-impl Method {
-    /// The method of a call, if it is served here.
-    pub(super) fn of(head: &Head, door: &Door) -> Option<Method> {
-        let method = match &head.path[..] {
-            b"/etcdserverpb.KV/Range" => Method::Range,
-            b"/etcdserverpb.KV/Put" => Method::Put,
-            b"/etcdserverpb.KV/Txn" => Method::Transaction,
+/// What the head of a small call says. Clients repeat their heads, so a connection keeps it for the next call.
+pub(super) struct Known {
+    pub(super) head: Arc<Head>,
+    pub(super) method: Method,
+    counters: Counters,
+    credentials: Credentials,
+    requires_leader: bool,
+}
+
+impl Known {
+    /// `None` if calls with this head are never served here.
+    pub(super) fn of(head: &Arc<Head>, door: &Door, name: &CertifiedName) -> Option<Known> {
+        let path = std::str::from_utf8(&head.path).ok()?;
+        let method = match path {
+            "/etcdserverpb.KV/Range" => Method::Range,
+            "/etcdserverpb.KV/Put" => Method::Put,
+            "/etcdserverpb.KV/Txn" => Method::Transaction,
             _ => return None,
         };
         let headers = &head.headers;
         let is_grpc =
             headers.get(header::CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(CONTENT_TYPE.as_bytes()));
         let is_plain = headers.get(ENCODING).is_none_or(|encoding| encoding == "identity");
-        let is_led = || !leader::requires_leader(headers) || door.handle.status().leader.is_some();
-        (head.method == "POST" && is_grpc && is_plain && is_led() && door.handle.has_caught_up()).then_some(method)
+        if head.method != "POST" || !is_grpc || !is_plain {
+            return None;
+        }
+        Some(Known {
+            head: Arc::clone(head),
+            method,
+            counters: Counters::of(door, path, headers)?,
+            credentials: Credentials::shown(headers, Some(name)),
+            requires_leader: leader::requires_leader(headers),
+        })
+    }
+
+    /// Whether such a call is served here at present.
+    pub(super) fn is_served(&self, door: &Door) -> bool {
+        (!self.requires_leader || door.handle.status().leader.is_some()) && door.handle.has_caught_up()
     }
 }
 
 /// The message, if these bytes are one that is whole and not compressed.
-pub(super) fn message(mut data: Bytes) -> Option<Bytes> {
+pub(super) fn message(mut data: &[u8]) -> Option<&[u8]> {
     if data.len() < PREFIX || data.get_u8() != 0 {
         return None;
     }
     (data.get_u32() as usize == data.len()).then_some(data)
 }
 
-/// Answers a call.
-pub(super) async fn answer(door: &Door, method: Method, head: &Head, name: &CertifiedName, message: Bytes) -> Answer {
-    let path = std::str::from_utf8(&head.path).expect("it is the path of a method");
-    let call = Call::begin(door, path, &head.headers).expect("the API has the method");
-    call.note_received();
-    let credentials = Credentials::shown(&head.headers, Some(name));
-    let work = async {
-        match method {
-            Method::Range => encode(door.range_for(&credentials, decode(message)?).await?),
-            Method::Put => encode(door.put_for(&credentials, &decode(message)?).await?),
-            Method::Transaction => encode(door.transaction_for(&credentials, decode(message)?).await?),
+/// The work of a call.
+pub(super) struct Begun {
+    pub(super) work: Pin<Box<dyn Future<Output = Answer> + Send>>,
+    /// It seldom waits for anything.
+    pub(super) is_prompt: bool,
+}
+
+/// Begins a call. `barrier` is that of the reads that arrived with it. Each method has its own future, as small as it can be.
+pub(super) fn begin(
+    service: Arc<Service>,
+    client: Arc<Client>,
+    known: Arc<Known>,
+    message: Bytes,
+    barrier: &mut Option<Barrier>,
+) -> Begun {
+    let counted = known.counters.begin();
+    match known.method {
+        Method::Range => {
+            let request = decode::<RangeRequest>(message);
+            let is_prompt = request.as_ref().is_ok_and(|request| request.serializable);
+            let barrier = (!is_prompt).then(|| Arc::clone(barrier.get_or_insert_default()));
+            let work = async move {
+                let work = pin!(async { encode(service.door.range_for(&known.credentials, request?).await?) });
+                answer(counted, work).await
+            };
+            Begun { work: Box::pin(call::scope_sharing(client, barrier, work)), is_prompt }
         }
-    };
+        Method::Put => {
+            let work = async move {
+                let work = pin!(async { encode(service.door.put_for(&known.credentials, &decode(message)?).await?) });
+                answer(counted, work).await
+            };
+            Begun { work: Box::pin(call::scope(client, work)), is_prompt: false }
+        }
+        Method::Transaction => {
+            let work = async move {
+                let (door, credentials) = (&service.door, &known.credentials);
+                let work = pin!(async { encode(door.transaction_for(credentials, decode(message)?).await?) });
+                answer(counted, work).await
+            };
+            Begun { work: Box::pin(call::scope(client, work)), is_prompt: false }
+        }
+    }
+}
+
+/// Answers a call within the time that its client allows. `work` is borrowed, or this future would hold it twice.
+async fn answer(call: Call, work: Pin<&mut impl Future<Output = Result<Answer, Status>>>) -> Answer {
+    call.note_received();
     let answer = match call.patience() {
         Some(patience) => timeout(patience, work).await.unwrap_or_else(|_| Err(late())),
         None => work.await,
@@ -102,14 +164,15 @@ fn encode<M: Message>(mut response: tonic::Response<M>) -> Result<Answer, Status
     }
     let message = response.get_ref();
     let length = message.encoded_len();
-    let mut bytes = BytesMut::with_capacity(PREFIX + length);
+    // A `Vec` takes the single bytes of numbers without a call for each.
+    let mut bytes = Vec::with_capacity(PREFIX + length);
     bytes.put_u8(0);
     let length = u32::try_from(length).map_err(|_| Status::resource_exhausted("the answer is too large"))?;
     bytes.put_u32(length);
     message.encode_raw(&mut bytes);
     Ok(Answer::Message(match call::take_answer() {
-        Some(reserved) => holding(bytes.freeze(), reserved),
-        None => bytes.freeze(),
+        Some(reserved) => holding(bytes.into(), reserved),
+        None => bytes.into(),
     }))
 }
 
@@ -124,5 +187,5 @@ static AROUND: LazyLock<[Bytes; 2]> = LazyLock::new(|| {
 /// All parts of an answer that is one message.
 pub(super) fn parts(message: Bytes) -> [Part; 3] {
     let [head, status] = &*AROUND;
-    [Part::Head(head.clone()), Part::Data(message), Part::Last(status.clone())]
+    [Part::Head(Bytes::from_static(head)), Part::Data(message), Part::Last(Bytes::from_static(status))]
 }

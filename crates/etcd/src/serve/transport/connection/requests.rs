@@ -1,22 +1,24 @@
 //! The requests of a connection, from their heads until a call has them. A request is refused here if the connection has no memory
 //! for it. Knows no answer.
 
+use std::future::ready;
 use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
 
 use axum::body::Body;
 use axum::http::{Method, Request, Uri, Version};
-use bytes::Bytes;
+use bytes::{Buf as _, Bytes};
 use http2::{ErrorCode, Head, Http2Event, Part, head_block};
 use tokio::task::coop::has_budget_remaining;
 use tonic::Status;
 
 use super::{Call, Task};
-use crate::budget::call;
 use crate::codec::{ELEMENT_BYTES, elements};
 use crate::serve::connections::CertifiedName;
 use crate::serve::metering::KEEP_ALIVE;
+use crate::serve::transport::Offer;
 use crate::serve::transport::body::{Received, body};
-use crate::serve::transport::{Offer, unary};
+use crate::serve::transport::unary::{self, Answer, Begun, Known};
 use crate::wire::etcdserverpb::TxnRequest;
 
 /// Memory of each call, and what a call of the services, a stream of keep-alives, or a call of the gateway has beyond that.
@@ -27,6 +29,9 @@ const GATEWAY_BYTES: usize = 32 * 1024;
 
 /// Memory of a header field beside its text.
 const FIELD_BYTES: usize = 128;
+
+/// Memory of a head that the connection keeps for later calls.
+const KNOWN_BYTES: usize = 2 * 1024;
 
 /// The unit in which the connection charges its streams. So most calls cause no charge.
 const UNIT_BYTES: usize = 8 * 1024;
@@ -40,8 +45,7 @@ const WAITING_BYTES: usize = 4096;
 /// A request that may be a small call, with what came of its body: one frame at most. That counts as taken, like the beginning of a
 /// message in a service, because only the client can make it go on.
 pub(super) struct Small {
-    method: unary::Method,
-    head: Arc<Head>,
+    known: Arc<Known>,
     data: Bytes,
     /// When it began, see [`super::deadlines`].
     pub(super) tick: u32,
@@ -50,7 +54,7 @@ pub(super) struct Small {
 impl Task {
     pub(super) fn take_in(&mut self, event: Http2Event) {
         match event {
-            Http2Event::Request { stream, head, is_complete } => self.take_head(stream, head, is_complete),
+            Http2Event::Request { stream, head, is_complete } => self.take_head(stream, &head, is_complete),
             Http2Event::Data { stream, data, is_complete } => self.take_data(stream, data, is_complete),
             Http2Event::Reset { stream } => self.forget(stream),
         }
@@ -75,21 +79,35 @@ impl Task {
         self.forget(stream);
     }
 
-    fn take_head(&mut self, stream: u32, head: Arc<Head>, is_complete: bool) {
+    fn take_head(&mut self, stream: u32, head: &Arc<Head>, is_complete: bool) {
         self.deadlines.has_request = true;
         let fields = head.headers.iter().map(|(name, value)| FIELD_BYTES + name.as_str().len() + value.len());
-        self.http2.weigh(stream, CALL_BYTES + head.path.len() + fields.sum::<usize>());
+        let head_bytes = head.path.len() + fields.sum::<usize>();
+        self.http2.weigh(stream, CALL_BYTES + head_bytes);
         match self.charge() {
             Ok(()) => self.exempt = 0,
             Err(_) if head.path == KEEP_ALIVE && self.exempt < EXEMPT_STREAMS => self.exempt += 1,
             Err(status) => return self.refuse(stream, status),
         }
-        match unary::Method::of(&head, &self.service.door) {
-            Some(method) if !is_complete && self.service.offer == Offer::All => {
-                self.small.insert(stream, Small { method, head, data: Bytes::new(), tick: self.deadlines.ticks });
+        let may_be_small = !is_complete && self.service.offer == Offer::All;
+        match may_be_small.then(|| self.know(head, head_bytes)).flatten() {
+            Some(known) if known.is_served(&self.service.door) => {
+                self.small.insert(stream, Small { known, data: Bytes::new(), tick: self.deadlines.ticks });
             }
-            _ => self.call_service(stream, &head, Bytes::new(), is_complete),
+            _ => self.call_service(stream, head, Bytes::new(), is_complete),
         }
+    }
+
+    /// What a head says, if it is that of a small call.
+    fn know(&mut self, head: &Arc<Head>, head_bytes: usize) -> Option<Arc<Known>> {
+        if let Some(known) = self.known.iter().flatten().find(|known| Arc::ptr_eq(&known.head, head)) {
+            return Some(Arc::clone(known));
+        }
+        let known = Arc::new(Known::of(head, &self.service.door, &self.name)?);
+        if head_bytes <= KNOWN_BYTES {
+            self.known[known.method as usize] = Some(Arc::clone(&known));
+        }
+        Some(known)
     }
 
     fn take_data(&mut self, stream: u32, data: Bytes, is_complete: bool) {
@@ -115,14 +133,14 @@ impl Task {
 
     fn take_small(&mut self, stream: u32, small: Small, data: Bytes, is_complete: bool) {
         let is_first = small.data.is_empty();
-        let whole = if is_first { data.clone() } else { small.data.clone() };
-        let Some(message) = (is_first || data.is_empty()).then(|| unary::message(whole)).flatten() else {
-            self.call_service(stream, &small.head, small.data, false);
+        let whole = if is_first { &data } else { &small.data };
+        let Some(message) = unary::message(whole).filter(|_| is_first || data.is_empty()) else {
+            self.call_service(stream, &small.known.head, small.data, false);
             return self.take_data(stream, data, is_complete);
         };
         if is_first {
-            let is_transaction = small.method == unary::Method::Transaction;
-            let elements = if is_transaction { elements::<TxnRequest>(&message) } else { 0 };
+            let is_transaction = small.known.method == unary::Method::Transaction;
+            let elements = if is_transaction { elements::<TxnRequest>(message) } else { 0 };
             self.http2.take(stream, data.len());
             self.http2.keep(stream, 2 * data.len() + elements * ELEMENT_BYTES);
             if let Err(status) = self.charge() {
@@ -130,17 +148,27 @@ impl Task {
             }
         }
         if is_complete {
-            return self.call_unary(stream, small.method, small.head, message);
+            let mut message = if is_first { data } else { small.data };
+            message.advance(unary::PREFIX);
+            return self.call_unary(stream, small.known, message);
         }
         // Its end comes by itself. A slice would keep the whole buffer that it was read into.
         let data = if is_first { Bytes::copy_from_slice(&data) } else { small.data };
         self.small.insert(stream, Small { data, ..small });
     }
 
-    fn call_unary(&mut self, stream: u32, method: unary::Method, head: Arc<Head>, message: Bytes) {
-        let (service, name) = (Arc::clone(&self.service), self.name.clone());
-        let answer = async move { unary::answer(&service.door, method, &head, &name, message).await };
-        self.begin(stream, Call::Unary(Box::pin(call::scope(Arc::clone(&self.client), answer))));
+    fn call_unary(&mut self, stream: u32, known: Arc<Known>, message: Bytes) {
+        let (service, client) = (Arc::clone(&self.service), Arc::clone(&self.client));
+        let Begun { mut work, is_prompt } = unary::begin(service, client, known, message, &mut self.barrier);
+        if is_prompt {
+            // It needs a waker and a place among the calls only if it waits.
+            match work.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
+                Poll::Ready(Answer::Message(message)) => return self.http2.send(stream, unary::parts(message)),
+                Poll::Ready(other) => work = Box::pin(ready(other)),
+                Poll::Pending => {}
+            }
+        }
+        self.begin(stream, Call::Unary(work));
     }
 
     /// Leaves a call to the services behind its path.
