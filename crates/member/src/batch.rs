@@ -1,6 +1,8 @@
 //! What one entry of the log carries: the deltas of one turn, sealed with a checksum by the leader that prepared
 //! them and checked on every hop. It may not know what the deltas mean.
 
+use std::ops::Range;
+
 use bytes::{BufMut, Bytes, BytesMut};
 
 /// The deltas of one turn, in order, as the bytes that disk, peers and apply share.
@@ -54,7 +56,7 @@ impl Batch {
         }
         let format = content.first().copied().unwrap_or_default();
         let batch = Batch(bytes);
-        if format != FORMAT || batch.walk(|_| ()).is_none() {
+        if format != FORMAT || batch.spans().last().map_or(HEADER_BYTES, |last| last.end) != batch.0.len() {
             return Err(DamagedBatch::Layout(format));
         }
         Ok(batch)
@@ -69,21 +71,22 @@ impl Batch {
     /// The deltas, in order.
     #[must_use]
     pub fn deltas(&self) -> Vec<Bytes> {
-        let mut deltas = Vec::new();
-        self.walk(|delta| deltas.push(delta)).expect("the layout was checked when the batch was opened");
-        deltas
+        self.spans().map(|span| self.0.slice(span)).collect()
     }
 
-    fn walk(&self, mut visit: impl FnMut(Bytes)) -> Option<()> {
-        let mut at = HEADER_BYTES;
-        while at < self.0.len() {
+    /// The deltas, in order, without an allocation or a count of references.
+    pub(crate) fn borrowed_deltas(&self) -> impl Iterator<Item = &[u8]> + Clone {
+        self.spans().map(|span| &self.0[span])
+    }
+
+    /// Where the deltas are, up to the first one that does not fit.
+    fn spans(&self) -> impl Iterator<Item = Range<usize>> + Clone {
+        let span_at = |at: usize| {
             let length = self.0.get(at..at + 4)?.try_into().map(u32::from_le_bytes).ok()? as usize;
-            at += 4;
-            let end = at.checked_add(length).filter(|&end| end <= self.0.len())?;
-            visit(self.0.slice(at..end));
-            at = end;
-        }
-        Some(())
+            let end = (at + 4).checked_add(length).filter(|&end| end <= self.0.len())?;
+            Some(at + 4..end)
+        };
+        std::iter::successors(span_at(HEADER_BYTES), move |before| span_at(before.end))
     }
 }
 

@@ -99,9 +99,15 @@ impl Writer {
         self.length
     }
 
+    /// All that was written, to fill in a field afterwards. `None` if a payload was lent.
+    pub(crate) fn in_one_piece(&mut self) -> Option<&mut [u8]> {
+        self.parts.is_empty().then_some(&mut self.fields[..])
+    }
+
     /// All that was written, in parts.
     pub fn finish(mut self) -> Vec<Bytes> {
         if !self.fields.is_empty() {
+            self.parts.reserve_exact(1);
             self.parts.push(self.fields.freeze());
         }
         self.parts

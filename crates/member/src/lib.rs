@@ -25,9 +25,11 @@ mod fold;
 mod histogram;
 mod member;
 mod message;
+mod number_map;
 pub mod numbering;
 mod options;
 mod protocol;
+mod protocols;
 mod record;
 pub mod release;
 pub mod roster;
@@ -48,9 +50,11 @@ pub use member::{
     RequestTag, Rot, SnapshotOrder, TransferStep, apply_batch,
 };
 pub use message::{Decline, Outcome, PeerMessage, Question, Remaining, Room, StreamId};
+pub use number_map::{NumberHasher, NumberMap};
 pub use numbering::id_of;
 pub use options::{Limits, MemberAddress, MemberOptions, Timing};
 pub use protocol::{Context, Protocol, ProtocolId, Step};
+pub use protocols::Protocols;
 pub use raft::{Lane, NodeId};
 pub use record::{Logged, Promise, decode_logged, decode_record, encode_missing, encode_records};
 pub use roster::{MemberEntry, Members};

@@ -45,16 +45,20 @@ pub enum BadFrame {
 #[must_use]
 pub fn encode_frame(message: &PeerMessage) -> Vec<Bytes> {
     let mut writer = Writer::default();
+    // Room for the header, so that most frames are one part.
+    writer.u64(0);
     write_message(&mut writer, message);
-    let length = writer.length();
-    let content = writer.finish();
-    let checksum = content.iter().fold(0, |checksum, part| crc32c::crc32c_append(checksum, part));
-    let mut header = Vec::with_capacity(FRAME_HEADER_BYTES);
-    header.extend_from_slice(&u32::try_from(length).expect("messages are bounded far below 4 GiB").to_le_bytes());
-    header.extend_from_slice(&checksum.to_le_bytes());
-    let mut parts = Vec::with_capacity(content.len() + 1);
-    parts.push(Bytes::from(header));
-    parts.extend(content);
+    let length = u32::try_from(writer.length() - FRAME_HEADER_BYTES).expect("messages are bounded far below 4 GiB");
+    let header = |checksum: u32| (u64::from(checksum) << 32 | u64::from(length)).to_le_bytes();
+    if let Some(frame) = writer.in_one_piece() {
+        let (room, content) = frame.split_at_mut(FRAME_HEADER_BYTES);
+        room.copy_from_slice(&header(crc32c::crc32c(content)));
+        return writer.finish();
+    }
+    let mut parts = writer.finish();
+    parts[0].advance(FRAME_HEADER_BYTES);
+    let checksum = parts.iter().fold(0, |checksum, part| crc32c::crc32c_append(checksum, part));
+    parts.insert(0, Bytes::copy_from_slice(&header(checksum)));
     parts
 }
 

@@ -3,7 +3,6 @@
 //! over what it prepared. So state and applied index move together, and it hears the others and is heard all the while. It may not
 //! know what entries mean.
 
-use bytes::Bytes;
 use raft::{Body, Index};
 use state::{Delta, Gradual, State};
 
@@ -62,7 +61,7 @@ impl Member {
 
     /// Whether an entry changes more rows than one turn should.
     pub(super) fn takes_long(&self, batch: &Batch) -> bool {
-        takes_long(&self.committed, &batch.deltas(), &self.options.limits)
+        takes_long(&self.committed, batch.borrowed_deltas(), &self.options.limits)
     }
 
     /// Whether a branch rests on the state. Giving back its history would make the branch useless.
@@ -110,11 +109,15 @@ impl Member {
 }
 
 /// Whether deltas delete more rows than one turn should, or one of them has more edits than a decision on the core thread makes.
-pub(super) fn takes_long(state: &State, deltas: &[Bytes], limits: &Limits) -> bool {
-    let rows = deltas.iter().map(|delta| state.unnamed_deletions(delta)).fold(0, u64::saturating_add);
-    let has_many_edits = |delta: &Bytes| {
+pub(super) fn takes_long<'a>(
+    state: &State,
+    mut deltas: impl Iterator<Item = &'a [u8]> + Clone,
+    limits: &Limits,
+) -> bool {
+    let rows = deltas.clone().map(|delta| state.unnamed_deletions(delta)).fold(0, u64::saturating_add);
+    let has_many_edits = |delta: &[u8]| {
         delta.len() > limits.step_rows
             && Delta::decode(delta).is_ok_and(|delta| delta.edits().count() > limits.step_rows)
     };
-    rows > limits.deleted_per_turn as u64 || deltas.iter().any(has_many_edits)
+    rows > limits.deleted_per_turn as u64 || deltas.any(has_many_edits)
 }

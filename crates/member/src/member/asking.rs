@@ -2,6 +2,7 @@
 //! answered. The leader asks itself the same way it is asked by others. It may not know how a question is decided.
 
 mod doubts;
+mod numbered;
 mod window;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -9,11 +10,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use raft::NodeId;
 
 use self::doubts::Doubts;
+use self::numbered::Numbered;
 use self::window::Window;
 use super::{Answer, RequestTag};
 use crate::clock::MILLISECOND;
 use crate::message::{Decline, Outcome, Question};
-use crate::{Failure, Reason, StreamId};
+use crate::{Failure, NumberMap, Reason, StreamId};
 
 /// Questions under way and answers that wait for their entry to be applied here.
 ///
@@ -25,20 +27,20 @@ use crate::{Failure, Reason, StreamId};
 ///   declined was not decided, and is asked again.
 #[derive(Clone, Debug)]
 pub(super) struct Asking {
-    asked: BTreeMap<u64, Asked>,
+    asked: Numbered<Asked>,
     /// Numbers of questions that no leader has yet; ordered, so that streams keep their order.
     unsent: BTreeSet<u64>,
     /// Requests wait here before they are `unsent`.
     window: Window,
-    /// The questions under way of each stream, so that breaking one does not look through all others.
-    streams: BTreeMap<StreamId, BTreeSet<u64>>,
+    /// The questions under way of each stream in their order, so that breaking one does not look through all others.
+    streams: NumberMap<StreamId, VecDeque<u64>>,
     broken: BTreeSet<StreamId>,
     doubts: Doubts,
     /// Streams whose connection is closed, but which have questions under way: these still keep their order.
     forgotten: BTreeSet<StreamId>,
     /// Answers that wait until the entry they rest on is applied here.
     unapplied: BTreeMap<u64, Vec<Resting>>,
-    answers: VecDeque<(RequestTag, Result<Answer, Failure>)>,
+    answers: Vec<(RequestTag, Result<Answer, Failure>)>,
     /// Why nothing is asked at present, if so.
     stopped: Option<Reason>,
     next_number: u64,
@@ -49,11 +51,20 @@ pub(super) struct Asking {
 
 #[derive(Clone, Debug)]
 struct Asked {
-    /// Whoever waits; several only for a barrier.
-    tags: Vec<RequestTag>,
+    /// The request that waits, if one does.
+    tag: Option<RequestTag>,
+    /// Later requests that share a barrier.
+    joined: Vec<RequestTag>,
     stream: StreamId,
     question: Question,
     deadline: u64,
+    is_urgent: bool,
+}
+
+impl Asked {
+    fn tags(&self) -> impl Iterator<Item = RequestTag> {
+        self.tag.into_iter().chain(self.joined.iter().copied())
+    }
 }
 
 /// An answer that waits until its entry is applied here.
@@ -68,15 +79,15 @@ impl Asking {
     /// `first_number` must lie above every number this member used before a restart.
     pub(super) fn new(first_number: u64, timeout_nanoseconds: u64, window_bytes: usize) -> Asking {
         Asking {
-            asked: BTreeMap::new(),
+            asked: Numbered::default(),
             unsent: BTreeSet::new(),
             window: Window::new(window_bytes),
-            streams: BTreeMap::new(),
+            streams: NumberMap::default(),
             broken: BTreeSet::new(),
             doubts: Doubts::default(),
             forgotten: BTreeSet::new(),
             unapplied: BTreeMap::new(),
-            answers: VecDeque::new(),
+            answers: Vec::new(),
             stopped: None,
             next_number: first_number,
             timeout: timeout_nanoseconds,
@@ -96,13 +107,14 @@ impl Asking {
         }
         if question == Question::Barrier
             && let Some(last) = self.unsent.last()
-            && let Some(shared) = self.asked.get_mut(last)
+            && let Some(shared) = self.asked.get_mut(*last)
             && shared.question == Question::Barrier
         {
-            shared.tags.push(tag);
+            shared.joined.push(tag);
             return;
         }
-        self.add(Asked { tags: vec![tag], stream, question, deadline: now + self.timeout }, is_urgent);
+        let deadline = now + self.timeout;
+        self.add(Asked { tag: Some(tag), joined: Vec::new(), stream, question, deadline, is_urgent });
     }
 
     /// Refuses a client's question that no leader has seen.
@@ -115,7 +127,8 @@ impl Asking {
 
     /// Asks something of this member's own, whose answer nobody waits for.
     pub(super) fn mention(&mut self, now: u64, question: Question) {
-        self.add(Asked { tags: Vec::new(), stream: StreamId::NONE, question, deadline: now + self.timeout }, false);
+        let (stream, deadline) = (StreamId::NONE, now + self.timeout);
+        self.add(Asked { tag: None, joined: Vec::new(), stream, question, deadline, is_urgent: false });
     }
 
     /// A request of this stream was refused at the door: none of the later ones may overtake it.
@@ -123,24 +136,28 @@ impl Asking {
         self.broken.insert(stream);
     }
 
-    fn add(&mut self, asked: Asked, is_urgent: bool) {
+    fn add(&mut self, asked: Asked) {
         let number = self.next_number;
         self.next_number += 1;
-        if self.window.enter(number, &asked.question, is_urgent) {
+        if self.window.enter(number, &asked.question, asked.is_urgent) {
             self.unsent.insert(number);
         }
         if asked.stream != StreamId::NONE {
-            self.streams.entry(asked.stream).or_default().insert(number);
+            self.streams.entry(asked.stream).or_default().push_back(number);
         }
-        self.asked.insert(number, asked);
+        self.asked.push(number, asked);
     }
 
     fn remove(&mut self, number: u64) -> Option<Asked> {
-        let asked = self.asked.remove(&number)?;
+        let asked = self.asked.remove(number)?;
         self.window.leave(number, &asked.question, &mut self.unsent);
         self.doubts.remove(number);
         if let Some(numbers) = self.streams.get_mut(&asked.stream) {
-            numbers.remove(&number);
+            if numbers.pop_front_if(|first| *first == number).is_none()
+                && let Ok(position) = numbers.binary_search(&number)
+            {
+                numbers.remove(position);
+            }
             if numbers.is_empty() {
                 self.streams.remove(&asked.stream);
             }
@@ -153,35 +170,40 @@ impl Asking {
     /// cannot serve those who join the question in the meantime.
     fn put_back(&mut self, number: u64) {
         self.doubts.remove(number);
-        let Some(asked) = self.asked.get(&number) else { return };
+        let Some(asked) = self.asked.get(number) else { return };
         if asked.question.is_decision() {
             self.unsent.insert(number);
         } else if !self.unsent.contains(&number) {
             let asked = self.remove(number).expect("just seen");
-            self.add(asked, false);
+            self.add(asked);
         }
     }
 
     /// Whether this question was sent and not answered yet.
     pub(super) fn awaits(&self, number: u64) -> bool {
-        self.asked.contains_key(&number) && self.was_sent(number)
+        self.asked.get(number).is_some() && self.was_sent(number)
     }
 
     fn was_sent(&self, number: u64) -> bool {
         !self.unsent.contains(&number) && !self.window.holds(number)
     }
 
-    /// Hands out what waits for a leader, in order, now that there is one.
-    pub(super) fn send(&mut self, elsewhere: bool) -> Vec<(u64, Question)> {
+    /// Hands out what waits for a leader, in order, now that there is one. Each question has its number, and whether it is urgent.
+    pub(super) fn send(&mut self, elsewhere: bool) -> Vec<(u64, Question, bool)> {
         let doubted = self.doubted_streams();
-        let (held, unsent): (BTreeSet<u64>, BTreeSet<u64>) = std::mem::take(&mut self.unsent)
-            .into_iter()
-            .partition(|number| !doubted.is_empty() && doubted.contains(&self.asked[number].stream));
-        self.unsent = held;
-        if elsewhere {
-            self.forwarded += unsent.len() as u64;
+        let mut sent = Vec::with_capacity(self.unsent.len());
+        for number in std::mem::take(&mut self.unsent) {
+            let asked = self.asked.get(number).expect("an unsent question is under way");
+            if doubted.contains(&asked.stream) {
+                self.unsent.insert(number);
+            } else {
+                sent.push((number, asked.question.clone(), asked.is_urgent));
+            }
         }
-        unsent.into_iter().map(|number| (number, self.asked[&number].question.clone())).collect()
+        if elsewhere {
+            self.forwarded += sent.len() as u64;
+        }
+        sent
     }
 
     /// An outcome arrived; `applied` is the last entry applied here.
@@ -199,22 +221,22 @@ impl Asking {
             outcome => (outcome, Failure::NotApplied),
         };
         match outcome {
-            Outcome::Decided { index, reply } => self.rest(index, applied, &asked, &Ok(Answer::Decided(reply))),
-            Outcome::Barrier { index } => self.rest(index, applied, &asked, &Ok(Answer::Barrier)),
-            Outcome::Lease { found } => self.rest(0, applied, &asked, &Ok(Answer::Lease(found))),
-            Outcome::Changed { index, member } => self.rest(index, applied, &asked, &Ok(Answer::Changed { member })),
-            Outcome::Led { by } => self.rest(0, applied, &asked, &Ok(Answer::Led { by })),
-            Outcome::Refused(refused) => self.rest(0, applied, &asked, &Ok(Answer::Refused(refused))),
+            Outcome::Decided { index, reply } => self.rest(index, applied, &asked, Ok(Answer::Decided(reply))),
+            Outcome::Barrier { index } => self.rest(index, applied, &asked, Ok(Answer::Barrier)),
+            Outcome::Lease { found } => self.rest(0, applied, &asked, Ok(Answer::Lease(found))),
+            Outcome::Changed { index, member } => self.rest(index, applied, &asked, Ok(Answer::Changed { member })),
+            Outcome::Led { by } => self.rest(0, applied, &asked, Ok(Answer::Led { by })),
+            Outcome::Refused(refused) => self.rest(0, applied, &asked, Ok(Answer::Refused(refused))),
             // Decided in its turn like any other, so nothing overtakes it and its stream goes on.
             Outcome::OverQuota { index, bytes, limit } => {
                 self.failed += 1;
                 let refusal = failure(Reason::over_quota(&asked.question, bytes, limit));
-                self.rest(index, applied, &asked, &Err(refusal));
+                self.rest(index, applied, &asked, Err(refusal));
             }
             Outcome::NoSpace { index, bytes_left, reserve_bytes } => {
                 self.failed += 1;
                 let refusal = failure(Reason::NoSpace { bytes_left, reserve_bytes });
-                self.rest(index, applied, &asked, &Err(refusal));
+                self.rest(index, applied, &asked, Err(refusal));
             }
             Outcome::Declined(Decline::UnknownProtocol(protocol)) => {
                 self.give_up(&asked, &Failure::NotApplied(Reason::UnknownProtocol(protocol.0)));
@@ -227,7 +249,7 @@ impl Asking {
             }
             Outcome::Declined(Decline::Panicked) => {
                 self.failed += 1;
-                self.rest(0, applied, &asked, &Err(failure(Reason::Panicked)));
+                self.rest(0, applied, &asked, Err(failure(Reason::Panicked)));
             }
             // No leader says these after a step.
             Outcome::Declined(Decline::NotLeader) | Outcome::Unfinished(_) => {
@@ -240,11 +262,11 @@ impl Asking {
     /// The leader that has the sent questions is gone, or the way to it is: decisions are unknown, the rest is
     /// asked again.
     pub(super) fn leader_lost(&mut self) {
-        let is_sent = |number: &&u64| self.was_sent(**number) && !self.doubts.contains(**number);
-        let sent: Vec<u64> = self.asked.keys().filter(is_sent).copied().collect();
+        let is_sent = |number: &u64| self.was_sent(*number) && !self.doubts.contains(*number);
+        let sent: Vec<u64> = self.asked.iter().map(|(number, _)| number).filter(is_sent).collect();
         for number in sent {
             // It may have been failed already, with its stream.
-            let Some(asked) = self.asked.get(&number) else { continue };
+            let Some(asked) = self.asked.get(number) else { continue };
             match asked.question {
                 Question::Decide { .. } | Question::Change(_) | Question::FinishUpgrade => {
                     let asked = self.remove(number).expect("just seen");
@@ -264,7 +286,7 @@ impl Asking {
             _ => None,
         };
         let sent = self.asked.iter().filter(|(number, _)| !self.unsent.contains(number));
-        let wishes: Vec<(u64, bool)> = sent.filter_map(|(&number, asked)| Some((number, wish(asked)?))).collect();
+        let wishes: Vec<(u64, bool)> = sent.filter_map(|(number, asked)| Some((number, wish(asked)?))).collect();
         for (number, fulfilled) in wishes {
             if fulfilled {
                 self.told(number, Outcome::Led { by: leader }, 0);
@@ -277,7 +299,7 @@ impl Asking {
     /// Fails what waited too long.
     pub(super) fn expire(&mut self, now: u64) {
         // Nearly in the order of deadlines: a question with a new number may fail a little late, never early.
-        while let Some((&number, asked)) = self.asked.first_key_value() {
+        while let Some((number, asked)) = self.asked.first() {
             if asked.deadline > now {
                 break;
             }
@@ -332,7 +354,8 @@ impl Asking {
 
     /// Remembers nothing of a closed stream that has nothing under way any more.
     fn tidy(&mut self, stream: StreamId) {
-        if !self.streams.contains_key(&stream) && self.forgotten.remove(&stream) {
+        if self.forgotten.contains(&stream) && !self.streams.contains_key(&stream) {
+            self.forgotten.remove(&stream);
             self.broken.remove(&stream);
         }
     }
@@ -341,7 +364,7 @@ impl Asking {
     pub(super) fn stop(&mut self, why: &Reason) {
         self.stopped = Some(why.clone());
         self.streams.clear();
-        for (number, asked) in std::mem::take(&mut self.asked) {
+        for (number, asked) in std::mem::take(&mut self.asked).into_items() {
             let failure = if self.was_sent(number) { Failure::Unknown } else { Failure::NotApplied }(why.clone());
             self.give_up(&asked, &failure);
         }
@@ -370,7 +393,7 @@ impl Asking {
     }
 
     pub(super) fn take_answers(&mut self) -> Vec<(RequestTag, Result<Answer, Failure>)> {
-        std::mem::take(&mut self.answers).into()
+        std::mem::take(&mut self.answers)
     }
 
     pub(super) fn has_unsent(&self) -> bool {
@@ -390,17 +413,20 @@ impl Asking {
         self.forwarded
     }
 
-    fn rest(&mut self, index: u64, applied: u64, asked: &Asked, answer: &Result<Answer, Failure>) {
+    fn rest(&mut self, index: u64, applied: u64, asked: &Asked, answer: Result<Answer, Failure>) {
+        // The last request gets the answer itself: the first clone of a reply allocates.
+        let count = usize::from(asked.tag.is_some()) + asked.joined.len();
+        let answers = asked.tags().zip(std::iter::repeat_n(answer, count));
         if index <= applied {
-            self.answers.extend(asked.tags.iter().map(|&tag| (tag, answer.clone())));
+            self.answers.extend(answers);
         } else {
-            let resting = |&tag| Resting { tag, answer: answer.clone(), deadline: asked.deadline };
-            self.unapplied.entry(index).or_default().extend(asked.tags.iter().map(resting));
+            let resting = |(tag, answer)| Resting { tag, answer, deadline: asked.deadline };
+            self.unapplied.entry(index).or_default().extend(answers.map(resting));
         }
     }
 
     fn give_up(&mut self, asked: &Asked, failure: &Failure) {
-        for &tag in &asked.tags {
+        for tag in asked.tags() {
             self.fail(tag, failure.clone());
         }
         if asked.stream != StreamId::NONE {
@@ -413,13 +439,13 @@ impl Asking {
 
     fn break_stream(&mut self, stream: StreamId) {
         for number in self.streams.remove(&stream).unwrap_or_default() {
-            let asked = self.asked.remove(&number).expect("streams name questions under way");
+            let asked = self.asked.remove(number).expect("streams name questions under way");
             self.doubts.remove(number);
             let failure =
                 if self.was_sent(number) { Failure::Unknown } else { Failure::NotApplied }(Reason::StreamBroken);
             self.window.leave(number, &asked.question, &mut self.unsent);
             self.unsent.remove(&number);
-            for &tag in &asked.tags {
+            for tag in asked.tags() {
                 self.fail(tag, failure.clone());
             }
         }
@@ -427,7 +453,7 @@ impl Asking {
 
     fn fail(&mut self, tag: RequestTag, failure: Failure) {
         self.failed += 1;
-        self.answers.push_back((tag, Err(failure)));
+        self.answers.push((tag, Err(failure)));
     }
 }
 

@@ -37,7 +37,7 @@ pub(super) struct Request {
 }
 
 /// Requests that keep their order and share their turns: those of a stream, or else those of a connection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Flow {
     Stream(StreamId),
     Client(u64),
@@ -140,7 +140,18 @@ impl Backlog {
 
     /// The next request of a protocol for which `is_open` holds. That is also told whether the request is urgent.
     pub(super) fn pop(&mut self, is_open: impl Fn(ProtocolId, bool) -> bool) -> Option<Next> {
-        let queue = self.queues.iter_mut().filter(|queue| queue.is_ready(&is_open)).min_by_key(|queue| queue.served)?;
+        self.pop_of(self.next_protocol(is_open)?)
+    }
+
+    /// The protocol of the request that [`Backlog::pop`] would give.
+    pub(super) fn next_protocol(&self, is_open: impl Fn(ProtocolId, bool) -> bool) -> Option<ProtocolId> {
+        let ready = self.queues.iter().filter(|queue| queue.is_ready(&is_open));
+        ready.min_by_key(|queue| queue.served).map(|queue| queue.protocol)
+    }
+
+    /// The next request of this protocol.
+    pub(super) fn pop_of(&mut self, protocol: ProtocolId) -> Option<Next> {
+        let queue = self.queues.iter_mut().find(|queue| queue.protocol == protocol)?;
         let request = queue.requests.pop(Request::cost)?;
         self.now = self.now.max(queue.served);
         queue.served = self.now + request.cost();

@@ -169,8 +169,8 @@ impl Member {
 /// # Errors
 /// A delta is of no format that this version knows, in words.
 pub fn apply_batch(state: &mut State, batch: &Batch) -> Result<(), String> {
-    for delta in batch.deltas() {
-        state.apply(&delta).map_err(|malformed| malformed.to_string())?;
+    for delta in batch.borrowed_deltas() {
+        state.apply(delta).map_err(|malformed| malformed.to_string())?;
     }
     Ok(())
 }

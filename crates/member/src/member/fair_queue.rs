@@ -1,22 +1,35 @@
 //! Start-time fair queuing: flows take turns by the cost of their items. It may not know what an item is.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::cmp::Reverse;
+use std::collections::binary_heap::PeekMut;
+use std::collections::{BinaryHeap, VecDeque};
+use std::hash::Hash;
+
+use crate::NumberMap;
 
 /// Parts of one unit of cost, so that dividing it among many flows leaves something.
 const SCALE: u64 = 1024;
 /// The virtual time of urgent flows. That of all others is later.
 const URGENT: u64 = 0;
+/// Items for which a free slot keeps its memory.
+const KEPT_ITEMS: usize = 16;
+/// Slots that an empty queue keeps.
+const KEPT_SLOTS: usize = 256;
 
 /// Items in flows.
 ///
 /// Invariants:
 /// - the items of one flow leave in the order in which they came;
 /// - a flow that was empty waits for at most one item of each other flow;
-/// - a flow that is not empty is in `order` exactly once.
+/// - a flow that is not empty is in `slots` and in `order` exactly once, and each other slot is in `free`;
+/// - the first flow in `order` has its true place there. Others may have an earlier one, from before they were charged.
 #[derive(Clone, Debug)]
 pub(super) struct FairQueue<K, T> {
-    flows: BTreeMap<K, Flow<T>>,
-    order: BTreeMap<Place, K>,
+    flows: Vec<Flow<K, T>>,
+    /// Where each flow is in `flows`.
+    slots: NumberMap<K, usize>,
+    free: Vec<usize>,
+    order: BinaryHeap<Reverse<(Place, usize)>>,
     /// The virtual time: the cost that one flow has had, had it waited all the time.
     now: u64,
     /// Places that were given. It keeps flows of equal time in the order of their coming.
@@ -26,18 +39,26 @@ pub(super) struct FairQueue<K, T> {
 type Place = (u64, u64);
 
 #[derive(Clone, Debug)]
-struct Flow<T> {
+struct Flow<K, T> {
+    key: K,
     items: VecDeque<T>,
     place: Place,
 }
 
 impl<K, T> Default for FairQueue<K, T> {
     fn default() -> Self {
-        FairQueue { flows: BTreeMap::new(), order: BTreeMap::new(), now: URGENT + 1, placed: 0 }
+        FairQueue {
+            flows: Vec::new(),
+            slots: NumberMap::default(),
+            free: Vec::new(),
+            order: BinaryHeap::new(),
+            now: URGENT + 1,
+            placed: 0,
+        }
     }
 }
 
-impl<K: Ord + Copy, T> FairQueue<K, T> {
+impl<K: Ord + Hash + Copy, T> FairQueue<K, T> {
     /// Adds an item behind those of its flow. An urgent one that is the first of its flow goes before the other flows.
     pub(super) fn push(&mut self, key: K, item: T, is_urgent: bool) {
         self.flow(key, if is_urgent { URGENT } else { self.now }).push_back(item);
@@ -50,77 +71,113 @@ impl<K: Ord + Copy, T> FairQueue<K, T> {
 
     /// Takes the next item, and charges its flow what `cost` says.
     pub(super) fn pop(&mut self, cost: impl FnOnce(&T) -> u64) -> Option<T> {
-        let ((start, _), key) = self.order.pop_first()?;
-        let flows = self.flows.len() as u64;
-        let flow = self.flows.get_mut(&key).expect("a flow with a place exists");
+        let mut first = self.order.peek_mut()?;
+        let Reverse(((start, _), slot)) = *first;
+        let flow = &mut self.flows[slot];
         let item = flow.items.pop_front().expect("a flow with a place has an item");
         let start = if start == URGENT { self.now } else { start };
         let cost = cost(&item).max(1).saturating_mul(SCALE);
-        self.now = self.now.max(start).saturating_add((cost / flows).max(1));
+        self.now = self.now.max(start).saturating_add((cost / self.slots.len() as u64).max(1));
         if flow.items.is_empty() {
-            self.flows.remove(&key);
+            PeekMut::pop(first);
+            self.release(slot);
         } else {
             self.placed += 1;
             flow.place = (start.saturating_add(cost), self.placed);
-            self.order.insert(flow.place, key);
+            *first = Reverse((flow.place, slot));
+            drop(first);
         }
+        self.settle();
         Some(item)
     }
 
     /// An item of this flow cost more than was charged.
     pub(super) fn charge(&mut self, key: K, cost: u64) {
         let cost = cost.saturating_mul(SCALE);
-        if let Some(flow) = self.flows.get_mut(&key) {
-            self.order.remove(&flow.place);
-            flow.place.0 = if flow.place.0 == URGENT { self.now } else { flow.place.0 }.saturating_add(cost);
-            self.order.insert(flow.place, key);
+        if let Some(&slot) = self.slots.get(&key) {
+            let (start, _) = &mut self.flows[slot].place;
+            *start = if *start == URGENT { self.now } else { *start }.saturating_add(cost);
+            self.settle();
         }
-        self.now = self.now.saturating_add(cost / (self.flows.len() as u64 + 1));
+        self.now = self.now.saturating_add(cost / (self.slots.len() as u64 + 1));
     }
 
-    /// Takes out the items for which `is_gone` holds.
+    /// Takes out the items for which `is_gone` holds, flow by flow.
     pub(super) fn extract(&mut self, is_gone: impl Fn(&T) -> bool) -> Vec<T> {
+        let has_gone = |slot: &usize| self.flows[*slot].items.iter().any(&is_gone);
+        let mut slots: Vec<usize> = (0..self.flows.len()).filter(has_gone).collect();
+        slots.sort_unstable_by_key(|slot| self.flows[*slot].key);
         let mut gone = Vec::new();
-        self.flows.retain(|_, flow| {
-            if flow.items.iter().any(&is_gone) {
-                let (taken, kept): (VecDeque<T>, _) = flow.items.drain(..).partition(&is_gone);
-                gone.extend(taken);
-                flow.items = kept;
+        for slot in slots {
+            let (taken, kept): (VecDeque<T>, _) = self.flows[slot].items.drain(..).partition(&is_gone);
+            gone.extend(taken);
+            self.flows[slot].items = kept;
+            if self.flows[slot].items.is_empty() {
+                self.release(slot);
             }
-            if flow.items.is_empty() {
-                self.order.remove(&flow.place);
-            }
-            !flow.items.is_empty()
-        });
+        }
+        self.order.retain(|Reverse((_, slot))| !self.flows[*slot].items.is_empty());
+        self.settle();
         gone
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.flows.is_empty()
+        self.order.is_empty()
     }
 
     pub(super) fn contains(&self, key: K) -> bool {
-        self.flows.contains_key(&key)
+        self.slots.contains_key(&key)
     }
 
     /// Whether the next item is urgent.
     pub(super) fn is_urgent(&self) -> bool {
-        self.order.first_key_value().is_some_and(|((start, _), _)| *start == URGENT)
+        self.order.peek().is_some_and(|Reverse(((start, _), _))| *start == URGENT)
     }
 
     /// All items, flow by flow.
-    pub(super) fn into_items(self) -> impl Iterator<Item = T> {
-        self.flows.into_values().flat_map(|flow| flow.items)
+    pub(super) fn into_items(mut self) -> impl Iterator<Item = T> {
+        self.flows.sort_unstable_by_key(|flow| flow.key);
+        self.flows.into_iter().flat_map(|flow| flow.items)
     }
 
     /// The items of a flow, which starts at `start` if it is new.
     fn flow(&mut self, key: K, start: u64) -> &mut VecDeque<T> {
-        let flow = self.flows.entry(key).or_insert_with(|| {
+        let slot = *self.slots.entry(key).or_insert_with(|| {
             self.placed += 1;
-            self.order.insert((start, self.placed), key);
-            Flow { items: VecDeque::with_capacity(1), place: (start, self.placed) }
+            let place = (start, self.placed);
+            let slot = self.free.pop().unwrap_or(self.flows.len());
+            match self.flows.get_mut(slot) {
+                Some(flow) => (flow.key, flow.place) = (key, place),
+                None => self.flows.push(Flow { key, items: VecDeque::with_capacity(1), place }),
+            }
+            self.order.push(Reverse((place, slot)));
+            slot
         });
-        &mut flow.items
+        &mut self.flows[slot].items
+    }
+
+    /// Frees the slot of a flow that is empty.
+    fn release(&mut self, slot: usize) {
+        let flow = &mut self.flows[slot];
+        self.slots.remove(&flow.key);
+        if flow.items.capacity() > KEPT_ITEMS {
+            flow.items = VecDeque::new();
+        }
+        self.free.push(slot);
+    }
+
+    /// Brings the flow whose turn it is to the top of `order`. An empty queue gives back the memory of a burst.
+    fn settle(&mut self) {
+        while let Some(mut first) = self.order.peek_mut() {
+            let Reverse((place, slot)) = *first;
+            if place == self.flows[slot].place {
+                return;
+            }
+            *first = Reverse((self.flows[slot].place, slot));
+        }
+        if self.flows.len() > KEPT_SLOTS {
+            *self = FairQueue { now: self.now, placed: self.placed, ..FairQueue::default() };
+        }
     }
 }
 
@@ -156,6 +213,29 @@ mod tests {
         assert_eq!(take(&mut queue), 88);
         let next: Vec<u32> = (0..11).map(|_| take(&mut queue)).collect();
         assert!(next.contains(&77) && !next.contains(&99), "nothing overtakes within its flow: {next:?}");
+    }
+
+    #[test]
+    fn charged_flows_fall_back_wherever_they_stand_and_emptied_flows_are_gone() {
+        let mut queue = FairQueue::default();
+        (1..=5).for_each(|flow| queue.push(flow, (flow, 1), flow == 5));
+        queue.charge(2, 20);
+        queue.charge(5, 100);
+        assert!(!queue.is_urgent());
+        assert_eq!(queue.extract(|item| item.0 == 1 || item.0 == 3), [(1, 1), (3, 1)]);
+        assert!(!queue.contains(1) && queue.contains(2));
+        queue.push(0, (0, 1), true);
+        assert_eq!(queue.clone().into_items().map(|item| item.0).collect::<Vec<_>>(), [0, 2, 4, 5]);
+        assert_eq!([(); 4].map(|()| take(&mut queue)), [0, 4, 2, 5]);
+        assert!(queue.is_empty());
+    }
+
+    #[test]
+    fn an_empty_queue_gives_back_the_slots_of_a_burst() {
+        let mut queue = FairQueue::default();
+        (0..1_000).for_each(|flow| queue.push(flow, (flow, 1), false));
+        (0..1_000).for_each(|flow| assert_eq!(take(&mut queue), flow));
+        assert_eq!(queue.flows.capacity(), 0);
     }
 
     #[test]

@@ -15,7 +15,7 @@ use super::leases::Deadlines;
 use super::space::Scarce;
 use crate::clock::Now;
 use crate::message::{Decline, Outcome};
-use crate::{Batch, Limits, Protocol, ProtocolId};
+use crate::{Batch, Limits, Protocol, ProtocolId, Protocols};
 
 mod background;
 mod decision;
@@ -105,7 +105,7 @@ enum BarrierQuestion {
 
 /// Everything a decision may depend on besides the state.
 pub(super) struct Desk<'a> {
-    pub(super) protocols: &'a [Arc<dyn Protocol>],
+    pub(super) protocols: &'a Protocols,
     pub(super) limits: &'a Limits,
     /// The state that is committed and applied.
     pub(super) committed: &'a State,
@@ -271,12 +271,10 @@ impl Leading {
             && self.spent < limits.step_rows as u64
             && self.has_room(limits)
         {
-            let mut backlog = std::mem::take(&mut self.backlog);
-            let next = backlog.pop(|protocol, is_urgent| {
+            let next = self.backlog.next_protocol(|protocol, is_urgent| {
                 (is_urgent || !urgent_only) && self.is_open(protocol, is_urgent, protocols, limits)
             });
-            self.backlog = backlog;
-            let request = match next {
+            let request = match next.and_then(|protocol| self.backlog.pop_of(protocol)) {
                 Some(Next::Decide(request)) => request,
                 Some(Next::Refuse(asker)) => {
                     self.declined.push((asker, Outcome::Declined(Decline::StreamBroken)));
@@ -285,7 +283,7 @@ impl Leading {
                 None => break,
             };
             self.report.requests += u64::from(!request.is_begun());
-            match protocols.iter().find(|known| known.id() == request.protocol) {
+            match protocols.find(request.protocol) {
                 Some(protocol) => self.decide_one(desk, protocol, Task::Request(request)),
                 None => {
                     let decline = Decline::UnknownProtocol(request.protocol);
@@ -332,8 +330,9 @@ impl Leading {
             if !accepts {
                 return None;
             }
-            let deltas = std::mem::take(&mut self.turn.deltas);
-            return Some(Want::Propose(Batch::seal(&deltas)));
+            let batch = Batch::seal(&self.turn.deltas);
+            self.turn.deltas.clear();
+            return Some(Want::Propose(batch));
         }
         let questions = self.answerable_questions();
         if self.turn.verdicts.is_empty() && questions.is_empty() {

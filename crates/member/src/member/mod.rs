@@ -81,7 +81,8 @@ use crate::clock::{AwakeClock, Now};
 use crate::message::Question;
 use crate::release::Release;
 use crate::{
-    BackupStatus, Batch, Counters, DiaryKind, MemberOptions, Protocol, ProtocolId, ProtocolWork, Reason, StreamId,
+    BackupStatus, Batch, Counters, DiaryKind, MemberOptions, Protocol, ProtocolId, ProtocolWork, Protocols, Reason,
+    StreamId,
 };
 
 /// One member of an ensemble.
@@ -95,7 +96,7 @@ pub struct Member {
     options: MemberOptions,
     raft: Raft<Batch>,
     pacer: Pacer,
-    protocols: Vec<Arc<dyn Protocol>>,
+    protocols: Protocols,
     committed: State,
     applied: Index,
     standing: Standing,
@@ -201,7 +202,7 @@ impl Member {
         Member {
             raft,
             pacer,
-            protocols,
+            protocols: Protocols::new(protocols),
             history_steps: state.history_steps(),
             committed: state,
             applied,
@@ -272,6 +273,12 @@ impl Member {
             term: self.standing.term.0,
             members: self.membership.members(),
         }
+    }
+
+    /// The protocols that it decides for.
+    #[must_use]
+    pub fn protocols(&self) -> &Protocols {
+        &self.protocols
     }
 
     /// The consensus core, to look at.
@@ -392,7 +399,7 @@ impl Member {
         self.publish();
         self.reclaim();
         self.retire(now);
-        self.effects.answers.extend(self.asking.take_answers());
+        self.effects.answers = self.asking.take_answers();
         self.explain_quota_refusals(now);
         if self.status_due || now.nanoseconds >= self.status_shown_at + STATUS_EVERY {
             self.status_due = false;

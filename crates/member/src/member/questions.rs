@@ -9,16 +9,12 @@ use super::Member;
 use super::asking::Asker;
 use super::backlog::Request;
 use super::leading::Told;
-use crate::containment::holds;
 use crate::message::{Decline, Outcome, PeerMessage, Question};
 use crate::release::{BACKGROUND_VERSION, FIRST_VERSION};
 use crate::{Now, ProtocolId, Refused, StreamId};
 
 /// What a former leader does not decline within so many times `timing.election_max` has an unknown outcome.
 const DOUBTED_TIMEOUTS: u64 = 2;
-
-/// A larger request is no sign of life, whatever its protocol says.
-const URGENT_BYTES: usize = 16 * 1024;
 
 impl Member {
     pub(super) fn received(&mut self, now: Now, from: NodeId, message: PeerMessage) {
@@ -37,11 +33,14 @@ impl Member {
                 // Only in the term it was meant for: the questions before it went to the leader of that term.
                 let leads = self.leading.as_ref().is_some_and(|leading| leading.term.0 == term);
                 match question {
-                    question if leads => self.answer(now, asker, question),
+                    question if leads => {
+                        let is_urgent = self.is_urgent(&question);
+                        self.answer(now, asker, question, is_urgent);
+                    }
                     Question::Decide { protocol, client, stream, request } if self.will_lead(term) => {
                         self.keep_for_later(Request::new(asker, protocol, client, stream, request, now.nanoseconds));
                     }
-                    _ => self.tell(vec![(asker, Outcome::Declined(Decline::NotLeader))]),
+                    _ => self.tell(asker, Outcome::Declined(Decline::NotLeader)),
                 }
             }
             PeerMessage::Tell { number, outcome } => self.told(now, from, number, outcome),
@@ -63,9 +62,7 @@ impl Member {
 
     /// Whether a question is a request that waits behind no data.
     pub(super) fn is_urgent(&self, question: &Question) -> bool {
-        let Question::Decide { protocol: id, request, .. } = question else { return false };
-        let protocol = self.protocols.iter().find(|known| known.id() == *id);
-        request.len() <= URGENT_BYTES && protocol.is_some_and(|protocol| holds(*id, || protocol.is_urgent(request)))
+        matches!(question, Question::Decide { protocol, request, .. } if self.protocols.is_urgent(*protocol, request))
     }
 
     /// Whether a peer understands what came with peer protocol 7.
@@ -74,8 +71,8 @@ impl Member {
     }
 
     /// A question came to this leader.
-    fn answer(&mut self, now: Now, asker: Asker, question: Question) {
-        let (patience, is_urgent) = (self.asking.timeout(), self.is_urgent(&question));
+    fn answer(&mut self, now: Now, asker: Asker, question: Question, is_urgent: bool) {
+        let patience = self.asking.timeout();
         let Some(leading) = &mut self.leading else { return };
         match question {
             Question::Decide { protocol, client, stream, request } => {
@@ -121,13 +118,13 @@ impl Member {
             return;
         }
         if self.leading.is_some() {
-            for (number, question) in self.asking.send(false) {
-                self.answer(now, Asker { member: self.options.id, number }, question);
+            for (number, question, is_urgent) in self.asking.send(false) {
+                self.answer(now, Asker { member: self.options.id, number }, question, is_urgent);
             }
         } else if self.connected.contains(&leader) {
-            let is_first = self.release_of(leader).is_some_and(|(_, newest)| newest == FIRST_VERSION);
+            let is_first = self.releases.of(leader).is_some_and(|release| release.newest == FIRST_VERSION);
             let is_recent = self.is_recent(leader);
-            for (number, mut question) in self.asking.send(true) {
+            for (number, mut question, _) in self.asking.send(true) {
                 if let Question::Decide { client, stream, .. } = &mut question
                     && (!is_recent || *stream != StreamId::NONE)
                 {
@@ -180,19 +177,19 @@ impl Member {
     }
 
     pub(super) fn tell_from(&mut self, now: Now, told: Vec<Told>) {
-        let (own, others): (Vec<Told>, Vec<Told>) =
-            told.into_iter().partition(|(asker, _)| asker.member == self.options.id);
-        for (asker, outcome) in own {
-            self.told(now, asker.member, asker.number, outcome);
+        for (asker, outcome) in told {
+            if asker.member == self.options.id {
+                self.told(now, asker.member, asker.number, outcome);
+            } else {
+                self.tell(asker, outcome);
+            }
         }
-        self.tell(others);
     }
 
-    fn tell(&mut self, told: Vec<Told>) {
-        for (asker, outcome) in told {
-            let outcome = if self.is_recent(asker.member) { Some(outcome) } else { outcome.for_older_member() };
-            let message = outcome.map(|outcome| PeerMessage::Tell { number: asker.number, outcome });
-            self.effects.send.extend(message.map(|message| (asker.member, message)));
+    fn tell(&mut self, asker: Asker, outcome: Outcome) {
+        let outcome = if self.is_recent(asker.member) { Some(outcome) } else { outcome.for_older_member() };
+        if let Some(outcome) = outcome {
+            self.effects.send.push((asker.member, PeerMessage::Tell { number: asker.number, outcome }));
         }
     }
 }

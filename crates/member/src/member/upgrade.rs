@@ -156,7 +156,7 @@ impl Member {
         match self.availability(request.protocol) {
             Availability::Now => return Some(request),
             Availability::Soon => {
-                let tables = self.optional_tables(request.protocol);
+                let tables = self.protocols.optional_tables(request.protocol);
                 self.releases.wanted.extend(tables);
                 self.releases.waiting.push(request, self.asking.timeout());
             }
@@ -169,19 +169,13 @@ impl Member {
     }
 
     fn availability(&self, protocol: ProtocolId) -> Availability {
-        let needed = self.optional_tables(protocol);
+        let needed = self.protocols.optional_tables(protocol);
         // What came earlier goes first.
         if needed.is_empty() || (needed.is_subset(&self.level().tables) && self.releases.waiting.is_empty()) {
             return Availability::Now;
         }
         let all_have_them = self.common_level().is_ok_and(|common| needed.is_subset(&common.tables));
         if all_have_them || needed.is_subset(&self.level().tables) { Availability::Soon } else { Availability::No }
-    }
-
-    fn optional_tables(&self, protocol: ProtocolId) -> BTreeSet<TableId> {
-        let protocol = self.protocols.iter().find(|known| known.id() == protocol);
-        let tables = protocol.map_or(&[][..], |protocol| protocol.tables()).iter().map(|table| table.id);
-        tables.filter(|table| table.is_optional()).collect()
     }
 
     /// Raises the level if that is due, and lets go what waited for it.
@@ -268,7 +262,7 @@ impl Member {
                     continue;
                 }
             };
-            let is_served = self.optional_tables(request.protocol).is_subset(&self.level().tables);
+            let is_served = self.protocols.optional_tables(request.protocol).is_subset(&self.level().tables);
             match &mut self.leading {
                 Some(leading) if is_served => leading.request(request, patience),
                 Some(_) => {

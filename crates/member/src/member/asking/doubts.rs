@@ -46,7 +46,7 @@ impl Asking {
         let is_sent = |number: &u64| self.was_sent(*number) && !self.doubts.contains(*number);
         let is_decision = |asked: &super::Asked| matches!(asked.question, Question::Decide { .. });
         let sent = self.asked.iter().filter(|(number, asked)| is_sent(number) && is_decision(asked));
-        let sent: Vec<u64> = sent.map(|(&number, _)| number).collect();
+        let sent: Vec<u64> = sent.map(|(number, _)| number).collect();
         let doubted = former.is_some() && !sent.is_empty();
         if doubted {
             self.doubts.of = former;
@@ -100,7 +100,7 @@ impl Asking {
 
     /// Streams of which something is in doubt: nothing else of them is sent, for it would overtake that.
     pub(super) fn doubted_streams(&self) -> BTreeSet<StreamId> {
-        let asked = self.doubts.numbers.keys().filter_map(|number| self.asked.get(number));
+        let asked = self.doubts.numbers.keys().filter_map(|number| self.asked.get(*number));
         asked.map(|asked| asked.stream).filter(|stream| *stream != StreamId::NONE).collect()
     }
 }

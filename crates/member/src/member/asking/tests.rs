@@ -86,7 +86,7 @@ fn what_a_former_leader_declines_is_asked_of_the_next_one_in_order() {
     asking.told(1, Outcome::Declined(Decline::NotLeader), 0);
     assert_eq!(asking.send(true), []);
     asking.told(2, Outcome::Declined(Decline::NotLeader), 0);
-    let numbers: Vec<u64> = asking.send(true).into_iter().map(|(number, _)| number).collect();
+    let numbers: Vec<u64> = asking.send(true).into_iter().map(|(number, ..)| number).collect();
     assert_eq!((numbers.len(), &numbers[..2]), (3, &[1, 2][..]));
     assert!(numbers.is_sorted());
     assert_eq!(asking.probe_answered(probe), Some((NodeId(1), None)), "no doubt is left");

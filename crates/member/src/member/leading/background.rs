@@ -256,7 +256,7 @@ impl Leading {
         }
         // A rollback of another decision must leave the very same tables.
         self.save();
-        let is_long = takes_long(&self.working, decided.delta.as_slice(), desk.limits);
+        let is_long = takes_long(&self.working, decided.delta.as_deref().into_iter(), desk.limits);
         self.report.announcement = decided.delta.clone().filter(|_| is_long);
         let followers = (0, BTreeSet::new());
         Some((first, Box::new(Applying { decided, branch, is_long, began: desk.awake, whole_at: None, followers })))

@@ -6,6 +6,7 @@ use state::Lease;
 use super::report::Tally;
 use super::task::Task;
 use super::{Desk, Leading};
+use crate::ProtocolId;
 
 impl Leading {
     /// Leases that run out in one turn at most, so that a mass expiry does not delay the heartbeat.
@@ -32,7 +33,7 @@ impl Leading {
         let mut spent = Tally::default();
         for id in self.deadlines.take_expired(desk.awake, Self::EXPIRIES_PER_TURN) {
             let Some(&Lease { owner, ttl_milliseconds, .. }) = self.working.lease(id) else { continue };
-            let Some(protocol) = protocols.iter().find(|known| known.id().0 == owner) else {
+            let Some(protocol) = protocols.find(ProtocolId(owner)) else {
                 // Of a protocol that this version does not have; the next leader may.
                 self.retry_expiry(desk, id);
                 continue;

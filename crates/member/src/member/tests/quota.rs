@@ -177,7 +177,10 @@ fn an_import_counts_for_the_protocol_whose_tables_it_writes() {
     for (limits, fitting, key) in [(own_quota, 900, "first.quota_bytes"), (limits(), 3_900, "quota.hard_bytes")] {
         let mut ensemble = Ensemble::new(1, limits);
         let own = ensemble.leader();
-        ensemble.seats.get_mut(&own).unwrap().member.protocols[1] = Arc::new(Import);
+        let member = &mut ensemble.seats.get_mut(&own).unwrap().member;
+        let mut protocols = member.protocols.to_vec();
+        protocols[1] = Arc::new(Import);
+        member.protocols = crate::Protocols::new(protocols);
         assert!(matches!(put_in_annex(&mut ensemble, own, fitting), Some(Ok(_))));
         let text = text_of(put_in_annex(&mut ensemble, own, 200));
         assert!(text.contains(key), "{text}");

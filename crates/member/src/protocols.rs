@@ -1,0 +1,61 @@
+//! The protocols of a member, with what each request needs to know of them. It may not know what they decide.
+
+use std::collections::BTreeSet;
+use std::ops::Deref;
+use std::sync::Arc;
+
+use state::TableId;
+
+use crate::containment::holds;
+use crate::{Protocol, ProtocolId};
+
+/// A larger request is no sign of life, whatever its protocol says.
+const URGENT_BYTES: usize = 16 * 1024;
+
+/// A list of protocols that finds one by its ID without calling the others.
+#[derive(Clone)]
+pub struct Protocols {
+    all: Vec<Arc<dyn Protocol>>,
+    /// The ID and the optional tables of each, in the same order.
+    known: Vec<(ProtocolId, BTreeSet<TableId>)>,
+}
+
+impl Protocols {
+    /// Lists these protocols.
+    #[must_use]
+    pub fn new(all: Vec<Arc<dyn Protocol>>) -> Protocols {
+        let known = |protocol: &Arc<dyn Protocol>| {
+            let tables = protocol.tables().iter().map(|table| table.id);
+            (protocol.id(), tables.filter(|table| table.is_optional()).collect())
+        };
+        Protocols { known: all.iter().map(known).collect(), all }
+    }
+
+    /// Whether a request is a small sign of life: see [`Protocol::is_urgent`]. A panic of the protocol is a no.
+    #[must_use]
+    pub fn is_urgent(&self, id: ProtocolId, request: &[u8]) -> bool {
+        request.len() <= URGENT_BYTES && self.find(id).is_some_and(|protocol| holds(id, || protocol.is_urgent(request)))
+    }
+
+    pub(crate) fn find(&self, id: ProtocolId) -> Option<&Arc<dyn Protocol>> {
+        self.position(id).map(|position| &self.all[position])
+    }
+
+    /// The tables of a protocol that older versions may lack.
+    pub(crate) fn optional_tables(&self, id: ProtocolId) -> &BTreeSet<TableId> {
+        static NONE: BTreeSet<TableId> = BTreeSet::new();
+        self.position(id).map_or(&NONE, |position| &self.known[position].1)
+    }
+
+    fn position(&self, id: ProtocolId) -> Option<usize> {
+        self.known.iter().position(|(known, _)| *known == id)
+    }
+}
+
+impl Deref for Protocols {
+    type Target = [Arc<dyn Protocol>];
+
+    fn deref(&self) -> &Self::Target {
+        &self.all
+    }
+}
