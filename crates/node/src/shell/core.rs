@@ -1,6 +1,5 @@
 //! The core thread: feeds the member what the inbox holds and carries out what it wants. It decides nothing.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::Sender;
@@ -20,7 +19,7 @@ use super::writer::SyncTimes;
 use crate::applied::AppliedQueue;
 use crate::handle::{Completion, Shared};
 use crate::{Batch, Failure, Now, Reason, View};
-use member::{Answer, Event, Job, Member, MemberEffects, Published, RequestTag};
+use member::{Answer, Event, Job, Member, MemberEffects, NumberMap, Published, RequestTag};
 
 /// The machine's clocks, read once per turn.
 pub(super) struct Clock {
@@ -33,21 +32,50 @@ impl Clock {
     }
 
     pub(super) fn now(&self) -> Now {
+        self.at(Instant::now())
+    }
+
+    /// The time of an instant that was read just now.
+    fn at(&self, instant: Instant) -> Now {
         let unix = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
         Now {
-            nanoseconds: u64::try_from(self.started.elapsed().as_nanos()).unwrap_or(u64::MAX),
+            nanoseconds: self.nanoseconds(instant),
             unix_milliseconds: u64::try_from(unix.as_millis()).unwrap_or(u64::MAX),
         }
+    }
+
+    fn nanoseconds(&self, instant: Instant) -> u64 {
+        u64::try_from(instant.duration_since(self.started).as_nanos()).unwrap_or(u64::MAX)
     }
 }
 
 /// Who waits for which answer.
-#[derive(Default)]
-struct Waiting {
-    /// Requests, with what each counts for in the inbox.
-    requests: HashMap<RequestTag, (Completion, Class, usize)>,
+type Waiting = NumberMap<RequestTag, Waiter>;
+
+enum Waiter {
+    /// A request, with the bytes that it counts for in the inbox.
+    Request((Completion, Class), usize),
     /// Reads that share one question.
-    reads: HashMap<RequestTag, Vec<(Completion, Class)>>,
+    Reads(Vec<(Completion, Class)>),
+}
+
+impl Waiter {
+    /// What its requests count for in the inbox.
+    fn places(&self) -> impl Iterator<Item = (Class, usize)> {
+        let (requests, weight) = match self {
+            Waiter::Request(request, weight) => (std::slice::from_ref(request), *weight),
+            Waiter::Reads(reads) => (reads.as_slice(), 0),
+        };
+        requests.iter().map(move |(_, class)| (*class, weight))
+    }
+
+    /// A client that does not wait any more needs no answer.
+    fn complete(self, answer: Result<(Answer, Arc<View>), Failure>) {
+        match self {
+            Waiter::Request((completion, _), _) => drop(completion.send(answer)),
+            Waiter::Reads(reads) => reads.into_iter().for_each(|(completion, _)| drop(completion.send(answer.clone()))),
+        }
+    }
 }
 
 /// What the core thread works with.
@@ -78,19 +106,21 @@ pub(super) struct Core {
 impl Core {
     /// Runs until the member is told to stop or has to.
     pub(super) fn run(mut self) {
+        self.shared.inbox.serve(self.member.protocols());
         let mut taken = Taken::default();
         let mut waiting = Waiting::default();
         let mut going_on = true;
         while going_on {
-            let until_due = self.member.deadline().saturating_sub(self.clock.now().nanoseconds);
+            let until_due = self.member.deadline().saturating_sub(self.clock.nanoseconds(Instant::now()));
             self.shared.inbox.take(&mut taken, Duration::from_nanos(until_due).min(self.patience));
-            let (now, began) = (self.clock.now(), Instant::now());
+            let began = Instant::now();
+            let now = self.clock.at(began);
             if let Some((newest, worst)) = self.sync_times.take() {
                 self.member.step(now, Event::Synced { newest, worst });
             }
             for posted in taken.posted.drain(..) {
                 if let Some((tag, completion)) = posted.completion {
-                    waiting.requests.insert(tag, (completion, posted.class, posted.weight));
+                    waiting.insert(tag, Waiter::Request((completion, posted.class), posted.weight));
                 }
                 if let Event::Connected(peer) = posted.event {
                     self.links.open(peer);
@@ -100,7 +130,7 @@ impl Core {
             }
             if !taken.reads.is_empty() {
                 let tag = self.shared.tag();
-                waiting.reads.insert(tag, std::mem::take(&mut taken.reads));
+                waiting.insert(tag, Waiter::Reads(std::mem::take(&mut taken.reads)));
                 self.member.step(now, Event::Barrier { tag });
             }
             if !taken.touched.is_empty() {
@@ -117,11 +147,7 @@ impl Core {
         }
         self.shared.confirmed_until.store(0, Ordering::Release);
         self.shared.inbox.close();
-        let requests = waiting.requests.into_values().map(|(completion, ..)| completion);
-        for completion in requests.chain(waiting.reads.into_values().flatten().map(|(completion, _)| completion)) {
-            // Whoever does not wait any more needs no answer.
-            let _ = completion.send(Err(Failure::Unknown(Reason::Stopping)));
-        }
+        waiting.into_values().for_each(|waiter| waiter.complete(Err(Failure::Unknown(Reason::Stopping))));
     }
 
     /// Tells other threads until when this member may act as leader. `began` is `now` by their clock.
@@ -227,16 +253,14 @@ impl Core {
             {
                 self.shared.caught_up.store(true, Ordering::Release);
             }
-            if let Some(request) = waiting.requests.remove(&tag) {
-                heard.push((request, answer));
-            } else if let Some(reads) = waiting.reads.remove(&tag) {
-                heard.extend(reads.into_iter().map(|(completion, class)| ((completion, class, 0), answer.clone())));
+            if let Some(waiter) = waiting.remove(&tag) {
+                heard.push((waiter, answer));
             }
         }
         // First their places are free: a client that has its answer may ask again at once.
-        self.shared.inbox.answered(heard.iter().map(|((_, class, weight), _)| (*class, *weight)));
-        for ((completion, ..), answer) in heard {
-            let _ = completion.send(answer.map(|answer| (answer, view.clone())));
+        self.shared.inbox.answered(heard.iter().flat_map(|(waiter, _)| waiter.places()));
+        for (waiter, answer) in heard {
+            waiter.complete(answer.map(|answer| (answer, view.clone())));
         }
     }
 }

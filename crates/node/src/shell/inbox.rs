@@ -2,7 +2,7 @@
 //! It may not know what an event means.
 
 use std::collections::BTreeSet;
-use std::sync::{Condvar, Mutex, MutexGuard};
+use std::sync::{Condvar, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use state::LeaseId;
@@ -10,20 +10,25 @@ use tokio::sync::Notify;
 
 use crate::handle::Completion;
 use crate::{Failure, Limits, ProtocolId, Reason};
-use member::{Event, RequestTag};
+use member::{Event, Protocols, RequestTag};
 
 /// Beyond the limits of the queue, each class may have this part of them.
 const RESERVE: usize = 16;
 
-/// Requests that share a reserve in the queue: a protocol's signs of life, or its other requests.
+/// Requests that share a reserve in the queue: a protocol's renewals of leases, its urgent requests, or its other requests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Class(u16);
 
 impl Class {
-    const COUNT: usize = 512;
+    const COUNT: usize = 3 * 256;
 
     pub(crate) fn of(protocol: ProtocolId, is_sign_of_life: bool) -> Class {
-        Class(u16::from(protocol.0) * 2 + u16::from(is_sign_of_life))
+        Class(u16::from(protocol.0) * 3 + u16::from(is_sign_of_life))
+    }
+
+    /// Urgent requests for which the other requests of their protocol have left no room.
+    fn urgent(protocol: ProtocolId) -> Class {
+        Class(u16::from(protocol.0) * 3 + 2)
     }
 }
 
@@ -43,6 +48,8 @@ pub(crate) struct Inbox {
     /// Wakes peer readers that wait for room.
     drained: Notify,
     limits: Limits,
+    /// They say which requests are urgent.
+    protocols: OnceLock<Protocols>,
 }
 
 #[derive(Default)]
@@ -57,6 +64,8 @@ struct Queue {
     peer_bytes: usize,
     touched: BTreeSet<LeaseId>,
     closed: bool,
+    /// The core thread waits, and nobody has woken it yet.
+    is_asleep: bool,
 }
 
 /// What the core thread took out in one go.
@@ -71,22 +80,35 @@ pub(crate) struct Taken {
 impl Inbox {
     pub(crate) fn new(limits: Limits) -> Inbox {
         let queue = Mutex::new(Queue { classes: vec![(0, 0); Class::COUNT], ..Queue::default() });
-        Inbox { queue, filled: Condvar::new(), drained: Notify::new(), limits }
+        Inbox { queue, filled: Condvar::new(), drained: Notify::new(), limits, protocols: OnceLock::new() }
+    }
+
+    /// From now on the urgent requests of these protocols have a reserve.
+    pub(crate) fn serve(&self, protocols: &Protocols) {
+        self.protocols.get_or_init(|| protocols.clone());
     }
 
     /// Queues a client's request, or refuses it at once when the queue is full.
-    pub(crate) fn post_request(&self, posted: Posted) -> Result<(), Failure> {
-        let queue = self.admit(posted.class, posted.weight)?;
+    pub(crate) fn post_request(&self, mut posted: Posted) -> Result<(), Failure> {
+        // The protocol is asked only after a refusal, and without the lock.
+        let queue = self.admit(posted.class, posted.weight).or_else(|refusal| {
+            posted.class = self.urgent_class(&posted.event).ok_or(refusal)?;
+            self.admit(posted.class, posted.weight)
+        })?;
         self.push(queue, posted);
         Ok(())
+    }
+
+    fn urgent_class(&self, event: &Event) -> Option<Class> {
+        let Event::Submit { protocol, request, .. } = event else { return None };
+        self.protocols.get()?.is_urgent(*protocol, request).then(|| Class::urgent(*protocol))
     }
 
     /// Queues a read that waits for the newest point in the log, or refuses it at once when the queue is full.
     pub(crate) fn post_read(&self, completion: Completion, class: Class) -> Result<(), Failure> {
         let mut queue = self.admit(class, 0)?;
-        let was_empty = queue.is_empty();
         queue.reads.push((completion, class));
-        self.wake(queue, was_empty);
+        self.wake(queue);
         Ok(())
     }
 
@@ -149,7 +171,9 @@ impl Inbox {
     pub(crate) fn take(&self, taken: &mut Taken, patience: Duration) {
         let mut queue = self.lock();
         if queue.is_empty() && !patience.is_zero() {
+            queue.is_asleep = true;
             queue = self.filled.wait_timeout(queue, patience).expect("no holder of the inbox panics").0;
+            queue.is_asleep = false;
         }
         taken.posted.clear();
         std::mem::swap(&mut queue.posted, &mut taken.posted);
@@ -188,15 +212,15 @@ impl Inbox {
         if queue.closed {
             return;
         }
-        let was_empty = queue.is_empty();
         queue.posted.push(posted);
-        self.wake(queue, was_empty);
+        self.wake(queue);
     }
 
-    /// Wakes the core thread, if it may be waiting.
-    fn wake(&self, queue: MutexGuard<'_, Queue>, was_empty: bool) {
+    /// Wakes the core thread if it waits. Each notification is a system call, also if no thread waits.
+    fn wake(&self, mut queue: MutexGuard<'_, Queue>) {
+        let was_asleep = std::mem::take(&mut queue.is_asleep);
         drop(queue);
-        if was_empty {
+        if was_asleep {
             self.filled.notify_one();
         }
     }
@@ -217,11 +241,13 @@ impl Queue {
 mod tests {
     use std::sync::Arc;
 
+    use bytes::Bytes;
     use raft::NodeId;
+    use state::{TableSpec, Transaction};
     use tokio::sync::{oneshot, watch};
 
     use super::*;
-    use member::PeerMessage;
+    use member::{Context, PeerMessage, Protocol, StreamId};
 
     #[test]
     fn reads_that_wait_together_are_taken_together_and_count_each() {
@@ -245,6 +271,50 @@ mod tests {
         assert_eq!(admitted(Class::of(ProtocolId(1), true), 0), 4);
         assert_eq!(admitted(Class::of(ProtocolId(2), false), 50), 2);
         assert_eq!(admitted(Class::of(ProtocolId(8), false), 1), 4);
+    }
+
+    /// Its requests are urgent if they start with `h`. It panics at an empty one.
+    struct Brokers;
+
+    impl Protocol for Brokers {
+        fn id(&self) -> ProtocolId {
+            ProtocolId(1)
+        }
+
+        fn tables(&self) -> &'static [TableSpec] {
+            &[]
+        }
+
+        fn prepare(&self, _: &Context, _: &mut Transaction<'_>, _: &[u8]) -> Bytes {
+            Bytes::new()
+        }
+
+        fn is_urgent(&self, request: &[u8]) -> bool {
+            request[0] == b'h'
+        }
+
+        fn expire(&self, _: &Context, _: &mut Transaction<'_>, _: LeaseId) {}
+    }
+
+    #[test]
+    fn urgent_requests_have_a_bounded_reserve_when_their_own_protocol_has_filled_the_queue() {
+        let protocol = ProtocolId(1);
+        for (queue_items, queue_bytes) in [(64, 1 << 20), (1 << 20, 64 * 4)] {
+            let inbox = Inbox::new(Limits { queue_items, queue_bytes, ..Limits::default() });
+            inbox.serve(&Protocols::new(vec![Arc::new(Brokers)]));
+            let post = |request: &'static [u8]| {
+                let (tag, weight, request) = (RequestTag(1), request.len().max(1), Bytes::from_static(request));
+                let event = Event::Submit { tag, protocol, client: 0, stream: StreamId::NONE, request };
+                inbox.post_request(Posted { event, completion: None, weight, class: Class::of(protocol, false) })
+            };
+            let admitted = |request| (0..100).take_while(|_| post(request).is_ok()).count();
+            assert_eq!([admitted(b"data"), admitted(b""), admitted(b"here")], [64, 0, 4]);
+            assert!(inbox.admit(Class::of(protocol, true), 0).is_ok(), "renewals keep their own reserve");
+            let mut taken = Taken::default();
+            inbox.take(&mut taken, Duration::ZERO);
+            inbox.answered(taken.posted[64..].iter().map(|posted| (posted.class, posted.weight)));
+            assert_eq!([admitted(b"data"), admitted(b"here")], [0, 4], "answers free the reserve");
+        }
     }
 
     /// One thread reads messages of a connection while another closes it, as `links` does.
