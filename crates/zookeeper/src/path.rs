@@ -75,6 +75,17 @@ pub(crate) fn node_key(path: &str) -> Option<Vec<u8>> {
     Some(key)
 }
 
+/// Calls `look_up` with the [`node_key`] of a path. A short key takes no allocation.
+pub(crate) fn with_node_key<T>(path: &str, look_up: impl FnOnce(&[u8]) -> T) -> Option<T> {
+    let mut short = [0; 128];
+    let Some(key) = short.get_mut(..path.len()).filter(|_| canonical(path) != ROOT) else {
+        return node_key(path).map(|key| look_up(&key));
+    };
+    key.copy_from_slice(path.as_bytes());
+    key[path.bytes().rposition(|byte| byte == b'/')?] = SEPARATOR;
+    Some(look_up(key))
+}
+
 /// What the keys of all children of a node begin with.
 pub(crate) fn children_prefix(path: &str) -> Vec<u8> {
     let parent = if path == ROOT { "" } else { path };
@@ -138,6 +149,14 @@ mod tests {
         assert_eq!(node_key(""), node_key("/"));
         assert_eq!(node_key("nowhere"), None);
         assert_eq!(name_in_key(&node_key("/a/b").unwrap()), b"b");
+    }
+
+    #[test]
+    fn a_borrowed_key_equals_the_owned_one() {
+        let long = |bytes| format!("/a/{}", "b".repeat(bytes));
+        for path in ["", "/", "nowhere", "/a", "/a/", "/a/b", &long(125), &long(126)] {
+            assert_eq!(with_node_key(path, <[u8]>::to_vec), node_key(path), "{path:?}");
+        }
     }
 
     #[test]

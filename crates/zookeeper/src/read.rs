@@ -1,6 +1,8 @@
 //! What clients read: records made from a committed state. It knows no connection; whether a watch is left behind
 //! is the front end's business.
 
+use std::borrow::Cow;
+
 use bytes::Bytes;
 use state::{LeaseId, State};
 
@@ -24,6 +26,12 @@ pub(crate) struct Desk<'a> {
     pub(crate) identities: &'a [Identity],
 }
 
+/// A node's data and numbers.
+pub(crate) struct Contents<'a> {
+    pub(crate) data: Option<Cow<'a, [u8]>>,
+    pub(crate) stat: Stat,
+}
+
 impl<'a> Desk<'a> {
     /// exists: the node's numbers, for those who may read it. That it is not there, everybody may know.
     pub(crate) fn exists(self, path: &str) -> Result<Bytes, Code> {
@@ -31,28 +39,31 @@ impl<'a> Desk<'a> {
             return Err(Code::BadArguments);
         }
         let mut reply = Writer::with_capacity(Stat::BYTES);
-        let stat = match self.node(path, permission::READ) {
-            Ok(node) => self.tree().stat(path, &node),
-            Err(Code::NoNode) => keeper::announcement(path).map(stat_of).ok_or(Code::NoNode)?,
-            Err(code) => return Err(code),
-        };
-        stat.write(&mut reply);
+        self.contents(path, self.tree().node(path))?.stat.write(&mut reply);
         Ok(reply.finish())
     }
 
     /// getData: data and numbers.
     pub(crate) fn data(self, path: &str) -> Result<Bytes, Code> {
-        let (data, stat) = match self.node(path, permission::READ) {
-            Ok(node) => (self.tree().data(path, &node), self.tree().stat(path, &node)),
-            Err(Code::NoNode) => {
-                let data = keeper::announcement(path).ok_or(Code::NoNode)?;
-                (Some(data.into()), stat_of(data))
-            }
-            Err(code) => return Err(code),
-        };
+        let Contents { data, stat } = self.contents(path, self.tree().node(path))?;
         let mut reply = Writer::with_capacity(size_of::<i32>() + data.as_deref().map_or(0, <[u8]>::len) + Stat::BYTES);
         stat.write(reply.buffer(data.as_deref()));
         Ok(reply.finish())
+    }
+
+    /// What the client may see of the `node` that was found at a path.
+    pub(crate) fn contents(self, path: &str, node: Option<Node<'a>>) -> Result<Contents<'a>, Code> {
+        let Some(node) = node else {
+            let data = keeper::announcement(path).ok_or(Code::NoNode)?;
+            return Ok(Contents { data: Some(data.into()), stat: stat_of(data) });
+        };
+        let access_version = match self.tree().access(path) {
+            Some(access) if identity::is_granted(&access.list, permission::READ, self.identities) => access.version,
+            Some(_) => return Err(Code::NoAuth),
+            None => 0,
+        };
+        let data = self.tree().data(path, &node);
+        Ok(Contents { stat: self.tree().stat_with(path, &node, access_version, data.as_deref()), data })
     }
 
     /// getChildren: names, in order.

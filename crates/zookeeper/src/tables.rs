@@ -231,6 +231,16 @@ impl Node<'_> {
         if self.built_in && self.row.version() == 1 { 0 } else { self.row.modified() }
     }
 
+    /// Revision at which the list of its children last changed, by its row of counters.
+    fn children_modified(&self, counters: Option<&Row>) -> u64 {
+        match counters {
+            Some(row) if self.built_in && row.version() == 1 => 0,
+            Some(row) => row.modified(),
+            None if self.built_in => 0,
+            None => self.row.created(),
+        }
+    }
+
     /// Changes of the data. It never is -1, which in requests stands for "any": the number after -2 is 0.
     pub(crate) fn version(&self) -> i32 {
         let changes = (self.row.version() - 1) % u64::from(u32::MAX);
@@ -245,7 +255,7 @@ pub(crate) struct Tree<'a>(pub(crate) &'a State);
 impl<'a> Tree<'a> {
     /// The node at a path. Paths that no node may have are simply not found.
     pub(crate) fn node(self, path: &str) -> Option<Node<'a>> {
-        let row = self.0.get(NODES, &path::node_key(path)?)?;
+        let row = path::with_node_key(path, |key| self.0.get(NODES, key))??;
         Some(Node { row, value: NodeValue::parse(row.value()), built_in: path::is_built_in(path) })
     }
 
@@ -283,17 +293,18 @@ impl<'a> Tree<'a> {
 
     /// Revision at which the list of a node's children last changed.
     pub(crate) fn children_modified(self, path: &str, node: &Node<'_>) -> u64 {
-        match self.children_row(path) {
-            Some(row) if node.built_in && row.version() == 1 => 0,
-            Some(row) => row.modified(),
-            None if node.built_in => 0,
-            None => node.row.created(),
-        }
+        node.children_modified(self.children_row(path))
     }
 
     /// All numbers of a node.
     pub(crate) fn stat(self, path: &str, node: &Node<'a>) -> Stat {
-        let children = self.children(path);
+        self.stat_with(path, node, self.access_version(path), self.data(path, node).as_deref())
+    }
+
+    /// The same for a caller that has the version of the access list and the [data](Tree::data).
+    pub(crate) fn stat_with(self, path: &str, node: &Node<'a>, access_version: i32, data: Option<&[u8]>) -> Stat {
+        let counters = self.children_row(path);
+        let children = counters.map(|row| Children::parse(row.value())).unwrap_or_default();
         Stat {
             created_zxid: if node.built_in { 0 } else { zxid(node.row.created()) },
             modified_zxid: zxid(node.modified()),
@@ -301,11 +312,11 @@ impl<'a> Tree<'a> {
             modified_time: node.value.modified_time.cast_signed(),
             version: node.version(),
             children_version: children.version(),
-            access_version: self.access_version(path),
+            access_version,
             ephemeral_owner: node.owner().0,
-            data_length: self.data(path, node).map_or(0, |data| i32::try_from(data.len()).unwrap_or(i32::MAX)),
+            data_length: data.map_or(0, |data| i32::try_from(data.len()).unwrap_or(i32::MAX)),
             children: children.count.cast_signed(),
-            children_zxid: zxid(self.children_modified(path, node)),
+            children_zxid: zxid(node.children_modified(counters)),
         }
     }
 

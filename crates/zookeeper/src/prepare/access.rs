@@ -49,9 +49,8 @@ impl Pen<'_, '_> {
 
     /// The list of a new node. What everybody has anyway takes no row.
     pub(super) fn put_first_access(&mut self, path: &str, list: Vec<Access>) {
-        let access = AccessList { version: 0, list };
-        if access != AccessList::open() {
-            self.put_access(path, &access);
+        if !Access::is_open(&list) {
+            self.put_access(path, &AccessList { version: 0, list });
         }
     }
 

@@ -26,9 +26,7 @@ impl Pen<'_, '_> {
         let key = path::node_key(path).expect("a valid path has a slash");
         self.transaction.put_parts(NODES, &key, &[&value.head(), request.data.unwrap_or_default()], owner);
         quota::note_put(self.transaction, path, more);
-        let tree = self.tree();
-        let node = tree.node(path).expect("it was put just now");
-        Ok(tree.stat(path, &node))
+        Ok(self.stat_after_put(path))
     }
 
     pub(super) fn check(&mut self, request: &PathWithNumber<'_>) -> Result<(), Code> {

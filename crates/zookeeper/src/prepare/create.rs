@@ -7,17 +7,10 @@ use crate::identity;
 use crate::path;
 use crate::quota::Usage;
 use crate::tables::{CHILDREN, Children, Kind, NODES, NodeValue, PASSING};
-use crate::wire::{Access, Code, CreateRequest, Mode, OpCode, Stat, permission};
+use crate::wire::{Access, Code, CreateRequest, Mode, OpCode, permission};
 
 /// The longest time to live, in milliseconds: five bytes, as the real server keeps it.
 const TTL_MAX_MILLISECONDS: u64 = 0xff_ffff_ffff;
-
-/// A node that was created.
-pub(super) struct Created {
-    /// Its path, with its number if it is sequential.
-    pub(super) path: String,
-    pub(super) stat: Stat,
-}
 
 /// A node about to be created, every question answered.
 struct NewNode<'a> {
@@ -26,20 +19,22 @@ struct NewNode<'a> {
     data: Option<&'a [u8]>,
     kind: Kind,
     owner: LeaseId,
-    access: Vec<Access>,
+    /// `None` if everybody may do anything.
+    access: Option<Vec<Access>>,
 }
 
 impl Pen<'_, '_> {
     /// Decides a creation. The questions are asked in the order of the real server, so that a request which is
-    /// wrong in several ways gets the same answer.
-    pub(super) fn create(&mut self, opcode: OpCode, request: &CreateRequest<'_>) -> Result<Created, Code> {
+    /// wrong in several ways gets the same answer. Gives the path, with its number if the node is sequential.
+    pub(super) fn create(&mut self, opcode: OpCode, request: &CreateRequest<'_>) -> Result<String, Code> {
         let mode = Mode::from_flags(request.flags).ok_or(Code::BadArguments)?;
         let kind = self.kind(opcode, mode, request.ttl_milliseconds)?;
         let (parent, _) = path::split(&request.path).ok_or(Code::BadArguments)?;
         if request.path.contains('\0') {
             return Err(Code::BadArguments);
         }
-        let access = identity::resolve(&request.access, self.identities)?;
+        let is_open = Access::is_open(&request.access);
+        let access = if is_open { None } else { Some(identity::resolve(&request.access, self.identities)?) };
         let parent_node = self.tree().node(parent).ok_or(Code::NoNode)?;
         let parent_is_ephemeral = parent_node.owner() != LeaseId::NONE;
         self.permit(parent, permission::CREATE)?;
@@ -79,14 +74,16 @@ impl Pen<'_, '_> {
         }
     }
 
-    fn put_new(&mut self, new: NewNode<'_>) -> Created {
+    fn put_new(&mut self, new: NewNode<'_>) -> String {
         let NewNode { parent, path, data, kind, owner, access } = new;
         let time = self.transaction.time_milliseconds();
         let value = NodeValue { created_time: time, modified_time: time, kind, data };
         let key = path::node_key(&path).expect("a valid path has a slash");
         // The list before the node: it decides who hears of the node. The node before its parent's counters: watchers hear
         // of them in this order.
-        self.put_first_access(&path, access);
+        if let Some(list) = access {
+            self.put_first_access(&path, list);
+        }
         self.transaction.put_parts(NODES, &key, &[&value.head(), data.unwrap_or_default()], owner);
         if kind != Kind::Plain {
             self.transaction.put(PASSING, path.as_bytes(), &[], LeaseId::NONE);
@@ -94,11 +91,7 @@ impl Pen<'_, '_> {
         quota::note_put(self.transaction, &path, Usage { count: 1, bytes: quota::bytes(data) });
         let Children { creations, count } = self.tree().children(parent);
         self.put_children(parent, Children { creations: creations.wrapping_add(1), count: count + 1 });
-
-        let tree = self.tree();
-        let node = tree.node(&path).expect("it was put just now");
-        let stat = tree.stat(&path, &node);
-        Created { path, stat }
+        path
     }
 
     pub(super) fn put_children(&mut self, parent: &str, children: Children) {

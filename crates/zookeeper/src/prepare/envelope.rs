@@ -53,10 +53,7 @@ pub(crate) enum Request<'a> {
 
 impl<'a> Request<'a> {
     pub(crate) fn encode(&self) -> Bytes {
-        /// Room for the fields of an operation with one identity.
-        const FIELD_BYTES: usize = 64;
-        let body_bytes = if let Request::Operate { body, .. } = self { body.len() } else { 0 };
-        let mut writer = Writer::with_capacity(FIELD_BYTES + body_bytes);
+        let mut writer = Writer::new();
         match self {
             Request::Open { timeout_milliseconds, password } => {
                 writer.int(OPEN).int(timeout_milliseconds.cast_signed()).buffer(Some(password));
@@ -65,12 +62,7 @@ impl<'a> Request<'a> {
                 writer.int(RESUME).int(timeout_milliseconds.cast_signed()).buffer(Some(password)).long(session.0);
             }
             Request::Operate { hold, opcode, identities, body } => {
-                writer.int(OPERATE).long(hold.session.0).long(hold.revision.cast_signed()).int(*opcode);
-                writer.length(identities.len());
-                for identity in identities {
-                    identity.write(&mut writer);
-                }
-                writer.raw(body);
+                return Request::encode_operation(*hold, *opcode, identities, body);
             }
             Request::Configure { lines } => {
                 writer.int(CONFIGURE).string(lines);
@@ -79,6 +71,21 @@ impl<'a> Request<'a> {
                 writer.int(SWEEP).long(revision.cast_signed()).string(path);
             }
         }
+        writer.finish()
+    }
+
+    /// Encodes a [`Request::Operate`] from borrowed parts.
+    pub(crate) fn encode_operation(hold: Hold, opcode: i32, identities: &[Identity], body: &[u8]) -> Bytes {
+        /// The kind, the hold, the opcode and the number of identities.
+        const FIELD_BYTES: usize = 28;
+        let identity_bytes: usize = identities.iter().map(Identity::bytes).sum();
+        let mut writer = Writer::with_capacity(FIELD_BYTES + identity_bytes + body.len());
+        writer.int(OPERATE).long(hold.session.0).long(hold.revision.cast_signed()).int(opcode);
+        writer.length(identities.len());
+        for identity in identities {
+            identity.write(&mut writer);
+        }
+        writer.raw(body);
         writer.finish()
     }
 
@@ -142,9 +149,14 @@ impl Decision {
     }
 
     pub(crate) fn decode(bytes: &Bytes) -> Result<Decision, Malformed> {
+        let (code, zxid, body) = Decision::parts(bytes)?;
+        Ok(Decision { code, zxid, body: bytes.slice_ref(body) })
+    }
+
+    /// The code, the zxid and the body of an encoded decision.
+    pub(crate) fn parts(bytes: &[u8]) -> Result<(i32, i64, &[u8]), Malformed> {
         let mut reader = Reader::new(bytes);
-        let (code, zxid) = (reader.int()?, reader.long()?);
-        Ok(Decision { code, zxid, body: bytes.slice_ref(reader.rest()) })
+        Ok((reader.int()?, reader.long()?, reader.rest()))
     }
 }
 

@@ -16,7 +16,7 @@ impl Pen<'_, '_> {
     /// createIfNotExists: a create that is content with a node that is there already. Gives the node's path.
     pub(super) fn create_if_not_exists(&mut self, opcode: OpCode, request: &CreateRequest<'_>) -> Result<String, Code> {
         match self.create(opcode, request) {
-            Ok(created) => Ok(created.path),
+            Ok(path) => Ok(path),
             Err(Code::NodeExists) => Ok(request.path.clone().into_owned()),
             Err(code) => Err(code),
         }

@@ -147,16 +147,22 @@ impl<'p, 't> Pen<'p, 't> {
         Tree(self.transaction.state())
     }
 
+    /// The numbers of a node that the transaction has just put.
+    fn stat_after_put(&self, path: &str) -> Stat {
+        let tree = self.tree();
+        tree.stat(path, &tree.node(path).expect("it was put just now"))
+    }
+
     /// Decides one operation and gives the record for the client.
     fn operate(&mut self, opcode: OpCode, body: &[u8]) -> Result<Bytes, Code> {
         let mut reader = Reader::new(body);
         let mut reply = Writer::with_capacity(Stat::BYTES);
         match opcode {
             OpCode::Create | OpCode::Create2 | OpCode::CreateContainer | OpCode::CreateTtl => {
-                let created = self.create(opcode, &crate::wire::CreateRequest::read(opcode, &mut reader)?)?;
-                reply.string(&created.path);
+                let path = self.create(opcode, &crate::wire::CreateRequest::read(opcode, &mut reader)?)?;
+                reply.string(&path);
                 if opcode != OpCode::Create {
-                    created.stat.write(&mut reply);
+                    self.stat_after_put(&path).write(&mut reply);
                 }
             }
             OpCode::CreateIfNotExists => {

@@ -63,8 +63,8 @@ impl Pen<'_, '_> {
             }
             Operation::Create(opcode, request) => {
                 let (kind, ttl_milliseconds) = kind_of_create(*opcode, request);
-                let created = self.create(kind, &CreateRequest { ttl_milliseconds, ..request.clone() })?;
-                reply.created(*opcode, &created.path, &created.stat);
+                let path = self.create(kind, &CreateRequest { ttl_milliseconds, ..request.clone() })?;
+                reply.created(*opcode, &path, &self.stat_after_put(&path));
             }
             Operation::Delete(request) => {
                 self.delete(request)?;

@@ -1,7 +1,5 @@
 //! A connection's answers: what the member's results become for the client. [`super::client`] states their order.
 
-use std::sync::atomic::Ordering;
-
 use node::{Failure, Reason};
 use tracing::{info, warn};
 
@@ -9,7 +7,7 @@ use super::client::{Answer, Client, Stage, Waiting};
 use super::long_list::Rest;
 use super::reconfigure::Unfulfilled;
 use crate::prepare::Decision;
-use crate::wire::{Code, OpCode, ReplyHeader, begin_reply, write_reply};
+use crate::wire::{Code, OpCode, ReplyHeader, begin_reply};
 
 impl Client {
     /// The answer for the request at the head of the queue came.
@@ -23,13 +21,13 @@ impl Client {
         let Waiting { xid, state, .. } = waiting;
         match (state, answer) {
             (Stage::Decided { opcode, namespace, .. }, Answer::Decided(Ok(reply))) => {
-                let mut decision = Decision::decode(&reply.bytes).expect("the leader answers with a decision");
+                let (code, zxid, body) = Decision::parts(&reply.bytes).expect("the leader answers with a decision");
                 // A refusal that was decided in the background saw a revision that the state need not reach.
-                decision.zxid = decision.zxid.min(crate::tables::zxid(reply.view.revision()));
-                if decision.code == Code::QuotaExceeded.number() {
+                let zxid = zxid.min(crate::tables::zxid(reply.view.revision()));
+                if code == Code::QuotaExceeded.number() {
                     self.front.counters.note_quota_error(namespace.as_deref().unwrap_or_default());
                 }
-                self.tell_decision(xid, opcode, &decision).await;
+                self.tell_decision(opcode, ReplyHeader { xid, zxid, code }, body).await;
             }
             (Stage::Synced { path, .. }, Answer::Synced(Ok(view))) => {
                 self.queued_reads -= 1;
@@ -55,8 +53,8 @@ impl Client {
                     Reason::OverQuota { .. } | Reason::NoSpace { .. } | Reason::Panicked,
                 ))),
             ) => {
-                let refused = Decision::refused(Code::SystemError, self.seen);
-                self.tell_decision(xid, opcode, &refused).await;
+                let refused = ReplyHeader { xid, zxid: self.seen, code: Code::SystemError.number() };
+                self.tell_decision(opcode, refused, &[]).await;
             }
             // Nothing was changed, and asking again would not help: who asks is told before the connection ends.
             (
@@ -82,13 +80,14 @@ impl Client {
         }
     }
 
-    async fn tell_decision(&mut self, xid: i32, opcode: OpCode, decision: &Decision) {
-        if decision.code == Code::SessionMoved.number() {
+    async fn tell_decision(&mut self, opcode: OpCode, header: ReplyHeader, body: &[u8]) {
+        let ReplyHeader { xid, zxid, code } = header;
+        if code == Code::SessionMoved.number() {
             return self.close("its session moved to another connection");
         }
-        self.settle(decision.zxid).await;
-        self.answer_number(xid, decision.zxid, decision.code, &decision.body);
-        if decision.code == Code::SessionExpired.number() {
+        self.settle(zxid).await;
+        self.answer_number(xid, zxid, code, body);
+        if code == Code::SessionExpired.number() {
             self.close("its session expired");
         } else if opcode == OpCode::CloseSession {
             self.close("the client closed its session");
@@ -106,35 +105,32 @@ impl Client {
     }
 
     fn answer_number(&mut self, xid: i32, zxid: i64, code: i32, body: &[u8]) {
+        if self.begin_answer(xid, zxid, code, body.len()) {
+            self.out.extend_from_slice(body);
+        }
+    }
+
+    /// Writes the header of an answer whose body has so many bytes. Says whether the body is to follow.
+    pub(super) fn begin_answer(&mut self, xid: i32, zxid: i64, code: i32, bytes: usize) -> bool {
         if self.has_lost_events {
-            return;
+            return false;
         }
         self.seen = self.seen.max(zxid);
-        write_reply(&mut self.out, ReplyHeader { xid, zxid, code }, body);
-        self.guest().tally.last_zxid.store(zxid, Ordering::Relaxed);
-        self.count_sent(body.len());
+        begin_reply(&mut self.out, ReplyHeader { xid, zxid, code }, bytes);
+        self.counts.last_zxid = Some(zxid);
+        self.counts.sent(bytes);
+        true
     }
 
     /// Begins to answer with bytes that leave piece by piece.
     pub(super) async fn answer_at_length(&mut self, xid: i32, zxid: i64, rest: Rest, bytes: usize) {
         self.settle(zxid).await;
-        if self.has_lost_events {
+        if !self.begin_answer(xid, zxid, Code::Ok.number(), bytes) {
             return;
         }
-        self.seen = self.seen.max(zxid);
-        begin_reply(&mut self.out, ReplyHeader { xid, zxid, code: Code::Ok.number() }, bytes);
         if let Rest::List(list) = &rest {
             list.begin(&mut self.out);
         }
         self.rest = Some(rest);
-        self.guest().tally.last_zxid.store(zxid, Ordering::Relaxed);
-        self.count_sent(bytes);
-    }
-
-    pub(super) fn count_sent(&self, bytes: usize) {
-        self.front.counters.tally.sent(bytes);
-        self.front.counters.sent_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
-        self.guest().tally.sent(bytes);
-        self.guest().last_answer.store(self.front.up(), Ordering::Relaxed);
     }
 }

@@ -13,11 +13,12 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 use node::{Delivery, Failure, Mailbox, Pending, Reply, View};
 use tokio::time::Instant;
 use tracing::debug;
 
+use super::counts::{Counts, Summarized};
 use super::delays::Delays;
 use super::front::{Front, Guest, Place};
 use super::handshake::{Established, Stream, keep_hold};
@@ -107,6 +108,7 @@ pub(super) struct Client {
     pub(super) queue: VecDeque<Waiting>,
     queued_bytes: usize,
     queued_changes: usize,
+    queued_unsent: usize,
     /// Reads and syncs in the queue: each sees some state as a whole, and not yet what is asked after it.
     pub(super) queued_reads: usize,
     pub(super) requests: Requests,
@@ -115,6 +117,7 @@ pub(super) struct Client {
     pub(super) memory_wait: Option<MemoryWait>,
     /// What that read has waited for.
     pub(super) room: Option<Room>,
+    pub(super) counts: Counts,
     pub(super) delays: Delays,
     /// When the delays are counted next.
     pub(super) check_at: Option<Instant>,
@@ -169,6 +172,7 @@ impl Client {
             output: Output::default(),
             memory_wait: None,
             room: None,
+            counts: Counts::default(),
             delays: Delays::default(),
             check_at: None,
             watch_account: front.watch_memory.account(place.guest.peer.ip()),
@@ -187,6 +191,7 @@ impl Client {
             queue: VecDeque::new(),
             queued_bytes: 0,
             queued_changes: 0,
+            queued_unsent: 0,
             queued_reads: 0,
             out,
             rest: None,
@@ -208,7 +213,7 @@ impl Client {
             && !self.is_full()
             && self.queue.len() < options.outstanding_requests
             && self.queued_bytes < options.outstanding_bytes
-            && (self.queue.is_empty() || self.watches().is_empty() || self.queued_changes < self.mailbox.room())
+            && (self.queue.is_empty() || !self.has_watches() || self.queued_changes < self.mailbox.room())
     }
 
     /// Whether the client must read before anything more is done for it.
@@ -251,17 +256,15 @@ impl Client {
     }
 
     /// Takes a request in.
-    pub(super) fn receive(&mut self, frame: &Bytes) {
-        self.front.counters.tally.received.fetch_add(1, Ordering::Relaxed);
-        self.front.counters.received_bytes.fetch_add(frame.len() as u64, Ordering::Relaxed);
-        self.guest().tally.received.fetch_add(1, Ordering::Relaxed);
-        let mut reader = Reader::new(frame);
-        let Ok(RequestHeader { xid, opcode: number }) = RequestHeader::read(&mut reader) else {
+    pub(super) fn receive(&mut self, frame: Bytes) {
+        self.counts.received(frame.len());
+        let Ok(header @ RequestHeader { xid, opcode: number }) = RequestHeader::read(&mut Reader::new(&frame)) else {
             return self.close("a request without a header");
         };
-        self.guest().last_xid.store(xid.into(), Ordering::Relaxed);
-        self.guest().last_opcode.store(number.into(), Ordering::Relaxed);
-        let body = frame.slice(RequestHeader::BYTES..);
+        self.counts.last_request = Some(header);
+        let mut body = frame;
+        body.advance(RequestHeader::BYTES);
+        let weight = body.len();
         let opcode = OpCode::from_number(number);
         if !matches!(opcode, Some(OpCode::Auth | OpCode::Sasl)) && !self.is_known_enough() {
             return self.tell_code(xid, Code::SessionClosedRequireSaslAuth, true);
@@ -276,42 +279,45 @@ impl Client {
             Some(OpCode::Auth) => self.authenticate(xid, &body),
             Some(OpCode::Sync) => self.sync(xid, &body),
             Some(OpCode::Reconfig) if self.front.options.reconfig => {
-                let pending = Box::pin(reconfigure(self.front.clone(), self.identities.clone(), body.clone()));
+                let pending = Box::pin(reconfigure(self.front.clone(), self.identities.clone(), body));
                 self.queued_reads += 1;
-                self.enqueue(xid, body.len(), Stage::Reconfigured { pending });
+                self.enqueue(xid, weight, Stage::Reconfigured { pending });
             }
             Some(opcode) if opcode.is_decided_by_leader() => {
-                let identities = self.identities.clone();
                 let stage = if self.queued_reads == 0 {
-                    self.submit(opcode, &body, &identities)
+                    self.submit(opcode, &body, &self.identities)
                 } else {
-                    Stage::Unsent { opcode, body: body.clone(), identities }
+                    self.queued_unsent += 1;
+                    Stage::Unsent { opcode, body, identities: self.identities.clone() }
                 };
-                self.enqueue(xid, body.len(), stage);
+                self.enqueue(xid, weight, stage);
             }
             Some(OpCode::Sasl) => self.authenticate_by_sasl(xid, &body),
             // The real server answers these two so, and keeps the connection only for the first.
             Some(OpCode::DeleteContainer) => self.tell_code(xid, Code::Unimplemented, false),
             None => self.tell_code(xid, Code::Unimplemented, true),
             Some(opcode) => {
-                let query = Query { opcode, body: body.clone(), identities: self.identities.clone() };
+                let query = Query { opcode, body, identities: self.identities.clone() };
                 // Raised now, so that what was written anywhere before the client asked is seen.
-                let needs_barrier = self.front.options.linearizable_reads && self.silent_until.is_none();
-                let barrier = needs_barrier.then(|| self.front.handle.barrier());
+                let barrier = self.needs_barrier().then(|| self.front.handle.barrier());
                 self.queued_reads += 1;
                 let stage = match barrier {
                     Some(pending) => Stage::Barred { query, pending },
                     None => Stage::Read(query),
                 };
-                self.enqueue(xid, body.len(), stage);
+                self.enqueue(xid, weight, stage);
             }
         }
     }
 
+    /// Whether a read waits for everything that was committed when the client asked.
+    pub(super) fn needs_barrier(&self) -> bool {
+        self.front.options.linearizable_reads && self.silent_until.is_none()
+    }
+
     fn submit(&self, opcode: OpCode, body: &[u8], identities: &[Identity]) -> Stage {
-        let request =
-            Request::Operate { hold: self.hold, opcode: opcode.number(), identities: identities.to_vec(), body };
-        let pending = self.stream.handle.submit(PROTOCOL, self.stream.id, request.encode());
+        let request = Request::encode_operation(self.hold, opcode.number(), identities, body);
+        let pending = self.stream.handle.submit(PROTOCOL, self.stream.id, request);
         Stage::Decided { opcode, namespace: quota::namespace(opcode, body), pending }
     }
 
@@ -329,6 +335,7 @@ impl Client {
                 Stage::Decided { .. } | Stage::Told { .. } => continue,
             };
             self.queue[at].state = submitted;
+            self.queued_unsent -= 1;
         }
     }
 
@@ -350,11 +357,9 @@ impl Client {
     fn enqueue(&mut self, xid: i32, weight: usize, state: Stage) {
         let changes = changes_of(&state, weight);
         let memory = self.requests.next.take();
-        self.queue.push_back(Waiting { xid, weight, changes, since: Instant::now(), memory, state });
+        self.queue.push_back(Waiting { xid, weight, changes, since: self.counts.arrival(), memory, state });
         self.queued_bytes += weight;
         self.queued_changes += changes;
-        self.guest().queued.store(self.queue.len() as u64, Ordering::Relaxed);
-        self.front.counters.outstanding.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Counts a request that left the queue as answered.
@@ -362,25 +367,28 @@ impl Client {
         self.requests.release(&mut waiting.memory);
         self.queued_bytes -= waiting.weight;
         self.queued_changes -= waiting.changes;
-        self.guest().queued.store(self.queue.len() as u64, Ordering::Relaxed);
-        self.front.counters.outstanding.fetch_sub(1, Ordering::Relaxed);
-        let latency = waiting.since.elapsed();
-        match &waiting.state {
-            Stage::Decided { .. } | Stage::Reconfigured { .. } => self.front.counters.updates.note(latency),
-            Stage::Read(_) | Stage::Barred { .. } | Stage::Synced { .. } => self.front.counters.reads.note(latency),
-            Stage::Unsent { .. } | Stage::Told { .. } => {}
-        }
-        self.front.counters.tally.answered(latency);
-        self.guest().tally.answered(latency);
+        let kind = match &waiting.state {
+            Stage::Decided { .. } | Stage::Reconfigured { .. } => Summarized::Update,
+            Stage::Read(_) | Stage::Barred { .. } | Stage::Synced { .. } => Summarized::Read,
+            Stage::Unsent { .. } | Stage::Told { .. } => Summarized::Nowhere,
+        };
+        self.counts.answered(waiting.since, kind);
+    }
+
+    /// Updates the counters that reports show.
+    pub(super) fn publish_counts(&mut self) {
+        self.counts.publish(&self.front, &self.place.guest, self.queue.len());
+    }
+
+    /// Whether the output has room for the answer to a read.
+    pub(super) fn has_room_to_read(&self) -> bool {
+        !self.is_full() && self.memory_wait.is_none() && self.output.read_bytes < READ_OUTPUT_BYTES
     }
 
     /// Whether the request at the head of the queue can be answered now.
     fn may_advance(&self) -> bool {
         match self.queue.front().map(|waiting| &waiting.state) {
-            Some(Stage::Read(_)) if self.room.is_some() => true,
-            Some(Stage::Read(_)) => {
-                !self.is_full() && self.memory_wait.is_none() && self.output.read_bytes < READ_OUTPUT_BYTES
-            }
+            Some(Stage::Read(_)) => self.room.is_some() || self.has_room_to_read(),
             Some(Stage::Told { .. }) => !self.is_full(),
             _ => false,
         }
@@ -391,6 +399,7 @@ impl Client {
         while self.closing.is_none() && self.may_advance() {
             let Some(mut waiting) = self.queue.pop_front() else { return };
             match &waiting.state {
+                Stage::Read(query) if self.answer_plain_query(waiting.xid, query) => self.queued_reads -= 1,
                 Stage::Read(query) => {
                     let before = self.out.len();
                     let read = self.read(waiting.xid, query).await;
@@ -416,9 +425,15 @@ impl Client {
             }
             self.finish(&mut waiting);
         }
-        if self.closing.is_none() {
+        if self.closing.is_none() && self.queued_unsent > 0 {
             self.submit_unsent();
         }
+    }
+
+    /// Whether it watches a path. This takes no lock: [`Client::carry_out`] follows each change of the paths.
+    pub(super) fn has_watches(&self) -> bool {
+        debug_assert_eq!(self.counted_watches.0 == 0, self.watches().is_empty());
+        self.counted_watches.0 > 0
     }
 
     /// Its watches. Never held while anything is waited for.
@@ -433,8 +448,7 @@ impl Client {
 
 impl Drop for Client {
     fn drop(&mut self) {
-        let counters = &self.front.counters;
-        counters.outstanding.fetch_sub(self.queue.len() as i64, Ordering::Relaxed);
+        self.counts.publish(&self.front, &self.place.guest, 0);
         self.count_watches((0, 0));
     }
 }

@@ -1,8 +1,10 @@
 //! One connection from its first byte to its last: the loop that moves bytes between a socket and a [`Client`].
 
 use std::collections::VecDeque;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::task::Poll;
 
 use bytes::BytesMut;
 use node::{Delivery, Mailbox};
@@ -10,6 +12,7 @@ use server::{Connection, is_stopping};
 use tls::Wire;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::watch::Receiver;
+use tokio::time::Instant;
 use tracing::{debug, info};
 
 use super::client::{Answer, Client, FAREWELL, Stage, Waiting};
@@ -100,16 +103,22 @@ async fn converse(
     mut frames: Frames,
     mut reader: impl AsyncRead + Unpin,
     mut writer: impl AsyncWrite + Unpin,
-    mut shutdown: Receiver<bool>,
+    shutdown: Receiver<bool>,
 ) {
+    // These two outlive a round of the loop, because registering them takes a lock that all connections share.
+    let mut alarm = pin!(tokio::time::sleep_until(Instant::now()));
+    let mut stopping = shutdown.clone();
+    let mut stopped = pin!(async move { stopping.wait_for(|stop| *stop).await.is_ok() });
+    let mut is_leaving = false;
     loop {
-        let is_leaving = is_stopping(&shutdown);
+        is_leaving |= is_stopping(&shutdown);
         // Requests that came together are answered together, as far as that needs no waiting.
         while !is_leaving && client.take_requests(&mut frames) {
             client.advance().await;
         }
         client.advance().await;
         client.write_on();
+        client.publish_counts();
         client.output.cover(client.stream.handle.share(), client.out.len());
         if client.closing.is_some() && client.out.is_empty() {
             break;
@@ -126,12 +135,15 @@ async fn converse(
             frames.make_room();
         }
         let next_check = client.next_check(&frames);
+        if let Some(at) = next_check.filter(|at| *at != alarm.deadline()) {
+            alarm.as_mut().reset(at);
+        }
         tokio::select! {
             biased;
             granted = memory(&mut client.memory_wait) => client.take_memory(granted),
-            answer = answer_for_head(&mut client.queue), if may_answer => client.complete(answer).await,
+            answer = answer_for_head(&mut client.queue), if may_answer => complete_all(&mut client, answer).await,
             delivery = next_delivery(&mut client.held, &client.mailbox), if may_tell => client.deliver(&delivery),
-            written = writer.write_buf(&mut client.out), if !client.out.is_empty() => match written {
+            written = writer.write(&client.out), if !client.out.is_empty() => match written {
                 Ok(bytes @ 1..) => client.sent(bytes, may_read),
                 Ok(0) | Err(_) => break,
             },
@@ -139,15 +151,29 @@ async fn converse(
                 Ok(1..) => client.beat(),
                 Ok(0) | Err(_) => break,
             },
-            () = sleep_until(next_check) => client.check(&mut frames),
+            () = &mut alarm, if next_check.is_some() => client.check(&mut frames),
             () = sleep_until(client.silent_until) => break,
             () = sleep_until(client.closing) => break,
-            _ = shutdown.changed(), if !is_leaving => {}
+            _ = &mut stopped, if !is_leaving => is_leaving = true,
         }
     }
     // With TLS this writes, and a client that does not read must not keep its memory.
     drop((client, frames));
     let _ = tokio::time::timeout(FAREWELL, writer.shutdown()).await;
+}
+
+/// Takes the answer for the head of the queue, and the answers behind it that are there already.
+async fn complete_all(client: &mut Client, mut answer: Answer) {
+    loop {
+        client.complete(answer).await;
+        client.output.cover(client.stream.handle.share(), client.out.len());
+        if client.closing.is_some() || client.is_full() {
+            return;
+        }
+        let next = std::future::poll_fn(|context| Poll::Ready(pin!(answer_for_head(&mut client.queue)).poll(context)));
+        let Poll::Ready(next) = next.await else { return };
+        answer = next;
+    }
 }
 
 /// The memory that the connection waits for, if any. Safe to drop and to ask again.

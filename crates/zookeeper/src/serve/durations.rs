@@ -62,12 +62,13 @@ impl Summary {
 /// that it wrote, and clients' requests from their arrival on.
 pub(super) fn summaries(front: &Front) -> [Summary; 5] {
     let counters = &front.counters;
+    let waits = *counters.waits();
     [
         Summary { name: "election_time", histogram: counters.elections.read() },
         Summary { name: "fsynctime", histogram: front.handle.log_writes() },
         Summary { name: "snapshottime", histogram: front.handle.snapshot_writes() },
-        Summary { name: "readlatency", histogram: counters.reads.read() },
-        Summary { name: "updatelatency", histogram: counters.updates.read() },
+        Summary { name: "readlatency", histogram: waits.reads },
+        Summary { name: "updatelatency", histogram: waits.updates },
     ]
 }
 

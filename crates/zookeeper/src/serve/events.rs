@@ -17,7 +17,7 @@ const EVENT_BYTES_OVER_BUDGET: usize = 512 * 1024;
 impl Client {
     /// Lets all events up to a transaction out.
     pub(super) async fn settle(&mut self, zxid: i64) {
-        if self.watches().is_empty() {
+        if !self.has_watches() {
             return;
         }
         self.mailbox.settled(zxid.cast_unsigned()).await;
@@ -69,7 +69,7 @@ impl Client {
             {
                 Ok(true) => {
                     write_event(&mut self.out, event);
-                    self.count_sent(event.path.len());
+                    self.counts.sent(event.path.len());
                 }
                 Ok(false) => {}
                 Err(forgotten) => return self.lose_events(&forgotten.to_string()),

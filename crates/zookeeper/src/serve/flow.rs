@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bytes::Buf;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
@@ -26,7 +27,12 @@ impl Client {
     /// Takes the requests that are there whole, as many as may be. Says whether there was one.
     pub(super) fn take_requests(&mut self, frames: &mut Frames) -> bool {
         let mut took = false;
-        while self.accepts() {
+        while !frames.buffer.is_empty() && self.accepts() {
+            if self.answer_plain_frames(frames) {
+                self.delays.request = Duration::ZERO;
+                took = true;
+                continue;
+            }
             match self.take_request(frames) {
                 Ok(true) => {}
                 Ok(false) => break,
@@ -36,6 +42,9 @@ impl Client {
                 }
             }
             took = true;
+        }
+        if took {
+            self.publish_counts();
         }
         took
     }
@@ -54,8 +63,9 @@ impl Client {
             return Ok(false);
         };
         self.delays.request = Duration::ZERO;
-        self.receive(&frame);
-        self.requests.received(frame.len());
+        let bytes = frame.len();
+        self.receive(frame);
+        self.requests.received(bytes);
         Ok(true)
     }
 
@@ -77,6 +87,7 @@ impl Client {
 
     /// The socket took so many bytes of the output.
     pub(super) fn sent(&mut self, bytes: usize, is_reading: bool) {
+        self.out.advance(bytes);
         self.output.sent(bytes, &mut self.out);
         // An answer that holds memory has one deadline for all of its bytes.
         if !matches!(self.rest, Some(Rest::Whole { .. })) {
@@ -126,7 +137,7 @@ impl Client {
         if self.is_known_enough() {
             let has_begun = self.requests.next.is_some() || (self.memory_wait.is_some() && self.queued_reads == 0);
             for ping in frames.take_pings(has_begun) {
-                self.receive(&ping);
+                self.receive(ping);
             }
         }
     }

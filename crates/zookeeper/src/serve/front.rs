@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-use node::{Handle, SharedHistogram, StreamId};
+use node::{Handle, Histogram, SharedHistogram, StreamId};
 use server::{ConnectionLimits, Places};
 use state::LeaseId;
 use tokio::sync::watch;
@@ -74,9 +74,7 @@ pub(super) struct Counters {
     pub(super) auth_failed: AtomicU64,
     /// Requests refused because their answers would be too large.
     pub(super) too_large: AtomicU64,
-    /// How long clients waited for what the leader decides, and for everything else.
-    pub(super) updates: SharedHistogram,
-    pub(super) reads: SharedHistogram,
+    waits: Mutex<Waits>,
     /// How long this member knew no leader, each time that it found one.
     pub(super) elections: SharedHistogram,
     /// Requests that wait for their answers.
@@ -87,10 +85,21 @@ pub(super) struct Counters {
     pub(super) trace_mask: AtomicU64,
 }
 
+/// How long clients waited for what the leader decides, and for everything else.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Waits {
+    pub(super) updates: Histogram,
+    pub(super) reads: Histogram,
+}
+
 /// The most parts of paths that are told apart.
 const NAMESPACES_MAX: usize = 1000;
 
 impl Counters {
+    pub(super) fn waits(&self) -> MutexGuard<'_, Waits> {
+        self.waits.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Counts what a quota refused.
     pub(super) fn note_quota_error(&self, namespace: &str) {
         let mut refused = self.quota_errors.lock().unwrap_or_else(PoisonError::into_inner);

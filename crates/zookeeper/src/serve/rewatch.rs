@@ -58,7 +58,7 @@ impl Client {
                     Some(kind) => {
                         let event = Event { zxid: UNKNOWN_ZXID, kind, path: path.clone().into_owned() };
                         write_event(&mut self.out, &event);
-                        self.count_sent(path.len());
+                        self.counts.sent(path.len());
                     }
                     // A path may stand in several lists, or in one twice: one mark is enough.
                     None if self.watches().is_reserved(path, mark) => self.watches().set(path, mark),

@@ -1,7 +1,6 @@
 //! Counts of one connection, or of all of them together. Latencies in milliseconds.
 
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
-use std::time::Duration;
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -38,28 +37,52 @@ pub(super) struct Sizes {
     pub(super) last: u64,
 }
 
-impl Tally {
-    /// Counts an answer that came so long after its request.
-    pub(super) fn answered(&self, latency: Duration) {
-        let milliseconds = u64::try_from(latency.as_millis()).unwrap_or(u64::MAX);
-        if self.answered.fetch_add(1, Ordering::Relaxed) == 0 {
-            self.latency_min.store(milliseconds, Ordering::Relaxed);
-        }
-        self.latency_min.fetch_min(milliseconds, Ordering::Relaxed);
-        self.latency_max.fetch_max(milliseconds, Ordering::Relaxed);
-        self.latency_sum.fetch_add(milliseconds, Ordering::Relaxed);
-        self.latency_last.store(milliseconds, Ordering::Relaxed);
+/// Some numbers that are counted together.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Series {
+    pub(super) count: u64,
+    pub(super) sum: u64,
+    min: u64,
+    max: u64,
+    last: u64,
+}
+
+impl Series {
+    /// Adds a number so many times.
+    pub(super) fn add(&mut self, number: u64, times: u64) {
+        self.min = if self.count == 0 { number } else { self.min.min(number) };
+        self.max = self.max.max(number);
+        self.last = number;
+        self.count += times;
+        self.sum = self.sum.saturating_add(number.saturating_mul(times));
     }
 
-    /// Counts what leaves.
-    pub(super) fn sent(&self, bytes: usize) {
-        let bytes = bytes as u64;
-        if self.sent.fetch_add(1, Ordering::Relaxed) == 0 {
-            self.answer_min.store(bytes, Ordering::Relaxed);
+    /// Merges it into shared counts. The extremes rarely change, and a load is cheaper than an update.
+    fn merge_into(&self, count: &AtomicU64, min: &AtomicU64, max: &AtomicU64, last: &AtomicU64) {
+        if count.fetch_add(self.count, Ordering::Relaxed) == 0 {
+            min.store(self.min, Ordering::Relaxed);
+        } else if self.min < min.load(Ordering::Relaxed) {
+            min.fetch_min(self.min, Ordering::Relaxed);
         }
-        self.answer_min.fetch_min(bytes, Ordering::Relaxed);
-        self.answer_max.fetch_max(bytes, Ordering::Relaxed);
-        self.answer_last.store(bytes, Ordering::Relaxed);
+        if self.max > max.load(Ordering::Relaxed) {
+            max.fetch_max(self.max, Ordering::Relaxed);
+        }
+        last.store(self.last, Ordering::Relaxed);
+    }
+}
+
+impl Tally {
+    /// Counts answers that came so many milliseconds after their requests.
+    pub(super) fn answered(&self, latencies: &Series) {
+        latencies.merge_into(&self.answered, &self.latency_min, &self.latency_max, &self.latency_last);
+        if latencies.sum > 0 {
+            self.latency_sum.fetch_add(latencies.sum, Ordering::Relaxed);
+        }
+    }
+
+    /// Counts messages of so many bytes that leave.
+    pub(super) fn sent(&self, sizes: &Series) {
+        sizes.merge_into(&self.sent, &self.answer_min, &self.answer_max, &self.answer_last);
     }
 
     pub(super) fn latency(&self) -> Latency {
@@ -100,5 +123,25 @@ impl Tally {
         for count in counts {
             count.store(0, Ordering::Relaxed);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn series_count_as_their_single_numbers_do() {
+        let tally = Tally::default();
+        for numbers in [[(5, 2), (9, 1)], [(2, 1), (3, 3)]] {
+            let mut series = Series::default();
+            for (number, times) in numbers {
+                series.add(number, times);
+            }
+            tally.answered(&series);
+            tally.sent(&series);
+        }
+        assert_eq!(tally.latency(), Latency { min: 2, average: 4.2857, max: 9, last: 3 });
+        assert_eq!((tally.sizes(), tally.sent.load(Ordering::Relaxed)), (Sizes { min: 2, max: 9, last: 3 }, 7));
     }
 }

@@ -69,6 +69,11 @@ impl Access {
         Access { permissions, identity: Identity::new("world", "anyone") }
     }
 
+    /// Whether a list says only that everybody may do anything.
+    pub(crate) fn is_open(list: &[Access]) -> bool {
+        matches!(list, [Access { permissions: permission::ALL, identity }] if identity.scheme == "world" && identity.id == "anyone")
+    }
+
     pub(crate) fn read_list(reader: &mut Reader<'_>) -> Result<Vec<Access>, Malformed> {
         reader.vector(Access::MIN_BYTES, |reader| {
             Ok(Access { permissions: reader.int()?, identity: Identity::read(reader)? })

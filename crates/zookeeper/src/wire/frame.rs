@@ -100,6 +100,22 @@ impl Frames {
         Ok(Some(frame))
     }
 
+    /// The whole frames, up to the first invalid one. They stay in the buffer.
+    pub(crate) fn whole(&self) -> impl Iterator<Item = &[u8]> {
+        let mut at = 0;
+        std::iter::from_fn(move || {
+            let length = self.length_at(at).ok()??;
+            let frame = self.buffer[at + LENGTH_BYTES..].get(..length)?;
+            at += LENGTH_BYTES + length;
+            Some(frame)
+        })
+    }
+
+    /// Drops the first `count` of the [whole](Frames::whole) frames, which have `bytes` together.
+    pub(crate) fn skip(&mut self, count: usize, bytes: usize) {
+        self.buffer.advance(count * LENGTH_BYTES + bytes);
+    }
+
     /// Takes the pings out that wait among the frames. The next frame stays if the connection `has_begun` to take it.
     pub(crate) fn take_pings(&mut self, has_begun: bool) -> Vec<Bytes> {
         const PING: FrameHead = FrameHead { length: RequestHeader::BYTES, opcode: Some(OpCode::Ping) };

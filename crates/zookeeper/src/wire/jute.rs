@@ -78,14 +78,12 @@ impl<'a> Reader<'a> {
     /// A string. What is not UTF-8 is replaced as Java does it; no valid path contains the replacement. None is an empty
     /// one: kazoo writes every empty string so, and the Java client a null.
     pub(crate) fn string(&mut self) -> Result<Cow<'a, str>, Malformed> {
-        Ok(self.buffer()?.map_or(Cow::Borrowed(""), String::from_utf8_lossy))
+        Ok(self.buffer()?.map_or(Cow::Borrowed(""), text))
     }
 
     /// The path of a node. None is no path: a request without one is malformed, for the real server, too.
     pub(crate) fn path(&mut self) -> Result<Cow<'a, str>, Malformed> {
-        let bytes = self.buffer()?.ok_or(Malformed::Absent)?;
-        // The strict check is faster than the lossy one.
-        Ok(str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed))
+        self.buffer()?.map(text).ok_or(Malformed::Absent)
     }
 
     /// A vector, empty for the length -1. `element_min_bytes` is the least that one element takes, so that a
@@ -134,6 +132,11 @@ impl<'a> Reader<'a> {
         self.rest = rest;
         Ok(*taken)
     }
+}
+
+fn text(bytes: &[u8]) -> Cow<'_, str> {
+    // The strict check is faster than the lossy one.
+    str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed)
 }
 
 /// Appends values to a record.

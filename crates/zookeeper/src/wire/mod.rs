@@ -33,5 +33,5 @@ pub(crate) use records::{
     AuthRequest, CreateRequest, Mode, PathWithNumber, PathWithWatch, RequestHeader, SetAccessRequest, SetDataRequest,
     SetWatchesRequest,
 };
-pub(crate) use reply::{Event, EventKind, ReplyHeader, begin_reply, write_connect, write_event, write_reply, xid};
+pub(crate) use reply::{Event, EventKind, ReplyHeader, begin_reply, write_connect, write_event, xid};
 pub(crate) use stat::Stat;

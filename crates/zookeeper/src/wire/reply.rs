@@ -46,17 +46,19 @@ pub(crate) struct Event {
 }
 
 /// Appends a reply's frame.
-pub(crate) fn write_reply(out: &mut BytesMut, header: ReplyHeader, body: &[u8]) {
+fn write_reply(out: &mut BytesMut, header: ReplyHeader, body: &[u8]) {
     begin_reply(out, header, body.len());
     out.put_slice(body);
 }
 
 /// Appends the beginning of a reply's frame, whose body of so many bytes follows.
 pub(crate) fn begin_reply(out: &mut BytesMut, header: ReplyHeader, body_bytes: usize) {
-    put_length(out, ReplyHeader::BYTES + body_bytes);
-    out.put_i32(header.xid);
-    out.put_i64(header.zxid);
-    out.put_i32(header.code);
+    let mut head = [0; 4 + ReplyHeader::BYTES];
+    head[..4].copy_from_slice(&length(ReplyHeader::BYTES + body_bytes));
+    head[4..8].copy_from_slice(&header.xid.to_be_bytes());
+    head[8..16].copy_from_slice(&header.zxid.to_be_bytes());
+    head[16..].copy_from_slice(&header.code.to_be_bytes());
+    out.extend_from_slice(&head);
 }
 
 /// Appends an event's frame.
@@ -73,10 +75,10 @@ pub(crate) fn write_connect(out: &mut BytesMut, response: &ConnectResponse, know
     let mut body = Writer::new();
     response.write(knows_read_only, &mut body);
     let body = body.finish();
-    put_length(out, body.len());
+    out.put_slice(&length(body.len()));
     out.put_slice(&body);
 }
 
-fn put_length(out: &mut BytesMut, length: usize) {
-    out.put_u32(u32::try_from(length).expect("a reply is far below 4 GiB: its parts are bounded by the packet limit"));
+fn length(bytes: usize) -> [u8; 4] {
+    u32::try_from(bytes).expect("a reply is far below 4 GiB: its parts are bounded by the packet limit").to_be_bytes()
 }

@@ -30,18 +30,23 @@ impl Stat {
     pub(crate) const BYTES: usize = 68;
 
     pub(crate) fn write(&self, writer: &mut Writer) {
-        writer
-            .long(self.created_zxid)
-            .long(self.modified_zxid)
-            .long(self.created_time)
-            .long(self.modified_time)
-            .int(self.version)
-            .int(self.children_version)
-            .int(self.access_version)
-            .long(self.ephemeral_owner)
-            .int(self.data_length)
-            .int(self.children)
-            .long(self.children_zxid);
+        writer.raw(&self.encode());
+    }
+
+    pub(crate) fn encode(&self) -> [u8; Stat::BYTES] {
+        let mut bytes = [0; Stat::BYTES];
+        bytes[..8].copy_from_slice(&self.created_zxid.to_be_bytes());
+        bytes[8..16].copy_from_slice(&self.modified_zxid.to_be_bytes());
+        bytes[16..24].copy_from_slice(&self.created_time.to_be_bytes());
+        bytes[24..32].copy_from_slice(&self.modified_time.to_be_bytes());
+        bytes[32..36].copy_from_slice(&self.version.to_be_bytes());
+        bytes[36..40].copy_from_slice(&self.children_version.to_be_bytes());
+        bytes[40..44].copy_from_slice(&self.access_version.to_be_bytes());
+        bytes[44..52].copy_from_slice(&self.ephemeral_owner.to_be_bytes());
+        bytes[52..56].copy_from_slice(&self.data_length.to_be_bytes());
+        bytes[56..60].copy_from_slice(&self.children.to_be_bytes());
+        bytes[60..].copy_from_slice(&self.children_zxid.to_be_bytes());
+        bytes
     }
 
     pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Stat, Malformed> {

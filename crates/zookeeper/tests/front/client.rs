@@ -278,7 +278,7 @@ pub(crate) fn create_closed(path: &str) -> Vec<u8> {
     create_for(path, PERSISTENT, "auth", "")
 }
 
-fn create_for(path: &str, mode: i32, scheme: &str, id: &str) -> Vec<u8> {
+pub(crate) fn create_for(path: &str, mode: i32, scheme: &str, id: &str) -> Vec<u8> {
     let list =
         [&1_i32.to_be_bytes()[..], &31_i32.to_be_bytes(), &buffer(scheme.as_bytes()), &buffer(id.as_bytes())].concat();
     [buffer(path.as_bytes()), buffer(b"data"), list, mode.to_be_bytes().to_vec()].concat()

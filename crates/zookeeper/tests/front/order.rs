@@ -6,8 +6,8 @@ use conclave_zookeeper::ZooKeeperOptions;
 use node::Limits;
 
 use crate::client::{
-    CREATE, EXISTS, GET_CHILDREN, GET_DATA, Member, PERSISTENT, PING, SET_DATA, SYNC, buffer, create, set_data,
-    with_watch,
+    CREATE, EXISTS, GET_CHILDREN, GET_DATA, Member, PERSISTENT, PING, SET_DATA, SYNC, buffer, create, create_for,
+    set_data, with_watch,
 };
 
 const EVENT: i32 = -1;
@@ -223,4 +223,32 @@ async fn requests_that_were_taken_are_answered_before_the_member_stops() {
     // A machine that is too slow for it in a second may leave some without an answer.
     let taken = taken() - before;
     assert!(answered == taken || stopped.elapsed() >= Duration::from_secs(1), "{answered} answers to {taken} requests");
+}
+
+#[tokio::test]
+async fn a_burst_of_reads_gets_the_same_answers_with_and_without_watches() {
+    let member = Member::start(ZooKeeperOptions::default()).await;
+    let (mut plain, mut watching) = (member.client().await, member.client().await);
+    plain.call(CREATE, &create_for("/closed", PERSISTENT, "sasl", "other")).await;
+    for (path, bytes) in [("/small", 10), ("/medium", 40_000), ("/large", 100_000)] {
+        plain.call(CREATE, &create(path, PERSISTENT)).await;
+        plain.call(SET_DATA, &set_data(path, &vec![7; bytes])).await;
+    }
+    watching.call(EXISTS, &with_watch("/never", true)).await;
+    let paths = ["/small", "/", "/closed", "/none", "/keeper/api_version", "/a\0", "/medium", "/medium", "/large"];
+    let mut burst = Vec::new();
+    let mut count = 0_i32;
+    for path in ["/small"; 40].into_iter().chain(paths).chain(paths) {
+        for opcode in [GET_DATA, EXISTS] {
+            count += 1;
+            burst.extend(buffer(&[&count.to_be_bytes()[..], &opcode.to_be_bytes(), &with_watch(path, false)].concat()));
+        }
+    }
+    plain.raw.send(&burst).await;
+    watching.raw.send(&burst).await;
+    for xid in 1..=count {
+        let (one, other) = (plain.next().await.unwrap(), watching.next().await.unwrap());
+        assert_eq!((one.xid, other.xid, one.code), (xid, xid, other.code));
+        assert!(one.body == other.body, "answer {xid} differs");
+    }
 }
