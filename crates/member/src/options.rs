@@ -171,7 +171,7 @@ impl Limits {
     /// Bytes of one protocol that may be under way to the leader, and as many in entries that are not committed. Another protocol's
     /// request waits behind these.
     pub(crate) fn protocol_window_bytes(&self) -> usize {
-        (self.uncommitted_bytes / 32).max(self.entry_bytes)
+        (self.uncommitted_bytes / 64).max(self.entry_bytes)
     }
 
     /// What `segment_bytes` must be at least: a segment holds several of the largest entries.
