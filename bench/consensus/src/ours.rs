@@ -50,7 +50,7 @@ impl Ensemble {
         for member in &mut ensemble.members[1..] {
             member.step(Input::LeaderSilent);
         }
-        ensemble.members[0].step(Input::ElectionDue);
+        ensemble.members[0].step(Input::ElectionTimeout);
         while !ensemble.members[0].accepts_proposals() {
             ensemble.turn();
         }

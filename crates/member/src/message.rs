@@ -266,7 +266,7 @@ impl PeerMessage {
         const FIELDS: usize = 64;
         FIELDS
             + match self {
-                PeerMessage::Raft(Envelope { message: Message::Append { entries, .. }, .. }) => {
+                PeerMessage::Raft(Envelope { message: Message::AppendEntries { entries, .. }, .. }) => {
                     entries.iter().map(Entry::weight).sum()
                 }
                 PeerMessage::Ask { question: Question::Decide { request, .. }, .. } => request.len(),

@@ -41,14 +41,14 @@ impl MemberOptions {
         self.members.iter().find(|member| member.id == self.id)
     }
 
-    /// The timing as the pacer wants it.
-    pub(crate) fn pacing(&self) -> raft::PacerTiming {
+    /// The timing as the timer wants it.
+    pub(crate) fn pacing(&self) -> raft::TimerSettings {
         let nanoseconds = |duration: Duration| u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);
-        raft::PacerTiming {
+        raft::TimerSettings {
             heartbeat: nanoseconds(self.timing.heartbeat),
             election_min: nanoseconds(self.timing.election_min),
             election_max: nanoseconds(self.timing.election_max),
-            ..raft::PacerTiming::default()
+            ..raft::TimerSettings::default()
         }
     }
 }

@@ -213,28 +213,28 @@ fn write_envelope(writer: &mut Writer, envelope: &Envelope<Batch>) {
     writer.u64(envelope.to.0);
     writer.u64(envelope.term.0);
     match &envelope.message {
-        Message::AskPreVote { last } => {
+        Message::PreVote { last } => {
             writer.u8(1);
             writer.log_id(*last);
         }
-        Message::PreVote { asked, refusal } => write_vote(writer, 2, *asked, *refusal),
-        Message::AskVote { last, transfer } => {
+        Message::PreVoteResponse { asked, refusal } => write_vote(writer, 2, *asked, *refusal),
+        Message::RequestVote { last, transfer } => {
             writer.u8(3);
             writer.log_id(*last);
             writer.flag(*transfer);
         }
-        Message::Vote { asked, refusal } => write_vote(writer, 4, *asked, *refusal),
-        Message::Append { previous, entries, commit } => {
+        Message::RequestVoteResponse { asked, refusal } => write_vote(writer, 4, *asked, *refusal),
+        Message::AppendEntries { previous, entries, commit } => {
             writer.u8(5);
             writer.log_id(*previous);
             writer.u64(commit.0);
             writer.entries(entries);
         }
-        Message::Appended { matched } => {
+        Message::AppendAccepted { matched } => {
             writer.u8(6);
             writer.u64(matched.0);
         }
-        Message::Rejected { previous, hint } => {
+        Message::AppendRejected { previous, hint } => {
             writer.u8(7);
             writer.u64(previous.0);
             writer.log_id(*hint);
@@ -244,7 +244,7 @@ fn write_envelope(writer: &mut Writer, envelope: &Envelope<Batch>) {
             writer.log_id(*commit);
             writer.u64(*round);
         }
-        Message::Alive { round } => {
+        Message::HeartbeatResponse { round } => {
             writer.u8(9);
             writer.u64(*round);
         }
@@ -252,8 +252,8 @@ fn write_envelope(writer: &mut Writer, envelope: &Envelope<Batch>) {
             writer.u8(10);
             writer.log_id(*commit);
         }
-        Message::Overtaken => writer.u8(11),
-        Message::CampaignNow => writer.u8(12),
+        Message::StaleTerm => writer.u8(11),
+        Message::TimeoutNow => writer.u8(12),
         Message::Sleep { commit } => {
             writer.u8(13);
             writer.log_id(*commit);
@@ -266,27 +266,27 @@ fn write_envelope(writer: &mut Writer, envelope: &Envelope<Batch>) {
 fn read_envelope(reader: &mut Reader) -> Option<Envelope<Batch>> {
     let (from, to, term) = (reader.node()?, reader.node()?, Term(reader.u64()?));
     let message = match reader.u8()? {
-        1 => Message::AskPreVote { last: reader.log_id()? },
+        1 => Message::PreVote { last: reader.log_id()? },
         2 => {
             let (asked, refusal) = read_vote(reader)?;
-            Message::PreVote { asked, refusal }
+            Message::PreVoteResponse { asked, refusal }
         }
-        3 => Message::AskVote { last: reader.log_id()?, transfer: reader.flag()? },
+        3 => Message::RequestVote { last: reader.log_id()?, transfer: reader.flag()? },
         4 => {
             let (asked, refusal) = read_vote(reader)?;
-            Message::Vote { asked, refusal }
+            Message::RequestVoteResponse { asked, refusal }
         }
         5 => {
             let (previous, commit) = (reader.log_id()?, Index(reader.u64()?));
-            Message::Append { previous, entries: reader.entries()?, commit }
+            Message::AppendEntries { previous, entries: reader.entries()?, commit }
         }
-        6 => Message::Appended { matched: Index(reader.u64()?) },
-        7 => Message::Rejected { previous: Index(reader.u64()?), hint: reader.log_id()? },
+        6 => Message::AppendAccepted { matched: Index(reader.u64()?) },
+        7 => Message::AppendRejected { previous: Index(reader.u64()?), hint: reader.log_id()? },
         8 => Message::Heartbeat { commit: reader.log_id()?, round: reader.u64()? },
-        9 => Message::Alive { round: reader.u64()? },
+        9 => Message::HeartbeatResponse { round: reader.u64()? },
         10 => Message::Commit { commit: reader.log_id()? },
-        11 => Message::Overtaken,
-        12 => Message::CampaignNow,
+        11 => Message::StaleTerm,
+        12 => Message::TimeoutNow,
         13 => Message::Sleep { commit: reader.log_id()? },
         14 => Message::Asleep,
         15 => Message::Wake,

@@ -1,10 +1,10 @@
 //! The invariants of a member, all at once. Costs the length of the log: for tests and simulations.
 
 use crate::hibernation::Rest;
-use crate::progress::Peer;
+use crate::progress::Progress;
 use crate::quorum;
 use crate::raft::Raft;
-use crate::roles::{Leader, Post};
+use crate::roles::{Leader, RoleState};
 use crate::types::{Entry, Index, Payload};
 
 impl<P: Payload> Raft<P> {
@@ -15,8 +15,8 @@ impl<P: Payload> Raft<P> {
     pub fn check(&self) {
         self.log.check();
         self.check_order();
-        match &self.post {
-            Post::Follower(follower) => {
+        match &self.role_state {
+            RoleState::Follower(follower) => {
                 assert!(follower.leader != Some(self.config.id), "it follows itself");
                 // A compaction may be on its way to the disk: nobody waits for that.
                 let last = self.log.last().index;
@@ -24,13 +24,13 @@ impl<P: Payload> Raft<P> {
                 let done = self.commit == last && written;
                 assert!(!follower.asleep || done, "it sleeps with work to do");
             }
-            Post::PreCandidate(canvass) => {
-                assert!(canvass.granted.contains(&self.config.id), "a pre-candidate is for itself");
+            RoleState::PreCandidate(candidate) => {
+                assert!(candidate.granted.contains(&self.config.id), "a pre-candidate is for itself");
             }
-            Post::Candidate(_) => {
+            RoleState::Candidate(_) => {
                 assert!(self.ballot.vote == Some(self.config.id), "a candidate votes for itself");
             }
-            Post::Leader(leader) => self.check_leader(leader),
+            RoleState::Leader(leader) => self.check_leader(leader),
         }
     }
 
@@ -56,7 +56,7 @@ impl<P: Payload> Raft<P> {
         assert!(leader.rest != Rest::Asleep || done, "it sleeps with work to do");
         let own = self.config.id;
         let held = |id| {
-            if id == own { self.durable.to() } else { leader.peers.get(&id).map_or(Index::ZERO, Peer::matched) }
+            if id == own { self.durable.to() } else { leader.peers.get(&id).map_or(Index::ZERO, Progress::matched) }
         };
         let agreed = quorum::agreed(self.log.membership(), held);
         let in_term = self.log.term_at(agreed) == Some(self.ballot.term);

@@ -1,4 +1,4 @@
-//! What the disk holds, and the one fold by which writes change it.
+//! Persistent state (thesis §3.8), and the one function that applies a write to it.
 //!
 //! Recovery folds the records it finds, the simulated disk folds what became durable, and the tests compare
 //! the result with what the core believes. Everything here came from a file: nothing panics.

@@ -1,4 +1,4 @@
-//! The drain: everything owed is cut here, at the last moment, so that batches form by themselves.
+//! Output of the core: messages, writes and committed entries are collected at the last moment, so batches form by themselves.
 //!
 //! However many steps went before, a peer gets its new entries in as few appends as they fit in, a follower
 //! answers its leader once, the disk gets one write, and reads share one round.
@@ -7,7 +7,7 @@ use crate::effects::{Committed, Effects, Outgoing, RaftRefusal, Write};
 use crate::entries::Entries;
 use crate::message::{Envelope, Message};
 use crate::raft::Raft;
-use crate::roles::Post;
+use crate::roles::RoleState;
 use crate::types::{Body, Index, LogId, Payload, Tag, Ticket};
 
 /// For how many entries there is room at first where more are to be applied.
@@ -15,7 +15,7 @@ const APPLIED_AT_ONCE: usize = 1024;
 
 /// What a message waits for.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub(crate) enum Gate {
+pub(crate) enum SendCondition {
     /// Nothing: it promises nothing.
     Now,
     /// The log as it is: it speaks of entries that this member must still hold after a crash.
@@ -26,16 +26,16 @@ pub(crate) enum Gate {
 
 /// What is owed and not yet cut.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-pub(crate) struct Owed<P> {
+pub(crate) struct Outbox<P> {
     /// The ballot changed.
     pub(crate) ballot: bool,
     /// Messages, without the tickets that they wait for.
-    pub(crate) messages: Vec<(Gate, Envelope<P>)>,
+    pub(crate) messages: Vec<(SendCondition, Envelope<P>)>,
     /// Everything else, as far as it is known already.
     pub(crate) effects: Effects<P>,
 }
 
-impl<P> Default for Owed<P> {
+impl<P> Default for Outbox<P> {
     fn default() -> Self {
         Self { ballot: false, messages: Vec::new(), effects: Effects::default() }
     }
@@ -54,24 +54,24 @@ impl<P: Payload> Raft<P> {
     #[must_use]
     pub fn drain_applying(&mut self, most: usize) -> Effects<P> {
         self.log.seal();
-        self.cut_read_round();
+        self.begin_read_index_round();
         self.cut_appends();
         self.cut_answers();
         let write = self.cut_write();
         let apply = self.cut_apply(most);
-        let mut effects = std::mem::take(&mut self.owed.effects);
+        let mut effects = std::mem::take(&mut self.outbox.effects);
         effects.write = write;
         effects.apply = apply;
         // A refusal may have been found while cutting what to apply.
         let (log, everything) = (self.durable.issued_for_log(), self.durable.issued());
-        let messages = std::mem::take(&mut self.owed.messages);
+        let messages = std::mem::take(&mut self.outbox.messages);
         effects.send = messages
             .into_iter()
-            .map(|(gate, envelope)| {
-                let after = match gate {
-                    Gate::Now => Ticket::NONE,
-                    Gate::Log => log,
-                    Gate::Everything => everything,
+            .map(|(condition, envelope)| {
+                let after = match condition {
+                    SendCondition::Now => Ticket::NONE,
+                    SendCondition::Log => log,
+                    SendCondition::Everything => everything,
                 };
                 Outgoing { after, envelope }
             })
@@ -81,7 +81,7 @@ impl<P: Payload> Raft<P> {
 
     /// A follower's answers to its leader.
     fn cut_answers(&mut self) {
-        let Post::Follower(follower) = &mut self.post else {
+        let RoleState::Follower(follower) = &mut self.role_state else {
             return;
         };
         let (appended, alive) = (follower.appended.take(), follower.alive.take());
@@ -89,17 +89,17 @@ impl<P: Payload> Raft<P> {
             return;
         };
         if let Some(round) = alive {
-            self.send(leader, Message::Alive { round }, Gate::Now);
+            self.send(leader, Message::HeartbeatResponse { round }, SendCondition::Now);
         }
         if let Some(matched) = appended {
-            self.send(leader, Message::Appended { matched }, Gate::Everything);
+            self.send(leader, Message::AppendAccepted { matched }, SendCondition::Everything);
         }
     }
 
     fn cut_write(&mut self) -> Option<Write<P>> {
-        let log = self.log.owed_to_disk();
+        let log = self.log.unstable();
         let changes_log = log.is_some();
-        let ballot = std::mem::take(&mut self.owed.ballot).then_some(self.ballot);
+        let ballot = std::mem::take(&mut self.outbox.ballot).then_some(self.ballot);
         if ballot.is_none() && !changes_log {
             return None;
         }
@@ -171,7 +171,7 @@ mod tests {
         let recovered =
             Recovered { ballot, entries: (0..10).map(entry).collect(), ..Recovered::empty(initial.clone()) };
         let mut raft = Raft::restore(Config::new(NodeId(1), initial), recovered);
-        raft.step(Input::ElectionDue);
+        raft.step(Input::ElectionTimeout);
         // Its vote, and then its first entry.
         while let Some(write) = raft.drain_applying(0).write {
             raft.step(Input::Written(write.ticket));

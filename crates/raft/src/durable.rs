@@ -1,4 +1,4 @@
-//! The mirror of the disk: what is durable, and what the writes under way will make so.
+//! Durability tracking: the durable part of the log, and the writes under way.
 //!
 //! Writes are acknowledged by ticket. A place in the log would not do: the entry at a place may be cut and
 //! another put there while the write of the first is still under way. Here every write remembers how much of

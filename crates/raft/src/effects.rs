@@ -1,4 +1,4 @@
-//! The one drain out: everything that a member owes the world since it was last asked.
+//! Effects: the messages, writes and committed entries since the last drain. Other Raft libraries call this `Ready`.
 //!
 //! The driver's loop, in full:
 //!
@@ -11,8 +11,8 @@
 
 use std::fmt::{self, Display, Formatter};
 
-use crate::cause::{Cause, RaftEvent};
 use crate::entries::Entries;
+use crate::events::{Cause, RaftEvent};
 use crate::membership::InvalidMembership;
 use crate::message::Envelope;
 use crate::types::{Ballot, Body, Index, LogId, NodeId, SnapshotMeta, Tag, Term, Ticket};
@@ -42,9 +42,9 @@ pub struct Effects<P> {
     /// [`Input::SnapshotSent`](crate::Input::SnapshotSent).
     pub snapshots: Vec<NodeId>,
     /// The newest role, term and leader, if any of them changed.
-    pub standing: Option<Standing>,
-    /// Restart the election timer. For the [`Pacer`](crate::Pacer).
-    pub timer: Option<Rearm>,
+    pub soft_state: Option<SoftState>,
+    /// Restart the election timer. For the [`Timers`](crate::Timers).
+    pub timer: Option<TimerReset>,
     /// What happened, for the diary. Decides nothing.
     pub events: Vec<RaftEvent>,
 }
@@ -107,7 +107,7 @@ pub enum Role {
 
 /// Where a member stands, and why.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-pub struct Standing {
+pub struct SoftState {
     /// Its role.
     pub role: Role,
     /// Its term.
@@ -120,14 +120,14 @@ pub struct Standing {
 
 /// How the election timer is to be restarted.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub enum Rearm {
+pub enum TimerReset {
     /// With the normal random timeout, and the leader's silence counted anew.
     Election,
     /// With the short random delay: there is evidence that no leader is left.
     Quick,
     /// With a short random delay that doubles each time in a row: two candidates split the vote.
     Split,
-    /// Not at all, and no other timer either, until the next [`Election`](Rearm::Election): the group sleeps.
+    /// Not at all, and no other timer either, until the next [`Election`](TimerReset::Election): the group sleeps.
     Rest,
 }
 
@@ -192,7 +192,7 @@ impl<P> Default for Effects<P> {
             refused: Vec::new(),
             handed_over: Vec::new(),
             snapshots: Vec::new(),
-            standing: None,
+            soft_state: None,
             timer: None,
             events: Vec::new(),
         }
@@ -204,10 +204,10 @@ impl<P> Effects<P> {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         let Self { write, send, installed, apply, proposed, reads, .. } = self;
-        let Self { refused, handed_over, snapshots, standing, timer, events, .. } = self;
+        let Self { refused, handed_over, snapshots, soft_state, timer, events, .. } = self;
         let nothing_done = write.is_none() && send.is_empty() && installed.is_none() && apply.is_empty();
         let nothing_answered = proposed.is_empty() && reads.is_empty() && refused.is_empty() && handed_over.is_empty();
-        let nothing_else = snapshots.is_empty() && standing.is_none() && timer.is_none() && events.is_empty();
+        let nothing_else = snapshots.is_empty() && soft_state.is_none() && timer.is_none() && events.is_empty();
         nothing_done && nothing_answered && nothing_else
     }
 }

@@ -1,4 +1,4 @@
-//! Elections: how a member comes to campaign, who helps it and who refuses, and what a majority makes of it.
+//! Leader election (thesis §3.4): PreVote (§9.6), RequestVote, the election restriction (§3.6.1) and disruptive servers (§4.2.3).
 //!
 //! Three rules keep a healthy leader in its place:
 //! - *Pre-vote.* Before a member disturbs anybody with a new term it asks whether a majority would vote for it.
@@ -21,22 +21,22 @@
 //! whatever it helped to commit is in the log of every leader that it helps to elect. It does not campaign, for it would
 //! vote for a log that lacks what it acknowledged: its own.
 
-use crate::cause::{Ballotage, Cause, RaftEvent, TallyEnd, Trigger};
-use crate::drain::Gate;
-use crate::effects::{RaftRefusal, Rearm};
+use crate::drain::SendCondition;
+use crate::effects::{RaftRefusal, TimerReset};
+use crate::events::{Cause, ElectionKind, RaftEvent, TallyEnd, Trigger};
 use crate::message::{Message, VoteRefusal};
 use crate::quorum::{self, Outcome};
 use crate::raft::Raft;
-use crate::roles::{Canvass, Follower, Post};
+use crate::roles::{Candidate, Follower, RoleState};
 use crate::types::{Ballot, LogId, NodeId, Payload, Term};
 
 impl<P: Payload> Raft<P> {
     /// The election timer ran out.
-    pub(crate) fn election_due(&mut self) {
+    pub(crate) fn election_timeout_elapsed(&mut self) {
         self.age_offer();
-        match &self.post {
-            Post::Leader(_) => self.round_due(),
-            Post::Follower(follower) => {
+        match &self.role_state {
+            RoleState::Leader(_) => self.leader_timeout(),
+            RoleState::Follower(follower) => {
                 let mut former = Follower { appended: None, alive: None, ..follower.clone() };
                 let trigger = match former {
                     Follower { lost: Some(leader), .. } => Trigger::ConnectionLost { leader },
@@ -48,14 +48,14 @@ impl<P: Payload> Raft<P> {
                 former.silent |= matches!(trigger, Trigger::TimedOut { .. }) || is_stale;
                 self.pre_campaign(trigger, former);
             }
-            Post::PreCandidate(canvass) | Post::Candidate(canvass) => {
-                let former = Follower { silent: true, ..canvass.former.clone() };
+            RoleState::PreCandidate(candidate) | RoleState::Candidate(candidate) => {
+                let former = Follower { silent: true, ..candidate.former.clone() };
                 // The first reason stays the reason; but a transfer is good for one election only.
-                let trigger = match canvass.trigger {
+                let trigger = match candidate.trigger {
                     Trigger::Transfer { .. } => Trigger::TimedOut { leader: former.leader },
                     trigger => trigger,
                 };
-                self.end_canvass(TallyEnd::TimedOut);
+                self.end_election(TallyEnd::TimedOut);
                 self.pre_campaign(trigger, former);
             }
         }
@@ -63,10 +63,10 @@ impl<P: Payload> Raft<P> {
 
     /// No leader was heard for the shortest election timeout.
     pub(crate) fn leader_silent(&mut self) {
-        match &mut self.post {
-            Post::Follower(follower) => follower.silent = true,
-            Post::PreCandidate(canvass) | Post::Candidate(canvass) => canvass.former.silent = true,
-            Post::Leader(_) => {}
+        match &mut self.role_state {
+            RoleState::Follower(follower) => follower.silent = true,
+            RoleState::PreCandidate(candidate) | RoleState::Candidate(candidate) => candidate.former.silent = true,
+            RoleState::Leader(_) => {}
         }
     }
 
@@ -78,22 +78,22 @@ impl<P: Payload> Raft<P> {
 
     /// Asks whether an election could be won.
     fn pre_campaign(&mut self, trigger: Trigger, former: Follower) {
-        self.owed.effects.timer = Some(Rearm::Election);
+        self.outbox.effects.timer = Some(TimerReset::Election);
         if !self.is_electable() {
-            if let Post::Follower(follower) = &mut self.post {
+            if let RoleState::Follower(follower) = &mut self.role_state {
                 follower.silent |= former.silent;
             } else {
-                self.stand(Post::Follower(former), Cause::MembershipChanged);
+                self.set_role(RoleState::Follower(former), Cause::MembershipChanged);
             }
             return;
         }
         let alone = self.log.membership().all_voters().len() == 1;
         let trigger = if alone { Trigger::Alone } else { trigger };
-        let mut canvass = Canvass::new(trigger, former);
-        canvass.granted.insert(self.config.id);
-        self.stand(Post::PreCandidate(canvass), Cause::Campaigns(trigger));
+        let mut candidate = Candidate::new(trigger, former);
+        candidate.granted.insert(self.config.id);
+        self.set_role(RoleState::PreCandidate(candidate), Cause::Campaigns(trigger));
         let last = self.log.last();
-        self.ask_voters(&Message::AskPreVote { last }, Gate::Now);
+        self.send_to_voters(&Message::PreVote { last }, SendCondition::Now);
         self.decide();
     }
 
@@ -104,64 +104,64 @@ impl<P: Payload> Raft<P> {
         let transfer = matches!(trigger, Trigger::Transfer { .. });
         let last = self.log.last();
         self.set_ballot(Ballot { term, vote: Some(self.config.id) });
-        self.owed.effects.timer = Some(Rearm::Election);
+        self.outbox.effects.timer = Some(TimerReset::Election);
         let lost = if let Trigger::ConnectionLost { leader } = trigger { Some(leader) } else { None };
         let former = Follower { silent: true, lost, ..Follower::default() };
-        self.stand(Post::Candidate(Canvass::new(trigger, former)), Cause::Campaigns(trigger));
-        self.ask_voters(&Message::AskVote { last, transfer }, Gate::Log);
+        self.set_role(RoleState::Candidate(Candidate::new(trigger, former)), Cause::Campaigns(trigger));
+        self.send_to_voters(&Message::RequestVote { last, transfer }, SendCondition::Log);
     }
 
-    fn ask_voters(&mut self, question: &Message<P>, gate: Gate) {
+    fn send_to_voters(&mut self, question: &Message<P>, condition: SendCondition) {
         for voter in self.log.membership().all_voters() {
             if voter != self.config.id {
-                self.send(voter, question.clone(), gate);
+                self.send(voter, question.clone(), condition);
             }
         }
     }
 
     /// The leader asks this member to take over.
-    pub(crate) fn campaign_now(&mut self, leader: NodeId) {
-        if self.is_electable() && matches!(self.post, Post::Follower(_)) {
+    pub(crate) fn handle_timeout_now(&mut self, leader: NodeId) {
+        if self.is_electable() && matches!(self.role_state, RoleState::Follower(_)) {
             self.campaign(Trigger::Transfer { from: leader });
         }
     }
 
     /// Whether a leader may well live, and the one who asks is another.
     pub(crate) fn protects_leader_from(&self, asker: NodeId) -> bool {
-        match &self.post {
-            Post::Follower(follower) => {
+        match &self.role_state {
+            RoleState::Follower(follower) => {
                 // Who asks again for what it was given has not won by it.
                 follower.protects_leader() && follower.leader.or(follower.elects) != Some(asker)
             }
-            Post::PreCandidate(_) | Post::Candidate(_) => false,
-            Post::Leader(_) => true,
+            RoleState::PreCandidate(_) | RoleState::Candidate(_) => false,
+            RoleState::Leader(_) => true,
         }
     }
 
     /// Somebody in term `asked` would like to lead the next one.
-    pub(crate) fn pre_vote_asked(&mut self, from: NodeId, asked: Term, last: LogId) {
+    pub(crate) fn handle_pre_vote(&mut self, from: NodeId, asked: Term, last: LogId) {
         let refusal = if self.protects_leader_from(from) {
             Some(VoteRefusal::LeaderAlive(self.leader()))
         } else {
             self.refusal_of_candidate(last)
         };
         if let Some(VoteRefusal::LogBehind { .. }) = refusal
-            && !matches!(self.post, Post::Candidate(_))
+            && !matches!(self.role_state, RoleState::Candidate(_))
         {
             // Who asks misses the leader as well, and would help this member. A moment ago it may have refused to: then
             // neither would ask again before a whole timeout is over.
-            self.owed.effects.timer = Some(Rearm::Quick);
+            self.outbox.effects.timer = Some(TimerReset::Quick);
         }
         if let Some(why) = refusal {
             return self.refuse_pre_vote(from, asked, why);
         }
         let term = asked.next().unwrap_or(asked);
-        self.event(RaftEvent::Granted { kind: Ballotage::PreVote, to: from, term });
-        self.send(from, Message::PreVote { asked, refusal: None }, Gate::Now);
+        self.event(RaftEvent::Granted { kind: ElectionKind::PreVote, to: from, term });
+        self.send(from, Message::PreVoteResponse { asked, refusal: None }, SendCondition::Now);
     }
 
     /// Somebody wants this member's vote in the present term.
-    pub(crate) fn vote_asked(&mut self, from: NodeId, asked: Term, last: LogId) {
+    pub(crate) fn handle_request_vote(&mut self, from: NodeId, asked: Term, last: LogId) {
         let refusal = match self.ballot.vote {
             Some(other) if other != from => Some(VoteRefusal::VotedFor(other)),
             _ => match self.leader() {
@@ -170,29 +170,29 @@ impl<P: Payload> Raft<P> {
             },
         };
         if let Some(why) = refusal {
-            if matches!(self.post, Post::Candidate(_)) {
+            if matches!(self.role_state, RoleState::Candidate(_)) {
                 // Two candidates split the vote: whoever draws the shorter delay wins the next term, if the other hears
                 // of it before its own is over.
-                self.owed.effects.timer = Some(Rearm::Split);
+                self.outbox.effects.timer = Some(TimerReset::Split);
             }
             return self.refuse_vote(from, asked, why);
         }
         if self.ballot.vote.is_none() {
             self.set_ballot(Ballot { term: self.ballot.term, vote: Some(from) });
-            self.event(RaftEvent::Granted { kind: Ballotage::Vote, to: from, term: self.ballot.term });
-            if matches!(self.post, Post::PreCandidate(_)) {
+            self.event(RaftEvent::Granted { kind: ElectionKind::Vote, to: from, term: self.ballot.term });
+            if matches!(self.role_state, RoleState::PreCandidate(_)) {
                 // It would go on to campaign against the one it has just voted for.
-                self.follow(self.ballot.term, self.leader(), Cause::Voted { to: from });
+                self.become_follower(self.ballot.term, self.leader(), Cause::Voted { to: from });
             }
         }
-        if let Post::Follower(follower) = &mut self.post {
+        if let RoleState::Follower(follower) = &mut self.role_state {
             // A leader may be about to appear: give it the time of one.
             let Follower { leader, lost, .. } = *follower;
             let offered = follower.offered.take();
             *follower = Follower { leader, elects: Some(from), lost, offered, ..Follower::default() };
-            self.owed.effects.timer = Some(Rearm::Election);
+            self.outbox.effects.timer = Some(TimerReset::Election);
         }
-        self.send(from, Message::Vote { asked, refusal: None }, Gate::Everything);
+        self.send(from, Message::RequestVoteResponse { asked, refusal: None }, SendCondition::Everything);
     }
 
     /// What speaks against a candidate whose log ends at `asker`. What this member misses lies behind the end of its log.
@@ -206,13 +206,13 @@ impl<P: Payload> Raft<P> {
 
     pub(crate) fn refuse_pre_vote(&mut self, to: NodeId, asked: Term, why: VoteRefusal) {
         let term = asked.next().unwrap_or(asked);
-        self.event(RaftEvent::Refused { kind: Ballotage::PreVote, to, term, why });
-        self.send(to, Message::PreVote { asked, refusal: Some(why) }, Gate::Now);
+        self.event(RaftEvent::Refused { kind: ElectionKind::PreVote, to, term, why });
+        self.send(to, Message::PreVoteResponse { asked, refusal: Some(why) }, SendCondition::Now);
     }
 
     pub(crate) fn refuse_vote(&mut self, to: NodeId, asked: Term, why: VoteRefusal) {
-        self.event(RaftEvent::Refused { kind: Ballotage::Vote, to, term: asked, why });
-        self.send(to, Message::Vote { asked, refusal: Some(why) }, Gate::Now);
+        self.event(RaftEvent::Refused { kind: ElectionKind::Vote, to, term: asked, why });
+        self.send(to, Message::RequestVoteResponse { asked, refusal: Some(why) }, SendCondition::Now);
     }
 
     /// What speaks against a candidate's log, except for entries that the new voters alone protect.
@@ -237,23 +237,23 @@ impl<P: Payload> Raft<P> {
     }
 
     /// An answer to a pre-vote that was asked in term `asked`.
-    pub(crate) fn pre_vote_answered(&mut self, from: NodeId, asked: Term, refusal: Option<VoteRefusal>) {
+    pub(crate) fn handle_pre_vote_response(&mut self, from: NodeId, asked: Term, refusal: Option<VoteRefusal>) {
         let known = self.log.membership().is_voter(from) && asked == self.ballot.term;
-        if let Post::PreCandidate(canvass) = &mut self.post
+        if let RoleState::PreCandidate(candidate) = &mut self.role_state
             && known
         {
-            canvass.note(from, refusal);
+            candidate.note(from, refusal);
             self.decide();
         }
     }
 
     /// An answer to a vote that was asked for in term `asked`.
-    pub(crate) fn vote_answered(&mut self, from: NodeId, asked: Term, refusal: Option<VoteRefusal>) {
+    pub(crate) fn handle_vote_response(&mut self, from: NodeId, asked: Term, refusal: Option<VoteRefusal>) {
         let known = self.log.membership().is_voter(from) && asked == self.ballot.term;
-        if let Post::Candidate(canvass) = &mut self.post
+        if let RoleState::Candidate(candidate) = &mut self.role_state
             && known
         {
-            canvass.note(from, refusal);
+            candidate.note(from, refusal);
             self.decide();
         }
     }
@@ -261,65 +261,65 @@ impl<P: Payload> Raft<P> {
     /// A candidate's writes progress: its own vote counts from when it is durable.
     pub(crate) fn own_vote_written(&mut self) {
         if self.durable.ballot() == self.ballot
-            && let Post::Candidate(canvass) = &mut self.post
+            && let RoleState::Candidate(candidate) = &mut self.role_state
         {
-            canvass.granted.insert(self.config.id);
+            candidate.granted.insert(self.config.id);
             self.decide();
         }
     }
 
     /// Looks at the answers so far.
     fn decide(&mut self) {
-        let (Post::PreCandidate(canvass) | Post::Candidate(canvass)) = &self.post else {
+        let (RoleState::PreCandidate(candidate) | RoleState::Candidate(candidate)) = &self.role_state else {
             return;
         };
-        let (trigger, former) = (canvass.trigger, canvass.former.clone());
-        let own_vote_counts = canvass.granted.contains(&self.config.id);
-        let outcome = quorum::outcome(self.deciding_membership(), |id| canvass.answer(id));
-        let is_trial = matches!(self.post, Post::PreCandidate(_));
+        let (trigger, former) = (candidate.trigger, candidate.former.clone());
+        let own_vote_counts = candidate.granted.contains(&self.config.id);
+        let outcome = quorum::outcome(self.deciding_membership(), |id| candidate.answer(id));
+        let is_trial = matches!(self.role_state, RoleState::PreCandidate(_));
         match outcome {
             Outcome::Open => {}
             Outcome::Won if is_trial => {
-                self.end_canvass(TallyEnd::Won);
+                self.end_election(TallyEnd::Won);
                 self.campaign(trigger);
             }
             Outcome::Won if own_vote_counts => {
-                let votes = canvass.granted.len();
+                let votes = candidate.granted.len();
                 let voters = self.log.membership().all_voters().len();
-                self.end_canvass(TallyEnd::Won);
-                self.lead(Cause::Elected { trigger, votes, voters });
+                self.end_election(TallyEnd::Won);
+                self.become_leader(Cause::Elected { trigger, votes, voters });
             }
             Outcome::Won => {}
             Outcome::Lost => {
-                self.end_canvass(TallyEnd::Lost);
+                self.end_election(TallyEnd::Lost);
                 let cause = if is_trial { Cause::PreVoteFailed } else { Cause::ElectionLost };
-                self.stand(Post::Follower(former), cause);
+                self.set_role(RoleState::Follower(former), cause);
             }
         }
     }
 
     /// Writes down how this member's asking for votes ended.
-    pub(crate) fn end_canvass(&mut self, end: TallyEnd) {
-        let (kind, term, canvass) = match &self.post {
-            Post::PreCandidate(canvass) => (Ballotage::PreVote, self.ballot.term.next(), canvass),
-            Post::Candidate(canvass) => (Ballotage::Vote, Some(self.ballot.term), canvass),
-            Post::Follower(_) | Post::Leader(_) => return,
+    pub(crate) fn end_election(&mut self, end: TallyEnd) {
+        let (kind, term, candidate) = match &self.role_state {
+            RoleState::PreCandidate(candidate) => (ElectionKind::PreVote, self.ballot.term.next(), candidate),
+            RoleState::Candidate(candidate) => (ElectionKind::Vote, Some(self.ballot.term), candidate),
+            RoleState::Follower(_) | RoleState::Leader(_) => return,
         };
         let voters = self.log.membership().all_voters();
-        let silent = voters.iter().copied().filter(|&voter| canvass.answer(voter).is_none()).collect();
+        let silent = voters.iter().copied().filter(|&voter| candidate.answer(voter).is_none()).collect();
         let tallied = RaftEvent::Tallied {
             kind,
             term: term.unwrap_or(self.ballot.term),
             end,
-            granted: canvass.granted.iter().copied().collect(),
-            refused: canvass.refused.iter().map(|(&id, &why)| (id, why)).collect(),
+            granted: candidate.granted.iter().copied().collect(),
+            refused: candidate.refused.iter().map(|(&id, &why)| (id, why)).collect(),
             silent,
         };
         self.event(tallied);
     }
 }
 
-impl Canvass {
+impl Candidate {
     fn note(&mut self, from: NodeId, refusal: Option<VoteRefusal>) {
         match refusal {
             None => {

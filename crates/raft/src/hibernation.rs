@@ -17,13 +17,13 @@
 
 use std::collections::BTreeSet;
 
-use crate::drain::Gate;
-use crate::effects::Rearm;
+use crate::drain::SendCondition;
+use crate::effects::TimerReset;
 use crate::input::Input;
 use crate::message::Message;
-use crate::progress::Peer;
+use crate::progress::Progress;
 use crate::raft::Raft;
-use crate::roles::{Leader, Post};
+use crate::roles::{Leader, RoleState};
 use crate::types::{Index, LogId, NodeId, Payload};
 
 /// How far a leader is on its way to sleep.
@@ -55,10 +55,10 @@ impl<P: Payload> Raft<P> {
     /// Whether this member's timers stand still until something happens to it.
     #[must_use]
     pub fn is_asleep(&self) -> bool {
-        match &self.post {
-            Post::Follower(follower) => follower.asleep,
-            Post::Leader(leader) => leader.rest == Rest::Asleep,
-            Post::PreCandidate(_) | Post::Candidate(_) => false,
+        match &self.role_state {
+            RoleState::Follower(follower) => follower.asleep,
+            RoleState::Leader(leader) => leader.rest == Rest::Asleep,
+            RoleState::PreCandidate(_) | RoleState::Candidate(_) => false,
         }
     }
 
@@ -86,21 +86,21 @@ impl<P: Payload> Raft<P> {
 
     /// Starts the timers again. A leader tells everybody; a follower calls its leader, if that is of use.
     fn wake(&mut self, call: bool) {
-        self.owed.effects.timer = Some(Rearm::Election);
-        match &mut self.post {
-            Post::Follower(follower) => {
+        self.outbox.effects.timer = Some(TimerReset::Election);
+        match &mut self.role_state {
+            RoleState::Follower(follower) => {
                 follower.asleep = false;
                 if let Some(leader) = follower.leader.filter(|_| call) {
-                    self.send(leader, Message::Wake, Gate::Now);
+                    self.send(leader, Message::Wake, SendCondition::Now);
                 }
             }
-            Post::Leader(leader) => {
+            RoleState::Leader(leader) => {
                 leader.rest = Rest::default();
                 // Everybody has the time of one round to be heard, or this leader leads no longer.
-                leader.peers.values_mut().for_each(Peer::begin_round);
-                self.heartbeat_due();
+                leader.peers.values_mut().for_each(Progress::begin_round);
+                self.broadcast_heartbeat();
             }
-            Post::PreCandidate(_) | Post::Candidate(_) => {}
+            RoleState::PreCandidate(_) | RoleState::Candidate(_) => {}
         }
     }
 
@@ -122,7 +122,7 @@ impl<P: Payload> Raft<P> {
         let peers: Vec<NodeId> = leader.peers.keys().copied().collect();
         leader.rest = Rest::Asking { asleep: BTreeSet::new() };
         for peer in peers {
-            self.send(peer, Message::Sleep { commit }, Gate::Now);
+            self.send(peer, Message::Sleep { commit }, SendCondition::Now);
         }
         self.sleep_if_all_do();
     }
@@ -130,7 +130,7 @@ impl<P: Payload> Raft<P> {
     /// Whether nothing is to be done, here or at anybody else's.
     fn is_idle(&self) -> bool {
         let last = self.log.last().index;
-        let Post::Leader(Leader { peers, reads, transfer: None, .. }) = &self.post else {
+        let RoleState::Leader(Leader { peers, reads, transfer: None, .. }) = &self.role_state else {
             return false;
         };
         let membership = self.log.membership();
@@ -147,18 +147,18 @@ impl<P: Payload> Raft<P> {
 
     /// The leader asks this member to sleep.
     pub(crate) fn sleep_asked(&mut self, leader: NodeId, commit: LogId) {
-        self.commit_received(commit);
+        self.handle_commit(commit);
         let last = self.log.last();
-        let written = self.durable.to() == last.index && self.durable.pending() == 0 && !self.owed.ballot;
+        let written = self.durable.to() == last.index && self.durable.pending() == 0 && !self.outbox.ballot;
         let done = written && self.missing.is_none();
         let holds_all = last == commit && self.commit == commit.index && done;
-        if let Post::Follower(follower) = &mut self.post
+        if let RoleState::Follower(follower) = &mut self.role_state
             && holds_all
         {
             follower.asleep = true;
             follower.alive = None;
-            self.owed.effects.timer = Some(Rearm::Rest);
-            self.send(leader, Message::Asleep, Gate::Now);
+            self.outbox.effects.timer = Some(TimerReset::Rest);
+            self.send(leader, Message::Asleep, SendCondition::Now);
         }
     }
 
@@ -184,7 +184,7 @@ impl<P: Payload> Raft<P> {
         let all = leader.peers.keys().all(|peer| asleep.contains(peer));
         if idle && all {
             leader.rest = Rest::Asleep;
-            self.owed.effects.timer = Some(Rearm::Rest);
+            self.outbox.effects.timer = Some(TimerReset::Rest);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The one door in: everything that can happen to a member.
+//! Inputs: every event that the driver gives to the core.
 
 use crate::membership::Membership;
 use crate::message::Envelope;
@@ -9,11 +9,11 @@ use crate::types::{Index, LogId, NodeId, SnapshotMeta, Tag, Ticket};
 pub enum Input<P> {
     /// The election timer ran out. A follower campaigns; a leader asks itself whether a majority still
     /// answers, and does its other slow duties.
-    ElectionDue,
+    ElectionTimeout,
     /// For the shortest election timeout there was no leader: others may be helped to campaign.
     LeaderSilent,
     /// The heartbeat timer ran out.
-    HeartbeatDue,
+    HeartbeatTimeout,
     /// The driver knows of something for which this group should not be asleep; see
     /// [`Config::hibernate_rounds`](crate::Config::hibernate_rounds). Everything else here that is work wakes by itself.
     Wake,
@@ -34,10 +34,10 @@ pub enum Input<P> {
     /// is committed, whoever leads then.
     Reconfigure(Tag, Membership),
     /// A linearizable read barrier. Answered in [`Effects::reads`](crate::Effects::reads).
-    Read(Tag),
+    ReadIndex(Tag),
     /// Hand leadership over: to this voter, or to whoever is best placed. Answered in
     /// [`Effects::handed_over`](crate::Effects::handed_over).
-    Transfer(Tag, Option<NodeId>),
+    TransferLeader(Tag, Option<NodeId>),
     /// To a leader: this peer had better not lead at present, for a reason that the driver knows, or that is over (`false`).
     /// It is not handed leadership for its priority then, nor before others if anybody will do; who is named in a transfer
     /// gets it. A new leader takes all for fit.
@@ -50,7 +50,7 @@ pub enum Input<P> {
     Forget(Index),
     /// A snapshot from the leader is received, verified and durable; continue from it. Ignored if this much
     /// is committed here already.
-    Install(SnapshotMeta),
+    InstallSnapshot(SnapshotMeta),
     /// What became of a snapshot that [`Effects::snapshots`](crate::Effects::snapshots) asked for.
     /// The driver reports each exactly once.
     SnapshotSent {

@@ -49,12 +49,12 @@
 //!
 //! # Where what stands
 //!
-//! `types`, `message`, `input`, `effects`, `cause`, `status`: the words at the doors. `raft`: the value and what
+//! `types`, `message`, `input`, `effects`, `events`, `status`: the words at the doors. `raft`: the value and what
 //! every message passes first. `roles`: the posts a member can hold and every legal way between them.
-//! `election`, `following`, `replication`, `reads`, `reconfiguration`, `snapshots`, `transfer`, `rounds`,
+//! `election`, `follower`, `replication`, `read_index`, `reconfiguration`, `snapshots`, `leader_transfer`, `check_quorum`,
 //! `hibernation`: one concept each. `log`, `runs`, `entries`, `durable`, `progress`, `proposals`, `quorum`, `membership`: the
 //! values they decide upon, each with its own invariants. `drain`: where everything owed is cut. `disk`: the fold from writes to what a disk holds.
-//! `pacer`: time, outside of [`Raft`]. `look`: what a driver may look at between steps. `check`: all invariants at
+//! `timers`: time, outside of [`Raft`]. `accessors`: what a driver may look at between steps. `check`: all invariants at
 //! once.
 //!
 //! # What it does not do
@@ -70,31 +70,31 @@
 //!   that lies about its log can make the ensemble lose data.
 //! - Repeated proposals are the driver's business: an entry proposed twice is in the log twice.
 
-mod cause;
+mod accessors;
 mod check;
+mod check_quorum;
 mod disk;
 mod drain;
 mod durable;
 mod effects;
 mod election;
 mod entries;
-mod following;
+mod events;
+mod follower;
 mod hibernation;
 mod input;
+mod leader_transfer;
 mod log;
-mod look;
 mod membership;
 mod message;
-mod pacer;
 mod progress;
 mod proposals;
 mod quorum;
 mod raft;
-mod reads;
+mod read_index;
 mod reconfiguration;
 mod replication;
 mod roles;
-mod rounds;
 mod runs;
 mod snapshots;
 mod status;
@@ -102,18 +102,18 @@ mod status;
 pub mod testing;
 #[cfg(test)]
 mod tests;
-mod transfer;
+mod timers;
 mod types;
 
-pub use cause::{Ballotage, Cause, RaftEvent, TallyEnd, TransferCause, Trigger};
+pub use accessors::LogPositions;
 pub use disk::{Inconsistent, Recovered};
-pub use effects::{Committed, Effects, Outgoing, RaftRefusal, Rearm, Role, Standing, Write};
+pub use effects::{Committed, Effects, Outgoing, RaftRefusal, Role, SoftState, TimerReset, Write};
 pub use entries::Entries;
+pub use events::{Cause, ElectionKind, RaftEvent, TallyEnd, TransferCause, Trigger};
 pub use input::Input;
-pub use look::Marks;
 pub use membership::{InvalidMembership, Learner, Membership};
 pub use message::{Envelope, Lane, Message, VoteRefusal};
-pub use pacer::{Edge, Pacer, PacerTiming};
 pub use raft::Raft;
-pub use status::{FlowStatus, Leading, PeerStatus, RaftStatus};
+pub use status::{FlowStatus, LeaderStatus, PeerStatus, RaftStatus};
+pub use timers::{TimerEvent, TimerSettings, Timers};
 pub use types::{Ballot, Body, Config, Entry, Index, LogId, NodeId, Payload, SnapshotMeta, Tag, Term, Ticket};

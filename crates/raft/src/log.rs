@@ -4,7 +4,7 @@
 //! - places are contiguous: the entry at `base.index + 1` is the first, and there is no gap;
 //! - terms never fall along the log;
 //! - the membership in force is the last one in the log, or the base's if there is none behind it;
-//! - what `owed` does not name is exactly what the writes handed out so far make of the disk.
+//! - what `outbox` does not name is exactly what the writes handed out so far make of the disk.
 //!
 //! This file may not know terms of office, votes, peers or the commit index: its callers see to it that
 //! nothing committed is cut.
@@ -29,12 +29,12 @@ pub(crate) struct Log<P> {
     last_term: Term,
     /// Memberships by place, ascending. The first stands at or before the base and is always there.
     memberships: VecDeque<(Index, Membership)>,
-    owed: OwedToDisk,
+    outbox: Unstable,
 }
 
 /// How the disk will differ from the log once the writes handed out so far are done.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-struct OwedToDisk {
+struct Unstable {
     /// Entries up to here will be on disk as they are here.
     agreed: Index,
     /// The last place that will be in use on disk.
@@ -56,14 +56,14 @@ impl<P: Payload> Log<P> {
     /// The log that a disk held.
     pub(crate) fn restore(base: SnapshotMeta, entries: Vec<Entry<P>>) -> Self {
         let start = base.last;
-        let owed = OwedToDisk { agreed: start.index, end: start.index, base: None };
+        let outbox = Unstable { agreed: start.index, end: start.index, base: None };
         let memberships = VecDeque::from([(start.index, base.membership)]);
         let runs = Runs::behind_base(start.index);
-        let mut log = Self { base: start, covered: start, runs, last_term: start.term, memberships, owed };
+        let mut log = Self { base: start, covered: start, runs, last_term: start.term, memberships, outbox };
         for entry in entries {
             log.append(entry);
         }
-        log.owed = OwedToDisk { agreed: log.last().index, end: log.last().index, base: None };
+        log.outbox = Unstable { agreed: log.last().index, end: log.last().index, base: None };
         log
     }
 
@@ -232,7 +232,7 @@ impl<P: Payload> Log<P> {
         while self.memberships.back().is_some_and(|(place, _)| *place >= index) {
             self.memberships.pop_back();
         }
-        self.owed.agreed = self.owed.agreed.min(index.previous());
+        self.outbox.agreed = self.outbox.agreed.min(index.previous());
     }
 
     /// Forgets the entries up to `index`, which the log must reach.
@@ -244,7 +244,7 @@ impl<P: Payload> Log<P> {
 
     /// Forgets the entries up to `index` in memory alone. The log must reach there, and the disk must have been given them.
     pub(crate) fn forget(&mut self, index: Index) {
-        assert!(index <= self.owed.agreed, "{index} is forgotten before the disk has it");
+        assert!(index <= self.outbox.agreed, "{index} is forgotten before the disk has it");
         let membership = self.membership_at(index).clone();
         self.base = self.id_at(index).expect("only what is there is forgotten");
         self.runs.forget(index);
@@ -255,7 +255,7 @@ impl<P: Payload> Log<P> {
     pub(crate) fn compact_disk(&mut self, meta: SnapshotMeta) {
         assert!(meta.last.index <= self.base.index, "{} is still in memory", meta.last);
         self.covered = meta.last;
-        self.owed.base = Some(Box::new(meta));
+        self.outbox.base = Some(Box::new(meta));
     }
 
     /// Continues behind a snapshot. What follows the very entry at which it stands is kept; else all goes.
@@ -268,10 +268,10 @@ impl<P: Payload> Log<P> {
             self.last_term = meta.last.term;
             self.memberships.clear();
             // Nothing behind the old base is vouched for any more: what the disk holds there will be cut.
-            self.owed.agreed = self.owed.agreed.min(self.base.index);
+            self.outbox.agreed = self.outbox.agreed.min(self.base.index);
         }
         (self.base, self.covered) = (meta.last, meta.last);
-        self.owed.base = Some(Box::new(meta.clone()));
+        self.outbox.base = Some(Box::new(meta.clone()));
         self.begin_memberships(meta.last.index, meta.membership);
     }
 
@@ -284,10 +284,10 @@ impl<P: Payload> Log<P> {
     }
 
     /// What the next write says about the log, if it says anything: cut, base, previous, entries.
-    pub(crate) fn owed_to_disk(&mut self) -> Option<Write<P>> {
+    pub(crate) fn unstable(&mut self) -> Option<Write<P>> {
         let last = self.last().index;
-        let OwedToDisk { agreed, end, .. } = self.owed;
-        let base = self.owed.base.take().map(|meta| *meta);
+        let Unstable { agreed, end, .. } = self.outbox;
+        let base = self.outbox.base.take().map(|meta| *meta);
         if base.is_none() && agreed == last && end == last {
             return None;
         }
@@ -300,7 +300,7 @@ impl<P: Payload> Log<P> {
             previous: self.id_at(from.previous()).expect("between base and end"),
             append: self.runs.lend_rest(from),
         };
-        self.owed = OwedToDisk { agreed: last, end: last, base: None };
+        self.outbox = Unstable { agreed: last, end: last, base: None };
         Some(write)
     }
 
@@ -320,7 +320,7 @@ impl<P: Payload> Log<P> {
         }
         assert!(self.last_term == term, "the last term is {term}, not {}", self.last_term);
         assert!(self.memberships == memberships, "the memberships noted are not those in the log");
-        assert!(self.owed.agreed <= self.last().index, "the disk agrees beyond the end of the log");
+        assert!(self.outbox.agreed <= self.last().index, "the disk agrees beyond the end of the log");
     }
 }
 

@@ -1,4 +1,4 @@
-//! Who belongs to the ensemble, and the two steps in which that changes.
+//! Cluster membership: voters, learners and the two steps of joint consensus (thesis §4.3).
 //!
 //! A change of voters goes through a *joint* membership, in which every decision needs a majority of the
 //! old voters and a majority of the new ones. So no two disjoint majorities exist at any moment, whatever

@@ -1,7 +1,7 @@
-//! What members say to each other.
+//! Raft messages: PreVote, RequestVote, AppendEntries, Heartbeat, TimeoutNow and their responses.
 //!
 //! A message is meaning, its [`Envelope`] is routing. Nothing here may know roles or storage; whatever
-//! stands in a message came from outside and is checked once, by [`Envelope::is_sound`], before anybody
+//! stands in a message came from outside and is checked once, by [`Envelope::is_valid`], before anybody
 //! relies on it.
 
 use std::fmt::{self, Display, Formatter};
@@ -26,33 +26,33 @@ pub struct Envelope<P> {
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum Message<P> {
     /// "Would you vote for me in the term after this one?" Changes nothing at either end.
-    AskPreVote {
+    PreVote {
         /// The end of the asker's log.
         last: LogId,
     },
     /// The answer: `None` is yes.
-    PreVote {
+    PreVoteResponse {
         /// The term asked about was the one after this (the asker's own when it asked).
         asked: Term,
         /// Why not.
         refusal: Option<VoteRefusal>,
     },
     /// "Vote for me in this term."
-    AskVote {
+    RequestVote {
         /// The end of the asker's log.
         last: LogId,
         /// The old leader asked for this election, so its being alive is no reason to refuse.
         transfer: bool,
     },
     /// The answer: `None` is yes. A yes waits for the ballot to be durable.
-    Vote {
+    RequestVoteResponse {
         /// The term voted about.
         asked: Term,
         /// Why not.
         refusal: Option<VoteRefusal>,
     },
     /// Entries that follow `previous`. Without entries it asks whether `previous` is there.
-    Append {
+    AppendEntries {
         /// The entry before the first one sent.
         previous: LogId,
         /// The entries, in order, without a gap.
@@ -61,12 +61,12 @@ pub enum Message<P> {
         commit: Index,
     },
     /// "My log equals yours up to here, durably."
-    Appended {
+    AppendAccepted {
         /// The last place that is equal.
         matched: Index,
     },
     /// "I do not have `previous`."
-    Rejected {
+    AppendRejected {
         /// The place that was asked about.
         previous: Index,
         /// The last entry of mine, at or before that place, that could be in your log as well.
@@ -76,11 +76,11 @@ pub enum Message<P> {
     Heartbeat {
         /// How far the leader has committed; whoever holds this very entry may commit up to it.
         commit: LogId,
-        /// The newest round of reads; see [`Alive`](Message::Alive).
+        /// The newest round of reads; see [`HeartbeatResponse`](Message::HeartbeatResponse).
         round: u64,
     },
     /// "I follow you, and did so when this round reached me."
-    Alive {
+    HeartbeatResponse {
         /// The round of the heartbeat that this answers. Unique within a term.
         round: u64,
     },
@@ -90,9 +90,9 @@ pub enum Message<P> {
         commit: LogId,
     },
     /// "Your term is over", to a leader of the past. The newer term stands in the envelope.
-    Overtaken,
+    StaleTerm,
     /// "I step aside for you: campaign at once."
-    CampaignNow,
+    TimeoutNow,
     /// "There is nothing to do: sleep, if this is the end of your log as well."
     Sleep {
         /// The end of the leader's log, all of it committed.
@@ -139,7 +139,7 @@ impl<P: Payload> Message<P> {
     #[must_use]
     pub fn lane(&self) -> Lane {
         match self {
-            Self::Append { .. } => Lane::Bulk,
+            Self::AppendEntries { .. } => Lane::Bulk,
             _ => Lane::Control,
         }
     }
@@ -148,7 +148,11 @@ impl<P: Payload> Message<P> {
     pub(crate) fn is_from_leader(&self) -> bool {
         matches!(
             self,
-            Self::Append { .. } | Self::Heartbeat { .. } | Self::Commit { .. } | Self::CampaignNow | Self::Sleep { .. }
+            Self::AppendEntries { .. }
+                | Self::Heartbeat { .. }
+                | Self::Commit { .. }
+                | Self::TimeoutNow
+                | Self::Sleep { .. }
         )
     }
 }
@@ -160,23 +164,23 @@ impl<P: Payload> Envelope<P> {
     /// - memberships are valid;
     /// - nothing claims an entry of a term later than the sender's.
     #[must_use]
-    pub fn is_sound(&self) -> bool {
+    pub fn is_valid(&self) -> bool {
         if self.from == self.to || self.term == Term(u64::MAX) {
             return false;
         }
         match &self.message {
-            Message::Append { previous, entries, .. } => self.is_sound_append(*previous, entries),
-            Message::AskPreVote { last } => is_sound_id(*last) && last.term <= self.term,
-            Message::AskVote { last, .. } => is_sound_id(*last) && last.term < self.term,
+            Message::AppendEntries { previous, entries, .. } => self.is_valid_append(*previous, entries),
+            Message::PreVote { last } => is_valid_id(*last) && last.term <= self.term,
+            Message::RequestVote { last, .. } => is_valid_id(*last) && last.term < self.term,
             Message::Heartbeat { commit, .. } | Message::Commit { commit } | Message::Sleep { commit } => {
-                is_sound_id(*commit) && commit.term <= self.term
+                is_valid_id(*commit) && commit.term <= self.term
             }
-            Message::Rejected { previous, hint } => is_sound_id(*hint) && hint.index <= *previous,
+            Message::AppendRejected { previous, hint } => is_valid_id(*hint) && hint.index <= *previous,
             _ => true,
         }
     }
 
-    fn is_sound_append(&self, previous: LogId, entries: &[Entry<P>]) -> bool {
+    fn is_valid_append(&self, previous: LogId, entries: &[Entry<P>]) -> bool {
         let length = u64::try_from(entries.len()).unwrap_or(u64::MAX);
         let fits = previous.index.0.checked_add(length).is_some_and(|end| end < u64::MAX);
         let mut term = previous.term;
@@ -185,12 +189,12 @@ impl<P: Payload> Envelope<P> {
             term = entry.term;
             follows && !matches!(&entry.body, Body::Membership(m) if m.validate().is_err())
         });
-        is_sound_id(previous) && fits && ordered && term <= self.term
+        is_valid_id(previous) && fits && ordered && term <= self.term
     }
 }
 
 /// The place before the first entry has term 0, and nothing else has.
-pub(crate) fn is_sound_id(id: LogId) -> bool {
+pub(crate) fn is_valid_id(id: LogId) -> bool {
     (id.index == Index::ZERO) == (id.term == Term(0)) && id.index.0 < u64::MAX
 }
 

@@ -1,4 +1,4 @@
-//! What a leader knows of one peer, and how entries flow to it.
+//! Progress of one follower, as the leader tracks it: match index, probing, pipelining (thesis §10.2.2) and flow control.
 //!
 //! ```text
 //!            match found                    answers
@@ -25,11 +25,11 @@ use crate::types::Index;
 
 /// See the file's head.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-pub(crate) struct Peer {
+pub(crate) struct Progress {
     /// Its log equals the leader's up to here, durably. Goes back only when the peer itself says so.
     matched: Index,
     /// How entries flow to it.
-    pub(crate) flow: Flow,
+    pub(crate) flow: ProgressState,
     /// The newest round of reads that it confirmed.
     pub(crate) round: u64,
     /// How far it was told to commit.
@@ -48,7 +48,7 @@ pub(crate) struct Peer {
 
 /// See the file's head.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-pub(crate) enum Flow {
+pub(crate) enum ProgressState {
     /// Logs are compared.
     Probe {
         /// The entry to be sent next: a guess.
@@ -79,12 +79,12 @@ pub(crate) struct Inflight {
     weight: usize,
 }
 
-impl Peer {
+impl Progress {
     /// A peer of which nothing is known but that its log may equal one that ends at `last`.
     pub(crate) fn new(last: Index) -> Self {
         Self {
             matched: Index::ZERO,
-            flow: Flow::Probe { next: last.next(), waiting: false, again: false },
+            flow: ProgressState::Probe { next: last.next(), waiting: false, again: false },
             round: 0,
             commit_told: Index::ZERO,
             silent_rounds: 1,
@@ -112,7 +112,7 @@ impl Peer {
 
     /// Whether it was heard in the round that has just ended, holds the log up to `last`, and nothing is under way to it.
     pub(crate) fn has_everything(&self, last: Index) -> bool {
-        let settled = matches!(&self.flow, Flow::Stream { inflight, .. } if inflight.sent.is_empty());
+        let settled = matches!(&self.flow, ProgressState::Stream { inflight, .. } if inflight.sent.is_empty());
         settled && self.matched == last && self.is_in_contact()
     }
 
@@ -154,23 +154,23 @@ impl Peer {
     pub(crate) fn appended(&mut self, matched: Index, base: Index) {
         self.matched = self.matched.max(matched);
         match &mut self.flow {
-            Flow::Stream { next, inflight, stuck } => {
+            ProgressState::Stream { next, inflight, stuck } => {
                 inflight.answered(matched);
                 *next = (*next).max(self.matched.next());
                 *stuck = false;
             }
             // It came by what it needs in some other way, or the news of the delivery was slower than this.
-            Flow::Snapshot if self.matched < base => {}
-            Flow::Probe { .. } | Flow::Snapshot => self.stream(),
+            ProgressState::Snapshot if self.matched < base => {}
+            ProgressState::Probe { .. } | ProgressState::Snapshot => self.stream(),
         }
     }
 
     /// It does not hold the entry at `previous`; the two logs may agree up to `agree`.
     pub(crate) fn rejected(&mut self, previous: Index, agree: Index) {
         let concerns_now = match &self.flow {
-            Flow::Probe { next, .. } => previous == next.previous(),
-            Flow::Stream { next, .. } => previous > self.matched && previous < *next,
-            Flow::Snapshot => false,
+            ProgressState::Probe { next, .. } => previous == next.previous(),
+            ProgressState::Stream { next, .. } => previous > self.matched && previous < *next,
+            ProgressState::Snapshot => false,
         };
         if concerns_now {
             // What it acknowledged is gone from its disk. It says so honestly, and to count on less is always safe.
@@ -178,13 +178,13 @@ impl Peer {
             let held = agree.min(previous.previous());
             self.matched = if previous <= self.matched { self.matched.min(held) } else { self.matched };
             let next = agree.next().min(previous).max(self.matched.next());
-            self.flow = Flow::Probe { next, waiting: false, again: false };
+            self.flow = ProgressState::Probe { next, waiting: false, again: false };
         }
     }
 
     /// It lives: a probe that waits for an answer may be repeated.
     pub(crate) fn resume(&mut self) {
-        if let Flow::Probe { waiting, again, .. } = &mut self.flow
+        if let ProgressState::Probe { waiting, again, .. } = &mut self.flow
             && *waiting
         {
             *waiting = false;
@@ -194,14 +194,14 @@ impl Peer {
 
     /// Whatever was under way to it is lost, and nothing should be sent before a sign of life.
     pub(crate) fn interrupt(&mut self) {
-        self.flow = Flow::Probe { next: self.matched.next(), waiting: true, again: true };
+        self.flow = ProgressState::Probe { next: self.matched.next(), waiting: true, again: true };
     }
 
     /// A snapshot up to `at` was delivered to it, or none was.
     pub(crate) fn snapshot_sent(&mut self, at: Option<Index>) {
-        if matches!(self.flow, Flow::Snapshot) {
+        if matches!(self.flow, ProgressState::Snapshot) {
             let next = at.unwrap_or(self.matched).max(self.matched).next();
-            self.flow = Flow::Probe { next, waiting: at.is_none(), again: false };
+            self.flow = ProgressState::Probe { next, waiting: at.is_none(), again: false };
         }
     }
 
@@ -209,7 +209,7 @@ impl Peer {
     /// Then the peer is asked for the place before `next`: if something was lost, it will say so.
     pub(crate) fn needs_nudge(&mut self) -> bool {
         match &mut self.flow {
-            Flow::Stream { inflight, stuck, .. } => {
+            ProgressState::Stream { inflight, stuck, .. } => {
                 let nudge = *stuck && !inflight.sent.is_empty();
                 *stuck = !inflight.sent.is_empty();
                 nudge
@@ -221,19 +221,19 @@ impl Peer {
     /// The place behind which nothing was sent, if its log is being filled at all.
     pub(crate) fn sent_to(&self) -> Option<Index> {
         match &self.flow {
-            Flow::Probe { .. } | Flow::Snapshot => None,
-            Flow::Stream { next, .. } => Some(next.previous()),
+            ProgressState::Probe { .. } | ProgressState::Snapshot => None,
+            ProgressState::Stream { next, .. } => Some(next.previous()),
         }
     }
 
     /// What is shown of it.
     pub(crate) fn status(&self) -> PeerStatus {
         let flow = match &self.flow {
-            Flow::Probe { next, waiting, .. } => FlowStatus::Probe { next: *next, waiting: *waiting },
-            Flow::Stream { next, inflight, .. } => {
+            ProgressState::Probe { next, waiting, .. } => FlowStatus::Probe { next: *next, waiting: *waiting },
+            ProgressState::Stream { next, inflight, .. } => {
                 FlowStatus::Stream { next: *next, messages: inflight.sent.len(), weight: inflight.weight }
             }
-            Flow::Snapshot => FlowStatus::Snapshot,
+            ProgressState::Snapshot => FlowStatus::Snapshot,
         };
         let heard = self.is_in_contact();
         PeerStatus { matched: self.matched, flow, heard, healthy_rounds: self.healthy_rounds }
@@ -242,17 +242,17 @@ impl Peer {
     /// Asserts what must hold, given where the leader's log ends.
     pub(crate) fn check(&self, last: Index) {
         assert!(self.matched <= last, "a peer matches {} of a log that ends at {last}", self.matched);
-        if let Flow::Probe { next, .. } | Flow::Stream { next, .. } = &self.flow {
+        if let ProgressState::Probe { next, .. } | ProgressState::Stream { next, .. } = &self.flow {
             assert!(*next > self.matched && *next <= last.next(), "next {next} after matched {}", self.matched);
         }
-        if let Flow::Stream { inflight, .. } = &self.flow {
+        if let ProgressState::Stream { inflight, .. } = &self.flow {
             let weight: usize = inflight.sent.iter().map(|(_, weight)| weight).sum();
             assert!(weight == inflight.weight, "the window counts {} for {weight}", inflight.weight);
         }
     }
 
     fn stream(&mut self) {
-        self.flow = Flow::Stream { next: self.matched.next(), inflight: Inflight::default(), stuck: false };
+        self.flow = ProgressState::Stream { next: self.matched.next(), inflight: Inflight::default(), stuck: false };
     }
 }
 

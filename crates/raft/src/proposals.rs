@@ -1,4 +1,4 @@
-//! Whose entries are whose: the tags of proposals that are in the log and not yet decided.
+//! Pending proposals: the tags of entries that are in the log and not yet committed.
 //!
 //! Kept in the order of their places, and of terms at one place: a member that led twice can have proposed
 //! twice for the same place. Nearly always a new one goes to the end and a decided one leaves from the front.

@@ -1,19 +1,19 @@
-//! One member of one group: the value itself, its one door in, and what every message passes first.
+//! The Raft state machine of one member: its state, `step`, and the term checks of every message (thesis §3.3).
 //!
-//! What a member does in each role stands in the files named after the concepts: `election`, `following`,
-//! `replication`, `reads`, `reconfiguration`, `snapshots`, `transfer`. This file may not know any of that.
+//! What a member does in each role stands in the files named after the concepts: `election`, `follower`,
+//! `replication`, `read_index`, `reconfiguration`, `snapshots`, `leader_transfer`. This file may not know any of that.
 
-use crate::cause::{Cause, RaftEvent};
 use crate::disk::Recovered;
-use crate::drain::{Gate, Owed};
+use crate::drain::{Outbox, SendCondition};
 use crate::durable::Durable;
-use crate::effects::{RaftRefusal, Rearm, Role, Standing};
+use crate::effects::{RaftRefusal, Role, SoftState, TimerReset};
+use crate::events::{Cause, RaftEvent};
 use crate::input::Input;
 use crate::log::Log;
 use crate::membership::Membership;
 use crate::message::{Envelope, Message, VoteRefusal};
 use crate::proposals::Proposals;
-use crate::roles::{Follower, Leader, Post};
+use crate::roles::{Follower, Leader, RoleState};
 use crate::types::{Ballot, Config, Entry, Index, LogId, NodeId, Payload, Tag, Ticket};
 
 /// One member of one group. A plain value: no handles, no clock, no generics beyond the payload.
@@ -35,12 +35,12 @@ pub struct Raft<P> {
     pub(crate) commit: Index,
     /// How far entries were handed out to apply.
     pub(crate) applied: Index,
-    pub(crate) post: Post,
+    pub(crate) role_state: RoleState,
     /// What the world was told last.
-    pub(crate) standing: Standing,
+    pub(crate) soft_state: SoftState,
     /// Tags of entries appended by this member as a leader, until what stands there is committed.
     pub(crate) proposals: Proposals,
-    pub(crate) owed: Owed<P>,
+    pub(crate) outbox: Outbox<P>,
 }
 
 impl<P: Payload> Raft<P> {
@@ -65,7 +65,7 @@ impl<P: Payload> Raft<P> {
             }
         }
         let term = ballot.term.max(log.last().term);
-        let standing = Standing { role: Role::Follower, term, leader: None, cause: Cause::Started };
+        let soft_state = SoftState { role: Role::Follower, term, leader: None, cause: Cause::Started };
         let mut raft = Self {
             ballot: if term > ballot.term { Ballot::unvoted(term) } else { ballot },
             log,
@@ -73,10 +73,10 @@ impl<P: Payload> Raft<P> {
             missing,
             commit,
             applied: commit,
-            post: Post::Follower(Follower::default()),
-            standing,
+            role_state: RoleState::Follower(Follower::default()),
+            soft_state,
             proposals: Proposals::default(),
-            owed: Owed { ballot: term > ballot.term, ..Owed::default() },
+            outbox: Outbox { ballot: term > ballot.term, ..Outbox::default() },
             config,
         };
         raft.start();
@@ -85,11 +85,11 @@ impl<P: Payload> Raft<P> {
 
     /// The first things that the world is told.
     fn start(&mut self) {
-        self.standing.role = self.role();
-        self.owed.effects.standing = Some(self.standing.clone());
-        self.event(RaftEvent::Stands(self.standing.clone()));
-        let alone = self.standing.role == Role::Follower && self.log.membership().all_voters().len() == 1;
-        self.owed.effects.timer = Some(if alone { Rearm::Quick } else { Rearm::Election });
+        self.soft_state.role = self.role();
+        self.outbox.effects.soft_state = Some(self.soft_state.clone());
+        self.event(RaftEvent::RoleChanged(self.soft_state.clone()));
+        let alone = self.soft_state.role == Role::Follower && self.log.membership().all_voters().len() == 1;
+        self.outbox.effects.timer = Some(if alone { TimerReset::Quick } else { TimerReset::Election });
         self.note_repair();
     }
 
@@ -99,9 +99,9 @@ impl<P: Payload> Raft<P> {
             self.rouse(&input);
         }
         match input {
-            Input::ElectionDue => self.election_due(),
+            Input::ElectionTimeout => self.election_timeout_elapsed(),
             Input::LeaderSilent => self.leader_silent(),
-            Input::HeartbeatDue => self.heartbeat_due(),
+            Input::HeartbeatTimeout => self.broadcast_heartbeat(),
             // Being an input, it has woken whoever slept.
             Input::Wake => {}
             Input::Received(envelope) => self.receive(envelope),
@@ -110,20 +110,20 @@ impl<P: Payload> Raft<P> {
             Input::Written(ticket) => self.written(ticket),
             Input::Propose(tag, payload) => self.propose(tag, payload),
             Input::Reconfigure(tag, target) => self.reconfigure(tag, &target),
-            Input::Read(tag) => self.read(tag),
-            Input::Transfer(tag, to) => self.transfer(tag, to),
-            Input::Unfit(peer, unfit) => self.judge(peer, unfit),
+            Input::ReadIndex(tag) => self.read_index(tag),
+            Input::TransferLeader(tag, to) => self.transfer(tag, to),
+            Input::Unfit(peer, unfit) => self.set_unfit(peer, unfit),
             Input::Compact(meta) => self.compact(meta),
             Input::Forget(index) => self.forget(index),
-            Input::Install(meta) => self.install(meta),
+            Input::InstallSnapshot(meta) => self.install(meta),
             Input::SnapshotSent { to, at, delivered } => self.snapshot_sent(to, at, delivered),
         }
     }
 
     /// What every message passes: is it for us, can it be true, and whose term is newer?
     fn receive(&mut self, envelope: Envelope<P>) {
-        if envelope.to != self.config.id || !envelope.is_sound() {
-            self.event(RaftEvent::Unsound { from: envelope.from });
+        if envelope.to != self.config.id || !envelope.is_valid() {
+            self.event(RaftEvent::InvalidMessage { from: envelope.from });
         } else if envelope.term > self.ballot.term {
             self.receive_from_later_term(envelope);
         } else if envelope.term < self.ballot.term {
@@ -137,24 +137,24 @@ impl<P: Payload> Raft<P> {
         let Envelope { from, term, ref message, .. } = envelope;
         match message {
             // A question about the future changes nothing here.
-            Message::AskPreVote { last } => return self.pre_vote_asked(from, term, *last),
+            Message::PreVote { last } => return self.handle_pre_vote(from, term, *last),
             // Whoever hears a leader does not let a candidate depose it, whatever its term.
-            Message::AskVote { transfer: false, .. } if self.protects_leader_from(from) => {
+            Message::RequestVote { transfer: false, .. } if self.protects_leader_from(from) => {
                 return self.refuse_vote(from, term, VoteRefusal::LeaderAlive(self.leader()));
             }
             _ => {}
         }
         let leader = message.is_from_leader().then_some(from);
-        let answered = matches!(message, Message::PreVote { .. } | Message::Vote { .. });
-        let canvasses = matches!(self.post, Post::PreCandidate(_) | Post::Candidate(_));
+        let answered = matches!(message, Message::PreVoteResponse { .. } | Message::RequestVoteResponse { .. });
+        let is_candidate = matches!(self.role_state, RoleState::PreCandidate(_) | RoleState::Candidate(_));
         let cause = self.handed_over_to(from).unwrap_or(match leader {
             Some(leader) => Cause::HeardLeader(leader),
             None => Cause::HigherTerm { from, term },
         });
-        self.follow(term, leader, cause);
-        if answered && canvasses {
+        self.become_follower(term, leader, cause);
+        if answered && is_candidate {
             // Only its term was too old: no reason to wait for a whole timeout.
-            self.owed.effects.timer = Some(Rearm::Quick);
+            self.outbox.effects.timer = Some(TimerReset::Quick);
         }
         self.receive_in_term(envelope);
     }
@@ -162,18 +162,20 @@ impl<P: Payload> Raft<P> {
     fn receive_from_earlier_term(&mut self, envelope: &Envelope<P>) {
         let Envelope { from, term, ref message, .. } = *envelope;
         match message {
-            Message::Append { .. } | Message::Heartbeat { .. } => {
-                self.send(from, Message::Overtaken, Gate::Now);
+            Message::AppendEntries { .. } | Message::Heartbeat { .. } => {
+                self.send(from, Message::StaleTerm, SendCondition::Now);
             }
-            Message::AskPreVote { .. } => {
+            Message::PreVote { .. } => {
                 self.refuse_pre_vote(from, term, VoteRefusal::TermPassed(self.ballot.term));
             }
-            Message::AskVote { .. } => {
+            Message::RequestVote { .. } => {
                 self.refuse_vote(from, term, VoteRefusal::TermPassed(self.ballot.term));
             }
             // Pre-votes are asked across terms, and a refused vote does not bring its refuser along.
-            Message::PreVote { asked, refusal } => self.pre_vote_answered(from, *asked, *refusal),
-            Message::Vote { asked, refusal: Some(why) } => self.vote_answered(from, *asked, Some(*why)),
+            Message::PreVoteResponse { asked, refusal } => self.handle_pre_vote_response(from, *asked, *refusal),
+            Message::RequestVoteResponse { asked, refusal: Some(why) } => {
+                self.handle_vote_response(from, *asked, Some(*why))
+            }
             _ => {}
         }
     }
@@ -184,63 +186,65 @@ impl<P: Payload> Raft<P> {
             return;
         }
         match message {
-            Message::AskPreVote { last } => self.pre_vote_asked(from, term, last),
-            Message::PreVote { asked, refusal } => self.pre_vote_answered(from, asked, refusal),
-            Message::AskVote { last, .. } => self.vote_asked(from, term, last),
-            Message::Vote { asked, refusal } => self.vote_answered(from, asked, refusal),
-            Message::Append { previous, entries, commit } => self.append_received(from, previous, &entries, commit),
-            Message::Appended { matched } => self.appended(from, matched),
-            Message::Rejected { previous, hint } => self.rejected(from, previous, hint),
-            Message::Heartbeat { commit, round } => self.heartbeat_received(commit, round),
-            Message::Alive { round } => self.alive(from, round),
-            Message::Commit { commit } => self.commit_received(commit),
-            Message::CampaignNow => self.campaign_now(from),
+            Message::PreVote { last } => self.handle_pre_vote(from, term, last),
+            Message::PreVoteResponse { asked, refusal } => self.handle_pre_vote_response(from, asked, refusal),
+            Message::RequestVote { last, .. } => self.handle_request_vote(from, term, last),
+            Message::RequestVoteResponse { asked, refusal } => self.handle_vote_response(from, asked, refusal),
+            Message::AppendEntries { previous, entries, commit } => {
+                self.handle_append_entries(from, previous, &entries, commit)
+            }
+            Message::AppendAccepted { matched } => self.appended(from, matched),
+            Message::AppendRejected { previous, hint } => self.rejected(from, previous, hint),
+            Message::Heartbeat { commit, round } => self.handle_heartbeat(commit, round),
+            Message::HeartbeatResponse { round } => self.handle_heartbeat_response(from, round),
+            Message::Commit { commit } => self.handle_commit(commit),
+            Message::TimeoutNow => self.handle_timeout_now(from),
             Message::Sleep { commit } => self.sleep_asked(from, commit),
             Message::Asleep => self.asleep_told(from),
             // Being a message, it has woken whoever slept.
-            Message::Wake | Message::Overtaken => {}
+            Message::Wake | Message::StaleTerm => {}
         }
     }
 
     /// The driver reports a write, and all before it, durable.
     fn written(&mut self, ticket: Ticket) {
         self.durable.written(ticket);
-        match &self.post {
-            Post::Follower(_) | Post::PreCandidate(_) => {}
-            Post::Candidate(_) => self.own_vote_written(),
-            Post::Leader(_) => self.advance_commit(),
+        match &self.role_state {
+            RoleState::Follower(_) | RoleState::PreCandidate(_) => {}
+            RoleState::Candidate(_) => self.own_vote_written(),
+            RoleState::Leader(_) => self.advance_commit(),
         }
     }
 
     /// The leader's data, while leading.
     pub(crate) fn leading(&mut self) -> Option<&mut Leader> {
-        match &mut self.post {
-            Post::Leader(leader) => Some(leader),
+        match &mut self.role_state {
+            RoleState::Leader(leader) => Some(leader),
             _ => None,
         }
     }
 
     /// Owes a message.
-    pub(crate) fn send(&mut self, to: NodeId, message: Message<P>, gate: Gate) {
+    pub(crate) fn send(&mut self, to: NodeId, message: Message<P>, condition: SendCondition) {
         let envelope = Envelope { from: self.config.id, to, term: self.ballot.term, message };
-        self.owed.messages.push((gate, envelope));
+        self.outbox.messages.push((condition, envelope));
     }
 
     /// Owes a line for the diary.
     pub(crate) fn event(&mut self, event: RaftEvent) {
-        self.owed.effects.events.push(event);
+        self.outbox.effects.events.push(event);
     }
 
     /// Owes a refusal.
     pub(crate) fn refuse(&mut self, tag: Tag, refusal: RaftRefusal) {
-        self.owed.effects.refused.push((tag, refusal));
+        self.outbox.effects.refused.push((tag, refusal));
     }
 
     /// Everything up to `index` is decided.
     pub(crate) fn commit_to(&mut self, index: Index) {
         assert!(index >= self.commit, "the commit index would go back from {} to {index}", self.commit);
         assert!(index <= self.log.last().index, "{index} is beyond the log's end {}", self.log.last());
-        if let Post::Leader(leader) = &mut self.post {
+        if let RoleState::Leader(leader) = &mut self.role_state {
             let count = usize::try_from(index.ahead_of(self.commit)).expect("no more than there are entries in memory");
             let weight: usize = self.log.behind(self.commit).take(count).map(Entry::weight).sum();
             leader.uncommitted_weight = leader.uncommitted_weight.saturating_sub(weight);

@@ -1,4 +1,4 @@
-//! Changing who belongs: asked for here, carried through by whoever leads.
+//! Membership changes by joint consensus (thesis §4.3), promotion of learners (§4.2.1) and removal of the leader (§4.2.2).
 //!
 //! A membership is in force from the moment it is *appended*, on every member, committed or not; a cut brings
 //! the one before it back. A change of voters appends a joint membership; once that is committed, the leader
@@ -16,15 +16,15 @@
 
 use std::collections::BTreeSet;
 
-use crate::cause::{Cause, RaftEvent, TransferCause};
-use crate::drain::Gate;
+use crate::drain::SendCondition;
 use crate::effects::RaftRefusal;
+use crate::events::{Cause, RaftEvent, TransferCause};
 use crate::membership::Membership;
 use crate::message::Message;
-use crate::progress::Peer;
+use crate::progress::Progress;
 use crate::quorum;
 use crate::raft::Raft;
-use crate::roles::{Leader, Post};
+use crate::roles::{Leader, RoleState};
 use crate::types::{Body, NodeId, Payload, Tag};
 
 impl<P: Payload> Raft<P> {
@@ -41,7 +41,7 @@ impl<P: Payload> Raft<P> {
     }
 
     fn refusal_of_change(&self, target: &Membership) -> Option<RaftRefusal> {
-        let Post::Leader(leader) = &self.post else {
+        let RoleState::Leader(leader) = &self.role_state else {
             return Some(RaftRefusal::NotLeader { hint: self.leader() });
         };
         if let Some(transfer) = &leader.transfer {
@@ -72,15 +72,15 @@ impl<P: Payload> Raft<P> {
 
     /// Whether `id` is this member, or in contact and caught up.
     fn is_healthy(&self, id: NodeId) -> bool {
-        let Post::Leader(leader) = &self.post else {
+        let RoleState::Leader(leader) = &self.role_state else {
             return false;
         };
-        id == self.config.id || leader.peers.get(&id).is_some_and(Peer::is_caught_up)
+        id == self.config.id || leader.peers.get(&id).is_some_and(Progress::is_caught_up)
     }
 
     /// Makes learners voters that are to be, and are caught up.
     pub(crate) fn promote_learners(&mut self) {
-        let Post::Leader(Leader { transfer: None, .. }) = &self.post else {
+        let RoleState::Leader(Leader { transfer: None, .. }) = &self.role_state else {
             return;
         };
         let membership = self.log.membership();
@@ -98,14 +98,14 @@ impl<P: Payload> Raft<P> {
     }
 
     /// The commit index moved: a change may take its next step.
-    pub(crate) fn go_on_with_change(&mut self) {
+    pub(crate) fn continue_change(&mut self) {
         if !self.has_committed_in_term() || self.log.membership_index() > self.commit {
             return;
         }
         if self.log.membership().is_joint() {
             self.settle_change();
         } else if !self.log.membership().is_voter(self.config.id) {
-            self.stand_down();
+            self.step_down();
         }
     }
 
@@ -118,9 +118,9 @@ impl<P: Payload> Raft<P> {
     }
 
     /// The ensemble has decided to go on without this leader.
-    fn stand_down(&mut self) {
+    fn step_down(&mut self) {
         let commit = self.commit_id();
-        let Post::Leader(leader) = &self.post else {
+        let RoleState::Leader(leader) = &self.role_state else {
             return;
         };
         let members = self.log.membership();
@@ -128,18 +128,18 @@ impl<P: Payload> Raft<P> {
         let successor = voters.max_by_key(|(_, peer)| (peer.matched(), peer.is_heard())).map(|(&id, _)| id);
         let peers: Vec<NodeId> = leader.peers.keys().copied().collect();
         for peer in peers {
-            self.send(peer, Message::Commit { commit }, Gate::Now);
+            self.send(peer, Message::Commit { commit }, SendCondition::Now);
         }
         if let Some(to) = successor {
             self.event(RaftEvent::TransferStarted { to, why: TransferCause::Removed });
-            self.send(to, Message::CampaignNow, Gate::Now);
+            self.send(to, Message::TimeoutNow, SendCondition::Now);
         }
-        self.follow(self.ballot.term, None, Cause::Removed);
+        self.become_follower(self.ballot.term, None, Cause::Removed);
     }
 
     /// Forgets peers that belong to no committed membership; the drain has just told them what is committed.
-    pub(crate) fn part_with_removed(&mut self) {
-        let Self { post: Post::Leader(leader), log, commit, .. } = self else {
+    pub(crate) fn untrack_removed(&mut self) {
+        let Self { role_state: RoleState::Leader(leader), log, commit, .. } = self else {
             return;
         };
         if log.membership_index() <= *commit {

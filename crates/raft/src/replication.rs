@@ -1,4 +1,4 @@
-//! A leader's side: appending, sending to each peer at its own pace, counting answers, committing.
+//! Log replication on the leader (thesis §3.5): AppendEntries, heartbeats and the commit rule (§3.6.2).
 //!
 //! Only an entry of the leader's own term is ever committed by counting; those before it are committed with
 //! it. The leader's own disk is one among others: it counts when it is written, and its appends to peers
@@ -6,47 +6,47 @@
 
 use std::collections::BTreeMap;
 
-use crate::cause::{Cause, RaftEvent};
-use crate::drain::{Gate, Owed};
-use crate::effects::{RaftRefusal, Rearm};
+use crate::drain::{Outbox, SendCondition};
+use crate::effects::{RaftRefusal, TimerReset};
 use crate::entries::Entries;
+use crate::events::{Cause, RaftEvent};
 use crate::hibernation::Rest;
 use crate::log::Log;
 use crate::message::{Envelope, Message};
-use crate::progress::{Flow, Peer};
+use crate::progress::{Progress, ProgressState};
 use crate::quorum;
 use crate::raft::Raft;
-use crate::reads::Reads;
-use crate::roles::{Leader, Post};
+use crate::read_index::ReadIndexQueue;
+use crate::roles::{Leader, RoleState};
 use crate::types::{Body, Config, Entry, Index, LogId, NodeId, Payload, Tag, Term};
 
 impl<P: Payload> Raft<P> {
     /// Takes office: every peer is probed, and an entry of this term is appended, whose commit tells how
     /// much of the log is committed.
-    pub(crate) fn lead(&mut self, cause: Cause) {
+    pub(crate) fn become_leader(&mut self, cause: Cause) {
         assert!(self.durable.ballot() == self.ballot, "a leader's own vote is durable");
         let uncommitted = self.log.behind(self.commit);
         let leader = Leader {
             peers: BTreeMap::new(),
-            reads: Reads::default(),
+            reads: ReadIndexQueue::default(),
             transfer: None,
             rest: Rest::default(),
             uncommitted_weight: uncommitted.map(Entry::weight).sum(),
         };
-        self.stand(Post::Leader(leader), cause);
-        self.owed.effects.timer = Some(Rearm::Election);
-        self.meet_members();
+        self.set_role(RoleState::Leader(leader), cause);
+        self.outbox.effects.timer = Some(TimerReset::Election);
+        self.track_members();
         self.append(Body::Noop);
     }
 
     /// Knows a peer for every other member in force.
-    pub(crate) fn meet_members(&mut self) {
+    pub(crate) fn track_members(&mut self) {
         let (own, last) = (self.config.id, self.log.last().index);
         let members = self.log.membership().members();
         if let Some(leader) = self.leading() {
             for id in members {
                 if id != own {
-                    leader.peers.entry(id).or_insert_with(|| Peer::new(last));
+                    leader.peers.entry(id).or_insert_with(|| Progress::new(last));
                 }
             }
         }
@@ -62,7 +62,7 @@ impl<P: Payload> Raft<P> {
         leader.uncommitted_weight += weight;
         if changes_membership {
             self.membership_changed();
-            self.meet_members();
+            self.track_members();
         }
         id
     }
@@ -78,7 +78,7 @@ impl<P: Payload> Raft<P> {
 
     /// Whether a proposal made now is appended, or why not.
     pub(crate) fn accepts(&self) -> Result<(), RaftRefusal> {
-        let Post::Leader(leader) = &self.post else {
+        let RoleState::Leader(leader) = &self.role_state else {
             return Err(RaftRefusal::NotLeader { hint: self.leader() });
         };
         if let Some(to) = leader.transfer.as_ref().map(|transfer| transfer.to) {
@@ -91,7 +91,7 @@ impl<P: Payload> Raft<P> {
     /// Remembers whose entry this is.
     pub(crate) fn note_proposal(&mut self, id: LogId, tag: Tag) {
         self.proposals.note(id, tag);
-        self.owed.effects.proposed.push((tag, id.index, id.term));
+        self.outbox.effects.proposed.push((tag, id.index, id.term));
     }
 
     /// A peer's log equals this one up to `matched`.
@@ -101,7 +101,7 @@ impl<P: Payload> Raft<P> {
             return;
         };
         if matched > last {
-            return self.event(RaftEvent::Unsound { from });
+            return self.event(RaftEvent::InvalidMessage { from });
         }
         peer.heard();
         peer.appended(matched, base);
@@ -120,13 +120,13 @@ impl<P: Payload> Raft<P> {
     }
 
     /// A peer follows, and did so when this round reached it.
-    pub(crate) fn alive(&mut self, from: NodeId, round: u64) {
+    pub(crate) fn handle_heartbeat_response(&mut self, from: NodeId, round: u64) {
         let Some(leader) = self.leading() else { return };
         let Some(peer) = leader.peers.get_mut(&from) else {
             return;
         };
         if round > leader.reads.issued() {
-            return self.event(RaftEvent::Unsound { from });
+            return self.event(RaftEvent::InvalidMessage { from });
         }
         peer.heard();
         peer.resume();
@@ -136,25 +136,25 @@ impl<P: Payload> Raft<P> {
 
     /// Commits what a majority holds durably.
     pub(crate) fn advance_commit(&mut self) {
-        let Post::Leader(leader) = &self.post else {
+        let RoleState::Leader(leader) = &self.role_state else {
             return;
         };
         let own = self.config.id;
         let durable = self.durable.to();
         let held = |id| {
-            if id == own { durable } else { leader.peers.get(&id).map_or(Index::ZERO, Peer::matched) }
+            if id == own { durable } else { leader.peers.get(&id).map_or(Index::ZERO, Progress::matched) }
         };
         let agreed = quorum::agreed(self.deciding_membership(), held);
         if agreed > self.commit && self.log.term_at(agreed) == Some(self.ballot.term) {
             self.commit_to(agreed);
-            self.go_on_with_change();
+            self.continue_change();
         }
     }
 
     /// The heartbeat timer ran out.
-    pub(crate) fn heartbeat_due(&mut self) {
+    pub(crate) fn broadcast_heartbeat(&mut self) {
         let commit = self.commit_id();
-        let Post::Leader(leader) = &mut self.post else {
+        let RoleState::Leader(leader) = &mut self.role_state else {
             return;
         };
         if matches!(leader.rest, Rest::Asking { .. }) {
@@ -167,11 +167,12 @@ impl<P: Payload> Raft<P> {
             messages.push((id, heartbeat.clone()));
             let nudge = peer.needs_nudge().then(|| peer.sent_to()).flatten();
             if let Some(previous) = nudge.and_then(|index| self.log.id_at(index)) {
-                messages.push((id, Message::Append { previous, entries: Entries::none(), commit: commit.index }));
+                messages
+                    .push((id, Message::AppendEntries { previous, entries: Entries::none(), commit: commit.index }));
             }
         }
         for (id, message) in messages {
-            self.send(id, message, Gate::Now);
+            self.send(id, message, SendCondition::Now);
         }
         self.repeat_transfer();
     }
@@ -187,60 +188,60 @@ impl<P: Payload> Raft<P> {
             return;
         }
         let commit = self.commit_id();
-        let Self { post: Post::Leader(leader), config, log, ballot, owed, .. } = self else {
+        let Self { role_state: RoleState::Leader(leader), config, log, ballot, outbox, .. } = self else {
             return;
         };
-        let mut desk = Desk { config, log, term: ballot.term, commit, owed, newest: None };
+        let mut context = AppendContext { config, log, term: ballot.term, commit, outbox, newest: None };
         for (&id, peer) in &mut leader.peers {
-            desk.serve(id, peer);
+            context.serve(id, peer);
         }
-        self.part_with_removed();
+        self.untrack_removed();
     }
 }
 
 /// Where appends are cut: all that this needs of the leader, so that peers can be changed meanwhile.
-struct Desk<'a, P> {
+struct AppendContext<'a, P> {
     config: &'a Config,
     log: &'a Log<P>,
     term: Term,
     commit: LogId,
-    owed: &'a mut Owed<P>,
+    outbox: &'a mut Outbox<P>,
     /// What was cut last: peers at the same place get the same.
-    newest: Option<Cut<P>>,
+    newest: Option<AppendBatch<P>>,
 }
 
 /// Entries for an append.
 #[derive(Clone)]
-struct Cut<P> {
+struct AppendBatch<P> {
     from: Index,
     previous: LogId,
     entries: Entries<P>,
     weight: usize,
 }
 
-impl<P: Payload> Desk<'_, P> {
-    fn serve(&mut self, id: NodeId, peer: &mut Peer) {
+impl<P: Payload> AppendContext<'_, P> {
+    fn serve(&mut self, id: NodeId, peer: &mut Progress) {
         let (base, matched) = (self.log.base().index, peer.matched());
         match &mut peer.flow {
-            Flow::Probe { waiting: true, .. } | Flow::Snapshot => {}
-            Flow::Probe { next, waiting, again } if *again || next.previous() >= base => {
+            ProgressState::Probe { waiting: true, .. } | ProgressState::Snapshot => {}
+            ProgressState::Probe { next, waiting, again } if *again || next.previous() >= base => {
                 let from = (*next).max(base.next());
                 let cut = if *again { self.no_entries(from) } else { self.cut(from) };
                 (*next, *waiting) = (from, true);
                 self.send_append(id, cut);
             }
-            Flow::Stream { next, .. } if next.previous() >= base => self.stream(id, peer),
-            Flow::Probe { .. } | Flow::Stream { .. } => {
-                peer.flow = Flow::Snapshot;
-                self.owed.effects.snapshots.push(id);
-                self.owed.effects.events.push(RaftEvent::SnapshotNeeded { by: id, matched });
+            ProgressState::Stream { next, .. } if next.previous() >= base => self.stream(id, peer),
+            ProgressState::Probe { .. } | ProgressState::Stream { .. } => {
+                peer.flow = ProgressState::Snapshot;
+                self.outbox.effects.snapshots.push(id);
+                self.outbox.effects.events.push(RaftEvent::SnapshotNeeded { by: id, matched });
             }
         }
     }
 
     /// Fills the window; if there is nothing to send, tells what is newly committed.
-    fn stream(&mut self, id: NodeId, peer: &mut Peer) {
-        let Flow::Stream { next, inflight, .. } = &mut peer.flow else {
+    fn stream(&mut self, id: NodeId, peer: &mut Progress) {
+        let ProgressState::Stream { next, inflight, .. } = &mut peer.flow else {
             return;
         };
         let last = self.log.last().index;
@@ -258,29 +259,29 @@ impl<P: Payload> Desk<'_, P> {
     }
 
     /// The entries from `from` on, as many as one append may carry.
-    fn cut(&mut self, from: Index) -> Cut<P> {
+    fn cut(&mut self, from: Index) -> AppendBatch<P> {
         if let Some(newest) = self.newest.as_ref().filter(|newest| newest.from == from) {
             return newest.clone();
         }
         let (entries, weight) = self.log.slice(from, self.config.max_append_weight);
-        let cut = Cut { entries, weight, ..self.no_entries(from) };
+        let cut = AppendBatch { entries, weight, ..self.no_entries(from) };
         self.newest = Some(cut.clone());
         cut
     }
 
     /// Nothing but the question whether what stands before `from` is there.
-    fn no_entries(&self, from: Index) -> Cut<P> {
+    fn no_entries(&self, from: Index) -> AppendBatch<P> {
         let previous = self.log.id_at(from.previous()).expect("checked against the base");
-        Cut { from, previous, entries: Entries::none(), weight: 0 }
+        AppendBatch { from, previous, entries: Entries::none(), weight: 0 }
     }
 
-    fn send_append(&mut self, to: NodeId, cut: Cut<P>) {
-        let Cut { previous, entries, .. } = cut;
-        self.send(to, Message::Append { previous, entries, commit: self.commit.index });
+    fn send_append(&mut self, to: NodeId, cut: AppendBatch<P>) {
+        let AppendBatch { previous, entries, .. } = cut;
+        self.send(to, Message::AppendEntries { previous, entries, commit: self.commit.index });
     }
 
     fn send(&mut self, to: NodeId, message: Message<P>) {
         let envelope = Envelope { from: self.config.id, to, term: self.term, message };
-        self.owed.messages.push((Gate::Now, envelope));
+        self.outbox.messages.push((SendCondition::Now, envelope));
     }
 }

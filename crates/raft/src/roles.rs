@@ -1,26 +1,26 @@
-//! What a member can be, what it knows only while it is that, and every legal way from one to another.
+//! Roles (thesis §3.3): follower, pre-candidate, candidate and leader, with the state of each and the legal transitions.
 //!
-//! All changes of role, term and leader go through [`Raft::stand`], which holds them against
+//! All changes of role, term and leader go through [`Raft::set_role`], which holds them against
 //! [`TRANSITIONS`] and tells the world. This file may not know how elections are won or entries replicated.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::cause::{Cause, RaftEvent, TallyEnd, Trigger};
-use crate::effects::{Rearm, Role, Standing};
+use crate::effects::{Role, SoftState, TimerReset};
+use crate::events::{Cause, RaftEvent, TallyEnd, Trigger};
 use crate::hibernation::Rest;
+use crate::leader_transfer::Transfer;
 use crate::message::VoteRefusal;
-use crate::progress::Peer;
+use crate::progress::Progress;
 use crate::raft::Raft;
-use crate::reads::Reads;
-use crate::transfer::Transfer;
+use crate::read_index::ReadIndexQueue;
 use crate::types::{Ballot, Index, NodeId, Payload, Term};
 
 /// The post that a member holds, with what belongs to it. Leaving the post forgets it.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-pub(crate) enum Post {
+pub(crate) enum RoleState {
     Follower(Follower),
-    PreCandidate(Canvass),
-    Candidate(Canvass),
+    PreCandidate(Candidate),
+    Candidate(Candidate),
     Leader(Leader),
 }
 
@@ -68,7 +68,7 @@ pub(crate) struct Follower {
 
 /// A member that asks for votes, as a trial or for real.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-pub(crate) struct Canvass {
+pub(crate) struct Candidate {
     /// Why it asks.
     pub(crate) trigger: Trigger,
     /// Who said yes. Itself too, for real votes as soon as its own ballot is durable.
@@ -83,9 +83,9 @@ pub(crate) struct Canvass {
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Leader {
     /// Every other member, and those that leave with a change that is not committed yet.
-    pub(crate) peers: BTreeMap<NodeId, Peer>,
+    pub(crate) peers: BTreeMap<NodeId, Progress>,
     /// Reads not yet answered.
-    pub(crate) reads: Reads,
+    pub(crate) reads: ReadIndexQueue,
     /// Leadership is being handed over.
     pub(crate) transfer: Option<Transfer>,
     /// How far it is on its way to sleep.
@@ -94,7 +94,7 @@ pub(crate) struct Leader {
     pub(crate) uncommitted_weight: usize,
 }
 
-impl Post {
+impl RoleState {
     /// The post without its data.
     pub(crate) fn role(&self) -> Role {
         match self {
@@ -113,7 +113,7 @@ impl Follower {
     }
 }
 
-impl Canvass {
+impl Candidate {
     /// Nobody has answered yet.
     pub(crate) fn new(trigger: Trigger, former: Follower) -> Self {
         Self { trigger, granted: BTreeSet::new(), refused: BTreeMap::new(), former }
@@ -127,85 +127,88 @@ impl Canvass {
 
 impl<P: Payload> Raft<P> {
     /// Takes a post. The only place where the post changes.
-    pub(crate) fn stand(&mut self, post: Post, cause: Cause) {
-        let (from, to) = (self.post.role(), post.role());
+    pub(crate) fn set_role(&mut self, role_state: RoleState, cause: Cause) {
+        let (from, to) = (self.role_state.role(), role_state.role());
         let legal = TRANSITIONS.iter().any(|(a, b, _)| (*a, *b) == (from, to));
         assert!(legal, "{} went from {from} to {to}: {cause}", self.config.id);
-        self.post = post;
+        self.role_state = role_state;
         self.announce(cause);
     }
 
     /// Tells the world if role, term or leader are not what it was told last.
     pub(crate) fn announce(&mut self, cause: Cause) {
-        let standing = Standing { role: self.role(), term: self.ballot.term, leader: self.leader(), cause };
-        let shown = &self.standing;
-        if (standing.role, standing.term, standing.leader) == (shown.role, shown.term, shown.leader) {
+        let soft_state = SoftState { role: self.role(), term: self.ballot.term, leader: self.leader(), cause };
+        let shown = &self.soft_state;
+        if (soft_state.role, soft_state.term, soft_state.leader) == (shown.role, shown.term, shown.leader) {
             return;
         }
-        self.standing = standing.clone();
-        self.owed.effects.events.push(RaftEvent::Stands(standing.clone()));
-        self.owed.effects.standing = Some(standing);
+        self.soft_state = soft_state.clone();
+        self.outbox.effects.events.push(RaftEvent::RoleChanged(soft_state.clone()));
+        self.outbox.effects.soft_state = Some(soft_state);
     }
 
     /// The role as shown to the world.
     pub(crate) fn role(&self) -> Role {
-        match &self.post {
-            Post::Follower(_) if !self.log.membership().is_voter(self.config.id) => Role::Learner,
-            post => post.role(),
+        match &self.role_state {
+            RoleState::Follower(_) if !self.log.membership().is_voter(self.config.id) => Role::Learner,
+            role_state => role_state.role(),
         }
     }
 
     /// The leader of this term, if known.
     pub(crate) fn leader(&self) -> Option<NodeId> {
-        match &self.post {
-            Post::Follower(follower) => follower.leader,
-            Post::PreCandidate(canvass) => canvass.former.leader,
-            Post::Candidate(_) => None,
-            Post::Leader(_) => Some(self.config.id),
+        match &self.role_state {
+            RoleState::Follower(follower) => follower.leader,
+            RoleState::PreCandidate(candidate) => candidate.former.leader,
+            RoleState::Candidate(_) => None,
+            RoleState::Leader(_) => Some(self.config.id),
         }
     }
 
     /// Follows `leader`, or nobody yet, in `term`. Whatever the present post owes is settled.
-    pub(crate) fn follow(&mut self, term: Term, leader: Option<NodeId>, cause: Cause) {
+    pub(crate) fn become_follower(&mut self, term: Term, leader: Option<NodeId>, cause: Cause) {
         assert!(term >= self.ballot.term, "the term would go back from {} to {term}", self.ballot.term);
-        let offered = self.leave_post(leader, &cause);
+        let offered = self.leave_role(leader, &cause);
         let same_term = term == self.ballot.term;
         if !same_term {
             self.set_ballot(Ballot::unvoted(term));
         }
-        let was_leader = matches!(self.post, Post::Leader(_));
+        let was_leader = matches!(self.role_state, RoleState::Leader(_));
         // Without a leader's word this member is as suspicious, or as trusting, as it was before.
         let silent = leader.is_none()
-            && match &self.post {
-                Post::Follower(follower) => !follower.protects_leader(),
-                Post::PreCandidate(_) | Post::Candidate(_) => true,
-                Post::Leader(_) => false,
+            && match &self.role_state {
+                RoleState::Follower(follower) => !follower.protects_leader(),
+                RoleState::PreCandidate(_) | RoleState::Candidate(_) => true,
+                RoleState::Leader(_) => false,
             };
         // Why there is no leader stays true, whoever speaks of a later term.
-        let lost = match &self.post {
-            Post::Follower(former)
-            | Post::PreCandidate(Canvass { former, .. })
-            | Post::Candidate(Canvass { former, .. }) => former.lost.filter(|_| leader.is_none()),
-            Post::Leader(_) => None,
+        let lost = match &self.role_state {
+            RoleState::Follower(former)
+            | RoleState::PreCandidate(Candidate { former, .. })
+            | RoleState::Candidate(Candidate { former, .. }) => former.lost.filter(|_| leader.is_none()),
+            RoleState::Leader(_) => None,
         };
         let deposed = was_leader && leader.is_none() && !same_term;
         if leader.is_some() {
-            self.owed.effects.timer = Some(Rearm::Election);
+            self.outbox.effects.timer = Some(TimerReset::Election);
         } else if was_leader {
-            self.owed.effects.timer = Some(if deposed { Rearm::Quick } else { Rearm::Election });
+            self.outbox.effects.timer = Some(if deposed { TimerReset::Quick } else { TimerReset::Election });
         }
-        self.stand(Post::Follower(Follower { leader, silent, lost, deposed, offered, ..Follower::default() }), cause);
+        self.set_role(
+            RoleState::Follower(Follower { leader, silent, lost, deposed, offered, ..Follower::default() }),
+            cause,
+        );
     }
 
     /// Settles what only the present post could have answered. What is left is a transfer of which only the next leader
     /// tells what came of it.
-    fn leave_post(&mut self, leader: Option<NodeId>, cause: &Cause) -> Option<Box<Transfer>> {
-        match &self.post {
-            Post::Follower(_) => {}
-            Post::PreCandidate(_) | Post::Candidate(_) => {
-                self.end_canvass(TallyEnd::Overtaken);
+    fn leave_role(&mut self, leader: Option<NodeId>, cause: &Cause) -> Option<Box<Transfer>> {
+        match &self.role_state {
+            RoleState::Follower(_) => {}
+            RoleState::PreCandidate(_) | RoleState::Candidate(_) => {
+                self.end_election(TallyEnd::Overtaken);
             }
-            Post::Leader(_) => {
+            RoleState::Leader(_) => {
                 self.refuse_reads(leader);
             }
         }
@@ -218,6 +221,6 @@ impl<P: Payload> Raft<P> {
         assert!(ballot.term >= self.ballot.term, "the ballot would go back from {}", self.ballot);
         assert!(!same_term || self.ballot.vote.is_none() || self.ballot.vote == ballot.vote, "a second vote in a term");
         self.ballot = ballot;
-        self.owed.ballot = true;
+        self.outbox.ballot = true;
     }
 }

@@ -1,12 +1,12 @@
-//! Snapshots, as far as consensus is concerned: when the log starts later, and when a peer needs one.
+//! Log compaction and InstallSnapshot (thesis chapter 5). The driver does the snapshot transfer itself.
 //!
 //! Making, sending and loading them is the driver's; the core only learns that it was done.
 
-use crate::cause::{Cause, RaftEvent};
 use crate::effects::RaftRefusal;
-use crate::message::is_sound_id;
+use crate::events::{Cause, RaftEvent};
+use crate::message::is_valid_id;
 use crate::raft::Raft;
-use crate::roles::Post;
+use crate::roles::RoleState;
 use crate::types::{Index, LogId, NodeId, Payload, SnapshotMeta, Term};
 
 impl<P: Payload> Raft<P> {
@@ -38,7 +38,7 @@ impl<P: Payload> Raft<P> {
         }
         if last.term > self.ballot.term {
             // The snapshot was quicker than any message of that term.
-            self.follow(last.term, None, Cause::SnapshotOfLaterTerm(last.term));
+            self.become_follower(last.term, None, Cause::SnapshotOfLaterTerm(last.term));
         }
         let membership_before = self.log.membership().clone();
         if self.log.holds(last) {
@@ -50,7 +50,7 @@ impl<P: Payload> Raft<P> {
             self.commit_to(last.index);
         }
         self.applied = last.index;
-        self.owed.effects.installed = Some(last);
+        self.outbox.effects.installed = Some(last);
         while let Some((_, tag)) = self.proposals.take_upto(last.index) {
             self.refuse(tag, RaftRefusal::Covered);
         }
@@ -68,7 +68,7 @@ impl<P: Payload> Raft<P> {
 
     /// Whether a snapshot can be of this ensemble.
     fn can_be_true(&self, meta: &SnapshotMeta) -> bool {
-        is_sound_id(meta.last)
+        is_valid_id(meta.last)
             && meta.last.term < Term(u64::MAX)
             && meta.membership.validate().is_ok()
             && !self.contradicts_leader(meta)
@@ -79,7 +79,7 @@ impl<P: Payload> Raft<P> {
     fn contradicts_leader(&self, meta: &SnapshotMeta) -> bool {
         let SnapshotMeta { last, membership } = meta;
         let agrees = self.log.holds(*last) && self.log.membership_at(last.index) == membership;
-        matches!(self.post, Post::Leader(_)) && last.term <= self.ballot.term && !agrees
+        matches!(self.role_state, RoleState::Leader(_)) && last.term <= self.ballot.term && !agrees
     }
 
     /// What became of a snapshot that a peer needed.

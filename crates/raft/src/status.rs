@@ -1,14 +1,14 @@
-//! What a member shows of itself: for people, metrics and golden files. Nothing decides by it.
+//! Status of a member, for people, metrics and golden files. Nothing decides by it.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
 
-use crate::cause::Cause;
 use crate::effects::Role;
+use crate::events::Cause;
 use crate::membership::Membership;
-use crate::progress::Peer;
+use crate::progress::Progress;
 use crate::raft::Raft;
-use crate::roles::Post;
+use crate::roles::RoleState;
 use crate::types::{Ballot, Index, LogId, NodeId, Payload};
 
 /// A member's state at one moment.
@@ -45,12 +45,12 @@ pub struct RaftStatus {
     /// Its timers stand still until something happens.
     pub asleep: bool,
     /// What is only known while leading.
-    pub leading: Option<Leading>,
+    pub leading: Option<LeaderStatus>,
 }
 
 /// What a leader knows beyond that.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-pub struct Leading {
+pub struct LeaderStatus {
     /// Every other member.
     pub peers: BTreeMap<NodeId, PeerStatus>,
     /// Reads not yet answered.
@@ -106,7 +106,7 @@ impl<P: Payload> Raft<P> {
             ballot: self.ballot,
             role: self.role(),
             leader: self.leader(),
-            cause: self.standing.cause,
+            cause: self.soft_state.cause,
             base: self.log.covered(),
             last: self.log.last(),
             durable: self.durable.to(),
@@ -117,9 +117,9 @@ impl<P: Payload> Raft<P> {
             membership: self.log.membership().clone(),
             membership_index: self.log.membership_index(),
             asleep: self.is_asleep(),
-            leading: match &self.post {
-                Post::Leader(leader) => Some(Leading {
-                    peers: leader.peers.iter().map(|(&id, peer)| (id, Peer::status(peer))).collect(),
+            leading: match &self.role_state {
+                RoleState::Leader(leader) => Some(LeaderStatus {
+                    peers: leader.peers.iter().map(|(&id, peer)| (id, Progress::status(peer))).collect(),
                     reads_waiting: leader.reads.count(),
                     uncommitted_weight: leader.uncommitted_weight,
                     transfer: leader.transfer.as_ref().map(|transfer| transfer.to),

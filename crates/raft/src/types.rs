@@ -1,4 +1,4 @@
-//! The words of the core: numbers with names, entries, ballots, and the settings of one member.
+//! Basic types: terms, indexes, entries, ballots, and the settings of one member.
 //!
 //! Nothing here decides anything. This file may not know roles, messages or time.
 
@@ -38,7 +38,7 @@ pub struct LogId {
     pub index: Index,
 }
 
-/// What a member has promised: the newest term it saw, and whom it voted for in that term.
+/// The persistent term and vote: `currentTerm` and `votedFor` in the thesis, `HardState` in other Raft libraries.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub struct Ballot {
     /// The newest term seen. Never goes back.

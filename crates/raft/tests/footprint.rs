@@ -1,5 +1,5 @@
-//! What an idle group costs in memory: a node is to carry thousands of them. In a program of its own, for it counts what
-//! the whole process uses; it knows only the public interface.
+//! Memory of an idle Raft group. In a program of its own, for it counts what the whole process uses; it knows only the public
+//! interface.
 
 use conclave_raft::{Config, Effects, Input, Membership, NodeId, Payload, Raft, Recovered};
 
@@ -36,15 +36,15 @@ fn group() -> Vec<Raft<Command>> {
     for member in &mut members[1..] {
         member.step(Input::LeaderSilent);
     }
-    members[0].step(Input::ElectionDue);
+    members[0].step(Input::ElectionTimeout);
     for _ in 0..8 {
         settle(&mut members);
         if members.iter().all(Raft::is_asleep) {
             return members;
         }
-        members[0].step(Input::HeartbeatDue);
+        members[0].step(Input::HeartbeatTimeout);
         settle(&mut members);
-        members[0].step(Input::ElectionDue);
+        members[0].step(Input::ElectionTimeout);
     }
     panic!("the group does not fall asleep: {:?}", members[0].status());
 }

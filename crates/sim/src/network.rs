@@ -367,7 +367,7 @@ fn size(message: &PeerMessage) -> u64 {
     const FIELDS: usize = 64;
     let payload = match message {
         PeerMessage::Raft(envelope) => match &envelope.message {
-            Message::Append { entries, .. } => entries.iter().map(Entry::weight).sum(),
+            Message::AppendEntries { entries, .. } => entries.iter().map(Entry::weight).sum(),
             _ => 0,
         },
         PeerMessage::Ask { question: Question::Decide { request, .. }, .. } => request.len(),

@@ -3,7 +3,7 @@
 use std::num::NonZeroUsize;
 
 use conclave_sim::model::{self, Budget, Configuration, Report, Verdict, configurations, led};
-use raft::testing::{Cluster, Promise};
+use raft::testing::{Cluster, SafetyProperty};
 use raft::{Index, NodeId};
 
 /// More transitions than any bounded world has.
@@ -117,6 +117,6 @@ fn a_broken_promise_is_told_with_the_way_to_it() {
     let Verdict::Broken { property, trace, .. } = &report.verdict else {
         panic!("a member whose disk forgets what it acknowledged was not noticed: {report}");
     };
-    assert_eq!(*property, Promise::MirrorEqualsDisk.name(), "{report}");
+    assert_eq!(*property, SafetyProperty::MirrorEqualsDisk.name(), "{report}");
     assert_eq!(trace.lines().count(), 2, "the first step shows it: {report}");
 }

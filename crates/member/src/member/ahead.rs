@@ -29,7 +29,7 @@ impl Ahead {
 impl Member {
     /// How much of the log the core may hand out now, of what would be `most` bytes: nothing that takes long and is not prepared.
     pub(super) fn applicable(&mut self, most: usize) -> usize {
-        let marks = self.raft.marks();
+        let marks = self.raft.positions();
         // Another state took the place of the one that it began with.
         self.ahead.take_if(|ahead| ahead.index <= marks.applied);
         let adopts = self.leading.as_ref().is_some_and(|leading| marks.leads && marks.ballot.term == leading.term);

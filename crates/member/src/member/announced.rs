@@ -57,7 +57,7 @@ impl Member {
     /// Goes on with the announced delta, as far as one turn should.
     pub(super) fn apply_announced(&mut self, now: Now) {
         let Some(announced) = &mut self.announced else { return };
-        if self.standing.leader != Some(announced.leader) || now.nanoseconds > announced.until {
+        if self.soft_state.leader != Some(announced.leader) || now.nanoseconds > announced.until {
             return self.forget_announced();
         }
         if announced.branch.is_none() && self.applied.0 >= announced.after && self.ahead.is_none() {

@@ -88,7 +88,7 @@ impl Member {
 
     /// Whether this asks for a vote that would bootstrap an ensemble too early. A candidate with log entries bootstraps nothing.
     pub(super) fn is_early_bootstrap(&self, message: &Message<Batch>) -> bool {
-        let (Message::AskPreVote { last } | Message::AskVote { last, .. }) = message else { return false };
+        let (Message::PreVote { last } | Message::RequestVote { last, .. }) = message else { return false };
         *last <= self.raft.last() && self.delays_bootstrap()
     }
 
@@ -111,7 +111,7 @@ impl Member {
 
     /// Whether this member would begin an empty ensemble. A restored one has no log entry either, but it has data.
     fn is_founder(&self) -> bool {
-        let marks = self.raft.marks();
+        let marks = self.raft.positions();
         let is_empty = marks.last == marks.base && self.membership.ensemble_id() == 0 && self.committed.bytes() == 0;
         is_empty && self.raft.membership().contains(self.options.id) && !self.membership.waits()
     }

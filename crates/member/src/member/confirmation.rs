@@ -28,7 +28,7 @@ impl Member {
     /// Until when this member may act as leader towards other processes, in nanoseconds. 0 if it does not lead.
     #[must_use]
     pub fn confirmed_until(&self) -> u64 {
-        if self.standing.role != Role::Leader {
+        if self.soft_state.role != Role::Leader {
             return 0;
         }
         if self.is_majority(&BTreeSet::new()) {
@@ -41,9 +41,11 @@ impl Member {
 
     /// A message of consensus came.
     pub(super) fn mind_confirmation(&mut self, now: Now, from: NodeId, envelope: &Envelope<Batch>) {
-        let follows =
-            matches!(envelope.message, Message::Alive { .. } | Message::Appended { .. } | Message::Rejected { .. });
-        if !follows || self.standing.role != Role::Leader || envelope.term != self.standing.term {
+        let follows = matches!(
+            envelope.message,
+            Message::HeartbeatResponse { .. } | Message::AppendAccepted { .. } | Message::AppendRejected { .. }
+        );
+        if !follows || self.soft_state.role != Role::Leader || envelope.term != self.soft_state.term {
             return;
         }
         self.confirmation.answered.insert(from);

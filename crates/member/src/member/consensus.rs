@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-use raft::{Body, Entry, Envelope, Index, Message, Outgoing, RaftRefusal, Role, Standing, Tag};
+use raft::{Body, Entry, Envelope, Index, Message, Outgoing, RaftRefusal, Role, SoftState, Tag};
 use state::State;
 
 use super::Member;
@@ -13,13 +13,13 @@ use crate::{Batch, DiaryKind, Now};
 
 impl Member {
     pub(super) fn absorb(&mut self, now: Now, effects: raft::Effects<Batch>) {
-        self.pacer.observe(&effects, now.nanoseconds);
+        self.timers.observe(&effects, now.nanoseconds);
         // Whoever is new is told of by name.
         self.follow_membership();
         effects.events.iter().for_each(|event| self.story.tell(event));
         self.changes_committed(now, &effects.apply);
-        if let Some(standing) = effects.standing {
-            self.stand(now, standing);
+        if let Some(soft_state) = effects.soft_state {
+            self.stand(now, soft_state);
         }
         for committed in effects.apply {
             self.apply(now, committed.index, &committed.body);
@@ -67,12 +67,12 @@ impl Member {
 
     /// Role, term or leader changed. Comes before anything that was committed is applied: what a new leader
     /// committed in place of this one's entries must not meet the old working state.
-    fn stand(&mut self, now: Now, standing: Standing) {
+    fn stand(&mut self, now: Now, soft_state: SoftState) {
         self.status_due = true;
-        let leader_changed = (standing.term, standing.leader) != (self.standing.term, self.standing.leader);
-        let led = (self.standing.role == Role::Leader).then_some(self.standing.term);
-        let lost_reign = led.is_some_and(|term| standing.role != Role::Leader || standing.term != term);
-        let former = std::mem::replace(&mut self.standing, standing);
+        let leader_changed = (soft_state.term, soft_state.leader) != (self.soft_state.term, self.soft_state.leader);
+        let led = (self.soft_state.role == Role::Leader).then_some(self.soft_state.term);
+        let lost_reign = led.is_some_and(|term| soft_state.role != Role::Leader || soft_state.term != term);
+        let former = std::mem::replace(&mut self.soft_state, soft_state);
         if lost_reign {
             self.membership.reign_ended();
             let mut told = self.warm_up.end();
@@ -85,10 +85,10 @@ impl Member {
         }
         if leader_changed {
             self.doubt_questions(now, &former);
-            if let Some(leader) = self.standing.leader {
+            if let Some(leader) = self.soft_state.leader {
                 self.asking.led_by(leader);
             }
-            if self.standing.role == Role::Leader {
+            if self.soft_state.role == Role::Leader {
                 self.confirmation = Confirmation::of_new_leader(now);
                 self.judge_peers();
             }
@@ -132,10 +132,10 @@ impl Member {
     /// says more is enough: as long as a disk stands still, the leader asks for another at every heartbeat.
     fn gate(&mut self, outgoing: Outgoing<Batch>) {
         let Outgoing { after, envelope } = outgoing;
-        if let Message::Appended { matched: newer } = envelope.message {
+        if let Message::AppendAccepted { matched: newer } = envelope.message {
             let gated = self.gated.iter_mut().rev();
             let earlier = gated.filter(|(waits_for, _)| *waits_for == after).find_map(|(_, waiting)| match waiting {
-                Envelope { to, term, message: Message::Appended { matched }, .. }
+                Envelope { to, term, message: Message::AppendAccepted { matched }, .. }
                     if (*to, *term) == (envelope.to, envelope.term) =>
                 {
                     Some(matched)

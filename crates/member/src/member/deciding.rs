@@ -84,7 +84,7 @@ impl Member {
                     self.counters.proposed += 1;
                     leading.proposed(index, bytes);
                 }
-                Some(Want::Barrier(tag)) => self.raft.step(Input::Read(tag)),
+                Some(Want::Barrier(tag)) => self.raft.step(Input::ReadIndex(tag)),
                 None => break,
             }
         }

@@ -207,7 +207,7 @@ impl Member {
     fn judge(&mut self, now: Now) {
         let Some(dispute) = &self.digests.dispute else { return };
         let voters = self.membership.applied().all_voters();
-        let leader = self.standing.leader.filter(|&leader| leader != self.options.id);
+        let leader = self.soft_state.leader.filter(|&leader| leader != self.options.id);
         match dispute.judge(self.options.id, leader, &voters) {
             Judgement::Right => {
                 self.digests.dispute = None;
@@ -229,7 +229,7 @@ impl Member {
             return;
         }
         let (index, own) = (dispute.index, dispute.own);
-        let leaders = self.standing.leader.and_then(|leader| dispute.said.get(&leader));
+        let leaders = self.soft_state.leader.and_then(|leader| dispute.said.get(&leader));
         if let Some(&others) = leaders.filter(|&&hash| hash != own) {
             self.doubted(now, Divergence { index, own, others });
         }

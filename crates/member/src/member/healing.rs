@@ -190,7 +190,7 @@ impl Member {
 
     /// Asks the leader for its state, as long as this member needs one.
     pub(super) fn ask_for_state(&mut self, now: Now) {
-        let Some(leader) = self.standing.leader.filter(|leader| self.connected.contains(leader)) else { return };
+        let Some(leader) = self.soft_state.leader.filter(|leader| self.connected.contains(leader)) else { return };
         let is_there = self.healing.received.is_some();
         if !self.healing.replaces_state() || is_there || now.nanoseconds < self.healing.ask_at {
             return;
@@ -219,7 +219,7 @@ impl Member {
 
     /// A snapshot was written: those who waited for one get it.
     pub(super) fn send_wanted_states(&mut self) {
-        if self.standing.role != Role::Leader {
+        if self.soft_state.role != Role::Leader {
             self.healing.wanted_by.clear();
         }
         // What was written down before this member gave up its state may be wrong.
@@ -241,7 +241,7 @@ impl Member {
             let before = self.healing.received.replace(Received { taken_at: last, reached: last, state });
             return before.map(|received| received.state);
         }
-        self.raft.step(Input::Install(meta.clone()));
+        self.raft.step(Input::InstallSnapshot(meta.clone()));
         if self.raft.applied() != last {
             return Some(state);
         }

@@ -71,7 +71,7 @@ impl Member {
     /// The leader says that the disks of all members hold the log up to `index`.
     pub(super) fn held_by_all(&mut self, from: NodeId, index: Index) {
         // During a repair, this member still has to apply its log to the state of the leader.
-        if self.standing.leader == Some(from) && !self.healing.is_under_way() {
+        if self.soft_state.leader == Some(from) && !self.healing.is_under_way() {
             self.raft.step(Input::Forget(index));
         }
     }

@@ -181,7 +181,7 @@ impl Member {
     pub(super) fn hand_over(&mut self, asker: Asker, to: Option<NodeId>) {
         let tag = self.new_tag();
         self.membership.asked.insert(tag, PendingChange { asker, about: None });
-        self.raft.step(Input::Transfer(tag, to));
+        self.raft.step(Input::TransferLeader(tag, to));
     }
 
     /// Answers the changes that are through with these entries. Comes before a change of standing and before anything
@@ -199,7 +199,7 @@ impl Member {
 
     /// An entry is committed and applied: once it is one of its own term, a leader may found the ensemble.
     pub(super) fn settled_by(&mut self, committed: &Committed<Batch>) {
-        self.membership.settled |= self.standing.role == Role::Leader && committed.term == self.standing.term;
+        self.membership.settled |= self.soft_state.role == Role::Leader && committed.term == self.soft_state.term;
     }
 
     /// The core refused something; says whether it was a change that somebody asked for.
@@ -240,7 +240,7 @@ impl Member {
     /// Says what this member's configuration tells of it, if the ensemble knows it otherwise: addresses change when
     /// machines move. Once it is known as it is, somebody else may change that.
     pub(super) fn introduce_itself(&mut self, now: Now) {
-        if self.membership.introduce_at.is_none_or(|due| now.nanoseconds < due) || self.standing.leader.is_none() {
+        if self.membership.introduce_at.is_none_or(|due| now.nanoseconds < due) || self.soft_state.leader.is_none() {
             return;
         }
         // While the log is applied again, older memberships pass by.

@@ -34,7 +34,7 @@ mod repeats;
 mod snapshots;
 mod space;
 mod stalls;
-mod standing;
+mod status;
 mod story;
 #[cfg(test)]
 mod tests;
@@ -46,7 +46,7 @@ mod words;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use raft::{Edge, Envelope, Index, Input, NodeId, Pacer, Raft, Recovered, Role, Standing, Tag, Ticket};
+use raft::{Envelope, Index, Input, NodeId, Raft, Recovered, Role, SoftState, Tag, Ticket, TimerEvent, Timers};
 use state::State;
 
 use self::ahead::Ahead;
@@ -95,11 +95,11 @@ use crate::{
 pub struct Member {
     options: MemberOptions,
     raft: Raft<Batch>,
-    pacer: Pacer,
+    timers: Timers,
     protocols: Protocols,
     committed: State,
     applied: Index,
-    standing: Standing,
+    soft_state: SoftState,
     asking: Asking,
     warm_up: WarmUp,
     /// The next entry, if applying it takes several turns.
@@ -184,13 +184,13 @@ impl Member {
             max_uncommitted_weight: options.limits.uncommitted_bytes.saturating_mul(2),
             ..raft::Config::new(options.id, options.initial_membership())
         };
-        let pacer = Pacer::new(options.pacing(), random.next(), now.nanoseconds);
+        let timers = Timers::new(options.pacing(), random.next(), now.nanoseconds);
         let snapshots = SnapshotPlan::restore(&recovered);
         let raft = Raft::restore(config, recovered);
         let applied = raft.applied();
         let log_end = raft.last();
         let core = raft.status();
-        let standing = Standing { role: core.role, term: core.ballot.term, leader: core.leader, cause: core.cause };
+        let soft_state = SoftState { role: core.role, term: core.ballot.term, leader: core.leader, cause: core.cause };
         // Numbers of an earlier life of this member must not come again: an answer to them may still arrive.
         let first_number = random.next() >> 1;
         let timeout = u64::try_from(options.limits.request_timeout.as_nanos()).unwrap_or(u64::MAX);
@@ -201,12 +201,12 @@ impl Member {
         clock.advance(now);
         Member {
             raft,
-            pacer,
+            timers,
             protocols: Protocols::new(protocols),
             history_steps: state.history_steps(),
             committed: state,
             applied,
-            standing,
+            soft_state,
             asking: Asking::new(first_number, timeout, options.limits.protocol_window_bytes()),
             warm_up: WarmUp::default(),
             ahead: None,
@@ -261,7 +261,7 @@ impl Member {
         }
         let keeps_leases = self.leading.as_ref().is_some_and(Leading::keeps_leases);
         let look = if keeps_leases { self.clock.look_again_at() } else { u64::MAX };
-        self.pacer.next().min(self.upkeep_at).min(look).min(self.membership.retires_at())
+        self.timers.next().min(self.upkeep_at).min(look).min(self.membership.retires_at())
     }
 
     /// The state that is committed and applied here.
@@ -270,7 +270,7 @@ impl Member {
         Published {
             state: self.committed.clone(),
             index: self.applied.0,
-            term: self.standing.term.0,
+            term: self.soft_state.term.0,
             members: self.membership.members(),
         }
     }
@@ -303,7 +303,7 @@ impl Member {
     /// Takes in one event.
     pub fn step(&mut self, now: Now, event: Event) {
         self.clock.advance(now);
-        self.story.turn(now, self.pacer.next());
+        self.story.turn(now, self.timers.next());
         self.mind_own_stall(now);
         match event {
             Event::Tick => self.tick(now),
@@ -346,7 +346,7 @@ impl Member {
             Event::Numbered { number } => self.numbered(number),
             Event::StepAside => {
                 let tag = self.new_tag();
-                self.raft.step(Input::Transfer(tag, None));
+                self.raft.step(Input::TransferLeader(tag, None));
             }
             #[cfg(debug_assertions)]
             Event::Damage(how) => self.damage_some_row(how),
@@ -388,7 +388,7 @@ impl Member {
             }
             self.absorb(now, effects);
         }
-        let marks = self.raft.marks();
+        let marks = self.raft.positions();
         self.hurried |= marks.applied < marks.commit;
         self.apply_announced(now);
         self.go_on_healing(now);
@@ -478,18 +478,18 @@ impl Member {
     }
 
     fn tick(&mut self, now: Now) {
-        let late = now.nanoseconds.saturating_sub(self.pacer.next());
+        let late = now.nanoseconds.saturating_sub(self.timers.next());
         if self.leading.is_some() && late > self.options.pacing().heartbeat {
             self.counters.late_heartbeats += 1;
         }
-        if self.pacer.next() <= now.nanoseconds {
+        if self.timers.next() <= now.nanoseconds {
             // What was heard in this very turn may have restarted the timers: a leader's word, a vote that was given.
             let effects = self.drain_core(0);
             self.absorb(now, effects);
         }
-        while let Some(edge) = self.pacer.due(now.nanoseconds) {
+        while let Some(edge) = self.timers.due(now.nanoseconds) {
             // A leader asks itself for a majority at that time, and gives up a successor that does not take over.
-            let campaigns = edge == Edge::ElectionDue && self.standing.role != Role::Leader;
+            let campaigns = edge == TimerEvent::ElectionTimeout && self.soft_state.role != Role::Leader;
             let waits = self.membership.waits() || self.delays_bootstrap();
             let passes = campaigns && (waits || self.healing.lets_pass() || self.lets_others_campaign());
             if !passes {
@@ -529,7 +529,7 @@ impl Member {
         // Questions and answers under way may be gone with the connection.
         self.asking.parted(peer);
         self.leading.iter_mut().for_each(|leading| leading.branched(peer, None));
-        if self.standing.leader == Some(peer) {
+        if self.soft_state.leader == Some(peer) {
             self.asking.leader_lost();
         }
         self.raft.step(Input::ConnectionLost(peer));

@@ -2,7 +2,7 @@
 //! is asked by others. It may not know how a question is decided.
 
 use bytes::Bytes;
-use raft::{Envelope, Index, Input, NodeId, Standing};
+use raft::{Envelope, Index, Input, NodeId, SoftState};
 use state::LeaseId;
 
 use super::Member;
@@ -93,7 +93,7 @@ impl Member {
     }
 
     pub(super) fn touched(&mut self, leases: Vec<LeaseId>) {
-        match self.standing.leader {
+        match self.soft_state.leader {
             _ if self.leading.is_some() => self.touched_here(&leases),
             Some(leader) if self.connected.contains(&leader) => {
                 self.effects.send.push((leader, PeerMessage::Touch { leases }));
@@ -113,7 +113,7 @@ impl Member {
 
     /// Lets questions go to the leader, if there is one and a way to it.
     pub(super) fn ask_leader(&mut self, now: Now) {
-        let Some(leader) = self.standing.leader else { return };
+        let Some(leader) = self.soft_state.leader else { return };
         if !self.asking.has_unsent() || now.nanoseconds < self.ask_again_at {
             return;
         }
@@ -135,14 +135,14 @@ impl Member {
                     self.told(now, leader, number, Outcome::Refused(Refused::Invalid(why)));
                     continue;
                 }
-                let term = self.standing.term.0;
+                let term = self.soft_state.term.0;
                 self.effects.send.push((leader, PeerMessage::Ask { number, term, question }));
             }
         }
     }
 
     /// Another member leads, or none does. The leader before may still tell which questions it did not take.
-    pub(super) fn doubt_questions(&mut self, now: Now, former: &Standing) {
+    pub(super) fn doubt_questions(&mut self, now: Now, former: &SoftState) {
         let leader = former.leader.filter(|id| *id != self.options.id && self.connected.contains(id));
         let patience = self.options.pacing().election_max.saturating_mul(DOUBTED_TIMEOUTS);
         let probe = self.asking.leader_changed(now.nanoseconds, leader, patience);
@@ -169,7 +169,7 @@ impl Member {
             return;
         }
         let declined = outcome == Outcome::Declined(Decline::NotLeader);
-        if declined && self.standing.leader == Some(from) && self.asking.awaits(number) {
+        if declined && self.soft_state.leader == Some(from) && self.asking.awaits(number) {
             // Whoever declines is about to say who leads, or will lead on (a hand-over that failed).
             self.ask_again_at = now.nanoseconds.saturating_add(self.options.pacing().heartbeat);
         }

@@ -166,7 +166,7 @@ impl Member {
         if last <= self.applied || self.leading.is_some() {
             return state;
         }
-        self.raft.step(Input::Install(meta.clone()));
+        self.raft.step(Input::InstallSnapshot(meta.clone()));
         if self.raft.applied() != last {
             return state;
         }

@@ -220,7 +220,7 @@ impl Member {
         let line = format!("transfers leadership to {}, because its own disk is full", self.story.name(successor));
         self.story.note(DiaryKind::Space, line);
         let tag = self.new_tag();
-        self.raft.step(Input::Transfer(tag, Some(successor)));
+        self.raft.step(Input::TransferLeader(tag, Some(successor)));
     }
 
     /// Whether this member, whose disk is full, lets an election timeout pass, so that one with room comes before it.

@@ -5,7 +5,7 @@
 //! there all along, for its connection stood. The election timeout grows by the longest stall of late, up to a bound, and
 //! shrinks again when none follows. A killed leader's connection breaks, which is evidence: no such election waits.
 
-use raft::{NodeId, PacerTiming};
+use raft::{NodeId, TimerSettings};
 
 use super::Member;
 use crate::clock::{MILLISECOND, Now};
@@ -64,19 +64,19 @@ impl Stalls {
         self.former = self.former.filter(|(id, _)| *id != peer);
     }
 
-    fn note(&mut self, now: u64, stall: u64, timing: PacerTiming) {
+    fn note(&mut self, now: u64, stall: u64, timing: TimerSettings) {
         if stall >= timing.heartbeat.saturating_mul(HEARTBEATS_MISSED) && stall >= self.allowance(now, timing) {
             self.longest = (stall, now);
         }
     }
 
     /// The allowance of the newest turn, in milliseconds.
-    pub(super) fn allowance_milliseconds(&self, timing: PacerTiming) -> u64 {
+    pub(super) fn allowance_milliseconds(&self, timing: TimerSettings) -> u64 {
         self.allowance(self.turn, timing) / MILLISECOND
     }
 
     /// How much longer elections wait at present, in nanoseconds.
-    fn allowance(&self, now: u64, timing: PacerTiming) -> u64 {
+    fn allowance(&self, now: u64, timing: TimerSettings) -> u64 {
         let (longest, at) = self.longest;
         let halvings = u32::try_from(now.saturating_sub(at) / HALF_LIFE).unwrap_or(u32::MAX);
         let left = longest.min(timing.election_max.saturating_mul(ALLOWANCE_MAX)).checked_shr(halvings).unwrap_or(0);
@@ -87,13 +87,13 @@ impl Stalls {
 impl Member {
     /// A turn begins: a member that had none for long waits longer for others.
     pub(super) fn mind_own_stall(&mut self, now: Now) {
-        let stall = self.stalls.turn(now.nanoseconds, self.pacer.next());
+        let stall = self.stalls.turn(now.nanoseconds, self.timers.next());
         self.mind_stall(now, stall, self.options.id);
     }
 
     /// A peer speaks: a leader that was silent and is there may be so again.
     pub(super) fn mind_stall_of(&mut self, now: Now, peer: NodeId) {
-        let silent = self.stalls.heard(now.nanoseconds, peer, self.standing.leader);
+        let silent = self.stalls.heard(now.nanoseconds, peer, self.soft_state.leader);
         // Sleepers are silent because nothing happens.
         if silent >= STALL_MIN && !self.raft.is_asleep() {
             self.mind_stall(now, silent.saturating_sub(self.options.pacing().heartbeat), peer);
@@ -107,7 +107,7 @@ impl Member {
         let timing = self.options.pacing();
         self.stalls.note(now.nanoseconds, stall, timing);
         let allowance = self.stalls.allowance(now.nanoseconds, timing);
-        self.pacer.allow(allowance);
+        self.timers.allow(allowance);
         if allowance == 0 {
             self.stalls.told = 0;
         } else if allowance > self.stalls.told.saturating_add(self.stalls.told / 4) {
@@ -130,7 +130,7 @@ mod tests {
 
     #[test]
     fn the_allowance_follows_the_longest_stall_is_bounded_and_decays() {
-        let timing = PacerTiming::default();
+        let timing = TimerSettings::default();
         let mut stalls = Stalls::default();
         let allowance = |stalls: &Stalls, now| stalls.allowance(now, timing) / MILLISECOND;
         stalls.note(0, 2 * timing.heartbeat, timing);

@@ -7,7 +7,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use raft::{Cause, NodeId, Standing, Ticket, Trigger};
+use raft::{Cause, NodeId, SoftState, Ticket, Trigger};
 
 use super::gauges::{Disk, RoundTrips};
 use super::repeats::Repeats;
@@ -344,19 +344,19 @@ impl Story {
     }
 
     /// Remembers a change of role, term or leader for the member's status.
-    fn remember(&mut self, standing: &Standing, cause: String) {
-        if standing.leader.is_some() && standing.leader != self.last_leader {
+    fn remember(&mut self, soft_state: &SoftState, cause: String) {
+        if soft_state.leader.is_some() && soft_state.leader != self.last_leader {
             self.leader_changes += 1;
-            self.last_leader = standing.leader;
+            self.last_leader = soft_state.leader;
         }
         if self.changes.len() == CHANGES_MAX {
             self.changes.pop_front();
         }
         self.changes.push_back(RoleChange {
             unix_milliseconds: self.now.unix_milliseconds,
-            role: role_of(standing.role),
-            term: standing.term.0,
-            leader: standing.leader,
+            role: role_of(soft_state.role),
+            term: soft_state.term.0,
+            leader: soft_state.leader,
             cause,
         });
     }

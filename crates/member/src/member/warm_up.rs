@@ -35,7 +35,7 @@ impl WarmUp {
 impl Member {
     /// Whether it is elected for this term, and waits for its state to lead.
     pub(super) fn will_lead(&self, term: u64) -> bool {
-        self.warm_up.since.is_some() && self.standing.term.0 == term
+        self.warm_up.since.is_some() && self.soft_state.term.0 == term
     }
 
     /// Takes a request that is decided once this member leads.
@@ -45,7 +45,7 @@ impl Member {
 
     /// Begins to lead as soon as what is left to apply of its log is little enough for this turn.
     pub(super) fn start_leading(&mut self, now: Now) {
-        if self.standing.role != Role::Leader || self.leading.is_some() {
+        if self.soft_state.role != Role::Leader || self.leading.is_some() {
             return;
         }
         if self.healing.is_under_way() {
@@ -62,7 +62,7 @@ impl Member {
         };
         self.replayed += weight as u64;
         let WarmUp { since, backlog } = std::mem::take(&mut self.warm_up);
-        match Leading::new(self.standing.term, &self.committed, tail, self.clock.awake(), backlog) {
+        match Leading::new(self.soft_state.term, &self.committed, tail, self.clock.awake(), backlog) {
             Ok(leading) => self.leading = Some(leading),
             Err(why) => return self.fail(DiaryKind::Fatal, why),
         }
@@ -96,7 +96,7 @@ impl Member {
         let others: Vec<NodeId> = voters.filter(|id| *id != self.options.id).collect();
         if let Some(to) = self.healing.hands_on(self.clock.awake(), &others) {
             let tag = self.new_tag();
-            self.raft.step(Input::Transfer(tag, to));
+            self.raft.step(Input::TransferLeader(tag, to));
         }
     }
 }

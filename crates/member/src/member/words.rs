@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use raft::{
-    Ballotage, InvalidMembership, LogId, Membership, NodeId, RaftRefusal, TallyEnd, TransferCause, VoteRefusal,
+    ElectionKind, InvalidMembership, LogId, Membership, NodeId, RaftRefusal, TallyEnd, TransferCause, VoteRefusal,
 };
 
 /// The names of the members.
@@ -137,16 +137,16 @@ pub(super) fn transfer(why: TransferCause) -> &'static str {
     }
 }
 
-pub(super) fn ballotage(kind: Ballotage) -> &'static str {
+pub(super) fn election_kind(kind: ElectionKind) -> &'static str {
     match kind {
-        Ballotage::PreVote => "pre-vote",
-        Ballotage::Vote => "vote",
+        ElectionKind::PreVote => "pre-vote",
+        ElectionKind::Vote => "vote",
     }
 }
 
 /// How an asking for votes ended, told of the one who asked.
-pub(super) fn tally_end(end: TallyEnd, kind: Ballotage, term: u64) -> String {
-    let kind = ballotage(kind);
+pub(super) fn tally_end(end: TallyEnd, kind: ElectionKind, term: u64) -> String {
+    let kind = election_kind(kind);
     match end {
         TallyEnd::Won => format!("won the {kind} for term {term}"),
         TallyEnd::Lost => format!("lost the {kind} for term {term}"),

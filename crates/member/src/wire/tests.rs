@@ -24,16 +24,16 @@ fn samples() -> Vec<PeerMessage> {
     ]);
     let remaining = Remaining { ttl_milliseconds: 5, granted_milliseconds: 6 };
     let mut samples = vec![
-        raft(Message::AskPreVote { last: id }),
-        raft(Message::AskVote { last: id, transfer: true }),
-        raft(Message::Append { previous: id, entries, commit: Index(4) }),
-        raft(Message::Appended { matched: Index(5) }),
-        raft(Message::Rejected { previous: Index(5), hint: id }),
+        raft(Message::PreVote { last: id }),
+        raft(Message::RequestVote { last: id, transfer: true }),
+        raft(Message::AppendEntries { previous: id, entries, commit: Index(4) }),
+        raft(Message::AppendAccepted { matched: Index(5) }),
+        raft(Message::AppendRejected { previous: Index(5), hint: id }),
         raft(Message::Heartbeat { commit: id, round: 6 }),
-        raft(Message::Alive { round: 6 }),
+        raft(Message::HeartbeatResponse { round: 6 }),
         raft(Message::Commit { commit: id }),
-        raft(Message::Overtaken),
-        raft(Message::CampaignNow),
+        raft(Message::StaleTerm),
+        raft(Message::TimeoutNow),
         raft(Message::Sleep { commit: id }),
         raft(Message::Asleep),
         raft(Message::Wake),
@@ -62,8 +62,8 @@ fn samples() -> Vec<PeerMessage> {
         PeerMessage::Space { room: Some(Room { bytes_left: 1, reserve_bytes: 2, waits: true }) },
     ];
     for refusal in refusals.map(Some).into_iter().chain([None]) {
-        samples.push(raft(Message::PreVote { asked: Term(7), refusal }));
-        samples.push(raft(Message::Vote { asked: Term(7), refusal }));
+        samples.push(raft(Message::PreVoteResponse { asked: Term(7), refusal }));
+        samples.push(raft(Message::RequestVoteResponse { asked: Term(7), refusal }));
     }
     let request = Bytes::from(vec![2; 2000]);
     for question in [

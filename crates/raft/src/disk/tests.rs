@@ -1,4 +1,4 @@
-//! What the fold refuses: records that do not follow the ones before them.
+//! Tests of records that the persistent state refuses, because they do not follow the ones before them.
 
 use super::{Inconsistent, Recovered};
 use crate::effects::Write;

@@ -1,4 +1,4 @@
-//! What a log makes of the disk, against the fold that the disk uses.
+//! Tests of the log's writes against the persistent state that they produce.
 
 use proptest::prelude::*;
 
@@ -63,7 +63,7 @@ fn change(log: &mut Log<u8>, change: &Change, seed: u64) {
             log.compact(Index(base.index.0 + last.index.ahead_of(base.index) * eighths / 8));
         }
         Change::Forget { eighths } => {
-            let index = Index(base.index.0 + last.index.ahead_of(base.index) * eighths / 8).min(log.owed.agreed);
+            let index = Index(base.index.0 + last.index.ahead_of(base.index) * eighths / 8).min(log.outbox.agreed);
             if index >= base.index {
                 log.forget(index);
             }
@@ -89,7 +89,7 @@ proptest! {
         for (seed, step) in (0..).zip(&steps) {
             change(&mut log, step, seed);
             log.check();
-            if matches!(step, Change::Drain) && let Some(write) = log.owed_to_disk() {
+            if matches!(step, Change::Drain) && let Some(write) = log.unstable() {
                 prop_assert_eq!(write.ticket, Ticket::NONE);
                 disk.absorb(write).expect("writes follow each other");
                 prop_assert_eq!(disk.last(), log.last());

@@ -1,4 +1,4 @@
-//! The two steps of a change, and what cannot be a membership.
+//! Tests of joint consensus, and of invalid memberships.
 
 use std::collections::{BTreeMap, BTreeSet};
 

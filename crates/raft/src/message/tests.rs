@@ -1,4 +1,4 @@
-//! Which way each message takes.
+//! Tests of the lane that each message takes.
 
 use super::{Lane, Message};
 use crate::entries::Entries;
@@ -8,17 +8,17 @@ use crate::types::{Index, LogId, Term};
 fn only_entries_travel_in_the_lane_of_bulk_data() {
     let (place, term) = (LogId::default(), Term(1));
     let urgent: [Message<u8>; 14] = [
-        Message::AskPreVote { last: place },
-        Message::PreVote { asked: term, refusal: None },
-        Message::AskVote { last: place, transfer: false },
-        Message::Vote { asked: term, refusal: None },
-        Message::Appended { matched: Index::ZERO },
-        Message::Rejected { previous: Index::ZERO, hint: place },
+        Message::PreVote { last: place },
+        Message::PreVoteResponse { asked: term, refusal: None },
+        Message::RequestVote { last: place, transfer: false },
+        Message::RequestVoteResponse { asked: term, refusal: None },
+        Message::AppendAccepted { matched: Index::ZERO },
+        Message::AppendRejected { previous: Index::ZERO, hint: place },
         Message::Heartbeat { commit: place, round: 1 },
-        Message::Alive { round: 1 },
+        Message::HeartbeatResponse { round: 1 },
         Message::Commit { commit: place },
-        Message::Overtaken,
-        Message::CampaignNow,
+        Message::StaleTerm,
+        Message::TimeoutNow,
         Message::Sleep { commit: place },
         Message::Asleep,
         Message::Wake,
@@ -26,6 +26,6 @@ fn only_entries_travel_in_the_lane_of_bulk_data() {
     for message in urgent {
         assert_eq!(message.lane(), Lane::Control, "{message:?} would wait behind entries");
     }
-    let entries = Message::<u8>::Append { previous: place, entries: Entries::none(), commit: Index::ZERO };
+    let entries = Message::<u8>::AppendEntries { previous: place, entries: Entries::none(), commit: Index::ZERO };
     assert_eq!(entries.lane(), Lane::Bulk);
 }

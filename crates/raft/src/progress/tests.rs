@@ -1,10 +1,9 @@
-//! What a leader knows of a peer, whatever is said to it in whatever order: it never
-//! believes in more than was acknowledged, takes that back only when the peer says that it is gone, and its window counts
-//! what is under way.
+//! Tests of a follower's progress under responses in any order: it never exceeds the acknowledged index, falls only when the
+//! follower reports a loss, and its window counts the appends in flight.
 
 use proptest::prelude::*;
 
-use super::{Flow, Peer};
+use super::{Progress, ProgressState};
 use crate::types::Index;
 
 /// Where the leader's log ends.
@@ -40,10 +39,10 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     prop::collection::vec(step, 0..60)
 }
 
-fn perform(peer: &mut Peer, step: &Step) {
+fn perform(peer: &mut Progress, step: &Step) {
     match *step {
         Step::Send(count) => {
-            if let Flow::Stream { next, inflight, .. } = &mut peer.flow
+            if let ProgressState::Stream { next, inflight, .. } = &mut peer.flow
                 && next.0 + count <= LAST + 1
             {
                 *next = Index(next.0 + count);
@@ -55,7 +54,7 @@ fn perform(peer: &mut Peer, step: &Step) {
         Step::Resume => peer.resume(),
         Step::Interrupt => peer.interrupt(),
         Step::SnapshotSent(at) => peer.snapshot_sent(at.map(Index)),
-        Step::NeedSnapshot => peer.flow = Flow::Snapshot,
+        Step::NeedSnapshot => peer.flow = ProgressState::Snapshot,
         Step::Nudge => drop(peer.needs_nudge()),
         Step::EndRound => peer.end_round(Index(LAST)),
     }
@@ -64,7 +63,7 @@ fn perform(peer: &mut Peer, step: &Step) {
 proptest! {
     #[test]
     fn what_is_known_is_never_guessed_and_goes_back_only_by_the_peers_own_word(steps in steps()) {
-        let mut peer = Peer::new(Index(LAST));
+        let mut peer = Progress::new(Index(LAST));
         let mut acknowledged = Index::ZERO;
         for step in &steps {
             if let Step::Appended(matched) = step {
@@ -81,7 +80,7 @@ proptest! {
 
     #[test]
     fn who_acknowledges_everything_has_everything(steps in steps()) {
-        let mut peer = Peer::new(Index(LAST));
+        let mut peer = Progress::new(Index(LAST));
         steps.iter().for_each(|step| perform(&mut peer, step));
         peer.heard();
         peer.appended(Index(LAST), Index::ZERO);
@@ -93,10 +92,10 @@ proptest! {
 fn who_denies_what_it_acknowledged_is_not_asked_for_it_again() {
     // The leader's log begins behind the very place, so that it knows none before it where the two may agree.
     let (acknowledged, agree) = (Index(15), Index(15));
-    let mut peer = Peer::new(Index(LAST));
+    let mut peer = Progress::new(Index(LAST));
     peer.appended(acknowledged, Index::ZERO);
     peer.interrupt();
     peer.rejected(acknowledged, agree);
     assert_eq!(peer.matched(), Index(14));
-    assert_eq!(peer.flow, Flow::Probe { next: Index(15), waiting: false, again: false });
+    assert_eq!(peer.flow, ProgressState::Probe { next: Index(15), waiting: false, again: false });
 }

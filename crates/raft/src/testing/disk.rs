@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use crate::disk::Recovered;
 use crate::effects::Write;
 use crate::raft::Raft;
-use crate::testing::Promise;
+use crate::testing::SafetyProperty;
 use crate::types::{Index, Payload, Ticket};
 
 /// What is durable, and what is on its way.
@@ -71,7 +71,7 @@ impl<P: Payload> Disk<P> {
 
     /// Once everything on its way is durable, the disk holds what the core believes; right after a drain.
     pub(super) fn check_will_equal(&self, raft: &Raft<P>) {
-        let promise = Promise::MirrorEqualsDisk;
+        let promise = SafetyProperty::MirrorEqualsDisk;
         let mut future = self.durable.clone();
         for write in &self.pending {
             let absorbed = future.absorb(write.clone());
@@ -90,7 +90,7 @@ impl<P: Payload> Disk<P> {
 
     /// What the core believes to be durable is.
     pub(super) fn check_mirror(&self, raft: &Raft<P>) {
-        let promise = Promise::MirrorEqualsDisk;
+        let promise = SafetyProperty::MirrorEqualsDisk;
         let (start, to, last) = (self.durable.base.last.index, raft.durable.to(), self.durable.last());
         assert!(raft.durable.ballot() == self.durable.ballot, "{promise}: the mirror holds another ballot");
         assert!(to <= last.index, "{promise}: the mirror believes in {to}, the disk ends at {last}");

@@ -1,12 +1,11 @@
-//! What was promised to the world, and so must stay true whatever happens to the members: the part of the
-//! [`Promise`]s that only somebody sees who remembers everything that anybody ever said.
+//! History of a test cluster, for the [`SafetyProperty`]s that no single moment shows.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::effects::{Effects, RaftRefusal};
 use crate::raft::Raft;
-use crate::roles::Post;
-use crate::testing::Promise;
+use crate::roles::RoleState;
+use crate::testing::SafetyProperty;
 use crate::types::{Body, Index, LogId, NodeId, Payload, Tag, Term};
 
 /// See the file's head.
@@ -96,15 +95,15 @@ impl<P: Payload> Ledger<P> {
 
     /// If this member leads, it may; and it holds what it must.
     pub(super) fn check_leader(&mut self, id: NodeId, raft: &Raft<P>) {
-        if !matches!(raft.post, Post::Leader(_)) {
+        if !matches!(raft.role_state, RoleState::Leader(_)) {
             return;
         }
         let term = raft.ballot.term;
         let leader = *self.leaders.entry(term).or_insert(id);
-        assert!(leader == id, "{}: both {leader} and {id} lead term {term}", Promise::OneLeaderPerTerm);
+        assert!(leader == id, "{}: both {leader} and {id} lead term {term}", SafetyProperty::OneLeaderPerTerm);
         for (&index, fact) in self.committed.iter().filter(|(_, fact)| fact.known_in < term) {
             let held = index <= raft.log.base().index || raft.log.term_at(index) == Some(fact.term);
-            let promise = Promise::LeaderCompleteness;
+            let promise = SafetyProperty::LeaderCompleteness;
             assert!(held, "{promise}: {id} leads term {term} without the committed entry {index}@{}", fact.term);
         }
     }
@@ -118,17 +117,17 @@ impl<P: Payload> Ledger<P> {
             let place = committed.index;
             let fact = Fact { term: committed.term, body: committed.body.clone(), known_in: raft.ballot.term };
             let denied = self.overwritten.contains(&LogId::new(fact.term, place));
-            assert!(!denied, "{}: {place} was reported overwritten", Promise::RefusedIsRefused);
+            assert!(!denied, "{}: {place} was reported overwritten", SafetyProperty::RefusedIsRefused);
             let known = self.committed.entry(place).or_insert_with(|| fact.clone());
             let same = known.term == fact.term && known.body == fact.body;
-            let promise = Promise::StateMachineSafety;
+            let promise = SafetyProperty::StateMachineSafety;
             assert!(same, "{promise}: {id} applies {fact:?} at {place}, where {known:?} was applied before");
             known.known_in = known.known_in.min(fact.known_in);
             if let Some(tag) = committed.tag {
                 // The end of a change of voters stands behind the place where it was put.
                 self.proposed.insert(tag, LogId::new(committed.term, place));
                 let first = self.acknowledged.insert(tag);
-                assert!(first, "{}: {tag:?} is acknowledged twice", Promise::StateMachineSafety);
+                assert!(first, "{}: {tag:?} is acknowledged twice", SafetyProperty::StateMachineSafety);
             }
         }
         for &(tag, refusal) in &effects.refused {
@@ -136,13 +135,13 @@ impl<P: Payload> Ledger<P> {
             if let (RaftRefusal::Overwritten, Some(proposed)) = (refusal, self.proposed.get(&tag)) {
                 let fact = self.committed.get(&proposed.index);
                 let gone = fact.is_none_or(|fact| fact.term != proposed.term);
-                assert!(gone, "{}: {tag:?} is committed, not overwritten", Promise::RefusedIsRefused);
+                assert!(gone, "{}: {tag:?} is committed, not overwritten", SafetyProperty::RefusedIsRefused);
                 self.overwritten.insert(*proposed);
             }
         }
         for &(tag, index) in &effects.reads {
             let least = self.reads.remove(&(id, tag)).expect("a read is answered once, and only if asked");
-            let promise = Promise::FreshReads;
+            let promise = SafetyProperty::FreshReads;
             assert!(index >= least, "{promise}: {id} serves at {index}, but {least} was applied before it began");
         }
     }

@@ -6,7 +6,7 @@
 
 mod disk;
 mod ledger;
-mod promise;
+mod properties;
 pub mod render;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -14,9 +14,9 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 pub use disk::Disk;
 pub use ledger::Ledger;
-pub use promise::Promise;
+pub use properties::SafetyProperty;
 
-use crate::cause::Cause;
+use crate::events::Cause;
 
 use crate::disk::Recovered;
 use crate::effects::{Effects, Outgoing};
@@ -25,7 +25,7 @@ use crate::membership::Membership;
 use crate::message::Envelope;
 use crate::quorum;
 use crate::raft::Raft;
-use crate::roles::Post;
+use crate::roles::RoleState;
 use crate::types::{Config, Index, LogId, NodeId, Payload, SnapshotMeta, Tag, Ticket};
 
 impl Payload for u8 {
@@ -153,7 +153,7 @@ impl<P: Payload> Cluster<P> {
         let Some(raft) = self.members.get_mut(&id).and_then(|member| member.raft.as_mut()) else {
             return;
         };
-        if let Input::Read(tag) = &input {
+        if let Input::ReadIndex(tag) = &input {
             self.ledger.read_began(id, *tag);
         }
         raft.step(input);
@@ -189,7 +189,7 @@ impl<P: Payload> Cluster<P> {
 
     /// Moves what a drain of `id` sent to where it waits, and holds what it said against the disks.
     fn hand_out(&mut self, id: NodeId, effects: &Effects<P>) {
-        let leads = |raft: &Raft<P>| matches!(raft.post, Post::Leader(_));
+        let leads = |raft: &Raft<P>| matches!(raft.role_state, RoleState::Leader(_));
         if let Some(newest) = effects.apply.last()
             && let Some(leader) = self.members[&id].raft.as_ref().filter(|raft| leads(raft))
         {
@@ -246,7 +246,7 @@ impl<P: Payload> Cluster<P> {
             if member.applied < at.index {
                 // The driver makes a snapshot durable before it tells the core.
                 member.snapshot = Some(meta.clone());
-                installed = self.input(to, Input::Install(meta));
+                installed = self.input(to, Input::InstallSnapshot(meta));
             }
         }
         Some((installed, self.input(from, Input::SnapshotSent { to, at, delivered })))
@@ -324,7 +324,7 @@ impl<P: Payload> Cluster<P> {
             }
             if let Some(raft) = &mut member.raft {
                 raft.durable.renumber(done);
-                raft.standing.cause = Cause::Started;
+                raft.soft_state.cause = Cause::Started;
             }
         }
         self.wire.make_contiguous().sort_by_cached_key(|envelope| {
@@ -337,7 +337,7 @@ impl<P: Payload> Cluster<P> {
     /// What a leader calls committed is on the disks of a majority, by a membership that is in force in its log
     /// where the entry stands or behind it. (By which of them it counted, nobody can tell afterwards.)
     fn check_committed(&self, raft: &Raft<P>, id: LogId) {
-        let (promise, holders) = (Promise::CommittedIsDurable, self.holders(id));
+        let (promise, holders) = (SafetyProperty::CommittedIsDurable, self.holders(id));
         let held = |membership: &Membership| quorum::is_majority(membership, |id| holders.contains(&id));
         let behind = raft.entries_after(id.index).filter_map(|(_, entry)| entry.body.membership());
         let is_held = held(raft.log.membership_at(id.index)) || behind.into_iter().any(held);
@@ -350,7 +350,7 @@ impl<P: Payload> Cluster<P> {
         let Some(id) = self.ledger.last_acknowledged() else {
             return;
         };
-        let (promise, holders) = (Promise::AcknowledgedSurvives, self.holders(id));
+        let (promise, holders) = (SafetyProperty::AcknowledgedSurvives, self.holders(id));
         let held = |membership: &Membership| {
             let count = membership.voters.intersection(&holders).count();
             count >= quorum::majority(membership.voters.len())
@@ -441,7 +441,7 @@ fn check_logs_match<P: Payload>(one: &Raft<P>, other: &Raft<P>) {
         let (left, right) = (one.log.get(index), other.log.get(index));
         if same || left.map(|entry| entry.term) == right.map(|entry| entry.term) {
             let id: Option<LogId> = one.log.id_at(index);
-            let (promise, one, other) = (Promise::LogMatching, one.config.id, other.config.id);
+            let (promise, one, other) = (SafetyProperty::LogMatching, one.config.id, other.config.id);
             assert!(left == right, "{promise}: {one} and {other} disagree at {id:?}");
             same = true;
         }

@@ -1,8 +1,8 @@
-//! What scripts and traces show, made for the eye: arrows, `index@term`, one thing a line.
+//! Text of scripts and traces: arrows, `index@term`, one event a line.
 
 use std::fmt::{Display, Write as _};
 
-use crate::effects::{Effects, Rearm, Write};
+use crate::effects::{Effects, TimerReset, Write};
 use crate::message::{Envelope, Message};
 use crate::status::RaftStatus;
 use crate::types::{Body, Entry, Index, NodeId, Payload};
@@ -23,31 +23,31 @@ fn entries<P: Display>(first: Index, entries: &[Entry<P>]) -> String {
 
 fn message<P: Display>(message: &Message<P>) -> String {
     match message {
-        Message::AskPreVote { last } => format!("would you vote for me? my log ends at {last}"),
-        Message::PreVote { refusal: None, .. } => "I would vote for you".into(),
-        Message::PreVote { refusal: Some(why), .. } => format!("I would not vote for you: {why}"),
-        Message::AskVote { last, transfer } => {
+        Message::PreVote { last } => format!("would you vote for me? my log ends at {last}"),
+        Message::PreVoteResponse { refusal: None, .. } => "I would vote for you".into(),
+        Message::PreVoteResponse { refusal: Some(why), .. } => format!("I would not vote for you: {why}"),
+        Message::RequestVote { last, transfer } => {
             format!("vote for me{}; my log ends at {last}", if *transfer { ", I was asked to take over" } else { "" })
         }
-        Message::Vote { refusal: None, .. } => "you have my vote".into(),
-        Message::Vote { refusal: Some(why), .. } => format!("you do not have my vote: {why}"),
-        Message::Append { previous, entries: none, commit } if none.is_empty() => {
+        Message::RequestVoteResponse { refusal: None, .. } => "you have my vote".into(),
+        Message::RequestVoteResponse { refusal: Some(why), .. } => format!("you do not have my vote: {why}"),
+        Message::AppendEntries { previous, entries: none, commit } if none.is_empty() => {
             format!("do you have {previous}? committed to {commit}")
         }
-        Message::Append { previous, entries: some, commit } => {
+        Message::AppendEntries { previous, entries: some, commit } => {
             format!("append after {previous}: {}; committed to {commit}", entries(previous.index.next(), some))
         }
-        Message::Appended { matched } => format!("my disk equals yours to {matched}"),
-        Message::Rejected { previous, hint } => {
+        Message::AppendAccepted { matched } => format!("my disk equals yours to {matched}"),
+        Message::AppendRejected { previous, hint } => {
             format!("I do not have {previous}; we may agree to {hint}")
         }
         Message::Heartbeat { commit, round } => {
             format!("I lead; committed to {commit}; round {round}")
         }
-        Message::Alive { round } => format!("I follow; round {round}"),
+        Message::HeartbeatResponse { round } => format!("I follow; round {round}"),
         Message::Commit { commit } => format!("committed to {commit}"),
-        Message::Overtaken => "your term is over".into(),
-        Message::CampaignNow => "campaign now".into(),
+        Message::StaleTerm => "your term is over".into(),
+        Message::TimeoutNow => "campaign now".into(),
         Message::Sleep { commit } => format!("sleep, if your log ends at {commit} too"),
         Message::Asleep => "I sleep".into(),
         Message::Wake => "I was woken; do you lead?".into(),
@@ -80,9 +80,9 @@ fn write<P: Display>(write: &Write<P>) -> String {
 pub fn effects<P: Payload + Display>(id: NodeId, effects: &Effects<P>) -> String {
     let mut lines: Vec<String> = effects.events.iter().map(ToString::to_string).collect();
     lines.extend(match effects.timer {
-        Some(Rearm::Quick | Rearm::Split) => Some("will campaign shortly".into()),
-        Some(Rearm::Rest) => Some("stops its timers".into()),
-        Some(Rearm::Election) | None => None,
+        Some(TimerReset::Quick | TimerReset::Split) => Some("will campaign shortly".into()),
+        Some(TimerReset::Rest) => Some("stops its timers".into()),
+        Some(TimerReset::Election) | None => None,
     });
     lines.extend(effects.write.as_ref().map(write));
     lines.extend(effects.installed.map(|last| format!("replaces its state by the snapshot at {last}")));

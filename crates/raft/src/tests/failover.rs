@@ -1,13 +1,13 @@
-//! How long an ensemble is without a leader: the core and the pacer as they are shipped, over links and disks that take
-//! their time. Time is simulated; the one thing drawn is what the pacers draw.
+//! Failover time: the shipped core and timers, over links and disks with latency. Time is simulated; the one thing drawn is what
+//! the timers draw.
 
 use std::collections::BTreeMap;
 
 use crate::effects::{Effects, Role};
 use crate::input::Input;
 use crate::message::Envelope;
-use crate::pacer::{Pacer, PacerTiming};
 use crate::testing::Cluster;
+use crate::timers::{TimerSettings, Timers};
 use crate::types::{NodeId, Tag};
 
 const MICROSECOND: u64 = 1_000;
@@ -42,7 +42,7 @@ struct Race {
     now: u64,
     pace: Pace,
     cluster: Cluster<u8>,
-    pacers: BTreeMap<NodeId, Pacer>,
+    pacers: BTreeMap<NodeId, Timers>,
     /// By time, and then by when it was put there.
     coming: BTreeMap<(u64, u64), Coming>,
     put: u64,
@@ -51,8 +51,8 @@ struct Race {
 impl Race {
     fn new(voters: u64, pace: Pace, seed: u64) -> Race {
         let cluster = Cluster::of_voters(voters);
-        let pacer = |id: u64| (NodeId(id), Pacer::new(PacerTiming::default(), seed * voters + id, 0));
-        let pacers = (1..=voters).map(pacer).collect();
+        let timers = |id: u64| (NodeId(id), Timers::new(TimerSettings::default(), seed * voters + id, 0));
+        let pacers = (1..=voters).map(timers).collect();
         Race { now: 0, pace, cluster, pacers, coming: BTreeMap::new(), put: 0 }
     }
 
@@ -78,7 +78,7 @@ impl Race {
 
     /// Lets time come to whatever happens next.
     fn go_on(&mut self) {
-        let timer = |(&id, pacer): (&NodeId, &Pacer)| (pacer.next(), id);
+        let timer = |(&id, timers): (&NodeId, &Timers)| (timers.next(), id);
         let running = self.pacers.iter().filter(|(id, _)| self.cluster.is_running(**id));
         let (due, id) = running.map(timer).min().expect("somebody runs");
         if let Some(next) = self.coming.first_entry().filter(|next| next.key().0 <= due) {
@@ -95,7 +95,7 @@ impl Race {
             return;
         }
         self.now = due;
-        while let Some(edge) = self.pacers.get_mut(&id).and_then(|pacer| pacer.due(due)) {
+        while let Some(edge) = self.pacers.get_mut(&id).and_then(|timers| timers.due(due)) {
             self.input(id, edge.into());
         }
     }

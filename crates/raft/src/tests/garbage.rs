@@ -1,5 +1,5 @@
-//! Whatever a peer says, in whatever state: the core survives it. What honest peers would then make of it is
-//! another matter; here only the receiver must keep its own invariants and not panic.
+//! Fuzz tests: the core survives any message in any state. What honest peers would then make of it is another matter; here only the
+//! receiver must keep its own invariants and not panic.
 
 use proptest::prelude::*;
 
@@ -39,22 +39,23 @@ fn refusals() -> impl Strategy<Value = Option<VoteRefusal>> {
 
 fn messages() -> impl Strategy<Value = Message<u8>> {
     prop_oneof![
-        ids().prop_map(|last| Message::AskPreVote { last }),
-        (numbers(), refusals()).prop_map(|(asked, refusal)| Message::PreVote { asked: Term(asked), refusal }),
-        (ids(), any::<bool>()).prop_map(|(last, transfer)| Message::AskVote { last, transfer }),
-        (numbers(), refusals()).prop_map(|(asked, refusal)| Message::Vote { asked: Term(asked), refusal }),
-        (ids(), entries(), numbers()).prop_map(|(previous, entries, commit)| Message::Append {
+        ids().prop_map(|last| Message::PreVote { last }),
+        (numbers(), refusals()).prop_map(|(asked, refusal)| Message::PreVoteResponse { asked: Term(asked), refusal }),
+        (ids(), any::<bool>()).prop_map(|(last, transfer)| Message::RequestVote { last, transfer }),
+        (numbers(), refusals())
+            .prop_map(|(asked, refusal)| Message::RequestVoteResponse { asked: Term(asked), refusal }),
+        (ids(), entries(), numbers()).prop_map(|(previous, entries, commit)| Message::AppendEntries {
             previous,
             entries: entries.into(),
             commit: Index(commit)
         }),
-        numbers().prop_map(|matched| Message::Appended { matched: Index(matched) }),
-        (numbers(), ids()).prop_map(|(previous, hint)| Message::Rejected { previous: Index(previous), hint }),
+        numbers().prop_map(|matched| Message::AppendAccepted { matched: Index(matched) }),
+        (numbers(), ids()).prop_map(|(previous, hint)| Message::AppendRejected { previous: Index(previous), hint }),
         (ids(), numbers()).prop_map(|(commit, round)| Message::Heartbeat { commit, round }),
-        numbers().prop_map(|round| Message::Alive { round }),
+        numbers().prop_map(|round| Message::HeartbeatResponse { round }),
         ids().prop_map(|commit| Message::Commit { commit }),
         ids().prop_map(|commit| Message::Sleep { commit }),
-        prop::sample::select(vec![Message::Overtaken, Message::CampaignNow, Message::Asleep, Message::Wake]),
+        prop::sample::select(vec![Message::StaleTerm, Message::TimeoutNow, Message::Asleep, Message::Wake]),
     ]
 }
 
@@ -64,19 +65,19 @@ fn inputs() -> impl Strategy<Value = Input<u8>> {
     });
     // A driver verifies snapshots, so their numbers are none of those at the end.
     let install = (0u64..7, 0u64..7, memberships()).prop_map(|(term, index, membership)| {
-        Input::Install(SnapshotMeta { last: LogId::new(Term(term), Index(index)), membership })
+        Input::InstallSnapshot(SnapshotMeta { last: LogId::new(Term(term), Index(index)), membership })
     });
     prop_oneof![
         30 => received,
-        2 => Just(Input::ElectionDue),
+        2 => Just(Input::ElectionTimeout),
         2 => Just(Input::LeaderSilent),
-        1 => Just(Input::HeartbeatDue),
+        1 => Just(Input::HeartbeatTimeout),
         1 => (0u64..5).prop_map(|id| Input::ConnectionLost(NodeId(id))),
         1 => (0u64..5).prop_map(|id| Input::Connected(NodeId(id))),
         2 => any::<u8>().prop_map(|payload| Input::Propose(Tag(1), payload)),
         1 => memberships().prop_map(|target| Input::Reconfigure(Tag(2), target)),
-        1 => Just(Input::Read(Tag(3))),
-        1 => prop::option::of((0u64..5).prop_map(NodeId)).prop_map(|to| Input::Transfer(Tag(4), to)),
+        1 => Just(Input::ReadIndex(Tag(3))),
+        1 => prop::option::of((0u64..5).prop_map(NodeId)).prop_map(|to| Input::TransferLeader(Tag(4), to)),
         1 => (0u64..5, any::<bool>()).prop_map(|(id, unfit)| Input::Unfit(NodeId(id), unfit)),
         1 => (ids(), memberships()).prop_map(|(last, membership)| Input::Compact(SnapshotMeta { last, membership })),
         1 => numbers().prop_map(|index| Input::Forget(Index(index))),
@@ -91,7 +92,7 @@ fn some_member(which: u64) -> Raft<u8> {
     let mut cluster = Cluster::of_voters(3);
     if which > 0 {
         cluster.input(NodeId(2), Input::LeaderSilent);
-        cluster.input(NodeId(1), Input::ElectionDue);
+        cluster.input(NodeId(1), Input::ElectionTimeout);
         for tag in 0..40 {
             cluster.deliver(0);
             for id in 1..=3 {
@@ -158,8 +159,8 @@ fn a_leader_takes_no_snapshot_that_names_other_members_than_its_log() {
         1,
         vec![
             (Input::Propose(Tag(1), 0), false, false),
-            (Input::ElectionDue, true, true),
-            (Input::Install(lie), false, false),
+            (Input::ElectionTimeout, true, true),
+            (Input::InstallSnapshot(lie), false, false),
         ],
     );
 }
@@ -170,7 +171,7 @@ fn a_sleeper_may_compact_its_log() {
     check(
         2,
         vec![
-            (received(3, 6, Message::Vote { asked: Term(0), refusal: None }), true, true),
+            (received(3, 6, Message::RequestVoteResponse { asked: Term(0), refusal: None }), true, true),
             (received(3, 6, Message::Sleep { commit: LogId::new(Term(1), Index(2)) }), false, false),
             (Input::Compact(first), true, false),
         ],

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::input::Input;
 use crate::membership::Membership;
 use crate::message::{Envelope, Message, VoteRefusal};
-use crate::roles::Post;
+use crate::roles::RoleState;
 use crate::testing::Cluster;
 use crate::types::{NodeId, Tag};
 
@@ -36,10 +36,10 @@ fn campaign(cluster: &mut Cluster<u8>, candidate: u64) -> Answers {
     for id in cluster.members.keys().copied().collect::<Vec<_>>() {
         cluster.input(id, Input::LeaderSilent);
     }
-    cluster.input(NodeId(candidate), Input::ElectionDue);
+    cluster.input(NodeId(candidate), Input::ElectionTimeout);
     let mut answers = Answers::new();
     settle(cluster, |_, envelope| {
-        if let Message::PreVote { refusal, .. } = envelope.message {
+        if let Message::PreVoteResponse { refusal, .. } = envelope.message {
             answers.insert(envelope.from.0, refusal);
         }
         false
@@ -48,7 +48,7 @@ fn campaign(cluster: &mut Cluster<u8>, candidate: u64) -> Answers {
 }
 
 fn leads(cluster: &Cluster<u8>, id: u64) -> bool {
-    matches!(cluster.raft(NodeId(id)).post, Post::Leader(_))
+    matches!(cluster.raft(NodeId(id)).role_state, RoleState::Leader(_))
 }
 
 /// The first of `count` voters leads, and leaves only `staying`. The log of `behind` ends in the joint membership. No hand-over arrives.
@@ -58,7 +58,7 @@ fn after_removal(count: u64, staying: &[u64], behind: u64) -> Cluster<u8> {
     cluster.input(FIRST, Input::Reconfigure(Tag(1), Membership::of_voters(staying.iter().copied().map(NodeId))));
     settle(&mut cluster, |cluster, envelope| {
         let is_settled = !cluster.raft(FIRST).log.membership().is_joint();
-        is_settled && (envelope.to == NodeId(behind) || envelope.message == Message::CampaignNow)
+        is_settled && (envelope.to == NodeId(behind) || envelope.message == Message::TimeoutNow)
     });
     assert!(cluster.raft(NodeId(behind)).log.membership().is_joint());
     assert!(!cluster.raft(FIRST).log.membership().is_voter(FIRST));

@@ -37,8 +37,8 @@ enum Verb {
     },
     /// A member that knows of no ensemble yet. `joiner 4`
     Joiner(u64),
-    /// The election timers of these run out. `election_due 1`
-    ElectionDue(Vec<u64>),
+    /// The election timers of these run out. `election_timeout 1`
+    ElectionTimeout(Vec<u64>),
     /// These have heard nothing for the shortest election timeout. `silent 2 3`
     Silent(Vec<u64>),
     /// The drivers of these know why the group should not sleep. `wake 1`
@@ -266,7 +266,7 @@ impl Script {
     fn read(&mut self, at: u64, count: u64) -> String {
         for _ in 0..count {
             let tag = self.tag();
-            self.cluster().step(NodeId(at), Input::Read(tag));
+            self.cluster().step(NodeId(at), Input::ReadIndex(tag));
         }
         let effects = self.cluster().drain(NodeId(at));
         render::effects(NodeId(at), &effects)
@@ -275,7 +275,7 @@ impl Script {
     fn elect(&mut self, id: u64) -> String {
         let others: Vec<u64> = self.ids().iter().map(|id| id.0).filter(|&other| other != id).collect();
         let mut shown = self.each(&others, &Input::LeaderSilent);
-        shown += &self.input(id, Input::ElectionDue);
+        shown += &self.input(id, Input::ElectionTimeout);
         shown + &self.settle()
     }
 
@@ -380,7 +380,7 @@ impl Script {
             }
             Verb::Transfer { at, to } => {
                 let tag = self.tag();
-                self.input(*at, Input::Transfer(tag, to.map(NodeId)))
+                self.input(*at, Input::TransferLeader(tag, to.map(NodeId)))
             }
             _ => return Err("the verb is handled elsewhere".into()),
         })
@@ -396,10 +396,10 @@ impl goldenscript::Runner for Script {
                 self.found(verb);
                 String::new()
             }
-            Verb::ElectionDue(ids) => self.each(ids, &Input::ElectionDue),
+            Verb::ElectionTimeout(ids) => self.each(ids, &Input::ElectionTimeout),
             Verb::Silent(ids) => self.each(ids, &Input::LeaderSilent),
             Verb::Wake(ids) => self.each(ids, &Input::Wake),
-            Verb::Heartbeat(id) => self.input(*id, Input::HeartbeatDue),
+            Verb::Heartbeat(id) => self.input(*id, Input::HeartbeatTimeout),
             Verb::Lost { peer, by } => self.each(by, &Input::ConnectionLost(NodeId(*peer))),
             Verb::Connected { peer, by } => self.each(by, &Input::Connected(NodeId(*peer))),
             Verb::Unfit { peer, by } => self.each(by, &Input::Unfit(NodeId(*peer), true)),

@@ -43,7 +43,7 @@ enum Kind {
     Lose,
     Write,
     Heartbeat,
-    ElectionDue,
+    ElectionTimeout,
     Silent,
     ConnectionLost,
     Connected,
@@ -72,7 +72,7 @@ const KINDS: [(Kind, usize, bool); 25] = [
     (Kind::Lose, 12, true),
     (Kind::Write, 250, false),
     (Kind::Heartbeat, 40, false),
-    (Kind::ElectionDue, 14, false),
+    (Kind::ElectionTimeout, 14, false),
     (Kind::Silent, 14, false),
     (Kind::ConnectionLost, 5, true),
     (Kind::Connected, 5, true),
@@ -187,8 +187,8 @@ impl Walker {
                 self.cluster.wire.remove(position);
             }
             Kind::Write => drop(self.cluster.write(id)),
-            Kind::Heartbeat => drop(self.cluster.input(id, Input::HeartbeatDue)),
-            Kind::ElectionDue => drop(self.cluster.input(id, Input::ElectionDue)),
+            Kind::Heartbeat => drop(self.cluster.input(id, Input::HeartbeatTimeout)),
+            Kind::ElectionTimeout => drop(self.cluster.input(id, Input::ElectionTimeout)),
             Kind::Silent => drop(self.cluster.input(id, Input::LeaderSilent)),
             Kind::Wake => drop(self.cluster.input(id, Input::Wake)),
             Kind::ConnectionLost | Kind::Connected => self.connection(id, kind == Kind::Connected),
@@ -257,10 +257,10 @@ impl Walker {
         let id = if self.random.one_in(10) { anybody } else { leader.unwrap_or(anybody) };
         let tag = self.tag();
         match kind {
-            Kind::Read => drop(self.cluster.input(id, Input::Read(tag))),
+            Kind::Read => drop(self.cluster.input(id, Input::ReadIndex(tag))),
             Kind::Transfer => {
                 let to = if self.random.one_in(2) { Some(self.any_member()) } else { None };
-                self.cluster.input(id, Input::Transfer(tag, to));
+                self.cluster.input(id, Input::TransferLeader(tag, to));
             }
             Kind::Reconfigure => {
                 if let Some(target) = self.other_membership(id) {
@@ -368,7 +368,7 @@ impl Walker {
             }
             let members: Vec<NodeId> = self.cluster.members.keys().copied().collect();
             for &id in &members {
-                self.cluster.input(id, Input::HeartbeatDue);
+                self.cluster.input(id, Input::HeartbeatTimeout);
             }
             self.settle();
             // A silent timeout for those who hear nobody: in turn, as random timers would have it.
@@ -382,7 +382,7 @@ impl Walker {
             let next = members[round % members.len()];
             let hears = self.cluster.raft(next).status().leader.is_some_and(|leader| followed.contains(&leader));
             if !hears || self.cluster.raft(next).role() == Role::Leader {
-                self.cluster.input(next, Input::ElectionDue);
+                self.cluster.input(next, Input::ElectionTimeout);
             }
         }
         panic!(
@@ -408,7 +408,7 @@ impl Walker {
                 assert!(self.cluster.is_acknowledged(tag), "a write does not wake who sleeps");
                 return;
             }
-            for edge in [Input::HeartbeatDue, Input::ElectionDue] {
+            for edge in [Input::HeartbeatTimeout, Input::ElectionTimeout] {
                 self.cluster.input(leader, edge);
                 self.settle();
             }
@@ -444,10 +444,10 @@ impl Walker {
         let (write, read) = (self.tag(), self.tag());
         self.cluster.input(leader, Input::Propose(write, "last".into()));
         let mut answered = false;
-        self.cluster.step(leader, Input::Read(read));
+        self.cluster.step(leader, Input::ReadIndex(read));
         answered |= self.cluster.drain(leader).reads.iter().any(|(tag, _)| *tag == read);
         self.settle();
-        self.cluster.input(leader, Input::HeartbeatDue);
+        self.cluster.input(leader, Input::HeartbeatTimeout);
         self.settle();
         answered |= self.cluster.raft(leader).status().leading.is_some_and(|leading| leading.reads_waiting == 0);
         let committed = self.cluster.ledger.committed();

@@ -91,8 +91,8 @@ pub fn who_owes_votes_for_who_has(
     let lacks = |candidate: NodeId, term| candidates.get(&(candidate, term)).is_none_or(|&last| last < owed);
     let wrong = match message {
         Some(PeerMessage::Raft(envelope)) => match envelope.message {
-            Message::AskVote { .. } => true,
-            Message::Vote { asked, refusal: None } => lacks(envelope.to, asked),
+            Message::RequestVote { .. } => true,
+            Message::RequestVoteResponse { asked, refusal: None } => lacks(envelope.to, asked),
             _ => false,
         },
         _ => leads,

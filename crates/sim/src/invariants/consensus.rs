@@ -112,7 +112,7 @@ pub fn committed_entries_never_change(id: NodeId, entry: &Entry<Batch>, index: I
 ///
 /// # Errors
 /// They do not.
-pub fn progress_is_ordered(id: NodeId, view: &View, marks: &raft::Marks) -> Verdict {
+pub fn progress_is_ordered(id: NodeId, view: &View, marks: &raft::LogPositions) -> Verdict {
     let ordered = marks.base.index <= marks.applied
         && marks.applied <= marks.commit
         && marks.commit <= marks.last.index

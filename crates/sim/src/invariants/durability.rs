@@ -13,7 +13,7 @@ use super::{Invariant, Verdict, View, ensure, list, violation};
 /// # Errors
 /// It is not, or another vote was given before.
 pub fn votes_are_durable_before_they_are_sent(view: &mut View, envelope: &Envelope<Batch>) -> Verdict {
-    let Message::Vote { asked, refusal: None } = envelope.message else { return Ok(()) };
+    let Message::RequestVoteResponse { asked, refusal: None } = envelope.message else { return Ok(()) };
     let durable = view.votes.get(&asked) == Some(&envelope.to) || view.durable.ballot.term > asked;
     ensure(durable, Invariant::VotesAreDurable, || {
         format!("{} votes for {} in term {asked}, its disk holds {}", envelope.from, envelope.to, view.durable.ballot)
@@ -31,7 +31,7 @@ pub fn entries_are_durable_before_they_are_acknowledged(
     envelope: &Envelope<Batch>,
 ) -> Verdict {
     const NAME: Invariant = Invariant::EntriesAreDurable;
-    let Message::Appended { matched } = envelope.message else { return Ok(()) };
+    let Message::AppendAccepted { matched } = envelope.message else { return Ok(()) };
     // What it promised in an earlier term may have been cut by a later leader since.
     if envelope.term != view.term {
         return Ok(());

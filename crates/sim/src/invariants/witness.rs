@@ -249,7 +249,7 @@ impl Witness {
         raft: &Raft<Batch>,
         damaged: bool,
     ) -> Result<Vec<(u64, Deed)>, Violation> {
-        let marks = raft.marks();
+        let marks = raft.positions();
         for write in &effects.write {
             self.wrote(now, id, write)?;
         }
@@ -271,7 +271,7 @@ impl Witness {
         for (_, message) in &effects.send {
             at_rest::who_owes_votes_for_who_has(id, owed, false, Some(message), &self.candidates)?;
             if let PeerMessage::Raft(envelope) = message {
-                if let Message::AskVote { last, .. } = envelope.message {
+                if let Message::RequestVote { last, .. } = envelope.message {
                     // Who died before its ballot was written may ask again in the same term.
                     let longest = self.candidates.entry((id, envelope.term)).or_default();
                     *longest = last.max(*longest);

@@ -14,7 +14,7 @@ pub fn led(mut cluster: Cluster<u8>) -> Cluster<u8> {
     for id in [SECOND, THIRD] {
         cluster.input(id, Input::LeaderSilent);
     }
-    cluster.input(FIRST, Input::ElectionDue);
+    cluster.input(FIRST, Input::ElectionTimeout);
     settle(&mut cluster, &[]);
     cluster
 }
@@ -25,12 +25,12 @@ pub(super) fn diverged() -> Cluster<u8> {
     for id in [FIRST, SECOND] {
         cluster.input(id, Input::LeaderSilent);
     }
-    cluster.input(THIRD, Input::ElectionDue);
+    cluster.input(THIRD, Input::ElectionTimeout);
     settle(&mut cluster, &[]);
     cluster.input(THIRD, Input::Propose(Tag(1), 101));
     settle(&mut cluster, &[THIRD]);
     cluster.input(SECOND, Input::LeaderSilent);
-    cluster.input(FIRST, Input::ElectionDue);
+    cluster.input(FIRST, Input::ElectionTimeout);
     settle(&mut cluster, &[THIRD]);
     cluster.input(FIRST, Input::Propose(Tag(2), 102));
     settle(&mut cluster, &[THIRD]);
@@ -46,17 +46,17 @@ pub(super) fn buried() -> Cluster<u8> {
     cluster.input(FIRST, Input::Propose(Tag(1), 101));
     settle(&mut cluster, &[FIRST]);
     cluster.input(SECOND, Input::LeaderSilent);
-    cluster.input(THIRD, Input::ElectionDue);
+    cluster.input(THIRD, Input::ElectionTimeout);
     settle_but_for_appends(&mut cluster, &[FIRST]);
     cluster.wire.clear();
     // Nobody answers n3, so it stands down.
-    cluster.input(THIRD, Input::ElectionDue);
+    cluster.input(THIRD, Input::ElectionTimeout);
     for id in [SECOND, THIRD] {
         cluster.input(id, Input::LeaderSilent);
     }
     // n1 notices that it is alone, then that its term is over, and campaigns.
     while cluster.raft(FIRST).status().ballot.term < Term(3) {
-        cluster.input(FIRST, Input::ElectionDue);
+        cluster.input(FIRST, Input::ElectionTimeout);
         settle_but_for_appends(&mut cluster, &[]);
     }
     cluster
@@ -70,10 +70,10 @@ pub(super) fn outlived() -> Cluster<u8> {
     cluster.input(FIRST, Input::Propose(Tag(2), 102));
     settle(&mut cluster, &[FIRST]);
     while cluster.raft(FIRST).status().role == Role::Leader {
-        cluster.input(FIRST, Input::ElectionDue);
+        cluster.input(FIRST, Input::ElectionTimeout);
     }
     cluster.input(THIRD, Input::LeaderSilent);
-    cluster.input(SECOND, Input::ElectionDue);
+    cluster.input(SECOND, Input::ElectionTimeout);
     settle_but_for_appends(&mut cluster, &[FIRST]);
     cluster
 }
@@ -83,8 +83,8 @@ pub(super) fn idle() -> Cluster<u8> {
     let initial = Membership::of_voters([FIRST, SECOND, THIRD]);
     let config = |id| Config { hibernate_rounds: 1, ..Config::new(id, initial.clone()) };
     let mut cluster = led(Cluster::new([FIRST, SECOND, THIRD].map(config)));
-    cluster.input(FIRST, Input::ElectionDue);
-    cluster.input(FIRST, Input::HeartbeatDue);
+    cluster.input(FIRST, Input::ElectionTimeout);
+    cluster.input(FIRST, Input::HeartbeatTimeout);
     settle(&mut cluster, &[]);
     cluster
 }
@@ -96,7 +96,7 @@ fn settle(cluster: &mut Cluster<u8>, cut_off: &[NodeId]) {
 
 /// The same, but appends stay under way.
 fn settle_but_for_appends(cluster: &mut Cluster<u8>, cut_off: &[NodeId]) {
-    settle_what(cluster, cut_off, |message| !matches!(message, Message::Append { .. }));
+    settle_what(cluster, cut_off, |message| !matches!(message, Message::AppendEntries { .. }));
 }
 
 fn settle_what(cluster: &mut Cluster<u8>, cut_off: &[NodeId], arrives: fn(&Message<u8>) -> bool) {

@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Display, Formatter};
 
-use raft::testing::{Cluster, Promise};
+use raft::testing::{Cluster, SafetyProperty};
 use raft::{Config, Learner, Membership, NodeId, Raft};
 use stateright::{Model, Property};
 
@@ -385,20 +385,20 @@ impl Wanted {
 pub(super) const OWN_ASSERTIONS: &str = "the core's own assertions";
 
 /// The promise as a property. (Properties are plain functions, so each needs its own.)
-fn kept(promise: Promise) -> Property<Configuration> {
-    fn keeps(scene: &Scene, promise: Promise) -> bool {
-        scene.breach.as_deref().and_then(Promise::broken_by) != Some(promise)
+fn kept(promise: SafetyProperty) -> Property<Configuration> {
+    fn keeps(scene: &Scene, promise: SafetyProperty) -> bool {
+        scene.breach.as_deref().and_then(SafetyProperty::broken_by) != Some(promise)
     }
     let condition: fn(&Configuration, &Scene) -> bool = match promise {
-        Promise::OneLeaderPerTerm => |_, scene| keeps(scene, Promise::OneLeaderPerTerm),
-        Promise::LogMatching => |_, scene| keeps(scene, Promise::LogMatching),
-        Promise::LeaderCompleteness => |_, scene| keeps(scene, Promise::LeaderCompleteness),
-        Promise::StateMachineSafety => |_, scene| keeps(scene, Promise::StateMachineSafety),
-        Promise::CommittedIsDurable => |_, scene| keeps(scene, Promise::CommittedIsDurable),
-        Promise::AcknowledgedSurvives => |_, scene| keeps(scene, Promise::AcknowledgedSurvives),
-        Promise::FreshReads => |_, scene| keeps(scene, Promise::FreshReads),
-        Promise::RefusedIsRefused => |_, scene| keeps(scene, Promise::RefusedIsRefused),
-        Promise::MirrorEqualsDisk => |_, scene| keeps(scene, Promise::MirrorEqualsDisk),
+        SafetyProperty::OneLeaderPerTerm => |_, scene| keeps(scene, SafetyProperty::OneLeaderPerTerm),
+        SafetyProperty::LogMatching => |_, scene| keeps(scene, SafetyProperty::LogMatching),
+        SafetyProperty::LeaderCompleteness => |_, scene| keeps(scene, SafetyProperty::LeaderCompleteness),
+        SafetyProperty::StateMachineSafety => |_, scene| keeps(scene, SafetyProperty::StateMachineSafety),
+        SafetyProperty::CommittedIsDurable => |_, scene| keeps(scene, SafetyProperty::CommittedIsDurable),
+        SafetyProperty::AcknowledgedSurvives => |_, scene| keeps(scene, SafetyProperty::AcknowledgedSurvives),
+        SafetyProperty::FreshReads => |_, scene| keeps(scene, SafetyProperty::FreshReads),
+        SafetyProperty::RefusedIsRefused => |_, scene| keeps(scene, SafetyProperty::RefusedIsRefused),
+        SafetyProperty::MirrorEqualsDisk => |_, scene| keeps(scene, SafetyProperty::MirrorEqualsDisk),
     };
     Property::always(promise.name(), condition)
 }
@@ -420,9 +420,10 @@ impl Model for Configuration {
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        let own =
-            |_: &Self, scene: &Scene| scene.breach.as_deref().is_none_or(|breach| Promise::broken_by(breach).is_some());
-        let mut properties: Vec<_> = Promise::ALL.into_iter().map(kept).collect();
+        let own = |_: &Self, scene: &Scene| {
+            scene.breach.as_deref().is_none_or(|breach| SafetyProperty::broken_by(breach).is_some())
+        };
+        let mut properties: Vec<_> = SafetyProperty::ALL.into_iter().map(kept).collect();
         properties.push(Property::always(OWN_ASSERTIONS, own));
         properties.extend(self.wanted.iter().map(|wanted| wanted.property()));
         properties

@@ -4,7 +4,7 @@ use std::fmt::{self, Display, Formatter};
 use std::num::NonZeroUsize;
 use std::time::Duration;
 
-use raft::testing::{Promise, render};
+use raft::testing::{SafetyProperty, render};
 use stateright::{Checker, Path};
 
 use super::configuration::{Configuration, OWN_ASSERTIONS};
@@ -77,7 +77,7 @@ impl Report {
 
 fn verdict(world: &Configuration, checker: &impl Checker<Configuration>, exhausted: bool) -> Verdict {
     let mut found = checker.discoveries();
-    let promises = Promise::ALL.into_iter().map(Promise::name).chain([OWN_ASSERTIONS]);
+    let promises = SafetyProperty::ALL.into_iter().map(SafetyProperty::name).chain([OWN_ASSERTIONS]);
     for property in promises {
         if let Some(path) = found.remove(property) {
             let said = path.last_state().breach.clone().unwrap_or_default();
@@ -115,9 +115,9 @@ fn told_before(scene: &Scene, action: Action) -> String {
         Action::Write(id) => format!("{id}'s disk finishes a write\n"),
         Action::Crash(id) => format!("{id} dies, loses what it did not finish writing, and starts from its disk\n"),
         Action::Silent(id) => format!("{id} has heard no leader for a while\n"),
-        Action::ElectionDue(id) => format!("{id}'s election timer runs out\n"),
+        Action::ElectionTimeout(id) => format!("{id}'s election timer runs out\n"),
         Action::Campaign(id) => format!("nobody has heard a leader for a while, and {id}'s election timer runs out\n"),
-        Action::HeartbeatDue(id) => format!("{id}'s heartbeat timer runs out\n"),
+        Action::HeartbeatTimeout(id) => format!("{id}'s heartbeat timer runs out\n"),
         Action::Propose(id) => format!("{id} is asked to append\n"),
         Action::Read(id) => format!("{id} is asked to read\n"),
         Action::Reconfigure(id) => format!("{id} is asked for another membership\n"),

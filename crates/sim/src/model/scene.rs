@@ -69,11 +69,11 @@ pub enum Action {
     /// A member has heard no leader for the shortest election timeout.
     Silent(NodeId),
     /// A member's election timer runs out.
-    ElectionDue(NodeId),
+    ElectionTimeout(NodeId),
     /// Everybody has heard no leader for an election timeout, one timer runs out, and all pre-votes arrive at once.
     Campaign(NodeId),
     /// A leader's heartbeat timer runs out.
-    HeartbeatDue(NodeId),
+    HeartbeatTimeout(NodeId),
     /// A leader is asked to append.
     Propose(NodeId),
     /// A leader is asked to read.
@@ -148,10 +148,14 @@ impl Scene {
             actions.push(Action::Silent(id));
         }
         if self.left.elections > 0 {
-            actions.push(if world.prompt_trials && !leads { Action::Campaign(id) } else { Action::ElectionDue(id) });
+            actions.push(if world.prompt_trials && !leads {
+                Action::Campaign(id)
+            } else {
+                Action::ElectionTimeout(id)
+            });
         }
         if leads && self.left.heartbeats > 0 {
-            actions.push(Action::HeartbeatDue(id));
+            actions.push(Action::HeartbeatTimeout(id));
         }
     }
 
@@ -222,17 +226,17 @@ impl Scene {
                 vec![(id, self.cluster.restart(id))]
             }
             Action::Silent(id) => self.input(id, Input::LeaderSilent),
-            Action::ElectionDue(id) => {
+            Action::ElectionTimeout(id) => {
                 self.left.elections -= 1;
-                self.input(id, Input::ElectionDue)
+                self.input(id, Input::ElectionTimeout)
             }
             Action::Campaign(id) => {
                 self.left.elections -= 1;
                 self.campaign(id)
             }
-            Action::HeartbeatDue(id) => {
+            Action::HeartbeatTimeout(id) => {
                 self.left.heartbeats -= 1;
-                self.input(id, Input::HeartbeatDue)
+                self.input(id, Input::HeartbeatTimeout)
             }
             Action::Compact(id) => {
                 self.left.compactions -= 1;
@@ -264,7 +268,7 @@ impl Scene {
             }
             Action::Read(id) => {
                 let tag = next(2, reads);
-                self.input(id, Input::Read(tag))
+                self.input(id, Input::ReadIndex(tag))
             }
             Action::Reconfigure(id) => {
                 let tag = next(3, changes);
@@ -272,7 +276,7 @@ impl Scene {
             }
             Action::Transfer(id, to) => {
                 let tag = next(4, transfers);
-                self.input(id, Input::Transfer(tag, Some(to)))
+                self.input(id, Input::TransferLeader(tag, Some(to)))
             }
             _ => Told::new(),
         }
@@ -293,9 +297,9 @@ impl Scene {
         for other in others {
             told.push((other, self.cluster.input(other, Input::LeaderSilent)));
         }
-        told.push((id, self.cluster.input(id, Input::ElectionDue)));
+        told.push((id, self.cluster.input(id, Input::ElectionTimeout)));
         let is_trial =
-            |said: &Envelope<u8>| matches!(said.message, Message::AskPreVote { .. } | Message::PreVote { .. });
+            |said: &Envelope<u8>| matches!(said.message, Message::PreVote { .. } | Message::PreVoteResponse { .. });
         let arrives = |scene: &Self| {
             scene.cluster.wire.iter().position(|said| is_trial(said) && scene.cluster.is_running(said.to))
         };
@@ -313,22 +317,22 @@ impl Scene {
         wire.retain(|envelope| {
             let passed = envelope.term < members[&envelope.to].disk.durable().ballot.term;
             let is_listened_to = match envelope.message {
-                Message::AskPreVote { .. }
-                | Message::AskVote { .. }
-                | Message::Append { .. }
+                Message::PreVote { .. }
+                | Message::RequestVote { .. }
+                | Message::AppendEntries { .. }
                 | Message::Heartbeat { .. } => true,
                 // A refusal may come from somebody whose term is earlier than the one voted about.
-                Message::PreVote { .. } | Message::Vote { refusal: Some(_), .. } => true,
-                Message::Vote { refusal: None, .. }
-                | Message::Appended { .. }
-                | Message::Rejected { .. }
-                | Message::Alive { .. }
+                Message::PreVoteResponse { .. } | Message::RequestVoteResponse { refusal: Some(_), .. } => true,
+                Message::RequestVoteResponse { refusal: None, .. }
+                | Message::AppendAccepted { .. }
+                | Message::AppendRejected { .. }
+                | Message::HeartbeatResponse { .. }
                 | Message::Commit { .. }
                 | Message::Sleep { .. }
                 | Message::Asleep
                 | Message::Wake
-                | Message::Overtaken
-                | Message::CampaignNow => false,
+                | Message::StaleTerm
+                | Message::TimeoutNow => false,
             };
             !passed || is_listened_to
         });

@@ -1,8 +1,8 @@
 //! From what the consensus core reports to entries of the diary: one entry for each event, none left out.
 
-use raft::{Ballotage, Cause, Index, NodeId, RaftEvent, Standing, TallyEnd, VoteRefusal};
+use raft::{Cause, ElectionKind, Index, NodeId, RaftEvent, SoftState, TallyEnd, VoteRefusal};
 
-use super::super::words::{ballotage, place, tally_end, transfer};
+use super::super::words::{election_kind, place, tally_end, transfer};
 use super::{Story, is_of_elections, role_of};
 use crate::diary::{DiaryKind, Facts};
 
@@ -10,9 +10,9 @@ impl Story {
     /// Takes in what the core reports.
     pub(in crate::member) fn tell(&mut self, event: &RaftEvent) {
         match event {
-            RaftEvent::Stands(standing) => self.stands(standing),
+            RaftEvent::RoleChanged(soft_state) => self.stands(soft_state),
             RaftEvent::Granted { kind, to, term } => {
-                let text = format!("grants {} its {} for term {}", self.name(*to), ballotage(*kind), term.0);
+                let text = format!("grants {} its {} for term {}", self.name(*to), election_kind(*kind), term.0);
                 self.of_peer(DiaryKind::Vote, *to, text);
             }
             RaftEvent::Refused { kind, to, term, why } => self.refused(*kind, *to, term.0, *why),
@@ -64,7 +64,7 @@ impl Story {
             RaftEvent::SnapshotInstalled(last) => {
                 self.note(DiaryKind::Snapshot, format!("installed a snapshot of {}", place(*last)));
             }
-            RaftEvent::Unsound { from } => {
+            RaftEvent::InvalidMessage { from } => {
                 let text = format!("ignored an invalid message of {}", self.name(*from));
                 self.of_peer(DiaryKind::Unsound, *from, text);
             }
@@ -81,26 +81,26 @@ impl Story {
     }
 
     /// Role, term or leader changed.
-    fn stands(&mut self, standing: &Standing) {
-        let campaigns = matches!(standing.role, raft::Role::PreCandidate | raft::Role::Candidate);
+    fn stands(&mut self, soft_state: &SoftState) {
+        let campaigns = matches!(soft_state.role, raft::Role::PreCandidate | raft::Role::Candidate);
         if campaigns {
             self.campaign.get_or_insert(self.now.nanoseconds);
         }
-        let because = self.cause(&standing.cause);
-        let mut facts = self.facts_of(&standing.cause);
+        let because = self.cause(&soft_state.cause);
+        let mut facts = self.facts_of(&soft_state.cause);
         facts.because = Some(because.clone());
-        facts.role = Some(role_of(standing.role).name().to_owned());
-        facts.leader = standing.leader.map(|leader| self.name(leader));
-        let led = std::mem::replace(&mut self.role, standing.role) == raft::Role::Leader;
-        self.term = standing.term.0;
-        if self.leader != standing.leader && standing.leader.is_some() {
+        facts.role = Some(role_of(soft_state.role).name().to_owned());
+        facts.leader = soft_state.leader.map(|leader| self.name(leader));
+        let led = std::mem::replace(&mut self.role, soft_state.role) == raft::Role::Leader;
+        self.term = soft_state.term.0;
+        if self.leader != soft_state.leader && soft_state.leader.is_some() {
             self.repeats.forget(is_of_elections);
         }
-        self.leader = standing.leader;
-        self.remember(standing, because.clone());
-        let (kind, text) = self.standing_in_words(standing, led, &because);
+        self.leader = soft_state.leader;
+        self.remember(soft_state, because.clone());
+        let (kind, text) = self.standing_in_words(soft_state, led, &because);
         // A tally that failed has told this already, and more.
-        let told = matches!(standing.cause, Cause::PreVoteFailed | Cause::ElectionLost) && self.tally.is_some();
+        let told = matches!(soft_state.cause, Cause::PreVoteFailed | Cause::ElectionLost) && self.tally.is_some();
         if !told {
             self.write(kind, text, facts);
         }
@@ -110,11 +110,11 @@ impl Story {
         }
     }
 
-    fn standing_in_words(&self, standing: &Standing, led: bool, because: &str) -> (DiaryKind, String) {
-        let term = standing.term.0;
-        let role = role_of(standing.role).name();
-        match (standing.role, standing.leader) {
-            _ if standing.cause == Cause::Started => {
+    fn standing_in_words(&self, soft_state: &SoftState, led: bool, because: &str) -> (DiaryKind, String) {
+        let term = soft_state.term.0;
+        let role = role_of(soft_state.role).name();
+        match (soft_state.role, soft_state.leader) {
+            _ if soft_state.cause == Cause::Started => {
                 let log = match self.log_end.index {
                     Index::ZERO => "its log is empty".to_owned(),
                     _ => format!("its log ends with {}", place(self.log_end)),
@@ -130,7 +130,7 @@ impl Story {
             _ if led => (DiaryKind::StepDown, format!("lost leadership, term {term}: {because}")),
             (_, Some(leader)) => {
                 let follows = format!("follows {} in term {term}", self.name(leader));
-                match standing.cause {
+                match soft_state.cause {
                     Cause::HandedOver { why, .. } => {
                         (DiaryKind::Follower, format!("{follows} after a leadership transfer: {}", transfer(why)))
                     }
@@ -141,13 +141,13 @@ impl Story {
         }
     }
 
-    fn refused(&mut self, kind: Ballotage, to: NodeId, term: u64, why: VoteRefusal) {
+    fn refused(&mut self, kind: ElectionKind, to: NodeId, term: u64, why: VoteRefusal) {
         let silent_milliseconds = match why {
             VoteRefusal::LeaderAlive(Some(leader)) => self.silence_of(leader),
             _ => None,
         };
         let why = self.names.vote_refusal(why);
-        let text = format!("refuses {} its {} for term {term}: {why}", self.name(to), ballotage(kind));
+        let text = format!("refuses {} its {} for term {term}: {why}", self.name(to), election_kind(kind));
         let facts = Facts { peer: Some(self.name(to)), because: Some(why), silent_milliseconds, ..Facts::default() };
         self.write(DiaryKind::Refusal, text, facts);
     }
@@ -174,10 +174,10 @@ impl Story {
     }
 }
 
-fn kind_of_tally(end: TallyEnd, kind: Ballotage) -> DiaryKind {
+fn kind_of_tally(end: TallyEnd, kind: ElectionKind) -> DiaryKind {
     match (end, kind) {
         (TallyEnd::Won | TallyEnd::Overtaken, _) => DiaryKind::Tally,
-        (TallyEnd::Lost | TallyEnd::TimedOut, Ballotage::PreVote) => DiaryKind::PreVoteFailed,
-        (TallyEnd::Lost | TallyEnd::TimedOut, Ballotage::Vote) => DiaryKind::ElectionFailed,
+        (TallyEnd::Lost | TallyEnd::TimedOut, ElectionKind::PreVote) => DiaryKind::PreVoteFailed,
+        (TallyEnd::Lost | TallyEnd::TimedOut, ElectionKind::Vote) => DiaryKind::ElectionFailed,
     }
 }

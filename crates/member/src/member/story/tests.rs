@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use raft::{
-    Ballotage, Index, InvalidMembership, Learner, LogId, Membership, RaftEvent, RaftRefusal, TallyEnd, Term,
+    ElectionKind, Index, InvalidMembership, Learner, LogId, Membership, RaftEvent, RaftRefusal, TallyEnd, Term,
     TransferCause, VoteRefusal,
 };
 
@@ -35,7 +35,7 @@ fn story() -> Story {
 }
 
 fn stands(role: raft::Role, leader: Option<NodeId>, cause: Cause) -> RaftEvent {
-    RaftEvent::Stands(Standing { role, term: Term(5), leader, cause })
+    RaftEvent::RoleChanged(SoftState { role, term: Term(5), leader, cause })
 }
 
 fn written(event: &RaftEvent) -> DiaryEntry {
@@ -49,7 +49,7 @@ fn written(event: &RaftEvent) -> DiaryEntry {
 /// One sample of each variant; a new one does not compile here until it has a line below.
 fn variant_of(event: &RaftEvent) -> usize {
     match event {
-        RaftEvent::Stands(_) => 0,
+        RaftEvent::RoleChanged(_) => 0,
         RaftEvent::Granted { .. } => 1,
         RaftEvent::Refused { .. } => 2,
         RaftEvent::Tallied { .. } => 3,
@@ -62,7 +62,7 @@ fn variant_of(event: &RaftEvent) -> usize {
         RaftEvent::Promoting(_) => 10,
         RaftEvent::SnapshotNeeded { .. } => 11,
         RaftEvent::SnapshotInstalled(_) => 12,
-        RaftEvent::Unsound { .. } => 13,
+        RaftEvent::InvalidMessage { .. } => 13,
         RaftEvent::Repaired(_) => 14,
     }
 }
@@ -80,7 +80,7 @@ fn membership() -> Membership {
 
 fn samples() -> Vec<(RaftEvent, DiaryKind, &'static str)> {
     use DiaryKind as Kind;
-    let (term, pre_vote, vote) = (Term(5), Ballotage::PreVote, Ballotage::Vote);
+    let (term, pre_vote, vote) = (Term(5), ElectionKind::PreVote, ElectionKind::Vote);
     let tallied = |kind, end| RaftEvent::Tallied {
         kind,
         term,
@@ -166,7 +166,7 @@ fn samples() -> Vec<(RaftEvent, DiaryKind, &'static str)> {
             "sends a snapshot to m3, which is too far behind for the log: its log ends with entry 4",
         ),
         (RaftEvent::SnapshotInstalled(id(2, 7)), Kind::Snapshot, "installed a snapshot of entry 7 of term 2"),
-        (RaftEvent::Unsound { from: M3 }, Kind::Unsound, "ignored an invalid message of m3"),
+        (RaftEvent::InvalidMessage { from: M3 }, Kind::Unsound, "ignored an invalid message of m3"),
         (RaftEvent::Repaired(id(2, 7)), Kind::Repaired, "recovered the lost entries up to entry 7 of term 2"),
     ]
 }
@@ -297,7 +297,7 @@ fn an_election_tells_its_cause_its_votes_and_the_conditions() {
     story.tell(&stands(raft::Role::Candidate, None, Cause::Campaigns(trigger)));
     story.turn(at(1020), 1020 * MILLISECOND);
     story.tell(&RaftEvent::Tallied {
-        kind: Ballotage::Vote,
+        kind: ElectionKind::Vote,
         term: Term(5),
         end: TallyEnd::Won,
         granted: vec![M1, M3],
@@ -337,8 +337,12 @@ fn stepping_down_is_told_apart_from_following() {
 #[test]
 fn what_happens_for_hours_fills_no_diary() {
     let mut story = story();
-    let refused =
-        RaftEvent::Refused { kind: Ballotage::PreVote, to: M3, term: Term(6), why: VoteRefusal::LeaderAlive(Some(M2)) };
+    let refused = RaftEvent::Refused {
+        kind: ElectionKind::PreVote,
+        to: M3,
+        term: Term(6),
+        why: VoteRefusal::LeaderAlive(Some(M2)),
+    };
     for second in 2..2002 {
         story.turn(at(second * 1000), second * 1000 * MILLISECOND);
         story.tell(&refused);

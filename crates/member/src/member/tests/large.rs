@@ -43,7 +43,7 @@ fn deleting_very_many_rows_takes_many_turns_and_is_one_step_for_everybody() {
     let mut ensemble = filled();
     let (leader, follower) = (ensemble.leader(), ensemble.follower());
     let (term, revision) =
-        (ensemble.seat(leader).member.standing.term, ensemble.seat(leader).member.committed.revision());
+        (ensemble.seat(leader).member.soft_state.term, ensemble.seat(leader).member.committed.revision());
     post(&mut ensemble, follower, 900, &Ask::Clear);
     post(&mut ensemble, follower, 901, &Ask::Put(b"behind", 10));
     let mut turns = 0;
@@ -72,7 +72,7 @@ fn deleting_very_many_rows_takes_many_turns_and_is_one_step_for_everybody() {
     assert!(seen.is_subset(&[0, 1, ROWS].into()), "half a step was seen: {seen:?}");
     assert_eq!(rows(&ensemble), [1; 3]);
     let state = &ensemble.seat(leader).member.committed;
-    assert_eq!((ensemble.leader(), ensemble.seat(leader).member.standing.term), (leader, term), "nobody was elected");
+    assert_eq!((ensemble.leader(), ensemble.seat(leader).member.soft_state.term), (leader, term), "nobody was elected");
     assert_eq!(state.revision(), revision + 2);
     let hashes: BTreeSet<u128> = ensemble.seats.values().map(|seat| seat.member.committed.hash()).collect();
     assert_eq!(hashes.len(), 1);

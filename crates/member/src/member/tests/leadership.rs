@@ -139,9 +139,9 @@ fn who_gives_its_vote_does_not_campaign_in_the_same_turn() {
     let (now, seat) = (ensemble.now, ensemble.seats.get_mut(&voter).expect("it is a member"));
     seat.diary.clear();
     assert!(seat.member.deadline() <= now.nanoseconds);
-    let marks = seat.member.raft.marks();
+    let marks = seat.member.raft.positions();
     let term = marks.ballot.term.next().expect("there are more terms");
-    let message = Message::AskVote { last: marks.last, transfer: false };
+    let message = Message::RequestVote { last: marks.last, transfer: false };
     let message = PeerMessage::Raft(Envelope { from: candidate, to: voter, term, message });
     seat.member.step(now, Event::Peer { from: candidate, message });
     seat.member.step(now, Event::Tick);

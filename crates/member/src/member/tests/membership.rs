@@ -166,7 +166,7 @@ fn members_that_wait_to_be_added_found_no_ensemble_of_their_own() {
     }
     ensemble.pass(Timing::default().election_max * 10);
     for id in [told, untold] {
-        assert_eq!(ensemble.seat(id).member.standing.leader, None, "{id} has a leader");
+        assert_eq!(ensemble.seat(id).member.soft_state.leader, None, "{id} has a leader");
     }
     // It can still become a member.
     let (now, number) = (ensemble.now, NodeId(0x1_0002));

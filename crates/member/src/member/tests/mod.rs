@@ -248,7 +248,9 @@ impl Seat {
     /// No promise without a disk: what a member says it holds is durable.
     fn promises_only_what_is_durable(&self, message: &PeerMessage) -> bool {
         match message {
-            PeerMessage::Raft(Envelope { message: Message::Appended { matched }, .. }) => matched.0 <= self.durable,
+            PeerMessage::Raft(Envelope { message: Message::AppendAccepted { matched }, .. }) => {
+                matched.0 <= self.durable
+            }
             _ => true,
         }
     }

@@ -46,8 +46,8 @@ impl Member {
             ensemble: self.options.ensemble.clone(),
             peer_version: self.membership.level().version,
             upgrade_waits: self.final_level().err(),
-            role: role_of(self.standing.role),
-            term: self.standing.term.0,
+            role: role_of(self.soft_state.role),
+            term: self.soft_state.term.0,
             leader,
             commit: core.commit.0,
             applied: self.applied.0,
@@ -91,6 +91,6 @@ impl Member {
     /// asks for an election: the leader that it knew of may lead on, but not for it. That it is connected again says nothing,
     /// for its process may be another one; what it says as a leader does.
     fn leader_in_reach(&self, diverged: bool) -> Option<NodeId> {
-        self.standing.leader.filter(|_| !diverged && self.standing.role != Role::PreCandidate)
+        self.soft_state.leader.filter(|_| !diverged && self.soft_state.role != Role::PreCandidate)
     }
 }

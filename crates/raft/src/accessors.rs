@@ -1,14 +1,14 @@
-//! What the driver may look at between steps, without a full [`RaftStatus`](crate::RaftStatus). Changes nothing.
+//! Accessors for the driver, cheaper than a full [`RaftStatus`](crate::RaftStatus). Changes nothing.
 
 use crate::membership::Membership;
-use crate::progress::Peer;
+use crate::progress::Progress;
 use crate::raft::Raft;
-use crate::roles::Post;
+use crate::roles::RoleState;
 use crate::types::{Ballot, Entry, Index, LogId, Payload, SnapshotMeta};
 
 /// Where a member stands in its term and its log, for whoever looks after every step.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub struct Marks {
+pub struct LogPositions {
     /// Term and vote.
     pub ballot: Ballot,
     /// Whether it leads its term.
@@ -26,10 +26,10 @@ pub struct Marks {
 impl<P: Payload> Raft<P> {
     /// Where this member stands.
     #[must_use]
-    pub fn marks(&self) -> Marks {
-        Marks {
+    pub fn positions(&self) -> LogPositions {
+        LogPositions {
             ballot: self.ballot,
-            leads: matches!(self.post, Post::Leader(_)),
+            leads: matches!(self.role_state, RoleState::Leader(_)),
             base: self.log.covered(),
             applied: self.applied,
             commit: self.commit,
@@ -71,8 +71,8 @@ impl<P: Payload> Raft<P> {
     /// Up to where the disks of all members hold the log, as far as this leader knows. `None` if it does not lead.
     #[must_use]
     pub fn held_by_all(&self) -> Option<Index> {
-        let Post::Leader(leader) = &self.post else { return None };
-        leader.peers.values().map(Peer::matched).chain([self.durable.to()]).min()
+        let RoleState::Leader(leader) = &self.role_state else { return None };
+        leader.peers.values().map(Progress::matched).chain([self.durable.to()]).min()
     }
 
     /// How far its disk is known to hold this very log.

@@ -1,4 +1,4 @@
-//! Linearizable reads without a log entry: the leader proves that it still leads *after* the read arrived.
+//! ReadIndex (thesis §6.4): linearizable reads without a log entry. The leader proves that it still leads *after* the read arrived.
 //!
 //! All reads since the last drain share one round. Its number goes out with a heartbeat and comes back with
 //! each peer's answer; once a majority has answered it, the leader still led when the round began, so its
@@ -10,35 +10,35 @@
 
 use std::collections::VecDeque;
 
-use crate::drain::Gate;
+use crate::drain::SendCondition;
 use crate::effects::RaftRefusal;
 use crate::message::Message;
 use crate::quorum;
 use crate::raft::Raft;
-use crate::roles::Post;
+use crate::roles::RoleState;
 use crate::types::{Index, NodeId, Payload, Tag};
 
 /// A leader's unanswered reads.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
-pub(crate) struct Reads {
+pub(crate) struct ReadIndexQueue {
     /// The newest round begun. Rounds count from 1.
     issued: u64,
     /// Reads that no round was begun for.
     waiting: Vec<Tag>,
     /// Rounds begun and not confirmed, in order.
-    rounds: VecDeque<Round>,
-    /// How many reads are in `waiting` and `rounds`.
+    rounds: VecDeque<ReadIndexRound>,
+    /// How many reads are in `waiting` and `check_quorum`.
     count: usize,
 }
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-struct Round {
+struct ReadIndexRound {
     number: u64,
     index: Index,
     tags: Vec<Tag>,
 }
 
-impl Reads {
+impl ReadIndexQueue {
     /// The newest round begun.
     pub(crate) fn issued(&self) -> u64 {
         self.issued
@@ -52,7 +52,7 @@ impl Reads {
 
 impl<P: Payload> Raft<P> {
     /// Somebody here wants to read.
-    pub(crate) fn read(&mut self, tag: Tag) {
+    pub(crate) fn read_index(&mut self, tag: Tag) {
         let (limit, hint) = (self.config.max_reads, self.leader());
         let Some(leader) = self.leading() else {
             return self.refuse(tag, RaftRefusal::NotLeader { hint });
@@ -66,7 +66,7 @@ impl<P: Payload> Raft<P> {
     }
 
     /// Begins a round for the reads that came since the last drain.
-    pub(crate) fn cut_read_round(&mut self) {
+    pub(crate) fn begin_read_index_round(&mut self) {
         if self.leading().is_none_or(|leader| leader.reads.waiting.is_empty()) {
             return;
         }
@@ -76,12 +76,12 @@ impl<P: Payload> Raft<P> {
         let reads = &mut leader.reads;
         reads.issued += 1;
         let tags = std::mem::take(&mut reads.waiting);
-        reads.rounds.push_back(Round { number: reads.issued, index: commit.index, tags });
+        reads.rounds.push_back(ReadIndexRound { number: reads.issued, index: commit.index, tags });
         let heartbeat = Message::Heartbeat { commit, round: reads.issued };
         let peers: Vec<NodeId> = leader.peers.keys().copied().collect();
         for peer in peers {
             if self.log.membership().is_voter(peer) {
-                self.send(peer, heartbeat.clone(), Gate::Now);
+                self.send(peer, heartbeat.clone(), SendCondition::Now);
             }
         }
         self.answer_reads();
@@ -90,7 +90,7 @@ impl<P: Payload> Raft<P> {
     /// Answers the reads of every round that a majority confirmed.
     pub(crate) fn answer_reads(&mut self) {
         let own = self.config.id;
-        let Post::Leader(leader) = &mut self.post else {
+        let RoleState::Leader(leader) = &mut self.role_state else {
             return;
         };
         let issued = leader.reads.issued;
@@ -104,14 +104,14 @@ impl<P: Payload> Raft<P> {
                 break;
             }
             leader.reads.count -= round.tags.len();
-            self.owed.effects.reads.extend(round.tags.into_iter().map(|tag| (tag, round.index)));
+            self.outbox.effects.reads.extend(round.tags.into_iter().map(|tag| (tag, round.index)));
         }
     }
 
     /// This member leads no more: nobody here can answer its reads.
     pub(crate) fn refuse_reads(&mut self, hint: Option<NodeId>) {
         let Some(leader) = self.leading() else { return };
-        let Reads { waiting, rounds, .. } = std::mem::take(&mut leader.reads);
+        let ReadIndexQueue { waiting, rounds, .. } = std::mem::take(&mut leader.reads);
         for tag in rounds.into_iter().flat_map(|round| round.tags).chain(waiting) {
             self.refuse(tag, RaftRefusal::NotLeader { hint });
         }

@@ -1,4 +1,4 @@
-//! Handing leadership over: on request, to a preferred member, away from a stalled disk, or on removal.
+//! Leadership transfer with TimeoutNow (thesis §3.10): on request, to a preferred member, away from a stalled disk, or on removal.
 //!
 //! The leader stops taking proposals, waits until the successor's log equals its own, and tells it to campaign
 //! at once. If nobody has taken over after an election timeout, it carries on as before.
@@ -7,13 +7,13 @@
 //! transfer succeeded only the next leader tells: until one is heard the transfer stays open, for an election timeout
 //! at the most.
 
-use crate::cause::{Cause, RaftEvent, TransferCause};
-use crate::drain::Gate;
+use crate::drain::SendCondition;
 use crate::effects::RaftRefusal;
+use crate::events::{Cause, RaftEvent, TransferCause};
 use crate::message::Message;
-use crate::progress::Peer;
+use crate::progress::Progress;
 use crate::raft::Raft;
-use crate::roles::{Leader, Post};
+use crate::roles::{Leader, RoleState};
 use crate::types::{NodeId, Payload, Tag};
 
 /// A transfer under way.
@@ -35,12 +35,12 @@ impl<P: Payload> Raft<P> {
     /// Somebody here wants another leader.
     pub(crate) fn transfer(&mut self, tag: Tag, to: Option<NodeId>) {
         let own = self.config.id;
-        let Post::Leader(leader) = &self.post else {
+        let RoleState::Leader(leader) = &self.role_state else {
             let hint = self.leader();
             return self.refuse(tag, RaftRefusal::NotLeader { hint });
         };
         if to == Some(own) {
-            return self.owed.effects.handed_over.push((tag, own));
+            return self.outbox.effects.handed_over.push((tag, own));
         }
         if let Some(under_way) = &leader.transfer {
             let to = under_way.to;
@@ -57,22 +57,22 @@ impl<P: Payload> Raft<P> {
     }
 
     /// The driver knows whether this peer had better not lead.
-    pub(crate) fn judge(&mut self, peer: NodeId, unfit: bool) {
+    pub(crate) fn set_unfit(&mut self, peer: NodeId, unfit: bool) {
         if let Some(peer) = self.leading().and_then(|leader| leader.peers.get_mut(&peer)) {
             peer.unfit = unfit;
         }
     }
 
     fn is_reachable_voter(&self, id: NodeId) -> bool {
-        let Post::Leader(leader) = &self.post else {
+        let RoleState::Leader(leader) = &self.role_state else {
             return false;
         };
-        self.log.membership().voters.contains(&id) && leader.peers.get(&id).is_some_and(Peer::is_in_contact)
+        self.log.membership().voters.contains(&id) && leader.peers.get(&id).is_some_and(Progress::is_in_contact)
     }
 
     /// The voter that could take over soonest, and is fit to; among equals the one wished for most.
     pub(crate) fn best_successor(&self) -> Option<NodeId> {
-        let Post::Leader(leader) = &self.post else {
+        let RoleState::Leader(leader) = &self.role_state else {
             return None;
         };
         let membership = self.log.membership();
@@ -103,7 +103,7 @@ impl<P: Payload> Raft<P> {
         if ready && !transfer.told {
             transfer.told = true;
             let to = transfer.to;
-            self.send(to, Message::CampaignNow, Gate::Now);
+            self.send(to, Message::TimeoutNow, SendCondition::Now);
         }
     }
 
@@ -148,10 +148,10 @@ impl<P: Payload> Raft<P> {
 
     /// The cause to give if `from`, who leads or speaks of a later term, was asked to take over.
     pub(crate) fn handed_over_to(&self, from: NodeId) -> Option<Cause> {
-        let transfer = match &self.post {
-            Post::Leader(leader) => leader.transfer.as_ref(),
-            Post::Follower(follower) => follower.offered.as_deref(),
-            Post::PreCandidate(canvass) | Post::Candidate(canvass) => canvass.former.offered.as_deref(),
+        let transfer = match &self.role_state {
+            RoleState::Leader(leader) => leader.transfer.as_ref(),
+            RoleState::Follower(follower) => follower.offered.as_deref(),
+            RoleState::PreCandidate(candidate) | RoleState::Candidate(candidate) => candidate.former.offered.as_deref(),
         };
         transfer
             .filter(|transfer| transfer.to == from)
@@ -161,14 +161,14 @@ impl<P: Payload> Raft<P> {
     /// This member follows from now on: a transfer under way has done this, or come to nothing. Or nobody is heard yet
     /// who could tell; then it is returned.
     pub(crate) fn settle_transfer(&mut self, successor: Option<NodeId>, cause: &Cause) -> Option<Box<Transfer>> {
-        let transfer = match &mut self.post {
-            Post::Leader(leader) => Box::new(Transfer { late: false, ..leader.transfer.take()? }),
+        let transfer = match &mut self.role_state {
+            RoleState::Leader(leader) => Box::new(Transfer { late: false, ..leader.transfer.take()? }),
             _ => self.offered()?.take()?,
         };
         let to = transfer.to;
         if successor == Some(to) || matches!(cause, Cause::HandedOver { .. }) {
             if let Some(tag) = transfer.tag {
-                self.owed.effects.handed_over.push((tag, to));
+                self.outbox.effects.handed_over.push((tag, to));
             }
         } else if successor.is_none() && transfer.told {
             return Some(transfer);
@@ -180,10 +180,10 @@ impl<P: Payload> Raft<P> {
 
     /// A transfer of which the next leader will tell.
     fn offered(&mut self) -> Option<&mut Option<Box<Transfer>>> {
-        match &mut self.post {
-            Post::Follower(follower) => Some(&mut follower.offered),
-            Post::PreCandidate(canvass) | Post::Candidate(canvass) => Some(&mut canvass.former.offered),
-            Post::Leader(_) => None,
+        match &mut self.role_state {
+            RoleState::Follower(follower) => Some(&mut follower.offered),
+            RoleState::PreCandidate(candidate) | RoleState::Candidate(candidate) => Some(&mut candidate.former.offered),
+            RoleState::Leader(_) => None,
         }
     }
 

@@ -1,4 +1,4 @@
-//! What a leader does once in every shortest election timeout: asks itself whether it should still lead.
+//! CheckQuorum (thesis §6.2) and the leader's other checks, once in every shortest election timeout.
 //!
 //! A round ends with each election edge. Whoever said nothing during it was not heard; a leader that heard no
 //! majority steps down. A disk that works on the same write from one edge to the next has stalled for a whole
@@ -6,17 +6,17 @@
 //! handed over to: the count of rounds, and its new start after each failed attempt, keep leadership from
 //! bouncing.
 
-use crate::cause::{Cause, RaftEvent, TransferCause};
-use crate::progress::Peer;
+use crate::events::{Cause, RaftEvent, TransferCause};
+use crate::progress::Progress;
 use crate::quorum;
 use crate::raft::Raft;
-use crate::roles::{Leader, Post};
+use crate::roles::{Leader, RoleState};
 use crate::types::{NodeId, Payload};
 
 impl<P: Payload> Raft<P> {
     /// The election timer of a leader ran out.
-    pub(crate) fn round_due(&mut self) {
-        if !self.hears_majority() {
+    pub(crate) fn leader_timeout(&mut self) {
+        if !self.check_quorum() {
             return;
         }
         let last = self.log.last().index;
@@ -24,19 +24,19 @@ impl<P: Payload> Raft<P> {
             leader.peers.values_mut().for_each(|peer| peer.end_round(last));
         }
         self.age_transfer();
-        self.look_after_disk();
+        self.check_disk();
         self.promote_learners();
         self.prefer();
         self.consider_sleep();
     }
 
     /// Steps down unless a majority was heard in this round.
-    fn hears_majority(&mut self) -> bool {
+    fn check_quorum(&mut self) -> bool {
         let own = self.config.id;
-        let Post::Leader(leader) = &self.post else {
+        let RoleState::Leader(leader) = &self.role_state else {
             return false;
         };
-        let is_heard = |id: NodeId| id == own || leader.peers.get(&id).is_some_and(Peer::is_heard);
+        let is_heard = |id: NodeId| id == own || leader.peers.get(&id).is_some_and(Progress::is_heard);
         let membership = self.log.membership();
         if quorum::is_majority(membership, is_heard) {
             return true;
@@ -44,11 +44,11 @@ impl<P: Payload> Raft<P> {
         let voters = membership.all_voters();
         let heard = voters.iter().filter(|&&id| is_heard(id)).count();
         let cause = Cause::LostMajority { heard, voters: voters.len() };
-        self.follow(self.ballot.term, None, cause);
+        self.become_follower(self.ballot.term, None, cause);
         false
     }
 
-    fn look_after_disk(&mut self) {
+    fn check_disk(&mut self) {
         if !self.durable.is_stalled() {
             return;
         }
@@ -63,7 +63,7 @@ impl<P: Payload> Raft<P> {
     /// Hands over to a member of higher priority that has been well for long enough.
     fn prefer(&mut self) {
         let rounds = self.config.preference_rounds.max(1);
-        let Post::Leader(Leader { peers, transfer: None, .. }) = &self.post else {
+        let RoleState::Leader(Leader { peers, transfer: None, .. }) = &self.role_state else {
             return;
         };
         let membership = self.log.membership();

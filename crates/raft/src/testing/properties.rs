@@ -1,10 +1,10 @@
-//! The promises that an ensemble makes, by name: whoever sees one broken says which.
+//! Safety properties by name: those of the thesis (figure 3.2), and those of reads and disks.
 
 use std::fmt::{self, Display, Formatter};
 
 /// Something that must hold whatever happens. An assertion that finds it broken begins with its name.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub enum Promise {
+pub enum SafetyProperty {
     /// Nobody ever becomes leader of a term that had another leader.
     OneLeaderPerTerm,
     /// Two logs that hold the same entry hold the same entries before it.
@@ -25,7 +25,7 @@ pub enum Promise {
     MirrorEqualsDisk,
 }
 
-impl Promise {
+impl SafetyProperty {
     /// All of them.
     pub const ALL: [Self; 9] = [
         Self::OneLeaderPerTerm,
@@ -62,7 +62,7 @@ impl Promise {
     }
 }
 
-impl Display for Promise {
+impl Display for SafetyProperty {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())
     }

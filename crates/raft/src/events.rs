@@ -1,11 +1,11 @@
-//! Why things changed: the facts of the election diary, and the same in plain words.
+//! Events and their causes: the facts of the election diary, and their text.
 //!
 //! No numbers of time stand here, for the core has no clock; the driver knows when it drained them, when
 //! the last heartbeat came and when a connection broke, and adds that. Nothing here is ever decided upon.
 
 use std::fmt::{self, Display, Formatter};
 
-use crate::effects::{RaftRefusal, Standing};
+use crate::effects::{RaftRefusal, SoftState};
 use crate::membership::Membership;
 use crate::message::VoteRefusal;
 use crate::types::{Index, LogId, NodeId, Term};
@@ -105,7 +105,7 @@ pub enum TransferCause {
 
 /// Whether an election is a trial or real.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub enum Ballotage {
+pub enum ElectionKind {
     /// Would you vote for me?
     PreVote,
     /// Vote for me.
@@ -129,11 +129,11 @@ pub enum TallyEnd {
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum RaftEvent {
     /// Role, term or leader changed.
-    Stands(Standing),
+    RoleChanged(SoftState),
     /// This member said yes to a candidate.
     Granted {
         /// A trial or real.
-        kind: Ballotage,
+        kind: ElectionKind,
         /// To whom.
         to: NodeId,
         /// In which term the candidate would lead.
@@ -142,7 +142,7 @@ pub enum RaftEvent {
     /// This member said no to a candidate.
     Refused {
         /// A trial or real.
-        kind: Ballotage,
+        kind: ElectionKind,
         /// To whom.
         to: NodeId,
         /// In which term the candidate would lead.
@@ -153,7 +153,7 @@ pub enum RaftEvent {
     /// This member's own asking for votes ended.
     Tallied {
         /// A trial or real.
-        kind: Ballotage,
+        kind: ElectionKind,
         /// In which term it would lead.
         term: Term,
         /// How it ended.
@@ -209,7 +209,7 @@ pub enum RaftEvent {
     /// A snapshot took the place of the log.
     SnapshotInstalled(LogId),
     /// A peer said something that no correct member says; it was ignored.
-    Unsound {
+    InvalidMessage {
         /// Who said it.
         from: NodeId,
     },
@@ -269,7 +269,7 @@ impl Display for TransferCause {
     }
 }
 
-impl Display for Ballotage {
+impl Display for ElectionKind {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::PreVote => "pre-vote",
@@ -322,7 +322,7 @@ fn write_tally(
 impl Display for RaftEvent {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Stands(standing) => write!(f, "{standing}"),
+            Self::RoleChanged(soft_state) => write!(f, "{soft_state}"),
             Self::Granted { kind, to, term } => write!(f, "gave {to} its {kind} for term {term}"),
             Self::Refused { kind, to, term, why } => write!(f, "refused {to} its {kind} for term {term}: {why}"),
             Self::Tallied { kind, term, end, granted, refused, silent } => {
@@ -349,13 +349,13 @@ impl Display for RaftEvent {
                 write!(f, "{by} holds the log up to {matched} and needs a snapshot")
             }
             Self::SnapshotInstalled(last) => write!(f, "a snapshot up to {last} took the place of the log"),
-            Self::Unsound { from } => write!(f, "{from} sent an invalid message; ignored"),
+            Self::InvalidMessage { from } => write!(f, "{from} sent an invalid message; ignored"),
             Self::Repaired(lost) => write!(f, "the lost entries up to {lost} are back"),
         }
     }
 }
 
-impl Display for Standing {
+impl Display for SoftState {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         write!(f, "{} in term {}", self.role, self.term)?;
         match self.leader {

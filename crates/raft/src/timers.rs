@@ -1,9 +1,9 @@
-//! Time, turned into the few edges that the core knows. Outside of the core, and the only file
-//! here that knows of time at all.
+//! Election and heartbeat timers, with randomized election timeouts (thesis §3.4). Outside of the core, and the only file here that
+//! knows of time at all.
 //!
-//! A `u64` of nanoseconds since any fixed moment goes in, [`Edge`]s come out. No clock is read and no system
+//! A `u64` of nanoseconds since any fixed moment goes in, [`TimerEvent`]s come out. No clock is read and no system
 //! randomness is used: the same seed and the same calls give the same edges, in production as in simulation.
-//! The model checker does without a pacer and fires any edge at any moment.
+//! The model checker does without a timer and fires any edge at any moment.
 //!
 //! What the timers mean:
 //! - a follower's election timer runs `election_min` to `election_max` at random, from the last word of a
@@ -16,20 +16,20 @@
 //! - heartbeats come every `heartbeat` while leading;
 //! - while the group sleeps, nothing runs.
 //!
-//! A member that slept must not blame the leader: if the pacer is asked later than `heartbeat` after an
+//! A member that slept must not blame the leader: if the timer is asked later than `heartbeat` after an
 //! election or silence edge was due, it was this process that stood still. Then the edge waits once more for
 //! one `heartbeat`, so that what lies in the sockets is heard first.
 //!
 //! Where members stand still for longer than an election timeout, every election timeout is longer by an *allowance*
-//! ([`Pacer::allow`]). Elections on evidence do not wait for it.
+//! ([`Timers::allow`]). Elections on evidence do not wait for it.
 
-use crate::effects::{Effects, Rearm, Role};
+use crate::effects::{Effects, Role, TimerReset};
 use crate::input::Input;
 
 /// How long things take, in nanoseconds. Nothing is required of the values; which are foolish, whoever reads them from a
 /// configuration says.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub struct PacerTiming {
+pub struct TimerSettings {
     /// Between two heartbeats of a leader.
     pub heartbeat: u64,
     /// The shortest election timeout; also a leader's time to hear from a majority.
@@ -42,19 +42,19 @@ pub struct PacerTiming {
 
 /// A moment that matters to the core.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub enum Edge {
+pub enum TimerEvent {
     /// See [`Input::LeaderSilent`].
     LeaderSilent,
-    /// See [`Input::ElectionDue`].
-    ElectionDue,
-    /// See [`Input::HeartbeatDue`].
-    HeartbeatDue,
+    /// See [`Input::ElectionTimeout`].
+    ElectionTimeout,
+    /// See [`Input::HeartbeatTimeout`].
+    HeartbeatTimeout,
 }
 
 /// The timers of one member.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-pub struct Pacer {
-    timing: PacerTiming,
+pub struct Timers {
+    timing: TimerSettings,
     random: u64,
     leading: bool,
     election: Deadline,
@@ -75,7 +75,7 @@ struct Deadline {
 
 const MILLISECOND: u64 = 1_000_000;
 
-impl Default for PacerTiming {
+impl Default for TimerSettings {
     fn default() -> Self {
         Self {
             heartbeat: 50 * MILLISECOND,
@@ -86,13 +86,13 @@ impl Default for PacerTiming {
     }
 }
 
-impl Pacer {
+impl Timers {
     /// The timers of a member that starts at `now`. Different members need different seeds.
     #[must_use]
-    pub fn new(timing: PacerTiming, seed: u64, now: u64) -> Self {
+    pub fn new(timing: TimerSettings, seed: u64, now: u64) -> Self {
         let election = Deadline { at: now, put_off: false };
         let split_max = timing.quick_max;
-        let mut pacer = Self {
+        let mut timers = Self {
             timing,
             random: seed,
             leading: false,
@@ -102,21 +102,21 @@ impl Pacer {
             split_max,
             allowance: 0,
         };
-        pacer.rearm(Rearm::Election, now);
-        pacer
+        timers.rearm(TimerReset::Election, now);
+        timers
     }
 
     /// Takes note of what one drain said about role and timer. Call it with every drain, at its time.
     pub fn observe<P>(&mut self, effects: &Effects<P>, now: u64) {
-        if let Some(standing) = &effects.standing {
-            if standing.leader.is_some() {
+        if let Some(soft_state) = &effects.soft_state {
+            if soft_state.leader.is_some() {
                 self.split_max = self.timing.quick_max;
             }
-            let leads = standing.role == Role::Leader;
+            let leads = soft_state.role == Role::Leader;
             if leads != self.leading {
                 self.leading = leads;
                 self.heartbeat = leads.then(|| now.saturating_add(self.timing.heartbeat));
-                self.rearm(Rearm::Election, now);
+                self.rearm(TimerReset::Election, now);
             }
         }
         if let Some(timer) = effects.timer {
@@ -129,7 +129,7 @@ impl Pacer {
         self.allowance = allowance;
     }
 
-    /// When [`due`](Pacer::due) wants to be asked next.
+    /// When [`due`](Timers::due) wants to be asked next.
     #[must_use]
     pub fn next(&self) -> u64 {
         let silence = self.silence.map_or(u64::MAX, |deadline| deadline.at);
@@ -137,28 +137,28 @@ impl Pacer {
     }
 
     /// The next edge that is due at `now`, if any. Ask again until there is none.
-    pub fn due(&mut self, now: u64) -> Option<Edge> {
+    pub fn due(&mut self, now: u64) -> Option<TimerEvent> {
         let heartbeat = self.timing.heartbeat;
         if let Some(silence) = &mut self.silence
             && silence.fires(now, heartbeat)
         {
             self.silence = None;
-            return Some(Edge::LeaderSilent);
+            return Some(TimerEvent::LeaderSilent);
         }
         if self.election.fires(now, heartbeat) {
             self.election = Deadline { at: now.saturating_add(self.election_timeout()), put_off: false };
-            return Some(Edge::ElectionDue);
+            return Some(TimerEvent::ElectionTimeout);
         }
         if self.heartbeat.is_some_and(|at| at <= now) {
             self.heartbeat = Some(now.saturating_add(heartbeat.max(1)));
-            return Some(Edge::HeartbeatDue);
+            return Some(TimerEvent::HeartbeatTimeout);
         }
         None
     }
 
-    fn rearm(&mut self, timer: Rearm, now: u64) {
+    fn rearm(&mut self, timer: TimerReset, now: u64) {
         let wait = match timer {
-            Rearm::Election => {
+            TimerReset::Election => {
                 let at = now.saturating_add(self.timing.election_min).saturating_add(self.allowance);
                 self.silence = (!self.leading).then_some(Deadline { at, put_off: false });
                 if self.leading && self.heartbeat.is_none() {
@@ -166,14 +166,14 @@ impl Pacer {
                 }
                 self.election_timeout()
             }
-            Rearm::Quick => self.draw(self.timing.quick_max),
-            Rearm::Split => {
+            TimerReset::Quick => self.draw(self.timing.quick_max),
+            TimerReset::Split => {
                 let longest = self.timing.election_min.max(self.timing.quick_max);
                 let wait = self.draw(self.split_max);
                 self.split_max = self.split_max.saturating_mul(2).min(longest);
                 wait
             }
-            Rearm::Rest => {
+            TimerReset::Rest => {
                 (self.election, self.silence, self.heartbeat) = (Deadline::NEVER, None, None);
                 return;
             }
@@ -215,12 +215,12 @@ impl Deadline {
     }
 }
 
-impl<P> From<Edge> for Input<P> {
-    fn from(edge: Edge) -> Self {
+impl<P> From<TimerEvent> for Input<P> {
+    fn from(edge: TimerEvent) -> Self {
         match edge {
-            Edge::LeaderSilent => Input::LeaderSilent,
-            Edge::ElectionDue => Input::ElectionDue,
-            Edge::HeartbeatDue => Input::HeartbeatDue,
+            TimerEvent::LeaderSilent => Input::LeaderSilent,
+            TimerEvent::ElectionTimeout => Input::ElectionTimeout,
+            TimerEvent::HeartbeatTimeout => Input::HeartbeatTimeout,
         }
     }
 }
