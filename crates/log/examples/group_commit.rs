@@ -1,5 +1,5 @@
-//! How fast the log is, as a ratio to the least that durability costs on the same disk: a bare loop of one write and
-//! one fdatasync with batches of the same bytes, once into a growing file and once into space already written.
+//! Benchmark of group commit, as a ratio to the least cost of durability on the same disk: a bare loop of one write and one
+//! fdatasync with batches of the same bytes, once into a growing file and once into space already written.
 //!
 //! `cargo run --release -p conclave-log --example group_commit [FOLDER]` (a folder of its own is made in FOLDER, by
 //! default in the current one, and removed afterwards). The loops take turns, so that a busy disk is so for all.
@@ -58,7 +58,7 @@ fn measure(home: &Path, records: usize, length: usize) -> Result<(), Box<dyn Err
     let mut into_recycled = || {
         let time = log_loop(&mut recycled_log, &batch, batches)?;
         let last = recycled_log.status().last;
-        recycled_log.release(last)?;
+        recycled_log.purge(last)?;
         Ok(time)
     };
     let loops: [&mut dyn FnMut() -> Result<Duration, Box<dyn Error>>; 4] =
@@ -110,7 +110,7 @@ fn recycled(path: &Path) -> Result<Log<Folder>, Box<dyn Error>> {
     while log.status().segments < 5 {
         log.append(&[Append { group: 0, parts: &[&body] }])?;
     }
-    log.release(Sequence(u64::MAX))?;
+    log.purge(Sequence(u64::MAX))?;
     while log.status().spares == 4 {
         log.append(&[Append { group: 0, parts: &[&body] }])?;
     }

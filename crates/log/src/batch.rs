@@ -20,7 +20,7 @@ impl Append<'_> {
 }
 
 /// Where a batch goes: behind what.
-pub(crate) struct Place<'a> {
+pub(crate) struct BatchPosition<'a> {
     /// The segment's header.
     pub(crate) segment: &'a SegmentHeader,
     /// The sequence of the batch's first record. All before it are durable.
@@ -54,7 +54,12 @@ pub(crate) struct Encoded<'a> {
 impl<'a> Encoded<'a> {
     /// Encodes into `buffer`, which is empty. [`into_buffer`](Encoded::into_buffer) gives it back for the next batch, which
     /// then needs no fresh memory.
-    pub(crate) fn new(kind: RecordKind, records: &[Append<'a>], place: &Place<'_>, buffer: Vec<u8>) -> Encoded<'a> {
+    pub(crate) fn new(
+        kind: RecordKind,
+        records: &[Append<'a>],
+        place: &BatchPosition<'_>,
+        buffer: Vec<u8>,
+    ) -> Encoded<'a> {
         assert!(buffer.is_empty(), "a batch begins with its first record");
         let SegmentHeader { generation, salt, .. } = *place.segment;
         let (chain, next) = (place.chain, place.next);

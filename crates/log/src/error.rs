@@ -1,4 +1,4 @@
-//! What can go wrong, in words an operator can act on. Knows the log's terms, decides nothing.
+//! Errors of the log, in words that an operator can act on. Knows the log's terms, decides nothing.
 
 use std::fmt;
 use std::io;
@@ -146,7 +146,7 @@ pub enum OpenError {
     Failed(#[from] StorageError),
 }
 
-/// Why [`Log::append`](crate::Log::append) or [`Log::release`](crate::Log::release) did not do it.
+/// Why [`Log::append`](crate::Log::append) or [`Log::purge`](crate::Log::purge) did not do it.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum AppendError {
     /// A record is longer than a segment can hold. Nothing was written; the log is as before.
@@ -164,7 +164,7 @@ pub enum AppendError {
         segment_size: u64,
     },
     /// There is no space for another segment, and no segment of the reserve is left. The log is sound and stays usable:
-    /// release something, or make room, and try again.
+    /// purge something, or make room, and try again.
     #[error("disk full, and the reserve is used up ({failure}); {appended} records of the batch were appended")]
     Full {
         /// What the storage answered.

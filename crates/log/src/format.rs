@@ -42,11 +42,11 @@ pub(crate) const RECORD_HEADER: u64 = 48;
 pub(crate) const RECORD_HEADER_LENGTH: usize = 48;
 /// Records begin at multiples of this.
 pub(crate) const ALIGNMENT: usize = 8;
-/// Bytes of a release record.
-pub(crate) const RELEASE_RECORD: u64 = RECORD_HEADER + 8;
-/// Bytes at the end of a segment that ordinary records leave free: one release, so that space can be released on a
+/// Bytes of a purge record.
+pub(crate) const PURGE_RECORD: u64 = RECORD_HEADER + 8;
+/// Bytes at the end of a segment that ordinary records leave free: one purge, so that space can be purged on a
 /// full disk, and the seal (or the mark, which is as long).
-pub(crate) const RESERVED: u64 = RELEASE_RECORD + RECORD_HEADER;
+pub(crate) const RESERVED: u64 = PURGE_RECORD + RECORD_HEADER;
 /// The format written here, and the only one known.
 pub(crate) const VERSION: u32 = 1;
 
@@ -62,7 +62,7 @@ pub enum RecordKind {
     /// The last record of a full segment: the next generation follows.
     Seal,
     /// Segments older than the generation in the body (8 bytes) are no longer part of the log.
-    Release,
+    Purge,
     /// Not part of the chain: everything up to its sequence was durable. Its body, if any, is the last note of the
     /// log's user. The next batch overwrites it.
     Mark,
@@ -73,13 +73,13 @@ impl RecordKind {
         match self {
             RecordKind::Data => 1,
             RecordKind::Seal => 2,
-            RecordKind::Release => 3,
+            RecordKind::Purge => 3,
             RecordKind::Mark => 4,
         }
     }
 
     fn from_code(code: u32) -> Option<RecordKind> {
-        [RecordKind::Data, RecordKind::Seal, RecordKind::Release, RecordKind::Mark]
+        [RecordKind::Data, RecordKind::Seal, RecordKind::Purge, RecordKind::Mark]
             .into_iter()
             .find(|kind| kind.code() == code)
     }
@@ -99,7 +99,7 @@ pub enum Fault {
     },
     /// An intact record that was not written behind the one before it.
     Unchained,
-    /// An intact header whose fields cannot be: a body beyond the end of the segment, a release of what is not yet
+    /// An intact header whose fields cannot be: a body beyond the end of the segment, a purge of what is not yet
     /// written.
     Impossible,
     /// The segment's own header does not match its checksum.
@@ -331,7 +331,7 @@ pub(crate) fn u64_at(bytes: &[u8], offset: usize) -> u64 {
 pub(crate) enum FileKind {
     /// A live segment.
     Segment(u64),
-    /// A released segment, waiting to be used again. Its content means nothing.
+    /// A purged segment, waiting to be used again. Its content means nothing.
     Spare,
     /// A segment that was being made.
     Unfinished,

@@ -1,5 +1,5 @@
-//! Whose folder this is: a small checked text file naming the ensemble and the member. It is written once, when the
-//! folder is first used, and compared at every start, so that a member never runs on another one's data.
+//! Identity of a data folder: a small checked text file that names the ensemble and the member. It is written once, when the folder
+//! is first used, and compared at every start, so that a member never runs on another one's data.
 //!
 //! ```text
 //! conclave member folder, format 1
@@ -75,7 +75,7 @@ pub enum IdentityFound {
     /// It was this member's already.
     Known,
     /// It was this member's already, and the file that says so was damaged and is written anew.
-    Mended,
+    Repaired,
 }
 
 /// Why a folder is not to be used.
@@ -143,7 +143,7 @@ fn recognise<S: Storage>(storage: &mut S, expected: &Identity) -> Result<Option<
         Ok(found) => Err(IdentityError::Mismatch { found, expected: expected.clone() }),
         Err(IdentityError::Damaged { .. } | IdentityError::UnknownFormat { .. }) if is_proven(&bytes, expected) => {
             replace::replace(storage, FILE, encode(expected).as_bytes())?;
-            Ok(Some(IdentityFound::Mended))
+            Ok(Some(IdentityFound::Repaired))
         }
         Err(error) => Err(error),
     }
@@ -181,7 +181,7 @@ pub fn open_log<S: Storage>(
         claim(&mut log, expected).map_err(|error| LogRefused { error, storage: None })?;
     }
     report.created = found.is_none();
-    report.identity_mended = found == Some(IdentityFound::Mended);
+    report.identity_mended = found == Some(IdentityFound::Repaired);
     report.ignored.retain(|name| name != FILE && *name != unfinished());
     Ok((log, records, report))
 }

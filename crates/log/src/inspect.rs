@@ -10,9 +10,9 @@ use crate::error::{OpenError, StorageError};
 use crate::format::{Fault, FileKind, RecordHeader, RecordKind, SegmentHeader, VERSION, segment_name};
 use crate::load::{Head, Unreadable, load};
 use crate::log::Sequence;
-use crate::lost::Lost;
 use crate::storage::Storage;
-use crate::verdict::{Outline, Survey, verdict};
+use crate::tail::{Outline, SegmentScan, verdict};
+use crate::unreadable::Lost;
 use crate::walk::Stop;
 
 /// Something that was found, in the order of the files and of the places in them.
@@ -143,7 +143,7 @@ pub fn inspect<S: Storage>(storage: &mut S, mut tell: impl FnMut(Finding<'_>)) -
     let mut summary = Summary { segments: 0, records: 0, bytes: 0, refusal: None };
     let mut surveys = Vec::new();
     // Everything before this generation was given back while it was looked at.
-    let mut released = 0;
+    let mut purged = 0;
     let mut buffer = Vec::new();
     for &generation in &generations {
         let read_before = newest.iter().find(|content| content.generation == generation);
@@ -156,7 +156,7 @@ pub fn inspect<S: Storage>(storage: &mut S, mut tell: impl FnMut(Finding<'_>)) -
                     (&just_read, &buffer)
                 }
                 None => {
-                    released = generation + 1;
+                    purged = generation + 1;
                     continue;
                 }
             },
@@ -170,11 +170,11 @@ pub fn inspect<S: Storage>(storage: &mut S, mut tell: impl FnMut(Finding<'_>)) -
                 Err(fault)
             }
         };
-        surveys.push(Survey { file, generation, outline });
+        surveys.push(SegmentScan { file, generation, outline });
     }
     if summary.refusal.is_none() {
         let empty = surveys.is_empty().then_some(OpenError::Lost);
-        summary.refusal = empty.or(verdict(&surveys.iter().collect::<Vec<_>>(), released).err());
+        summary.refusal = empty.or(verdict(&surveys.iter().collect::<Vec<_>>(), purged).err());
     }
     Ok(summary)
 }

@@ -63,7 +63,6 @@ pub mod inspect;
 
 mod load;
 mod log;
-mod lost;
 pub mod memory;
 mod options;
 mod recovery;
@@ -72,11 +71,12 @@ pub mod salvage;
 pub mod scrub;
 mod segment;
 pub mod sites;
+mod unreadable;
 
 mod storage;
+mod tail;
 #[cfg(test)]
 mod tests;
-mod verdict;
 mod walk;
 mod zeros;
 

@@ -3,9 +3,9 @@
 use crate::disk::{Disk, Named};
 use crate::error::StorageError;
 use crate::format::{Fault, HEADER_BLOCK, HEADER_COPY, HeaderError, SEGMENT_HEADER, SegmentHeader};
-use crate::lost::{Lost, read_what_is_there};
 use crate::options::LogOptions;
 use crate::storage::Storage;
+use crate::unreadable::{Lost, read_what_is_there};
 use crate::zeros;
 
 /// Why the content of a segment file cannot be looked at.

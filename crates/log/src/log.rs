@@ -1,4 +1,4 @@
-//! The log while it runs: append, roll, release. How it is opened stands in `recovery.rs`.
+//! The log while it runs: append, roll, purge. How it is opened stands in `recovery.rs`.
 //!
 //! Order of steps is all that protects it; each sequence below is safe to interrupt between any two steps.
 
@@ -9,11 +9,11 @@ use std::mem;
 
 use bytes::Bytes;
 
-use crate::batch::{Append, Encoded, Place};
+use crate::batch::{Append, BatchPosition, Encoded};
 use crate::disk::Disk;
 use crate::error::{AppendError, Shortage, StorageError};
 use crate::format::{
-    HEADER_BLOCK, NOTE_MAX, RECORD_HEADER, RELEASE_RECORD, RESERVED, RecordHeader, RecordKind, SegmentHeader,
+    HEADER_BLOCK, NOTE_MAX, PURGE_RECORD, RECORD_HEADER, RESERVED, RecordHeader, RecordKind, SegmentHeader,
     body_checksum, padding, record_size, reserve_generation, segment_name, spare_name,
 };
 use crate::options::LogOptions;
@@ -29,7 +29,7 @@ const PAGE: usize = 4 << 10;
 static ZEROS: [u8; 2 * PAGE] = [0; 2 * PAGE];
 
 /// Number of a record: from 1, strictly increasing in the order of the log. The log uses some numbers for records of
-/// its own (seals, releases), so the numbers of a user's records may have gaps; those of one batch have none unless it
+/// its own (seals, purges), so the numbers of a user's records may have gaps; those of one batch have none unless it
 /// is longer than a segment. The number of an acknowledged record is never used again.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Sequence(pub u64);
@@ -67,9 +67,9 @@ pub struct LogStatus {
     /// How many segments are live.
     pub segments: usize,
     /// Bytes from the beginning of the oldest live segment to the end of the log: what a restart reads, and what grows
-    /// until something is released.
+    /// until something is purged.
     pub bytes: u64,
-    /// How many released segments wait to be used again.
+    /// How many purged segments wait to be used again.
     pub spares: usize,
     /// There was no room for another segment; set until the reserve is whole again and there is room for more.
     pub shortage: Option<Shortage>,
@@ -144,29 +144,29 @@ impl<S: Storage> Log<S> {
     /// Gives back the segments all of whose records are below `before`, for reuse. Records below `before` in the
     /// oldest segment that stays are found again by the next open. Durable when it returns.
     ///
-    /// Order: a release record is made durable; then the files are renamed (or removed), then the folder is synced.
+    /// Order: a purge record is made durable; then the files are renamed (or removed), then the folder is synced.
     /// Open finishes what a crash interrupts.
-    pub fn release(&mut self, before: Sequence) -> Result<(), AppendError> {
+    pub fn purge(&mut self, before: Sequence) -> Result<(), AppendError> {
         self.alive()?;
-        let count = self.releasable(before);
+        let count = self.purgeable(before);
         if count == 0 {
             return Ok(());
         }
         let oldest = self.sealed.get(count).map_or(self.active.header.generation, |segment| segment.generation);
-        // A release may use the space that other records leave free, but only once in a segment.
-        if self.active.position + RELEASE_RECORD + RECORD_HEADER > self.active.header.size {
+        // A purge may use the space that other records leave free, but only once in a segment.
+        if self.active.position + PURGE_RECORD + RECORD_HEADER > self.active.header.size {
             self.roll()?;
         }
         crash_site("log.release.before-record");
-        self.put(RecordKind::Release, &[Append { group: 0, parts: &[&oldest.to_le_bytes()] }])?;
+        self.put(RecordKind::Purge, &[Append { group: 0, parts: &[&oldest.to_le_bytes()] }])?;
         crash_site("log.release.after-record");
-        let released: Vec<Sealed> = self.sealed.drain(..count).collect();
-        let result = self.recycle(&released);
+        let purged: Vec<Sealed> = self.sealed.drain(..count).collect();
+        let result = self.recycle(&purged);
         self.note(result).map_err(AppendError::Failed)
     }
 
-    /// How many segments a [`release`](Log::release) would give back.
-    pub fn releasable(&self, before: Sequence) -> usize {
+    /// How many segments a [`purge`](Log::purge) would give back.
+    pub fn purgeable(&self, before: Sequence) -> usize {
         let next_first = |position: usize| self.sealed.get(position + 1).map_or(self.active.header.first, |s| s.first);
         (0..self.sealed.len()).take_while(|&position| next_first(position) <= before.0).count()
     }
@@ -206,8 +206,8 @@ impl<S: Storage> Log<S> {
     }
 
     /// Where the next batch goes.
-    fn end(&self) -> Place<'_> {
-        Place { segment: &self.active.header, next: self.next, chain: self.active.chain }
+    fn end(&self) -> BatchPosition<'_> {
+        BatchPosition { segment: &self.active.header, next: self.next, chain: self.active.chain }
     }
 
     fn alive(&self) -> Result<(), StorageError> {
@@ -355,7 +355,7 @@ impl<S: Storage> Log<S> {
         Ok(())
     }
 
-    /// The segment to go on in: a released one, or a new one, or, where there is no space for that, one of the reserve.
+    /// The segment to go on in: a purged one, or a new one, or, where there is no space for that, one of the reserve.
     fn make_next(&mut self, header: SegmentHeader) -> Result<Active<S::File>, AppendError> {
         if self.spares.len() <= self.options.reserve {
             match make_segment(&mut self.disk, header, None) {
@@ -432,8 +432,8 @@ impl<S: Storage> Log<S> {
     }
 
     /// Takes files that are no longer part of the log out of it.
-    pub(crate) fn recycle(&mut self, released: &[Sealed]) -> Result<(), StorageError> {
-        for segment in released {
+    pub(crate) fn recycle(&mut self, purged: &[Sealed]) -> Result<(), StorageError> {
+        for segment in purged {
             let name = segment_name(segment.generation);
             let wanted = self.spares.len() < self.options.spares();
             if wanted && segment.size == self.options.segment_size {
@@ -448,7 +448,7 @@ impl<S: Storage> Log<S> {
                 crash_site("log.recycle.after-remove");
             }
         }
-        if !released.is_empty() {
+        if !purged.is_empty() {
             self.look_at_reserve();
         }
         crash_site("log.recycle.before-folder-sync");

@@ -2,15 +2,15 @@
 //!
 //! Deterministic: the same calls and the same seeds give the same bytes. Tests and the simulator use it.
 
-mod rot;
+mod bit_rot;
 
 use std::collections::BTreeMap;
 use std::io::{self, IoSlice};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use self::rot::Late;
-pub use self::rot::Stray;
+use self::bit_rot::DelayedWrite;
+pub use self::bit_rot::MisdirectedWrite;
 use crate::error::Operation;
 use crate::storage::Storage;
 
@@ -48,9 +48,9 @@ struct Disk {
     /// Bytes that all files together may have.
     capacity: Option<u64>,
     /// What becomes of one of the next writes that a sync acknowledges.
-    stray: Option<Stray>,
+    stray: Option<MisdirectedWrite>,
     /// A write that went astray, and of which that shows only behind the next one.
-    late: Option<Late>,
+    late: Option<DelayedWrite>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -64,7 +64,7 @@ struct Inode {
     /// Durable bytes that are not what was written, and what was.
     wrong: BTreeMap<usize, u8>,
     /// Where what was durably written ends, zeros not counted, since the file holds what it holds now. What stands behind
-    /// that means nothing: space not yet used, or what a released segment had held.
+    /// that means nothing: space not yet used, or what a purged segment had held.
     meant: usize,
     /// Bytes that cannot be read.
     unreadable: Option<Range<usize>>,
@@ -107,7 +107,7 @@ impl MemoryStorage {
     #[must_use]
     pub fn crash(&self, seed: u64) -> MemoryStorage {
         let next = self.kill();
-        self.locked().lose_power(&mut Chance::new(seed));
+        self.locked().lose_power(&mut Rng::new(seed));
         next
     }
 
@@ -232,7 +232,7 @@ impl Disk {
         if (used + length) as u64 > capacity { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
     }
 
-    fn lose_power(&mut self, chance: &mut Chance) {
+    fn lose_power(&mut self, chance: &mut Rng) {
         // Some crashes keep nearly all, some nearly nothing: each shows other things than an even mix.
         let keep_percent = [0, 10, 50, 90, 100][chance.below(5)];
         self.late = None;
@@ -263,7 +263,7 @@ impl Inode {
     fn put_durable(&mut self, offset: usize, bytes: &[u8]) {
         put(&mut self.durable, offset, bytes);
         let end = offset + bytes.len();
-        if let Some(meant) = rot::end_of_meaning(bytes) {
+        if let Some(meant) = bit_rot::used_length(bytes) {
             self.meant = self.meant.max(offset + meant);
         }
         self.wrong.retain(|at, _| *at < offset || *at >= end);
@@ -291,7 +291,7 @@ impl Change {
         }
     }
 
-    fn apply_partly(&self, inode: &mut Inode, keep_percent: u64, chance: &mut Chance) {
+    fn apply_partly(&self, inode: &mut Inode, keep_percent: u64, chance: &mut Rng) {
         match self {
             Change::Length(_) if chance.percent(keep_percent) => self.apply_durably(inode),
             Change::Length(_) => {}
@@ -445,7 +445,7 @@ impl Storage for MemoryStorage {
         let mut disk = self.enter(Operation::Rename)?;
         let inode = disk.names.remove(from).ok_or(io::ErrorKind::NotFound)?;
         if to.ends_with(".spare") {
-            disk.inodes.entry(inode).or_default().mean_nothing();
+            disk.inodes.entry(inode).or_default().mark_unused();
         }
         disk.names.insert(to.to_owned(), inode);
         disk.unsynced_names.push(NameChange::Renamed { from: from.to_owned(), to: to.to_owned(), inode });
@@ -468,13 +468,13 @@ impl Storage for MemoryStorage {
 }
 
 /// A small source of chance (the SplitMix64 sequence): all that a crash needs, and the same everywhere.
-struct Chance {
+struct Rng {
     state: u64,
 }
 
-impl Chance {
-    fn new(seed: u64) -> Chance {
-        Chance { state: seed }
+impl Rng {
+    fn new(seed: u64) -> Rng {
+        Rng { state: seed }
     }
 
     fn next(&mut self) -> u64 {

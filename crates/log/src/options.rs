@@ -1,4 +1,4 @@
-//! The knobs of a log, their ranges and what follows from them.
+//! Options of a log, their ranges and the values derived from them.
 
 use crate::error::OpenError;
 use crate::format::{HEADER_BLOCK, RECORD_HEADER, RESERVED};
@@ -8,10 +8,10 @@ use crate::format::{HEADER_BLOCK, RECORD_HEADER, RESERVED};
 pub struct LogOptions {
     /// Bytes of a segment file, its header included: a multiple of 4096, from 16 KiB to 1 GiB. Default 64 MiB.
     pub segment_size: u64,
-    /// How many released segments are kept for reuse; the others are removed. At least one is kept in any case, so
-    /// that a release on a full disk always helps. Default 4.
+    /// How many purged segments are kept for reuse; the others are removed. At least one is kept in any case, so
+    /// that a purge on a full disk always helps. Default 4.
     pub spares_max: usize,
-    /// How many segments are made ahead and kept for the time when the disk is full, beside the released ones: until then
+    /// How many segments are made ahead and kept for the time when the disk is full, beside the purged ones: until then
     /// the log never uses them. Default 0.
     pub reserve: usize,
     /// Mixed into every checksum of a log that is created (an existing log keeps its own). Take it from the system's

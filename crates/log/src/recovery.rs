@@ -12,12 +12,12 @@ use crate::error::{OpenError, StorageError};
 use crate::format::{FileKind, HEADER_BLOCK, RecordKind, SegmentHeader, VERSION, segment_name};
 use crate::load::{Unreadable, load};
 use crate::log::{Log, Record, Sequence};
-use crate::lost::Lost;
 use crate::options::LogOptions;
 use crate::segment::{Active, Sealed, make_segment, write_header};
 use crate::sites::crash_site;
 use crate::storage::Storage;
-use crate::verdict::{Extent, Outline, Survey, verdict};
+use crate::tail::{Extent, Outline, SegmentScan, verdict};
+use crate::unreadable::Lost;
 use crate::walk::{Link, Stop, note_at};
 use crate::zeros;
 
@@ -87,7 +87,7 @@ struct Listing {
 /// A segment as it was read.
 struct Segment<F> {
     file: Named<F>,
-    survey: Survey,
+    survey: SegmentScan,
     records: Vec<Record>,
     /// Behind this there are only zeros.
     written: u64,
@@ -102,7 +102,7 @@ struct Segment<F> {
 impl<S: Storage> Log<S> {
     /// Opens the log in a folder, creates it if there is none, and returns what it holds.
     ///
-    /// All returned records are durable. Records below the last released sequence may be among them.
+    /// All returned records are durable. Records below the last purged sequence may be among them.
     pub fn open(storage: S, options: LogOptions) -> Result<Opened<S>, OpenError> {
         Log::open_or_return(storage, options).map_err(|refused| refused.error)
     }
@@ -122,7 +122,7 @@ impl<S: Storage> Log<S> {
 }
 
 /// What was found in the folder, judged.
-struct Surveyed<F> {
+struct FolderScan<F> {
     listing: Listing,
     segments: Vec<Segment<F>>,
     /// `None` if there is no segment.
@@ -130,16 +130,16 @@ struct Surveyed<F> {
 }
 
 /// Reads and judges everything; changes nothing.
-fn survey<S: Storage>(disk: &mut Disk<S>, options: &LogOptions) -> Result<Surveyed<S::File>, OpenError> {
+fn survey<S: Storage>(disk: &mut Disk<S>, options: &LogOptions) -> Result<FolderScan<S::File>, OpenError> {
     options.check()?;
     let listing = sort(disk.list()?);
     let segments = read_all(disk, &listing.segments)?;
     let judged = || verdict(&segments.iter().map(|segment| &segment.survey).collect::<Vec<_>>(), 0);
     let extent = if segments.is_empty() { None } else { Some(judged()?) };
-    Ok(Surveyed { listing, segments, extent })
+    Ok(FolderScan { listing, segments, extent })
 }
 
-impl<F> Surveyed<F> {
+impl<F> FolderScan<F> {
     fn open<S: Storage<File = F>>(self, disk: Disk<S>, options: LogOptions) -> Result<Opened<S>, OpenError> {
         match self.extent {
             None => create(disk, options, self.listing),
@@ -163,7 +163,7 @@ fn sort(names: Vec<String>) -> Listing {
 }
 
 fn create<S: Storage>(mut disk: Disk<S>, options: LogOptions, listing: Listing) -> Result<Opened<S>, OpenError> {
-    // A spare was a segment once, and the last segment is never released.
+    // A spare was a segment once, and the last segment is never purged.
     if options.must_exist || !listing.spares.is_empty() {
         return Err(OpenError::Lost);
     }
@@ -240,7 +240,7 @@ fn read_segment<S: Storage>(
             Ok(outline)
         }
     };
-    let survey = Survey { file: file.name.clone(), generation, outline };
+    let survey = SegmentScan { file: file.name.clone(), generation, outline };
     Ok(Segment { file, survey, records, written, note, from_copy, lost })
 }
 
@@ -318,9 +318,9 @@ fn mend_headers<S: Storage>(disk: &mut Disk<S>, segments: &[Segment<S::File>]) -
     Ok(mended)
 }
 
-/// A segment that is no longer written. Of one that cannot be read (and was released) the size is not known: 0, so
+/// A segment that is no longer written. Of one that cannot be read (and was purged) the size is not known: 0, so
 /// that it will not be used again.
-fn sealed(survey: &Survey) -> Sealed {
+fn sealed(survey: &SegmentScan) -> Sealed {
     let header = survey.outline.as_ref().ok().map(|outline| outline.header);
     let (first, size) = header.map_or((0, 0), |header| (header.first, header.size));
     Sealed { generation: survey.generation, first, size }

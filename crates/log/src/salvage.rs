@@ -1,5 +1,5 @@
-//! What can still be read of a log that recovery refuses, and how it is continued when the user has decided what that
-//! takes. Nothing is changed before [`Salvage::cut`] is called. It knows no more of records than the log does.
+//! Salvage of a log that recovery refuses: reads its intact records, and continues it once the user has accepted the loss. Nothing
+//! is changed before [`Salvage::cut`] is called. It knows no more of records than the log does.
 //!
 //! A damaged log is cut where the damage begins and continued with records of the user's, in one step: the segment
 //! that holds the damage is written anew under another name, with the records, and then takes the old one's name. A
@@ -10,20 +10,20 @@ use std::io::IoSlice;
 
 use bytes::Bytes;
 
-use crate::batch::{Append, Encoded, Place};
+use crate::batch::{Append, BatchPosition, Encoded};
 use crate::disk::{Disk, Named};
 use crate::error::{OpenError, StorageError};
 use crate::format::{
-    ALIGNMENT, FileKind, HEADER_BLOCK_LENGTH, RECORD_HEADER, RELEASE_RECORD, RecordHeader, RecordKind, SegmentHeader,
+    ALIGNMENT, FileKind, HEADER_BLOCK_LENGTH, PURGE_RECORD, RECORD_HEADER, RecordHeader, RecordKind, SegmentHeader,
     body_checksum, record_size, segment_name, unfinished_name,
 };
 use crate::load::load_header_if_there;
 use crate::log::{Record, Sequence};
-use crate::lost::{Lost, read_what_is_there};
 use crate::options::LogOptions;
 use crate::sites::crash_site;
 use crate::storage::Storage;
-use crate::verdict::Outline;
+use crate::tail::Outline;
+use crate::unreadable::{Lost, read_what_is_there};
 use crate::walk::{Link, Stop, note_at};
 use crate::zeros;
 
@@ -40,7 +40,7 @@ pub struct Salvage {
     /// Whether anything that was acknowledged may have stood behind the last of all these records.
     pub end: KnownEnd,
     /// Where the log will be cut, if anything of it can stay.
-    place: Option<Cutting>,
+    place: Option<CutPoint>,
     /// The oldest generation that is part of the log.
     oldest: u64,
     highest_generation: u64,
@@ -63,7 +63,7 @@ pub enum KnownEnd {
 
 /// A place where a segment's chain can be cut.
 #[derive(Clone, Copy, Debug)]
-struct Cutting {
+struct CutPoint {
     header: SegmentHeader,
     position: usize,
     next: u64,
@@ -144,7 +144,7 @@ struct Reading {
     oldest: u64,
     before: Vec<Record>,
     behind: Vec<Record>,
-    places: Vec<Cutting>,
+    places: Vec<CutPoint>,
     /// What the next segment must begin with, while there is no damage: generation, first sequence, chain.
     due: Option<(u64, u64, u32)>,
     damaged: bool,
@@ -181,7 +181,7 @@ impl Reading {
         let mut links = Vec::new();
         let outline =
             Outline::of(&bytes, &lost, header, |link| links.push((link.offset, link.header, record_of(link))));
-        self.unused = (!outline.is_lived_in()).then_some(header);
+        self.unused = (!outline.is_used()).then_some(header);
         if self.is_premature(&outline) {
             return;
         }
@@ -225,7 +225,7 @@ impl Reading {
     fn is_premature(&self, outline: &Outline) -> bool {
         let SegmentHeader { generation, first, .. } = outline.header;
         let behind_a_seal = self.due.map(|(due, next, _)| (due, next + 1));
-        !self.sealed && !outline.is_lived_in() && behind_a_seal == Some((generation, first))
+        !self.sealed && !outline.is_used() && behind_a_seal == Some((generation, first))
     }
 
     fn damage(&mut self) {
@@ -235,7 +235,7 @@ impl Reading {
 
     fn cut_place(&mut self, header: SegmentHeader, position: usize, next: u64, chain: u32) {
         if !self.damaged {
-            self.places.push(Cutting { header, position, next, chain });
+            self.places.push(CutPoint { header, position, next, chain });
         }
     }
 
@@ -289,9 +289,9 @@ impl Reading {
     }
 
     /// Chooses the last place before the damage that leaves so much room.
-    fn choose_place(&mut self, room: u64) -> Option<Cutting> {
-        let needed = room + RELEASE_RECORD + NEW_RECORDS_MAX * (RECORD_HEADER + 8) + RECORD_HEADER;
-        let fits = |place: &&Cutting| place.position as u64 + needed <= place.header.size;
+    fn choose_place(&mut self, room: u64) -> Option<CutPoint> {
+        let needed = room + PURGE_RECORD + NEW_RECORDS_MAX * (RECORD_HEADER + 8) + RECORD_HEADER;
+        let fits = |place: &&CutPoint| place.position as u64 + needed <= place.header.size;
         let place = self.places.iter().rev().find(fits).copied()?;
         let kept = self.before.partition_point(|record| record.sequence.0 < place.next);
         let dropped = self.before.split_off(kept);
@@ -367,14 +367,14 @@ impl Salvage {
         let mut disk = Disk { storage };
         assert!(!keep || self.can_keep(), "there is nothing to keep");
         let place = if keep { self.place } else { None }.unwrap_or_else(|| self.beginning(options));
-        // What was released stays so, though the record that says it may be cut off.
+        // What was purged stays so, though the record that says it may be cut off.
         let oldest = if place.header.oldest == place.header.generation { place.header.oldest } else { self.oldest };
         let body = oldest.to_le_bytes();
-        let release = [Append { group: 0, parts: &[&body] }];
+        let purge = [Append { group: 0, parts: &[&body] }];
         let segment = &place.header;
-        let at = Place { segment, next: place.next, chain: place.chain };
-        let first = Encoded::new(RecordKind::Release, &release, &at, Vec::new());
-        let at = Place { segment, next: first.next, chain: first.chain };
+        let at = BatchPosition { segment, next: place.next, chain: place.chain };
+        let first = Encoded::new(RecordKind::Purge, &purge, &at, Vec::new());
+        let at = BatchPosition { segment, next: first.next, chain: first.chain };
         let second = Encoded::new(RecordKind::Data, records, &at, Vec::new());
         let mark = mark(segment, second.next - 1, second.next - 1, second.chain, note);
         let parts: Vec<IoSlice<'_>> = first.slices().into_iter().chain(second.slices()).collect();
@@ -389,7 +389,7 @@ impl Salvage {
     }
 
     /// A new log behind the old one, which retires all of it.
-    fn beginning(&self, options: &LogOptions) -> Cutting {
+    fn beginning(&self, options: &LogOptions) -> CutPoint {
         let generation = self.highest_generation + 1;
         let header = SegmentHeader {
             generation,
@@ -399,14 +399,14 @@ impl Salvage {
             previous: 0,
             salt: self.salt,
         };
-        Cutting { header, position: HEADER_BLOCK_LENGTH, next: header.first, chain: header.chain() }
+        CutPoint { header, position: HEADER_BLOCK_LENGTH, next: header.first, chain: header.chain() }
     }
 }
 
 /// Writes the segment anew up to the place and with what follows, and then gives it its name.
 fn write_anew<S: Storage>(
     disk: &mut Disk<S>,
-    place: &Cutting,
+    place: &CutPoint,
     records: &[IoSlice<'_>],
     mark: &[u8],
 ) -> Result<(), StorageError> {

@@ -1,5 +1,5 @@
-//! Reading a sealed segment again while the log is in use, piece by piece and with little memory, to find out whether it
-//! still holds what was written. It changes nothing, and may not know when or how fast it is asked to go on.
+//! Scrubbing of a sealed segment while the log is in use: reads it piece by piece, in little memory, and verifies its checksums. It
+//! changes nothing, and may not know when or how fast it is asked to go on.
 //!
 //! A segment that is no longer the log's may be written to while it is read here: whoever finds damage asks anew, by name,
 //! before believing it.

@@ -1,4 +1,4 @@
-//! The only door to the file system: one folder of flat files. It knows nothing of segments or records.
+//! Storage interface, the log's only access to the file system: one folder of flat files. It knows nothing of segments or records.
 //!
 //! Whoever implements it decides what a crash keeps; the log relies on no more than what is written here.
 

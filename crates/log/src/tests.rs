@@ -1,8 +1,8 @@
-//! What makes a record believable, one reason at a time: segments put together by hand, each with one thing wrong.
+//! Tests of record validation: segments put together by hand, each with one defect.
 
 use std::io::IoSlice;
 
-use crate::batch::{Append, Encoded, Place};
+use crate::batch::{Append, BatchPosition, Encoded};
 use crate::format::{
     Fault, FileKind, HEADER_BLOCK_LENGTH, HeaderError, RecordHeader, RecordKind, SegmentHeader, body_checksum,
     segment_name, spare_name, u32_at, unfinished_name,
@@ -25,7 +25,7 @@ fn filled(bodies: &[&[u8]]) -> Vec<u8> {
 /// A segment with one batch.
 fn written(records: &[Append<'_>]) -> Vec<u8> {
     let header = segment();
-    let place = Place { segment: &header, next: header.first, chain: header.chain() };
+    let place = BatchPosition { segment: &header, next: header.first, chain: header.chain() };
     let encoded = Encoded::new(RecordKind::Data, records, &place, Vec::new());
     let slices = encoded.slices();
     assert_eq!(slices.iter().map(|slice| slice.len() as u64).sum::<u64>(), encoded.size);
@@ -79,7 +79,7 @@ fn a_record_is_read_only_where_it_belongs() {
     assert_eq!(stop(|header| header.length = 13_000), (1, Stop::Broken(Fault::Impossible)));
     assert_eq!(stop(|header| header.length = u32::MAX), (1, Stop::Broken(Fault::Impossible)));
     assert_eq!(stop(|header| header.durable = 101), (1, Stop::Broken(Fault::Impossible)));
-    assert_eq!(stop(|header| header.kind = RecordKind::Release), (1, Stop::Broken(Fault::Impossible)));
+    assert_eq!(stop(|header| header.kind = RecordKind::Purge), (1, Stop::Broken(Fault::Impossible)));
     assert_eq!(stop(|header| header.kind = RecordKind::Mark), (1, Stop::Broken(Fault::Unchained)));
 }
 

@@ -75,8 +75,8 @@ impl<'a> Walk<'a> {
             return Err(Stop::Broken(Fault::Body));
         }
         let link = Link { offset: self.position, header, body: &padded[..length] };
-        let possible = header.kind != RecordKind::Release
-            || length == 8 && released_before(&link).is_some_and(|oldest| (1..=generation).contains(&oldest));
+        let possible = header.kind != RecordKind::Purge
+            || length == 8 && purged_before(&link).is_some_and(|oldest| (1..=generation).contains(&oldest));
         if possible { Ok((link, checksum, end)) } else { Err(Stop::Broken(Fault::Impossible)) }
     }
 }
@@ -118,9 +118,9 @@ pub(crate) fn note_at(bytes: &[u8], header: &SegmentHeader, position: usize) -> 
     intact.then(|| padded[..length].to_vec())
 }
 
-/// The generation a release record retires everything before.
-pub(crate) fn released_before(link: &Link<'_>) -> Option<u64> {
-    (link.header.kind == RecordKind::Release).then(|| u64_at(link.body, 0))
+/// The generation a purge record retires everything before.
+pub(crate) fn purged_before(link: &Link<'_>) -> Option<u64> {
+    (link.header.kind == RecordKind::Purge).then(|| u64_at(link.body, 0))
 }
 
 /// What intact headers of a segment's generation stand behind the place where its chain broke.

@@ -1,5 +1,5 @@
-//! Whatever the log was doing when it died, and whatever of its un-synced writes the disk kept: everything
-//! acknowledged is there, in order, and nothing else.
+//! Crash tests: every acknowledged record survives, in order, and no other, at any crash point and with any part of the unsynced
+//! writes.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::collections::BTreeMap;
@@ -12,8 +12,8 @@ use proptest::prelude::*;
 enum Step {
     /// Append a batch of records of these lengths.
     Append(Vec<usize>),
-    /// Release this percentage of what was acknowledged.
-    Release(u64),
+    /// Purge this percentage of what was acknowledged.
+    Purge(u64),
     /// The process dies; the system lives.
     Kill,
     /// The power fails.
@@ -27,7 +27,7 @@ fn step() -> impl Strategy<Value = Step> {
     let length = prop_oneof![6 => 0_usize..200, 3 => 200_usize..2000, 1 => 2000_usize..12_000];
     prop_oneof![
         8 => proptest::collection::vec(length, 1..8).prop_map(Step::Append),
-        2 => (0_u64..=100).prop_map(Step::Release),
+        2 => (0_u64..=100).prop_map(Step::Purge),
         1 => Just(Step::Kill),
         2 => any::<u64>().prop_map(Step::Crash),
         4 => (0_u64..12, any::<u64>(), any::<bool>())
@@ -42,7 +42,7 @@ struct Oracle {
     /// Every record that was acknowledged, or found by a restart.
     known: BTreeMap<Sequence, Vec<u8>>,
     /// Below this, records may be missing.
-    released: Sequence,
+    purged: Sequence,
     /// A batch whose append failed: a prefix of it may be found.
     in_doubt: Vec<Vec<u8>>,
     bodies_made: u64,
@@ -68,7 +68,7 @@ impl Oracle {
             storage,
             log: Some(log),
             known: BTreeMap::new(),
-            released: Sequence(0),
+            purged: Sequence(0),
             in_doubt: Vec::new(),
             bodies_made: 0,
         }
@@ -110,11 +110,11 @@ impl Oracle {
         }
     }
 
-    fn release(&mut self, percent: u64) -> bool {
+    fn purge(&mut self, percent: u64) -> bool {
         let last = self.known.keys().last().map_or(0, |last| last.0);
         let bound = Sequence(last * percent / 100);
-        self.released = self.released.max(bound);
-        self.log.as_mut().unwrap().release(bound).is_ok()
+        self.purged = self.purged.max(bound);
+        self.log.as_mut().unwrap().purge(bound).is_ok()
     }
 
     /// Opens again and compares.
@@ -136,7 +136,7 @@ impl Oracle {
         let found: BTreeMap<Sequence, Vec<u8>> =
             records.iter().map(|record| (record.sequence, record.bytes.to_vec())).collect();
         assert!(records.iter().all(|record| record.group == GROUP));
-        for (sequence, body) in self.known.range(self.released..) {
+        for (sequence, body) in self.known.range(self.purged..) {
             assert_eq!(found.get(sequence), Some(body), "record {sequence} was acknowledged");
         }
         let newest = self.known.keys().last().copied().unwrap_or_default();
@@ -156,7 +156,7 @@ impl Oracle {
         self.storage.halt_after(operations);
         match step {
             Step::Append(lengths) => _ = self.append(lengths),
-            Step::Release(percent) => _ = self.release(*percent),
+            Step::Purge(percent) => _ = self.purge(*percent),
             _ => {}
         }
         if !power {
@@ -176,7 +176,7 @@ fn run(steps: &[Step]) {
     while let Some(step) = steps.next() {
         match step {
             Step::Append(lengths) => assert!(oracle.append(lengths)),
-            Step::Release(percent) => assert!(oracle.release(*percent)),
+            Step::Purge(percent) => assert!(oracle.purge(*percent)),
             Step::Kill => oracle.restart(oracle.storage.kill()),
             Step::Crash(seed) => oracle.restart(oracle.storage.crash(*seed)),
             Step::Interrupt { operations, crash, power } => {
@@ -196,17 +196,17 @@ proptest! {
     }
 }
 
-/// Each operation on the storage of a roll and of a release is the last one once, and each time many disks come of it.
+/// Each operation on the storage of a roll and of a purge is the last one once, and each time many disks come of it.
 #[test]
-fn every_step_of_a_roll_and_of_a_release_may_be_the_last() {
+fn every_step_of_a_roll_and_of_a_purge_may_be_the_last() {
     for operations in 0..16 {
         for seed in 0..60 {
             let fill = [Step::Append(vec![3000; 3]), Step::Append(vec![2500])];
             let dying = Step::Interrupt { operations, crash: seed, power: seed % 3 > 0 };
             let roll = [dying.clone(), Step::Append(vec![1500])];
-            let release = [Step::Append(vec![3000; 4]), Step::Append(vec![4000; 2]), dying, Step::Release(100)];
+            let purge = [Step::Append(vec![3000; 4]), Step::Append(vec![4000; 2]), dying, Step::Purge(100)];
             let after = [Step::Append(vec![100]), Step::Crash(seed)];
-            run(&[&fill[..], &roll, &release, &after].concat());
+            run(&[&fill[..], &roll, &purge, &after].concat());
         }
     }
 }

@@ -31,7 +31,7 @@ fn log_of(first_byte: u8) -> (MemoryStorage, Vec<Record>) {
         let batch: Vec<Append<'_>> = parts.iter().map(|parts| Append { group: 4, parts }).collect();
         log.append(&batch).unwrap();
         if number == 33 {
-            log.release(Sequence(62)).unwrap();
+            log.purge(Sequence(62)).unwrap();
         }
     }
     log.close().unwrap();
@@ -285,7 +285,7 @@ fn the_inspector_shows_everything_there_is() {
     assert_eq!((data, summary.records), (records.len(), records.len()));
     assert_eq!(summary.bytes, records.iter().map(|record| record.bytes.len() as u64).sum::<u64>());
     assert_eq!(ends, [EndKind::Sealed, EndKind::Sealed, EndKind::Marked]);
-    assert!(own.iter().all(|kind| matches!(kind, RecordKind::Seal | RecordKind::Release)), "{own:?}");
+    assert!(own.iter().all(|kind| matches!(kind, RecordKind::Seal | RecordKind::Purge)), "{own:?}");
     assert_eq!((spares, others), (1, 1));
 }
 

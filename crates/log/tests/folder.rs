@@ -29,7 +29,7 @@ fn a_log_lives_in_a_private_folder_and_is_found_again() {
     for number in 0..500_u32 {
         append(&mut log, &number.to_le_bytes().repeat(100)).unwrap();
         if number == 300 {
-            log.release(Sequence(150)).unwrap();
+            log.purge(Sequence(150)).unwrap();
         }
     }
     assert!(log.status().segments > 1);

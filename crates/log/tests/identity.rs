@@ -1,4 +1,4 @@
-//! Whose folder it is: claimed once, known ever after, never taken for another's, never half written.
+//! Tests of a folder's identity: claimed once, recognised ever after, never taken for another's, never half written.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use conclave_log::identity::{Identity, IdentityError, IdentityFound, open_log, read_identity};
@@ -67,7 +67,7 @@ fn every_changed_byte_and_every_shortening_is_found() {
                 assert!(named, "byte {place}, bit {bit}: {refused:?}");
             }
             let mended = open_identity(&mut damaged, &member(3)).unwrap();
-            assert_eq!(mended, IdentityFound::Mended, "byte {place}, bit {bit}");
+            assert_eq!(mended, IdentityFound::Repaired, "byte {place}, bit {bit}");
             assert_eq!(open_identity(&mut damaged.crash(1), &member(3)).unwrap(), IdentityFound::Known);
         }
         let mut damaged = storage.fork();
@@ -75,7 +75,7 @@ fn every_changed_byte_and_every_shortening_is_found() {
         // With all of its text it proves whose folder it is, without any of its end it does not.
         let opened = open_identity(&mut damaged, &member(3)).map_err(|error| error.to_string());
         match place >= length - "checksum 01234567\n".len() {
-            true => assert_eq!(opened, Ok(IdentityFound::Mended), "cut to {place}"),
+            true => assert_eq!(opened, Ok(IdentityFound::Repaired), "cut to {place}"),
             false => assert!(opened.unwrap_err().contains("Restore the file"), "cut to {place}"),
         }
     }

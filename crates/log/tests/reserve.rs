@@ -82,18 +82,18 @@ fn the_shortage_is_over_when_the_reserve_is_whole_again() {
 }
 
 #[test]
-fn what_is_released_goes_to_the_reserve() {
+fn what_is_purged_goes_to_the_reserve() {
     let storage = MemoryStorage::new();
     let (mut log, _) = open(&storage);
     leave_room(&storage, 3);
     let last = append_until(&mut log, 0);
-    log.release(last).unwrap();
+    log.purge(last).unwrap();
     assert!(log.shortage().is_none() && log.status().spares >= RESERVE, "{:?}", log.status());
     let generation = log.status().generation;
     while log.status().generation < generation + 3 {
         append(&mut log, &[2; 700]).unwrap();
     }
-    assert!(log.shortage().is_none(), "released segments beyond the reserve are used before it is touched");
+    assert!(log.shortage().is_none(), "purged segments beyond the reserve are used before it is touched");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The log in its daily life: append, roll, release, restart, failures of the storage.
+//! The log in its daily life: append, roll, purge, restart, failures of the storage.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::io::ErrorKind;
@@ -36,7 +36,7 @@ fn what_was_appended_is_there_after_a_restart() {
 }
 
 #[test]
-fn full_segments_are_followed_by_others_and_released_ones_are_used_again() {
+fn full_segments_are_followed_by_others_and_purged_ones_are_used_again() {
     let storage = MemoryStorage::new();
     let (mut log, ..) = open(&storage);
     let mut last = Sequence(0);
@@ -45,7 +45,7 @@ fn full_segments_are_followed_by_others_and_released_ones_are_used_again() {
     }
     let before = log.status();
     assert!(before.segments > 5 && before.spares == 0, "{before:?}");
-    log.release(last).unwrap();
+    log.purge(last).unwrap();
     let after = log.status();
     assert_eq!((after.segments, after.spares), (1, 4), "{after:?}");
     for _ in 0..30 {
@@ -61,7 +61,7 @@ fn full_segments_are_followed_by_others_and_released_ones_are_used_again() {
 
 /// What is written of a page only in part has to be read from the disk first, and the batch, or the mark behind it, would wait.
 #[test]
-fn nothing_of_a_released_segment_is_left_in_a_page_that_is_written_to() {
+fn nothing_of_a_purged_segment_is_left_in_a_page_that_is_written_to() {
     const PAGE: u64 = 4096;
     /// The longest mark: a header and a note.
     const MARK: u64 = 48 + 64;
@@ -70,7 +70,7 @@ fn nothing_of_a_released_segment_is_left_in_a_page_that_is_written_to() {
     let old = [7; 1000];
     let holds_old = |bytes: &[u8]| bytes.windows(50).any(|window| window == &old[..50]);
     let last = (0..100).map(|_| append(&mut log, &old).unwrap()).last().unwrap();
-    log.release(last).unwrap();
+    log.purge(last).unwrap();
     let full = log.status().generation;
     let mut used_before = false;
     while log.status().generation <= full + 1 {
@@ -88,28 +88,28 @@ fn nothing_of_a_released_segment_is_left_in_a_page_that_is_written_to() {
 }
 
 #[test]
-fn release_keeps_what_is_not_below_its_bound() {
+fn purge_keeps_what_is_not_below_its_bound() {
     let storage = MemoryStorage::new();
     let (mut log, ..) = open(&storage);
     let sequences: Vec<Sequence> = (0..60).map(|_| append(&mut log, &[1; 1000]).unwrap()).collect();
     for (position, &bound) in sequences.iter().enumerate() {
-        log.release(bound).unwrap();
+        log.purge(bound).unwrap();
         let (_, records, _) = open(&storage.fork());
         let kept: Vec<Sequence> = records.iter().map(|record| record.sequence).collect();
-        assert!(kept.ends_with(&sequences[position..]), "released before {bound}, kept {kept:?}");
+        assert!(kept.ends_with(&sequences[position..]), "purged before {bound}, kept {kept:?}");
     }
     assert_eq!(log.status().segments, 1);
 }
 
 #[test]
-fn a_release_is_durable_when_it_returns() {
+fn a_purge_is_durable_when_it_returns() {
     for seed in 0..50 {
         let storage = MemoryStorage::new();
         let (mut log, ..) = open(&storage);
         for _ in 0..40 {
             append(&mut log, &[1; 1000]).unwrap();
         }
-        log.release(Sequence(30)).unwrap();
+        log.purge(Sequence(30)).unwrap();
         let names = storage.names();
         assert!(names.iter().any(|name| name.ends_with(".spare")));
         assert_eq!(storage.crash(seed).names(), names);
@@ -117,7 +117,7 @@ fn a_release_is_durable_when_it_returns() {
 }
 
 #[test]
-fn releases_find_space_in_a_full_segment_again_and_again() {
+fn purges_find_space_in_a_full_segment_again_and_again() {
     let storage = MemoryStorage::new();
     let (mut log, ..) = open(&storage);
     while log.status().segments < 5 {
@@ -130,8 +130,8 @@ fn releases_find_space_in_a_full_segment_again_and_again() {
     assert_eq!(log.status().generation, status.generation);
     for bound in [20, 40, 60] {
         let before = log.status().segments;
-        log.release(Sequence(bound)).unwrap();
-        assert!(log.status().segments <= before, "released nothing before {bound}");
+        log.purge(Sequence(bound)).unwrap();
+        assert!(log.status().segments <= before, "purged nothing before {bound}");
         open(&storage.fork());
     }
     assert_eq!(log.status().generation, status.generation + 1);
@@ -187,7 +187,7 @@ fn the_segment_size_has_a_range_and_may_change_between_lives() {
     let (mut log, records, _) = open(&storage.kill());
     assert_eq!(records.len(), 2);
     append(&mut log, b"back in a small one").unwrap();
-    log.release(Sequence(u64::MAX)).unwrap();
+    log.purge(Sequence(u64::MAX)).unwrap();
 }
 
 #[test]
@@ -202,7 +202,7 @@ fn the_first_failure_is_the_last_word() {
         assert!(matches!(&first, AppendError::Failed(failure) if failure.operation == operation));
         for _ in 0..3 {
             assert_eq!(append(&mut log, b"more").unwrap_err().to_string(), first.to_string());
-            assert_eq!(log.release(Sequence(1)).unwrap_err().to_string(), first.to_string());
+            assert_eq!(log.purge(Sequence(1)).unwrap_err().to_string(), first.to_string());
         }
         assert!(log.status().failure.is_some());
         // The cache still shows the record whose sync failed; the device never got it. The next life must not
@@ -213,7 +213,7 @@ fn the_first_failure_is_the_last_word() {
 }
 
 #[test]
-fn a_full_disk_is_no_failure_and_a_release_helps() {
+fn a_full_disk_is_no_failure_and_a_purge_helps() {
     let storage = MemoryStorage::new();
     let (mut log, ..) = open(&storage);
     storage.set_capacity(Some(3 * options().segment_size));
@@ -230,7 +230,7 @@ fn a_full_disk_is_no_failure_and_a_release_helps() {
     let (_, records, _) = open(&storage.fork());
     assert_eq!(records.len(), appended);
 
-    log.release(Sequence(20)).unwrap();
+    log.purge(Sequence(20)).unwrap();
     append(&mut log, b"there is space again").unwrap();
     let (_, records, _) = open(&storage.crash(5));
     assert_eq!(records.last().unwrap().bytes, b"there is space again".as_slice());

@@ -1,9 +1,9 @@
-//! What is left of a damaged log: everything in front of the damage, what is whole behind it, and never the claim that
-//! the end was read when it was not. A salvaged log opens again, wherever a crash interrupts the salvaging.
+//! Tests of salvage: it keeps all records before the damage and the intact ones behind it, and never claims an end that it did not
+//! read. A salvaged log opens again, wherever a crash interrupts the salvaging.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use conclave_log::inspect::{Finding, inspect};
-use conclave_log::memory::{MemoryStorage, Stray};
+use conclave_log::memory::{MemoryStorage, MisdirectedWrite};
 use conclave_log::salvage::KnownEnd;
 use conclave_log::{Append, Log, LogOptions, OpenError, Record, RecordKind, Sequence, salvage};
 
@@ -18,7 +18,7 @@ fn note(number: u64) -> Vec<u8> {
     [b"note ".as_slice(), &number.to_le_bytes()].concat()
 }
 
-/// A log of three live segments behind a released one, in batches of two records, each with a note of its number.
+/// A log of three live segments behind a purged one, in batches of two records, each with a note of its number.
 fn sample(batches: u64) -> (MemoryStorage, Vec<Record>, Vec<u8>) {
     let storage = MemoryStorage::new();
     let (mut log, ..) = Log::open(storage.clone(), options()).unwrap();
@@ -28,7 +28,7 @@ fn sample(batches: u64) -> (MemoryStorage, Vec<Record>, Vec<u8>) {
         let batch: Vec<Append<'_>> = parts.iter().map(|parts| Append { group: GROUP, parts }).collect();
         log.append_noted(&batch, &note(number)).unwrap();
         if number == 60 {
-            log.release(Sequence(40)).unwrap();
+            log.purge(Sequence(40)).unwrap();
         }
     }
     log.close().unwrap();
@@ -246,9 +246,9 @@ fn damage_that_the_cache_hides_is_cut_out_with_the_damage_that_is_seen() {
 #[test]
 fn a_lost_write_that_left_the_mark_before_it_in_its_place_does_not_hide_what_stands_behind() {
     let (storage, ..) = sample(5);
-    let stray = Stray { suffix: ".segment", from: 4096, lands: None, late: true, seed: 2 };
+    let stray = MisdirectedWrite { suffix: ".segment", from: 4096, lands: None, late: true, seed: 2 };
     let (mut log, ..) = Log::open(storage.kill(), options()).unwrap();
-    storage.stray_next(stray);
+    storage.misdirect_next(stray);
     for number in 5..8 {
         let body: &[u8] = &[3; 100];
         log.append_noted(&[Append { group: GROUP, parts: &[body] }], &note(number)).unwrap();

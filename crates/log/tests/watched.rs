@@ -31,7 +31,7 @@ impl Busy {
     fn append(&mut self) {
         let last = self.log.append(&[Append { group: 3, parts: &[&[7; 3000]] }]).unwrap();
         if last.0.is_multiple_of(7) {
-            self.log.release(Sequence(last.0.saturating_sub(KEPT))).unwrap();
+            self.log.purge(Sequence(last.0.saturating_sub(KEPT))).unwrap();
         }
     }
 

@@ -147,7 +147,7 @@ pub struct Limits {
     pub segment_bytes: u64,
     /// Segments of the log that are kept free for the time when the disk is full. 0: none, and nothing can be written then.
     pub reserve_segments: usize,
-    /// Bytes of log after which the member writes a snapshot and releases the log below it.
+    /// Bytes of log after which the member writes a snapshot and purges the log below it.
     pub snapshot_log_bytes: u64,
     /// Bytes by which a leader's log may grow beyond that while a member catches up by a snapshot; then it is compacted.
     pub catch_up_log_bytes: u64,

@@ -163,7 +163,7 @@ fn describe_record(header: &RecordHeader, body: &[u8], tables: &[TableSpec]) -> 
     match header.kind {
         RecordKind::Seal => line("seal", "the segment is full".into()),
         RecordKind::Mark => line("end", "a mark".into()),
-        RecordKind::Release => line("release", "earlier segments are given back".into()),
+        RecordKind::Purge => line("release", "earlier segments are given back".into()),
         RecordKind::Data => match decode_logged(body.to_vec().into()) {
             None => line("damage", format!("unsupported record of {} bytes", body.len())),
             Some(Logged::Missing(lost)) => {

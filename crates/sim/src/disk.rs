@@ -145,12 +145,12 @@ impl Disk {
             }
         };
         let after = writer.place();
-        let released = writer.give_back().err().map(|why| why.to_string());
+        let purge_error = writer.purge_unneeded().err().map(|why| why.to_string());
         if after != before {
             self.appended(before, after);
         }
         let count = self.under_way.iter().take_while(|write| write.ticket <= ticket).count();
-        Written::Durable(ticket, self.under_way.drain(..count).collect(), released)
+        Written::Durable(ticket, self.under_way.drain(..count).collect(), purge_error)
     }
 
     /// What the log thread tells of a full disk.
@@ -228,7 +228,7 @@ impl Disk {
     pub fn fail_nothing(&mut self) {
         for folder in [&self.log_folder, &self.snapshot_folder] {
             folder.fail_nothing();
-            folder.stray_nothing();
+            folder.misdirect_nothing();
         }
     }
 
@@ -260,7 +260,7 @@ impl Disk {
                 self.log_folder.halt_after(chance.below(OPERATIONS_OF_AN_APPEND));
             }
             // Whether it got as far as that or not: nobody is left to be told.
-            let _ = writer.flush().and_then(|_| writer.give_back());
+            let _ = writer.flush().and_then(|_| writer.purge_unneeded());
         }
         if let (Some(mut snapshots), Some(order)) = (self.snapshots.take(), self.saving.take()) {
             self.snapshot_folder.halt_after(chance.below(OPERATIONS_OF_A_SNAPSHOT));

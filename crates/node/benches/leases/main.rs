@@ -44,7 +44,7 @@ fn main() {
     });
     let bytes = resident().saturating_sub(before);
     println!(
-        "{leases} leases granted: {:.0} ns and {:.0} bytes of memory each, the log that is not released yet included",
+        "{leases} leases granted: {:.0} ns and {:.0} bytes of memory each, the log that is not purged yet included",
         granting / leases as f64,
         bytes as f64 / leases as f64
     );

@@ -149,7 +149,7 @@ impl<S: Storage> LogWriter<S> {
             shared.timings.log_bytes.store(self.bytes_written, Ordering::Relaxed);
             shared.inbox.post(Event::Written(ticket));
         }
-        self.give_back()
+        self.purge_unneeded()
     }
 
     fn look_for_room(&mut self, looked: &mut Instant) -> Result<(), AppendError> {
@@ -276,7 +276,7 @@ impl<S: Storage> LogWriter<S> {
             return Ok(false);
         }
         let said = Sequence(self.log.status().last.0 + 1);
-        let helps = self.layout.keep_from(covered, said).is_some_and(|before| self.log.releasable(before) > 0);
+        let helps = self.layout.keep_from(covered, said).is_some_and(|before| self.log.purgeable(before) > 0);
         if !helps {
             return Ok(false);
         }
@@ -294,7 +294,7 @@ impl<S: Storage> LogWriter<S> {
         }
         self.leave_out_bases_before(covered);
         let before = self.log.status().segments;
-        match self.release(covered) {
+        match self.purge(covered) {
             Ok(()) => Ok(self.log.status().segments < before),
             Err(AppendError::Full { .. }) => {
                 self.given_up = Some(covered);
@@ -332,9 +332,9 @@ impl<S: Storage> LogWriter<S> {
     ///
     /// # Errors
     /// The log's own; after one of them nothing more is written.
-    pub fn give_back(&mut self) -> Result<(), AppendError> {
+    pub fn purge_unneeded(&mut self) -> Result<(), AppendError> {
         let Some(base) = self.given_up.take() else { return Ok(()) };
-        match self.release(base) {
+        match self.purge(base) {
             Err(AppendError::Full { .. }) => {
                 self.given_up = Some(base);
                 Ok(())
@@ -344,10 +344,10 @@ impl<S: Storage> LogWriter<S> {
     }
 
     /// Gives back the segments that a log with its base at this entry does not need.
-    fn release(&mut self, base: Index) -> Result<(), AppendError> {
+    fn purge(&mut self, base: Index) -> Result<(), AppendError> {
         let Some((said, _)) = self.layout.base else { return Ok(()) };
         let Some(keep_from) = self.layout.keep_from(base, said) else { return Ok(()) };
-        if self.log.releasable(keep_from) == 0 {
+        if self.log.purgeable(keep_from) == 0 {
             return Ok(());
         }
         if let Some((_, lost)) = self.layout.missing.filter(|&(at, _)| at < keep_from) {
@@ -355,7 +355,7 @@ impl<S: Storage> LogWriter<S> {
             let at = self.log.append(&[Append { group: GROUP, parts: &[&record] }])?;
             self.layout.add_missing(at, lost);
         }
-        self.log.release(keep_from)?;
+        self.log.purge(keep_from)?;
         self.layout.forget_before(keep_from);
         Ok(())
     }

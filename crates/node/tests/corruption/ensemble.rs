@@ -332,7 +332,7 @@ impl Ensemble {
         if let Some(ticket) = process.writer.flush().unwrap() {
             process.member.step(now, Event::Written(ticket));
         }
-        process.writer.give_back().unwrap();
+        process.writer.purge_unneeded().unwrap();
         if let Some(order) = effects.save_snapshot {
             process.snapshots.save(&order).unwrap();
             process.member.step(now, Event::SnapshotWritten { meta: order.meta });

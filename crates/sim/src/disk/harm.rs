@@ -5,7 +5,7 @@
 //! that is beyond what any log of one copy can promise, and not done here. Nor are both copies of a header at once, in the
 //! segment that is written: a member that cannot know what it promised refuses to start and is replaced.
 
-use log::memory::Stray;
+use log::memory::MisdirectedWrite;
 
 use super::{Disk, Found};
 use crate::chance::Chance;
@@ -101,7 +101,7 @@ impl Disk {
     }
 
     /// One of the next writes is acknowledged and does not stand where it should; somewhere else perhaps. Says where.
-    pub fn stray_next(&mut self, place: Place, misdirected: bool, chance: &mut Chance) -> Option<String> {
+    pub fn misdirect_next(&mut self, place: Place, misdirected: bool, chance: &mut Chance) -> Option<String> {
         let lands = if misdirected { Some(self.place_in(place, chance)?) } else { None };
         let lands = lands.map(|(name, offset)| (name, offset - offset % SECTOR));
         let (suffix, from) = match place {
@@ -112,7 +112,7 @@ impl Disk {
         let lands = lands.filter(|(_, offset)| *offset >= from);
         let told = format!("a write to {place:?} goes to {lands:?}");
         let late = place == Place::Log;
-        self.folder(place).stray_next(Stray { suffix, from, lands, late, seed: chance.next() });
+        self.folder(place).misdirect_next(MisdirectedWrite { suffix, from, lands, late, seed: chance.next() });
         Some(told)
     }
 

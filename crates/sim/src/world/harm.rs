@@ -79,8 +79,8 @@ impl World {
         let (disk, chance) = (&mut host.disk, &mut host.chance);
         let done = match fault {
             Fault::RotInLog | Fault::RotInSnapshot => disk.rot(place, chance),
-            Fault::LostWrite => disk.stray_next(place, false, chance),
-            Fault::MisdirectedWrite => disk.stray_next(place, true, chance),
+            Fault::LostWrite => disk.misdirect_next(place, false, chance),
+            Fault::MisdirectedWrite => disk.misdirect_next(place, true, chance),
             Fault::ReadError => {
                 disk.fail_next_read(place);
                 Some(format!("the next read of {place:?} fails"))

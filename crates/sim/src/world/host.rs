@@ -355,11 +355,11 @@ impl World {
         let host = self.hosts.get_mut(&id).expect("every member has a host");
         let Some(process) = host.process.as_mut().filter(|_| host.life == life) else { return Ok(()) };
         match host.disk.finish() {
-            Written::Durable(ticket, writes, unreleased) => {
+            Written::Durable(ticket, writes, purge_error) => {
                 self.coverage.count("syncs");
                 self.witness.durable(id, writes)?;
                 process.inbox.push(Event::Written(ticket));
-                if let Some(why) = unreleased {
+                if let Some(why) = purge_error {
                     process.log_failed = true;
                     process.inbox.push(Event::LogFailed { why });
                 }

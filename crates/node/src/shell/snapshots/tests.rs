@@ -1,7 +1,7 @@
 //! Snapshots over a folder in memory: kept if they are whole, two at a time unless the disk is full.
 
 use log::Operation;
-use log::memory::{MemoryFile, MemoryStorage, Stray};
+use log::memory::{MemoryFile, MemoryStorage, MisdirectedWrite};
 use raft::{LogId, Membership, NodeId, Term};
 use state::{History, LeaseId, TableId};
 
@@ -69,7 +69,7 @@ fn what_the_disk_lost_does_not_leave_the_snapshot_that_stood_there() {
         for (index, rows) in [(10, 10), (20, 20), (30, 30)] {
             snapshots.save(&order(index, rows)).expect("saves");
         }
-        storage.stray_next(Stray { suffix: ".unfinished", from: 0, lands: None, late: false, seed });
+        storage.misdirect_next(MisdirectedWrite { suffix: ".unfinished", from: 0, lands: None, late: false, seed });
         let refused = snapshots.save(&order(40, 40)).expect_err("a write was lost");
         assert_eq!(found(&storage), (Some(Index(30)), 0), "seed {seed}: {refused}");
     }
@@ -377,7 +377,7 @@ fn what_a_peer_sends_is_not_kept_if_the_disk_lost_a_part_of_it() {
     sender.save(&order(10, 10_000)).expect("saves");
     let storage = MemoryStorage::default();
     let mut receiver = Snapshots::open(storage.clone(), specs()).expect("opens");
-    storage.stray_next(Stray { suffix: UNFINISHED, from: 5000, lands: None, late: false, seed: 2 });
+    storage.misdirect_next(MisdirectedWrite { suffix: UNFINISHED, from: 5000, lands: None, late: false, seed: 2 });
     let (target, length, _) = carry(&mut sender, &mut receiver, |_, _, _| {});
     let kept = receiver.finish_receiving(target, length).map(|(meta, _)| meta);
     assert!(!storage.wrong().is_empty(), "a write went astray");

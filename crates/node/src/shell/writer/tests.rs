@@ -66,11 +66,11 @@ impl Pair {
         write_all(&mut self.writer, vec![write]);
     }
 
-    /// Releases, starts anew, and compares with the whole.
-    fn release_and_reopen(self, at: u64) -> Pair {
+    /// Purges, starts anew, and compares with the whole.
+    fn purge_and_reopen(self, at: u64) -> Pair {
         let Pair { mut writer, whole } = self;
         let segments = writer.log.status().segments;
-        writer.release(Index(at)).expect("releases");
+        writer.purge(Index(at)).expect("purges");
         assert!(writer.log.status().segments < segments, "something was given back");
         let (writer, folded) = open(writer.log.close().expect("closes"));
         assert_eq!(folded, whole);
@@ -89,7 +89,7 @@ fn a_log_that_gave_back_its_beginning_is_read_as_the_rest_of_the_whole() {
     // A leader of term 2 replaces the end, reaching back over several records.
     pair.write(write((1, 30), Some(31), vec![entry(2, 2, 9000); 4]));
     pair.write(base((2, 34), 1, 29));
-    let mut pair = pair.release_and_reopen(29);
+    let mut pair = pair.purge_and_reopen(29);
     pair.write(write((2, 34), None, vec![entry(2, 5, 10)]));
 }
 
@@ -103,7 +103,7 @@ fn a_log_may_give_back_its_beginning_again_and_again() {
         // As a member does: behind a snapshot the log begins at the snapshot before that.
         if let Some(at) = (round * 40).checked_sub(15) {
             pair.write(base((1, (round + 1) * 40), 1, at));
-            pair = pair.release_and_reopen(at);
+            pair = pair.purge_and_reopen(at);
         }
     }
 }
@@ -119,7 +119,7 @@ fn the_record_that_says_where_the_log_begins_is_not_given_back() {
     for index in 30..60 {
         pair.write(write((1, index), None, vec![entry(1, 1, 9000)]));
     }
-    let mut pair = pair.release_and_reopen(30);
+    let mut pair = pair.purge_and_reopen(30);
     pair.write(write((1, 60), None, vec![entry(1, 5, 10)]));
 }
 
@@ -131,7 +131,7 @@ fn a_follower_that_installed_a_snapshot_far_ahead_starts_again() {
     }
     let installed = Write { cut: Some(Index(1)), previous: LogId::new(Term(2), Index(100)), ..base((2, 100), 2, 100) };
     pair.write(installed);
-    let mut pair = pair.release_and_reopen(100);
+    let mut pair = pair.purge_and_reopen(100);
     pair.write(write((2, 100), None, vec![entry(2, 5, 10)]));
 }
 
@@ -197,7 +197,7 @@ impl Full {
         if written == Some(Ticket(self.ticket)) {
             self.durable = self.whole.clone();
         }
-        self.writer.give_back().expect("a full disk is no failure");
+        self.writer.purge_unneeded().expect("a full disk is no failure");
     }
 
     /// What a start would find now.

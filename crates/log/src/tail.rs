@@ -1,11 +1,11 @@
-//! The rule of the tail: where does the log end, and is that end honest? Pure; recovery acts on it, the inspector
-//! reports it. The rule is told in the crate's head.
+//! Tail check: finds the end of the log, and tells a torn write from corruption. Pure; recovery acts on it, the inspector reports
+//! it. The rule is told in the crate's head.
 
 use crate::error::OpenError;
 use crate::format::{Fault, SegmentHeader, segment_name};
 use crate::log::Sequence;
-use crate::lost::Lost;
-use crate::walk::{Evidence, Link, Stop, Walk, released_before};
+use crate::unreadable::Lost;
+use crate::walk::{Evidence, Link, Stop, Walk, purged_before};
 
 /// What of a segment's content matters for the verdict.
 #[derive(Clone, Copy, Debug)]
@@ -35,7 +35,7 @@ impl Outline {
         let mut walk = Walk::new(bytes, header);
         for link in walk.by_ref() {
             durable = durable.max(link.header.durable);
-            oldest = oldest.max(released_before(&link).unwrap_or(0));
+            oldest = oldest.max(purged_before(&link).unwrap_or(0));
             show(&link);
         }
         let stop = match (walk.stop.expect("a walk ends with a reason"), lost.from(walk.position)) {
@@ -62,14 +62,14 @@ impl Outline {
     }
 
     /// Whether anything was ever appended to it.
-    pub(crate) fn is_lived_in(&self) -> bool {
+    pub(crate) fn is_used(&self) -> bool {
         self.next > self.header.first || self.evidence.records > 0
     }
 }
 
 /// A segment file as it was read: its outline, or why it has none.
 #[derive(Clone, Debug)]
-pub(crate) struct Survey {
+pub(crate) struct SegmentScan {
     pub(crate) file: String,
     pub(crate) generation: u64,
     pub(crate) outline: Result<Outline, Fault>,
@@ -78,22 +78,22 @@ pub(crate) struct Survey {
 /// Which of the surveyed segments are the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Extent {
-    /// Those before this position were released.
+    /// Those before this position were purged.
     pub(crate) begin: usize,
     /// The log ends in this one. Those behind it (at most one) hold nothing.
     pub(crate) end: usize,
 }
 
-/// Judges segments given in ascending order of their generations. Those before `released` are known to be given back, whatever
+/// Judges segments given in ascending order of their generations. Those before `purged` are known to be given back, whatever
 /// the segments say.
-pub(crate) fn verdict(surveys: &[&Survey], released: u64) -> Result<Extent, OpenError> {
+pub(crate) fn verdict(surveys: &[&SegmentScan], purged: u64) -> Result<Extent, OpenError> {
     let oldest = surveys.iter().filter_map(|survey| survey.outline.as_ref().ok()).map(|outline| outline.oldest).max();
-    let oldest = oldest.unwrap_or(1).max(released);
+    let oldest = oldest.unwrap_or(1).max(purged);
     let begin = surveys.iter().take_while(|survey| survey.generation < oldest).count();
     let live = &surveys[begin..];
     let outlines = readable(live)?;
     let end = find_end(live, &outlines, oldest).map_err(|error| match error {
-        // A damaged or lost end hides the releases in it, so segments that were given back seem to be missing.
+        // A damaged or lost end hides the purges in it, so segments that were given back seem to be missing.
         OpenError::MissingSegment { .. } => damage_at_end(live, &outlines).unwrap_or(error),
         error => error,
     })?;
@@ -101,7 +101,7 @@ pub(crate) fn verdict(surveys: &[&Survey], released: u64) -> Result<Extent, Open
     Ok(Extent { begin, end: begin + end })
 }
 
-fn readable<'a>(live: &[&'a Survey]) -> Result<Vec<&'a Outline>, OpenError> {
+fn readable<'a>(live: &[&'a SegmentScan]) -> Result<Vec<&'a Outline>, OpenError> {
     let mut outlines: Vec<&Outline> = Vec::with_capacity(live.len());
     for survey in live {
         match &survey.outline {
@@ -116,7 +116,7 @@ fn readable<'a>(live: &[&'a Survey]) -> Result<Vec<&'a Outline>, OpenError> {
 }
 
 /// The segment in which the log ends: the first whose chain does not end with a seal.
-fn find_end(live: &[&Survey], outlines: &[&Outline], oldest: u64) -> Result<usize, OpenError> {
+fn find_end(live: &[&SegmentScan], outlines: &[&Outline], oldest: u64) -> Result<usize, OpenError> {
     // What the next segment must begin with: a sequence and the checksum of a seal. The oldest live segment need not
     // be the first ever, and then its predecessor is gone.
     let mut link = (oldest == 1).then_some((1, 0));
@@ -141,7 +141,7 @@ fn find_end(live: &[&Survey], outlines: &[&Outline], oldest: u64) -> Result<usiz
 }
 
 /// What is wrong with the end of the log, if anything is: the first segment without a seal is damaged, or there is none.
-fn damage_at_end(live: &[&Survey], outlines: &[&Outline]) -> Option<OpenError> {
+fn damage_at_end(live: &[&SegmentScan], outlines: &[&Outline]) -> Option<OpenError> {
     let Some(end) = outlines.iter().position(|outline| outline.stop != Stop::Sealed) else {
         return Some(OpenError::MissingSegment { file: segment_name(outlines.last()?.header.generation + 1) });
     };
@@ -154,7 +154,7 @@ fn judge(file: &str, end: &Outline, behind: &[&Outline]) -> Result<(), OpenError
     let acknowledged = durable >= end.next;
     let lost = matches!(end.stop, Stop::Broken(Fault::Lost { .. }));
     // A roll that was interrupted leaves one successor without a record. Anything else was used. What a crash leaves can be read.
-    if !acknowledged && !lost && behind.len() <= 1 && !behind.iter().any(|outline| outline.is_lived_in()) {
+    if !acknowledged && !lost && behind.len() <= 1 && !behind.iter().any(|outline| outline.is_used()) {
         return Ok(());
     }
     let fault = match end.stop {

@@ -1,17 +1,16 @@
-//! What a disk does to bytes behind the back of whoever uses it: bits that change at rest, writes that were acknowledged
-//! and are lost or stand elsewhere, sectors that cannot be read. It keeps account of every byte that is not what was
-//! written, so that nobody need ask the code under test what is damaged.
+//! Simulated disk corruption: bit rot, lost and misdirected writes, unreadable sectors. It keeps account of every byte that is not
+//! what was written, so that nobody need ask the code under test what is damaged.
 //!
 //! All of it is done to what is durable. What a process sees is its system's cache, which knows nothing of that until it
 //! is dropped or the power fails.
 
 use std::ops::Range;
 
-use super::{Chance, Change, Disk, Inode, MemoryStorage, SECTOR};
+use super::{Change, Disk, Inode, MemoryStorage, Rng, SECTOR};
 
 /// What becomes of one of the next writes, at the sync that acknowledges it.
 #[derive(Clone, Debug)]
-pub struct Stray {
+pub struct MisdirectedWrite {
     /// Only in files whose names end so.
     pub suffix: &'static str,
     /// Only a write that begins here or behind.
@@ -26,7 +25,7 @@ pub struct Stray {
 
 /// A write that went astray, before that shows.
 #[derive(Clone, Debug)]
-pub(super) struct Late {
+pub(super) struct DelayedWrite {
     name: String,
     inode: u64,
     offset: usize,
@@ -47,12 +46,12 @@ impl MemoryStorage {
     }
 
     /// One of the next writes goes astray.
-    pub fn stray_next(&self, stray: Stray) {
+    pub fn misdirect_next(&self, stray: MisdirectedWrite) {
         self.locked().stray = Some(stray);
     }
 
     /// Nothing goes astray any more. What has shown stays.
-    pub fn stray_nothing(&self) {
+    pub fn misdirect_nothing(&self) {
         let mut disk = self.locked();
         (disk.stray, disk.late) = (None, None);
     }
@@ -129,7 +128,7 @@ impl Disk {
     }
 
     /// Whether the write that is to go astray is among these, and what becomes of it: the second value says if late.
-    fn choose_stray(&mut self, inode: u64, name: &str, changes: &[Change]) -> Option<(Late, bool)> {
+    fn choose_stray(&mut self, inode: u64, name: &str, changes: &[Change]) -> Option<(DelayedWrite, bool)> {
         let wanted = self.stray.as_ref().filter(|stray| name.ends_with(stray.suffix))?;
         let from = usize::try_from(wanted.from).ok()?;
         let meant: Vec<(usize, &[u8])> =
@@ -138,7 +137,7 @@ impl Disk {
             return None;
         }
         let stray = self.stray.take()?;
-        let mut chance = Chance::new(stray.seed);
+        let mut chance = Rng::new(stray.seed);
         let (offset, bytes) = meant[chance.below(meant.len())];
         // A run of sectors: often all of the write, else any part of it.
         let sectors = bytes.len().div_ceil(SECTOR);
@@ -152,12 +151,12 @@ impl Disk {
         let durable = &self.inodes.get(&inode)?.durable;
         let old = (offset + begin..offset + end).map(|at| durable.get(at).copied().unwrap_or(0)).collect();
         let new = bytes[begin..end].to_vec();
-        let late = Late { name: name.to_owned(), inode, offset: offset + begin, old, new, lands: stray.lands };
+        let late = DelayedWrite { name: name.to_owned(), inode, offset: offset + begin, old, new, lands: stray.lands };
         Some((late, stray.late))
     }
 
     /// What went astray shows, but where it was written over since.
-    fn show(&mut self, late: Late, since: &[Change]) {
+    fn show(&mut self, late: DelayedWrite, since: &[Change]) {
         let written = |at: usize| {
             since.iter().any(|change| match change {
                 Change::Write { offset, bytes } => (*offset..*offset + bytes.len()).contains(&at),
@@ -185,19 +184,19 @@ impl Change {
     /// Where it writes what, without the sectors at its end that are only zeros; nothing if all are.
     fn meaning(&self) -> Option<(usize, &[u8])> {
         let Change::Write { offset, bytes } = self else { return None };
-        let end = end_of_meaning(bytes)?.next_multiple_of(SECTOR).min(bytes.len());
+        let end = used_length(bytes)?.next_multiple_of(SECTOR).min(bytes.len());
         Some((*offset, &bytes[..end]))
     }
 }
 
 /// Where the zeros begin at the end of these bytes; nothing if there is nothing else.
-pub(super) fn end_of_meaning(bytes: &[u8]) -> Option<usize> {
+pub(super) fn used_length(bytes: &[u8]) -> Option<usize> {
     Some(crate::zeros::used(bytes)).filter(|&used| used > 0)
 }
 
 impl Inode {
     /// What the file holds is of no use to anybody any more.
-    pub(super) fn mean_nothing(&mut self) {
+    pub(super) fn mark_unused(&mut self) {
         self.wrong.clear();
         self.meant = 0;
     }
@@ -261,7 +260,7 @@ mod tests {
     fn a_lost_write_shows_behind_the_next_one_and_not_at_all_if_the_power_fails_before() {
         for power in [true, false] {
             let mut folder = folder();
-            folder.stray_next(Stray { suffix: "a", from: 0, lands: None, late: true, seed: 2 });
+            folder.misdirect_next(MisdirectedWrite { suffix: "a", from: 0, lands: None, late: true, seed: 2 });
             write(&mut folder, "a", 1024, &[8; 100]);
             assert!(folder.wrong().is_empty() && folder.strays());
             if power {
@@ -278,7 +277,7 @@ mod tests {
     fn a_misdirected_write_is_missing_where_it_should_be_and_stands_where_it_should_not() {
         let mut folder = folder();
         let lands = Some(("b".to_owned(), 512));
-        folder.stray_next(Stray { suffix: "a", from: 100, lands, late: false, seed: 2 });
+        folder.misdirect_next(MisdirectedWrite { suffix: "a", from: 100, lands, late: false, seed: 2 });
         write(&mut folder, "a", 0, &[7; 10]);
         write(&mut folder, "a", 1024, &[8; 100]);
         assert_eq!(folder.content("a").expect("is there")[1024], 8, "the cache knows nothing of it");
