@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 
 use sorting::{Scratch, Sorted, Sorter};
-use state::snapshot::{Composed, Composer};
+use state::snapshot::{SnapshotBuilder, SnapshotSummary};
 use state::{Lease, LeaseId, Row, RowNumbers, TableId, TableSpec};
 
 /// What a change of a key begins with. A deletion is empty.
@@ -169,9 +169,9 @@ impl ImportedRows {
     ///
     /// # Errors
     /// That of `take`, or a temporary file cannot be read.
-    pub fn write(&self, take: impl FnMut(&[u8]) -> io::Result<()>) -> io::Result<Composed> {
+    pub fn write(&self, take: impl FnMut(&[u8]) -> io::Result<()>) -> io::Result<SnapshotSummary> {
         let ImportedRows { tables, leases, changes, rows, revision, time_milliseconds, .. } = self;
-        let mut composer = Composer::begin(tables, rows, *revision, *time_milliseconds, take)?;
+        let mut composer = SnapshotBuilder::begin(tables, rows, *revision, *time_milliseconds, take)?;
         each_row(changes, |table, key, _, row| {
             let row = Row::from_encoded(row);
             let damaged = || io::Error::new(ErrorKind::InvalidData, "a temporary file is damaged: check the disk");
@@ -255,7 +255,7 @@ mod tests {
             Ok(())
         });
         let state: State = restore.finish().unwrap();
-        assert_eq!(composed.unwrap(), Composed { bytes: state.bytes(), hash: state.recompute_hash() });
+        assert_eq!(composed.unwrap(), SnapshotSummary { bytes: state.bytes(), hash: state.recompute_hash() });
         assert!(blocks.len() > 4 && state.snapshot().eq(blocks), "the same bytes");
         assert_eq!((state.revision(), state.compacted(), state.time_milliseconds()), (3000, 3000, 1_000));
 

@@ -1,4 +1,4 @@
-//! Putting a delta that somebody else prepared: checked as a whole, then applied as a whole.
+//! Applying a delta from the leader: validated as a whole, then applied as a whole.
 
 use crate::delta::{Delta, Edit, Edits, EditsMark, LAST_ADVANCE, MAX_LARGE_ROW_BYTES, Malformed};
 use crate::feed::Pending;

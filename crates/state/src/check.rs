@@ -1,4 +1,4 @@
-//! What always holds, asserted by reading everything: for tests and the simulator, after any step.
+//! Invariants of the state, asserted by a full scan: for tests and the simulator, after any step.
 //!
 //! It changes nothing and decides nothing.
 

@@ -7,7 +7,7 @@ const INTEGER_BYTES: usize = 10;
 
 /// Why bytes could not be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Broken {
+pub(crate) enum DecodeError {
     /// The input ends inside a field.
     Truncated,
     /// An integer is longer than it has to be, or has more than 64 bits.
@@ -31,25 +31,25 @@ impl<'a> Input<'a> {
         self.0.is_empty()
     }
 
-    pub(crate) fn slice(&mut self, length: usize) -> Result<&'a [u8], Broken> {
-        let (slice, rest) = self.0.split_at_checked(length).ok_or(Broken::Truncated)?;
+    pub(crate) fn slice(&mut self, length: usize) -> Result<&'a [u8], DecodeError> {
+        let (slice, rest) = self.0.split_at_checked(length).ok_or(DecodeError::Truncated)?;
         self.0 = rest;
         Ok(slice)
     }
 
-    pub(crate) fn array<const LENGTH: usize>(&mut self) -> Result<[u8; LENGTH], Broken> {
-        let (array, rest) = self.0.split_first_chunk().ok_or(Broken::Truncated)?;
+    pub(crate) fn array<const LENGTH: usize>(&mut self) -> Result<[u8; LENGTH], DecodeError> {
+        let (array, rest) = self.0.split_first_chunk().ok_or(DecodeError::Truncated)?;
         self.0 = rest;
         Ok(*array)
     }
 
-    pub(crate) fn byte(&mut self) -> Result<u8, Broken> {
+    pub(crate) fn byte(&mut self) -> Result<u8, DecodeError> {
         self.array::<1>().map(|[byte]| byte)
     }
 
     /// Seven bits a byte, lowest first; the high bit says that more follow.
     #[inline]
-    pub(crate) fn integer(&mut self) -> Result<u64, Broken> {
+    pub(crate) fn integer(&mut self) -> Result<u64, DecodeError> {
         match self.0.split_first() {
             Some((&byte, rest)) if byte < 0x80 => {
                 self.0 = rest;
@@ -59,7 +59,7 @@ impl<'a> Input<'a> {
         }
     }
 
-    fn long_integer(&mut self) -> Result<u64, Broken> {
+    fn long_integer(&mut self) -> Result<u64, DecodeError> {
         let mut number = 0;
         for (at, &byte) in self.0.iter().take(INTEGER_BYTES).enumerate() {
             number |= u64::from(byte & 0x7f) << (7 * at);
@@ -68,17 +68,17 @@ impl<'a> Input<'a> {
                 let shortest = byte != 0 || at == 0;
                 // The last of ten bytes has room for one bit.
                 let fits = at + 1 < INTEGER_BYTES || byte <= 1;
-                return if shortest && fits { Ok(number) } else { Err(Broken::Integer) };
+                return if shortest && fits { Ok(number) } else { Err(DecodeError::Integer) };
             }
         }
-        Err(if self.0.len() < INTEGER_BYTES { Broken::Truncated } else { Broken::Integer })
+        Err(if self.0.len() < INTEGER_BYTES { DecodeError::Truncated } else { DecodeError::Integer })
     }
 
     /// A length and so many bytes.
     #[inline]
-    pub(crate) fn counted(&mut self) -> Result<&'a [u8], Broken> {
+    pub(crate) fn counted(&mut self) -> Result<&'a [u8], DecodeError> {
         let length = self.integer()?;
-        self.slice(usize::try_from(length).map_err(|_| Broken::Truncated)?)
+        self.slice(usize::try_from(length).map_err(|_| DecodeError::Truncated)?)
     }
 }
 

@@ -1,4 +1,4 @@
-//! Damage on purpose, in debug builds only: proof that what watches over equal states does see a difference.
+//! Fault injection, in debug builds only: proves that the hash check finds a state that differs.
 //!
 //! It does not know who watches.
 

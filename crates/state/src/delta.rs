@@ -33,7 +33,7 @@
 //! Decoding borrows and allocates nothing. It does not know which tables exist or what edits do: see
 //! [`crate::State::apply`].
 
-use crate::codec::{Broken, Input, put_counted, put_integer};
+use crate::codec::{DecodeError, Input, put_counted, put_integer};
 use crate::import::{ImportError, RowNumbers};
 use crate::lease::LeaseId;
 use crate::table::TableId;
@@ -144,11 +144,11 @@ pub enum Malformed {
     },
 }
 
-impl From<Broken> for Malformed {
-    fn from(broken: Broken) -> Malformed {
+impl From<DecodeError> for Malformed {
+    fn from(broken: DecodeError) -> Malformed {
         match broken {
-            Broken::Truncated => Malformed::Truncated,
-            Broken::Integer => Malformed::Integer,
+            DecodeError::Truncated => Malformed::Truncated,
+            DecodeError::Integer => Malformed::Integer,
         }
     }
 }
@@ -327,19 +327,19 @@ fn decode_lease(input: &mut Input<'_>) -> Result<LeaseId, Malformed> {
 
 /// A delta in the making. Nothing is allocated before the first edit.
 #[derive(Default)]
-pub(crate) struct Draft {
+pub(crate) struct DeltaBuilder {
     bytes: Vec<u8>,
     edits: u32,
 }
 
 /// How far a draft had come, to cut it back to.
 #[derive(Clone, Copy)]
-pub(crate) struct DraftMark {
+pub(crate) struct BuilderMark {
     bytes: usize,
     edits: u32,
 }
 
-impl Draft {
+impl DeltaBuilder {
     /// Writes the head if it is not there yet.
     pub(crate) fn open(&mut self, version: u8, prepared_on: u64, time_milliseconds: u64) {
         if self.bytes.is_empty() {
@@ -354,11 +354,11 @@ impl Draft {
         self.edits == 0
     }
 
-    pub(crate) fn mark(&self) -> DraftMark {
-        DraftMark { bytes: self.bytes.len(), edits: self.edits }
+    pub(crate) fn mark(&self) -> BuilderMark {
+        BuilderMark { bytes: self.bytes.len(), edits: self.edits }
     }
 
-    pub(crate) fn cut(&mut self, mark: DraftMark) {
+    pub(crate) fn cut(&mut self, mark: BuilderMark) {
         assert!(mark.bytes <= self.bytes.len() && mark.edits <= self.edits, "a savepoint of another transaction");
         self.bytes.truncate(mark.bytes);
         self.edits = mark.edits;

@@ -9,7 +9,7 @@
 //! start there; only what lies below is dropped.
 
 mod changes;
-mod moments;
+mod entries;
 mod packed;
 mod pending;
 
@@ -17,8 +17,8 @@ use std::slice;
 use std::sync::Arc;
 
 pub use self::changes::Changes;
-use self::moments::Moments;
-pub use self::packed::Seen;
+use self::entries::FeedEntries;
+pub use self::packed::ChangeRef;
 use self::packed::{Packed, Unpacking};
 pub(crate) use self::pending::Pending;
 use self::pending::Portion;
@@ -74,7 +74,7 @@ impl Change {
 
 /// What happened at one revision.
 #[derive(Clone)]
-pub(crate) struct Moment {
+pub(crate) struct FeedEntry {
     /// The leader's unix time, in milliseconds.
     pub(crate) time_milliseconds: u64,
     /// The weight of all changes up to and including this revision, since this feed began.
@@ -85,7 +85,7 @@ pub(crate) struct Moment {
     others: Option<Arc<Vec<Packed>>>,
 }
 
-impl Moment {
+impl FeedEntry {
     /// How many changes there are.
     pub(crate) fn len(&self) -> usize {
         self.first.len() + self.others().iter().map(Packed::len).sum::<usize>()
@@ -93,8 +93,8 @@ impl Moment {
 
     /// Its changes, without so many of the first ones.
     #[inline]
-    pub(crate) fn changes_from(&self, place: usize) -> MomentChanges<'_> {
-        let mut changes = MomentChanges { part: self.first.unpack(), others: self.others().iter() };
+    pub(crate) fn changes_from(&self, place: usize) -> EntryChanges<'_> {
+        let mut changes = EntryChanges { part: self.first.unpack(), others: self.others().iter() };
         let parts = if self.others.is_some() { place / PART_CHANGES } else { 0 };
         if let Some(skipped) = parts.checked_sub(1) {
             changes.part = changes.others.nth(skipped).map(Packed::unpack).unwrap_or_default();
@@ -106,9 +106,9 @@ impl Moment {
     }
 
     /// The same with only the first `parts` of its other parts.
-    fn with_others(&self, parts: usize) -> Moment {
+    fn with_others(&self, parts: usize) -> FeedEntry {
         let others = (parts > 0).then(|| Arc::new(self.others()[..parts].to_vec()));
-        Moment { others, ..self.clone() }
+        FeedEntry { others, ..self.clone() }
     }
 
     fn others(&self) -> &[Packed] {
@@ -118,20 +118,20 @@ impl Moment {
 
 /// Goes through the changes of one revision. A lending cursor: a key lives until the next call.
 #[derive(Default)]
-pub(crate) struct MomentChanges<'a> {
+pub(crate) struct EntryChanges<'a> {
     part: Unpacking<'a>,
     /// The parts that follow.
     others: slice::Iter<'a, Packed>,
 }
 
-impl MomentChanges<'_> {
+impl EntryChanges<'_> {
     fn is_done(&self) -> bool {
         self.part.is_done() && self.others.len() == 0
     }
 
     /// The next change.
     #[inline]
-    pub(crate) fn next(&mut self) -> Option<Seen<'_>> {
+    pub(crate) fn next(&mut self) -> Option<ChangeRef<'_>> {
         while self.part.is_done() {
             self.part = self.others.next()?.unpack();
         }
@@ -153,7 +153,7 @@ struct Progress {
 pub(crate) struct Feed {
     /// The first number that the protocol's tables can have.
     table: TableId,
-    moments: Moments,
+    moments: FeedEntries,
     /// The revision that was pushed last.
     newest: Option<u64>,
     /// The compaction point.
@@ -172,7 +172,7 @@ impl Feed {
     pub(crate) fn new(table: TableId) -> Feed {
         Feed {
             table: TableId::first_of_group(table.group()),
-            moments: Moments::default(),
+            moments: FeedEntries::default(),
             newest: None,
             compacted: 0,
             revisions: 0,
@@ -218,7 +218,7 @@ impl Feed {
                 (first, (!others.is_empty()).then(|| Arc::new(others)))
             }
         };
-        let moment = Moment { time_milliseconds, weight_through: self.weight, first, others };
+        let moment = FeedEntry { time_milliseconds, weight_through: self.weight, first, others };
         let before = self.newest.replace(revision);
         assert!(before < self.newest, "revision {revision} follows revision {before:?} in the feed");
         self.moments.push(revision, moment);
@@ -236,12 +236,12 @@ impl Feed {
     }
 
     /// The oldest remembered revision at or above `revision`.
-    pub(crate) fn first_from(&self, revision: u64) -> Option<(u64, &Moment)> {
+    pub(crate) fn first_from(&self, revision: u64) -> Option<(u64, &FeedEntry)> {
         self.moments.iter_from(revision).next()
     }
 
     /// The newest remembered revision at or below `revision`.
-    pub(crate) fn last_through(&self, revision: u64) -> Option<(u64, &Moment)> {
+    pub(crate) fn last_through(&self, revision: u64) -> Option<(u64, &FeedEntry)> {
         self.moments.last_through(revision)
     }
 
@@ -272,7 +272,7 @@ impl Feed {
 
     /// Takes the next step of forgetting: hands at most `budget` changes at or below the compaction point to `forget`, and
     /// drops what lies below it. Returns how much of the budget was used; less than `budget` only when all is done.
-    pub(crate) fn reclaim(&mut self, budget: usize, mut forget: impl FnMut(u64, &Seen<'_>)) -> usize {
+    pub(crate) fn reclaim(&mut self, budget: usize, mut forget: impl FnMut(u64, &ChangeRef<'_>)) -> usize {
         let (compacted, mut used) = (self.compacted, 0);
         let (mut dropped, mut shortened) = (0, None);
         let mut moments = self.moments.iter_from(0);

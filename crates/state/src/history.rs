@@ -36,7 +36,7 @@ pub enum HistoryError {
 
 /// Superseded versions of one table's rows. Clone is a pointer.
 #[derive(Clone, Default)]
-pub(crate) struct Past {
+pub(crate) struct OldVersions {
     filed: Tree<Option<Row>>,
     /// The newest revision at which a key was deleted.
     last_deletion: u64,
@@ -46,7 +46,7 @@ pub(crate) struct Past {
     set_aside_until: u64,
 }
 
-impl Past {
+impl OldVersions {
     /// Files what a put at `revision` superseded. A version that was current at no revision's end is not filed.
     pub(crate) fn superseded_by_put(&mut self, key: &[u8], before: Option<&Row>, revision: u64) {
         match before {
@@ -115,7 +115,7 @@ impl Past {
     }
 
     /// Whether both surely hold the same versions.
-    pub(crate) fn is_unchanged(&self, other: &Past) -> bool {
+    pub(crate) fn is_unchanged(&self, other: &OldVersions) -> bool {
         self.filed.is_unchanged(&other.filed)
     }
 
@@ -174,7 +174,7 @@ pub(crate) fn row_at<'a>(table: &'a Table, key: &[u8], revision: u64) -> Option<
 pub struct RangeAt<'a> {
     revision: u64,
     live: Peeked<'a, Row>,
-    past: Option<PastKeys<'a>>,
+    past: Option<OldVersionKeys<'a>>,
     /// The key that was lent last.
     key: Vec<u8>,
 }
@@ -185,8 +185,8 @@ struct Peeked<'a, V> {
 }
 
 /// Walks the distinct keys of a past.
-struct PastKeys<'a> {
-    past: &'a Past,
+struct OldVersionKeys<'a> {
+    past: &'a OldVersions,
     filed: Range<'a, Option<Row>>,
     next: Option<Vec<u8>>,
 }
@@ -195,7 +195,7 @@ impl<'a> RangeAt<'a> {
     pub(crate) fn new(table: &'a Table, from: Bound<&[u8]>, to: Bound<&[u8]>, revision: u64) -> RangeAt<'a> {
         let mut live = Peeked { range: table.rows.range(from, to), next: None };
         live.advance();
-        let past = table.past.as_ref().map(|past| PastKeys::new(past, from, to));
+        let past = table.past.as_ref().map(|past| OldVersionKeys::new(past, from, to));
         RangeAt { revision, live, past, key: Vec::new() }
     }
 
@@ -237,13 +237,13 @@ impl<'a, V: Value> Peeked<'a, V> {
     }
 }
 
-impl<'a> PastKeys<'a> {
-    fn new(past: &'a Past, from: Bound<&[u8]>, to: Bound<&[u8]>) -> PastKeys<'a> {
+impl<'a> OldVersionKeys<'a> {
+    fn new(past: &'a OldVersions, from: Bound<&[u8]>, to: Bound<&[u8]>) -> OldVersionKeys<'a> {
         let (from, to) = filed_bounds(from, to);
         let (from, to) = (as_slice(&from), as_slice(&to));
         let mut filed = past.filed.range(from, to);
         let next = filed.next().map(|(filed, _)| key_of_filed(filed));
-        PastKeys { past, filed, next }
+        OldVersionKeys { past, filed, next }
     }
 
     /// Gives the key that was next and looks for the one behind all of its versions.

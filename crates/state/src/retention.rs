@@ -1,4 +1,4 @@
-//! How much of the past is remembered, where to cut it, and giving its memory back.
+//! Retention of history: its size, the choice of a compaction point, and the reclaiming of its memory.
 //!
 //! Each protocol has a feed and a compaction point of its own. Any of its tables names it: see [`TableId::group`].
 //!

@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use crate::history::Past;
+use crate::history::OldVersions;
 use crate::lease::LeaseId;
 use crate::row::{Header, Row};
 use crate::tree::Tree;
@@ -125,7 +125,7 @@ impl Catalog {
 pub(crate) struct Table {
     pub(crate) rows: Tree<Row>,
     /// `None` for tables of which only events are kept.
-    pub(crate) past: Option<Past>,
+    pub(crate) past: Option<OldVersions>,
     /// Keys and encoded rows, live ones only.
     pub(crate) bytes: u64,
 }
@@ -139,7 +139,7 @@ pub(crate) struct Replaced {
 impl Table {
     pub(crate) fn new(history: History) -> Table {
         let past = match history {
-            History::Kept => Some(Past::default()),
+            History::Kept => Some(OldVersions::default()),
             History::EventsOnly | History::Unversioned => None,
         };
         Table { rows: Tree::new(), past, bytes: 0 }

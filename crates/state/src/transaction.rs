@@ -1,4 +1,4 @@
-//! The leader's pen: every write goes into the state and into the delta in one step.
+//! Transactions of the leader: every write goes into the state and into the delta in one step.
 //!
 //! A transaction reads its own writes and has at most one revision, claimed by its first change of a versioned row. Rolling back to
 //! a savepoint puts an earlier clone of the state back and cuts the delta: there is no undo code. A transaction that
@@ -16,7 +16,7 @@ use std::thread;
 
 use bytes::Bytes;
 
-use crate::delta::{Draft, DraftMark};
+use crate::delta::{BuilderMark, DeltaBuilder};
 use crate::feed::Pending;
 use crate::history::HistoryError;
 use crate::key::Key;
@@ -31,7 +31,7 @@ pub struct Transaction<'a> {
     state: &'a mut State,
     time_milliseconds: u64,
     prepared_on: u64,
-    draft: Draft,
+    draft: DeltaBuilder,
     pending: Pending,
     /// Rows that are deleted at once, where more may be postponed.
     deleted_at_once: usize,
@@ -50,7 +50,7 @@ pub struct Transaction<'a> {
 pub struct Savepoint {
     state: State,
     prepared_on: u64,
-    draft: DraftMark,
+    draft: BuilderMark,
     changes: usize,
     postponed: bool,
 }
@@ -62,7 +62,7 @@ impl<'a> Transaction<'a> {
             state,
             time_milliseconds,
             prepared_on,
-            draft: Draft::default(),
+            draft: DeltaBuilder::default(),
             pending: Pending::default(),
             deleted_at_once: usize::MAX,
             looks_away: false,

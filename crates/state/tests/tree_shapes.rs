@@ -11,7 +11,7 @@ use conclave_state::tree::{Tree, Value};
 
 /// How long the long key is at whose every byte another key parts from it.
 const DEEP: usize = 8 * 1024;
-/// A stack that has no room for a frame for each of these levels, however small.
+/// A stack that has no room for a frame for each of these layers, however small.
 const SHALLOW_STACK: usize = 16 * DEEP;
 
 /// Every prefix of a long key is a key, and at every byte another key parts from it.
@@ -154,7 +154,7 @@ fn unshared_nodes_are_changed_in_place_and_clones_share() {
     assert!(tree.same(&snapshot));
     tree.insert(&5u32.to_be_bytes(), Arc::new(0));
     assert!(!tree.same(&snapshot));
-    // One node on each level was copied, and with it the places of the values beside the one that changed; no node has more.
+    // One node on each layer was copied, and with it the places of the values beside the one that changed; no node has more.
     let copied = (0..10_000u32)
         .filter(|key| {
             let value = tree.get(&key.to_be_bytes()).expect("it is there");

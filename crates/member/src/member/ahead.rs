@@ -4,7 +4,7 @@
 //! know what entries mean.
 
 use raft::{Body, Index};
-use state::{Delta, Gradual, State};
+use state::{Delta, IncrementalApply, State};
 
 use super::Member;
 use super::announced::Announced;
@@ -14,7 +14,7 @@ use crate::{Batch, DiaryKind, Limits};
 /// The next entry to apply, and how far it is.
 pub(super) struct Ahead {
     index: Index,
-    gradual: Gradual,
+    incremental: IncrementalApply,
     is_whole: bool,
 }
 
@@ -22,7 +22,7 @@ impl Ahead {
     /// What it holds, to damage it on purpose.
     #[cfg(debug_assertions)]
     pub(super) fn state_mut(&mut self) -> &mut State {
-        self.gradual.state_mut()
+        self.incremental.state_mut()
     }
 }
 
@@ -73,13 +73,13 @@ impl Member {
     /// Goes on with the next entry, as far as one turn should; says whether it can be taken over.
     fn prepare_entry(&mut self, index: Index, batch: &Batch) -> bool {
         if self.ahead.as_ref().is_none_or(|ahead| ahead.index != index) {
-            let mut gradual = Gradual::new(&self.committed, batch.deltas());
-            self.take_branch(batch).into_iter().for_each(|branch| gradual.go_on_from(branch));
-            self.ahead = Some(Ahead { index, gradual, is_whole: false });
+            let mut incremental = IncrementalApply::new(&self.committed, batch.deltas());
+            self.take_branch(batch).into_iter().for_each(|branch| incremental.go_on_from(branch));
+            self.ahead = Some(Ahead { index, incremental, is_whole: false });
         }
         let ahead = self.ahead.as_mut().expect("it was put there just now");
         if !ahead.is_whole {
-            match ahead.gradual.go_on(self.options.limits.deleted_per_turn.max(1) as u64) {
+            match ahead.incremental.go_on(self.options.limits.deleted_per_turn.max(1) as u64) {
                 Ok(is_whole) => ahead.is_whole = is_whole,
                 Err(why) => self.fail(DiaryKind::Fatal, format!("cannot apply entry {}: {why}", index.0)),
             }
@@ -95,7 +95,7 @@ impl Member {
     /// The state after this entry, if it was prepared.
     pub(super) fn take_prepared(&mut self, index: Index) -> Option<State> {
         let ahead = self.ahead.take_if(|ahead| ahead.index <= index)?;
-        (ahead.index == index && ahead.is_whole).then(|| ahead.gradual.finish())
+        (ahead.index == index && ahead.is_whole).then(|| ahead.incremental.finish())
     }
 
     /// Takes over a state that was prepared. What it deleted is freed elsewhere if that is much.

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use state::interest::{Interest, InterestIndex};
-use state::{Row, Seen, TableId};
+use state::{ChangeRef, Row, TableId};
 
 use super::mailbox::{Batch, MailboxId, Queue};
 use super::notice::{Held, Notice};
@@ -121,7 +121,7 @@ impl Registry {
     }
 
     /// Adds a change to the batches of the mailboxes that it concerns. Gives the number of their watches.
-    pub(super) fn collect(&mut self, change: &Seen<'_>, due: &mut Due) -> usize {
+    pub(super) fn collect(&mut self, change: &ChangeRef<'_>, due: &mut Due) -> usize {
         let is_large = |row: &Row| row.value().len() > LARGE_VALUE_BYTES;
         let (mut notices, mut full, mut watches) = ([None, None], BTreeSet::new(), 0);
         self.index.matching(change.table, change.key, |&(mailbox, token)| {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use node::{Context, NodeId, Protocol as _, Step};
 use prost::Message as _;
-use state::{Gradual, State, Transaction, Work};
+use state::{IncrementalApply, State, Transaction, Work};
 
 use super::{Limits, RocketMq};
 use crate::answer::Answer;
@@ -69,7 +69,7 @@ impl Ensemble {
         let is_postponed = transaction.is_postponed();
         let delta = transaction.finish();
         if let Some(delta) = delta.clone().filter(|_| is_postponed) {
-            let mut gradual = Gradual::new(&before, [delta]);
+            let mut gradual = IncrementalApply::new(&before, [delta]);
             while !gradual.go_on(128).unwrap() {}
             self.state = gradual.finish();
         }

@@ -1,6 +1,6 @@
-//! What the state costs: `cargo xtask bench state`, or `cargo bench -p conclave-state --bench state [-- keys]`.
-//! With the word `lean` the other maps own their keys as is best for them, and not in vectors. The words `watchers`, `paths`
-//! and `random` choose what is measured; without one of them all is. Ten million keys take 8.5 GB of memory.
+//! Benchmarks of the state: `cargo xtask bench state`, or `cargo bench -p conclave-state --bench state [-- keys]`. With the word
+//! `lean` the other maps own their keys as is best for them, and not in vectors. The words `watchers`, `paths` and `random` choose
+//! what is measured; without one of them all is. Ten million keys take 8.5 GB of memory.
 //!
 //! Everything is measured as a ratio to what else could be used, in one run: figures of two runs are not to be compared.
 #![expect(clippy::print_stdout, reason = "a benchmark's output is its purpose")]

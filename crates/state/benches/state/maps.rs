@@ -1,4 +1,4 @@
-//! What is measured, the same for the tree, for `BTreeMap` and for `imbl::OrdMap`.
+//! Measured operations, the same for the tree, for `BTreeMap` and for `imbl::OrdMap`.
 
 use std::borrow::Borrow;
 use std::collections::BTreeMap;

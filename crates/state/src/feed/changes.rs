@@ -1,7 +1,7 @@
 //! Reading one feed, or several side by side. It does not know what may be read.
 
-use super::moments::Ascending;
-use super::{Change, Feed, Moment, MomentChanges, Seen};
+use super::entries::Ascending;
+use super::{Change, ChangeRef, EntryChanges, Feed, FeedEntry};
 use crate::table::TableId;
 
 /// Changes in the order in which they happened. Where one revision changed several protocols, they follow each other in the order
@@ -16,13 +16,13 @@ pub struct Changes<'a> {
 struct Cursor<'a> {
     moments: Ascending<'a>,
     /// The revision of the current changes.
-    at: Option<(u64, &'a Moment)>,
-    current: MomentChanges<'a>,
+    at: Option<(u64, &'a FeedEntry)>,
+    current: EntryChanges<'a>,
 }
 
 impl<'a> Cursor<'a> {
     /// The revision of the next change.
-    fn peek(&mut self) -> Option<(u64, &'a Moment)> {
+    fn peek(&mut self) -> Option<(u64, &'a FeedEntry)> {
         while self.current.is_done() {
             let (revision, moment) = self.moments.read()?;
             (self.at, self.current) = (Some((revision, moment)), moment.changes_from(0));
@@ -44,7 +44,7 @@ impl<'a> Changes<'a> {
         let mut cursors = feeds.iter().map(|feed| Cursor {
             moments: feed.moments.iter_from(from(feed)),
             at: None,
-            current: MomentChanges::default(),
+            current: EntryChanges::default(),
         });
         let first = cursors.next();
         let others = cursors.filter_map(|mut cursor| cursor.peek().map(|_| cursor)).collect();
@@ -57,7 +57,7 @@ impl<'a> Changes<'a> {
     }
 
     /// The next change and its revision, to look at until the next call. Unlike `next`, it does not copy the key.
-    pub fn look(&mut self) -> Option<(u64, Seen<'_>)> {
+    pub fn look(&mut self) -> Option<(u64, ChangeRef<'_>)> {
         if self.others.is_empty() {
             let cursor = self.first.as_mut()?;
             return Some((cursor.peek()?.0, cursor.current.next()?));
@@ -83,7 +83,7 @@ impl<'a> Changes<'a> {
                 cursor.current = moment.changes_from(changes);
                 return;
             };
-            (cursor.current, changes) = (MomentChanges::default(), left);
+            (cursor.current, changes) = (EntryChanges::default(), left);
         }
     }
 

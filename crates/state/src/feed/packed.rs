@@ -17,7 +17,7 @@ use std::slice;
 use std::sync::Arc;
 
 use super::{Change, ChangeKind};
-use crate::codec::{Broken, Input, put_counted, put_integer};
+use crate::codec::{DecodeError, Input, put_counted, put_integer};
 use crate::key::Key;
 use crate::row::Row;
 use crate::table::TableId;
@@ -138,7 +138,7 @@ fn text_of_many(changes: &[Change]) -> Shared {
 }
 
 /// A change as it is found among others.
-pub struct Seen<'a> {
+pub struct ChangeRef<'a> {
     /// The table.
     pub table: TableId,
     /// The row's key.
@@ -149,7 +149,7 @@ pub struct Seen<'a> {
     pub after: Option<&'a Row>,
 }
 
-impl Seen<'_> {
+impl ChangeRef<'_> {
     /// The same with a life of its own.
     pub fn to_change(&self, revision: u64) -> Change {
         Change {
@@ -180,15 +180,15 @@ impl Unpacking<'_> {
     }
 
     /// The next change.
-    pub(crate) fn next(&mut self) -> Option<Seen<'_>> {
+    pub(crate) fn next(&mut self) -> Option<ChangeRef<'_>> {
         self.left = self.left.checked_sub(1)?;
         let (rows, table) = self.read().expect("packed changes are whole");
         let before = if rows & BEFORE == 0 { None } else { self.rows.next() };
         let after = if rows & AFTER == 0 { None } else { self.rows.next() };
-        Some(Seen { table, key: &self.key, before, after })
+        Some(ChangeRef { table, key: &self.key, before, after })
     }
 
-    fn read(&mut self) -> Result<(u8, TableId), Broken> {
+    fn read(&mut self) -> Result<(u8, TableId), DecodeError> {
         let (rows, table) = (self.text.byte()?, TableId(self.text.byte()?));
         let shared = self.length()?;
         let rest = self.text.counted()?;
@@ -202,8 +202,8 @@ impl Unpacking<'_> {
         Ok((rows, table))
     }
 
-    fn length(&mut self) -> Result<usize, Broken> {
-        usize::try_from(self.text.integer()?).map_err(|_| Broken::Integer)
+    fn length(&mut self) -> Result<usize, DecodeError> {
+        usize::try_from(self.text.integer()?).map_err(|_| DecodeError::Integer)
     }
 }
 

@@ -1,8 +1,8 @@
 //! Ranges of keys: a balanced tree (AVL) ordered by (start, end), each node knowing the furthest end below it.
 //!
 //! A search for the ranges around a key leaves out every subtree that ends at or before the key and everything that
-//! starts behind it. The two sides of a node differ by one level at most, whatever ranges come in whatever order, so
-//! nothing here recurses deeper than some forty levels.
+//! starts behind it. The two sides of a node differ by one layer at most, whatever ranges come in whatever order, so
+//! nothing here recurses deeper than some forty layers.
 //!
 //! Nodes lie in one vector and name each other by their places, half as wide as pointers: there may be very many, each
 //! with one subscriber. For the same reason both ends of a range share an allocation, and the furthest end is the name of
@@ -32,7 +32,7 @@ struct Node<W> {
     furthest: u32,
     left: u32,
     right: u32,
-    /// How many levels this subtree has.
+    /// How many layers this subtree has.
     height: u8,
     /// Empty only in a vacant place.
     subscribers: Subscribers<W>,
@@ -196,7 +196,7 @@ impl<W> Intervals<W> {
         (self.balance(at), first)
     }
 
-    /// Restores the shape at a node one of whose sides got a level more or less.
+    /// Restores the shape at a node one of whose sides got a layer more or less.
     fn balance(&mut self, at: u32) -> u32 {
         let &Node { left, right, .. } = self.node(at);
         let (left_height, right_height) = (self.height(left), self.height(right));

@@ -1,4 +1,4 @@
-//! Who wants to hear of a key: subscribers by exact key, by prefix and by range, per table.
+//! Index of subscribers by exact key, by prefix and by range, per table.
 //!
 //! Exact keys and prefixes share one trie, so one walk down a key finds both: time in proportion to the key and to
 //! the matches, however many others subscribe elsewhere. Ranges lie in an interval tree: one path down it for each

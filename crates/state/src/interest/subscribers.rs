@@ -1,4 +1,4 @@
-//! Who is interested in the same keys: mostly one, and then without an allocation. Knows nothing of keys.
+//! Subscribers of the same keys: mostly one, and then without an allocation. Knows nothing of keys.
 
 use std::mem;
 

@@ -5,12 +5,12 @@ use super::{CHECKSUM_BYTES, Corrupt, HEADER_BYTES, MAGIC, MAX_BLOCK_BYTES, block
 
 /// The chain while it is written.
 #[derive(Default)]
-pub(super) struct Seals {
+pub(super) struct ChainWriter {
     sequence: u32,
     previous: u64,
 }
 
-impl Seals {
+impl ChainWriter {
     /// Completes a block that has its payload behind room for the header.
     pub(super) fn close(&mut self, block: &mut Vec<u8>, kind: u8) {
         let payload = u32::try_from(block.len() - HEADER_BYTES).expect("rows and changes are bounded");

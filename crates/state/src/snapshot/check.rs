@@ -1,4 +1,4 @@
-//! Whether blocks are those of one whole snapshot, without making a state of them.
+//! Verification of a snapshot's blocks, without building a state from them.
 //!
 //! Each block carries a checksum, and that proves what was written, not that it was right: a row that changed in memory is
 //! written with a checksum that fits. So the rows and leases are hashed as well, as [`Restore`](super::Restore) will do
@@ -7,7 +7,7 @@
 
 use super::chain::{Chain, Link};
 use super::parts::{Begin, End, read_leases, read_rows, require};
-use super::{BEGIN, Corrupt, END, FEED, Flaw, LEASES, ROWS};
+use super::{BEGIN, BlockError, Corrupt, END, FEED, LEASES, ROWS};
 use crate::codec::Input;
 use crate::hash::{KeyHash, RunningHash};
 use crate::table::TableId;
@@ -73,7 +73,7 @@ impl Check {
         if restored == written { Ok(()) } else { Err(Corrupt::Hash { written, restored }) }
     }
 
-    fn read(&mut self, kind: u8, input: &mut Input<'_>) -> Result<(), Flaw> {
+    fn read(&mut self, kind: u8, input: &mut Input<'_>) -> Result<(), BlockError> {
         match kind {
             BEGIN => self.begin = Begin::read(input)?,
             ROWS => self.rows(input)?,
@@ -93,10 +93,10 @@ impl Check {
         Ok(())
     }
 
-    fn rows(&mut self, input: &mut Input<'_>) -> Result<(), Flaw> {
+    fn rows(&mut self, input: &mut Input<'_>) -> Result<(), BlockError> {
         let id = TableId(input.byte()?);
         let table = self.begin.tables.iter_mut().find(|table| table.id == id);
-        let table = table.ok_or(Flaw::Inconsistent("it has rows of a table it did not announce"))?;
+        let table = table.ok_or(BlockError::Inconsistent("it has rows of a table it did not announce"))?;
         if self.sizes.last().is_none_or(|size| size.id != id) {
             self.sizes.push(TableSize { id, bytes: 0, longest_bytes: 0 });
         }
@@ -105,7 +105,8 @@ impl Check {
             let bytes = (key.len() + row.len()) as u64;
             size.bytes += bytes;
             size.longest_bytes = size.longest_bytes.max(bytes);
-            table.rows = table.rows.checked_sub(1).ok_or(Flaw::Inconsistent("it has more rows than it announced"))?;
+            table.rows =
+                table.rows.checked_sub(1).ok_or(BlockError::Inconsistent("it has more rows than it announced"))?;
             self.hash.add_encoded(KeyHash::new(id, key), row);
             Ok(())
         })

@@ -5,10 +5,12 @@
 
 use super::parts::require;
 use super::reader::decode_row;
-use super::{AFTER_DELETED, AFTER_HERE, AFTER_LIVE, BEFORE_EARLIER, BEFORE_HERE, BEFORE_NONE, CHANGE, Flaw, MOMENT};
+use super::{
+    AFTER_DELETED, AFTER_HERE, AFTER_LIVE, BEFORE_EARLIER, BEFORE_HERE, BEFORE_NONE, BlockError, CHANGE, MOMENT,
+};
 use crate::codec::Input;
 use crate::feed::{Change, ChangeKind, Pending};
-use crate::history::{Past, Restored};
+use crate::history::{OldVersions, Restored};
 use crate::key::Key;
 use crate::row::Row;
 use crate::state::State;
@@ -20,13 +22,13 @@ const AFTER_BITS: u8 = 3;
 /// How far the feed was read.
 #[derive(Default)]
 pub(super) struct FeedReader {
-    open: Option<OpenMoment>,
+    open: Option<OpenEntry>,
     last_revision: Option<u64>,
     changes: u64,
 }
 
 /// The revision whose changes are being read.
-struct OpenMoment {
+struct OpenEntry {
     revision: u64,
     time_milliseconds: u64,
     missing: u64,
@@ -44,7 +46,7 @@ impl FeedReader {
         self.open.is_none()
     }
 
-    pub(super) fn read(&mut self, state: &mut State, input: &mut Input<'_>) -> Result<(), Flaw> {
+    pub(super) fn read(&mut self, state: &mut State, input: &mut Input<'_>) -> Result<(), BlockError> {
         while !input.is_empty() {
             match (input.byte()?, self.open.take()) {
                 (MOMENT, None) => self.open = Some(self.open_moment(state, input)?),
@@ -55,7 +57,7 @@ impl FeedReader {
                     self.open = Some(moment);
                 }
                 _ => {
-                    return Err(Flaw::Inconsistent("a revision has more or fewer changes than it announced"));
+                    return Err(BlockError::Inconsistent("a revision has more or fewer changes than it announced"));
                 }
             }
             if let Some(moment) = self.open.take_if(|moment| moment.missing == 0) {
@@ -65,7 +67,7 @@ impl FeedReader {
         Ok(())
     }
 
-    fn open_moment(&mut self, state: &State, input: &mut Input<'_>) -> Result<OpenMoment, Flaw> {
+    fn open_moment(&mut self, state: &State, input: &mut Input<'_>) -> Result<OpenEntry, BlockError> {
         let revision = input.integer()?;
         let time_milliseconds = input.integer()?;
         let missing = input.integer()?;
@@ -74,14 +76,14 @@ impl FeedReader {
         require(readable.contains(&revision), "its feed has a revision that cannot be read")?;
         require(missing > 0, "its feed has a revision without changes")?;
         self.last_revision = Some(revision);
-        Ok(OpenMoment { revision, time_milliseconds, missing, pending: Pending::default() })
+        Ok(OpenEntry { revision, time_milliseconds, missing, pending: Pending::default() })
     }
 }
 
-fn read_change(state: &mut State, revision: u64, input: &mut Input<'_>) -> Result<Change, Flaw> {
+fn read_change(state: &mut State, revision: u64, input: &mut Input<'_>) -> Result<Change, BlockError> {
     let (flags, table) = (input.byte()?, TableId(input.byte()?));
     let key = input.counted()?;
-    let position = state.catalog.position(table).ok_or(Flaw::Table(table))?;
+    let position = state.catalog.position(table).ok_or(BlockError::Table(table))?;
     let compacted = state.compacted_of(table);
     require(revision >= compacted, "its feed has a change that is compacted")?;
     let tables = &mut state.tables[position];
@@ -92,10 +94,10 @@ fn read_change(state: &mut State, revision: u64, input: &mut Input<'_>) -> Resul
         (BEFORE_HERE, Some(_)) => Some(decode_row(input.counted()?, revision)?),
         (BEFORE_EARLIER, Some(past)) => {
             let earlier = past.at(key, revision.saturating_sub(1));
-            Some(earlier.cloned().ok_or(Flaw::Inconsistent("a change names an earlier row that is not there"))?)
+            Some(earlier.cloned().ok_or(BlockError::Inconsistent("a change names an earlier row that is not there"))?)
         }
         _ => {
-            return Err(Flaw::Inconsistent("a change has a row before of an unknown kind"));
+            return Err(BlockError::Inconsistent("a change has a row before of an unknown kind"));
         }
     };
     let after_code = flags & AFTER_BITS;
@@ -104,10 +106,10 @@ fn read_change(state: &mut State, revision: u64, input: &mut Input<'_>) -> Resul
         AFTER_HERE => Some(decode_row(input.counted()?, revision)?),
         AFTER_LIVE => {
             let live = tables.rows.get(key).cloned();
-            Some(live.ok_or(Flaw::Inconsistent("a change names a live row that is not there"))?)
+            Some(live.ok_or(BlockError::Inconsistent("a change names a live row that is not there"))?)
         }
         _ => {
-            return Err(Flaw::Inconsistent("a change has a row after of an unknown kind"));
+            return Err(BlockError::Inconsistent("a change has a row after of an unknown kind"));
         }
     };
     require(
@@ -129,7 +131,7 @@ fn read_change(state: &mut State, revision: u64, input: &mut Input<'_>) -> Resul
 }
 
 /// Files what a change at `revision` superseded, and what it left behind if that is not current any more.
-fn file(past: &mut Past, key: &[u8], revision: u64, before: Option<Row>, after: Restored) {
+fn file(past: &mut OldVersions, key: &[u8], revision: u64, before: Option<Row>, after: Restored) {
     if let Some(before) = before
         && before.modified() < revision
     {

@@ -27,9 +27,9 @@
 //!
 //! It does not know where blocks go, how they are framed on their way, or which entry of the log they stand for.
 
+mod builder;
 mod chain;
 mod check;
-mod compose;
 mod feed;
 mod parts;
 mod reader;
@@ -37,12 +37,12 @@ mod writer;
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::codec::Broken;
+use crate::codec::DecodeError;
 use crate::state::State;
 use crate::table::{TableId, TableSpec};
 
+pub use builder::{SnapshotBuilder, SnapshotSummary};
 pub use check::{Check, TableSize};
-pub use compose::{Composed, Composer};
 pub use reader::Restore;
 pub use writer::Blocks;
 
@@ -166,26 +166,26 @@ fn checksum(previous: u64, block: &[u8]) -> u64 {
 }
 
 /// What reading a block's payload can run into, before the block's place is known.
-enum Flaw {
-    Broken,
+enum BlockError {
+    Decode,
     Inconsistent(&'static str),
     Table(TableId),
     Version(u16),
 }
 
-impl Flaw {
+impl BlockError {
     fn of_block(self, sequence: u32) -> Corrupt {
         match self {
-            Flaw::Broken => Corrupt::Length(sequence),
-            Flaw::Inconsistent(what) => Corrupt::Inconsistent { sequence, what },
-            Flaw::Table(table) => Corrupt::Table(table),
-            Flaw::Version(version) => Corrupt::Version(version),
+            BlockError::Decode => Corrupt::Length(sequence),
+            BlockError::Inconsistent(what) => Corrupt::Inconsistent { sequence, what },
+            BlockError::Table(table) => Corrupt::Table(table),
+            BlockError::Version(version) => Corrupt::Version(version),
         }
     }
 }
 
-impl From<Broken> for Flaw {
-    fn from(_: Broken) -> Flaw {
-        Flaw::Broken
+impl From<DecodeError> for BlockError {
+    fn from(_: DecodeError) -> BlockError {
+        BlockError::Decode
     }
 }

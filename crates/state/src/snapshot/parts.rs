@@ -1,7 +1,7 @@
 //! The contents of a snapshot's blocks. A restore and a check read them. They are written from a state, or from rows that no state
 //! holds. This file may not know what becomes of them.
 
-use super::{FORMAT_VERSION, Flaw, MAGIC, OWN_POINTS_VERSION};
+use super::{BlockError, FORMAT_VERSION, MAGIC, OWN_POINTS_VERSION};
 use crate::codec::{Input, put_counted, put_integer};
 use crate::formats::Formats;
 use crate::lease::{Lease, LeaseId};
@@ -48,11 +48,11 @@ pub(super) fn history_code(history: History) -> u8 {
 }
 
 impl Begin {
-    pub(super) fn read(input: &mut Input<'_>) -> Result<Begin, Flaw> {
+    pub(super) fn read(input: &mut Input<'_>) -> Result<Begin, BlockError> {
         let _magic = input.slice(MAGIC.len())?;
         let version = u16::from_le_bytes(input.array()?);
         if !(1..=FORMAT_VERSION).contains(&version) {
-            return Err(Flaw::Version(version));
+            return Err(BlockError::Version(version));
         }
         let (revision, compacted, time_milliseconds) = (input.integer()?, input.integer()?, input.integer()?);
         require(revision >= FIRST_REVISION, "its revision is below the first")?;
@@ -78,7 +78,7 @@ impl Begin {
 }
 
 impl End {
-    pub(super) fn read(input: &mut Input<'_>) -> Result<End, Flaw> {
+    pub(super) fn read(input: &mut Input<'_>) -> Result<End, BlockError> {
         let hash = u128::from_le_bytes(input.array()?);
         let (leases, changes) = (input.integer()?, input.integer()?);
         require(input.is_empty(), "bytes follow its end")?;
@@ -89,11 +89,11 @@ impl End {
 /// What follows the table in a block of rows: each key, and its row as it is encoded.
 pub(super) fn read_rows(
     input: &mut Input<'_>,
-    mut take: impl FnMut(&[u8], &[u8]) -> Result<(), Flaw>,
-) -> Result<(), Flaw> {
+    mut take: impl FnMut(&[u8], &[u8]) -> Result<(), BlockError>,
+) -> Result<(), BlockError> {
     let mut key = Vec::new();
     while !input.is_empty() {
-        let shared = usize::try_from(input.integer()?).map_err(|_| Flaw::Broken)?;
+        let shared = usize::try_from(input.integer()?).map_err(|_| BlockError::Decode)?;
         require(shared <= key.len(), "a key shares more than there is")?;
         key.truncate(shared);
         key.extend_from_slice(input.counted()?);
@@ -105,8 +105,8 @@ pub(super) fn read_rows(
 /// A block of leases.
 pub(super) fn read_leases(
     input: &mut Input<'_>,
-    mut take: impl FnMut(LeaseId, Lease) -> Result<(), Flaw>,
-) -> Result<(), Flaw> {
+    mut take: impl FnMut(LeaseId, Lease) -> Result<(), BlockError>,
+) -> Result<(), BlockError> {
     while !input.is_empty() {
         let id = LeaseId(i64::from_le_bytes(input.array()?));
         let owner = input.byte()?;
@@ -160,6 +160,6 @@ pub(super) fn put_end(block: &mut Vec<u8>, end: &End) {
     put_integer(block, end.changes);
 }
 
-pub(super) fn require(holds: bool, what: &'static str) -> Result<(), Flaw> {
-    if holds { Ok(()) } else { Err(Flaw::Inconsistent(what)) }
+pub(super) fn require(holds: bool, what: &'static str) -> Result<(), BlockError> {
+    if holds { Ok(()) } else { Err(BlockError::Inconsistent(what)) }
 }

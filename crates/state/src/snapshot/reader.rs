@@ -6,7 +6,7 @@
 use super::chain::{Chain, Link};
 use super::feed::FeedReader;
 use super::parts::{Begin, End, TableClaim, history_code, read_leases, read_rows, require};
-use super::{BEGIN, Corrupt, END, FEED, Flaw, LEASES, ROWS};
+use super::{BEGIN, BlockError, Corrupt, END, FEED, LEASES, ROWS};
 use crate::codec::Input;
 use crate::hash::KeyHash;
 use crate::lease::LeaseId;
@@ -101,17 +101,17 @@ impl Restore {
         Ok(())
     }
 
-    fn begin(&mut self, input: &mut Input<'_>) -> Result<(), Flaw> {
+    fn begin(&mut self, input: &mut Input<'_>) -> Result<(), BlockError> {
         let Begin { revision, compacted, time_milliseconds, tables, own_points } = Begin::read(input)?;
         for table in &tables {
-            let position = self.state.catalog.position(table.id).ok_or(Flaw::Table(table.id))?;
+            let position = self.state.catalog.position(table.id).ok_or(BlockError::Table(table.id))?;
             if history_code(self.state.catalog.specs()[position].history) != table.history {
-                return Err(Flaw::Table(table.id));
+                return Err(BlockError::Table(table.id));
             }
         }
         self.state.feeds.iter_mut().for_each(|feed| feed.restored(compacted));
         for (table, point) in own_points {
-            let position = self.state.find_feed(table).ok_or(Flaw::Table(table))?;
+            let position = self.state.find_feed(table).ok_or(BlockError::Table(table))?;
             self.state.feeds[position].restored(point);
         }
         (self.state.revision, self.state.compacted) = (revision, compacted);
@@ -120,14 +120,14 @@ impl Restore {
         Ok(())
     }
 
-    fn rows(&mut self, input: &mut Input<'_>) -> Result<(), Flaw> {
+    fn rows(&mut self, input: &mut Input<'_>) -> Result<(), BlockError> {
         let id = TableId(input.byte()?);
-        let position = self.state.catalog.position(id).ok_or(Flaw::Table(id))?;
+        let position = self.state.catalog.position(id).ok_or(BlockError::Table(id))?;
         require(self.tables.iter().any(|claim| claim.id == id), "it has rows of a table it did not announce")?;
         match &self.loading {
             Some(loading) if loading.position == position => {}
             Some(loading) if loading.position > position => {
-                return Err(Flaw::Inconsistent("its tables are not in order"));
+                return Err(BlockError::Inconsistent("its tables are not in order"));
             }
             _ => {
                 self.close_table();
@@ -138,13 +138,13 @@ impl Restore {
         read_rows(input, |key, row| self.load(id, position, key, decode_row(row, newest)?))
     }
 
-    fn load(&mut self, id: TableId, position: usize, key: &[u8], row: Row) -> Result<(), Flaw> {
+    fn load(&mut self, id: TableId, position: usize, key: &[u8], row: Row) -> Result<(), BlockError> {
         let loading = self.loading.as_mut().expect("a table is open while its rows are read");
         self.state.hash.add_row(KeyHash::new(id, key), &row);
         self.state.tables[position].bytes += weight(key, &row);
         let lease = row.lease();
         let pushed = loading.rows.push(key, row);
-        pushed.map_err(|_| Flaw::Inconsistent("its keys are not in order"))?;
+        pushed.map_err(|_| BlockError::Inconsistent("its keys are not in order"))?;
         self.state.leases.reattach(LeaseId::NONE, lease, id, key);
         Ok(())
     }
@@ -155,7 +155,7 @@ impl Restore {
         }
     }
 
-    fn leases(&mut self, input: &mut Input<'_>) -> Result<(), Flaw> {
+    fn leases(&mut self, input: &mut Input<'_>) -> Result<(), BlockError> {
         read_leases(input, |id, lease| {
             require(id != LeaseId::NONE, "it has a lease under the number that means none")?;
             require(self.last_lease.is_none_or(|last| last < id), "its leases are not in order")?;
@@ -165,7 +165,7 @@ impl Restore {
         })
     }
 
-    fn end(&mut self, input: &mut Input<'_>) -> Result<(), Flaw> {
+    fn end(&mut self, input: &mut Input<'_>) -> Result<(), BlockError> {
         let End { hash, leases, changes } = End::read(input)?;
         self.written_hash = hash;
         require(self.feed.is_complete(), "a revision has fewer changes than it announced")?;
@@ -179,8 +179,8 @@ impl Restore {
 }
 
 /// A row that is not newer than `newest`.
-pub(super) fn decode_row(encoded: &[u8], newest: u64) -> Result<Row, Flaw> {
-    let row = Row::from_encoded(encoded).ok_or(Flaw::Inconsistent("a row is malformed"))?;
+pub(super) fn decode_row(encoded: &[u8], newest: u64) -> Result<Row, BlockError> {
+    let row = Row::from_encoded(encoded).ok_or(BlockError::Inconsistent("a row is malformed"))?;
     require(row.modified() <= newest, "a row is newer than what it belongs to")?;
     Ok(row)
 }

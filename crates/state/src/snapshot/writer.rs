@@ -7,14 +7,14 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 
-use super::chain::Seals;
+use super::chain::ChainWriter;
 use super::parts::{Begin, End, TableClaim, put_begin, put_end, put_lease, put_row};
 use super::{
     AFTER_DELETED, AFTER_HERE, AFTER_LIVE, BEFORE_EARLIER, BEFORE_HERE, BEFORE_NONE, BEGIN, CHANGE, END, FEED,
     HEADER_BYTES, LEASES, MOMENT, PAYLOAD_BYTES, ROWS,
 };
 use crate::codec::{put_counted, put_integer};
-use crate::feed::{Changes, Feed, Seen};
+use crate::feed::{ChangeRef, Changes, Feed};
 use crate::lease::LeaseId;
 use crate::state::State;
 use crate::table::{Table, TableSpec};
@@ -26,7 +26,7 @@ const CHANGES: usize = 512;
 pub struct Blocks {
     state: State,
     place: Place,
-    seals: Seals,
+    seals: ChainWriter,
     /// The block before. Its memory is taken again if nobody else holds it any more.
     last: Bytes,
 }
@@ -53,7 +53,7 @@ enum Place {
 
 impl Blocks {
     pub(super) fn new(state: State) -> Blocks {
-        Blocks { state, place: Place::Begin, seals: Seals::default(), last: Bytes::new() }
+        Blocks { state, place: Place::Begin, seals: ChainWriter::default(), last: Bytes::new() }
     }
 
     /// One block, or nothing if the section that comes next is empty or at its end.
@@ -163,7 +163,7 @@ impl Blocks {
         FEED
     }
 
-    fn change(&self, block: &mut Vec<u8>, revision: u64, change: &Seen<'_>) {
+    fn change(&self, block: &mut Vec<u8>, revision: u64, change: &ChangeRef<'_>) {
         let live = self.state.get(change.table, change.key);
         let after = match change.after {
             None => AFTER_DELETED,

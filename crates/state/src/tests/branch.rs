@@ -5,7 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use bytes::Bytes;
 
-use crate::{Branch, Gradual, History, LeaseId, OverBudget, State, TableId, TableSpec, Transaction, Work};
+use crate::{Branch, History, IncrementalApply, LeaseId, OverBudget, State, TableId, TableSpec, Transaction, Work};
 
 const OWN: TableId = TableId(0x10);
 const OTHER: TableId = TableId(0x20);
@@ -103,11 +103,11 @@ fn a_branch_whose_tables_or_leases_changed_is_not_merged() {
         assert_eq!(state.hash(), before);
 
         let (branch, delta, mut state) = beside(long, meanwhile);
-        let mut gradual = Gradual::new(&state, [delta.clone()]);
-        gradual.go_on_from(branch);
-        while !gradual.go_on(1_000).unwrap() {}
+        let mut incremental = IncrementalApply::new(&state, [delta.clone()]);
+        incremental.go_on_from(branch);
+        while !incremental.go_on(1_000).unwrap() {}
         state.apply(&delta).unwrap();
-        assert_equal(&gradual.finish(), &state);
+        assert_equal(&incremental.finish(), &state);
     }
 }
 

@@ -5,7 +5,7 @@ mod branch;
 mod damage;
 mod decoding;
 mod format;
-mod gradual;
+mod incremental;
 mod model;
 mod placing;
 mod points;

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-use crate::history::Past;
+use crate::history::OldVersions;
 use crate::{Change, ChangeKind, Changes, History, HistoryError, LeaseId, Row, State, TableId};
 
 use super::script::{Bounds, EVENTS, KEPT};
@@ -300,7 +300,7 @@ pub(super) fn assert_same(left: &State, right: &State) {
     assert_eq!((left.reclaim(usize::MAX), right.reclaim(usize::MAX)), (0, 0));
     for (position, spec) in left.specs().iter().enumerate() {
         assert_eq!(spec.history == History::Kept, left.tables[position].past.is_some());
-        let filed = |state: &State| state.tables[position].past.as_ref().map(Past::dump);
+        let filed = |state: &State| state.tables[position].past.as_ref().map(OldVersions::dump);
         assert_eq!(filed(&left), filed(&right), "filed versions of {}", spec.name);
     }
 }

@@ -5,10 +5,10 @@
 use std::mem::{self, MaybeUninit};
 use std::slice;
 
+use super::free_list::Blank;
 use super::head::{ByteList, Head, WIDTH};
 use super::link::NodeLink;
 use super::node::{Branch, Node, PLACES, Slot, listed, listing};
-use super::spares::Blank;
 use super::text::Text;
 use super::version::{Stamp, Version};
 

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use super::Tree;
 use super::build::Bound;
-use super::divide::{HALF, arrange};
 use super::edge::{Target, edge};
 use super::link::Kept;
 use super::node::{LEAF_TEXT, Slot};
+use super::prefetch::Value;
+use super::split::{HALF, arrange};
 use super::text::{Text, common};
-use super::touch::Value;
-use super::version::{Born, Stamp, Version};
+use super::version::{ShortStamp, Stamp, Version};
 
 /// Up to so many leaves become a run in the branch above rather than a branch of their own.
 const RUN: usize = HALF;
@@ -32,7 +32,7 @@ pub struct Loader<V> {
 struct Open<V> {
     /// How many bytes of the last key lead to it.
     depth: usize,
-    terminal: Option<(Kept<V>, Born)>,
+    terminal: Option<(Kept<V>, ShortStamp)>,
     slots: Bound<V>,
 }
 
@@ -45,7 +45,7 @@ struct Pending<V> {
 enum Subtree<V> {
     Built(Target<V>),
     /// The terminal and some leaves with short texts, which may come to stand in the branch above.
-    Few(Option<(Kept<V>, Born)>, Bound<V>),
+    Few(Option<(Kept<V>, ShortStamp)>, Bound<V>),
 }
 
 /// A key was loaded that is not greater than the key before it.
@@ -167,7 +167,7 @@ fn fits<V>(text: &[u8], slots: &Bound<V>) -> bool {
 }
 
 /// The leaves of a branch as a run in the branch above.
-fn run<V>(byte: u8, text: &[u8], terminal: Option<(Kept<V>, Born)>, slots: Bound<V>) -> Bound<V> {
+fn run<V>(byte: u8, text: &[u8], terminal: Option<(Kept<V>, ShortStamp)>, slots: Bound<V>) -> Bound<V> {
     let terminal = terminal.map(|(value, born)| (byte, edge(STAMP, text, Target::Leaf(value, born))));
     let leaves = slots.into_iter().map(|(below, slot)| match slot {
         Slot::Leaf { text: own, born, value } => {

@@ -1,4 +1,4 @@
-//! What must hold in every tree, asserted; and what a tree weighs.
+//! Invariants of a tree, asserted, and its memory footprint.
 
 use super::head::{WIDE, WIDTH};
 use super::node::{BRANCH_TEXT, Branch, LEAF_TEXT, Node, Slot};

@@ -1,4 +1,4 @@
-//! What two trees differ in, found by walking both and skipping what they share.
+//! Differences of two trees, found by walking both and skipping their shared nodes.
 //!
 //! Knows nothing of what the values mean, only whether they are equal.
 
@@ -6,7 +6,7 @@ use std::cmp::Ordering;
 use std::fmt;
 
 use super::node::Slot;
-use super::touch::Value;
+use super::prefetch::Value;
 use super::walk::{Here, Walk};
 
 /// One key that two trees disagree about. At least one of the values is there.

@@ -7,11 +7,11 @@
 use super::link::{Kept, TextLink};
 use super::node::{BRANCH_TEXT, Branch, LEAF_TEXT, Slot};
 use super::text::{Text, common};
-use super::version::{Born, Stamp, Version};
+use super::version::{ShortStamp, Stamp, Version};
 
 /// What an edge leads to.
 pub(super) enum Target<V> {
-    Leaf(Kept<V>, Born),
+    Leaf(Kept<V>, ShortStamp),
     Branch(Branch<V>),
 }
 

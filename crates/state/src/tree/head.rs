@@ -1,4 +1,4 @@
-//! What a branch is searched by: the bytes of its slots.
+//! Search keys of a branch: the bytes of its slots.
 //!
 //! Knows in which order slots stand and nothing of what is in them.
 
@@ -10,7 +10,7 @@ pub(super) const WIDE: usize = 64;
 pub(super) const STRIDE: usize = WIDE / WIDTH;
 
 /// What is known of the slots of a branch. It stands beside the pointer to them, so that a search goes to the right one
-/// at once, or nearly: one wait for memory on each level instead of two.
+/// at once, or nearly: one wait for memory on each layer instead of two.
 ///
 /// Invariants: the keys in use ascend (in a fan strictly, and the first is 0), the others are 0xff. They are those of all
 /// slots but the terminal, or in a wide branch of the first of each [`STRIDE`].

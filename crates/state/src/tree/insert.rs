@@ -5,14 +5,14 @@
 use std::mem;
 
 use super::build::{grow, own, single};
-use super::divide::{HALF, divide, gather_byte, is_indivisible};
 use super::edge::{Fit, Target, edge, fit, part};
 use super::head::{WIDE, WIDTH};
 use super::link::Kept;
 use super::node::{Branch, LEAF_TEXT, Place, Slot};
+use super::prefetch::Value;
+use super::split::{HALF, divide, gather_byte, is_indivisible};
 use super::text::{behind, equal};
-use super::touch::Value;
-use super::version::{Born, Stamp, Version};
+use super::version::{ShortStamp, Stamp, Version};
 
 /// The leaf of a key, in a node that was made ours; none if the key is not there. Nodes on the way to it may have been made ours
 /// even then, which adding the key does anyway.
@@ -20,7 +20,7 @@ pub(super) fn own_leaf<'a, V: Value>(
     version: &mut Version<V>,
     slot: &'a mut Slot<V>,
     rest: &[u8],
-) -> Option<(&'a mut Kept<V>, &'a mut Born)> {
+) -> Option<(&'a mut Kept<V>, &'a mut ShortStamp)> {
     let mut slot = slot;
     let mut rest = rest;
     loop {
@@ -47,7 +47,7 @@ pub(super) fn own_leaf<'a, V: Value>(
 }
 
 /// Gives a leaf of [`own_leaf`] another value and returns the one it had.
-pub(super) fn replace<V: Value>(version: &mut Version<V>, kept: &mut Kept<V>, born: &mut Born, value: V) -> V {
+pub(super) fn replace<V: Value>(version: &mut Version<V>, kept: &mut Kept<V>, born: &mut ShortStamp, value: V) -> V {
     let old_born = mem::replace(born, version.stamp().to_born());
     version.take_value(mem::replace(kept, Kept::new(value)), old_born)
 }

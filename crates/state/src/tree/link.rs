@@ -45,11 +45,11 @@ use std::ptr::{self, NonNull};
 use std::slice;
 use std::sync::atomic::{AtomicU32, Ordering, fence};
 
+use super::free_list::Blank;
 use super::head::STRIDE;
 use super::node::{Node, Slot};
-use super::spares::Blank;
-use super::touch::Value;
-use super::version::Born;
+use super::prefetch::Value;
+use super::version::ShortStamp;
 
 /// The bytes of a line of the cache.
 const LINE: usize = 64;
@@ -179,7 +179,7 @@ pub(super) struct TextLink {
 impl TextLink {
     /// # Panics
     /// If there are 4 GB of text.
-    pub(super) fn new(born: Born, text: &[u8]) -> Self {
+    pub(super) fn new(born: ShortStamp, text: &[u8]) -> Self {
         let length = u32::try_from(text.len()).expect("no key has 4 GB");
         let bytes: Box<[u8]> = [&born.0[..], text].concat().into();
         TextLink { start: NonNull::from(Box::leak(bytes)).cast(), length }
@@ -191,7 +191,7 @@ impl TextLink {
 
     /// How many bytes it takes.
     pub(super) fn footprint(self) -> usize {
-        size_of::<Born>() + self.len()
+        size_of::<ShortStamp>() + self.len()
     }
 
     /// What was leaked: the same address and length.
@@ -201,15 +201,15 @@ impl TextLink {
     }
 
     /// The stamp of the version that made it, and the text.
-    fn parts(&self) -> (&[u8; size_of::<Born>()], &[u8]) {
+    fn parts(&self) -> (&[u8; size_of::<ShortStamp>()], &[u8]) {
         // SAFETY: the pointer and the length are those of a box. By rule 1 the text is alive as long as the tree is borrowed
         // through which this link was reached, and nobody ever changes it.
         let bytes = unsafe { &*self.bytes() };
         bytes.split_first_chunk().expect("the stamp stands before the text")
     }
 
-    pub(super) fn born(&self) -> Born {
-        Born(*self.parts().0)
+    pub(super) fn born(&self) -> ShortStamp {
+        ShortStamp(*self.parts().0)
     }
 
     pub(super) fn as_slice(&self) -> &[u8] {

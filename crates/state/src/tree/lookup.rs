@@ -11,7 +11,7 @@ pub(super) fn find<'a, V>(slot: &'a Slot<V>, rest: &[u8]) -> Option<&'a V> {
 }
 
 /// The same, and asks for the whole of every node on the way before it is copied: so that what a copy reads comes while the way
-/// is gone, and not level by level.
+/// is gone, and not layer by layer.
 pub(super) fn find_to_copy<'a, V>(slot: &'a Slot<V>, rest: &[u8]) -> Option<&'a V> {
     walk(slot, rest, |branch| branch.node.fetch())
 }

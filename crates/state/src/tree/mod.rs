@@ -4,7 +4,7 @@
 //!
 //! It is a radix tree: a key is spelt by the way from the root to its leaf, so no key is stored as such, and what keys
 //! begin with in common is stored once. `node` says what it is made of, `edge` how it spells long texts, `walk` how a
-//! place in it moves, `build` and `divide` how nodes are made; most of the other files are one operation each.
+//! place in it moves, `build` and `split` how nodes are made; most of the other files are one operation each.
 //!
 //! Nodes are shared between versions of the tree and have no counts of their own: `version` says when they go, `link` what
 //! keeps that sound. A write copies the nodes on its way that a clone of the tree can see, and changes those in place that
@@ -20,19 +20,19 @@ mod build;
 mod bulk;
 mod check;
 mod diff;
-mod divide;
 mod edge;
+mod free_list;
 mod head;
 mod insert;
 mod link;
 mod lookup;
 mod node;
+mod prefetch;
 mod range;
 mod rank;
 mod remove;
-mod spares;
+mod split;
 mod text;
-mod touch;
 mod version;
 mod walk;
 
@@ -45,8 +45,8 @@ use std::sync::Arc;
 pub use bulk::{Loader, OutOfOrder};
 pub use diff::{Diff, Difference};
 pub(crate) use link::Shared;
+pub use prefetch::Value;
 pub use range::Range;
-pub use touch::Value;
 
 use node::Slot;
 use version::Version;

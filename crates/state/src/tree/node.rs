@@ -1,4 +1,4 @@
-//! What the tree is made of: slots, and the nodes that hold them.
+//! Nodes of the tree, and their slots.
 //!
 //! Knows nothing of whole keys, ranges or searches; those walk over what is here.
 //!
@@ -29,7 +29,7 @@ use std::sync::Arc;
 use super::head::{ByteList, Head, STRIDE, WIDE};
 use super::link::{Kept, NodeLink, TextLink};
 use super::text::{Text, equal};
-use super::version::{Born, Stamp};
+use super::version::{ShortStamp, Stamp};
 
 /// How many slots the byte list of a wide branch takes the place of.
 const LISTS: usize = 2;
@@ -50,7 +50,7 @@ pub(super) enum Slot<V> {
     Vacant,
     Leaf {
         text: Text<LEAF_TEXT>,
-        born: Born,
+        born: ShortStamp,
         value: Kept<V>,
     },
     Branch {
@@ -60,7 +60,7 @@ pub(super) enum Slot<V> {
     /// A leaf with more text than fits.
     LongLeaf {
         text: TextLink,
-        born: Born,
+        born: ShortStamp,
         value: Kept<V>,
     },
     /// A branch with more text than fits.

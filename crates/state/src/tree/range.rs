@@ -5,7 +5,7 @@ use std::ops::Bound;
 
 use super::lookup::only_key;
 use super::node::Slot;
-use super::touch::Value;
+use super::prefetch::Value;
 use super::walk::Walk;
 
 /// The entries of a range, in order, taken from the front by [`Range::next`] and from the back by

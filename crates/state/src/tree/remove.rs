@@ -4,10 +4,10 @@
 use std::mem;
 
 use super::build::{own, shrink};
-use super::divide::{fold_if_small, gather};
 use super::edge::{Target, edge, part};
 use super::node::{Branch, Slot};
-use super::touch::Value;
+use super::prefetch::Value;
+use super::split::{fold_if_small, gather};
 use super::version::Version;
 
 /// Takes out a key that is there, and returns its value.

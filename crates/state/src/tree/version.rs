@@ -23,10 +23,10 @@ use std::mem;
 use std::sync::atomic::{AtomicBool, Ordering, fence};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use super::free_list::{Blank, FreeList};
 use super::link::{Kept, NodeLink, TextLink};
 use super::node::{Branch, Slot};
-use super::spares::{Blank, Spares};
-use super::touch::Value;
+use super::prefetch::Value;
 
 /// When a version made something. Ascends along a lineage; 0 is before all versions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,7 +35,7 @@ pub(super) struct Stamp(u64);
 /// The same in as few bytes as will ever be needed: a lineage that begins a version each microsecond gets on for nine years
 /// with them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Born(pub(super) [u8; 6]);
+pub(super) struct ShortStamp(pub(super) [u8; 6]);
 
 impl Stamp {
     const BEFORE_ALL: Stamp = Stamp(0);
@@ -47,13 +47,13 @@ impl Stamp {
         Stamp(self.0 + 1)
     }
 
-    pub(super) fn to_born(self) -> Born {
+    pub(super) fn to_born(self) -> ShortStamp {
         let [a, b, c, d, e, f, ..] = self.0.to_le_bytes();
-        Born([a, b, c, d, e, f])
+        ShortStamp([a, b, c, d, e, f])
     }
 }
 
-impl Born {
+impl ShortStamp {
     fn stamp(self) -> Stamp {
         let [a, b, c, d, e, f] = self.0;
         Stamp(u64::from_le_bytes([a, b, c, d, e, f, 0, 0]))
@@ -62,9 +62,9 @@ impl Born {
 
 /// What a version no longer uses and did not make itself, and when that was made: to sort it later nothing far away is looked at.
 pub(super) enum Retired<V> {
-    Node(NodeLink<V>, Born),
-    Text(TextLink, Born),
-    Value(Kept<V>, Born),
+    Node(NodeLink<V>, ShortStamp),
+    Text(TextLink, ShortStamp),
+    Value(Kept<V>, ShortStamp),
 }
 
 impl<V> Retired<V> {
@@ -112,7 +112,7 @@ struct Notes<V> {
     /// What it replaced and older versions may still see, as far as it was not handed over yet.
     replaced: Vec<Retired<V>>,
     /// Nodes for its next copies.
-    spares: Spares<V>,
+    spares: FreeList<V>,
 }
 
 /// How many replaced things a version hands over at once at most.
@@ -127,11 +127,11 @@ impl<V> Version<V> {
     pub(super) fn first(touch: fn(&V) -> usize) -> Self {
         let record = Record { parent: Stamp::BEFORE_ALL, children: Vec::new(), ended: false, replaced: Vec::new() };
         let versions = BTreeMap::from([(Stamp::FIRST, record)]);
-        let records = Records { newest: Stamp::FIRST, versions, spares: Spares::default() };
-        Version::new(Stamp::FIRST, Spares::default(), Arc::new(Lineage { records: Mutex::new(records), touch }))
+        let records = Records { newest: Stamp::FIRST, versions, spares: FreeList::default() };
+        Version::new(Stamp::FIRST, FreeList::default(), Arc::new(Lineage { records: Mutex::new(records), touch }))
     }
 
-    fn new(stamp: Stamp, spares: Spares<V>, lineage: Arc<Lineage<V>>) -> Self {
+    fn new(stamp: Stamp, spares: FreeList<V>, lineage: Arc<Lineage<V>>) -> Self {
         let notes = Mutex::new(Notes { replaced: Vec::new(), spares });
         Version { stamp, lineage, continued: AtomicBool::new(false), notes }
     }
@@ -252,7 +252,7 @@ impl<V> Version<V> {
 
 impl<V: Value> Version<V> {
     /// This version uses a value no more: gives it, or what is as good.
-    pub(super) fn take_value(&mut self, value: Kept<V>, born: Born) -> V {
+    pub(super) fn take_value(&mut self, value: Kept<V>, born: ShortStamp) -> V {
         if born.stamp() == self.stamp {
             return value.into_inner();
         }
@@ -321,7 +321,7 @@ struct Records<V> {
     newest: Stamp,
     versions: BTreeMap<Stamp, Record<V>>,
     /// Nodes for the copies of the next version that begins.
-    spares: Spares<V>,
+    spares: FreeList<V>,
 }
 
 /// Invariants: children are younger; an ended version has two children or more; whatever is listed as replaced was made by

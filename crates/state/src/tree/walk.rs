@@ -5,8 +5,8 @@
 use std::ptr;
 
 use super::node::{Branch, Place, Slot};
+use super::prefetch::{Value, touch};
 use super::text::common;
-use super::touch::{Value, touch};
 
 /// The room that a walk begins with, so that most walks allocate their frames and their key once.
 const USUAL_FRAMES: usize = 12;

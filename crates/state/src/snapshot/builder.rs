@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::chain::Seals;
+use super::chain::ChainWriter;
 use super::parts::{Begin, End, TableClaim, put_begin, put_end, put_lease, put_row};
 use super::{BEGIN, END, HEADER_BYTES, LEASES, PAYLOAD_BYTES, ROWS};
 use crate::formats::Formats;
@@ -12,9 +12,9 @@ use crate::row::Row;
 use crate::table::{TableId, TableSpec, weight};
 
 /// A snapshot in the making. `take` gets each block.
-pub struct Composer<F> {
+pub struct SnapshotBuilder<F> {
     take: F,
-    seals: Seals,
+    seals: ChainWriter,
     block: Vec<u8>,
     /// The table of the rows in the block.
     table: Option<TableId>,
@@ -27,14 +27,14 @@ pub struct Composer<F> {
 
 /// What a snapshot holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Composed {
+pub struct SnapshotSummary {
     /// What it takes: [`State::bytes`](crate::State::bytes).
     pub bytes: u64,
     /// [`State::hash`](crate::State::hash)
     pub hash: u128,
 }
 
-impl<E, F: FnMut(&[u8]) -> Result<(), E>> Composer<F> {
+impl<E, F: FnMut(&[u8]) -> Result<(), E>> SnapshotBuilder<F> {
     /// Begins a snapshot of a state at this revision, up to which everything is compacted. `rows` has the number of rows of each
     /// table; without an entry, a table is empty.
     ///
@@ -46,14 +46,14 @@ impl<E, F: FnMut(&[u8]) -> Result<(), E>> Composer<F> {
         revision: u64,
         time_milliseconds: u64,
         take: F,
-    ) -> Result<Composer<F>, E> {
+    ) -> Result<SnapshotBuilder<F>, E> {
         let count = |spec: &TableSpec| rows.get(&spec.id).copied().unwrap_or_default();
         let mut claims: Vec<TableClaim> = tables.iter().map(|spec| TableClaim::new(spec, count(spec))).collect();
         claims.retain(|claim| !claim.id.is_optional() || claim.rows > 0);
         claims.sort_by_key(|claim| claim.id);
-        let mut composer = Composer {
+        let mut composer = SnapshotBuilder {
             take,
-            seals: Seals::default(),
+            seals: ChainWriter::default(),
             block: vec![0; HEADER_BYTES],
             table: None,
             last: Vec::new(),
@@ -89,7 +89,7 @@ impl<E, F: FnMut(&[u8]) -> Result<(), E>> Composer<F> {
     ///
     /// # Errors
     /// That of `take`.
-    pub fn finish(mut self, leases: &BTreeMap<LeaseId, Lease>) -> Result<Composed, E> {
+    pub fn finish(mut self, leases: &BTreeMap<LeaseId, Lease>) -> Result<SnapshotSummary, E> {
         self.close(ROWS)?;
         for (id, lease) in leases {
             put_lease(&mut self.block, *id, lease);
@@ -102,7 +102,7 @@ impl<E, F: FnMut(&[u8]) -> Result<(), E>> Composer<F> {
         let hash = self.hash.finish(self.revision, self.revision);
         put_end(&mut self.block, &End { hash, leases: leases.len() as u64, changes: 0 });
         self.close(END)?;
-        Ok(Composed { bytes: self.bytes + leases.len() as u64 * LEASE_BYTES, hash })
+        Ok(SnapshotSummary { bytes: self.bytes + leases.len() as u64 * LEASE_BYTES, hash })
     }
 
     /// Passes the block on, unless it is empty.

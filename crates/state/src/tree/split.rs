@@ -2,7 +2,7 @@
 //! blades of a fan. A branch becomes wide by itself before it is full (`build`).
 //!
 //! The slots of a full branch are divided between bytes as evenly as can be, as a B-tree does, so that nodes stay more
-//! than half full for whatever bytes come. Only if one byte has most of the leaves do these go one level down.
+//! than half full for whatever bytes come. Only if one byte has most of the leaves do these go one layer down.
 
 use std::ops::Range;
 
@@ -10,8 +10,8 @@ use super::build::{Bound, blade, fan, grow, own, single, unbind};
 use super::edge::{Target, edge};
 use super::head::{WIDE, WIDTH};
 use super::node::{Branch, Slot};
+use super::prefetch::Value;
 use super::text::{Text, common};
-use super::touch::Value;
 use super::version::{Stamp, Version};
 
 /// A run of more leaves than this is gathered rather than kept beside other slots.

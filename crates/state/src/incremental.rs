@@ -1,5 +1,5 @@
-//! Deltas that change so many rows that applying them takes long: a bounded part at a time, on a copy of the state that nobody
-//! sees before it is whole. The caller does other work between the steps. It decides nothing.
+//! Incremental application of large deltas: a bounded part at a time, on a copy of the state that stays invisible until it is
+//! complete. The caller does other work between the steps. It decides nothing.
 
 use std::collections::VecDeque;
 
@@ -11,7 +11,7 @@ use crate::delta::Malformed;
 use crate::state::State;
 
 /// A state on its way to what some deltas make of it.
-pub struct Gradual {
+pub struct IncrementalApply {
     state: State,
     /// Those that are not through, in order.
     deltas: VecDeque<Bytes>,
@@ -21,10 +21,10 @@ pub struct Gradual {
     branch: Option<Branch>,
 }
 
-impl Gradual {
+impl IncrementalApply {
     /// Applies these deltas, in order, to a copy of a state.
-    pub fn new(state: &State, deltas: impl IntoIterator<Item = Bytes>) -> Gradual {
-        Gradual { state: state.clone(), deltas: deltas.into_iter().collect(), applying: None, branch: None }
+    pub fn new(state: &State, deltas: impl IntoIterator<Item = Bytes>) -> IncrementalApply {
+        IncrementalApply { state: state.clone(), deltas: deltas.into_iter().collect(), applying: None, branch: None }
     }
 
     /// Spares the work that a branch has done on one of the deltas. If the branch does not fit, the delta is applied as usual.

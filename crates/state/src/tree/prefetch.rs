@@ -1,4 +1,4 @@
-//! Reading ahead what a scan or a write comes to next, all of it at once.
+//! Prefetching of the nodes and values that a scan or a write needs next, all at once.
 //!
 //! What the slots of a node refer to lies all over memory. One by one each read waits for its cache line; all at once they
 //! overlap, and the scan waits once. A write copies a node meanwhile. This changes no meaning, only when memory is fetched.

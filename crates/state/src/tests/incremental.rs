@@ -5,7 +5,7 @@ use std::ops::Bound;
 use bytes::Bytes;
 
 use super::script::{KEPT as ROWS, SPECS};
-use crate::{Gradual, LeaseId, State, Transaction};
+use crate::{IncrementalApply, LeaseId, State, Transaction};
 
 const KEYS: u32 = 20_000;
 const LEASE: LeaseId = LeaseId(7);
@@ -43,13 +43,13 @@ fn check(change: &dyn Fn(&mut Transaction<'_>)) {
     assert_eq!(same, delta, "what is postponed is said all the same");
     assert!(before.unnamed_deletions(&delta) > 100);
     for most in [1_000, 4_096, 5_000, u64::MAX] {
-        let mut gradual = Gradual::new(&before, [delta.clone()]);
+        let mut incremental = IncrementalApply::new(&before, [delta.clone()]);
         let mut turns = 1;
-        while !gradual.go_on(most).expect("the delta is of this state") {
+        while !incremental.go_on(most).expect("the delta is of this state") {
             turns += 1;
         }
         assert!(turns >= before.unnamed_deletions(&delta) / most, "{turns} turns of {most} changes");
-        let after = gradual.finish();
+        let after = incremental.finish();
         after.check();
         assert_eq!((after.hash(), after.recompute_hash()), (at_once.hash(), at_once.hash()));
         assert_eq!(after.history_bytes(), at_once.history_bytes());

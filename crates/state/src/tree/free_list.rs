@@ -1,4 +1,4 @@
-//! Nodes that were given back, for the next copies: warm memory, without asking an allocator.
+//! Free lists of nodes for the next copies: warm memory, without a call of the allocator.
 //!
 //! Knows how long nodes are, and nothing of when one is given back.
 //!
@@ -28,18 +28,18 @@ type ByLength<V> = Box<[Vec<Blank<V>>; PLACES]>;
 
 /// Nodes that were given back. They go from hand to hand, and who gives some back often has none of them: so the sorted ones are
 /// a pointer, made where a node is first asked for, and what comes elsewhere waits until it meets them.
-pub(super) struct Spares<V> {
+pub(super) struct FreeList<V> {
     sorted: Option<ByLength<V>>,
     loose: Vec<Blank<V>>,
 }
 
-impl<V> Default for Spares<V> {
+impl<V> Default for FreeList<V> {
     fn default() -> Self {
-        Spares { sorted: None, loose: Vec::new() }
+        FreeList { sorted: None, loose: Vec::new() }
     }
 }
 
-impl<V> Spares<V> {
+impl<V> FreeList<V> {
     /// The node of a length that was given back last.
     pub(super) fn take(&mut self, length: usize) -> Option<Blank<V>> {
         let sorted = self.sorted.get_or_insert_with(|| Box::new([const { Vec::new() }; PLACES]));
@@ -68,7 +68,7 @@ impl<V> Spares<V> {
 
     /// Takes over what others kept.
     pub(super) fn absorb(&mut self, others: Self) {
-        let Spares { mut sorted, mut loose } = others;
+        let FreeList { mut sorted, mut loose } = others;
         if self.sorted.is_none() {
             std::mem::swap(&mut self.sorted, &mut sorted);
         }
@@ -91,11 +91,11 @@ fn sort_in<V>(sorted: &mut [Vec<Blank<V>>; PLACES], blank: Blank<V>) {
 mod tests {
     use super::super::build::blank;
     use super::super::node::PLACES;
-    use super::{LOOSE, Spares, kept};
+    use super::{FreeList, LOOSE, kept};
 
     #[test]
     fn what_was_given_back_last_is_taken_first() {
-        let mut spares = Spares::<u64>::default();
+        let mut spares = FreeList::<u64>::default();
         for count in 0..3 {
             let mut node = blank(5);
             node.count = count;
@@ -109,7 +109,7 @@ mod tests {
     #[test]
     fn no_more_is_kept_than_there_is_room_for() {
         for length in [1, PLACES] {
-            let (mut spares, mut others) = (Spares::<u64>::default(), Spares::<u64>::default());
+            let (mut spares, mut others) = (FreeList::<u64>::default(), FreeList::<u64>::default());
             for number in 0..2 * kept(length) {
                 spares.give(blank(length));
                 if number % 4 == 0 {
@@ -125,7 +125,7 @@ mod tests {
 
     #[test]
     fn no_more_wait_to_be_sorted_in_than_there_is_room_for() {
-        let mut spares = Spares::<u64>::default();
+        let mut spares = FreeList::<u64>::default();
         for number in 0..2 * LOOSE {
             spares.give(blank(1 + number % 16));
         }

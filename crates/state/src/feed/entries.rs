@@ -5,7 +5,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use super::Moment;
+use super::FeedEntry;
 use crate::tree::{Tree, Value};
 use crate::work;
 
@@ -17,7 +17,7 @@ const PAGE_WEIGHT_BYTES: u64 = 256 << 10;
 
 /// Moments by their revisions. Clone is two pointers.
 #[derive(Clone, Default)]
-pub(super) struct Moments {
+pub(super) struct FeedEntries {
     /// All pages but the newest, by their last revisions.
     closed: Tree<Page>,
     /// The newest page; none if there is no moment.
@@ -36,7 +36,7 @@ struct Page {
     places: Arc<Places>,
 }
 
-type Place = OnceLock<(u64, Moment)>;
+type Place = OnceLock<(u64, FeedEntry)>;
 
 struct Places([Place; PAGE_MOMENTS]);
 
@@ -49,13 +49,13 @@ impl Drop for Places {
     }
 }
 
-fn filled(place: &Place) -> (u64, &Moment) {
+fn filled(place: &Place) -> (u64, &FeedEntry) {
     let (revision, moment) = place.get().expect("the places of a page are filled");
     (*revision, moment)
 }
 
 impl Page {
-    fn new(before: usize, moments: impl IntoIterator<Item = (u64, Moment)>) -> Page {
+    fn new(before: usize, moments: impl IntoIterator<Item = (u64, FeedEntry)>) -> Page {
         let mut places = Places([const { OnceLock::new() }; PAGE_MOMENTS]);
         let mut length = 0;
         for moment in moments {
@@ -69,11 +69,11 @@ impl Page {
         &self.places.0[..self.length]
     }
 
-    fn first(&self) -> (u64, &Moment) {
+    fn first(&self) -> (u64, &FeedEntry) {
         filled(&self.places.0[0])
     }
 
-    fn last(&self) -> (u64, &Moment) {
+    fn last(&self) -> (u64, &FeedEntry) {
         filled(&self.places.0[self.length - 1])
     }
 
@@ -82,11 +82,11 @@ impl Page {
         self.places().partition_point(|place| filled(place).0 < revision)
     }
 
-    fn has_room_for(&self, moment: &Moment) -> bool {
+    fn has_room_for(&self, moment: &FeedEntry) -> bool {
         self.length < PAGE_MOMENTS && moment.weight_through - self.first().1.weight_through <= PAGE_WEIGHT_BYTES
     }
 
-    fn push(&mut self, revision: u64, moment: Moment) {
+    fn push(&mut self, revision: u64, moment: FeedEntry) {
         match self.places.0[self.length].set((revision, moment)) {
             Ok(()) => self.length += 1,
             Err(newest) => {
@@ -97,9 +97,9 @@ impl Page {
     }
 }
 
-impl Moments {
+impl FeedEntries {
     /// Adds a revision, newer than all before.
-    pub(super) fn push(&mut self, revision: u64, moment: Moment) {
+    pub(super) fn push(&mut self, revision: u64, moment: FeedEntry) {
         match &mut self.open {
             Some(page) if page.has_room_for(&moment) => page.push(revision, moment),
             open => {
@@ -116,7 +116,7 @@ impl Moments {
     ///
     /// # Panics
     /// If there are fewer.
-    pub(super) fn drop_oldest(&mut self, mut count: usize, mut shortened: Option<Moment>) {
+    pub(super) fn drop_oldest(&mut self, mut count: usize, mut shortened: Option<FeedEntry>) {
         while count > 0 || shortened.is_some() {
             let page = self.page_from(0).expect("no more moments are dropped than there are");
             let (key, gone) = (page.last().0.to_be_bytes(), count.min(page.length));
@@ -140,7 +140,7 @@ impl Moments {
     }
 
     /// The newest moment at or below `revision`.
-    pub(super) fn last_through(&self, revision: u64) -> Option<(u64, &Moment)> {
+    pub(super) fn last_through(&self, revision: u64) -> Option<(u64, &FeedEntry)> {
         let page = self.page_from(revision).or(self.open.as_ref())?;
         match page.places().partition_point(|place| filled(place).0 <= revision).checked_sub(1) {
             Some(at) => Some(filled(&page.places()[at])),
@@ -175,7 +175,7 @@ impl Moments {
 
 /// Moments with their revisions, oldest first.
 pub(super) struct Ascending<'a> {
-    moments: &'a Moments,
+    moments: &'a FeedEntries,
     page: Option<&'a Page>,
     /// What is left of the page.
     places: &'a [Place],
@@ -183,13 +183,13 @@ pub(super) struct Ascending<'a> {
 
 impl<'a> Ascending<'a> {
     /// The next moment, which counts as a row that is [read](crate::Work).
-    pub(super) fn read(&mut self) -> Option<(u64, &'a Moment)> {
+    pub(super) fn read(&mut self) -> Option<(u64, &'a FeedEntry)> {
         self.next().inspect(|_| work::read(0))
     }
 }
 
 impl<'a> Iterator for Ascending<'a> {
-    type Item = (u64, &'a Moment);
+    type Item = (u64, &'a FeedEntry);
 
     fn next(&mut self) -> Option<Self::Item> {
         if self.places.is_empty() {
@@ -211,17 +211,17 @@ mod tests {
     /// Revisions, each with the time of its moment.
     type Model = Vec<(u64, u64)>;
 
-    fn moment(time_milliseconds: u64, weight_through: u64) -> Moment {
-        Moment { time_milliseconds, weight_through, first: Packed::new(Vec::new()), others: None }
+    fn moment(time_milliseconds: u64, weight_through: u64) -> FeedEntry {
+        FeedEntry { time_milliseconds, weight_through, first: Packed::new(Vec::new()), others: None }
     }
 
-    fn push(moments: &mut Moments, model: &mut Model, revision: u64, time: u64) {
+    fn push(moments: &mut FeedEntries, model: &mut Model, revision: u64, time: u64) {
         moments.push(revision, moment(time, revision));
         model.push((revision, time));
     }
 
-    fn assert_same(moments: &Moments, model: &Model) {
-        let plain = |(revision, moment): (u64, &Moment)| (revision, moment.time_milliseconds);
+    fn assert_same(moments: &FeedEntries, model: &Model) {
+        let plain = |(revision, moment): (u64, &FeedEntry)| (revision, moment.time_milliseconds);
         for revision in (0..model.last().map_or(0, |last| last.0) + 3).chain([u64::MAX]) {
             let below = model.partition_point(|one| one.0 < revision);
             let through = model.partition_point(|one| one.0 <= revision);
@@ -233,7 +233,7 @@ mod tests {
 
     #[test]
     fn clones_that_share_a_page_see_only_their_own_moments() {
-        let (mut moments, mut model) = (Moments::default(), Model::new());
+        let (mut moments, mut model) = (FeedEntries::default(), Model::new());
         for revision in (2..200).step_by(2) {
             let (old, old_model) = (moments.clone(), model.clone());
             let (mut other, mut other_model) = (moments.clone(), model.clone());
@@ -248,7 +248,7 @@ mod tests {
     #[test]
     fn the_oldest_moments_go_and_the_others_stay() {
         for count in 0..=70 {
-            let (mut moments, mut model) = (Moments::default(), Model::new());
+            let (mut moments, mut model) = (FeedEntries::default(), Model::new());
             (1..=70).for_each(|number| push(&mut moments, &mut model, 2 * number, 1));
             model.drain(..count);
             let shortened = model.first_mut().filter(|_| count % 2 == 0).map(|first| {
@@ -264,7 +264,7 @@ mod tests {
 
     #[test]
     fn an_old_clone_does_not_keep_a_heavy_moment_alive() {
-        let mut moments = Moments::default();
+        let mut moments = FeedEntries::default();
         moments.push(1, moment(0, 0));
         let old = moments.clone();
         moments.push(2, moment(0, PAGE_WEIGHT_BYTES + 1));
