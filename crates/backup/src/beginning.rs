@@ -1,4 +1,4 @@
-//! The data folder of a founder whose ensemble begins at a chosen revision: see [`member::beginning`]. It may not know how a
+//! The data folder of a founder whose ensemble begins at a chosen revision: see [`member::initial_revision`]. It may not know how a
 //! configuration spells it.
 
 use std::fs::{self, File};

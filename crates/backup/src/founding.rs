@@ -18,12 +18,12 @@ use raft::{Ballot, Entries, Index, LogId, Membership, SnapshotMeta, Term, Ticket
 use state::snapshot::TableSize;
 use state::{State, TableId, TableSpec};
 
-use member::SnapshotOrder;
-use member::beginning::mark;
-use member::release::{Level, NEWEST_VERSION};
+use member::SnapshotRequest;
+use member::initial_revision::mark;
+use member::release::{FeatureLevel, NEWEST_VERSION};
 use member::roster::Roster;
 use member::wire::GROUP;
-use member::{Promise, encode_records};
+use member::{DurableMark, encode_records};
 use node::{
     LOG_FOLDER, NodeId, Options, Protocol, SNAPSHOT_FOLDER, Snapshots, View, random, snapshot_head, snapshot_pieces,
 };
@@ -107,7 +107,7 @@ pub fn found_with(options: &Options, protocols: &[Arc<dyn Protocol>], state: Sta
     found(options, membership, protocols, state, REVISIONS_AHEAD)
 }
 
-/// The membership of founders that begin with what this number stands for: see [`member::beginning`].
+/// The membership of founders that begin with what this number stands for: see [`member::initial_revision`].
 pub(crate) fn marked(membership: Membership, beginning: u64) -> Membership {
     let roster = Roster { identity: mark(beginning), ..Roster::of(&membership) };
     Membership { notes: roster.encode(), ..membership }
@@ -127,7 +127,7 @@ pub(crate) fn found(
     check_empty(&options.data)?;
     state.begin_new_history(revisions_ahead);
     let meta = SnapshotMeta { last: FIRST, membership };
-    let order = SnapshotOrder { meta: meta.clone(), state, alone: true };
+    let order = SnapshotRequest { meta: meta.clone(), state, alone: true };
     let snapshots = Folder::open(&options.data.join(SNAPSHOT_FOLDER)).map_err(io::Error::other)?;
     Snapshots::open(snapshots, specs(protocols))?.save(&order)?;
     crash_site("found.after-snapshot");
@@ -150,7 +150,7 @@ pub(crate) fn found(
     };
     let record: Vec<u8> =
         encode_records(write, usize::MAX).into_iter().flat_map(|(_, parts)| parts).flatten().collect();
-    let note = Promise { ballot, last: FIRST }.encode();
+    let note = DurableMark { ballot, last: FIRST }.encode();
     log.append_noted(&[Append { group: GROUP, parts: &[&record] }], &note).map_err(io::Error::other)?;
     log.close().map_err(io::Error::other)?;
     Ok(())
@@ -167,7 +167,7 @@ fn using_tables_of(state: &State, protocols: &[Arc<dyn Protocol>], membership: M
     if tables.is_empty() {
         return membership;
     }
-    let level = Level { version: NEWEST_VERSION, tables };
+    let level = FeatureLevel { version: NEWEST_VERSION, tables };
     let roster = Roster { level, ..Roster::of(&membership) };
     Membership { notes: roster.encode(), ..membership }
 }

@@ -25,7 +25,7 @@ use member::release::{NEWEST_VERSION, Release};
 use member::roster::Roster;
 use member::{Logged, decode_logged};
 use node::{
-    Batch, DiaryEntry, DiaryKind, Facts, Fold, LOG_FOLDER, Members, Options, Protocol, SNAPSHOT_FOLDER, Snapshots,
+    Batch, DiaryEntry, DiaryKind, Facts, LOG_FOLDER, LogReplay, Members, Options, Protocol, SNAPSHOT_FOLDER, Snapshots,
     carry_over, unfinished_recovery,
 };
 
@@ -110,7 +110,7 @@ struct Read {
 
 /// The log as far as its chain is whole. What comes behind is a problem, and no error: there is nobody to heal it from.
 fn read_log(folder: &mut Folder, options: &Options, problems: &mut Vec<String>) -> io::Result<Read> {
-    let mut fold = Fold::new(options.initial_membership());
+    let mut fold = LogReplay::new(options.initial_membership());
     let (mut missing, mut broken, mut unfit) = (None, false, None);
     let summary = inspect(folder, |finding| match finding {
         Finding::Record { header, body, .. } if header.kind == RecordKind::Data && !broken && unfit.is_none() => {

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use conclave_backup::{REVISIONS_AHEAD, backup_pieces, found_with, read_backup};
 use log::Folder;
-use member::beginning::is_mark;
+use member::initial_revision::is_mark;
 use member::roster::Roster;
 use node::{
     Context, Limits, MemberAddress, NodeId, Options, Protocol, ProtocolId, Timing, View, inspect_log, recover_from,

@@ -1,5 +1,5 @@
-//! What one entry of the log carries: the deltas of one turn, sealed with a checksum by the leader that prepared
-//! them and checked on every hop. It may not know what the deltas mean.
+//! Payload of one log entry: the deltas of one turn, with a checksum that the leader adds and every hop verifies. It may not know
+//! what the deltas mean.
 
 use std::ops::Range;
 

@@ -1,8 +1,8 @@
-//! Why the member itself could not answer. It may not know what a protocol makes of it.
+//! Failures of a request in the member itself, and their reasons. It may not know what a protocol makes of it.
 
 use std::fmt;
 
-use crate::{Question, QuotaRefusal};
+use crate::{LeaderRequest, QuotaRefusal};
 
 /// The two kinds of "no answer". They differ in what a client may conclude, so they are never mixed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -92,8 +92,8 @@ pub enum Reason {
 
 impl Reason {
     /// [`Reason::OverQuota`] for this request. The member adds the details when it answers.
-    pub(crate) fn over_quota(question: &Question, bytes: u64, limit: u64) -> Reason {
-        let protocol = if let Question::Decide { protocol, .. } = question { Some(*protocol) } else { None };
+    pub(crate) fn over_quota(question: &LeaderRequest, bytes: u64, limit: u64) -> Reason {
+        let protocol = if let LeaderRequest::Decide { protocol, .. } = question { Some(*protocol) } else { None };
         Reason::OverQuota { bytes, limit, details: Box::new(QuotaRefusal { protocol, ..QuotaRefusal::default() }) }
     }
 }

@@ -1,5 +1,5 @@
-//! How long something takes, counted by size: what dashboards draw percentiles from. Only for people to read; nothing is
-//! ever decided by it. It does not know what is measured.
+//! Histograms of durations, from which dashboards draw percentiles. Only for people to read; nothing is ever decided by it. It does
+//! not know what is measured.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;

@@ -1,11 +1,11 @@
-//! What one member decides, as a plain value: events and the present time go in, effects come out.
+//! Decisions of one member, as a plain value: events and the present time go in, effects come out.
 //!
 //! Here stands what the leader prepares and when a reply may leave, what is forwarded to whom, and which lease has run out. No
 //! thread, socket, file or clock is known here, so the simulator runs the same code. `conclave-node` puts it to work.
 //!
 //! Two rules are stated here once, for every protocol above:
 //!
-//! 1. **Release.** A reply, a refusal included, is released only when every entry that its evaluation saw
+//! 1. **Replies.** A reply, a refusal included, is sent only when every entry that its evaluation saw
 //!    is committed, and leadership was proven after the evaluation. A member answers its own client only
 //!    after it applied the entry itself.
 //! 2. **Order.** On one connection, events of revision *r* leave before any reply that saw *r* or later;
@@ -14,15 +14,14 @@
 //! It may not know any protocol's words. Protocols reach it through [`Protocol`], their decisions.
 
 mod batch;
-pub mod beginning;
 mod change;
 mod clock;
 pub mod codec;
 mod containment;
 mod diary;
 mod failure;
-mod fold;
 mod histogram;
+pub mod initial_revision;
 mod member;
 mod message;
 mod number_map;
@@ -32,6 +31,7 @@ mod protocol;
 mod protocols;
 mod record;
 pub mod release;
+mod replay;
 pub mod roster;
 mod status;
 mod usage;
@@ -43,24 +43,24 @@ pub use clock::Now;
 pub use containment::deciding_protocol;
 pub use diary::{Diary, DiaryEntry, DiaryKind, DiskFacts, Facts, PeerFacts};
 pub use failure::{Failure, Reason};
-pub use fold::{Fold, Unfoldable};
 pub use histogram::{Histogram, SharedHistogram};
 pub use member::{
-    Answer, Archived, DiskShortage, Event, Greeter, Job, JobResult, Member, MemberEffects, Peers, Published, Random,
-    RequestTag, Rot, SnapshotOrder, TransferStep, apply_batch,
+    Answer, Archived, Corruption, DiskShortage, Event, Job, JobResult, Member, MemberEffects, PeerKind, Peers,
+    Published, Random, RequestTag, SnapshotRequest, SnapshotTransferStep, apply_batch,
 };
-pub use message::{Decline, Outcome, PeerMessage, Question, Remaining, Room, StreamId};
+pub use message::{Decline, DiskSpace, LeaderRequest, LeaderResponse, PeerMessage, Remaining, StreamId};
 pub use number_map::{NumberHasher, NumberMap};
 pub use numbering::id_of;
 pub use options::{Limits, MemberAddress, MemberOptions, Timing};
 pub use protocol::{Context, Protocol, ProtocolId, Step};
 pub use protocols::Protocols;
 pub use raft::{Lane, NodeId};
-pub use record::{Logged, Promise, decode_logged, decode_record, encode_missing, encode_records};
+pub use record::{DurableMark, Logged, decode_logged, decode_record, encode_missing, encode_records};
+pub use replay::{LogReplay, ReplayError};
 pub use roster::{MemberEntry, Members};
 pub use status::{
-    BackupStatus, Counters, MemberRole, MemberStatus, ProtocolWork, RoleChange, ScrubStatus, ShortageStatus, Status,
-    TransferStatus,
+    BackupStatus, Counters, MemberRole, MemberStatus, ProtocolWork, RoleChange, ScrubStatus, ShortageStatus,
+    SnapshotTransferStatus, Status,
 };
 pub use usage::{ProtocolQuota, ProtocolUsage, QuotaRefusal, Usage, bytes_used};
 pub use wire::{BadFrame, decode_frame, encode_frame};

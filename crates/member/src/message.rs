@@ -1,5 +1,5 @@
-//! What members say to each other beside Raft: questions of clients to the leader, and its answers.
-//! It may not know how messages travel (see `wire` for their bytes).
+//! Peer messages beside Raft's: forwarded requests and their responses, hash checks, pings and disk space. It may not know how
+//! messages travel (see `wire` for their bytes).
 
 use bytes::Bytes;
 use raft::{Entry, Envelope, Lane, Message};
@@ -31,20 +31,20 @@ pub enum PeerMessage {
     /// Consensus.
     Raft(Envelope<Batch>),
     /// A question of a member to the leader.
-    Ask {
+    Forward {
         /// The asking member's number for it, unique over its restarts.
         number: u64,
         /// The term of the leader that is asked: another one has not seen the questions before this.
         term: u64,
         /// The question.
-        question: Question,
+        question: LeaderRequest,
     },
     /// The leader's answer.
-    Tell {
+    ForwardResponse {
         /// The number the question came with.
         number: u64,
         /// The answer.
-        outcome: Outcome,
+        outcome: LeaderResponse,
     },
     /// What the leader's state hashes to after an entry: followers compare.
     Digest {
@@ -104,7 +104,7 @@ pub enum PeerMessage {
     /// The member's disk is full, or is not any more.
     Space {
         /// What is left, while it is full.
-        room: Option<Room>,
+        room: Option<DiskSpace>,
     },
     /// Signs of life of lease owners that a member heard.
     Touch {
@@ -115,7 +115,7 @@ pub enum PeerMessage {
 
 /// What a member with a full disk has left.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Room {
+pub struct DiskSpace {
     /// Bytes of its log's reserve.
     pub bytes_left: u64,
     /// Bytes that the reserve should have.
@@ -126,7 +126,7 @@ pub struct Room {
 
 /// What a member asks the leader for, on behalf of a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Question {
+pub enum LeaderRequest {
     /// Decide a protocol's request.
     Decide {
         /// Whose request.
@@ -158,16 +158,16 @@ pub enum Question {
     },
 }
 
-impl Question {
+impl LeaderRequest {
     /// Whether deciding it twice could matter.
     pub(crate) fn is_decision(&self) -> bool {
-        matches!(self, Question::Decide { .. } | Question::Change(_) | Question::FinishUpgrade)
+        matches!(self, LeaderRequest::Decide { .. } | LeaderRequest::Change(_) | LeaderRequest::FinishUpgrade)
     }
 }
 
-/// The leader's answer to a [`Question`].
+/// The leader's answer to a [`LeaderRequest`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum LeaderResponse {
     /// The request was decided and is committed; it is applied with the entry at `index`.
     Decided {
         /// The last entry that the decision saw or made.
@@ -220,20 +220,20 @@ pub enum Outcome {
     /// The question was not taken: definitely nothing was applied.
     Declined(Decline),
     /// A later step of the request was refused like this. The earlier steps stay.
-    Unfinished(Box<Outcome>),
+    Unfinished(Box<LeaderResponse>),
 }
 
-impl Outcome {
+impl LeaderResponse {
     /// This refusal, for a request of which steps may have been decided.
-    pub(crate) fn after_steps(self, is_begun: bool) -> Outcome {
-        if is_begun { Outcome::Unfinished(Box::new(self)) } else { self }
+    pub(crate) fn after_steps(self, is_begun: bool) -> LeaderResponse {
+        if is_begun { LeaderResponse::Unfinished(Box::new(self)) } else { self }
     }
 
     /// The same for a member before peer protocol 7. Without an answer, its request times out with an unknown outcome.
-    pub(crate) fn for_older_member(self) -> Option<Outcome> {
+    pub(crate) fn for_older_member(self) -> Option<LeaderResponse> {
         match self {
-            Outcome::Unfinished(_) => None,
-            Outcome::Declined(Decline::Panicked) => Some(Outcome::Declined(Decline::StreamBroken)),
+            LeaderResponse::Unfinished(_) => None,
+            LeaderResponse::Declined(Decline::Panicked) => Some(LeaderResponse::Declined(Decline::StreamBroken)),
             known => Some(known),
         }
     }
@@ -269,8 +269,8 @@ impl PeerMessage {
                 PeerMessage::Raft(Envelope { message: Message::AppendEntries { entries, .. }, .. }) => {
                     entries.iter().map(Entry::weight).sum()
                 }
-                PeerMessage::Ask { question: Question::Decide { request, .. }, .. } => request.len(),
-                PeerMessage::Tell { outcome: Outcome::Decided { reply, .. }, .. } => reply.len(),
+                PeerMessage::Forward { question: LeaderRequest::Decide { request, .. }, .. } => request.len(),
+                PeerMessage::ForwardResponse { outcome: LeaderResponse::Decided { reply, .. }, .. } => reply.len(),
                 PeerMessage::Announce { delta, .. } => delta.len(),
                 PeerMessage::Touch { leases } => leases.len() * size_of::<LeaseId>(),
                 _ => 0,
@@ -292,18 +292,20 @@ impl PeerMessage {
             | PeerMessage::Ping { .. }
             | PeerMessage::Pong { .. }
             | PeerMessage::Space { .. } => Lane::Control,
-            PeerMessage::Ask { question: Question::Decide { .. }, .. } | PeerMessage::Announce { .. } => Lane::Bulk,
-            PeerMessage::Ask { .. } => Lane::Control,
-            PeerMessage::Tell {
+            PeerMessage::Forward { question: LeaderRequest::Decide { .. }, .. } | PeerMessage::Announce { .. } => {
+                Lane::Bulk
+            }
+            PeerMessage::Forward { .. } => Lane::Control,
+            PeerMessage::ForwardResponse {
                 outcome:
-                    Outcome::Decided { .. }
-                    | Outcome::OverQuota { .. }
-                    | Outcome::NoSpace { .. }
-                    | Outcome::Declined(_)
-                    | Outcome::Unfinished(_),
+                    LeaderResponse::Decided { .. }
+                    | LeaderResponse::OverQuota { .. }
+                    | LeaderResponse::NoSpace { .. }
+                    | LeaderResponse::Declined(_)
+                    | LeaderResponse::Unfinished(_),
                 ..
             } => Lane::Bulk,
-            PeerMessage::Tell { .. } => Lane::Control,
+            PeerMessage::ForwardResponse { .. } => Lane::Control,
         }
     }
 }

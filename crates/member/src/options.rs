@@ -1,4 +1,4 @@
-//! How a member is told who it is and what its limits are. It may not know how the settings are spelt in a file.
+//! Options of a member: its identity, timing and limits. It may not know how the settings are spelt in a file.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

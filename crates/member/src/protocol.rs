@@ -1,4 +1,4 @@
-//! What a protocol gives to the member: its decisions. It may not know sockets, clocks or threads.
+//! Interface of a protocol: the decisions that the leader calls it for. It may not know sockets, clocks or threads.
 
 use bytes::Bytes;
 use state::{LeaseId, TableSpec, Transaction};

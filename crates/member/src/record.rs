@@ -23,14 +23,14 @@ pub enum Logged {
 /// What this member promised by all that it wrote, as the note in the log's marks tells it: the newest ballot, and
 /// where the log ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Promise {
+pub struct DurableMark {
     /// The newest ballot.
     pub ballot: Ballot,
     /// The last entry of the log.
     pub last: LogId,
 }
 
-impl Promise {
+impl DurableMark {
     /// Takes in what comes behind.
     pub fn add(&mut self, write: &Write<Batch>) {
         if let Some(ballot) = write.ballot {
@@ -51,9 +51,9 @@ impl Promise {
 
     /// From a note; `None` if it is none.
     #[must_use]
-    pub fn decode(note: Bytes) -> Option<Promise> {
+    pub fn decode(note: Bytes) -> Option<DurableMark> {
         let mut reader = Reader::new(note);
-        let promise = Promise { ballot: reader.ballot()?, last: reader.log_id()? };
+        let promise = DurableMark { ballot: reader.ballot()?, last: reader.log_id()? };
         reader.end(promise)
     }
 }

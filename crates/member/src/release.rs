@@ -1,5 +1,5 @@
-//! What a release understands, and what an ensemble of several releases may use: its *level*. It may not know who runs which
-//! release, or when the level is raised.
+//! Releases and feature levels. A *release* is a version of the program. The *level* of an ensemble is the set of features that all
+//! its members support. It may not know who runs which release, or when the level is raised.
 //!
 //! Invariant: **nothing is said or written that a member does not understand.** Members tell each other their release when they
 //! connect. The level stands in the membership, so it is in force from one entry of the log on. A leader raises it only when it is
@@ -76,20 +76,20 @@ impl Release {
 
 /// What all members of an ensemble understand, and may therefore use.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Level {
+pub struct FeatureLevel {
     /// The version of the peer protocol, and with it of all that is written.
     pub version: u16,
     /// The optional tables that may hold rows.
     pub tables: BTreeSet<TableId>,
 }
 
-impl Default for Level {
+impl Default for FeatureLevel {
     fn default() -> Self {
-        Level { version: FIRST_VERSION, tables: BTreeSet::new() }
+        FeatureLevel { version: FIRST_VERSION, tables: BTreeSet::new() }
     }
 }
 
-impl Level {
+impl FeatureLevel {
     /// The formats of deltas and snapshots at this level.
     #[must_use]
     pub fn formats(&self) -> Formats {
@@ -122,8 +122,8 @@ impl Level {
         write_tables(writer, &self.tables);
     }
 
-    pub(crate) fn read(reader: &mut Reader) -> Option<Level> {
-        Some(Level { version: reader.u32()?.try_into().ok()?, tables: read_tables(reader)? })
+    pub(crate) fn read(reader: &mut Reader) -> Option<FeatureLevel> {
+        Some(FeatureLevel { version: reader.u32()?.try_into().ok()?, tables: read_tables(reader)? })
     }
 }
 
@@ -143,7 +143,7 @@ mod tests {
 
     #[test]
     fn newer_formats_wait_until_all_members_take_them() {
-        let formats = [3, 4, 5, 6, 7].map(|version| Level { version, tables: BTreeSet::new() }.formats());
+        let formats = [3, 4, 5, 6, 7].map(|version| FeatureLevel { version, tables: BTreeSet::new() }.formats());
         assert_eq!(formats, [Formats::First, Formats::Second, Formats::Second, Formats::Third, Formats::Fourth]);
     }
 
@@ -151,9 +151,10 @@ mod tests {
     fn a_release_is_refused_for_what_it_does_not_understand() {
         let first = Release::first();
         let next = Release { name: "1.0.0".into(), newest: 4, tables: [TableId(0x80)].into(), ..first.clone() };
-        let level = |version, tables: &[u8]| Level { version, tables: tables.iter().copied().map(TableId).collect() };
+        let level =
+            |version, tables: &[u8]| FeatureLevel { version, tables: tables.iter().copied().map(TableId).collect() };
         for release in [&first, &next] {
-            assert_eq!(Level::default().check(release), Ok(()));
+            assert_eq!(FeatureLevel::default().check(release), Ok(()));
         }
         let refused = level(4, &[]).check(&first).expect_err("it is too old");
         assert_eq!(refused, "supports peer protocol 3 to 3, and the ensemble uses 4");

@@ -1,6 +1,6 @@
-//! Who the members are: names, addresses, numbers. It travels inside the membership that consensus keeps in its log
-//! (its `notes`), so that it changes together with who votes, in one entry, and there is no second list to disagree
-//! with. It may not know how a change is carried through, or who is connected.
+//! Roster of the members: names, addresses, numbers. It travels inside the membership that consensus keeps in its log (its
+//! `notes`), so that it changes together with who votes, in one entry, and there is no second list to disagree with. It may not
+//! know how a change is carried through, or who is connected.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,9 +9,9 @@ use bytes::Bytes;
 use raft::{Membership, NodeId};
 
 use crate::MemberAddress;
-use crate::beginning::is_mark;
 use crate::codec::{Reader, Writer};
-use crate::release::{FIRST_VERSION, Level, Release};
+use crate::initial_revision::is_mark;
+use crate::release::{FIRST_VERSION, FeatureLevel, Release};
 
 /// The format that every release reads, and the one for levels behind the first.
 const FIRST_FORMAT: u8 = 1;
@@ -25,7 +25,7 @@ const FORMAT: u8 = 2;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Roster {
     /// The ensemble's number, chosen at random by its first leader. Until then it is 0, or tells the revision at which the
-    /// founders begin (see `beginning`).
+    /// founders begin (see `initial_revision`).
     pub identity: u64,
     /// Counts the changes.
     pub version: u64,
@@ -36,7 +36,7 @@ pub struct Roster {
     /// Who was removed last: it must still be reached, to be told.
     pub leaving: Option<(NodeId, MemberRecord)>,
     /// What all members understand and may use.
-    pub level: Level,
+    pub level: FeatureLevel,
     /// What later releases add. This one keeps it and passes it on.
     pub rest: Bytes,
 }
@@ -98,7 +98,7 @@ impl Roster {
     /// The same membership at this level, with the versions of the members' programs as far as they are known.
     pub(crate) fn raised(
         membership: &Membership,
-        level: &Level,
+        level: &FeatureLevel,
         release: impl Fn(NodeId) -> Option<String>,
     ) -> Membership {
         let mut roster = Roster::of(membership);
@@ -161,7 +161,7 @@ impl Roster {
         let leaving = read_records(reader)?.pop();
         let mut roster = Roster { identity, version, last_id, members, leaving, ..Roster::default() };
         if format != FIRST_FORMAT {
-            roster.level = Level::read(reader)?;
+            roster.level = FeatureLevel::read(reader)?;
             let count = reader.count(4)?;
             let releases: Vec<String> = (0..count).map(|_| reader.text()).collect::<Option<_>>()?;
             for (record, release) in roster.members.values_mut().zip(releases) {
@@ -300,7 +300,7 @@ mod tests {
         assert_eq!(Roster::of(&membership), roster);
         // The next format tells more, and keeps what still later ones add.
         let first = membership.notes.clone();
-        roster.level = Level { version: 4, tables: [state::TableId(0x80)].into() };
+        roster.level = FeatureLevel { version: 4, tables: [state::TableId(0x80)].into() };
         roster.members.get_mut(&NodeId(2)).expect("it is a member").release = "0.2.0".to_owned();
         roster.rest = Bytes::from_static(b"what is added later");
         membership.notes = roster.encode();

@@ -1,4 +1,4 @@
-//! What a member says of itself, for people, metrics and probes. It may not know how it is printed.
+//! Status of a member, for people, metrics and probes. It may not know how it is printed.
 
 use std::collections::BTreeMap;
 
@@ -46,7 +46,7 @@ pub struct Status {
     /// Changes of role, term or leader, the newest last; bounded.
     pub changes: Vec<RoleChange>,
     /// Snapshots on their way from and to this member, in the order of the peers' ids.
-    pub transfers: Vec<TransferStatus>,
+    pub transfers: Vec<SnapshotTransferStatus>,
     /// What the scrub read and found.
     pub scrub: ScrubStatus,
     /// How the continuous backup gets on, if this member keeps one.
@@ -119,7 +119,7 @@ impl Status {
 
 /// A snapshot on its way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TransferStatus {
+pub struct SnapshotTransferStatus {
     /// From or to whom.
     pub peer: NodeId,
     /// It is sent from this member.

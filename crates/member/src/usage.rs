@@ -1,4 +1,4 @@
-//! How much of the quota each protocol uses, and how far it may grow. It knows bytes, and nothing of what they are for.
+//! Quota usage of each protocol, and its limit. It knows bytes, and nothing of what they are for.
 
 use std::fmt;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The bytes of what members say to each other. It may not know connections.
+//! Wire format of peer messages. It may not know connections.
 //!
 //! A frame is its length (4), the CRC-32C of its content (4) and the content; lengths and numbers are
 //! little-endian. The content starts with the kind of message; a message of consensus goes on with the number of its
@@ -10,7 +10,7 @@ use state::LeaseId;
 
 use crate::codec::{Reader, Writer};
 use crate::message::Remaining;
-use crate::message::{Decline, Outcome, PeerMessage, Question, Room};
+use crate::message::{Decline, DiskSpace, LeaderRequest, LeaderResponse, PeerMessage};
 use crate::{Batch, MembershipChange, ProtocolId, Refused, StreamId};
 
 /// The consensus group of the keyspace; there is only this one so far.
@@ -114,13 +114,13 @@ fn write_message(writer: &mut Writer, message: &PeerMessage) {
             writer.u32(GROUP);
             write_envelope(writer, envelope);
         }
-        PeerMessage::Ask { number, term, question } => {
+        PeerMessage::Forward { number, term, question } => {
             writer.u8(2);
             writer.u64(*number);
             writer.u64(*term);
             write_question(writer, question);
         }
-        PeerMessage::Tell { number, outcome } => {
+        PeerMessage::ForwardResponse { number, outcome } => {
             writer.u8(3);
             writer.u64(*number);
             write_outcome(writer, outcome);
@@ -148,7 +148,7 @@ fn write_message(writer: &mut Writer, message: &PeerMessage) {
         PeerMessage::Space { room } => {
             writer.u8(11);
             writer.flag(room.is_some());
-            if let Some(Room { bytes_left, reserve_bytes, waits }) = *room {
+            if let Some(DiskSpace { bytes_left, reserve_bytes, waits }) = *room {
                 writer.u64(bytes_left);
                 writer.u64(reserve_bytes);
                 writer.flag(waits);
@@ -183,8 +183,8 @@ fn read_message(reader: &mut Reader) -> Option<PeerMessage> {
             reader.u32()?;
             PeerMessage::Raft(read_envelope(reader)?)
         }
-        2 => PeerMessage::Ask { number: reader.u64()?, term: reader.u64()?, question: read_question(reader)? },
-        3 => PeerMessage::Tell { number: reader.u64()?, outcome: read_outcome(reader)? },
+        2 => PeerMessage::Forward { number: reader.u64()?, term: reader.u64()?, question: read_question(reader)? },
+        3 => PeerMessage::ForwardResponse { number: reader.u64()?, outcome: read_outcome(reader)? },
         4 => {
             let count = reader.count(8)?;
             let leases = (0..count).map(|_| read_lease(reader)).collect::<Option<_>>()?;
@@ -198,7 +198,7 @@ fn read_message(reader: &mut Reader) -> Option<PeerMessage> {
         10 => PeerMessage::Compared { index: reader.u64()?, hash: reader.u128()? },
         11 if !reader.flag()? => PeerMessage::Space { room: None },
         11 => {
-            let room = Room { bytes_left: reader.u64()?, reserve_bytes: reader.u64()?, waits: reader.flag()? };
+            let room = DiskSpace { bytes_left: reader.u64()?, reserve_bytes: reader.u64()?, waits: reader.flag()? };
             PeerMessage::Space { room: Some(room) }
         }
         12 => PeerMessage::Held { index: reader.u64()? },
@@ -342,9 +342,9 @@ fn read_vote(reader: &mut Reader) -> Option<(Term, Option<VoteRefusal>)> {
     Some((asked, refusal))
 }
 
-fn write_question(writer: &mut Writer, question: &Question) {
+fn write_question(writer: &mut Writer, question: &LeaderRequest) {
     match question {
-        Question::Decide { protocol, client, stream, request } => {
+        LeaderRequest::Decide { protocol, client, stream, request } => {
             if *client == 0 {
                 writer.u8(1);
             } else {
@@ -355,18 +355,18 @@ fn write_question(writer: &mut Writer, question: &Question) {
             writer.u64(stream.0);
             writer.payload(request);
         }
-        Question::Barrier => writer.u8(2),
-        Question::Lease { lease, renew } => {
+        LeaderRequest::Barrier => writer.u8(2),
+        LeaderRequest::Lease { lease, renew } => {
             writer.u8(3);
             writer.u64(lease.0.cast_unsigned());
             writer.flag(*renew);
         }
-        Question::Change(change) => {
+        LeaderRequest::Change(change) => {
             writer.u8(4);
             change.write(writer);
         }
-        Question::FinishUpgrade => writer.u8(6),
-        Question::Lead { to } => {
+        LeaderRequest::FinishUpgrade => writer.u8(6),
+        LeaderRequest::Lead { to } => {
             writer.u8(5);
             writer.flag(to.is_some());
             writer.u64(to.map_or(0, |to| to.0));
@@ -374,80 +374,80 @@ fn write_question(writer: &mut Writer, question: &Question) {
     }
 }
 
-fn read_question(reader: &mut Reader) -> Option<Question> {
+fn read_question(reader: &mut Reader) -> Option<LeaderRequest> {
     Some(match reader.u8()? {
         kind @ (1 | 7) => {
             let client = if kind == 1 { 0 } else { reader.u64().filter(|client| *client != 0)? };
             let (protocol, stream) = (ProtocolId(reader.u8()?), StreamId(reader.u64()?));
-            Question::Decide { protocol, client, stream, request: reader.payload()? }
+            LeaderRequest::Decide { protocol, client, stream, request: reader.payload()? }
         }
-        2 => Question::Barrier,
-        3 => Question::Lease { lease: read_lease(reader)?, renew: reader.flag()? },
-        4 => Question::Change(MembershipChange::read(reader)?),
+        2 => LeaderRequest::Barrier,
+        3 => LeaderRequest::Lease { lease: read_lease(reader)?, renew: reader.flag()? },
+        4 => LeaderRequest::Change(MembershipChange::read(reader)?),
         5 => {
             let (named, to) = (reader.flag()?, reader.node()?);
-            Question::Lead { to: named.then_some(to) }
+            LeaderRequest::Lead { to: named.then_some(to) }
         }
-        6 => Question::FinishUpgrade,
+        6 => LeaderRequest::FinishUpgrade,
         _ => return None,
     })
 }
 
-fn write_outcome(writer: &mut Writer, outcome: &Outcome) {
+fn write_outcome(writer: &mut Writer, outcome: &LeaderResponse) {
     match outcome {
-        Outcome::Decided { index, reply } => {
+        LeaderResponse::Decided { index, reply } => {
             writer.u8(1);
             writer.u64(*index);
             writer.payload(reply);
         }
-        Outcome::Barrier { index } => {
+        LeaderResponse::Barrier { index } => {
             writer.u8(2);
             writer.u64(*index);
         }
-        Outcome::Lease { found } => {
+        LeaderResponse::Lease { found } => {
             writer.u8(3);
             writer.flag(found.is_some());
             writer.u64(found.map_or(0, |found| found.ttl_milliseconds));
             writer.u64(found.map_or(0, |found| found.granted_milliseconds));
         }
-        Outcome::Declined(Decline::NotLeader) => writer.u8(4),
-        Outcome::Declined(Decline::StreamBroken) => writer.u8(11),
-        Outcome::Declined(Decline::Panicked) => writer.u8(13),
-        Outcome::Unfinished(refusal) => {
+        LeaderResponse::Declined(Decline::NotLeader) => writer.u8(4),
+        LeaderResponse::Declined(Decline::StreamBroken) => writer.u8(11),
+        LeaderResponse::Declined(Decline::Panicked) => writer.u8(13),
+        LeaderResponse::Unfinished(refusal) => {
             writer.u8(UNFINISHED);
             write_outcome(writer, refusal);
         }
-        Outcome::Declined(Decline::UnknownProtocol(protocol)) => {
+        LeaderResponse::Declined(Decline::UnknownProtocol(protocol)) => {
             writer.u8(5);
             writer.u8(protocol.0);
         }
-        Outcome::Declined(Decline::TooLarge { bytes, limit }) => {
+        LeaderResponse::Declined(Decline::TooLarge { bytes, limit }) => {
             writer.u8(6);
             writer.u64(*bytes);
             writer.u64(*limit);
         }
-        Outcome::Changed { index, member } => {
+        LeaderResponse::Changed { index, member } => {
             writer.u8(7);
             writer.u64(*index);
             writer.u64(member.0);
         }
-        Outcome::Led { by } => {
+        LeaderResponse::Led { by } => {
             writer.u8(8);
             writer.u64(by.0);
         }
-        Outcome::OverQuota { index, bytes, limit } => {
+        LeaderResponse::OverQuota { index, bytes, limit } => {
             writer.u8(10);
             writer.u64(*index);
             writer.u64(*bytes);
             writer.u64(*limit);
         }
-        Outcome::NoSpace { index, bytes_left, reserve_bytes } => {
+        LeaderResponse::NoSpace { index, bytes_left, reserve_bytes } => {
             writer.u8(12);
             writer.u64(*index);
             writer.u64(*bytes_left);
             writer.u64(*reserve_bytes);
         }
-        Outcome::Refused(refused) => {
+        LeaderResponse::Refused(refused) => {
             writer.u8(9);
             refused.write(writer);
         }
@@ -457,31 +457,31 @@ fn write_outcome(writer: &mut Writer, outcome: &Outcome) {
 /// The kind of an outcome that holds another one, which is not of this kind.
 const UNFINISHED: u8 = 14;
 
-fn read_outcome(reader: &mut Reader) -> Option<Outcome> {
+fn read_outcome(reader: &mut Reader) -> Option<LeaderResponse> {
     let kind = reader.u8()?;
     let inner = if kind == UNFINISHED { reader.u8()? } else { kind };
     Some(read_plain_outcome(inner, reader)?.after_steps(kind == UNFINISHED))
 }
 
-fn read_plain_outcome(kind: u8, reader: &mut Reader) -> Option<Outcome> {
+fn read_plain_outcome(kind: u8, reader: &mut Reader) -> Option<LeaderResponse> {
     Some(match kind {
-        1 => Outcome::Decided { index: reader.u64()?, reply: reader.payload()? },
-        2 => Outcome::Barrier { index: reader.u64()? },
+        1 => LeaderResponse::Decided { index: reader.u64()?, reply: reader.payload()? },
+        2 => LeaderResponse::Barrier { index: reader.u64()? },
         3 => {
             let known = reader.flag()?;
             let (ttl_milliseconds, granted_milliseconds) = (reader.u64()?, reader.u64()?);
-            Outcome::Lease { found: known.then_some(Remaining { ttl_milliseconds, granted_milliseconds }) }
+            LeaderResponse::Lease { found: known.then_some(Remaining { ttl_milliseconds, granted_milliseconds }) }
         }
-        4 => Outcome::Declined(Decline::NotLeader),
-        5 => Outcome::Declined(Decline::UnknownProtocol(ProtocolId(reader.u8()?))),
-        6 => Outcome::Declined(Decline::TooLarge { bytes: reader.u64()?, limit: reader.u64()? }),
-        7 => Outcome::Changed { index: reader.u64()?, member: reader.node()? },
-        8 => Outcome::Led { by: reader.node()? },
-        9 => Outcome::Refused(Refused::read(reader)?),
-        11 => Outcome::Declined(Decline::StreamBroken),
-        13 => Outcome::Declined(Decline::Panicked),
-        10 => Outcome::OverQuota { index: reader.u64()?, bytes: reader.u64()?, limit: reader.u64()? },
-        12 => Outcome::NoSpace { index: reader.u64()?, bytes_left: reader.u64()?, reserve_bytes: reader.u64()? },
+        4 => LeaderResponse::Declined(Decline::NotLeader),
+        5 => LeaderResponse::Declined(Decline::UnknownProtocol(ProtocolId(reader.u8()?))),
+        6 => LeaderResponse::Declined(Decline::TooLarge { bytes: reader.u64()?, limit: reader.u64()? }),
+        7 => LeaderResponse::Changed { index: reader.u64()?, member: reader.node()? },
+        8 => LeaderResponse::Led { by: reader.node()? },
+        9 => LeaderResponse::Refused(Refused::read(reader)?),
+        11 => LeaderResponse::Declined(Decline::StreamBroken),
+        13 => LeaderResponse::Declined(Decline::Panicked),
+        10 => LeaderResponse::OverQuota { index: reader.u64()?, bytes: reader.u64()?, limit: reader.u64()? },
+        12 => LeaderResponse::NoSpace { index: reader.u64()?, bytes_left: reader.u64()?, reserve_bytes: reader.u64()? },
         _ => return None,
     })
 }

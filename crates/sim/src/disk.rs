@@ -11,7 +11,7 @@ use std::sync::Arc;
 use log::Operation;
 use log::memory::{MemoryFile, MemoryStorage};
 use node::{Batch, LogWriter, Options, Protocol, Recovery, SnapshotFile, Snapshots, encode_records, recover_from};
-use node::{DiskShortage, SnapshotOrder};
+use node::{DiskShortage, SnapshotRequest};
 use raft::{Recovered, SnapshotMeta, Ticket, Write};
 use state::State;
 
@@ -45,7 +45,7 @@ pub struct Disk {
     under_way: Vec<Write<Batch>>,
     /// What was under way when a process died or its log failed: a start may find any first part of it.
     doubtful: Vec<Write<Batch>>,
-    saving: Option<SnapshotOrder>,
+    saving: Option<SnapshotRequest>,
     record_bytes_max: usize,
     sabotage: Option<Sabotage>,
     /// Where records surely ended in each segment, by generation.
@@ -173,7 +173,7 @@ impl Disk {
     }
 
     /// Begins to write down a snapshot.
-    pub fn begin_snapshot(&mut self, order: SnapshotOrder) {
+    pub fn begin_snapshot(&mut self, order: SnapshotRequest) {
         assert!(self.saving.is_none(), "a member orders one snapshot at a time");
         self.saving = Some(order);
     }

@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use node::{NodeId, PeerMessage, Question};
+use node::{LeaderRequest, NodeId, PeerMessage};
 use raft::{Entry, Lane, Message};
 
 use crate::chance::Chance;
@@ -370,7 +370,7 @@ fn size(message: &PeerMessage) -> u64 {
             Message::AppendEntries { entries, .. } => entries.iter().map(Entry::weight).sum(),
             _ => 0,
         },
-        PeerMessage::Ask { question: Question::Decide { request, .. }, .. } => request.len(),
+        PeerMessage::Forward { question: LeaderRequest::Decide { request, .. }, .. } => request.len(),
         PeerMessage::Touch { leases } => leases.len() * size_of::<u64>(),
         _ => 0,
     };

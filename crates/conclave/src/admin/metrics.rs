@@ -166,7 +166,7 @@ fn gauges(status: &Status) -> [Value; 20] {
     ]
 }
 
-fn under_way(status: &Status, count: impl Fn(&node::TransferStatus) -> u64) -> u64 {
+fn under_way(status: &Status, count: impl Fn(&node::SnapshotTransferStatus) -> u64) -> u64 {
     status.transfers.iter().map(count).sum()
 }
 

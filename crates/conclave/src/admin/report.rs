@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use node::{NodeId, Status, TransferStatus};
+use node::{NodeId, SnapshotTransferStatus, Status};
 use serde::{Deserialize, Serialize};
 
 /// The answer of `/status`.
@@ -206,7 +206,7 @@ impl Report {
 }
 
 fn transfers(status: &Status) -> Vec<TransferReport> {
-    let report = |transfer: &TransferStatus| TransferReport {
+    let report = |transfer: &SnapshotTransferStatus| TransferReport {
         peer: name_of(status, transfer.peer),
         sending: transfer.sending,
         bytes: transfer.bytes,
@@ -287,7 +287,7 @@ fn behind(status: &Status, why: &str) -> String {
 
 /// How far the snapshot is that the member receives.
 fn receiving(status: &Status) -> Option<String> {
-    let TransferStatus { bytes, total, .. } = status.transfers.iter().find(|transfer| !transfer.sending)?;
+    let SnapshotTransferStatus { bytes, total, .. } = status.transfers.iter().find(|transfer| !transfer.sending)?;
     Some(format!("receiving a snapshot: {bytes} of {total} bytes"))
 }
 

@@ -102,7 +102,7 @@ fn a_member_that_does_not_answer_is_not_well_whatever_it_believes() {
     assert!(!check(&Status { can_commit: false, ..leading() }, &Ok(())).1, "the disks are full");
     let silent = Err("no answer came".to_owned());
     assert_eq!(check(&leading(), &silent), (false, false, format!("{leads}, but no answer came")));
-    let transfer = node::TransferStatus { peer: NodeId(1), sending: false, bytes: 3, total: 9, resumed: 0 };
+    let transfer = node::SnapshotTransferStatus { peer: NodeId(1), sending: false, bytes: 3, total: 9, resumed: 0 };
     let fetching = Status { transfers: vec![transfer], ..leading() };
     let reason = format!("{leads}, but no answer came; receiving a snapshot: 3 of 9 bytes");
     assert_eq!(check(&fetching, &silent), (false, false, reason));

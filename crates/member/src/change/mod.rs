@@ -1,5 +1,5 @@
-//! Changes of the membership: what can be asked for, what is refused and why, and what the membership is afterwards.
-//! Pure: it may not know who leads, who is connected, or how a change travels.
+//! Membership changes: the requests, their refusals, and the resulting membership. Pure: it may not know who leads, who is
+//! connected, or how a change travels.
 
 mod refused;
 mod target;
@@ -9,7 +9,7 @@ mod tests;
 use std::collections::BTreeMap;
 
 pub use self::refused::Refused;
-pub(crate) use self::target::{Circumstances, founded, target};
+pub(crate) use self::target::{ChangeContext, founded, target};
 use crate::codec::{Reader, Writer};
 use crate::{MemberAddress, NodeId};
 

@@ -1,4 +1,4 @@
-//! Why a change of the membership is refused, in a form that protocols can translate. Nothing was changed then.
+//! Refusals of a membership change, in a form that protocols can translate. Nothing was changed then.
 
 use std::fmt::{self, Display, Formatter};
 

@@ -14,7 +14,7 @@ const TEXT_MAX: usize = 255;
 
 /// What a change needs to know besides the membership.
 #[derive(Clone, Copy)]
-pub(crate) struct Circumstances {
+pub(crate) struct ChangeContext {
     /// `limits.learners`.
     pub(crate) learners_max: usize,
     /// Wall-clock milliseconds since 1970.
@@ -30,7 +30,7 @@ pub(crate) struct Circumstances {
 pub(crate) fn target(
     membership: &Membership,
     change: &MembershipChange,
-    circumstances: Circumstances,
+    circumstances: ChangeContext,
 ) -> Result<(Membership, NodeId), Refused> {
     let mut target = membership.clone();
     let mut roster = Roster::of(membership);
@@ -77,7 +77,7 @@ fn add(
     roster: &mut Roster,
     member: &MemberAddress,
     learner: bool,
-    circumstances: Circumstances,
+    circumstances: ChangeContext,
 ) -> Result<NodeId, Refused> {
     let wanted = member.id.0;
     if wanted > ID_MAX {

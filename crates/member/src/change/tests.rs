@@ -1,9 +1,9 @@
-//! Changes as a story: what each makes of the membership, or why it is refused.
+//! Tests of membership changes: the resulting membership, or the refusal.
 
 use bytes::Bytes;
 use raft::Membership;
 
-use super::target::Circumstances;
+use super::target::ChangeContext;
 use super::*;
 use crate::roster::{Members, Roster};
 
@@ -32,7 +32,7 @@ fn rename(id: u64, name: &str) -> MembershipChange {
 
 /// Applies the change and shows what comes of it: `voters +learners(promoted by themselves)`, or the refusal.
 fn check(membership: &mut Membership, change: &MembershipChange) -> String {
-    match target(membership, change, Circumstances { learners_max: 2, unix_milliseconds: 9, reuses_ids: true }) {
+    match target(membership, change, ChangeContext { learners_max: 2, unix_milliseconds: 9, reuses_ids: true }) {
         Ok((next, _)) => {
             *membership = next;
             membership.to_string()

@@ -50,7 +50,7 @@ impl Member {
     pub(super) fn take_announcement(&mut self, now: Now, leader: NodeId, after: u64, delta: Bytes) {
         let earlier = self.announced.as_mut().and_then(|before| before.branch.take().or(before.earlier.take()));
         self.forget_announced();
-        let until = now.nanoseconds.saturating_add(self.asking.timeout().saturating_mul(KEPT_TIMEOUTS));
+        let until = now.nanoseconds.saturating_add(self.forwarder.timeout().saturating_mul(KEPT_TIMEOUTS));
         self.announced = Some(Announced { leader, after, delta, branch: None, earlier, until });
     }
 

@@ -1,4 +1,4 @@
-//! How the continuous backup gets on: for people alone. It may not know where it is kept.
+//! Status of the continuous backup, for people only. It may not know where it is kept.
 
 use super::Member;
 use crate::{DiaryKind, Now};
@@ -57,7 +57,7 @@ impl Member {
             }
         };
         if let Some(line) = line {
-            self.story.note(DiaryKind::Snapshot, line);
+            self.diary.note(DiaryKind::Snapshot, line);
         }
     }
 }

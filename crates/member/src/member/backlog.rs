@@ -6,8 +6,8 @@ use std::collections::{BTreeSet, VecDeque};
 use bytes::Bytes;
 use raft::NodeId;
 
-use super::asking::Asker;
 use super::fair_queue::FairQueue;
+use super::forwarding::Requester;
 use crate::{ProtocolId, StreamId};
 
 /// A stream of which a request was dropped is remembered for so many times the patience of whoever asks. The asker ends
@@ -24,7 +24,7 @@ const BYTES_PER_COST: u64 = 256;
 /// A request that waits to be decided.
 #[derive(Clone)]
 pub(super) struct Request {
-    pub(super) asker: Asker,
+    pub(super) asker: Requester,
     pub(super) protocol: ProtocolId,
     pub(super) flow: Flow,
     pub(super) bytes: Bytes,
@@ -51,7 +51,7 @@ impl Flow {
 
 impl Request {
     pub(super) fn new(
-        asker: Asker,
+        asker: Requester,
         protocol: ProtocolId,
         client: u64,
         stream: StreamId,
@@ -84,7 +84,7 @@ pub(super) enum Next {
     /// It is its turn.
     Decide(Request),
     /// An earlier one of its stream was dropped, so it may not be decided any more.
-    Refuse(Asker),
+    Refuse(Requester),
 }
 
 /// Requests by protocol and connection.
@@ -124,10 +124,10 @@ impl Queue {
 }
 
 impl Backlog {
-    /// Takes a request, and drops what is older than `patience` (nanoseconds) by now.
-    pub(super) fn push(&mut self, request: Request, patience: u64) {
+    /// Takes a request, and drops what is older than `timeout` (nanoseconds) by now.
+    pub(super) fn push(&mut self, request: Request, timeout: u64) {
         if request.arrived >= self.sweep_at {
-            self.sweep(request.arrived, patience);
+            self.sweep(request.arrived, timeout);
         }
         let (source, is_urgent) = (request.source(), request.is_urgent);
         self.add(&request).push(source, request, is_urgent);
@@ -185,7 +185,7 @@ impl Backlog {
     }
 
     /// The askers of the waiting requests that may be asked again.
-    pub(super) fn into_askers(self) -> impl Iterator<Item = Asker> {
+    pub(super) fn into_requesters(self) -> impl Iterator<Item = Requester> {
         let requests = self.queues.into_iter().flat_map(|queue| queue.requests.into_items());
         requests.filter(|request| !request.is_begun()).map(|request| request.asker)
     }
@@ -206,17 +206,17 @@ impl Backlog {
     }
 
     /// Drops what nobody waits for any more. A request that was begun is decided to its end.
-    fn sweep(&mut self, now: u64, patience: u64) {
-        self.sweep_at = now.saturating_add(patience / SWEEPS);
+    fn sweep(&mut self, now: u64, timeout: u64) {
+        self.sweep_at = now.saturating_add(timeout / SWEEPS);
         while let Some((_, stream)) = self.forget.pop_front_if(|(until, _)| *until < now) {
             self.ended.remove(&stream);
         }
-        let is_old = |request: &Request| request.arrived < now.saturating_sub(patience) && !request.is_begun();
+        let is_old = |request: &Request| request.arrived < now.saturating_sub(timeout) && !request.is_begun();
         for old in self.queues.iter_mut().flat_map(|queue| queue.requests.extract(is_old)) {
             self.len -= 1;
             self.bytes -= old.bytes.len();
             if matches!(old.flow, Flow::Stream(_)) && self.ended.insert(old.source()) {
-                self.forget.push_back((now.saturating_add(patience.saturating_mul(REMEMBERED)), old.source()));
+                self.forget.push_back((now.saturating_add(timeout.saturating_mul(REMEMBERED)), old.source()));
             }
         }
     }
@@ -226,10 +226,10 @@ impl Backlog {
 mod tests {
     use super::*;
 
-    const PATIENCE: u64 = 1_000;
+    const MISMATCH_TIMEOUT: u64 = 1_000;
 
     fn request(number: u64, stream: u64, arrived: u64) -> Request {
-        let asker = Asker { member: NodeId(2), number };
+        let asker = Requester { member: NodeId(2), number };
         Request::new(asker, ProtocolId(1), 0, StreamId(stream), Bytes::new(), arrived)
     }
 
@@ -248,17 +248,17 @@ mod tests {
     #[test]
     fn once_a_request_was_dropped_no_later_one_of_its_stream_is_decided() {
         let mut backlog = Backlog::default();
-        backlog.push(request(1, 7, 0), PATIENCE);
-        backlog.push(request(2, 8, 500), PATIENCE);
-        backlog.push(request(3, 7, 600), PATIENCE);
-        backlog.push(request(4, 0, 700), PATIENCE);
+        backlog.push(request(1, 7, 0), MISMATCH_TIMEOUT);
+        backlog.push(request(2, 8, 500), MISMATCH_TIMEOUT);
+        backlog.push(request(3, 7, 600), MISMATCH_TIMEOUT);
+        backlog.push(request(4, 0, 700), MISMATCH_TIMEOUT);
         // The first one is too old, and the third is of its stream.
-        backlog.push(request(5, 8, 1_001), PATIENCE);
+        backlog.push(request(5, 8, 1_001), MISMATCH_TIMEOUT);
         assert_eq!(rest(&mut backlog), [-3, 2, 4, 5]);
         // One that was long on its way is refused as well.
-        backlog.push(request(6, 7, 5_000), PATIENCE);
+        backlog.push(request(6, 7, 5_000), MISMATCH_TIMEOUT);
         assert_eq!(rest(&mut backlog), [-6]);
-        backlog.push(request(7, 7, 5_000 + PATIENCE * REMEMBERED), PATIENCE);
+        backlog.push(request(7, 7, 5_000 + MISMATCH_TIMEOUT * REMEMBERED), MISMATCH_TIMEOUT);
         assert_eq!(rest(&mut backlog), [7], "it is not remembered for ever");
         assert!(backlog.ended.is_empty() && backlog.forget.is_empty());
     }
@@ -266,9 +266,9 @@ mod tests {
     #[test]
     fn requests_without_a_stream_end_nothing() {
         let mut backlog = Backlog::default();
-        backlog.push(request(1, 0, 0), PATIENCE);
-        backlog.push(request(2, 0, 600), PATIENCE);
-        backlog.push(request(3, 0, 1_100), PATIENCE);
+        backlog.push(request(1, 0, 0), MISMATCH_TIMEOUT);
+        backlog.push(request(2, 0, 600), MISMATCH_TIMEOUT);
+        backlog.push(request(3, 0, 1_100), MISMATCH_TIMEOUT);
         assert_eq!(rest(&mut backlog), [2, 3]);
     }
 }

@@ -1,4 +1,4 @@
-//! When members with empty data folders may bootstrap an ensemble. It may not know connections.
+//! Bootstrap: the conditions under which members with empty data folders start a new ensemble. It may not know connections.
 //!
 //! Invariant: **no second ensemble is bootstrapped beside a member that has data and can be reached.** Two of three members whose
 //! disks were emptied are a majority of their list. So a member without log entries neither campaigns nor votes for another such
@@ -55,8 +55,8 @@ impl Member {
         if !has_data {
             self.bootstrap.have_data.remove(&peer);
         } else if self.bootstrap.have_data.insert(peer) {
-            let line = format!("does not bootstrap a new ensemble: {} has the data of one", self.story.name(peer));
-            self.story.note(DiaryKind::Membership, line);
+            let line = format!("does not bootstrap a new ensemble: {} has the data of one", self.diary.name(peer));
+            self.diary.note(DiaryKind::Membership, line);
         }
     }
 
@@ -68,7 +68,7 @@ impl Member {
     }
 
     /// Ends the wait for silent members when it is due.
-    pub(super) fn mind_bootstrap(&mut self, now: Now) {
+    pub(super) fn check_bootstrap(&mut self, now: Now) {
         if self.bootstrap.waits_until.take_if(|until| *until <= now.nanoseconds).is_none() || !self.is_founder() {
             return;
         }
@@ -76,7 +76,7 @@ impl Member {
         if !silent.is_empty() && self.bootstrap.have_data.is_empty() {
             let line =
                 format!("no answer from {silent} within bootstrap.wait: a majority may bootstrap a new ensemble");
-            self.story.note(DiaryKind::Membership, line);
+            self.diary.note(DiaryKind::Membership, line);
         }
     }
 
@@ -96,7 +96,7 @@ impl Member {
     pub(super) fn obstacle(&self) -> Option<String> {
         let is_wanted = |peer: &NodeId| !self.connected.contains(peer) && self.is_known(*peer);
         if let Some((peer, why)) = self.bootstrap.refusals.iter().find(|(peer, _)| is_wanted(peer)) {
-            return Some(format!("{} refuses this member: {why}", self.story.name(*peer)));
+            return Some(format!("{} refuses this member: {why}", self.diary.name(*peer)));
         }
         if !self.delays_bootstrap() {
             return None;
@@ -128,6 +128,6 @@ impl Member {
     }
 
     fn names(&self, members: impl Iterator<Item = NodeId>) -> String {
-        members.map(|id| self.story.name(id)).collect::<Vec<_>>().join(", ")
+        members.map(|id| self.diary.name(id)).collect::<Vec<_>>().join(", ")
     }
 }

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use raft::{Index, Input, LogId, NodeId, SnapshotMeta};
 
 use super::Member;
-use super::transfers::TransferStep;
+use super::snapshot_transfer::SnapshotTransferStep;
 use crate::clock::MILLISECOND;
 use crate::{DiaryKind, Now};
 
@@ -83,7 +83,7 @@ impl Member {
         self.raft.step(Input::Compact(covered));
     }
 
-    pub(super) fn mind_catch_up(&mut self, now: Now) {
+    pub(super) fn check_catch_up(&mut self, now: Now) {
         self.compact_postponed();
         if let Some(receiving) = &mut self.catch_up.receiving {
             self.status_due |= receiving.long_from.take_if(|from| *from <= now.nanoseconds).is_some();
@@ -105,24 +105,24 @@ impl Member {
         }
         let covered = covered.clone();
         for id in needing.into_iter().filter(|_| is_too_much) {
-            let name = self.story.name(id);
+            let name = self.diary.name(id);
             let line = format!(
                 "compacts log that {name} still needs: limits.catch_up_log_bytes = {limit} reached. Raise it, or \
                  limits.transfer_bytes_per_second"
             );
-            self.story.note(DiaryKind::Snapshot, line);
+            self.diary.note(DiaryKind::Snapshot, line);
             self.catch_up.followers.remove(&id);
         }
         self.compact_now(covered);
     }
 
     /// Notes how a snapshot gets on that this member receives.
-    pub(super) fn snapshot_arrives(&mut self, now: Now, step: &TransferStep) {
+    pub(super) fn snapshot_arrives(&mut self, now: Now, step: &SnapshotTransferStep) {
         let left = match step {
-            TransferStep::Began { total } => *total,
-            TransferStep::Resumed { at, total } => total.saturating_sub(*at),
-            TransferStep::At(_) => return,
-            TransferStep::Broke { .. } | TransferStep::Done | TransferStep::Failed { .. } => {
+            SnapshotTransferStep::Began { total } => *total,
+            SnapshotTransferStep::Resumed { at, total } => total.saturating_sub(*at),
+            SnapshotTransferStep::At(_) => return,
+            SnapshotTransferStep::Broke { .. } | SnapshotTransferStep::Done | SnapshotTransferStep::Failed { .. } => {
                 self.catch_up.receiving = None;
                 return;
             }

@@ -1,5 +1,5 @@
-//! What is left of long leases, written into the log from time to time, so that a lease of an hour does not begin anew
-//! with every leader: else one whose owner is gone could live for ever. It may not know what a lease holds.
+//! Lease checkpoints: the remaining time of long leases goes into the log from time to time. Otherwise each new leader would
+//! restart it, and a lease without an owner could live for ever. It may not know what a lease holds.
 //!
 //! Short leases simply get their full time again from a new leader; that costs nothing. Of a long one whose owner was not
 //! heard for a while the log learns how much is left. When the owner is heard again, the log takes that back before he

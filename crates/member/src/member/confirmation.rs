@@ -1,5 +1,5 @@
-//! When a majority last confirmed this leader. Brokers are answered as by a leader only for a while after that, so a leader that is cut
-//! off or stands still does not keep them. Nothing that is written depends on it.
+//! Leadership confirmation: the time at which a majority last confirmed this leader. Brokers are answered as by a leader only for a
+//! while after that, so a leader that is cut off or stands still does not keep them. Nothing that is written depends on it.
 
 use std::collections::BTreeSet;
 
@@ -40,7 +40,7 @@ impl Member {
     }
 
     /// A message of consensus came.
-    pub(super) fn mind_confirmation(&mut self, now: Now, from: NodeId, envelope: &Envelope<Batch>) {
+    pub(super) fn check_confirmation(&mut self, now: Now, from: NodeId, envelope: &Envelope<Batch>) {
         let follows = matches!(
             envelope.message,
             Message::HeartbeatResponse { .. } | Message::AppendAccepted { .. } | Message::AppendRejected { .. }

@@ -1,5 +1,5 @@
-//! What consensus decided: standing, committed entries, answers to what was asked of it, and the promises that wait
-//! for this member's disk. It may not know where questions come from.
+//! Effects of Raft: role changes, committed entries, ReadIndex results, and the messages that wait for this member's disk. It may
+//! not know where questions come from.
 
 use std::collections::VecDeque;
 
@@ -8,7 +8,7 @@ use state::State;
 
 use super::Member;
 use super::confirmation::Confirmation;
-use crate::message::{Decline, Outcome, PeerMessage};
+use crate::message::{Decline, LeaderResponse, PeerMessage};
 use crate::{Batch, DiaryKind, Now};
 
 impl Member {
@@ -16,7 +16,7 @@ impl Member {
         self.timers.observe(&effects, now.nanoseconds);
         // Whoever is new is told of by name.
         self.follow_membership();
-        effects.events.iter().for_each(|event| self.story.tell(event));
+        effects.events.iter().for_each(|event| self.diary.tell(event));
         self.changes_committed(now, &effects.apply);
         if let Some(soft_state) = effects.soft_state {
             self.stand(now, soft_state);
@@ -33,7 +33,7 @@ impl Member {
         for (tag, index) in effects.reads {
             if let Some(leading) = &mut self.leading {
                 let told = leading.proven(tag, index, self.clock.awake());
-                self.tell_from(now, told);
+                self.respond_from(now, told);
             }
         }
         for (tag, refusal) in effects.refused {
@@ -42,11 +42,11 @@ impl Member {
         for (tag, to) in effects.handed_over {
             self.handed_over(now, tag, to);
         }
-        self.asking.applied(self.applied.0);
+        self.forwarder.applied(self.applied.0);
         effects.send.into_iter().for_each(|outgoing| self.gate(outgoing));
         if let Some(write) = effects.write {
             self.last_ticket = write.ticket;
-            self.story.began_to_write(write.ticket);
+            self.diary.began_to_write(write.ticket);
             self.effects.write.push(write);
         }
         for peer in effects.snapshots {
@@ -61,7 +61,7 @@ impl Member {
         }
         if let Some(leading) = &mut self.leading {
             let told = leading.unproven(tag);
-            self.tell_from(now, told);
+            self.respond_from(now, told);
         }
     }
 
@@ -74,26 +74,26 @@ impl Member {
         let lost_reign = led.is_some_and(|term| soft_state.role != Role::Leader || soft_state.term != term);
         let former = std::mem::replace(&mut self.soft_state, soft_state);
         if lost_reign {
-            self.membership.reign_ended();
+            self.membership.leadership_ended();
             let mut told = self.warm_up.end();
-            let waited = self.releases.reign_ended().into_askers();
-            told.extend(waited.map(|asker| (asker, Outcome::Declined(Decline::NotLeader))));
+            let waited = self.releases.leadership_ended().into_requesters();
+            told.extend(waited.map(|asker| (asker, LeaderResponse::Declined(Decline::NotLeader))));
             told.extend(
                 self.leading.take().map_or_else(Vec::new, |leading| leading.resign(&mut self.effects.discarded)),
             );
-            self.tell_from(now, told);
+            self.respond_from(now, told);
         }
         if leader_changed {
             self.doubt_questions(now, &former);
             if let Some(leader) = self.soft_state.leader {
-                self.asking.led_by(leader);
+                self.forwarder.led_by(leader);
             }
             if self.soft_state.role == Role::Leader {
                 self.confirmation = Confirmation::of_new_leader(now);
                 self.judge_peers();
             }
         }
-        self.ask_again_at = 0;
+        self.forward_again_at = 0;
     }
 
     fn apply(&mut self, now: Now, index: Index, body: &Body<Batch>) {
@@ -103,7 +103,7 @@ impl Member {
         self.catch_up.applied(body.weight());
         self.log_memory.applied(index, body.weight(), self.options.limits.log_memory_bytes);
         // What heals gets another state, and this entry is applied to that.
-        if !self.healing.replaces_state() {
+        if !self.state_repair.replaces_state() {
             self.apply_to_state(now, index, body);
         }
         if let Body::Membership(membership) = body {
@@ -115,7 +115,7 @@ impl Member {
         if let Some(leading) = &mut self.leading {
             if let Some((state, told)) = leading.committed(index) {
                 self.adopt(state);
-                self.tell_from(now, told);
+                self.respond_from(now, told);
             }
         } else if let Body::Command(batch) = body {
             self.replayed += body.weight() as u64;

@@ -1,5 +1,5 @@
-//! Damage on purpose, in debug builds only: proof that a member whose state differs is found out, whoever it is. It may not
-//! know what rows mean.
+//! Fault injection, in debug builds only: proves that the hash check finds any member whose state differs. It may not know what
+//! rows mean.
 
 use std::ops::Bound;
 

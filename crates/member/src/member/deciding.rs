@@ -3,7 +3,7 @@
 use raft::{Input, Tag};
 
 use super::Member;
-use super::leading::{Desk, Leading, Want};
+use super::leading::{DecisionContext, LeaderState, RaftRequest};
 use crate::release::BACKGROUND_VERSION;
 use crate::{Counters, DiaryKind, JobResult, Now};
 
@@ -14,7 +14,7 @@ impl Member {
     /// Lets the protocols end what ran out, and the history stay within its bounds; once a drain, and bounded, so that
     /// a mass expiry delays no heartbeat.
     pub(super) fn expire_leases(&mut self, now: Now) {
-        self.with_desk(now, |leading, desk, _| {
+        self.with_context(now, |leading, desk, _| {
             leading.expire(desk);
             leading.checkpoint(desk);
             leading.bound_history(desk);
@@ -33,7 +33,7 @@ impl Member {
         let Some(leading) = &mut self.leading else { return };
         let report = leading.take_report();
         self.counters.prepared += report.requests;
-        self.story.expired(report.work.iter().map(|(_, work)| work.expired).sum());
+        self.diary.expired(report.work.iter().map(|(_, work)| work.expired).sum());
         for (protocol, work) in report.work {
             *self.work.entry(protocol).or_default() += work;
         }
@@ -43,7 +43,7 @@ impl Member {
             if count >= 2 * self.told_panics.get(&protocol).copied().unwrap_or(0) {
                 self.told_panics.insert(protocol, count);
                 let line = format!("rolled back a decision of protocol {} (panic {count}): {message}", protocol.0);
-                self.story.note(DiaryKind::Protocol, line);
+                self.diary.note(DiaryKind::Protocol, line);
             }
         }
         self.effects.jobs.extend(report.job);
@@ -56,15 +56,15 @@ impl Member {
     /// Decides what waits for this leader, as far as one turn should.
     pub(super) fn lead(&mut self, now: Now) {
         self.found_ensemble(now);
-        self.go_on_changing_members(now);
-        self.mind_level(now);
+        self.continue_changing_members(now);
+        self.check_level(now);
         for round in 0.. {
             // What is decided while leadership is handed over would not be taken: it waits, in order.
             if self.raft.accepts_proposals() {
                 if round == ENTRIES_PER_TURN {
                     break;
                 }
-                self.with_desk(now, |leading, desk, counters| {
+                self.with_context(now, |leading, desk, counters| {
                     leading.restore_leases(desk);
                     leading.decide(desk);
                     let refused = leading.take_refused();
@@ -76,7 +76,7 @@ impl Member {
             let tag = Tag(self.next_tag);
             self.next_tag += 1;
             match leading.want(self.raft.accepts_proposals(), || tag) {
-                Some(Want::Propose(batch)) => {
+                Some(RaftRequest::Propose(batch)) => {
                     let (bytes, last) = (batch.bytes().len(), self.raft.last().index);
                     self.raft.step(Input::Propose(tag, batch));
                     let index = self.raft.last().index;
@@ -84,7 +84,7 @@ impl Member {
                     self.counters.proposed += 1;
                     leading.proposed(index, bytes);
                 }
-                Some(Want::Barrier(tag)) => self.raft.step(Input::ReadIndex(tag)),
+                Some(RaftRequest::Barrier(tag)) => self.raft.step(Input::ReadIndex(tag)),
                 None => break,
             }
         }
@@ -93,10 +93,10 @@ impl Member {
         let declined = leading.take_declined();
         let more = leading.has_work(&self.protocols, &self.options.limits, self.clock.awake());
         self.hurried = more && self.raft.accepts_proposals();
-        self.tell_from(now, declined);
+        self.respond_from(now, declined);
     }
 
-    fn with_desk(&mut self, now: Now, work: impl FnOnce(&mut Leading, &mut Desk<'_>, &mut Counters)) {
+    fn with_context(&mut self, now: Now, work: impl FnOnce(&mut LeaderState, &mut DecisionContext<'_>, &mut Counters)) {
         if !self.raft.accepts_proposals() {
             return;
         }
@@ -105,14 +105,14 @@ impl Member {
         let Some(leading) = &mut self.leading else { return };
         leading.mark_formats(formats, now.unix_milliseconds);
         let random = &mut self.random;
-        let mut desk = Desk {
+        let mut desk = DecisionContext {
             protocols: &self.protocols,
             limits: &self.options.limits,
             committed: &self.committed,
             scarce,
             own: self.options.id,
             may_reserve,
-            patience: self.options.pacing().election_max,
+            timeout: self.options.pacing().election_max,
             now,
             awake: self.clock.awake(),
             random: &mut || random.next(),

@@ -1,6 +1,5 @@
-//! Proof that replicas are equal: the leader says what its state hashes to after which entry, every follower compares that
-//! with its own hash after the same entry, and where two differ all members say what they have. It may not know what is in
-//! the state.
+//! Hash check of the replicas: the leader sends the hash of its state after an entry, and each follower compares its own. After a
+//! mismatch, all members exchange their hashes. It may not know what is in the state.
 //!
 //! Two hashes do not tell which is wrong. So a member that finds a difference asks all others about that one entry, and
 //! what a majority of the voters has counts as right, whoever leads. A leader that stands alone against a majority steps
@@ -23,14 +22,14 @@ const WAITING: usize = 64;
 /// After how long the leader says again what its state hashes to, though nothing was applied.
 const TELL_AGAIN: u64 = 400 * MILLISECOND;
 /// For how long a difference waits for what others say, before a follower stops to serve and asks about a newer entry.
-const PATIENCE: u64 = 400 * MILLISECOND;
+const MISMATCH_TIMEOUT: u64 = 400 * MILLISECOND;
 
 /// A member's memory of hashes.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Digests {
     own: VecDeque<(u64, u128)>,
     waiting: BTreeMap<u64, (NodeId, u128)>,
-    dispute: Option<Dispute>,
+    dispute: Option<HashMismatch>,
     /// What this leader told last, and when (nanoseconds).
     told: (u64, u128),
     told_at: u64,
@@ -39,7 +38,7 @@ pub(super) struct Digests {
 
 /// An entry after which members have different rows.
 #[derive(Clone, Debug)]
-struct Dispute {
+struct HashMismatch {
     index: u64,
     since: u64,
     own: u128,
@@ -49,7 +48,7 @@ struct Dispute {
 
 /// How a dispute stands for the member that asks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Judgement {
+enum HashVerdict {
     /// A majority has what this member has.
     Right,
     /// A majority has this instead.
@@ -102,9 +101,9 @@ impl Digests {
     }
 }
 
-impl Dispute {
+impl HashMismatch {
     /// What `voters`, of which this member is one, know together.
-    fn judge(&self, id: NodeId, leader: Option<NodeId>, voters: &BTreeSet<NodeId>) -> Judgement {
+    fn judge(&self, id: NodeId, leader: Option<NodeId>, voters: &BTreeSet<NodeId>) -> HashVerdict {
         let mut votes: BTreeMap<u128, usize> = BTreeMap::new();
         let said = self.said.iter().map(|(member, hash)| (*member, *hash)).chain([(id, self.own)]);
         for (_, hash) in said.filter(|(member, _)| voters.contains(member)) {
@@ -112,11 +111,11 @@ impl Dispute {
         }
         let majority = voters.len() / 2 + 1;
         match votes.into_iter().find(|(_, count)| *count >= majority) {
-            Some((hash, _)) if hash == self.own => Judgement::Right,
-            Some((hash, _)) => Judgement::Wrong(hash),
+            Some((hash, _)) if hash == self.own => HashVerdict::Right,
+            Some((hash, _)) => HashVerdict::Wrong(hash),
             None => match leader.filter(|_| voters.len() <= 2).and_then(|leader| self.said.get(&leader)) {
-                Some(&hash) if hash != self.own => Judgement::Wrong(hash),
-                _ => Judgement::Open,
+                Some(&hash) if hash != self.own => HashVerdict::Wrong(hash),
+                _ => HashVerdict::Open,
             },
         }
     }
@@ -124,7 +123,7 @@ impl Dispute {
 
 impl Member {
     /// Says what this leader's state hashes to: once per tick if that has changed, and now and then if not.
-    pub(super) fn tell_digest(&mut self, now: Now) {
+    pub(super) fn send_digest(&mut self, now: Now) {
         let telling = (self.applied.0, self.committed.hash());
         let again = now.nanoseconds >= self.digests.told_at.saturating_add(TELL_AGAIN);
         if self.leading.is_none() || (self.digests.told == telling && !again) {
@@ -140,7 +139,7 @@ impl Member {
     /// What the state hashes to here after an entry; none if it cannot be said.
     fn own_hash(&self, index: u64) -> Option<u128> {
         match index {
-            _ if self.healing.replaces_state() => None,
+            _ if self.state_repair.replaces_state() => None,
             index if index == self.applied.0 => Some(self.committed.hash()),
             index => self.digests.remembered(index),
         }
@@ -150,12 +149,12 @@ impl Member {
     pub(super) fn digest_applied(&mut self, now: Now, index: u64) {
         let own = self.committed.hash();
         if let Some((leader, hash)) = self.digests.applied(index, own) {
-            self.digest_told(now, leader, index, hash);
+            self.handle_digest(now, leader, index, hash);
         }
     }
 
     /// The leader's state after entry `index` hashes to this.
-    pub(super) fn digest_told(&mut self, now: Now, from: NodeId, index: u64, hash: u128) {
+    pub(super) fn handle_digest(&mut self, now: Now, from: NodeId, index: u64, hash: u128) {
         if index > self.applied.0 {
             self.digests.wait(index, from, hash);
             return;
@@ -171,7 +170,7 @@ impl Member {
     }
 
     /// A member that found a difference after entry `index` asks what this one has.
-    pub(super) fn digest_asked(&mut self, now: Now, from: NodeId, index: u64, hash: u128) {
+    pub(super) fn handle_compare(&mut self, now: Now, from: NodeId, index: u64, hash: u128) {
         let Some(own) = self.own_hash(index) else { return };
         self.effects.send.push((from, PeerMessage::Compared { index, hash: own }));
         if own != hash {
@@ -180,7 +179,7 @@ impl Member {
     }
 
     /// What another member has after an entry that this one asked about.
-    pub(super) fn digest_compared(&mut self, now: Now, from: NodeId, index: u64, hash: u128) {
+    pub(super) fn handle_compared(&mut self, now: Now, from: NodeId, index: u64, hash: u128) {
         if let Some(dispute) = self.digests.dispute.as_mut().filter(|dispute| dispute.index == index) {
             dispute.said.insert(from, hash);
             self.judge(now);
@@ -190,17 +189,17 @@ impl Member {
     /// Another member has other rows than this one after an entry: everybody is asked about it, unless all are being asked
     /// about another one.
     fn dispute(&mut self, now: Now, from: NodeId, index: u64, own: u128, hash: u128) {
-        let recent = |dispute: &Dispute| now.nanoseconds < dispute.since.saturating_add(PATIENCE);
+        let recent = |dispute: &HashMismatch| now.nanoseconds < dispute.since.saturating_add(MISMATCH_TIMEOUT);
         let known = self.digests.dispute.as_ref().filter(|dispute| recent(dispute)).map(|dispute| dispute.index);
         if known.is_none() {
             let since = now.nanoseconds;
-            self.digests.dispute = Some(Dispute { index, since, own, said: BTreeMap::new() });
+            self.digests.dispute = Some(HashMismatch { index, since, own, said: BTreeMap::new() });
             for &peer in &self.connected {
                 self.effects.send.push((peer, PeerMessage::Compare { index, hash: own }));
             }
         }
         if known.is_none_or(|known| known == index) {
-            self.digest_compared(now, from, index, hash);
+            self.handle_compared(now, from, index, hash);
         }
     }
 
@@ -209,23 +208,23 @@ impl Member {
         let voters = self.membership.applied().all_voters();
         let leader = self.soft_state.leader.filter(|&leader| leader != self.options.id);
         match dispute.judge(self.options.id, leader, &voters) {
-            Judgement::Right => {
+            HashVerdict::Right => {
                 self.digests.dispute = None;
                 self.cleared(now);
             }
-            Judgement::Wrong(others) => {
-                let Dispute { index, own, .. } = *dispute;
+            HashVerdict::Wrong(others) => {
+                let HashMismatch { index, own, .. } = *dispute;
                 self.digests.dispute = None;
                 self.diverged(now, Divergence { index, own, others });
             }
-            Judgement::Open => {}
+            HashVerdict::Open => {}
         }
     }
 
     /// A follower whose difference from the leader nobody could judge in time stops to serve.
     pub(super) fn doubt(&mut self, now: Now) {
         let Some(dispute) = &self.digests.dispute else { return };
-        if now.nanoseconds < dispute.since.saturating_add(PATIENCE) {
+        if now.nanoseconds < dispute.since.saturating_add(MISMATCH_TIMEOUT) {
             return;
         }
         let (index, own) = (dispute.index, dispute.own);
@@ -240,33 +239,33 @@ impl Member {
 mod tests {
     use super::*;
 
-    fn judged(own: u128, said: &[(u64, u128)], leader: u64, voters: u64) -> Judgement {
+    fn judged(own: u128, said: &[(u64, u128)], leader: u64, voters: u64) -> HashVerdict {
         let said = said.iter().map(|&(member, hash)| (NodeId(member), hash)).collect();
-        let dispute = Dispute { index: 1, since: 0, own, said };
+        let dispute = HashMismatch { index: 1, since: 0, own, said };
         let voters = (1..=voters).map(NodeId).collect();
         dispute.judge(NodeId(1), Some(NodeId(leader)).filter(|&leader| leader != NodeId(1)), &voters)
     }
 
     #[test]
     fn a_majority_is_right_whoever_leads() {
-        assert_eq!(judged(7, &[(2, 8), (3, 8)], 2, 3), Judgement::Wrong(8));
-        assert_eq!(judged(7, &[(2, 8), (3, 8)], 1, 3), Judgement::Wrong(8));
-        assert_eq!(judged(7, &[(2, 8), (3, 7)], 2, 3), Judgement::Right);
-        assert_eq!(judged(7, &[(2, 8)], 2, 3), Judgement::Open);
-        assert_eq!(judged(7, &[(2, 8), (3, 9)], 2, 3), Judgement::Open);
-        assert_eq!(judged(7, &[(2, 8), (3, 8), (4, 7)], 2, 5), Judgement::Open);
-        assert_eq!(judged(7, &[(2, 8), (3, 8), (4, 7), (5, 8)], 4, 5), Judgement::Wrong(8));
+        assert_eq!(judged(7, &[(2, 8), (3, 8)], 2, 3), HashVerdict::Wrong(8));
+        assert_eq!(judged(7, &[(2, 8), (3, 8)], 1, 3), HashVerdict::Wrong(8));
+        assert_eq!(judged(7, &[(2, 8), (3, 7)], 2, 3), HashVerdict::Right);
+        assert_eq!(judged(7, &[(2, 8)], 2, 3), HashVerdict::Open);
+        assert_eq!(judged(7, &[(2, 8), (3, 9)], 2, 3), HashVerdict::Open);
+        assert_eq!(judged(7, &[(2, 8), (3, 8), (4, 7)], 2, 5), HashVerdict::Open);
+        assert_eq!(judged(7, &[(2, 8), (3, 8), (4, 7), (5, 8)], 4, 5), HashVerdict::Wrong(8));
     }
 
     #[test]
     fn among_two_the_leader_is_right() {
-        assert_eq!(judged(7, &[(2, 8)], 2, 2), Judgement::Wrong(8));
-        assert_eq!(judged(7, &[(2, 8)], 1, 2), Judgement::Open);
+        assert_eq!(judged(7, &[(2, 8)], 2, 2), HashVerdict::Wrong(8));
+        assert_eq!(judged(7, &[(2, 8)], 1, 2), HashVerdict::Open);
     }
 
     #[test]
     fn who_does_not_vote_does_not_count() {
-        assert_eq!(judged(7, &[(2, 8), (4, 8), (5, 8)], 2, 3), Judgement::Open);
+        assert_eq!(judged(7, &[(2, 8), (4, 8), (5, 8)], 2, 3), HashVerdict::Open);
     }
 
     #[test]

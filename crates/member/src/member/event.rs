@@ -1,4 +1,4 @@
-//! What goes into a member and what comes out. Plain data; nothing here decides.
+//! Events and effects: the input and the output of a member. Plain data; nothing here decides.
 
 use std::sync::Arc;
 
@@ -7,14 +7,14 @@ use raft::{Entry, LogId, NodeId, SnapshotMeta, Ticket, Write};
 use state::{LeaseId, State};
 
 use super::archiving::Archived;
-use super::at_rest::Rot;
+use super::disk_space::DiskShortage;
 use super::leading::{Job, JobResult};
-use super::space::DiskShortage;
-use super::transfers::TransferStep;
-use crate::beginning::is_mark;
+use super::scrub::Corruption;
+use super::snapshot_transfer::SnapshotTransferStep;
+use crate::initial_revision::is_mark;
 use crate::message::PeerMessage;
 use crate::message::Remaining;
-use crate::release::{Level, Release};
+use crate::release::{FeatureLevel, Release};
 use crate::{
     Batch, DiaryEntry, Failure, MemberAddress, Members, MembershipChange, ProtocolId, Refused, Status, StreamId,
 };
@@ -36,14 +36,14 @@ pub enum Event {
         message: PeerMessage,
     },
     /// A peer told its release, which it runs for as long as the connections stand that are about to be reported.
-    Introduced {
+    PeerRelease {
         /// Whose.
         peer: NodeId,
         /// What it understands.
         release: Release,
     },
     /// A peer's greeting or refusal tells whether it has data. Comes before [`Event::Connected`].
-    Surveyed {
+    PeerHasData {
         /// Whose.
         peer: NodeId,
         /// It was restored, or knows the number of an ensemble, or another data folder of this member.
@@ -148,18 +148,18 @@ pub enum Event {
         delivered: bool,
     },
     /// How a snapshot gets on that is on its way.
-    Transfer {
+    SnapshotTransfer {
         /// From or to whom.
         peer: NodeId,
         /// It is sent from here.
         sending: bool,
         /// What happened.
-        step: TransferStep,
+        step: SnapshotTransferStep,
     },
     /// The scrub found what is not what was written. Told again and again of a segment that is still there.
-    RotFound(Rot),
+    CorruptionFound(Corruption),
     /// A segment that the scrub told of is no part of the log any more.
-    RotGone {
+    CorruptionGone {
         /// Which.
         file: String,
     },
@@ -204,7 +204,7 @@ pub enum Event {
         number: NodeId,
     },
     /// A peer says that this member was removed from the ensemble.
-    Expelled {
+    Removed {
         /// Who says so.
         by: NodeId,
     },
@@ -216,7 +216,7 @@ pub enum Event {
     /// What [`Job::run`] gave.
     JobDone(Box<JobResult>),
     /// Hand leadership over, if this member has it.
-    StepAside,
+    Resign,
     /// One bit of one row of the state turns: proof that it is noticed.
     #[cfg(debug_assertions)]
     Damage(state::Damage),
@@ -255,7 +255,7 @@ pub struct MemberEffects {
     /// Records for the log, in order. Report each with [`Event::Written`].
     pub write: Vec<Write<Batch>>,
     /// Write this state into a snapshot, and report with [`Event::SnapshotWritten`] or [`Event::SnapshotFailed`].
-    pub save_snapshot: Option<SnapshotOrder>,
+    pub save_snapshot: Option<SnapshotRequest>,
     /// Run each of these away from the core thread, and report the event that it gives.
     pub jobs: Vec<Job>,
     /// What was applied, by its index, if this member keeps a continuous backup: for that, after `publish`.
@@ -294,12 +294,12 @@ pub struct Peers {
     /// Whoever has a number up to this one and is not in the list was removed.
     pub last_id: u64,
     /// What the members use: a peer that does not understand it is not let in.
-    pub level: Level,
+    pub level: FeatureLevel,
 }
 
 /// What somebody who greets as a member is to the one that is greeted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Greeter {
+pub enum PeerKind {
     /// A member that is known.
     Known,
     /// It was added behind everything that this member has heard: the one who greets knows the ensemble, and its number
@@ -315,22 +315,22 @@ impl Peers {
     /// What a member is that greets with this number and this number of its ensemble (0, or the mark of a founder's first
     /// revision: it knows none). Members of another ensemble are another question.
     #[must_use]
-    pub fn greeted_by(&self, id: NodeId, ensemble_id: u64) -> Greeter {
+    pub fn classify(&self, id: NodeId, ensemble_id: u64) -> PeerKind {
         if self.list.iter().any(|member| member.id == id) {
-            Greeter::Known
+            PeerKind::Known
         } else if id.0 <= self.last_id {
-            Greeter::Removed
+            PeerKind::Removed
         } else if ensemble_id != 0 && !is_mark(ensemble_id) {
-            Greeter::Newer
+            PeerKind::Newer
         } else {
-            Greeter::Unknown
+            PeerKind::Unknown
         }
     }
 }
 
 /// A state to be written down, and where it stands.
 #[derive(Clone)]
-pub struct SnapshotOrder {
+pub struct SnapshotRequest {
     /// Where it stands.
     pub meta: SnapshotMeta,
     /// The tables.

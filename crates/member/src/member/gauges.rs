@@ -1,4 +1,4 @@
-//! What the disk and the ways to the other members were like lately, for the diary. Nothing is ever decided by it.
+//! Recent latencies of the disk and of the peers, for the diary. Nothing is ever decided by it.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -76,7 +76,7 @@ pub(super) struct RoundTrips {
     due: u64,
     last_number: u64,
     /// Pings that were not answered yet.
-    asked: BTreeMap<NodeId, Asked>,
+    asked: BTreeMap<NodeId, PendingPing>,
     /// The newest round trip, and when it ended.
     newest: BTreeMap<NodeId, (u64, u64)>,
     /// All of them.
@@ -85,7 +85,7 @@ pub(super) struct RoundTrips {
 
 /// A peer that was asked.
 #[derive(Clone, Copy, Debug)]
-struct Asked {
+struct PendingPing {
     /// The newest ping, and when it left.
     number: u64,
     at: u64,
@@ -117,7 +117,7 @@ impl RoundTrips {
             return false;
         }
         let since = waiting.map_or(at, |asked| asked.since);
-        self.asked.insert(peer, Asked { number, at, since });
+        self.asked.insert(peer, PendingPing { number, at, since });
         true
     }
 

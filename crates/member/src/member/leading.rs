@@ -1,4 +1,4 @@
-//! The leading half of a member: deciding requests against the working state, and releasing the decisions.
+//! The leading half of a member: deciding requests against the working state, and sending the replies.
 //! It exists only while this member leads. It may not know clients, only members that ask.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -8,19 +8,19 @@ use bytes::Bytes;
 use raft::{Index, NodeId, Tag, Term};
 use state::{Formats, LeaseId, State};
 
-use super::asking::Asker;
 use super::backlog::{Backlog, Next, Request};
 use super::checkpoints::Checkpoints;
+use super::disk_space::LowSpace;
+use super::forwarding::Requester;
 use super::leases::Deadlines;
-use super::space::Scarce;
 use crate::clock::Now;
-use crate::message::{Decline, Outcome};
+use crate::message::{Decline, LeaderResponse};
 use crate::{Batch, Limits, Protocol, ProtocolId, Protocols};
 
 mod background;
 mod decision;
 mod history;
-mod release;
+mod replies;
 mod report;
 mod task;
 mod upkeep;
@@ -41,7 +41,7 @@ use self::verdict::Verdict;
 ///   state instead of computing it again, and losing leadership drops them all;
 /// - a verdict leaves only when the last entry it saw is committed and leadership was proven after it was reached:
 ///   by the commit of an entry appended after it, or by a read barrier begun after it.
-pub(super) struct Leading {
+pub(super) struct LeaderState {
     pub(super) term: Term,
     working: State,
     in_flight: VecDeque<InFlight>,
@@ -49,7 +49,7 @@ pub(super) struct Leading {
     turn: Turn,
     backlog: Backlog,
     barriers: BTreeMap<Tag, Barrier>,
-    declined: Vec<Told>,
+    declined: Vec<Response>,
     deadlines: Deadlines,
     checkpoints: Checkpoints,
     /// Bytes of each protocol in `in_flight`.
@@ -71,7 +71,7 @@ struct InFlight {
     index: Index,
     state: State,
     /// What leaves when the entry is committed.
-    told: Vec<Told>,
+    told: Vec<Response>,
     bytes: usize,
     by_protocol: Tally,
 }
@@ -87,14 +87,14 @@ struct Turn {
     /// The working state after so many of the deltas, for rollbacks.
     savepoint: Option<(State, usize)>,
     verdicts: Vec<Verdict>,
-    questions: Vec<(Asker, BarrierQuestion)>,
+    questions: Vec<(Requester, BarrierQuestion)>,
 }
 
 /// Verdicts that made no entry of their own, and questions for the read point itself.
 struct Barrier {
     seen: Index,
     verdicts: Vec<Verdict>,
-    questions: Vec<(Asker, BarrierQuestion)>,
+    questions: Vec<(Requester, BarrierQuestion)>,
 }
 
 #[derive(Clone, Copy)]
@@ -104,29 +104,29 @@ enum BarrierQuestion {
 }
 
 /// Everything a decision may depend on besides the state.
-pub(super) struct Desk<'a> {
+pub(super) struct DecisionContext<'a> {
     pub(super) protocols: &'a Protocols,
     pub(super) limits: &'a Limits,
     /// The state that is committed and applied.
     pub(super) committed: &'a State,
     /// What stands against growth beside the quota.
-    pub(super) scarce: Option<Scarce>,
+    pub(super) scarce: Option<LowSpace>,
     /// This member.
     pub(super) own: NodeId,
     /// Whether all members take a revision that was reserved ahead.
     pub(super) may_reserve: bool,
     /// How long a follower that applies an announced delta is waited for at least, in nanoseconds.
-    pub(super) patience: u64,
+    pub(super) timeout: u64,
     pub(super) now: Now,
     pub(super) awake: u64,
     pub(super) random: &'a mut dyn FnMut() -> u64,
 }
 
 /// What a leader's turn wants from Raft.
-pub(super) enum Want {
-    /// Append this entry; say at which index with [`Leading::proposed`].
+pub(super) enum RaftRequest {
+    /// Append this entry; say at which index with [`LeaderState::proposed`].
     Propose(Batch),
-    /// Prove leadership; say so with [`Leading::proven`].
+    /// Prove leadership; say so with [`LeaderState::proven`].
     Barrier(Tag),
 }
 
@@ -134,9 +134,9 @@ pub(super) enum Want {
 pub(super) type Tail = Vec<(Index, Option<Batch>)>;
 
 /// An answer for a member.
-pub(super) type Told = (Asker, Outcome);
+pub(super) type Response = (Requester, LeaderResponse);
 
-impl Leading {
+impl LeaderState {
     /// Changes that the decisions of one entry may make, but for those of the last of them.
     const CHANGES_PER_ENTRY: u64 = 10_000;
 
@@ -150,7 +150,7 @@ impl Leading {
         tail: Tail,
         awake: u64,
         backlog: Backlog,
-    ) -> Result<Leading, String> {
+    ) -> Result<LeaderState, String> {
         let mut working = committed.clone();
         let mut in_flight = VecDeque::with_capacity(tail.len());
         let mut in_flight_bytes = 0;
@@ -164,7 +164,7 @@ impl Leading {
             in_flight.push_back(InFlight { index, state: working.clone(), told: Vec::new(), bytes, by_protocol });
         }
         let deadlines = Deadlines::of_new_leader(awake);
-        Ok(Leading {
+        Ok(LeaderState {
             term,
             working,
             in_flight,
@@ -207,19 +207,19 @@ impl Leading {
         in_flight.chain([&mut self.working]).chain(self.turn.savepoint.as_mut().map(|(state, _)| state))
     }
 
-    /// Takes a request of a member (perhaps this one). `patience` is how long an asker waits for an answer, in
+    /// Takes a request of a member (perhaps this one). `timeout` is how long an asker waits for an answer, in
     /// nanoseconds: what is older need not be decided any more.
-    pub(super) fn request(&mut self, request: Request, patience: u64) {
-        self.backlog.push(request, patience);
+    pub(super) fn request(&mut self, request: Request, timeout: u64) {
+        self.backlog.push(request, timeout);
     }
 
     /// Takes a question for the read point.
-    pub(super) fn ask_read(&mut self, asker: Asker) {
+    pub(super) fn ask_read(&mut self, asker: Requester) {
         self.turn.questions.push((asker, BarrierQuestion::Read));
     }
 
     /// Takes a question for a lease, which may begin its time anew.
-    pub(super) fn ask_lease(&mut self, asker: Asker, lease: LeaseId, renew: bool, awake: u64) {
+    pub(super) fn ask_lease(&mut self, asker: Requester, lease: LeaseId, renew: bool, awake: u64) {
         if renew {
             self.heard(lease, awake);
         }
@@ -256,14 +256,14 @@ impl Leading {
     }
 
     /// Decides what waits, as far as one entry and the bounds allow.
-    pub(super) fn decide(&mut self, desk: &mut Desk<'_>) {
+    pub(super) fn decide(&mut self, desk: &mut DecisionContext<'_>) {
         if !self.gathers(desk.limits) {
             self.decide_some(desk, false);
         }
     }
 
     /// Decides requests in their turns: all of them, or only the urgent ones.
-    fn decide_some(&mut self, desk: &mut Desk<'_>, urgent_only: bool) {
+    fn decide_some(&mut self, desk: &mut DecisionContext<'_>, urgent_only: bool) {
         let (protocols, limits) = (desk.protocols, desk.limits);
         let steps = self.working.history_steps();
         while self.takes_more(limits)
@@ -277,7 +277,7 @@ impl Leading {
             let request = match next.and_then(|protocol| self.backlog.pop_of(protocol)) {
                 Some(Next::Decide(request)) => request,
                 Some(Next::Refuse(asker)) => {
-                    self.declined.push((asker, Outcome::Declined(Decline::StreamBroken)));
+                    self.declined.push((asker, LeaderResponse::Declined(Decline::StreamBroken)));
                     continue;
                 }
                 None => break,
@@ -287,7 +287,7 @@ impl Leading {
                 Some(protocol) => self.decide_one(desk, protocol, Task::Request(request)),
                 None => {
                     let decline = Decline::UnknownProtocol(request.protocol);
-                    self.declined.push((request.asker, Outcome::Declined(decline)));
+                    self.declined.push((request.asker, LeaderResponse::Declined(decline)));
                 }
             }
         }
@@ -325,14 +325,14 @@ impl Leading {
     /// Closes the turn: hands over what to ask of Raft for it, if anything. To be called until it gives nothing, each
     /// time after what it gave was done. While Raft accepts no proposals what was decided waits, and all that rests on it: a
     /// lease may run out in the very turn that begins to hand leadership over.
-    pub(super) fn want(&mut self, accepts: bool, new_tag: impl FnOnce() -> Tag) -> Option<Want> {
+    pub(super) fn want(&mut self, accepts: bool, new_tag: impl FnOnce() -> Tag) -> Option<RaftRequest> {
         if !self.turn.deltas.is_empty() {
             if !accepts {
                 return None;
             }
             let batch = Batch::seal(&self.turn.deltas);
             self.turn.deltas.clear();
-            return Some(Want::Propose(batch));
+            return Some(RaftRequest::Propose(batch));
         }
         let questions = self.answerable_questions();
         if self.turn.verdicts.is_empty() && questions.is_empty() {
@@ -345,11 +345,11 @@ impl Leading {
             questions,
         };
         self.barriers.insert(tag, barrier);
-        Some(Want::Barrier(tag))
+        Some(RaftRequest::Barrier(tag))
     }
 
     /// Takes the questions of this turn, but for those about leases of which the log knows less than would be answered.
-    fn answerable_questions(&mut self) -> Vec<(Asker, BarrierQuestion)> {
+    fn answerable_questions(&mut self) -> Vec<(Requester, BarrierQuestion)> {
         let mut questions = std::mem::take(&mut self.turn.questions);
         let owes = |lease| self.checkpoints.owes(lease) || self.is_ending(lease);
         let owed = |question| matches!(question, BarrierQuestion::Lease(lease) if owes(lease));
@@ -358,7 +358,7 @@ impl Leading {
     }
 
     /// Refusals that rest on nothing but the request itself.
-    pub(super) fn take_declined(&mut self) -> Vec<Told> {
+    pub(super) fn take_declined(&mut self) -> Vec<Response> {
         std::mem::take(&mut self.declined)
     }
 

@@ -1,4 +1,4 @@
-//! When leases run out: the leader's memory of who was heard when. It may not know what a lease holds.
+//! Lease expiry: the leader's deadlines, and their renewal. It may not know what a lease holds.
 //!
 //! Keeping a lease alive is one write into a map: no log entry, no scan. The queue of deadlines is lazy: a lease
 //! that comes up and was heard since is queued again at its true deadline. So a lease is looked at once in the

@@ -1,4 +1,4 @@
-//! How much of the log stays in memory. Entries that all members have on disk leave memory, except for the newest ones. Only a
+//! Eviction of log entries from memory. Entries that all members have on disk leave memory, except for the newest ones. Only a
 //! member that loses its disk needs them again, and it gets a snapshot. The disks keep the log until a snapshot covers it.
 //!
 //! The leader knows how far the disks of the others are, and tells them. While a member is down or behind, the entries that it lacks
@@ -55,12 +55,14 @@ impl LogMemory {
 
 impl Member {
     /// Forgets entries that all disks hold, if this member leads, and has the other members do the same.
-    pub(super) fn mind_log_memory(&mut self) {
+    pub(super) fn trim_log_memory(&mut self) {
         let kept = self.options.limits.log_memory_bytes;
         self.log_memory.forget(self.raft.held_from());
         // A learner never leads, so it cannot give this member a state.
         let is_alone = self.raft.membership().all_voters().len() < 2;
-        let Some(held) = self.raft.held_by_all().filter(|_| !is_alone && !self.healing.is_under_way()) else { return };
+        let Some(held) = self.raft.held_by_all().filter(|_| !is_alone && !self.state_repair.is_under_way()) else {
+            return;
+        };
         let Some(index) = self.log_memory.pass(held, kept) else { return };
         self.raft.step(Input::Forget(index));
         let understands = |peer: &NodeId| self.releases.of(*peer).is_some_and(|release| release.newest >= HELD_VERSION);
@@ -71,7 +73,7 @@ impl Member {
     /// The leader says that the disks of all members hold the log up to `index`.
     pub(super) fn held_by_all(&mut self, from: NodeId, index: Index) {
         // During a repair, this member still has to apply its log to the state of the leader.
-        if self.soft_state.leader == Some(from) && !self.healing.is_under_way() {
+        if self.soft_state.leader == Some(from) && !self.state_repair.is_under_way() {
             self.raft.step(Input::Forget(index));
         }
     }

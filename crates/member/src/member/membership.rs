@@ -1,5 +1,4 @@
-//! Who belongs to the ensemble, as this member knows it: changes that were asked of it as a leader, news for its
-//! connections, and its own end when it is removed.
+//! Membership as this member knows it: the changes that it carries out as leader, the list of its peers, and its own removal.
 //!
 //! Two memberships matter. The *newest* in the log decides who is spoken to, for it is in force as soon as it is
 //! appended; the *applied* one is what clients are shown, for it is certain. It may not know sockets.
@@ -9,17 +8,17 @@ use std::sync::Arc;
 
 use raft::{Ballot, Committed, Input, LogId, Membership, NodeId, Raft, RaftRefusal, Role, Tag};
 
-use super::asking::Asker;
+use super::forwarding::Requester;
 use super::{Member, Peers};
-use crate::change::{Circumstances, founded, target};
-use crate::message::{Decline, Outcome, Question};
+use crate::change::{ChangeContext, founded, target};
+use crate::message::{Decline, LeaderRequest, LeaderResponse};
 use crate::numbering::id_of;
-use crate::release::{FIRST_VERSION, Level};
+use crate::release::{FIRST_VERSION, FeatureLevel};
 use crate::roster::{MemberRecord, Roster};
-use crate::{Batch, DiaryKind, MemberAddress, Members, MembershipChange, Now, Refused, beginning};
+use crate::{Batch, DiaryKind, MemberAddress, Members, MembershipChange, Now, Refused, initial_revision};
 
 /// A member that was removed goes on for so many heartbeats, so that what it says last arrives.
-const FAREWELL_HEARTBEATS: u64 = 2;
+const RETIRE_HEARTBEATS: u64 = 2;
 /// How often a member whose addresses are not as the ensemble knows them says so, in nanoseconds.
 const INTRODUCE_EVERY: u64 = 1_000 * crate::clock::MILLISECOND;
 
@@ -36,7 +35,7 @@ pub(super) struct MembershipState {
     roster: Roster,
     applied: Membership,
     /// The level that `applied` says.
-    level: Level,
+    level: FeatureLevel,
     members: Arc<Members>,
     /// The connections have to hear of a change.
     untold: bool,
@@ -44,7 +43,7 @@ pub(super) struct MembershipState {
     asked: BTreeMap<Tag, PendingChange>,
     /// Changes that were asked of this leader while another one was under way, in order. The core makes one at a time,
     /// and some nobody asked for: the ensemble is founded, members tell their addresses.
-    waiting: VecDeque<(Asker, MembershipChange)>,
+    waiting: VecDeque<(Requester, MembershipChange)>,
     /// An entry of the term in which this member leads is committed.
     settled: bool,
     /// When a leader tries to found the ensemble next, in nanoseconds.
@@ -59,7 +58,7 @@ pub(super) struct MembershipState {
 
 /// What somebody asked this leader for.
 struct PendingChange {
-    asker: Asker,
+    asker: Requester,
     /// The member that it is about; `None` for a wish for another leader.
     about: Option<NodeId>,
 }
@@ -102,7 +101,7 @@ impl MembershipState {
     }
 
     /// What all members understand and may use, for certain.
-    pub(super) fn level(&self) -> &Level {
+    pub(super) fn level(&self) -> &FeatureLevel {
         &self.level
     }
 
@@ -119,7 +118,7 @@ impl MembershipState {
     }
 
     /// This member leads no more: whoever asked it asks the next leader, or hears that the outcome is unknown.
-    pub(super) fn reign_ended(&mut self) {
+    pub(super) fn leadership_ended(&mut self) {
         self.asked.clear();
         self.waiting.clear();
         self.settled = false;
@@ -128,7 +127,7 @@ impl MembershipState {
 
 impl Member {
     /// Somebody asks this leader for another membership.
-    pub(super) fn change_members(&mut self, now: Now, asker: Asker, change: MembershipChange) {
+    pub(super) fn change_members(&mut self, now: Now, asker: Requester, change: MembershipChange) {
         if self.is_changing_members() && self.membership.waiting.len() < CHANGES_WAITING_MAX {
             self.membership.waiting.push_back((asker, change));
             return;
@@ -136,25 +135,25 @@ impl Member {
         let learners_max = self.options.limits.learners;
         let is_first = |id: &NodeId| self.release_of(*id).is_some_and(|(_, newest)| newest == FIRST_VERSION);
         let reuses_ids = !self.raft.membership().members().iter().any(is_first);
-        let circumstances = Circumstances { learners_max, unix_milliseconds: now.unix_milliseconds, reuses_ids };
+        let circumstances = ChangeContext { learners_max, unix_milliseconds: now.unix_milliseconds, reuses_ids };
         match target(self.raft.membership(), &change, circumstances) {
             Ok((membership, about)) => {
                 let tag = self.new_tag();
                 self.membership.asked.insert(tag, PendingChange { asker, about: Some(about) });
                 self.raft.step(Input::Reconfigure(tag, membership));
             }
-            Err(refused) => self.tell_from(now, vec![(asker, Outcome::Refused(refused))]),
+            Err(refused) => self.respond_from(now, vec![(asker, LeaderResponse::Refused(refused))]),
         }
     }
 
     /// Somebody asks this leader to end an upgrade.
-    pub(super) fn finish_upgrade(&mut self, now: Now, asker: Asker) {
+    pub(super) fn finish_upgrade(&mut self, now: Now, asker: Requester) {
         match self.final_level() {
             Ok(level) => {
                 let tag = self.raise_level(&level);
                 self.membership.asked.insert(tag, PendingChange { asker, about: Some(self.options.id) });
             }
-            Err(why) => self.tell_from(now, vec![(asker, Outcome::Refused(Refused::Invalid(why)))]),
+            Err(why) => self.respond_from(now, vec![(asker, LeaderResponse::Refused(Refused::Invalid(why)))]),
         }
     }
 
@@ -170,7 +169,7 @@ impl Member {
     }
 
     /// The next change in line, once the one before it is through.
-    pub(super) fn go_on_changing_members(&mut self, now: Now) {
+    pub(super) fn continue_changing_members(&mut self, now: Now) {
         while !self.membership.waiting.is_empty() && !self.is_changing_members() {
             let Some((asker, change)) = self.membership.waiting.pop_front() else { return };
             self.change_members(now, asker, change);
@@ -178,7 +177,7 @@ impl Member {
     }
 
     /// Somebody asks this leader for another leader.
-    pub(super) fn hand_over(&mut self, asker: Asker, to: Option<NodeId>) {
+    pub(super) fn hand_over(&mut self, asker: Requester, to: Option<NodeId>) {
         let tag = self.new_tag();
         self.membership.asked.insert(tag, PendingChange { asker, about: None });
         self.raft.step(Input::TransferLeader(tag, to));
@@ -191,8 +190,8 @@ impl Member {
         for committed in entries {
             let Some(pending) = committed.tag.and_then(|tag| self.membership.asked.remove(&tag)) else { continue };
             if let Some(member) = pending.about {
-                let outcome = Outcome::Changed { index: committed.index.0, member };
-                self.tell_from(now, vec![(pending.asker, outcome)]);
+                let outcome = LeaderResponse::Changed { index: committed.index.0, member };
+                self.respond_from(now, vec![(pending.asker, outcome)]);
             }
         }
     }
@@ -206,18 +205,18 @@ impl Member {
     pub(super) fn change_refused(&mut self, now: Now, tag: Tag, refusal: RaftRefusal) -> bool {
         let Some(pending) = self.membership.asked.remove(&tag) else { return false };
         let outcome = match Refused::of(refusal) {
-            Some(refused) => Outcome::Refused(refused),
+            Some(refused) => LeaderResponse::Refused(refused),
             // Soon this leader can, or another one.
-            None => Outcome::Declined(Decline::NotLeader),
+            None => LeaderResponse::Declined(Decline::NotLeader),
         };
-        self.tell_from(now, vec![(pending.asker, outcome)]);
+        self.respond_from(now, vec![(pending.asker, outcome)]);
         true
     }
 
     /// Leadership is where somebody wanted it.
     pub(super) fn handed_over(&mut self, now: Now, tag: Tag, by: NodeId) {
         if let Some(pending) = self.membership.asked.remove(&tag) {
-            self.tell_from(now, vec![(pending.asker, Outcome::Led { by })]);
+            self.respond_from(now, vec![(pending.asker, LeaderResponse::Led { by })]);
         }
     }
 
@@ -232,7 +231,7 @@ impl Member {
         }
         self.membership.found_at = now.nanoseconds.saturating_add(self.options.pacing().heartbeat);
         let tag = self.new_tag();
-        let identity = beginning::number(self.membership.roster.identity, self.random.next());
+        let identity = initial_revision::number(self.membership.roster.identity, self.random.next());
         let membership = self.at_first_level(founded(self.raft.membership(), identity));
         self.raft.step(Input::Reconfigure(tag, membership));
     }
@@ -261,7 +260,7 @@ impl Member {
         }
         let update =
             MembershipChange::Update { id, name: Some(name), peer: Some(peer), client, priority: Some(priority) };
-        self.asking.mention(now.nanoseconds, Question::Change(update));
+        self.forwarder.mention(now.nanoseconds, LeaderRequest::Change(update));
     }
 
     /// From this entry on, this is who belongs, for certain.
@@ -279,8 +278,8 @@ impl Member {
             self.membership.introduce_at = None;
         }
         if belonged && !membership.contains(id) && self.membership.retires_at.is_none() {
-            self.story.note(DiaryKind::Membership, "was removed from the ensemble".into());
-            let farewell = self.options.pacing().heartbeat.saturating_mul(FAREWELL_HEARTBEATS);
+            self.diary.note(DiaryKind::Membership, "was removed from the ensemble".into());
+            let farewell = self.options.pacing().heartbeat.saturating_mul(RETIRE_HEARTBEATS);
             self.membership.retires_at = Some(now.nanoseconds.saturating_add(farewell));
         }
         self.level_applied(&level);
@@ -296,7 +295,7 @@ impl Member {
     pub(super) fn numbered(&mut self, number: NodeId) {
         if self.is_blank() && self.effects.numbered.is_none() {
             let text = format!("the ensemble assigned member number {}: restarting with it", number.0);
-            self.story.note(DiaryKind::Membership, text);
+            self.diary.note(DiaryKind::Membership, text);
             self.effects.numbered = Some(number);
         }
     }
@@ -308,13 +307,13 @@ impl Member {
             if !std::mem::replace(&mut self.membership.waits, true) {
                 let id = id_of(self.options.id);
                 let text = format!("waits for `conclave member add`: the previous member with ID {id} was removed");
-                self.story.note(DiaryKind::Membership, text);
+                self.diary.note(DiaryKind::Membership, text);
             }
             return;
         }
         if self.membership.retires_at.is_none() {
-            let name = self.story.name(by);
-            self.story.note(DiaryKind::Membership, format!("{name} reports: this member was removed"));
+            let name = self.diary.name(by);
+            self.diary.note(DiaryKind::Membership, format!("{name} reports: this member was removed"));
             self.membership.retires_at = Some(now.nanoseconds);
         }
     }
@@ -324,7 +323,7 @@ impl Member {
         if now.nanoseconds < self.membership.retires_at() {
             return;
         }
-        self.asking.stop(&crate::Reason::Stopping);
+        self.forwarder.stop(&crate::Reason::Stopping);
         let id = id_of(self.options.id);
         let why = format!(
             "member {id} was removed from ensemble {:?}. To reuse the machine, empty the data folder, set `join = true` and \
@@ -348,7 +347,7 @@ impl Member {
             return;
         }
         self.status_due = true;
-        self.story.rename(self.membership.roster.names());
+        self.diary.rename(self.membership.roster.names());
         self.effects.peers = Some(self.peers());
     }
 

@@ -1,14 +1,12 @@
 //! The member as a plain value: events and the present time in, effects out.
 //!
-//! Its parts: [`asking`] (the questions of its own clients), [`leading`] (deciding, only while it leads),
-//! [`leases`] (when they run out), [`story`] (the diary: what happened and why), and here the loop that ties them to
+//! Its parts: [`forwarding`] (the questions of its own clients), [`leading`] (deciding, only while it leads),
+//! [`leases`] (when they run out), [`diary_writer`] (the diary: what happened and why), and here the loop that ties them to
 //! the consensus core. No thread, socket, file or clock is known here, so that the simulator runs the same code.
 
-mod ahead;
 mod announced;
+mod apply_ahead;
 mod archiving;
-mod asking;
-mod at_rest;
 mod backlog;
 mod bootstrap;
 mod catch_up;
@@ -18,30 +16,32 @@ mod consensus;
 #[cfg(debug_assertions)]
 mod damage;
 mod deciding;
+mod diary_sampling;
+mod diary_text;
+mod diary_writer;
 mod digests;
+mod disk_space;
 mod event;
 mod fair_queue;
+mod forwarding;
 mod gauges;
-mod healing;
 mod leading;
 mod leases;
 mod log_memory;
 mod membership;
-mod questions;
 mod quota;
 mod random;
-mod repeats;
+mod routing;
+mod scrub;
+mod snapshot_transfer;
 mod snapshots;
-mod space;
 mod stalls;
+mod state_repair;
 mod status;
-mod story;
 #[cfg(test)]
 mod tests;
-mod transfers;
 mod upgrade;
 mod warm_up;
-mod words;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -49,36 +49,36 @@ use std::sync::Arc;
 use raft::{Envelope, Index, Input, NodeId, Raft, Recovered, Role, SoftState, Tag, Ticket, TimerEvent, Timers};
 use state::State;
 
-use self::ahead::Ahead;
 use self::announced::Announced;
+use self::apply_ahead::ApplyAhead;
 pub use self::archiving::Archived;
-use self::asking::Asking;
-use self::at_rest::AtRest;
-pub use self::at_rest::Rot;
 use self::bootstrap::Bootstrap;
 use self::catch_up::CatchUp;
 use self::confirmation::Confirmation;
 pub use self::consensus::apply_batch;
+use self::diary_writer::DiaryWriter;
 use self::digests::Digests;
-pub use self::event::{Answer, Event, Greeter, MemberEffects, Peers, Published, RequestTag, SnapshotOrder};
-use self::healing::Healing;
-use self::leading::Leading;
+pub use self::disk_space::DiskShortage;
+use self::disk_space::Space;
+pub use self::event::{Answer, Event, MemberEffects, PeerKind, Peers, Published, RequestTag, SnapshotRequest};
+use self::forwarding::Forwarder;
+use self::leading::LeaderState;
 pub use self::leading::{Job, JobResult};
 use self::log_memory::LogMemory;
 use self::membership::MembershipState;
-use self::quota::{Fill, RefusalsNoted};
+use self::quota::{QuotaState, RefusalsNoted};
 pub use self::random::Random;
+pub use self::scrub::Corruption;
+use self::scrub::ScrubState;
+pub use self::snapshot_transfer::SnapshotTransferStep;
+use self::snapshot_transfer::SnapshotTransfers;
 use self::snapshots::SnapshotPlan;
-pub use self::space::DiskShortage;
-use self::space::Space;
 use self::stalls::Stalls;
-use self::story::Story;
-pub use self::transfers::TransferStep;
-use self::transfers::Transfers;
+use self::state_repair::StateRepair;
 use self::upgrade::Releases;
 use self::warm_up::WarmUp;
 use crate::clock::{AwakeClock, Now};
-use crate::message::Question;
+use crate::message::LeaderRequest;
 use crate::release::Release;
 use crate::{
     BackupStatus, Batch, Counters, DiaryKind, MemberOptions, Protocol, ProtocolId, ProtocolWork, Protocols, Reason,
@@ -90,7 +90,7 @@ use crate::{
 /// Invariants:
 /// - `committed` is the state after entry `applied`, and both move together;
 /// - `leading` exists only while the core's standing, as last drained, is leader of `leading.term`, and then always but while
-///   its state is too far behind (`warm_up`) or being replaced (`healing`);
+///   its state is too far behind (`warm_up`) or being replaced (`state_repair`);
 /// - a message that promises durability leaves only when the write it waits for is durable (`gated`).
 pub struct Member {
     options: MemberOptions,
@@ -100,16 +100,16 @@ pub struct Member {
     committed: State,
     applied: Index,
     soft_state: SoftState,
-    asking: Asking,
+    forwarder: Forwarder,
     warm_up: WarmUp,
     /// The next entry, if applying it takes several turns.
-    ahead: Option<Ahead>,
+    ahead: Option<ApplyAhead>,
     announced: Option<Announced>,
-    leading: Option<Leading>,
+    leading: Option<LeaderState>,
     confirmation: Confirmation,
     connected: BTreeSet<NodeId>,
     /// The way to the leader was closed by a refusal; questions wait until then (nanoseconds) or a new standing.
-    ask_again_at: u64,
+    forward_again_at: u64,
     written: Ticket,
     last_ticket: Ticket,
     membership: MembershipState,
@@ -121,7 +121,7 @@ pub struct Member {
     gated: VecDeque<(Ticket, Envelope<Batch>)>,
     clock: AwakeClock,
     digests: Digests,
-    healing: Healing,
+    state_repair: StateRepair,
     /// When the member looks after itself next, in nanoseconds: a follower that hears its leader has no other timer.
     upkeep_at: u64,
     /// There is more to decide than one turn should.
@@ -130,13 +130,13 @@ pub struct Member {
     has_sign_of_life: bool,
     random: Random,
     next_tag: u64,
-    story: Story,
-    fill: Fill,
+    diary: DiaryWriter,
+    fill: QuotaState,
     refusals_noted: RefusalsNoted,
     space: Space,
-    at_rest: AtRest,
+    scrub: ScrubState,
     stalls: Stalls,
-    transfers: Transfers,
+    transfers: SnapshotTransfers,
     replayed: u64,
     /// How the continuous backup gets on; none if this member keeps none.
     backup: Option<BackupStatus>,
@@ -207,14 +207,14 @@ impl Member {
             committed: state,
             applied,
             soft_state,
-            asking: Asking::new(first_number, timeout, options.limits.protocol_window_bytes()),
+            forwarder: Forwarder::new(first_number, timeout, options.limits.protocol_window_bytes()),
             warm_up: WarmUp::default(),
             ahead: None,
             announced: None,
             leading: None,
             confirmation: Confirmation::default(),
             connected: BTreeSet::new(),
-            ask_again_at: 0,
+            forward_again_at: 0,
             written: Ticket::NONE,
             last_ticket: Ticket::NONE,
             membership,
@@ -226,19 +226,19 @@ impl Member {
             gated: VecDeque::new(),
             clock,
             digests: Digests::default(),
-            healing: Healing::default(),
+            state_repair: StateRepair::default(),
             upkeep_at: now.nanoseconds,
             hurried: false,
             has_sign_of_life: false,
             random,
             next_tag: 1,
-            story: Story::new(options.id, names, log_end, now),
-            fill: Fill::default(),
+            diary: DiaryWriter::new(options.id, names, log_end, now),
+            fill: QuotaState::default(),
             refusals_noted: RefusalsNoted::new(),
             space: Space::default(),
-            at_rest: AtRest::default(),
+            scrub: ScrubState::default(),
             stalls: Stalls::default(),
-            transfers: Transfers::default(),
+            transfers: SnapshotTransfers::default(),
             replayed: 0,
             backup: options.archives.then(BackupStatus::default),
             work: BTreeMap::new(),
@@ -259,7 +259,7 @@ impl Member {
         if self.hurried {
             return 0;
         }
-        let keeps_leases = self.leading.as_ref().is_some_and(Leading::keeps_leases);
+        let keeps_leases = self.leading.as_ref().is_some_and(LeaderState::keeps_leases);
         let look = if keeps_leases { self.clock.look_again_at() } else { u64::MAX };
         self.timers.next().min(self.upkeep_at).min(look).min(self.membership.retires_at())
     }
@@ -289,7 +289,7 @@ impl Member {
 
     /// Requests that the quota or full disks stood against, refused here as leader since the start.
     #[must_use]
-    pub fn refused_for_room(&self) -> u64 {
+    pub fn refused_for_space(&self) -> u64 {
         self.counters.over_quota + self.counters.no_space
     }
 
@@ -303,64 +303,66 @@ impl Member {
     /// Takes in one event.
     pub fn step(&mut self, now: Now, event: Event) {
         self.clock.advance(now);
-        self.story.turn(now, self.timers.next());
-        self.mind_own_stall(now);
+        self.diary.turn(now, self.timers.next());
+        self.check_own_stall(now);
         match event {
             Event::Tick => self.tick(now),
             Event::Peer { from, message } => self.received(now, from, message),
-            Event::Introduced { peer, release } => self.releases.met(peer, release),
-            Event::Surveyed { peer, has_data } => self.surveyed(peer, has_data),
+            Event::PeerRelease { peer, release } => self.releases.met(peer, release),
+            Event::PeerHasData { peer, has_data } => self.surveyed(peer, has_data),
             Event::DialFailed { peer, refusal } => self.dial_failed(peer, refusal),
             Event::Connected(peer) => self.connection_made(peer),
             Event::ConnectionLost(peer) => self.connection_lost(peer),
             Event::Written(ticket) => {
                 self.written = ticket;
-                self.story.written(ticket);
+                self.diary.written(ticket);
                 self.raft.step(Input::Written(ticket));
             }
-            Event::Synced { newest, worst } => self.story.synced(newest, worst),
+            Event::Synced { newest, worst } => self.diary.synced(newest, worst),
             Event::Submit { tag, protocol, client, stream, request } => {
-                self.post(now, tag, stream, Question::Decide { protocol, client, stream, request });
+                self.post(now, tag, stream, LeaderRequest::Decide { protocol, client, stream, request });
             }
             Event::JobDone(result) => self.job_done(result),
             Event::Barrier { tag } => {
                 self.counters.barriers += 1;
-                self.post(now, tag, StreamId::NONE, Question::Barrier);
+                self.post(now, tag, StreamId::NONE, LeaderRequest::Barrier);
             }
-            Event::Renew { tag, lease } => self.post(now, tag, StreamId::NONE, Question::Lease { lease, renew: true }),
+            Event::Renew { tag, lease } => {
+                self.post(now, tag, StreamId::NONE, LeaderRequest::Lease { lease, renew: true })
+            }
             Event::Remaining { tag, lease } => {
-                self.post(now, tag, StreamId::NONE, Question::Lease { lease, renew: false });
+                self.post(now, tag, StreamId::NONE, LeaderRequest::Lease { lease, renew: false });
             }
             Event::Touched { leases } => self.touched(leases),
-            Event::Break { stream } => self.asking.break_off(stream),
-            Event::Forget { stream } => self.asking.forget(stream),
+            Event::Break { stream } => self.forwarder.break_off(stream),
+            Event::Forget { stream } => self.forwarder.forget(stream),
             Event::SnapshotWritten { meta } => self.snapshot_written(meta),
             Event::SnapshotFailed { why } => self.snapshot_failed(now, &why),
             Event::Decayed => self.decayed(now),
             Event::SnapshotReceived { meta, state } => self.snapshot_received(now, meta, *state),
             Event::SnapshotSent { to, at, delivered } => self.snapshot_sent(to, at, delivered),
-            Event::Change { tag, change } => self.post(now, tag, StreamId::NONE, Question::Change(change)),
-            Event::FinishUpgrade { tag } => self.post(now, tag, StreamId::NONE, Question::FinishUpgrade),
-            Event::Lead { tag, to } => self.post(now, tag, StreamId::NONE, Question::Lead { to }),
-            Event::Expelled { by } => self.expelled(now, by),
+            Event::Change { tag, change } => self.post(now, tag, StreamId::NONE, LeaderRequest::Change(change)),
+            Event::FinishUpgrade { tag } => self.post(now, tag, StreamId::NONE, LeaderRequest::FinishUpgrade),
+            Event::Lead { tag, to } => self.post(now, tag, StreamId::NONE, LeaderRequest::Lead { to }),
+            Event::Removed { by } => self.expelled(now, by),
             Event::Numbered { number } => self.numbered(number),
-            Event::StepAside => {
+            Event::Resign => {
                 let tag = self.new_tag();
                 self.raft.step(Input::TransferLeader(tag, None));
             }
             #[cfg(debug_assertions)]
             Event::Damage(how) => self.damage_some_row(how),
-            Event::DamageFound { what } => self.story.note(DiaryKind::Damage, what),
-            Event::Transfer { peer, sending, step } => self.transfer(now, peer, sending, step),
-            Event::RotFound(rot) => self.rot_found(rot),
+            Event::DamageFound { what } => self.diary.note(DiaryKind::Damage, what),
+            Event::SnapshotTransfer { peer, sending, step } => self.transfer(now, peer, sending, step),
+            Event::CorruptionFound(corruption) => self.corruption_found(corruption),
             Event::Archived(archived) => self.archived(now, archived),
-            Event::RotGone { file } => self.rot_gone(&file),
+            Event::CorruptionGone { file } => self.corruption_gone(&file),
             Event::Scrubbed { files, bytes } => self.scrubbed(now, files, bytes),
             Event::DiskShort(shortage) => self.disk_short(now, shortage),
             Event::LogFailed { why } => self.fail(DiaryKind::Fatal, format!("the log failed: {why}")),
             Event::Stop => {
-                self.story.note(DiaryKind::Stopped, "shuts down on request".into());
-                self.asking.stop(&Reason::Stopping);
+                self.diary.note(DiaryKind::Stopped, "shuts down on request".into());
+                self.forwarder.stop(&Reason::Stopping);
             }
         }
     }
@@ -372,12 +374,12 @@ impl Member {
         self.hurried = false;
         // Signs of life that came in this turn count before any lease is found to have run out.
         if std::mem::take(&mut self.has_sign_of_life) {
-            self.ask_leader(now);
+            self.forward_to_leader(now);
         }
         self.expire_leases(now);
         let mut room = self.applied_per_turn();
         loop {
-            self.ask_leader(now);
+            self.forward_to_leader(now);
             self.lead(now);
             let effects = self.drain_core(room);
             if effects.is_empty() {
@@ -391,22 +393,22 @@ impl Member {
         let marks = self.raft.positions();
         self.hurried |= marks.applied < marks.commit;
         self.apply_announced(now);
-        self.go_on_healing(now);
+        self.continue_repair(now);
         self.open_gate();
         self.follow_membership();
         self.plan_snapshot(now);
-        self.effects.send.extend(self.story.pings());
+        self.effects.send.extend(self.diary.pings());
         self.publish();
         self.reclaim();
         self.retire(now);
-        self.effects.answers = self.asking.take_answers();
+        self.effects.answers = self.forwarder.take_answers();
         self.explain_quota_refusals(now);
         if self.status_due || now.nanoseconds >= self.status_shown_at + STATUS_EVERY {
             self.status_due = false;
             self.status_shown_at = now.nanoseconds;
             self.effects.status = Some(self.status());
         }
-        self.effects.diary = self.story.take();
+        self.effects.diary = self.diary.take();
         std::mem::take(&mut self.effects)
     }
 
@@ -426,14 +428,14 @@ impl Member {
     /// more, and would else be freed all at once, with the next entry.
     fn publish(&mut self) {
         let news = self.applied != self.published_index || self.reclaimed;
-        if !news || self.healing.is_under_way() {
+        if !news || self.state_repair.is_under_way() {
             return;
         }
         self.reclaimed = false;
         self.published_index = self.applied;
         self.effects.publish = Some(self.published());
         if let Some((kind, text)) = self.fill.look(&self.options.limits, self.committed.bytes()) {
-            self.story.note(kind, format!("{text}. Bytes by protocol: {}", self.usage()));
+            self.diary.note(kind, format!("{text}. Bytes by protocol: {}", self.usage()));
             self.status_due = true;
         }
     }
@@ -444,7 +446,7 @@ impl Member {
         if self.has_branch() {
             return;
         }
-        let state = self.leading.as_mut().map_or(&mut self.committed, Leading::newest_mut);
+        let state = self.leading.as_mut().map_or(&mut self.committed, LeaderState::newest_mut);
         let added = state.history_steps().saturating_sub(self.history_steps).min(RECLAIM_AT_MOST / 2);
         if state.is_reclaimed() {
             self.history_steps = state.history_steps();
@@ -452,7 +454,7 @@ impl Member {
         }
         self.history_steps = state.history_steps().min(self.history_steps.saturating_add(added));
         state.reclaim(usize::try_from((added * 2).max(RECLAIM_PER_TURN)).unwrap_or(usize::MAX));
-        match self.leading.as_ref().map(Leading::settled) {
+        match self.leading.as_ref().map(LeaderState::settled) {
             // It is shown with what is in flight.
             Some(None) => return,
             Some(Some(settled)) => self.committed = settled.clone(),
@@ -463,18 +465,18 @@ impl Member {
 
     /// The member must stop.
     pub(super) fn fail(&mut self, kind: DiaryKind, why: String) {
-        self.story.note(kind, format!("stops by itself: {why}"));
+        self.diary.note(kind, format!("stops by itself: {why}"));
         self.effects.fatal = Some(why);
     }
 
-    fn post(&mut self, now: Now, tag: RequestTag, stream: StreamId, question: Question) {
+    fn post(&mut self, now: Now, tag: RequestTag, stream: StreamId, question: LeaderRequest) {
         // The leader alone answers for leases, so this member's state does not matter to them.
-        if self.is_far_behind() && !matches!(question, Question::Lease { .. }) {
-            return self.asking.refuse(tag, stream, Reason::Behind);
+        if self.is_far_behind() && !matches!(question, LeaderRequest::Lease { .. }) {
+            return self.forwarder.refuse(tag, stream, Reason::Behind);
         }
         let is_urgent = self.is_urgent(&question);
-        self.has_sign_of_life |= is_urgent || matches!(question, Question::Lease { renew: true, .. });
-        self.asking.post(now.nanoseconds, tag, stream, question, is_urgent);
+        self.has_sign_of_life |= is_urgent || matches!(question, LeaderRequest::Lease { renew: true, .. });
+        self.forwarder.post(now.nanoseconds, tag, stream, question, is_urgent);
     }
 
     fn tick(&mut self, now: Now) {
@@ -491,22 +493,22 @@ impl Member {
             // A leader asks itself for a majority at that time, and gives up a successor that does not take over.
             let campaigns = edge == TimerEvent::ElectionTimeout && self.soft_state.role != Role::Leader;
             let waits = self.membership.waits() || self.delays_bootstrap();
-            let passes = campaigns && (waits || self.healing.lets_pass() || self.lets_others_campaign());
+            let passes = campaigns && (waits || self.state_repair.lets_pass() || self.lets_others_campaign());
             if !passes {
                 self.raft.step(edge.into());
             }
         }
         if now.nanoseconds >= self.upkeep_at {
             self.upkeep_at = now.nanoseconds.saturating_add(self.options.pacing().heartbeat);
-            self.asking.expire(now.nanoseconds);
-            self.tell_digest(now);
+            self.forwarder.expire(now.nanoseconds);
+            self.send_digest(now);
             self.doubt(now);
             self.introduce_itself(now);
             self.ask_for_state(now);
-            self.mind_space(now);
-            self.mind_log_memory();
-            self.mind_bootstrap(now);
-            self.mind_catch_up(now);
+            self.check_disk_space(now);
+            self.trim_log_memory();
+            self.check_bootstrap(now);
+            self.check_catch_up(now);
         }
     }
 
@@ -514,9 +516,9 @@ impl Member {
         self.status_due = true;
         self.connected.insert(peer);
         self.bootstrap.connected(peer);
-        self.story.connected(peer);
+        self.diary.connected(peer);
         self.raft.step(Input::Connected(peer));
-        self.tell_of_space(peer);
+        self.send_disk_space(peer);
     }
 
     fn connection_lost(&mut self, peer: NodeId) {
@@ -524,13 +526,13 @@ impl Member {
         self.releases.lost(peer);
         self.connected.remove(&peer);
         self.forget_space_of(peer);
-        self.story.lost(peer);
+        self.diary.lost(peer);
         self.stalls.lost(peer);
         // Questions and answers under way may be gone with the connection.
-        self.asking.parted(peer);
+        self.forwarder.parted(peer);
         self.leading.iter_mut().for_each(|leading| leading.branched(peer, None));
         if self.soft_state.leader == Some(peer) {
-            self.asking.leader_lost();
+            self.forwarder.leader_lost();
         }
         self.raft.step(Input::ConnectionLost(peer));
     }

@@ -13,8 +13,8 @@ use std::collections::BTreeMap;
 use state::State;
 
 use super::Member;
-use super::leading::Desk;
-use super::space::Scarce;
+use super::disk_space::LowSpace;
+use super::leading::DecisionContext;
 use crate::clock::MILLISECOND;
 use crate::{DiaryKind, Failure, Limits, Now, Protocol, ProtocolId, Reason, Usage, bytes_used};
 
@@ -31,7 +31,7 @@ pub(super) struct OverQuota {
 }
 
 /// Whether one request of this protocol might be refused for lack of room, so that the state before it should be kept.
-pub(super) fn is_near(desk: &Desk<'_>, protocol: &dyn Protocol, state: &State) -> bool {
+pub(super) fn is_near(desk: &DecisionContext<'_>, protocol: &dyn Protocol, state: &State) -> bool {
     let limits = desk.limits;
     // What a request changes is bounded by its delta, which holds every row that it puts.
     let may_pass = |bytes: u64, limit: u64| bytes.saturating_add(limits.change_bytes as u64) > limit;
@@ -48,7 +48,12 @@ pub(super) fn is_near(desk: &Desk<'_>, protocol: &dyn Protocol, state: &State) -
 
 /// Lets the change from one state to the other through, unless a protocol grows beyond what it may hold. An import counts for the
 /// protocols whose tables it writes.
-pub(super) fn admit(desk: &Desk<'_>, protocol: &dyn Protocol, before: &State, after: &State) -> Result<(), OverQuota> {
+pub(super) fn admit(
+    desk: &DecisionContext<'_>,
+    protocol: &dyn Protocol,
+    before: &State,
+    after: &State,
+) -> Result<(), OverQuota> {
     if protocol.writes_other_tables() {
         desk.protocols.iter().try_for_each(|owner| admit_growth(desk, owner.as_ref(), before, after))
     } else {
@@ -56,7 +61,12 @@ pub(super) fn admit(desk: &Desk<'_>, protocol: &dyn Protocol, before: &State, af
     }
 }
 
-fn admit_growth(desk: &Desk<'_>, owner: &dyn Protocol, before: &State, after: &State) -> Result<(), OverQuota> {
+fn admit_growth(
+    desk: &DecisionContext<'_>,
+    owner: &dyn Protocol,
+    before: &State,
+    after: &State,
+) -> Result<(), OverQuota> {
     let own = used(after, owner);
     let grown = own.saturating_sub(used(before, owner));
     if grown == 0 {
@@ -111,7 +121,7 @@ impl Member {
             let name = own.map_or("a protocol", |usage| usage.name);
             if self.refusals_noted.get(&protocol).is_none_or(|at| now.nanoseconds >= at + REFUSALS_NOTED_EVERY) {
                 self.refusals_noted.insert(protocol, now.nanoseconds);
-                self.story.note(DiaryKind::Quota, format!("write of {name} refused: {reason}"));
+                self.diary.note(DiaryKind::Quota, format!("write of {name} refused: {reason}"));
             }
         }
     }
@@ -119,7 +129,7 @@ impl Member {
 
 /// The same for a disk that is full: nothing grows; and while it is strict, what does not make the state smaller may not
 /// put anything either.
-pub(super) fn admit_scarce(scarce: Scarce, before: &State, after: &State, puts: bool) -> bool {
+pub(super) fn admit_scarce(scarce: LowSpace, before: &State, after: &State, puts: bool) -> bool {
     let grown = after.bytes().saturating_sub(before.bytes());
     let rewritten = grown == 0 || (grown <= HEADER_BYTES && rows(after) <= rows(before));
     if scarce.is_strict() { after.bytes() < before.bytes() || !puts } else { rewritten }
@@ -134,40 +144,40 @@ fn rows(state: &State) -> usize {
 
 /// How full the state was when that was last looked at.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Fill {
+pub(super) enum QuotaState {
     #[default]
-    Room,
+    BelowSoft,
     AboveSoft,
     Full,
 }
 
-impl Fill {
+impl QuotaState {
     /// Looks again; what is to be written in the diary if that changed. A mark counts as left only a little below it, so
     /// that a state that stays near it does not fill the diary.
     pub(super) fn look(&mut self, limits: &Limits, bytes: u64) -> Option<(DiaryKind, String)> {
         let (soft, hard) = (limits.quota_soft_bytes, limits.quota_hard_bytes);
         let left = |mark: u64| bytes < mark - mark / 32;
         let now = match *self {
-            _ if bytes >= hard => Fill::Full,
-            Fill::Full if !left(hard) => Fill::Full,
-            _ if bytes >= soft => Fill::AboveSoft,
-            Fill::AboveSoft | Fill::Full if !left(soft) => Fill::AboveSoft,
-            _ => Fill::Room,
+            _ if bytes >= hard => QuotaState::Full,
+            QuotaState::Full if !left(hard) => QuotaState::Full,
+            _ if bytes >= soft => QuotaState::AboveSoft,
+            QuotaState::AboveSoft | QuotaState::Full if !left(soft) => QuotaState::AboveSoft,
+            _ => QuotaState::BelowSoft,
         };
         if now == *self {
             return None;
         }
         *self = now;
         let text = match now {
-            Fill::Full => format!(
+            QuotaState::Full => format!(
                 "quota exceeded: data size {bytes}, quota.hard_bytes = {hard}. Protocols with more than a sixteenth of it cannot \
                  add data: delete keys or raise the quota"
             ),
-            Fill::AboveSoft => format!(
+            QuotaState::AboveSoft => format!(
                 "data size {bytes} exceeds quota.soft_bytes = {soft}; at quota.hard_bytes = {hard} writes that add data are \
                  refused"
             ),
-            Fill::Room => {
+            QuotaState::BelowSoft => {
                 format!("data size {bytes} is below quota.soft_bytes = {soft} again")
             }
         };
@@ -182,7 +192,7 @@ mod tests {
     #[test]
     fn marks_are_told_once_when_they_are_crossed_and_once_when_they_are_left() {
         let limits = Limits { quota_soft_bytes: 320, quota_hard_bytes: 640, ..Limits::default() };
-        let mut fill = Fill::default();
+        let mut fill = QuotaState::default();
         let mut told = Vec::new();
         for bytes in [0, 319, 320, 315, 330, 640, 700, 630, 619, 311, 310, 309, 640, 0] {
             if let Some((kind, _)) = fill.look(&limits, bytes) {
@@ -191,12 +201,12 @@ mod tests {
             }
         }
         let expected = [
-            (320, Fill::AboveSoft),
-            (640, Fill::Full),
-            (619, Fill::AboveSoft),
-            (309, Fill::Room),
-            (640, Fill::Full),
-            (0, Fill::Room),
+            (320, QuotaState::AboveSoft),
+            (640, QuotaState::Full),
+            (619, QuotaState::AboveSoft),
+            (309, QuotaState::BelowSoft),
+            (640, QuotaState::Full),
+            (0, QuotaState::BelowSoft),
         ];
         assert_eq!(told, expected);
     }

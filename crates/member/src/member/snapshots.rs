@@ -1,4 +1,4 @@
-//! When the state is written down, and what of the log may go then. It may not know files.
+//! Snapshot policy: the time of the next snapshot, and the log compaction after it. It may not know files.
 //!
 //! A snapshot is due when so many bytes of the log were applied since the last one. The log is kept back to the snapshot before
 //! the newest, so that a slow follower can still be served from the log, and a start can fall back to the older
@@ -7,8 +7,8 @@
 use raft::{Body, Index, Input, Recovered, SnapshotMeta};
 use state::State;
 
-use super::words::place;
-use super::{Member, SnapshotOrder};
+use super::diary_text::place;
+use super::{Member, SnapshotRequest};
 use crate::clock::MILLISECOND;
 use crate::{Batch, DiaryKind, Now};
 
@@ -22,7 +22,7 @@ pub(super) struct SnapshotPlan {
     newest: Option<SnapshotMeta>,
     under_way: bool,
     /// Ordered as soon as this member's own disk holds everything that it covers.
-    prepared: Option<SnapshotOrder>,
+    prepared: Option<SnapshotRequest>,
     /// Bytes of the log that were applied since the state was taken that was written down last.
     applied_bytes: u64,
     /// One is needed, however little was logged; it is begun at this moment or later.
@@ -98,7 +98,7 @@ impl Member {
         let raft = &self.raft;
         if let Some(order) = plan.prepared.take_if(|order| order.meta.last.index <= raft.durable_to()) {
             let line = format!("writes a snapshot of {}", place(order.meta.last));
-            self.story.note(DiaryKind::Snapshot, line);
+            self.diary.note(DiaryKind::Snapshot, line);
             self.effects.save_snapshot = Some(order);
         }
         let limits = &self.options.limits;
@@ -109,7 +109,7 @@ impl Member {
         let needed = plan.needed_from.is_some_and(|from| from <= now.nanoseconds);
         let due = needed || plan.applied_bytes >= at;
         // Behind a start the log may be long and nothing of it applied yet: there is no state to be written down.
-        if plan.under_way || !due || self.healing.is_under_way() || self.applied == Index::ZERO {
+        if plan.under_way || !due || self.state_repair.is_under_way() || self.applied == Index::ZERO {
             return;
         }
         let Some(meta) = self.raft.meta_at(self.applied) else { return };
@@ -126,11 +126,11 @@ impl Member {
         plan.letting_go |= alone;
         let mut state = self.committed.clone();
         state.write_as(self.membership.level().formats());
-        plan.prepared = Some(SnapshotOrder { meta, state, alone });
+        plan.prepared = Some(SnapshotRequest { meta, state, alone });
     }
 
     pub(super) fn snapshot_written(&mut self, meta: SnapshotMeta) {
-        self.story.note(DiaryKind::Snapshot, format!("has written a snapshot of {}", place(meta.last)));
+        self.diary.note(DiaryKind::Snapshot, format!("has written a snapshot of {}", place(meta.last)));
         self.snapshots.under_way = false;
         let before = self.snapshots.newest.replace(meta.clone());
         if std::mem::take(&mut self.snapshots.letting_go) {
@@ -142,7 +142,7 @@ impl Member {
     }
 
     pub(super) fn snapshot_failed(&mut self, now: Now, why: &str) {
-        self.story.note(DiaryKind::Snapshot, format!("cannot write a snapshot: {why}"));
+        self.diary.note(DiaryKind::Snapshot, format!("cannot write a snapshot: {why}"));
         let plan = &mut self.snapshots;
         plan.under_way = false;
         // One that only a long log called for is tried when as much is logged again: the log keeps everything until then. But
@@ -155,7 +155,7 @@ impl Member {
     /// Continues behind a snapshot of the leader's, unless this member got further in the meantime.
     pub(super) fn snapshot_received(&mut self, now: Now, meta: SnapshotMeta, state: State) {
         // Whichever state is of no use any more: none is freed here, for that may take long.
-        let heals = self.healing.replaces_state();
+        let heals = self.state_repair.replaces_state();
         let unused = if heals { self.heal(now, &meta, state) } else { Some(self.take_up(now, meta, state)) };
         self.effects.discarded.extend(unused);
     }
@@ -174,7 +174,7 @@ impl Member {
         self.applied = last;
         self.membership_applied(now, &meta.membership);
         self.snapshots.replaced_by(meta);
-        self.asking.applied(last.0);
+        self.forwarder.applied(last.0);
         before
     }
 }

@@ -1,4 +1,4 @@
-//! How long members stood still, and how much longer elections wait because of it. It may not know why a process did not run.
+//! Process stalls of members, and the time that they add to the election timeout. It may not know why a process did not run.
 //!
 //! On a starved machine a leader may get no turn for longer than an election timeout. It is deposed, and soon its successor
 //! stands still as well. So each member measures stalls: its own turns that come late, and the silence of a leader that was
@@ -86,21 +86,21 @@ impl Stalls {
 
 impl Member {
     /// A turn begins: a member that had none for long waits longer for others.
-    pub(super) fn mind_own_stall(&mut self, now: Now) {
+    pub(super) fn check_own_stall(&mut self, now: Now) {
         let stall = self.stalls.turn(now.nanoseconds, self.timers.next());
-        self.mind_stall(now, stall, self.options.id);
+        self.check_stall(now, stall, self.options.id);
     }
 
     /// A peer speaks: a leader that was silent and is there may be so again.
-    pub(super) fn mind_stall_of(&mut self, now: Now, peer: NodeId) {
+    pub(super) fn check_stall_of(&mut self, now: Now, peer: NodeId) {
         let silent = self.stalls.heard(now.nanoseconds, peer, self.soft_state.leader);
         // Sleepers are silent because nothing happens.
         if silent >= STALL_MIN && !self.raft.is_asleep() {
-            self.mind_stall(now, silent.saturating_sub(self.options.pacing().heartbeat), peer);
+            self.check_stall(now, silent.saturating_sub(self.options.pacing().heartbeat), peer);
         }
     }
 
-    fn mind_stall(&mut self, now: Now, stall: u64, of: NodeId) {
+    fn check_stall(&mut self, now: Now, stall: u64, of: NodeId) {
         if stall < STALL_MIN && self.stalls.longest.0 == 0 {
             return;
         }
@@ -114,9 +114,9 @@ impl Member {
             self.stalls.told = allowance;
             self.status_due = true;
             let (longer, stood) = (allowance / MILLISECOND, stall / MILLISECOND);
-            let name = self.story.name(of);
+            let name = self.diary.name(of);
             let text = format!("election timeout extended by {longer} ms: {name} paused for {stood} ms");
-            self.story.note(DiaryKind::Patience, text);
+            self.diary.note(DiaryKind::Patience, text);
         }
     }
 }

@@ -1,9 +1,9 @@
-//! What the member says of itself. Nothing is decided by it.
+//! Assembly of the member's status. Nothing is decided by it.
 
 use raft::{NodeId, Role};
 
 use super::Member;
-use super::story::role_of;
+use super::diary_writer::role_of;
 use crate::{Counters, MemberAddress, MemberStatus, Status};
 
 impl Member {
@@ -17,7 +17,7 @@ impl Member {
             None => None,
         };
         let leads = self.leading.is_some();
-        let diverged = self.healing.is_under_way();
+        let diverged = self.state_repair.is_under_way();
         let leader = self.leader_in_reach(diverged);
         let reaches_leader = leader.is_some_and(|leader| leads || self.connected.contains(&leader));
         let serves = reaches_leader && !self.is_far_behind();
@@ -36,13 +36,13 @@ impl Member {
             priority: member.priority,
             connected: member.id == self.options.id || self.connected.contains(&member.id),
             matched: matched(member.id),
-            round_trips: self.story.round_trips(member.id),
+            round_trips: self.diary.round_trips(member.id),
             disk_full: self.is_peer_short(member.id),
             release: self.release_of(member.id),
         });
         Status {
             id: self.options.id,
-            name: self.story.name(self.options.id),
+            name: self.diary.name(self.options.id),
             ensemble: self.options.ensemble.clone(),
             peer_version: self.membership.level().version,
             upgrade_waits: self.final_level().err(),
@@ -59,9 +59,9 @@ impl Member {
             quota_hard_bytes: self.options.limits.quota_hard_bytes,
             usage: self.usage(),
             members: members.collect(),
-            changes: self.story.changes(),
+            changes: self.diary.changes(),
             transfers: self.transfers.values().copied().collect(),
-            scrub: self.at_rest.status(),
+            scrub: self.scrub.status(),
             backup: self.backup.clone(),
             shortage: self.space.status(),
             diverged,
@@ -77,11 +77,11 @@ impl Member {
                 .collect(),
             work: self.work.clone(),
             counters: Counters {
-                healed: self.healing.healed(),
+                healed: self.state_repair.healed(),
                 digests: self.digests.compared(),
-                forwarded: self.asking.forwarded(),
-                failed: self.asking.failed(),
-                leader_changes: self.story.leader_changes(),
+                forwarded: self.forwarder.forwarded(),
+                failed: self.forwarder.failed(),
+                leader_changes: self.diary.leader_changes(),
                 ..self.counters
             },
         }

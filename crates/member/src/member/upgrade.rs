@@ -12,8 +12,8 @@ use state::TableId;
 
 use super::Member;
 use super::backlog::{Backlog, Next, Request};
-use crate::message::{Decline, Outcome};
-use crate::release::{Level, Release};
+use crate::message::{Decline, LeaderResponse};
+use crate::release::{FeatureLevel, Release};
 use crate::roster::Roster;
 use crate::{DiaryKind, Now, ProtocolId};
 
@@ -75,7 +75,7 @@ impl Releases {
     }
 
     /// This member leads no more: gives back what waited.
-    pub(super) fn reign_ended(&mut self) -> Backlog {
+    pub(super) fn leadership_ended(&mut self) -> Backlog {
         self.ready_since = None;
         self.wanted.clear();
         std::mem::take(&mut self.waiting)
@@ -87,13 +87,13 @@ impl Member {
     ///
     /// # Errors
     /// Members that are not connected, so that nothing is known of them.
-    fn common_level(&self) -> Result<Level, Vec<String>> {
+    fn common_level(&self) -> Result<FeatureLevel, Vec<String>> {
         let own = &self.releases.own;
-        let mut common = Level { version: own.newest, tables: own.tables.clone() };
+        let mut common = FeatureLevel { version: own.newest, tables: own.tables.clone() };
         let mut unknown = Vec::new();
         for id in self.raft.membership().members().into_iter().filter(|id| *id != self.options.id) {
             let Some(release) = self.releases.of(id).filter(|_| self.connected.contains(&id)) else {
-                unknown.push(self.story.name(id));
+                unknown.push(self.diary.name(id));
                 continue;
             };
             common.version = common.version.min(release.newest);
@@ -106,7 +106,7 @@ impl Member {
     ///
     /// # Errors
     /// What stands in the way, for people.
-    pub(super) fn final_level(&self) -> Result<Level, String> {
+    pub(super) fn final_level(&self) -> Result<FeatureLevel, String> {
         let common = self.common_level().map_err(|unknown| {
             let unknown = unknown.join(", ");
             format!("the upgrade cannot be finished: {unknown} not connected to the leader. Start all members first")
@@ -114,7 +114,7 @@ impl Member {
         let own = &self.releases.own;
         let is_older = |id: &NodeId| self.releases.of(*id).is_some_and(|other| other.newest < own.newest);
         let older: Vec<String> =
-            self.raft.membership().members().iter().filter(|id| is_older(id)).map(|id| self.story.name(*id)).collect();
+            self.raft.membership().members().iter().filter(|id| is_older(id)).map(|id| self.diary.name(*id)).collect();
         if !older.is_empty() {
             let older = older.join(", ");
             return Err(format!(
@@ -122,7 +122,7 @@ impl Member {
             ));
         }
         // Tables come into use with the first request that needs them: until then, a release without them can be used again.
-        Ok(Level { tables: self.level().tables.clone(), version: common.version })
+        Ok(FeatureLevel { tables: self.level().tables.clone(), version: common.version })
     }
 
     /// The membership of a new ensemble, at the level that all founders understand. If one of them is not connected, the level
@@ -132,7 +132,7 @@ impl Member {
         self.releases.awaits_founders = common.is_err();
         let Roster { level, version, .. } = Roster::of(&founded);
         let Some(common) = common.ok().filter(|common| common.version > level.version) else { return founded };
-        let level = Level { version: common.version, ..level };
+        let level = FeatureLevel { version: common.version, ..level };
         let raised = Roster::raised(&founded, &level, |id| Some(self.release_of(id)?.0));
         // Both are one change.
         Membership { notes: Roster { version, ..Roster::of(&raised) }.encode(), ..raised }
@@ -147,7 +147,7 @@ impl Member {
     }
 
     /// The level in force.
-    pub(super) fn level(&self) -> &Level {
+    pub(super) fn level(&self) -> &FeatureLevel {
         self.membership.level()
     }
 
@@ -158,11 +158,11 @@ impl Member {
             Availability::Soon => {
                 let tables = self.protocols.optional_tables(request.protocol);
                 self.releases.wanted.extend(tables);
-                self.releases.waiting.push(request, self.asking.timeout());
+                self.releases.waiting.push(request, self.forwarder.timeout());
             }
             Availability::No => {
-                let outcome = Outcome::Declined(Decline::UnknownProtocol(request.protocol));
-                self.tell_from(now, vec![(request.asker, outcome)]);
+                let outcome = LeaderResponse::Declined(Decline::UnknownProtocol(request.protocol));
+                self.respond_from(now, vec![(request.asker, outcome)]);
             }
         }
         None
@@ -179,7 +179,7 @@ impl Member {
     }
 
     /// Raises the level if that is due, and lets go what waited for it.
-    pub(super) fn mind_level(&mut self, now: Now) {
+    pub(super) fn check_level(&mut self, now: Now) {
         if self.leading.is_none() {
             return;
         }
@@ -210,11 +210,11 @@ impl Member {
         }
         self.releases.rise_at = now.nanoseconds.saturating_add(heartbeat);
         let tables = level.tables.union(&wanted).copied().collect();
-        self.raise_level(&Level { version: common.version.max(level.version), tables });
+        self.raise_level(&FeatureLevel { version: common.version.max(level.version), tables });
     }
 
     /// Proposes a membership that says this level.
-    pub(super) fn raise_level(&mut self, level: &Level) -> Tag {
+    pub(super) fn raise_level(&mut self, level: &FeatureLevel) -> Tag {
         let tag = self.new_tag();
         let membership = Roster::raised(self.raft.membership(), level, |id| Some(self.release_of(id)?.0));
         self.raft.step(Input::Reconfigure(tag, membership));
@@ -228,7 +228,7 @@ impl Member {
     }
 
     /// The membership changed for certain: perhaps the level did.
-    pub(super) fn level_applied(&mut self, before: &Level) {
+    pub(super) fn level_applied(&mut self, before: &FeatureLevel) {
         let level = self.level().clone();
         if let Err(why) = level.check(&self.releases.own) {
             return self.fail(DiaryKind::Fatal, format!("this version {why}: start a newer version"));
@@ -238,7 +238,7 @@ impl Member {
         }
         if level.version > before.version {
             let line = format!("the ensemble uses peer protocol {} now: older versions are refused", level.version);
-            self.story.note(DiaryKind::Membership, line);
+            self.diary.note(DiaryKind::Membership, line);
         }
     }
 
@@ -252,26 +252,26 @@ impl Member {
             return;
         }
         self.releases.wanted.clear();
-        let patience = self.asking.timeout();
+        let timeout = self.forwarder.timeout();
         let mut declined = Vec::new();
         while let Some(next) = self.releases.waiting.pop(|_, _| true) {
             let request = match next {
                 Next::Decide(request) => request,
                 Next::Refuse(asker) => {
-                    declined.push((asker, Outcome::Declined(Decline::StreamBroken)));
+                    declined.push((asker, LeaderResponse::Declined(Decline::StreamBroken)));
                     continue;
                 }
             };
             let is_served = self.protocols.optional_tables(request.protocol).is_subset(&self.level().tables);
             match &mut self.leading {
-                Some(leading) if is_served => leading.request(request, patience),
+                Some(leading) if is_served => leading.request(request, timeout),
                 Some(_) => {
                     let decline = Decline::UnknownProtocol(request.protocol);
-                    declined.push((request.asker, Outcome::Declined(decline)));
+                    declined.push((request.asker, LeaderResponse::Declined(decline)));
                 }
-                None => declined.push((request.asker, Outcome::Declined(Decline::NotLeader))),
+                None => declined.push((request.asker, LeaderResponse::Declined(Decline::NotLeader))),
             }
         }
-        self.tell_from(now, declined);
+        self.respond_from(now, declined);
     }
 }

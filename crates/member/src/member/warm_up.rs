@@ -9,9 +9,9 @@ use raft::{Body, Entry, Input, NodeId, Role};
 
 use super::Member;
 use super::backlog::{Backlog, Request};
-use super::leading::{Leading, Tail, Told};
+use super::leading::{LeaderState, Response, Tail};
 use crate::clock::MILLISECOND;
-use crate::message::{Decline, Outcome};
+use crate::message::{Decline, LeaderResponse};
 use crate::{DiaryKind, Now};
 
 /// What waits while an elected member does not lead yet.
@@ -26,9 +26,9 @@ pub(super) struct WarmUp {
 
 impl WarmUp {
     /// Another term has begun: whoever asked is to ask its leader.
-    pub(super) fn end(&mut self) -> Vec<Told> {
+    pub(super) fn end(&mut self) -> Vec<Response> {
         let WarmUp { backlog, .. } = std::mem::take(self);
-        backlog.into_askers().map(|asker| (asker, Outcome::Declined(Decline::NotLeader))).collect()
+        backlog.into_requesters().map(|asker| (asker, LeaderResponse::Declined(Decline::NotLeader))).collect()
     }
 }
 
@@ -40,7 +40,7 @@ impl Member {
 
     /// Takes a request that is decided once this member leads.
     pub(super) fn keep_for_later(&mut self, request: Request) {
-        self.warm_up.backlog.push(request, self.asking.timeout());
+        self.warm_up.backlog.push(request, self.forwarder.timeout());
     }
 
     /// Begins to lead as soon as what is left to apply of its log is little enough for this turn.
@@ -48,7 +48,7 @@ impl Member {
         if self.soft_state.role != Role::Leader || self.leading.is_some() {
             return;
         }
-        if self.healing.is_under_way() {
+        if self.state_repair.is_under_way() {
             return self.hand_leadership_on();
         }
         let Some((tail, weight)) = self.short_tail() else {
@@ -56,19 +56,19 @@ impl Member {
                 self.warm_up.since = Some(now.nanoseconds);
                 let (first, last) = (self.applied.next(), self.raft.last().index);
                 let line = format!("elected, applying log entries {first} to {last} before it serves");
-                self.story.note(DiaryKind::Readiness, line);
+                self.diary.note(DiaryKind::Readiness, line);
             }
             return;
         };
         self.replayed += weight as u64;
         let WarmUp { since, backlog } = std::mem::take(&mut self.warm_up);
-        match Leading::new(self.soft_state.term, &self.committed, tail, self.clock.awake(), backlog) {
+        match LeaderState::new(self.soft_state.term, &self.committed, tail, self.clock.awake(), backlog) {
             Ok(leading) => self.leading = Some(leading),
             Err(why) => return self.fail(DiaryKind::Fatal, why),
         }
         if let Some(since) = since {
             let took = now.nanoseconds.saturating_sub(since) / MILLISECOND;
-            self.story.note(DiaryKind::Readiness, format!("log applied after {took} ms, serving"));
+            self.diary.note(DiaryKind::Readiness, format!("log applied after {took} ms, serving"));
         }
     }
 
@@ -94,7 +94,7 @@ impl Member {
     fn hand_leadership_on(&mut self) {
         let voters = self.raft.membership().all_voters().into_iter();
         let others: Vec<NodeId> = voters.filter(|id| *id != self.options.id).collect();
-        if let Some(to) = self.healing.hands_on(self.clock.awake(), &others) {
+        if let Some(to) = self.state_repair.hands_on(self.clock.awake(), &others) {
             let tag = self.new_tag();
             self.raft.step(Input::TransferLeader(tag, to));
         }

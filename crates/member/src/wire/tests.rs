@@ -1,4 +1,4 @@
-//! Every message there and back, and what comes of frames that are none.
+//! Tests of the wire format: round trips of every message, and invalid frames.
 
 use raft::{Body, Entries, Entry, LogId, NodeId};
 
@@ -42,11 +42,14 @@ fn samples() -> Vec<PeerMessage> {
         PeerMessage::WantState { above: 3 },
         PeerMessage::Announce { after: 9, delta: Bytes::from_static(b"delta") },
         PeerMessage::Branched { after: 9 },
-        PeerMessage::Tell { number: 3, outcome: Outcome::Declined(Decline::Panicked).after_steps(true) },
-        PeerMessage::Ask {
+        PeerMessage::ForwardResponse {
+            number: 3,
+            outcome: LeaderResponse::Declined(Decline::Panicked).after_steps(true),
+        },
+        PeerMessage::Forward {
             number: 3,
             term: 2,
-            question: Question::Decide {
+            question: LeaderRequest::Decide {
                 protocol: ProtocolId(1),
                 client: 5,
                 stream: StreamId::NONE,
@@ -59,7 +62,7 @@ fn samples() -> Vec<PeerMessage> {
         PeerMessage::Ping { number: 12 },
         PeerMessage::Pong { number: 12 },
         PeerMessage::Space { room: None },
-        PeerMessage::Space { room: Some(Room { bytes_left: 1, reserve_bytes: 2, waits: true }) },
+        PeerMessage::Space { room: Some(DiskSpace { bytes_left: 1, reserve_bytes: 2, waits: true }) },
     ];
     for refusal in refusals.map(Some).into_iter().chain([None]) {
         samples.push(raft(Message::PreVoteResponse { asked: Term(7), refusal }));
@@ -67,31 +70,31 @@ fn samples() -> Vec<PeerMessage> {
     }
     let request = Bytes::from(vec![2; 2000]);
     for question in [
-        Question::Decide { protocol: ProtocolId(1), client: 0, stream: StreamId(9), request: request.clone() },
-        Question::Barrier,
-        Question::Lease { lease: LeaseId(-5), renew: true },
-        Question::Change(MembershipChange::Remove { id: NodeId(4) }),
-        Question::Lead { to: None },
-        Question::Lead { to: Some(NodeId(4)) },
+        LeaderRequest::Decide { protocol: ProtocolId(1), client: 0, stream: StreamId(9), request: request.clone() },
+        LeaderRequest::Barrier,
+        LeaderRequest::Lease { lease: LeaseId(-5), renew: true },
+        LeaderRequest::Change(MembershipChange::Remove { id: NodeId(4) }),
+        LeaderRequest::Lead { to: None },
+        LeaderRequest::Lead { to: Some(NodeId(4)) },
     ] {
-        samples.push(PeerMessage::Ask { number: 11, term: 7, question });
+        samples.push(PeerMessage::Forward { number: 11, term: 7, question });
     }
     for outcome in [
-        Outcome::Decided { index: 9, reply: request },
-        Outcome::Barrier { index: 9 },
-        Outcome::Lease { found: Some(remaining) },
-        Outcome::Lease { found: None },
-        Outcome::Declined(Decline::NotLeader),
-        Outcome::Declined(Decline::UnknownProtocol(ProtocolId(3))),
-        Outcome::Declined(Decline::TooLarge { bytes: 7, limit: 6 }),
-        Outcome::Declined(Decline::StreamBroken),
-        Outcome::Changed { index: 9, member: NodeId(4) },
-        Outcome::Led { by: NodeId(4) },
-        Outcome::Refused(Refused::ChangeInFlight),
-        Outcome::OverQuota { index: 9, bytes: 7, limit: 6 },
-        Outcome::NoSpace { index: 9, bytes_left: 7, reserve_bytes: 8 },
+        LeaderResponse::Decided { index: 9, reply: request },
+        LeaderResponse::Barrier { index: 9 },
+        LeaderResponse::Lease { found: Some(remaining) },
+        LeaderResponse::Lease { found: None },
+        LeaderResponse::Declined(Decline::NotLeader),
+        LeaderResponse::Declined(Decline::UnknownProtocol(ProtocolId(3))),
+        LeaderResponse::Declined(Decline::TooLarge { bytes: 7, limit: 6 }),
+        LeaderResponse::Declined(Decline::StreamBroken),
+        LeaderResponse::Changed { index: 9, member: NodeId(4) },
+        LeaderResponse::Led { by: NodeId(4) },
+        LeaderResponse::Refused(Refused::ChangeInFlight),
+        LeaderResponse::OverQuota { index: 9, bytes: 7, limit: 6 },
+        LeaderResponse::NoSpace { index: 9, bytes_left: 7, reserve_bytes: 8 },
     ] {
-        samples.push(PeerMessage::Tell { number: 11, outcome });
+        samples.push(PeerMessage::ForwardResponse { number: 11, outcome });
     }
     samples
 }

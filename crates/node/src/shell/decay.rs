@@ -8,12 +8,12 @@ use tracing::warn;
 
 use super::snapshot_file::is_decay;
 use super::transfer::Store;
-use member::{Event, SnapshotOrder};
+use member::{Event, SnapshotRequest};
 
 impl Store {
     /// A snapshot could not be kept. If that is because the rows in memory are not those that were once put there, the member is
     /// told, and given what its disk knows of them. Reads everything, and waits for the disk.
-    pub(super) fn look_for_decay(&self, order: &SnapshotOrder, problem: &io::Error) {
+    pub(super) fn look_for_decay(&self, order: &SnapshotRequest, problem: &io::Error) {
         // What changed only on its way into the file is written again.
         if !is_decay(problem) || order.state.recompute_hash() == order.state.hash() {
             return;

@@ -9,7 +9,7 @@ use tracing::warn;
 
 use super::snapshots::Snapshots;
 use super::transfer::{REST_MAX, Store};
-use member::{Event, Rot};
+use member::{Corruption, Event};
 
 /// A file that was found whole is not read again within this time: who cannot be reached says nothing about it.
 const BELIEVED_FOR: Duration = Duration::from_secs(600);
@@ -60,7 +60,7 @@ impl Store {
     pub(super) fn set_aside(&self, file: String, problem: io::Error) {
         let what = format!("{file}: {problem}");
         match self.with_snapshots(|snapshots| snapshots.set_aside(&file, problem)) {
-            Ok(()) => self.shared.inbox.post(Event::RotFound(Rot::Snapshot { file, what })),
+            Ok(()) => self.shared.inbox.post(Event::CorruptionFound(Corruption::Snapshot { file, what })),
             Err(problem) => warn!("cannot rename the damaged snapshot {file}: {problem}"),
         }
     }

@@ -17,8 +17,8 @@ use std::collections::BTreeMap;
 use std::io;
 
 use bytes::Bytes;
-use member::beginning::is_mark;
 use member::codec::{Reader, Writer};
+use member::initial_revision::is_mark;
 use member::release::{FIRST_VERSION, Release};
 use raft::{Lane, NodeId};
 use tls::Wire;

@@ -19,9 +19,9 @@ use raft::{Entries, LogId, Membership, SnapshotMeta, Ticket, Write};
 use tracing::warn;
 
 use super::recovery::{RecoveryError, not_understood};
-use crate::{Batch, Fold, Options};
+use crate::{Batch, LogReplay, Options};
 use member::wire::GROUP;
-use member::{Logged, Promise, decode_logged, encode_missing, encode_records};
+use member::{DurableMark, Logged, decode_logged, encode_missing, encode_records};
 
 /// For a member that has nobody to fetch anything from.
 const ALONE: &str = "The cluster has no other member to copy from: check the log with `conclave log verify`, or restore \
@@ -82,7 +82,7 @@ impl Healing<'_> {
         records.extend(missing.map(encode_missing));
         let parts: Vec<[&[u8]; 1]> = records.iter().map(|record| [record.as_slice()]).collect();
         let appends: Vec<Append<'_>> = parts.iter().map(|parts| Append { group: GROUP, parts }).collect();
-        let note = Promise { ballot: promise.ballot, last: lost.max(continuation.last) }.encode();
+        let note = DurableMark { ballot: promise.ballot, last: lost.max(continuation.last) }.encode();
         left.cut(storage, self.log_options, continuation.keep, &appends, &note)
             .map_err(|source| self.unreadable(source))?;
         let finding = match missing {
@@ -98,8 +98,8 @@ impl Healing<'_> {
     }
 
     /// The newest ballot and the newest entry that this member acknowledged; `None` if nothing tells.
-    fn promised(&self, left: &Salvage) -> Result<Option<(Promise, LogId)>, RecoveryError> {
-        let mut promise = Promise::default();
+    fn promised(&self, left: &Salvage) -> Result<Option<(DurableMark, LogId)>, RecoveryError> {
+        let mut promise = DurableMark::default();
         let mut lost = LogId::default();
         for record in left.before.iter().chain(&left.behind) {
             match self.decode(record.sequence, &record.bytes)? {
@@ -110,7 +110,7 @@ impl Healing<'_> {
         match &left.end {
             KnownEnd::Read => {}
             KnownEnd::Unknown => return Ok(None),
-            KnownEnd::Noted(note) => match Promise::decode(note.clone()) {
+            KnownEnd::Noted(note) => match DurableMark::decode(note.clone()) {
                 Some(noted) => promise = noted,
                 None => return Ok(None),
             },
@@ -122,10 +122,10 @@ impl Healing<'_> {
         &self,
         left: &Salvage,
         damage: &Damage<'_>,
-        promise: Promise,
+        promise: DurableMark,
     ) -> Result<Continuation, RecoveryError> {
         let initial = self.options.initial_membership();
-        let mut read = Fold::new(initial.clone());
+        let mut read = LogReplay::new(initial.clone());
         for record in &left.before {
             if let Logged::Write(write) = self.decode(record.sequence, &record.bytes)? {
                 let fitting = read.add(write);
@@ -153,7 +153,7 @@ impl Healing<'_> {
                 ways.push((true, read.clone(), write(snapshot.clone(), covered)));
             }
         }
-        ways.push((false, Fold::new(initial), write(snapshot, covered.unwrap_or_default())));
+        ways.push((false, LogReplay::new(initial), write(snapshot, covered.unwrap_or_default())));
         for (keep, mut fold, write) in ways {
             if fold.add(write.clone()).is_ok()
                 && let Ok(folded) = fold.finish()

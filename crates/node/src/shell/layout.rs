@@ -4,7 +4,7 @@ use log::Sequence;
 use raft::{Index, LogId, Write};
 
 use crate::Batch;
-use member::Promise;
+use member::DurableMark;
 
 /// Where in the log the entries are, as far as giving back segments needs to know.
 ///
@@ -20,7 +20,7 @@ pub(super) struct Layout {
     /// The record with the newest base, and where that is.
     pub(super) base: Option<(Sequence, Index)>,
     /// What all of it promises together.
-    pub(super) promise: Promise,
+    pub(super) promise: DurableMark,
     /// The newest record that says that something was lost, as long as it is.
     pub(super) missing: Option<(Sequence, LogId)>,
 }

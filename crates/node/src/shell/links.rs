@@ -35,11 +35,11 @@ use super::transfer::Store;
 use crate::handle::Shared;
 use crate::{Encryption, FileBudget, MemberAddress, Options, Slot, Slots};
 use member::PeerMessage;
-use member::beginning;
 use member::id_of;
+use member::initial_revision;
 use member::release::{FIRST_VERSION, Release};
 use member::wire::{decode_frame, encode_frame};
-use member::{Event, Greeter, Peers};
+use member::{Event, PeerKind, Peers};
 
 /// A greeting must come within this time.
 const HANDSHAKE_WITHIN: Duration = Duration::from_secs(2);
@@ -314,12 +314,12 @@ impl Links {
         let own = self.circle.load().said.ensemble_id;
         // A mark that this member lacks may be that of a restored backup.
         let has_data = handshake.knows_ensemble() || (own == 0 && handshake.ensemble_id != 0);
-        self.shared.inbox.post(Event::Surveyed { peer: handshake.from, has_data });
-        if beginning::differ(own, handshake.ensemble_id) {
+        self.shared.inbox.post(Event::PeerHasData { peer: handshake.from, has_data });
+        if initial_revision::differ(own, handshake.ensemble_id) {
             return Err(HandshakeError::OtherBeginning(handshake.from));
         }
-        if !beginning::is_mark(own)
-            && !beginning::is_mark(handshake.ensemble_id)
+        if !initial_revision::is_mark(own)
+            && !initial_revision::is_mark(handshake.ensemble_id)
             && ![0, own].contains(&handshake.ensemble_id)
             && own != 0
         {
@@ -328,8 +328,8 @@ impl Links {
         let circle = self.circle.load();
         if let Err(why) = circle.said.level.check(&handshake.release) {
             // One that was removed is to stop, whatever it runs.
-            return Err(match circle.said.greeted_by(handshake.from, handshake.ensemble_id) {
-                Greeter::Removed => HandshakeError::Removed(Box::new(handshake)),
+            return Err(match circle.said.classify(handshake.from, handshake.ensemble_id) {
+                PeerKind::Removed => HandshakeError::Removed(Box::new(handshake)),
                 _ => HandshakeError::Release { from: handshake.from, why },
             });
         }
@@ -360,10 +360,10 @@ impl Links {
             return Ok(peer.clone());
         }
         let told = || Box::new(handshake.clone());
-        match circle.said.greeted_by(handshake.from, handshake.ensemble_id) {
-            Greeter::Newer | Greeter::Known => {}
-            Greeter::Removed => return Err(HandshakeError::Removed(told())),
-            Greeter::Unknown => return Err(HandshakeError::NotAMember(told())),
+        match circle.said.classify(handshake.from, handshake.ensemble_id) {
+            PeerKind::Newer | PeerKind::Known => {}
+            PeerKind::Removed => return Err(HandshakeError::Removed(told())),
+            PeerKind::Unknown => return Err(HandshakeError::NotAMember(told())),
         }
         let larger = circle.receive(handshake).ok_or_else(|| HandshakeError::TooManyGuests(told()))?;
         info!("accepted new member {} at {}", handshake.name, handshake.address);
@@ -428,12 +428,12 @@ impl Links {
     fn tell_of_failure(&self, peer: NodeId, problem: &HandshakeError) {
         let inbox = &self.shared.inbox;
         let refusal = match problem {
-            HandshakeError::Expelled(_) => return inbox.post(Event::Expelled { by: peer }),
+            HandshakeError::Expelled(_) => return inbox.post(Event::Removed { by: peer }),
             HandshakeError::Refused(why) => Some(why.clone()),
             _ => None,
         };
         if refusal.as_ref().is_some_and(|why| why.starts_with(OTHER_FOLDER)) {
-            inbox.post(Event::Surveyed { peer, has_data: true });
+            inbox.post(Event::PeerHasData { peer, has_data: true });
         }
         inbox.post(Event::DialFailed { peer, refusal });
     }
@@ -524,7 +524,7 @@ impl Links {
         }
         attach();
         if connections.standing.len() == LANES.len() * 2 && !*peer.connected.borrow() {
-            self.shared.inbox.post(Event::Introduced { peer: peer.id, release: release.clone() });
+            self.shared.inbox.post(Event::PeerRelease { peer: peer.id, release: release.clone() });
             self.shared.inbox.post(Event::Connected(peer.id));
             peer.connected.send_replace(true);
         }

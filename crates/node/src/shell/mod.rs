@@ -275,7 +275,7 @@ impl Running {
             now.role == MemberRole::Leader && successor
         };
         if could_hand_over(&status.borrow_and_update().clone()) {
-            self.shared.inbox.post(Event::StepAside);
+            self.shared.inbox.post(Event::Resign);
             // Whether somebody took over, or nobody is left who could, for they stop too: after this time it stops all
             // the same.
             let _ = timeout(HAND_OVER_WITHIN, status.wait_for(|status| !could_hand_over(status))).await;

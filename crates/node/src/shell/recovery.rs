@@ -17,7 +17,7 @@ use super::layout::Layout;
 use super::relock::once_released;
 use super::snapshots::Snapshots;
 use super::writer::LogWriter;
-use crate::{Batch, Fold, Options, Protocol};
+use crate::{Batch, LogReplay, Options, Protocol};
 use member::wire::GROUP;
 use member::{Logged, decode_logged};
 
@@ -339,7 +339,7 @@ fn tell(report: &log::RecoveryReport, findings: &mut Vec<String>) {
 
 /// Folds the records into what consensus begins with, and remembers where they stand.
 fn fold(folder: &Path, options: &Options, records: Vec<Record>) -> Result<(Recovered<Batch>, Layout), RecoveryError> {
-    let mut fold = Fold::new(options.initial_membership());
+    let mut fold = LogReplay::new(options.initial_membership());
     let mut layout = Layout::default();
     let mut sequence = Sequence(0);
     for record in records {

@@ -10,7 +10,7 @@ use log::scrub::{Scrub, Step, sealed_segments};
 
 use super::snapshot_file::Checking;
 use super::snapshots::complete;
-use member::{Event, Rot};
+use member::{Corruption, Event};
 
 /// How many looks pass until a segment that is still there is told of again: what lets it go may have failed.
 const TELL_AGAIN: u32 = 30;
@@ -207,7 +207,8 @@ impl DamagedSegments {
         let due = self.looked.is_multiple_of(TELL_AGAIN);
         self.looked += 1;
         let told = self.segments.values().filter(|_| due);
-        told.map(|(file, what)| Event::RotFound(Rot::Segment { file: file.clone(), what: what.clone() })).collect()
+        told.map(|(file, what)| Event::CorruptionFound(Corruption::Segment { file: file.clone(), what: what.clone() }))
+            .collect()
     }
 
     /// Looks which are gone.
@@ -217,7 +218,7 @@ impl DamagedSegments {
     pub fn look<S: Storage>(&mut self, log: &mut S) -> Result<Vec<Event>, log::StorageError> {
         let present = sealed_segments(log)?;
         let gone = self.segments.extract_if(.., |generation, _| !present.contains(generation));
-        Ok(gone.map(|(_, (file, _))| Event::RotGone { file }).collect())
+        Ok(gone.map(|(_, (file, _))| Event::CorruptionGone { file }).collect())
     }
 }
 

@@ -25,7 +25,7 @@ use state::snapshot::{Restore, TableSize};
 use state::{State, TableSpec};
 
 use super::snapshot_file::{Blocks, Checking, Loading, at, encode_head, is_damage, refused};
-use member::SnapshotOrder;
+use member::SnapshotRequest;
 
 mod receiving;
 #[cfg(test)]
@@ -79,7 +79,7 @@ pub struct SnapshotFile<F> {
 
 /// A snapshot that is being written, a piece at a time.
 pub(crate) struct Saving<F> {
-    order: SnapshotOrder,
+    order: SnapshotRequest,
     file: F,
     stage: Stage,
     /// Older ones went to make room for it.
@@ -146,14 +146,14 @@ impl<S: Storage> Snapshots<S> {
     ///
     /// # Errors
     /// The storage's own, or that what was read is no whole snapshot.
-    pub fn save(&mut self, order: &SnapshotOrder) -> io::Result<()> {
+    pub fn save(&mut self, order: &SnapshotRequest) -> io::Result<()> {
         let mut saving = self.begin_saving(order)?;
         while self.save_on(&mut saving)? {}
         Ok(())
     }
 
     /// Begins to write a snapshot.
-    pub(crate) fn begin_saving(&mut self, order: &SnapshotOrder) -> io::Result<Saving<S::File>> {
+    pub(crate) fn begin_saving(&mut self, order: &SnapshotRequest) -> io::Result<Saving<S::File>> {
         let file = self.create(&unfinished_name(order))?;
         crash_site("snapshot.after-create");
         Ok(Saving { order: order.clone(), file, stage: Stage::first(order), made_room: false })
@@ -472,13 +472,13 @@ impl<F> Saving<F> {
 }
 
 impl Stage {
-    fn first(order: &SnapshotOrder) -> Stage {
+    fn first(order: &SnapshotRequest) -> Stage {
         let pieces = Box::new(snapshot_pieces(&order.meta, &order.state));
         Stage::Writing { pieces, written: 0, synced: 0, sync_after: SYNC_EVERY }
     }
 }
 
-fn unfinished_name(order: &SnapshotOrder) -> String {
+fn unfinished_name(order: &SnapshotRequest) -> String {
     format!("{}{UNFINISHED}", name_of(order.meta.last.index))
 }
 

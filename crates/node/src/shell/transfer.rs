@@ -31,7 +31,7 @@ use super::snapshots::{Receiving, SnapshotFile, Snapshots};
 use super::way::{Attempts, Partial};
 use super::{spawn, stand_back};
 use crate::handle::Shared;
-use member::{Event, SnapshotOrder, TransferStep};
+use member::{Event, SnapshotRequest, SnapshotTransferStep};
 
 mod intake;
 #[cfg(test)]
@@ -77,7 +77,7 @@ impl Store {
     }
 
     /// Writes a state into a file, on a thread that stands back behind all others, and reports.
-    pub(super) fn save(self, order: SnapshotOrder) {
+    pub(super) fn save(self, order: SnapshotRequest) {
         let (shared, saving) = (self.shared.clone(), self.saving.clone());
         let work = move || {
             stand_back();
@@ -104,7 +104,7 @@ impl Store {
     /// A moment at a time, so that whoever else needs the folder meanwhile does not wait for the whole; and after each a rest
     /// as long as the moment was. The disk is the log's as well, and what both have waiting for it at once delays who asked
     /// for a write.
-    fn save_all(&self, order: &SnapshotOrder) -> io::Result<()> {
+    fn save_all(&self, order: &SnapshotRequest) -> io::Result<()> {
         // On a full disk what came of a snapshot whose connection broke is in the way of this one: it begins anew.
         if order.alone
             && let Ok(mut received) = self.received.try_lock()
@@ -142,7 +142,7 @@ impl Store {
             Err(problem) => {
                 drop(counted);
                 warn!("cannot send a snapshot to member {}: {problem}", links.name(to));
-                self.tell(to, true, TransferStep::Failed { why: problem.to_string() });
+                self.tell(to, true, SnapshotTransferStep::Failed { why: problem.to_string() });
                 let store = self.clone();
                 let doubting = spawn_blocking(move || store.doubt_newest());
                 let _ = tokio::join!(doubting, sleep(PAUSE));
@@ -155,18 +155,18 @@ impl Store {
     /// The file stays the same, whatever newer ones are written meanwhile: what is across already counts.
     async fn send_file(&self, links: &Links, to: NodeId, file: SourceFile) -> Result<(), HandshakeError> {
         let file = Arc::new(file);
-        self.tell(to, true, TransferStep::Began { total: file.length });
+        self.tell(to, true, SnapshotTransferStep::Began { total: file.length });
         let mut attempts = Attempts::default();
         loop {
             let mut at = 0;
             let Err(problem) = self.send_rest(links, to, &file, &mut at).await else {
-                self.tell(to, true, TransferStep::Done);
+                self.tell(to, true, SnapshotTransferStep::Done);
                 return Ok(());
             };
             if !attempts.broke(at) {
                 return Err(problem);
             }
-            self.tell(to, true, TransferStep::Broke { at, why: problem.to_string() });
+            self.tell(to, true, SnapshotTransferStep::Broke { at, why: problem.to_string() });
             sleep(PAUSE).await;
         }
     }
@@ -246,11 +246,11 @@ impl Store {
         stream.write_u64_le(partial.at()).await?;
         stream.flush().await?;
         match partial.at() {
-            0 => self.tell(from, false, TransferStep::Began { total: length }),
-            at => self.tell(from, false, TransferStep::Resumed { at, total: length }),
+            0 => self.tell(from, false, SnapshotTransferStep::Began { total: length }),
+            at => self.tell(from, false, SnapshotTransferStep::Resumed { at, total: length }),
         }
         if let Err(problem) = self.receive_rest(from, stream, &mut partial).await {
-            self.tell(from, false, TransferStep::Broke { at: partial.at(), why: problem.to_string() });
+            self.tell(from, false, SnapshotTransferStep::Broke { at: partial.at(), why: problem.to_string() });
             if log::is_full(&problem) {
                 // It begins anew when there is room; what is there of it would only stand in the way of that.
                 self.with(Snapshots::give_up_receiving).await?;
@@ -264,13 +264,13 @@ impl Store {
         }
         let kept = self.finish_receiving(partial).await;
         if let Err(problem) = &kept {
-            self.tell(from, false, TransferStep::Failed { why: problem.to_string() });
+            self.tell(from, false, SnapshotTransferStep::Failed { why: problem.to_string() });
             if log::is_full(problem) {
                 self.with(Snapshots::give_up_receiving).await?;
             }
         }
         let (meta, state) = kept?;
-        self.tell(from, false, TransferStep::Done);
+        self.tell(from, false, SnapshotTransferStep::Done);
         crash_site("transfer.receive.before-telling");
         self.shared.inbox.post(Event::SnapshotReceived { meta, state: Box::new(state) });
         counted.succeeded();
@@ -344,12 +344,12 @@ impl Store {
     fn tell_now_and_then(&self, peer: NodeId, sending: bool, at: u64, told: &mut Instant) {
         if told.elapsed() >= TELL_EVERY {
             *told = Instant::now();
-            self.tell(peer, sending, TransferStep::At(at));
+            self.tell(peer, sending, SnapshotTransferStep::At(at));
         }
     }
 
-    fn tell(&self, peer: NodeId, sending: bool, step: TransferStep) {
-        self.shared.inbox.post(Event::Transfer { peer, sending, step });
+    fn tell(&self, peer: NodeId, sending: bool, step: SnapshotTransferStep) {
+        self.shared.inbox.post(Event::SnapshotTransfer { peer, sending, step });
     }
 
     fn sending(&self) -> MutexGuard<'_, BTreeSet<NodeId>> {

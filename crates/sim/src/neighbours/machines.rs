@@ -201,7 +201,7 @@ impl Machines {
 
     fn connect(&mut self, one: NodeId, other: NodeId) {
         for (id, peer) in [(one, other), (other, one)] {
-            self.post(id, Event::Introduced { peer, release: self.release.clone() });
+            self.post(id, Event::PeerRelease { peer, release: self.release.clone() });
             self.post(id, Event::Connected(peer));
         }
     }

@@ -129,7 +129,7 @@ impl Run {
         let Some(leader) = self.machines.leader().filter(|_| now >= self.fault.2 && now < END) else { return };
         let lasts = self.chance.between(700 * MILLISECOND, SECOND);
         match self.chance.below(3) {
-            0 => self.machines.post(leader, Event::StepAside),
+            0 => self.machines.post(leader, Event::Resign),
             1 => self.machines.pause(leader, lasts),
             _ => self.machines.cut(Some(leader)),
         }

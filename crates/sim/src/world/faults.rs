@@ -514,7 +514,7 @@ impl World {
 
     fn step_aside(&mut self) {
         let id = self.leader_or_anybody();
-        if self.host(id).post(Event::StepAside) {
+        if self.host(id).post(Event::Resign) {
             self.wake(id);
         }
     }

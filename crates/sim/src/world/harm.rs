@@ -4,7 +4,7 @@
 //! changing. What one disk forgets, a majority of others still holds: more than that no ensemble can promise to survive.
 //! Which bytes are wrong the disks in memory know themselves (`log::memory`); no member is asked.
 
-use node::{Event, Rot};
+use node::{Corruption, Event};
 use raft::LogId;
 
 use node::{DamagedSegments, NodeId, ScrubRound, Scrubbed};
@@ -199,7 +199,7 @@ impl World {
                     let what = format!("{file}: {problem}");
                     if host.disk.set_aside(&file, problem).is_ok() {
                         host.unsaved = true;
-                        heard.push(Event::RotFound(Rot::Snapshot { file, what }));
+                        heard.push(Event::CorruptionFound(Corruption::Snapshot { file, what }));
                     }
                     0
                 }
@@ -228,15 +228,15 @@ impl World {
     fn scrub_heard(&mut self, id: NodeId, heard: Vec<Event>) -> Verdict {
         for event in heard {
             match &event {
-                Event::RotFound(rot) => {
-                    let (Rot::Segment { what, .. } | Rot::Snapshot { what, .. }) = rot;
+                Event::CorruptionFound(rot) => {
+                    let (Corruption::Segment { what, .. } | Corruption::Snapshot { what, .. }) = rot;
                     let harmed = self.hosts[&id].harmed.is_some();
                     at_rest::whole_disks_raise_no_alarm(id, harmed, std::slice::from_ref(what))?;
                     self.coverage.count("damage found by the scrub");
                     let told = what.clone();
                     self.note_of(id, || format!("the scrub finds: {told}"));
                 }
-                Event::RotGone { .. } => self.coverage.count("damaged segments let go"),
+                Event::CorruptionGone { .. } => self.coverage.count("damaged segments let go"),
                 _ => self.coverage.count("rounds of the scrub"),
             }
             self.host(id).post(event);

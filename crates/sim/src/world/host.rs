@@ -317,7 +317,7 @@ impl World {
     pub(super) fn stop(&mut self, id: NodeId) {
         let host = self.host(id);
         let life = host.life;
-        host.post(Event::StepAside);
+        host.post(Event::Resign);
         let patience = host.chance.between(10 * MILLISECOND, SECOND);
         self.wake(id);
         self.after(patience, Action::Stop { id, life });

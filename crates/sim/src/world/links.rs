@@ -3,7 +3,7 @@
 //! The two ends learn of a connection at different times. Until an end knows of it, it can send nothing, and what arrives waits.
 
 use member::release::FIRST_VERSION;
-use node::{Event, Greeter};
+use node::{Event, PeerKind};
 use node::{NodeId, PeerMessage};
 
 use super::faults::DOWNTIME;
@@ -87,7 +87,7 @@ impl World {
         if wanted != (true, true) && alive(pair.0) && alive(pair.1) {
             let (from, to) = if wanted.0 { pair } else { (pair.1, pair.0) };
             match self.greeted(to, from) {
-                Greeter::Newer => self.coverage.count("connections with a member that was not heard of yet"),
+                PeerKind::Newer => self.coverage.count("connections with a member that was not heard of yet"),
                 greeter => return self.turn_away((from, to), greeter),
             }
         }
@@ -124,12 +124,12 @@ impl World {
     }
 
     /// One of two members does not know the other: it was not added yet, or was removed, and is told so.
-    fn turn_away(&mut self, (from, to): Way, greeter: Greeter) {
+    fn turn_away(&mut self, (from, to): Way, greeter: PeerKind) {
         let open = [(from, to), (to, from)].into_iter().all(|way| self.network.blocked_since(way).is_none());
         let awake = [from, to].iter().all(|id| self.hosts[id].paused.is_none());
-        if open && awake && greeter == Greeter::Removed {
+        if open && awake && greeter == PeerKind::Removed {
             self.coverage.count("members told that they were removed");
-            self.host(from).post(Event::Expelled { by: to });
+            self.host(from).post(Event::Removed { by: to });
             self.wake(from);
         }
         self.expect_attempt(pair(from, to));
@@ -158,7 +158,7 @@ impl World {
                 process.inbox.push(Event::ConnectionLost(peer));
             }
             process.links.insert(peer, generation);
-            process.inbox.push(Event::Introduced { peer, release });
+            process.inbox.push(Event::PeerRelease { peer, release });
             process.inbox.push(Event::Connected(peer));
             process.inbox.extend(early);
             self.wake(id);

@@ -1,7 +1,7 @@
 //! Operators: they add, promote, remove and replace members while the ensemble serves, order another leader, and now
 //! and then do not know of each other.
 
-use node::{Answer as Told, Event, Greeter, Peers};
+use node::{Answer as Told, Event, PeerKind, Peers};
 use node::{Failure, MemberAddress, MembershipChange, NodeId, id_of};
 use raft::Membership;
 
@@ -253,7 +253,7 @@ impl World {
             let ends = crate::network::pair(id, peer);
             if self.knows(id, peer) {
                 self.expect_attempt(ends);
-            } else if self.greeted(id, peer) != Greeter::Newer {
+            } else if self.greeted(id, peer) != PeerKind::Newer {
                 self.sever(ends, None);
             }
         }
@@ -268,13 +268,13 @@ impl World {
     }
 
     /// What a peer is to a running process that it greets.
-    pub(super) fn greeted(&self, id: NodeId, peer: NodeId) -> Greeter {
+    pub(super) fn greeted(&self, id: NodeId, peer: NodeId) -> PeerKind {
         let peers = |id: NodeId| self.hosts[&id].process.as_ref().and_then(|process| process.peers.as_ref());
         let ensemble_id = peers(peer).map_or(0, |peers| peers.ensemble_id);
         match peers(id) {
-            Some(peers) => peers.greeted_by(peer, ensemble_id),
-            None if self.knows(id, peer) => Greeter::Known,
-            None => Greeter::Unknown,
+            Some(peers) => peers.classify(peer, ensemble_id),
+            None if self.knows(id, peer) => PeerKind::Known,
+            None => PeerKind::Unknown,
         }
     }
 }

@@ -6,7 +6,7 @@ use std::io;
 
 use log::memory::MemoryFile;
 use node::{Attempts, NodeId, Partial, SnapshotFile, Snapshots};
-use node::{Event, SnapshotOrder, TransferStep};
+use node::{Event, SnapshotRequest, SnapshotTransferStep};
 use raft::LogId;
 
 use super::faults::Fading;
@@ -68,7 +68,7 @@ enum Carried {
 }
 
 impl World {
-    pub(super) fn save_snapshot(&mut self, id: NodeId, order: SnapshotOrder) {
+    pub(super) fn save_snapshot(&mut self, id: NodeId, order: SnapshotRequest) {
         let takes = self.chance.magnitude(MILLISECOND, 500 * MILLISECOND);
         let host = self.host(id);
         host.disk.begin_snapshot(order);
@@ -114,7 +114,7 @@ impl World {
         let stage = if file.is_some() { Stage::Dialling } else { Stage::GivenUp };
         let wait = if file.is_some() { pace } else { PAUSE };
         if let Some(file) = &file {
-            self.tell_of_transfer(from, to, true, TransferStep::Began { total: file.length });
+            self.tell_of_transfer(from, to, true, SnapshotTransferStep::Began { total: file.length });
         }
         self.transfers.under_way.insert((from, to), Sending { life, file, stage, pace, attempts: Attempts::default() });
         self.after(wait, Action::Carry { from, life, to });
@@ -147,7 +147,7 @@ impl World {
             Carried::On if self.transfers.healed => sending.pace.min(HEALED_PACE),
             Carried::On => sending.pace,
             Carried::Across => {
-                self.tell_of_transfer(from, to, true, TransferStep::Done);
+                self.tell_of_transfer(from, to, true, SnapshotTransferStep::Done);
                 self.snapshot_sent(from, to, file.meta.last, true);
                 return Ok(());
             }
@@ -155,8 +155,8 @@ impl World {
                 self.coverage.count("snapshots whose connection broke");
                 sending.stage = if sending.attempts.broke(at) { Stage::Dialling } else { Stage::GivenUp };
                 let step = match sending.stage {
-                    Stage::GivenUp => TransferStep::Failed { why },
-                    _ => TransferStep::Broke { at, why },
+                    Stage::GivenUp => SnapshotTransferStep::Failed { why },
+                    _ => SnapshotTransferStep::Broke { at, why },
                 };
                 self.tell_of_transfer(from, to, true, step);
                 PAUSE
@@ -188,7 +188,7 @@ impl World {
             }
         };
         if !reachable || breaks {
-            let step = TransferStep::Broke { at, why: "reset".into() };
+            let step = SnapshotTransferStep::Broke { at, why: "reset".into() };
             self.tell_of_transfer(to, from, false, step);
             return Ok(Carried::Broke(at, "reset".into()));
         }
@@ -222,7 +222,8 @@ impl World {
         sending.stage = Stage::Carrying { at, to_life: host.life };
         self.coverage.count_if(at > 0, "snapshots resumed");
         let total = file.length;
-        let step = if at == 0 { TransferStep::Began { total } } else { TransferStep::Resumed { at, total } };
+        let step =
+            if at == 0 { SnapshotTransferStep::Began { total } } else { SnapshotTransferStep::Resumed { at, total } };
         self.tell_of_transfer(to, from, false, step);
         Carried::On
     }
@@ -261,7 +262,7 @@ impl World {
             Err(problem) => {
                 self.coverage.count("snapshots refused when they were across");
                 let why = problem.to_string();
-                self.tell_of_transfer(to, from, false, TransferStep::Failed { why: why.clone() });
+                self.tell_of_transfer(to, from, false, SnapshotTransferStep::Failed { why: why.clone() });
                 return Ok(Carried::Broke(file.length, why));
             }
         };
@@ -270,7 +271,7 @@ impl World {
         let last = meta.last;
         self.note_of(to, || format!("received the snapshot of entry {last} from {from}"));
         self.witness.received(to, last, state.hash())?;
-        self.tell_of_transfer(to, from, false, TransferStep::Done);
+        self.tell_of_transfer(to, from, false, SnapshotTransferStep::Done);
         self.host(to).post(Event::SnapshotReceived { meta, state: Box::new(state) });
         self.wake(to);
         // The word that it was kept may be lost: then it is sent again.
@@ -287,8 +288,8 @@ impl World {
         self.until(span, Fading::Transfers);
     }
 
-    fn tell_of_transfer(&mut self, id: NodeId, peer: NodeId, sending: bool, step: TransferStep) {
-        if self.host(id).post(Event::Transfer { peer, sending, step }) {
+    fn tell_of_transfer(&mut self, id: NodeId, peer: NodeId, sending: bool, step: SnapshotTransferStep) {
+        if self.host(id).post(Event::SnapshotTransfer { peer, sending, step }) {
             self.wake(id);
         }
     }

@@ -52,10 +52,10 @@ impl World {
         if now.nanoseconds >= process.member.deadline() {
             process.member.step(now, Event::Tick);
         }
-        let (refused, replayed) = (process.member.refused_for_room(), process.member.replayed());
+        let (refused, replayed) = (process.member.refused_for_space(), process.member.replayed());
         let effects = process.member.drain(now);
         process.busy_until = at + (process.member.replayed() - replayed) * self.plan.replay;
-        if process.member.refused_for_room() > refused {
+        if process.member.refused_for_space() > refused {
             self.history.refusals.insert(at);
         }
         if process.turns.is_multiple_of(TURNS_PER_LOOK) {
@@ -176,8 +176,8 @@ impl World {
     fn count_message(&mut self, message: &PeerMessage) {
         let kind = match message {
             PeerMessage::Raft(_) => 0,
-            PeerMessage::Ask { .. } => 1,
-            PeerMessage::Tell { .. } => 2,
+            PeerMessage::Forward { .. } => 1,
+            PeerMessage::ForwardResponse { .. } => 2,
             PeerMessage::Touch { .. } => 3,
             PeerMessage::Ping { .. } | PeerMessage::Pong { .. } => 4,
             PeerMessage::Digest { .. } | PeerMessage::Compare { .. } | PeerMessage::Compared { .. } => 5,

@@ -19,10 +19,10 @@ use state::{Branch, LeaseId, State};
 
 use super::decision::too_large;
 use super::task::{Call, Decided, Job, JobResult, Task};
-use super::{Desk, Leading};
+use super::{DecisionContext, LeaderState};
 use crate::containment::Interruption;
-use crate::member::ahead::takes_long;
-use crate::member::asking::Asker;
+use crate::member::apply_ahead::takes_long;
+use crate::member::forwarding::Requester;
 use crate::{Protocol, ProtocolId};
 
 /// Attempts at which the other protocols may take the revision of a decision.
@@ -73,7 +73,7 @@ struct Applying {
 
 impl Background {
     /// Who waits for it and may ask again.
-    pub(super) fn asker(&self) -> Option<Asker> {
+    pub(super) fn asker(&self) -> Option<Requester> {
         match &self.task {
             Task::Request(request) if !request.is_begun() => Some(request.asker),
             _ => None,
@@ -89,11 +89,11 @@ impl Background {
     }
 }
 
-impl Leading {
+impl LeaderState {
     /// Takes a task of which the working state has nothing. `is_short`: the others simply wait for it.
     pub(super) fn decide_in_background(
         &mut self,
-        desk: &mut Desk<'_>,
+        desk: &mut DecisionContext<'_>,
         protocol: Arc<dyn Protocol>,
         task: Task,
         call: Call,
@@ -170,7 +170,7 @@ impl Leading {
     }
 
     /// Goes on with the decision under way, as far as one turn should.
-    pub(super) fn go_on(&mut self, desk: &mut Desk<'_>) {
+    pub(super) fn go_on(&mut self, desk: &mut DecisionContext<'_>) {
         self.start_job(desk);
         let Some(mut first) = self.background.pop_front() else { return };
         let applying = match std::mem::replace(&mut first.stage, Stage::Waiting) {
@@ -190,7 +190,7 @@ impl Leading {
             let whole_at = *applying.whole_at.get_or_insert(desk.awake);
             // A slow follower delays only its own clients. No follower is waited for while all protocols wait.
             let others_wait = first.attempts == 0 && self.working.revision() >= first.revision;
-            if others_wait || desk.awake - whole_at > (whole_at - applying.began).max(desk.patience) {
+            if others_wait || desk.awake - whole_at > (whole_at - applying.began).max(desk.timeout) {
                 applying.followers.1.clear();
             }
             if applying.followers.1.is_empty() && self.report.announcement.is_none() && self.takes_more(desk.limits) {
@@ -201,7 +201,7 @@ impl Leading {
         self.background.push_front(first);
     }
 
-    fn start_job(&mut self, desk: &mut Desk<'_>) {
+    fn start_job(&mut self, desk: &mut DecisionContext<'_>) {
         let Some(first) = self.background.front_mut().filter(|first| matches!(first.stage, Stage::Waiting)) else {
             return;
         };
@@ -222,7 +222,7 @@ impl Leading {
     /// Gives the decision back unless it ends here.
     fn begin_to_apply(
         &mut self,
-        desk: &Desk<'_>,
+        desk: &DecisionContext<'_>,
         first: Background,
         result: JobResult,
     ) -> Option<(Background, Box<Applying>)> {
@@ -263,7 +263,7 @@ impl Leading {
     }
 
     /// The decision is the last one of its entry, because a rollback would apply it once more.
-    fn merge(&mut self, desk: &Desk<'_>, first: Background, applying: Applying) {
+    fn merge(&mut self, desk: &DecisionContext<'_>, first: Background, applying: Applying) {
         let (before, is_long) = (self.working.clone(), applying.is_long);
         let mut transaction = self.working.begin(desk.now.unix_milliseconds);
         let has_advanced = transaction.advance(first.revision).is_ok();

@@ -9,11 +9,11 @@ use state::{Delta, Edit, LeaseId, State};
 
 use super::task::{Call, Decided, Task};
 use super::verdict::{Decision, Growth, Verdict, stands_against};
-use super::{Desk, Leading};
+use super::{DecisionContext, LeaderState};
 use crate::containment::{Interruption, holds};
 use crate::member::backlog::Request;
 use crate::member::quota;
-use crate::message::{Decline, Outcome};
+use crate::message::{Decline, LeaderResponse};
 use crate::{Context, Protocol, ProtocolId, Step};
 
 /// A lease whose end failed is tried again after its own time, but not before so many milliseconds.
@@ -21,9 +21,9 @@ const RETRY_MILLISECONDS: u64 = 1_000;
 /// Turns of deleting for which other protocols simply wait.
 const SHORT_DELETION_TURNS: u64 = 8;
 
-impl Leading {
+impl LeaderState {
     /// Decides a task, or hands it to the background if it costs too much.
-    pub(super) fn decide_one(&mut self, desk: &mut Desk<'_>, protocol: &Arc<dyn Protocol>, task: Task) {
+    pub(super) fn decide_one(&mut self, desk: &mut DecisionContext<'_>, protocol: &Arc<dyn Protocol>, task: Task) {
         let (limits, id) = (desk.limits, protocol.id());
         let (origin, source) = match &task {
             Task::Request(request) => (request.asker.member, Some(request.source())),
@@ -65,7 +65,7 @@ impl Leading {
     /// the state to go back to if the quota might.
     pub(super) fn conclude(
         &mut self,
-        desk: &Desk<'_>,
+        desk: &DecisionContext<'_>,
         protocol: &dyn Protocol,
         task: Task,
         decided: Decided,
@@ -106,23 +106,23 @@ impl Leading {
     }
 
     /// A protocol's code panicked, and what it wrote is rolled back.
-    pub(super) fn panicked(&mut self, desk: &Desk<'_>, protocol: ProtocolId, task: Task, message: String) {
+    pub(super) fn panicked(&mut self, desk: &DecisionContext<'_>, protocol: ProtocolId, task: Task, message: String) {
         self.report.of(protocol).panics += 1;
         self.report.panics.insert(protocol, message);
         self.decline(desk, task, Decline::Panicked);
     }
 
     /// Ends a task of which the working state has nothing but earlier steps.
-    pub(super) fn decline(&mut self, desk: &Desk<'_>, task: Task, decline: Decline) {
+    pub(super) fn decline(&mut self, desk: &DecisionContext<'_>, task: Task, decline: Decline) {
         match task {
             Task::Request(request) => {
-                self.declined.push((request.asker, Outcome::Declined(decline).after_steps(request.is_begun())));
+                self.declined.push((request.asker, LeaderResponse::Declined(decline).after_steps(request.is_begun())));
             }
             Task::Expiry(lease) => self.retry_expiry(desk, lease),
         }
     }
 
-    pub(super) fn retry_expiry(&mut self, desk: &Desk<'_>, id: LeaseId) {
+    pub(super) fn retry_expiry(&mut self, desk: &DecisionContext<'_>, id: LeaseId) {
         if let Some(lease) = self.working.lease(id) {
             self.deadlines.postpone(id, lease.ttl_milliseconds, RETRY_MILLISECONDS, desk.awake);
         }
@@ -148,7 +148,7 @@ impl Leading {
     }
 
     /// Takes back what was prepared last: the working state is the last entry's again, with what this turn decided before.
-    fn undo(&mut self, desk: &Desk<'_>) {
+    fn undo(&mut self, desk: &DecisionContext<'_>) {
         let last_entry = self.in_flight.back().map_or(desk.committed, |last| &last.state);
         let (state, has) = self.turn.savepoint.as_ref().map_or((last_entry, 0), |(state, has)| (state, *has));
         self.working = state.clone();
@@ -190,7 +190,7 @@ impl Leading {
 }
 
 /// Whether the change does not fit an entry, or the reply does not fit the connection to the member that asked.
-pub(super) fn too_large(desk: &Desk<'_>, task: &Task, decided: &Decided) -> Option<Decline> {
+pub(super) fn too_large(desk: &DecisionContext<'_>, task: &Task, decided: &Decided) -> Option<Decline> {
     let exceeds = |bytes: usize, limit: usize| {
         (bytes > limit).then_some(Decline::TooLarge { bytes: bytes as u64, limit: limit as u64 })
     };

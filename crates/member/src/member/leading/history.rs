@@ -2,16 +2,16 @@
 
 use state::Retained;
 
-use super::{Desk, Leading};
+use super::{DecisionContext, LeaderState};
 use crate::Limits;
 use crate::clock::MILLISECOND;
 
-impl Leading {
+impl LeaderState {
     /// How often the age of the history is looked at, in nanoseconds.
     const AGES_EVERY: u64 = 100 * MILLISECOND;
 
     /// Compacts the older half of each history that outgrew its limits, and what is too old.
-    pub(in crate::member) fn bound_history(&mut self, desk: &Desk<'_>) {
+    pub(in crate::member) fn bound_history(&mut self, desk: &DecisionContext<'_>) {
         if self.has_branch() {
             return;
         }
@@ -35,7 +35,7 @@ impl Leading {
     }
 
     /// `limits.history_age` in milliseconds, if it is set and it is time to look at it.
-    fn age_to_check(&mut self, desk: &Desk<'_>) -> Option<u64> {
+    fn age_to_check(&mut self, desk: &DecisionContext<'_>) -> Option<u64> {
         let age = u64::try_from(desk.limits.history_age.as_millis()).unwrap_or(u64::MAX);
         if age == 0 || desk.awake < self.ages_due {
             return None;

@@ -1,4 +1,4 @@
-//! What a leader's turns leave for the member to carry out and to count. It may not know how a decision is reached.
+//! Report of a leader's turns: the effects to carry out, and the counts. It may not know how a decision is reached.
 
 use std::collections::BTreeMap;
 

@@ -1,20 +1,19 @@
-//! What a leader decides without being asked: leases end, and the log learns what is left of them.
-//! It may not know what hangs on a lease.
+//! Periodic decisions of the leader: lease expiry and lease checkpoints. It may not know what hangs on a lease.
 
 use state::Lease;
 
 use super::report::Tally;
 use super::task::Task;
-use super::{Desk, Leading};
+use super::{DecisionContext, LeaderState};
 use crate::ProtocolId;
 
-impl Leading {
+impl LeaderState {
     /// Leases that run out in one turn at most, so that a mass expiry does not delay the heartbeat.
     const EXPIRIES_PER_TURN: usize = 256;
 
     /// Ends leases whose time ran out, each by its protocol's own decision, as many as one turn should however much hangs on
     /// them. A turn begins here.
-    pub(in crate::member) fn expire(&mut self, desk: &mut Desk<'_>) {
+    pub(in crate::member) fn expire(&mut self, desk: &mut DecisionContext<'_>) {
         let (protocols, limits) = (desk.protocols, desk.limits);
         self.spent = 0;
         if self.turn.deltas.is_empty() && !self.has_branch() {
@@ -50,7 +49,7 @@ impl Leading {
     }
 
     /// Lets the log know what is left of long leases.
-    pub(in crate::member) fn checkpoint(&mut self, desk: &Desk<'_>) {
+    pub(in crate::member) fn checkpoint(&mut self, desk: &DecisionContext<'_>) {
         let unix_milliseconds = desk.now.unix_milliseconds;
         let delta = self.checkpoints.write(&mut self.working, &self.deadlines, desk.awake, unix_milliseconds);
         self.note(delta, desk.awake);
@@ -58,7 +57,7 @@ impl Leading {
 
     /// Lets the log know of long leases whose owners were heard again, whether there is room or not: the answers to them
     /// rest on the entry that this becomes.
-    pub(in crate::member) fn restore_leases(&mut self, desk: &Desk<'_>) {
+    pub(in crate::member) fn restore_leases(&mut self, desk: &DecisionContext<'_>) {
         let delta = self.checkpoints.restore(&mut self.working, desk.now.unix_milliseconds);
         self.note(delta, desk.awake);
     }

@@ -1,19 +1,19 @@
-//! What a leader has decided of one request, and what may stand against it. It may not know how a decision is reached.
+//! Verdict on one request: the protocol's reply, or a refusal by the quota or a full disk. It may not know how a decision is reached.
 
 use bytes::Bytes;
 use raft::Index;
 use state::{Delta, Edit, State};
 
-use super::{Desk, Told};
+use super::{DecisionContext, Response};
 use crate::Protocol;
-use crate::member::asking::Asker;
+use crate::member::disk_space::LowSpace;
+use crate::member::forwarding::Requester;
 use crate::member::quota::{self, OverQuota};
-use crate::member::space::Scarce;
-use crate::message::Outcome;
+use crate::message::LeaderResponse;
 
-/// A protocol's decision that waits for its release.
+/// A protocol's decision that waits until its reply may be sent.
 pub(super) struct Verdict {
-    pub(super) asker: Asker,
+    pub(super) asker: Requester,
     pub(super) decision: Decision,
     /// A part of what it says is done by an earlier entry, so nobody may ask for it again.
     pub(super) is_begun: bool,
@@ -30,7 +30,7 @@ pub(super) enum Decision {
 #[derive(Clone, Copy)]
 pub(super) enum Growth {
     OverQuota(OverQuota),
-    NoSpace(Scarce),
+    NoSpace(LowSpace),
 }
 
 /// How many requests were refused.
@@ -44,16 +44,16 @@ pub(in crate::member) struct RefusedHere {
 
 impl Verdict {
     /// What is told once the last entry that the decision saw or made is known.
-    pub(super) fn resting_on(self, index: Index) -> Told {
+    pub(super) fn resting_on(self, index: Index) -> Response {
         let index = index.0;
         let is_unfinished = self.is_begun && matches!(self.decision, Decision::Refused(_));
         let outcome = match self.decision {
-            Decision::Reply(reply) => Outcome::Decided { index, reply },
+            Decision::Reply(reply) => LeaderResponse::Decided { index, reply },
             Decision::Refused(Growth::OverQuota(OverQuota { bytes, limit })) => {
-                Outcome::OverQuota { index, bytes, limit }
+                LeaderResponse::OverQuota { index, bytes, limit }
             }
-            Decision::Refused(Growth::NoSpace(Scarce { bytes_left, reserve_bytes })) => {
-                Outcome::NoSpace { index, bytes_left, reserve_bytes }
+            Decision::Refused(Growth::NoSpace(LowSpace { bytes_left, reserve_bytes })) => {
+                LeaderResponse::NoSpace { index, bytes_left, reserve_bytes }
             }
         };
         (self.asker, outcome.after_steps(is_unfinished))
@@ -62,7 +62,7 @@ impl Verdict {
 
 /// What stands against a change from one state to the other, if anything does.
 pub(super) fn stands_against(
-    desk: &Desk<'_>,
+    desk: &DecisionContext<'_>,
     protocol: &dyn Protocol,
     before: &State,
     after: &State,
@@ -75,6 +75,6 @@ pub(super) fn stands_against(
         let delta = Delta::decode(delta?).ok()?;
         Some(delta.edits().any(|edit| matches!(edit, Ok(Edit::Put { .. } | Edit::Place { .. } | Edit::Grant { .. }))))
     };
-    let refused = |scarce: &Scarce| !quota::admit_scarce(*scarce, before, after, puts().unwrap_or(false));
+    let refused = |scarce: &LowSpace| !quota::admit_scarce(*scarce, before, after, puts().unwrap_or(false));
     desk.scarce.filter(refused).map(Growth::NoSpace)
 }

@@ -1,4 +1,4 @@
-//! When members with empty disks bootstrap an ensemble, and at which level.
+//! Tests of the bootstrap of an ensemble, and of its first feature level.
 
 use std::time::Duration;
 
@@ -55,7 +55,7 @@ fn one_member_that_has_heard_of_data_is_enough_to_prevent_a_second_ensemble() {
     // The third member may have been replaced, and have a number that no configuration lists.
     for (informed, third) in [(&ALL[0], ALL[2]), (&ALL[1], NodeId(0x1_0003))] {
         let mut ensemble = two_of_three(false);
-        ensemble.step(*informed, Event::Surveyed { peer: third, has_data: true });
+        ensemble.step(*informed, Event::PeerHasData { peer: third, has_data: true });
         ensemble.pass(WAIT * 10);
         assert!(!has_leader(&ensemble), "{informed} neither campaigns nor votes");
         assert!(obstacle(&ensemble, *informed).ends_with("with the data of m3"));
@@ -64,7 +64,7 @@ fn one_member_that_has_heard_of_data_is_enough_to_prevent_a_second_ensemble() {
         ensemble.step(*informed, Event::DialFailed { peer: ALL[2], refusal: None });
         assert!(obstacle(&ensemble, *informed).ends_with("with the data of m3"), "a stopped member refuses nothing");
         // The third member's disk is emptied as well.
-        ensemble.step(*informed, Event::Surveyed { peer: ALL[2], has_data: false });
+        ensemble.step(*informed, Event::PeerHasData { peer: ALL[2], has_data: false });
         ensemble.pass(WAIT);
         assert!(has_leader(&ensemble));
     }
@@ -78,7 +78,7 @@ fn a_founder_that_starts_late_votes_for_a_member_with_data() {
     ensemble.done(leader, &Ask::Put(b"key", 8));
     let survivor = if leader == ALL[0] { ALL[1] } else { ALL[0] };
     ensemble.cut(leader, true);
-    ensemble.step(ALL[2], Event::Surveyed { peer: survivor, has_data: true });
+    ensemble.step(ALL[2], Event::PeerHasData { peer: survivor, has_data: true });
     ensemble.cut(ALL[2], false);
     ensemble.pass(WAIT);
     assert_eq!(ensemble.leader(), survivor);
@@ -92,7 +92,7 @@ fn a_new_ensemble_begins_at_the_level_of_its_founders() {
         let mut ensemble = Ensemble::apart(3, Limits::default(), Timing::default());
         introduce(&mut ensemble, old);
         // The simulated old member does not lead, for it would decide as a new one.
-        ensemble.step(ALL[0], Event::Surveyed { peer: ALL[1], has_data: true });
+        ensemble.step(ALL[0], Event::PeerHasData { peer: ALL[1], has_data: true });
         ensemble.connect(&ALL);
         ensemble.pass(WAIT);
         assert_eq!(levels(&ensemble), [level; 3]);

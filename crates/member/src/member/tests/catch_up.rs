@@ -6,7 +6,7 @@ use raft::{Index, NodeId};
 use state::LeaseId;
 
 use super::{Answer, Ask, DiaryKind, Ensemble, Event, Failure, Limits, RequestTag, STREAM};
-use crate::{Reason, TransferStep};
+use crate::{Reason, SnapshotTransferStep};
 
 const SNAPSHOT_EVERY: u64 = 4_000;
 
@@ -83,8 +83,8 @@ fn a_member_refuses_requests_during_a_long_transfer_before_it_forwards_them() {
     for (total, waited) in [(1 << 40, Duration::ZERO), (1, Duration::from_millis(1_100))] {
         let (mut ensemble, behind) = sending(1 << 20);
         let leader = ensemble.leader();
-        let transfer = |step| Event::Transfer { peer: leader, sending: false, step };
-        ensemble.step(behind, transfer(TransferStep::Began { total }));
+        let transfer = |step| Event::SnapshotTransfer { peer: leader, sending: false, step };
+        ensemble.step(behind, transfer(SnapshotTransferStep::Began { total }));
         assert_eq!(ensemble.seat(behind).member.status().can_read, !waited.is_zero(), "a short one is waited for");
         ensemble.pass(waited);
         let revision = ensemble.seat(leader).member.committed.revision();
@@ -93,7 +93,7 @@ fn a_member_refuses_requests_during_a_long_transfer_before_it_forwards_them() {
         ensemble.step(behind, Event::Renew { tag: RequestTag(0), lease: LeaseId(1) });
         assert_eq!(ensemble.answers.remove(&0), Some(Ok(Answer::Lease(None))), "the leader answers for leases");
 
-        ensemble.step(behind, transfer(TransferStep::Done));
+        ensemble.step(behind, transfer(SnapshotTransferStep::Done));
         arrive(&mut ensemble);
         ensemble.step(behind, Event::Forget { stream: STREAM });
         ensemble.done(behind, &Ask::Put(b"key", 8));

@@ -1,4 +1,4 @@
-//! Who leads, and what becomes of questions where nobody leads, or nobody any more.
+//! Tests of leader changes, and of forwarded requests while no leader is known.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use raft::{Envelope, Lane, Message};
 
 use super::{Answer, Ask, Ensemble, Event, Failure, Limits, RequestTag};
 use crate::clock::MILLISECOND;
-use crate::message::{Decline, Outcome};
+use crate::message::{Decline, LeaderResponse};
 use crate::{DiaryKind, PeerMessage, Reason, Timing};
 
 /// How exactly time passes here.
@@ -96,7 +96,7 @@ fn a_deposed_leader_is_probed_behind_the_requests_that_it_has_not_read() {
     ensemble.pass(Timing::default().election_max + TICK * 2);
     let asked = |ensemble: &Ensemble| -> Vec<(u64, Lane)> {
         let number_and_lane = |event: &Event| match event {
-            Event::Peer { from, message: message @ PeerMessage::Ask { number, .. } } if *from == follower => {
+            Event::Peer { from, message: message @ PeerMessage::Forward { number, .. } } if *from == follower => {
                 Some((*number, message.lane()))
             }
             _ => None,
@@ -106,7 +106,7 @@ fn a_deposed_leader_is_probed_behind_the_requests_that_it_has_not_read() {
     let before = asked(&ensemble);
     let [(_, of_requests), .., (probe, _)] = before[..] else { panic!("a request and a probe: {before:?}") };
     // It has read what comes in the other lane, and knows that it was deposed.
-    let message = PeerMessage::Tell { number: probe, outcome: Outcome::Declined(Decline::NotLeader) };
+    let message = PeerMessage::ForwardResponse { number: probe, outcome: LeaderResponse::Declined(Decline::NotLeader) };
     ensemble.step(follower, Event::Peer { from: first, message });
     let after = asked(&ensemble);
     assert_eq!((after.len(), after[before.len()].1), (before.len() + 1, of_requests), "{after:?}");
@@ -154,7 +154,7 @@ fn who_gives_its_vote_does_not_campaign_in_the_same_turn() {
 fn a_leader_that_is_to_stop_hands_over_first() {
     let mut ensemble = Ensemble::new(3, Limits::default());
     let leader = ensemble.leader();
-    ensemble.step(leader, Event::StepAside);
+    ensemble.step(leader, Event::Resign);
     assert_ne!(ensemble.leader(), leader, "it takes no time but that of the messages");
     let successor = ensemble.leader().0;
     let told = ensemble.told(leader, DiaryKind::Transfer);

@@ -71,7 +71,7 @@ fn a_member_of_an_older_version_hears_nothing_that_it_does_not_know() {
     let mut ensemble = ensemble(Limits::default());
     let (leader, old) = (ensemble.leader(), ensemble.follower());
     let release = Release::own(&protocols(), HELD_VERSION - 1);
-    ensemble.step(leader, Event::Introduced { peer: old, release });
+    ensemble.step(leader, Event::PeerRelease { peer: old, release });
     write(&mut ensemble);
     assert_eq!(held_from(&ensemble, old), Index::ZERO);
     assert!(held_from(&ensemble, leader) > Index::ZERO);

@@ -6,7 +6,7 @@ use std::time::Duration;
 use raft::NodeId;
 
 use super::{Answer, Ensemble, Event, Limits, RequestTag};
-use crate::member::Greeter;
+use crate::member::PeerKind;
 use crate::{DiaryKind, Failure, MemberAddress, MembershipChange, Refused, Timing};
 
 /// Asks through one member for the removal of another, and goes on until there is an answer, and no turn further.
@@ -80,13 +80,13 @@ fn nobody_is_told_of_a_removal_that_may_never_be_committed() {
     ensemble.settle();
     let greeted = |ensemble: &Ensemble| {
         let peers = ensemble.seat(leader).member.peers();
-        peers.greeted_by(GUEST, peers.ensemble_id)
+        peers.classify(GUEST, peers.ensemble_id)
     };
-    assert_eq!(greeted(&ensemble), Greeter::Removed);
+    assert_eq!(greeted(&ensemble), PeerKind::Removed);
     ensemble.restart();
-    assert_eq!(greeted(&ensemble), Greeter::Newer);
+    assert_eq!(greeted(&ensemble), PeerKind::Newer);
     ensemble.pass(Duration::from_secs(3));
-    assert_eq!(greeted(&ensemble), Greeter::Removed);
+    assert_eq!(greeted(&ensemble), PeerKind::Removed);
 }
 
 /// What waits behind one change that is under way.
@@ -160,7 +160,7 @@ fn members_that_wait_to_be_added_found_no_ensemble_of_their_own() {
         ensemble.wipe(id);
     }
     // One of them is told before the other is there, and the other one never.
-    ensemble.step(told, Event::Expelled { by: present });
+    ensemble.step(told, Event::Removed { by: present });
     for (one, other) in [(told, untold), (untold, told)] {
         ensemble.step(one, Event::Connected(other));
     }

@@ -1,12 +1,11 @@
 //! A whole ensemble of members without disks and ways: what one says the others hear at once, what is written is durable
 //! at once. For what a member decides; what goes wrong between members is the simulator's.
 
-mod at_rest;
 mod bootstrap;
 mod catch_up;
 mod discarding;
+mod disk_space;
 mod gathering;
-mod healing;
 mod history;
 mod keepalives;
 mod large;
@@ -15,8 +14,9 @@ mod log_memory;
 mod membership;
 mod neighbours;
 mod quota;
+mod scrub;
 mod snapshots;
-mod space;
+mod state_repair;
 mod upgrade;
 mod warm_up;
 

@@ -1,4 +1,4 @@
-//! What the quota stands against, and what it lets through.
+//! Tests of the requests that the quota refuses and admits.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! When a member writes its state down.
+//! Tests of the snapshot policy.
 
 use raft::{Entry, Index, Recovered};
 

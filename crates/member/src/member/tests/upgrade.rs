@@ -28,7 +28,7 @@ pub(super) fn introduce(ensemble: &mut Ensemble, old: Option<NodeId>) {
         for &peer in ids.iter().filter(|peer| **peer != one) {
             let own = Release::own(&protocols(), NEWEST_VERSION);
             let release = if old == Some(peer) { Release::first() } else { own };
-            ensemble.step(one, Event::Introduced { peer, release });
+            ensemble.step(one, Event::PeerRelease { peer, release });
         }
     }
 }

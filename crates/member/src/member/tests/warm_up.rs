@@ -1,4 +1,4 @@
-//! What happens between an election and the first decision, where much of the log is still to be applied.
+//! Tests of the time between an election and the first decision, while much of the log is still to be applied.
 
 use bytes::Bytes;
 

@@ -28,8 +28,8 @@ fn state(rows: u32) -> State {
     state
 }
 
-fn order(index: u64, rows: u32) -> SnapshotOrder {
-    SnapshotOrder { meta: meta(index), state: state(rows), alone: false }
+fn order(index: u64, rows: u32) -> SnapshotRequest {
+    SnapshotRequest { meta: meta(index), state: state(rows), alone: false }
 }
 
 #[test]
@@ -57,7 +57,7 @@ fn a_snapshot_is_written_over_the_one_that_is_not_needed_any_more() {
     assert_eq!(storage.names(), [&kept[..], &[SPARE.into()]].concat());
     let (found, problems) = snapshots.newest().expect("reads");
     assert_eq!(found.map(|(meta, state)| (meta, state.hash())), Some((meta(40), state(100).hash())), "{problems:?}");
-    snapshots.save(&SnapshotOrder { alone: true, ..order(50, 10) }).expect("saves");
+    snapshots.save(&SnapshotRequest { alone: true, ..order(50, 10) }).expect("saves");
     assert_eq!(storage.names(), [name_of(Index(50))], "nothing else takes room on a full disk");
 }
 
@@ -84,7 +84,7 @@ fn where_a_sync_takes_long_the_next_one_is_of_more() {
         transaction.finish();
     }
     let mut snapshots = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
-    let order = SnapshotOrder { meta: meta(10), state, alone: false };
+    let order = SnapshotRequest { meta: meta(10), state, alone: false };
     let mut saving = snapshots.begin_saving(&order).expect("begins");
     let mut next_sync = |milliseconds| {
         saving.took(Duration::from_millis(milliseconds));
@@ -430,7 +430,7 @@ fn the_older_snapshot_makes_room_if_it_must_and_the_newer_one_is_whole() {
         if damaged {
             storage.edit(&name_of(Index(20)), |bytes| bytes[500] ^= 1);
         }
-        let saved = snapshots.save(&SnapshotOrder { alone: true, ..order(30, 1000) });
+        let saved = snapshots.save(&SnapshotRequest { alone: true, ..order(30, 1000) });
         assert_eq!(saved.is_ok(), !damaged, "{saved:?}");
         let left: Vec<u64> = if damaged { vec![10, 20] } else { vec![30] };
         assert_eq!(storage.names(), left.into_iter().map(|index| name_of(Index(index))).collect::<Vec<_>>());
@@ -443,7 +443,7 @@ fn on_a_full_disk_one_snapshot_stays_and_on_one_with_room_two() {
     let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
     snapshots.save(&order(10, 10)).expect("saves");
     snapshots.save(&order(20, 10)).expect("saves");
-    snapshots.save(&SnapshotOrder { alone: true, ..order(30, 10) }).expect("saves");
+    snapshots.save(&SnapshotRequest { alone: true, ..order(30, 10) }).expect("saves");
     assert_eq!(storage.names(), [name_of(Index(30))]);
     snapshots.save(&order(40, 10)).expect("saves");
     assert_eq!(storage.names(), [30, 40].map(|index| name_of(Index(index))));

@@ -47,7 +47,7 @@ fn on_a_full_disk_what_came_of_an_interrupted_transfer_makes_room_for_a_snapshot
     let save = |index, alone| {
         let meta =
             SnapshotMeta { last: LogId::new(Term(1), Index(index)), membership: Membership::of_voters([NodeId(1)]) };
-        store.save_all(&SnapshotOrder { meta, state: State::new(&[]), alone }).expect("saves");
+        store.save_all(&SnapshotRequest { meta, state: State::new(&[]), alone }).expect("saves");
     };
     save(1, false);
     assert!(is_there(), "there is room for both");

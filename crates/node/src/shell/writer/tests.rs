@@ -4,7 +4,7 @@ use log::memory::MemoryStorage;
 use raft::{Body, Entry, LogId, Membership, NodeId, Recovered, SnapshotMeta, Term, Ticket};
 
 use super::*;
-use crate::Fold;
+use crate::LogReplay;
 use member::decode_record;
 
 const SEGMENT: u64 = 64 * 1024;
@@ -18,7 +18,7 @@ fn open_with(storage: MemoryStorage, reserve: usize) -> (LogWriter<MemoryStorage
     let options = log::LogOptions { segment_size: SEGMENT, reserve, ..log::LogOptions::default() };
     let (log, records, _) = Log::open(storage, options).expect("the log opens");
     let mut layout = Layout::default();
-    let mut fold = Fold::new(Membership::default());
+    let mut fold = LogReplay::new(Membership::default());
     for record in records {
         let write = decode_record(record.bytes).expect("the record decodes");
         layout.add(record.sequence, &write);
@@ -137,7 +137,7 @@ fn a_follower_that_installed_a_snapshot_far_ahead_starts_again() {
 
 #[test]
 fn a_log_that_begins_in_the_middle_without_saying_so_is_refused() {
-    let mut fold = Fold::new(Membership::default());
+    let mut fold = LogReplay::new(Membership::default());
     fold.add(write((1, 5), None, vec![entry(1, 1, 10)])).expect("may be the rest of a log");
     let refused = fold.finish().expect_err("nothing said that it may begin there");
     assert!(refused.to_string().contains("starts after entry 5@1"), "{refused}");

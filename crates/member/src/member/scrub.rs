@@ -1,4 +1,4 @@
-//! What the scrub finds on this member's disk while it runs, and what follows from it. It may not know files but by name.
+//! Results of scrubbing: the corruption found on this member's disk, and its repair. It may not know files but by name.
 //!
 //! The state in memory is whole, whatever the disk forgot: entries and rows were checked when they came. So a fresh
 //! snapshot, read again before it counts, takes the place of what was lost: the log is let go up to it, and the damaged
@@ -11,7 +11,7 @@ use crate::{DiaryKind, Now, ScrubStatus};
 
 /// Something on the disk that is not what was written.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Rot {
+pub enum Corruption {
     /// A segment of the log, not the newest.
     Segment {
         /// By which it is told of again.
@@ -30,13 +30,13 @@ pub enum Rot {
 
 /// What was read and what was found since the start.
 #[derive(Clone, Debug, Default)]
-pub(super) struct AtRest {
+pub(super) struct ScrubState {
     told: ScrubStatus,
     /// Segments that are damaged and still part of the log, by file.
     damaged: BTreeMap<String, String>,
 }
 
-impl AtRest {
+impl ScrubState {
     /// For people.
     pub(super) fn status(&self) -> ScrubStatus {
         ScrubStatus { damaged: self.damaged.values().cloned().collect(), ..self.told.clone() }
@@ -46,7 +46,7 @@ impl AtRest {
 impl Member {
     /// A round of the scrub is over.
     pub(super) fn scrubbed(&mut self, now: Now, files: u64, bytes: u64) {
-        let told = &mut self.at_rest.told;
+        let told = &mut self.scrub.told;
         told.rounds += 1;
         told.bytes += bytes;
         told.files = files;
@@ -54,33 +54,33 @@ impl Member {
         self.status_due = true;
     }
 
-    pub(super) fn rot_found(&mut self, rot: Rot) {
+    pub(super) fn corruption_found(&mut self, corruption: Corruption) {
         self.status_due = true;
-        match rot {
-            Rot::Segment { file, what } => {
-                if self.at_rest.damaged.insert(file, what.clone()).is_none() {
-                    self.at_rest.told.found += 1;
+        match corruption {
+            Corruption::Segment { file, what } => {
+                if self.scrub.damaged.insert(file, what.clone()).is_none() {
+                    self.scrub.told.found += 1;
                     let follows = "a fresh snapshot replaces this part of the log";
-                    self.story.note(DiaryKind::Damage, format!("damaged file: {what}; {follows}"));
+                    self.diary.note(DiaryKind::Damage, format!("damaged file: {what}; {follows}"));
                 }
                 self.snapshots.order_and_let_go();
             }
-            Rot::Snapshot { file, what } => {
-                self.at_rest.told.found += 1;
+            Corruption::Snapshot { file, what } => {
+                self.scrub.told.found += 1;
                 let follows = "a fresh snapshot replaces it";
-                self.story.note(DiaryKind::Damage, format!("damaged file: {what}; {follows}"));
+                self.diary.note(DiaryKind::Damage, format!("damaged file: {what}; {follows}"));
                 self.snapshots.lost(&file);
                 self.catch_up.cancel_compaction();
             }
         }
     }
 
-    pub(super) fn rot_gone(&mut self, file: &str) {
-        if let Some(what) = self.at_rest.damaged.remove(file) {
-            self.at_rest.told.healed += 1;
+    pub(super) fn corruption_gone(&mut self, file: &str) {
+        if let Some(what) = self.scrub.damaged.remove(file) {
+            self.scrub.told.healed += 1;
             self.status_due = true;
             let line = format!("damaged file removed ({what}): a checked snapshot replaces it");
-            self.story.note(DiaryKind::Repaired, line);
+            self.diary.note(DiaryKind::Repaired, line);
         }
     }
 }

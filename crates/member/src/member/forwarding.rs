@@ -1,7 +1,7 @@
-//! The asking half of a member: the questions of its own clients, from the moment they are posted until they are
-//! answered. The leader asks itself the same way it is asked by others. It may not know how a question is decided.
+//! Request forwarding: the requests of a member's own clients, from their submission to the leader's response. The leader asks
+//! itself the same way it is asked by others. It may not know how a question is decided.
 
-mod doubts;
+mod in_doubt;
 mod numbered;
 mod window;
 
@@ -9,12 +9,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use raft::NodeId;
 
-use self::doubts::Doubts;
+use self::in_doubt::InDoubt;
 use self::numbered::Numbered;
 use self::window::Window;
 use super::{Answer, RequestTag};
 use crate::clock::MILLISECOND;
-use crate::message::{Decline, Outcome, Question};
+use crate::message::{Decline, LeaderRequest, LeaderResponse};
 use crate::{Failure, NumberMap, Reason, StreamId};
 
 /// Questions under way and answers that wait for their entry to be applied here.
@@ -26,8 +26,8 @@ use crate::{Failure, NumberMap, Reason, StreamId};
 /// - a question that was sent and not answered is never sent again if deciding it twice could matter. One that the leader
 ///   declined was not decided, and is asked again.
 #[derive(Clone, Debug)]
-pub(super) struct Asking {
-    asked: Numbered<Asked>,
+pub(super) struct Forwarder {
+    asked: Numbered<PendingRequest>,
     /// Numbers of questions that no leader has yet; ordered, so that streams keep their order.
     unsent: BTreeSet<u64>,
     /// Requests wait here before they are `unsent`.
@@ -35,11 +35,11 @@ pub(super) struct Asking {
     /// The questions under way of each stream in their order, so that breaking one does not look through all others.
     streams: NumberMap<StreamId, VecDeque<u64>>,
     broken: BTreeSet<StreamId>,
-    doubts: Doubts,
+    doubts: InDoubt,
     /// Streams whose connection is closed, but which have questions under way: these still keep their order.
     forgotten: BTreeSet<StreamId>,
     /// Answers that wait until the entry they rest on is applied here.
-    unapplied: BTreeMap<u64, Vec<Resting>>,
+    unapplied: BTreeMap<u64, Vec<AwaitingApply>>,
     answers: Vec<(RequestTag, Result<Answer, Failure>)>,
     /// Why nothing is asked at present, if so.
     stopped: Option<Reason>,
@@ -50,18 +50,18 @@ pub(super) struct Asking {
 }
 
 #[derive(Clone, Debug)]
-struct Asked {
+struct PendingRequest {
     /// The request that waits, if one does.
     tag: Option<RequestTag>,
     /// Later requests that share a barrier.
     joined: Vec<RequestTag>,
     stream: StreamId,
-    question: Question,
+    question: LeaderRequest,
     deadline: u64,
     is_urgent: bool,
 }
 
-impl Asked {
+impl PendingRequest {
     fn tags(&self) -> impl Iterator<Item = RequestTag> {
         self.tag.into_iter().chain(self.joined.iter().copied())
     }
@@ -69,22 +69,22 @@ impl Asked {
 
 /// An answer that waits until its entry is applied here.
 #[derive(Clone, Debug)]
-struct Resting {
+struct AwaitingApply {
     tag: RequestTag,
     answer: Result<Answer, Failure>,
     deadline: u64,
 }
 
-impl Asking {
+impl Forwarder {
     /// `first_number` must lie above every number this member used before a restart.
-    pub(super) fn new(first_number: u64, timeout_nanoseconds: u64, window_bytes: usize) -> Asking {
-        Asking {
+    pub(super) fn new(first_number: u64, timeout_nanoseconds: u64, window_bytes: usize) -> Forwarder {
+        Forwarder {
             asked: Numbered::default(),
             unsent: BTreeSet::new(),
             window: Window::new(window_bytes),
             streams: NumberMap::default(),
             broken: BTreeSet::new(),
-            doubts: Doubts::default(),
+            doubts: InDoubt::default(),
             forgotten: BTreeSet::new(),
             unapplied: BTreeMap::new(),
             answers: Vec::new(),
@@ -97,7 +97,14 @@ impl Asking {
     }
 
     /// Takes a client's question. Barriers of one turn share one question.
-    pub(super) fn post(&mut self, now: u64, tag: RequestTag, stream: StreamId, question: Question, is_urgent: bool) {
+    pub(super) fn post(
+        &mut self,
+        now: u64,
+        tag: RequestTag,
+        stream: StreamId,
+        question: LeaderRequest,
+        is_urgent: bool,
+    ) {
         if let Some(why) = &self.stopped {
             return self.refuse(tag, stream, why.clone());
         }
@@ -105,16 +112,16 @@ impl Asking {
             self.fail(tag, Failure::NotApplied(Reason::StreamBroken));
             return;
         }
-        if question == Question::Barrier
+        if question == LeaderRequest::Barrier
             && let Some(last) = self.unsent.last()
             && let Some(shared) = self.asked.get_mut(*last)
-            && shared.question == Question::Barrier
+            && shared.question == LeaderRequest::Barrier
         {
             shared.joined.push(tag);
             return;
         }
         let deadline = now + self.timeout;
-        self.add(Asked { tag: Some(tag), joined: Vec::new(), stream, question, deadline, is_urgent });
+        self.add(PendingRequest { tag: Some(tag), joined: Vec::new(), stream, question, deadline, is_urgent });
     }
 
     /// Refuses a client's question that no leader has seen.
@@ -126,9 +133,9 @@ impl Asking {
     }
 
     /// Asks something of this member's own, whose answer nobody waits for.
-    pub(super) fn mention(&mut self, now: u64, question: Question) {
+    pub(super) fn mention(&mut self, now: u64, question: LeaderRequest) {
         let (stream, deadline) = (StreamId::NONE, now + self.timeout);
-        self.add(Asked { tag: None, joined: Vec::new(), stream, question, deadline, is_urgent: false });
+        self.add(PendingRequest { tag: None, joined: Vec::new(), stream, question, deadline, is_urgent: false });
     }
 
     /// A request of this stream was refused at the door: none of the later ones may overtake it.
@@ -136,7 +143,7 @@ impl Asking {
         self.broken.insert(stream);
     }
 
-    fn add(&mut self, asked: Asked) {
+    fn add(&mut self, asked: PendingRequest) {
         let number = self.next_number;
         self.next_number += 1;
         if self.window.enter(number, &asked.question, asked.is_urgent) {
@@ -148,7 +155,7 @@ impl Asking {
         self.asked.push(number, asked);
     }
 
-    fn remove(&mut self, number: u64) -> Option<Asked> {
+    fn remove(&mut self, number: u64) -> Option<PendingRequest> {
         let asked = self.asked.remove(number)?;
         self.window.leave(number, &asked.question, &mut self.unsent);
         self.doubts.remove(number);
@@ -189,7 +196,7 @@ impl Asking {
     }
 
     /// Hands out what waits for a leader, in order, now that there is one. Each question has its number, and whether it is urgent.
-    pub(super) fn send(&mut self, elsewhere: bool) -> Vec<(u64, Question, bool)> {
+    pub(super) fn send(&mut self, elsewhere: bool) -> Vec<(u64, LeaderRequest, bool)> {
         let doubted = self.doubted_streams();
         let mut sent = Vec::with_capacity(self.unsent.len());
         for number in std::mem::take(&mut self.unsent) {
@@ -207,8 +214,8 @@ impl Asking {
     }
 
     /// An outcome arrived; `applied` is the last entry applied here.
-    pub(super) fn told(&mut self, number: u64, outcome: Outcome, applied: u64) {
-        if matches!(outcome, Outcome::Declined(Decline::NotLeader)) {
+    pub(super) fn told(&mut self, number: u64, outcome: LeaderResponse, applied: u64) {
+        if matches!(outcome, LeaderResponse::Declined(Decline::NotLeader)) {
             self.put_back(number);
             return;
         }
@@ -217,42 +224,44 @@ impl Asking {
         // The old leader's answer may come while the question waits to be asked again: it is as good.
         self.unsent.remove(&number);
         let (outcome, failure): (_, fn(Reason) -> Failure) = match outcome {
-            Outcome::Unfinished(refusal) => (*refusal, Failure::Unknown),
+            LeaderResponse::Unfinished(refusal) => (*refusal, Failure::Unknown),
             outcome => (outcome, Failure::NotApplied),
         };
         match outcome {
-            Outcome::Decided { index, reply } => self.rest(index, applied, &asked, Ok(Answer::Decided(reply))),
-            Outcome::Barrier { index } => self.rest(index, applied, &asked, Ok(Answer::Barrier)),
-            Outcome::Lease { found } => self.rest(0, applied, &asked, Ok(Answer::Lease(found))),
-            Outcome::Changed { index, member } => self.rest(index, applied, &asked, Ok(Answer::Changed { member })),
-            Outcome::Led { by } => self.rest(0, applied, &asked, Ok(Answer::Led { by })),
-            Outcome::Refused(refused) => self.rest(0, applied, &asked, Ok(Answer::Refused(refused))),
+            LeaderResponse::Decided { index, reply } => self.rest(index, applied, &asked, Ok(Answer::Decided(reply))),
+            LeaderResponse::Barrier { index } => self.rest(index, applied, &asked, Ok(Answer::Barrier)),
+            LeaderResponse::Lease { found } => self.rest(0, applied, &asked, Ok(Answer::Lease(found))),
+            LeaderResponse::Changed { index, member } => {
+                self.rest(index, applied, &asked, Ok(Answer::Changed { member }))
+            }
+            LeaderResponse::Led { by } => self.rest(0, applied, &asked, Ok(Answer::Led { by })),
+            LeaderResponse::Refused(refused) => self.rest(0, applied, &asked, Ok(Answer::Refused(refused))),
             // Decided in its turn like any other, so nothing overtakes it and its stream goes on.
-            Outcome::OverQuota { index, bytes, limit } => {
+            LeaderResponse::OverQuota { index, bytes, limit } => {
                 self.failed += 1;
                 let refusal = failure(Reason::over_quota(&asked.question, bytes, limit));
                 self.rest(index, applied, &asked, Err(refusal));
             }
-            Outcome::NoSpace { index, bytes_left, reserve_bytes } => {
+            LeaderResponse::NoSpace { index, bytes_left, reserve_bytes } => {
                 self.failed += 1;
                 let refusal = failure(Reason::NoSpace { bytes_left, reserve_bytes });
                 self.rest(index, applied, &asked, Err(refusal));
             }
-            Outcome::Declined(Decline::UnknownProtocol(protocol)) => {
+            LeaderResponse::Declined(Decline::UnknownProtocol(protocol)) => {
                 self.give_up(&asked, &Failure::NotApplied(Reason::UnknownProtocol(protocol.0)));
             }
-            Outcome::Declined(Decline::TooLarge { bytes, limit }) => {
+            LeaderResponse::Declined(Decline::TooLarge { bytes, limit }) => {
                 self.give_up(&asked, &failure(Reason::ChangesTooMuch { bytes, limit }));
             }
-            Outcome::Declined(Decline::StreamBroken) => {
+            LeaderResponse::Declined(Decline::StreamBroken) => {
                 self.give_up(&asked, &Failure::NotApplied(Reason::StreamBroken));
             }
-            Outcome::Declined(Decline::Panicked) => {
+            LeaderResponse::Declined(Decline::Panicked) => {
                 self.failed += 1;
                 self.rest(0, applied, &asked, Err(failure(Reason::Panicked)));
             }
             // No leader says these after a step.
-            Outcome::Declined(Decline::NotLeader) | Outcome::Unfinished(_) => {
+            LeaderResponse::Declined(Decline::NotLeader) | LeaderResponse::Unfinished(_) => {
                 self.give_up(&asked, &Failure::Unknown(Reason::LeaderLost));
             }
         }
@@ -268,28 +277,28 @@ impl Asking {
             // It may have been failed already, with its stream.
             let Some(asked) = self.asked.get(number) else { continue };
             match asked.question {
-                Question::Decide { .. } | Question::Change(_) | Question::FinishUpgrade => {
+                LeaderRequest::Decide { .. } | LeaderRequest::Change(_) | LeaderRequest::FinishUpgrade => {
                     let asked = self.remove(number).expect("just seen");
                     self.give_up(&asked, &Failure::Unknown(Reason::LeaderLost));
                 }
                 // Losing the leader may be what was asked for: the next one tells.
-                Question::Lead { .. } => {}
-                Question::Barrier | Question::Lease { .. } => self.put_back(number),
+                LeaderRequest::Lead { .. } => {}
+                LeaderRequest::Barrier | LeaderRequest::Lease { .. } => self.put_back(number),
             }
         }
     }
 
     /// There is a leader: wishes for one are fulfilled, or it is asked to hand over.
     pub(super) fn led_by(&mut self, leader: NodeId) {
-        let wish = |asked: &Asked| match asked.question {
-            Question::Lead { to } => Some(to.is_none_or(|to| to == leader)),
+        let wish = |asked: &PendingRequest| match asked.question {
+            LeaderRequest::Lead { to } => Some(to.is_none_or(|to| to == leader)),
             _ => None,
         };
         let sent = self.asked.iter().filter(|(number, _)| !self.unsent.contains(number));
         let wishes: Vec<(u64, bool)> = sent.filter_map(|(number, asked)| Some((number, wish(asked)?))).collect();
         for (number, fulfilled) in wishes {
             if fulfilled {
-                self.told(number, Outcome::Led { by: leader }, 0);
+                self.told(number, LeaderResponse::Led { by: leader }, 0);
             } else {
                 self.put_back(number);
             }
@@ -308,7 +317,7 @@ impl Asking {
             let failure = match (self.unsent.remove(&number), &asked.question) {
                 _ if is_held => Failure::NotApplied(self.timed_out()),
                 (true, _) => Failure::NotApplied(Reason::NoLeader),
-                (false, Question::Barrier | Question::Lease { .. }) => Failure::NotApplied(self.timed_out()),
+                (false, LeaderRequest::Barrier | LeaderRequest::Lease { .. }) => Failure::NotApplied(self.timed_out()),
                 (false, _) => Failure::Unknown(self.timed_out()),
             };
             self.give_up(&asked, &failure);
@@ -335,7 +344,7 @@ impl Asking {
         Reason::TimedOut { milliseconds: self.timeout / MILLISECOND }
     }
 
-    /// Entries up to `applied` are applied here: releases the answers that rest on them.
+    /// Entries up to `applied` are applied here: gives the answers that wait for them.
     pub(super) fn applied(&mut self, applied: u64) {
         while let Some(entry) = self.unapplied.first_entry() {
             if *entry.key() > applied {
@@ -370,7 +379,7 @@ impl Asking {
         }
         self.unsent.clear();
         self.window.clear();
-        self.doubts = Doubts::default();
+        self.doubts = InDoubt::default();
         for (_, waiting) in std::mem::take(&mut self.unapplied) {
             // Decided and committed, but the state they are to be read from is not to be trusted.
             waiting.into_iter().for_each(|resting| self.fail_resting(resting, why));
@@ -378,7 +387,7 @@ impl Asking {
     }
 
     /// Fails what is decided, but of which nobody can be told for this reason.
-    fn fail_resting(&mut self, resting: Resting, why: &Reason) {
+    fn fail_resting(&mut self, resting: AwaitingApply, why: &Reason) {
         let failure = match resting.answer {
             Ok(Answer::Barrier | Answer::Lease(_)) => Failure::NotApplied(why.clone()),
             Ok(_) => Failure::Unknown(why.clone()),
@@ -413,19 +422,19 @@ impl Asking {
         self.forwarded
     }
 
-    fn rest(&mut self, index: u64, applied: u64, asked: &Asked, answer: Result<Answer, Failure>) {
+    fn rest(&mut self, index: u64, applied: u64, asked: &PendingRequest, answer: Result<Answer, Failure>) {
         // The last request gets the answer itself: the first clone of a reply allocates.
         let count = usize::from(asked.tag.is_some()) + asked.joined.len();
         let answers = asked.tags().zip(std::iter::repeat_n(answer, count));
         if index <= applied {
             self.answers.extend(answers);
         } else {
-            let resting = |(tag, answer)| Resting { tag, answer, deadline: asked.deadline };
+            let resting = |(tag, answer)| AwaitingApply { tag, answer, deadline: asked.deadline };
             self.unapplied.entry(index).or_default().extend(answers.map(resting));
         }
     }
 
-    fn give_up(&mut self, asked: &Asked, failure: &Failure) {
+    fn give_up(&mut self, asked: &PendingRequest, failure: &Failure) {
         for tag in asked.tags() {
             self.fail(tag, failure.clone());
         }
@@ -459,7 +468,7 @@ impl Asking {
 
 /// Who asked a question: a member (perhaps the leader itself) under its number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Asker {
+pub(super) struct Requester {
     pub(super) member: NodeId,
     pub(super) number: u64,
 }

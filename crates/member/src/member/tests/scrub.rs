@@ -1,19 +1,19 @@
-//! What a member does about damage that the scrub finds on its disk.
+//! Tests of a member's reaction to corruption that the scrub finds.
 
 use std::time::Duration;
 
 use raft::Index;
 
 use super::{Ask, DiaryKind, Ensemble, Event, Limits, NodeId};
-use crate::member::Rot;
+use crate::member::Corruption;
 
 /// Within which a snapshot is begun.
 const TURN: Duration = Duration::from_millis(200);
 /// Within which one that could not be written is tried again, and not more often.
 const AGAIN: Duration = Duration::from_millis(3_100);
 
-fn segment() -> Rot {
-    Rot::Segment { file: "segment 3".into(), what: "segment-3 at offset 4096: rotten".into() }
+fn segment() -> Corruption {
+    Corruption::Segment { file: "segment 3".into(), what: "segment-3 at offset 4096: rotten".into() }
 }
 
 /// Behind which entry the log of this member begins.
@@ -43,7 +43,7 @@ fn a_damaged_segment_is_let_go_behind_a_fresh_snapshot() {
     }
     let applied = ensemble.seat(victim).member.applied;
     assert_eq!(base(&ensemble, victim), Index::ZERO);
-    ensemble.step(victim, Event::RotFound(segment()));
+    ensemble.step(victim, Event::CorruptionFound(segment()));
     ensemble.pass(TURN);
     let (meta, state) = ensemble.seat(victim).snapshot.as_ref().expect("a snapshot is written soon");
     assert_eq!((meta.last.index, state.hash()), (applied, ensemble.seat(victim).member.committed.hash()));
@@ -51,12 +51,12 @@ fn a_damaged_segment_is_let_go_behind_a_fresh_snapshot() {
     assert_eq!(base(&ensemble, leader), Index::ZERO, "the others keep theirs");
 
     // It is told of until it is gone: that is one finding, and no further snapshot of the same state.
-    ensemble.step(victim, Event::RotFound(segment()));
+    ensemble.step(victim, Event::CorruptionFound(segment()));
     ensemble.pass(TURN);
     let status = ensemble.seat(victim).status.as_ref().expect("it was told");
     assert_eq!((status.scrub.found, status.scrub.damaged.len()), (1, 1));
     assert_eq!(ensemble.told(victim, DiaryKind::Damage).len(), 1);
-    ensemble.step(victim, Event::RotGone { file: "segment 3".into() });
+    ensemble.step(victim, Event::CorruptionGone { file: "segment 3".into() });
     let status = ensemble.seat(victim).status.as_ref().expect("it was told");
     assert_eq!((status.scrub.healed, status.scrub.damaged.len()), (1, 0));
     assert!(ensemble.told(victim, DiaryKind::Repaired)[0].contains("at offset 4096"));
@@ -70,7 +70,7 @@ fn a_damaged_snapshot_is_written_anew_and_no_log_goes_on_its_word() {
     let (meta, _) = ensemble.seats.get_mut(&leader).and_then(|seat| seat.snapshot.take()).expect("one was written");
     let what = "snapshot: block 3 is rotten, at byte 77".to_owned();
     let file = format!("snapshot-{:020}", meta.last.index.0);
-    ensemble.step(leader, Event::RotFound(Rot::Snapshot { file, what }));
+    ensemble.step(leader, Event::CorruptionFound(Corruption::Snapshot { file, what }));
     ensemble.pass(TURN);
     let (anew, _) = ensemble.seat(leader).snapshot.as_ref().expect("another one is written soon");
     assert!(anew.last >= meta.last);
@@ -84,7 +84,7 @@ fn what_takes_the_place_of_a_damaged_snapshot_is_tried_until_it_is_written() {
     let (meta, _) = ensemble.seats.get_mut(&leader).and_then(|seat| seat.snapshot.take()).expect("one was written");
     ensemble.unsaved.insert(leader);
     let file = format!("snapshot-{:020}", meta.last.index.0);
-    ensemble.step(leader, Event::RotFound(Rot::Snapshot { file, what: "snapshot: rotten".into() }));
+    ensemble.step(leader, Event::CorruptionFound(Corruption::Snapshot { file, what: "snapshot: rotten".into() }));
     ensemble.pass(TURN);
     let failed = |ensemble: &Ensemble| {
         let told = ensemble.told(leader, DiaryKind::Snapshot);

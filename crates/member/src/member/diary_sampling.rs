@@ -1,5 +1,5 @@
-//! Keeps a diary readable and bounded in worth: of things that happen again and again only the 1st, 2nd, 4th, 8th …
-//! are written down, each saying which one it is. It may not know what the things are.
+//! Sampling of repeated diary entries: only the 1st, 2nd, 4th, 8th … is written, each with its number. It may not know what the
+//! things are.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ const PAUSE: u64 = 60_000 * MILLISECOND;
 const SERIES_MAX: usize = 256;
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Repeats {
+pub(super) struct DiarySampler {
     series: BTreeMap<(DiaryKind, String), Series>,
 }
 
@@ -23,7 +23,7 @@ struct Series {
     last: u64,
 }
 
-impl Repeats {
+impl DiarySampler {
     /// Counts this; the number it has in its series if it is to be written down. Texts that differ only in numbers
     /// are the same thing.
     pub(super) fn count(&mut self, kind: DiaryKind, text: &str, now: Now) -> Option<u64> {

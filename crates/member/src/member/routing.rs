@@ -1,15 +1,15 @@
-//! Questions on their way to whoever leads, and the answers on their way back. The leader asks itself the same way it
-//! is asked by others. It may not know how a question is decided.
+//! Routing of peer messages, and forwarding of requests to the leader and of its responses back. The leader asks itself the same
+//! way it is asked by others. It may not know how a question is decided.
 
 use bytes::Bytes;
 use raft::{Envelope, Index, Input, NodeId, SoftState};
 use state::LeaseId;
 
 use super::Member;
-use super::asking::Asker;
 use super::backlog::Request;
-use super::leading::Told;
-use crate::message::{Decline, Outcome, PeerMessage, Question};
+use super::forwarding::Requester;
+use super::leading::Response;
+use crate::message::{Decline, LeaderRequest, LeaderResponse, PeerMessage};
 use crate::release::{BACKGROUND_VERSION, FIRST_VERSION};
 use crate::{Now, ProtocolId, Refused, StreamId};
 
@@ -18,18 +18,18 @@ const DOUBTED_TIMEOUTS: u64 = 2;
 
 impl Member {
     pub(super) fn received(&mut self, now: Now, from: NodeId, message: PeerMessage) {
-        self.story.heard(from);
-        self.mind_stall_of(now, from);
+        self.diary.heard(from);
+        self.check_stall_of(now, from);
         match message {
             PeerMessage::Raft(_) if self.membership.waits() => {}
             PeerMessage::Raft(envelope) if self.is_early_bootstrap(&envelope.message) => {}
             // Who speaks is known by the connection, and not by what is said.
             PeerMessage::Raft(envelope) => {
-                self.mind_confirmation(now, from, &envelope);
+                self.check_confirmation(now, from, &envelope);
                 self.raft.step(Input::Received(Envelope { from, ..envelope }));
             }
-            PeerMessage::Ask { number, term, question } => {
-                let asker = Asker { member: from, number };
+            PeerMessage::Forward { number, term, question } => {
+                let asker = Requester { member: from, number };
                 // Only in the term it was meant for: the questions before it went to the leader of that term.
                 let leads = self.leading.as_ref().is_some_and(|leading| leading.term.0 == term);
                 match question {
@@ -37,19 +37,19 @@ impl Member {
                         let is_urgent = self.is_urgent(&question);
                         self.answer(now, asker, question, is_urgent);
                     }
-                    Question::Decide { protocol, client, stream, request } if self.will_lead(term) => {
+                    LeaderRequest::Decide { protocol, client, stream, request } if self.will_lead(term) => {
                         self.keep_for_later(Request::new(asker, protocol, client, stream, request, now.nanoseconds));
                     }
-                    _ => self.tell(asker, Outcome::Declined(Decline::NotLeader)),
+                    _ => self.tell(asker, LeaderResponse::Declined(Decline::NotLeader)),
                 }
             }
-            PeerMessage::Tell { number, outcome } => self.told(now, from, number, outcome),
+            PeerMessage::ForwardResponse { number, outcome } => self.told(now, from, number, outcome),
             PeerMessage::Touch { leases } => self.touched_here(&leases),
             PeerMessage::Ping { number } => self.effects.send.push((from, PeerMessage::Pong { number })),
-            PeerMessage::Pong { number } => self.story.answered(from, number),
-            PeerMessage::Digest { index, hash } => self.digest_told(now, from, index, hash),
-            PeerMessage::Compare { index, hash } => self.digest_asked(now, from, index, hash),
-            PeerMessage::Compared { index, hash } => self.digest_compared(now, from, index, hash),
+            PeerMessage::Pong { number } => self.diary.answered(from, number),
+            PeerMessage::Digest { index, hash } => self.handle_digest(now, from, index, hash),
+            PeerMessage::Compare { index, hash } => self.handle_compare(now, from, index, hash),
+            PeerMessage::Compared { index, hash } => self.handle_compared(now, from, index, hash),
             PeerMessage::Space { room } => self.peer_short(from, room),
             PeerMessage::WantState { above } => self.state_wanted(from, Index(above)),
             PeerMessage::Held { index } => self.held_by_all(from, Index(index)),
@@ -61,8 +61,8 @@ impl Member {
     }
 
     /// Whether a question is a request that waits behind no data.
-    pub(super) fn is_urgent(&self, question: &Question) -> bool {
-        matches!(question, Question::Decide { protocol, request, .. } if self.protocols.is_urgent(*protocol, request))
+    pub(super) fn is_urgent(&self, question: &LeaderRequest) -> bool {
+        matches!(question, LeaderRequest::Decide { protocol, request, .. } if self.protocols.is_urgent(*protocol, request))
     }
 
     /// Whether a peer understands what came with peer protocol 7.
@@ -71,24 +71,24 @@ impl Member {
     }
 
     /// A question came to this leader.
-    fn answer(&mut self, now: Now, asker: Asker, question: Question, is_urgent: bool) {
-        let patience = self.asking.timeout();
+    fn answer(&mut self, now: Now, asker: Requester, question: LeaderRequest, is_urgent: bool) {
+        let timeout = self.forwarder.timeout();
         let Some(leading) = &mut self.leading else { return };
         match question {
-            Question::Decide { protocol, client, stream, request } => {
+            LeaderRequest::Decide { protocol, client, stream, request } => {
                 let request = Request::new(asker, protocol, client, stream, request, now.nanoseconds);
                 let request = Request { is_urgent, ..request };
                 if let Some(request) = self.admit(now, request)
                     && let Some(leading) = &mut self.leading
                 {
-                    leading.request(request, patience);
+                    leading.request(request, timeout);
                 }
             }
-            Question::Barrier => leading.ask_read(asker),
-            Question::Lease { lease, renew } => leading.ask_lease(asker, lease, renew, self.clock.awake()),
-            Question::Change(change) => self.change_members(now, asker, change),
-            Question::FinishUpgrade => self.finish_upgrade(now, asker),
-            Question::Lead { to } => self.hand_over(asker, to),
+            LeaderRequest::Barrier => leading.ask_read(asker),
+            LeaderRequest::Lease { lease, renew } => leading.ask_lease(asker, lease, renew, self.clock.awake()),
+            LeaderRequest::Change(change) => self.change_members(now, asker, change),
+            LeaderRequest::FinishUpgrade => self.finish_upgrade(now, asker),
+            LeaderRequest::Lead { to } => self.hand_over(asker, to),
         }
     }
 
@@ -112,31 +112,31 @@ impl Member {
     }
 
     /// Lets questions go to the leader, if there is one and a way to it.
-    pub(super) fn ask_leader(&mut self, now: Now) {
+    pub(super) fn forward_to_leader(&mut self, now: Now) {
         let Some(leader) = self.soft_state.leader else { return };
-        if !self.asking.has_unsent() || now.nanoseconds < self.ask_again_at {
+        if !self.forwarder.has_unsent() || now.nanoseconds < self.forward_again_at {
             return;
         }
         if self.leading.is_some() {
-            for (number, question, is_urgent) in self.asking.send(false) {
-                self.answer(now, Asker { member: self.options.id, number }, question, is_urgent);
+            for (number, question, is_urgent) in self.forwarder.send(false) {
+                self.answer(now, Requester { member: self.options.id, number }, question, is_urgent);
             }
         } else if self.connected.contains(&leader) {
             let is_first = self.releases.of(leader).is_some_and(|release| release.newest == FIRST_VERSION);
             let is_recent = self.is_recent(leader);
-            for (number, mut question, _) in self.asking.send(true) {
-                if let Question::Decide { client, stream, .. } = &mut question
+            for (number, mut question, _) in self.forwarder.send(true) {
+                if let LeaderRequest::Decide { client, stream, .. } = &mut question
                     && (!is_recent || *stream != StreamId::NONE)
                 {
                     *client = 0;
                 }
-                if is_first && question == Question::FinishUpgrade {
+                if is_first && question == LeaderRequest::FinishUpgrade {
                     let why = "the leader runs an older version: upgrade all members first".to_owned();
-                    self.told(now, leader, number, Outcome::Refused(Refused::Invalid(why)));
+                    self.told(now, leader, number, LeaderResponse::Refused(Refused::Invalid(why)));
                     continue;
                 }
                 let term = self.soft_state.term.0;
-                self.effects.send.push((leader, PeerMessage::Ask { number, term, question }));
+                self.effects.send.push((leader, PeerMessage::Forward { number, term, question }));
             }
         }
     }
@@ -144,11 +144,11 @@ impl Member {
     /// Another member leads, or none does. The leader before may still tell which questions it did not take.
     pub(super) fn doubt_questions(&mut self, now: Now, former: &SoftState) {
         let leader = former.leader.filter(|id| *id != self.options.id && self.connected.contains(id));
-        let patience = self.options.pacing().election_max.saturating_mul(DOUBTED_TIMEOUTS);
-        let probe = self.asking.leader_changed(now.nanoseconds, leader, patience);
+        let timeout = self.options.pacing().election_max.saturating_mul(DOUBTED_TIMEOUTS);
+        let probe = self.forwarder.leader_changed(now.nanoseconds, leader, timeout);
         if let (Some(leader), Some(number)) = (leader, probe) {
-            let (term, question) = (former.term.0, Question::Barrier);
-            self.effects.send.push((leader, PeerMessage::Ask { number, term, question }));
+            let (term, question) = (former.term.0, LeaderRequest::Barrier);
+            self.effects.send.push((leader, PeerMessage::Forward { number, term, question }));
         }
     }
 
@@ -156,27 +156,27 @@ impl Member {
     /// their lane. It is never made, for nobody leads in term 0.
     fn send_last_probe(&mut self, to: NodeId, number: u64) {
         let question =
-            Question::Decide { protocol: ProtocolId(0), client: 0, stream: StreamId::NONE, request: Bytes::new() };
-        self.effects.send.push((to, PeerMessage::Ask { number, term: 0, question }));
+            LeaderRequest::Decide { protocol: ProtocolId(0), client: 0, stream: StreamId::NONE, request: Bytes::new() };
+        self.effects.send.push((to, PeerMessage::Forward { number, term: 0, question }));
     }
 
     /// An answer of the leader to a question of this member.
-    fn told(&mut self, now: Now, from: NodeId, number: u64, outcome: Outcome) {
-        if let Some((former, next)) = self.asking.probe_answered(number) {
+    fn told(&mut self, now: Now, from: NodeId, number: u64, outcome: LeaderResponse) {
+        if let Some((former, next)) = self.forwarder.probe_answered(number) {
             if let Some(next) = next {
                 self.send_last_probe(former, next);
             }
             return;
         }
-        let declined = outcome == Outcome::Declined(Decline::NotLeader);
-        if declined && self.soft_state.leader == Some(from) && self.asking.awaits(number) {
+        let declined = outcome == LeaderResponse::Declined(Decline::NotLeader);
+        if declined && self.soft_state.leader == Some(from) && self.forwarder.awaits(number) {
             // Whoever declines is about to say who leads, or will lead on (a hand-over that failed).
-            self.ask_again_at = now.nanoseconds.saturating_add(self.options.pacing().heartbeat);
+            self.forward_again_at = now.nanoseconds.saturating_add(self.options.pacing().heartbeat);
         }
-        self.asking.told(number, outcome, self.applied.0);
+        self.forwarder.told(number, outcome, self.applied.0);
     }
 
-    pub(super) fn tell_from(&mut self, now: Now, told: Vec<Told>) {
+    pub(super) fn respond_from(&mut self, now: Now, told: Vec<Response>) {
         for (asker, outcome) in told {
             if asker.member == self.options.id {
                 self.told(now, asker.member, asker.number, outcome);
@@ -186,10 +186,10 @@ impl Member {
         }
     }
 
-    fn tell(&mut self, asker: Asker, outcome: Outcome) {
+    fn tell(&mut self, asker: Requester, outcome: LeaderResponse) {
         let outcome = if self.is_recent(asker.member) { Some(outcome) } else { outcome.for_older_member() };
         if let Some(outcome) = outcome {
-            self.effects.send.push((asker.member, PeerMessage::Tell { number: asker.number, outcome }));
+            self.effects.send.push((asker.member, PeerMessage::ForwardResponse { number: asker.number, outcome }));
         }
     }
 }

@@ -8,17 +8,17 @@ use state::{Delta, IncrementalApply, State};
 
 use super::Member;
 use super::announced::Announced;
-use super::leading::Leading;
+use super::leading::LeaderState;
 use crate::{Batch, DiaryKind, Limits};
 
 /// The next entry to apply, and how far it is.
-pub(super) struct Ahead {
+pub(super) struct ApplyAhead {
     index: Index,
     incremental: IncrementalApply,
     is_whole: bool,
 }
 
-impl Ahead {
+impl ApplyAhead {
     /// What it holds, to damage it on purpose.
     #[cfg(debug_assertions)]
     pub(super) fn state_mut(&mut self) -> &mut State {
@@ -33,7 +33,7 @@ impl Member {
         // Another state took the place of the one that it began with.
         self.ahead.take_if(|ahead| ahead.index <= marks.applied);
         let adopts = self.leading.as_ref().is_some_and(|leading| marks.leads && marks.ballot.term == leading.term);
-        if adopts || most == 0 || marks.applied >= marks.commit || self.healing.replaces_state() {
+        if adopts || most == 0 || marks.applied >= marks.commit || self.state_repair.replaces_state() {
             return most;
         }
         let mut weight = 0usize;
@@ -66,7 +66,7 @@ impl Member {
 
     /// Whether a branch rests on the state. Giving back its history would make the branch useless.
     pub(super) fn has_branch(&self) -> bool {
-        self.leading.as_ref().is_some_and(Leading::has_branch)
+        self.leading.as_ref().is_some_and(LeaderState::has_branch)
             || self.announced.as_ref().is_some_and(Announced::has_branch)
     }
 
@@ -75,7 +75,7 @@ impl Member {
         if self.ahead.as_ref().is_none_or(|ahead| ahead.index != index) {
             let mut incremental = IncrementalApply::new(&self.committed, batch.deltas());
             self.take_branch(batch).into_iter().for_each(|branch| incremental.go_on_from(branch));
-            self.ahead = Some(Ahead { index, incremental, is_whole: false });
+            self.ahead = Some(ApplyAhead { index, incremental, is_whole: false });
         }
         let ahead = self.ahead.as_mut().expect("it was put there just now");
         if !ahead.is_whole {

@@ -1,4 +1,4 @@
-//! From the records of a log to what consensus begins with. It may not know files.
+//! Replay of the log's records into the persistent state that Raft starts with. It may not know files.
 
 use raft::{Inconsistent, LogId, Membership, Recovered, Write};
 
@@ -14,7 +14,7 @@ use crate::Batch;
 /// A base before the known one says nothing new either: where a disk was full, the word of a snapshot may stand ahead of
 /// that of an older one.
 #[derive(Clone, Debug)]
-pub struct Fold {
+pub struct LogReplay {
     recovered: Recovered<Batch>,
     begin: Begin,
 }
@@ -31,7 +31,7 @@ enum Begin {
 
 /// Why records do not make a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unfoldable {
+pub enum ReplayError {
     /// A record does not fit behind the ones before it.
     #[error(transparent)]
     Inconsistent(#[from] Inconsistent),
@@ -40,18 +40,18 @@ pub enum Unfoldable {
     NoBase(LogId),
 }
 
-impl Fold {
+impl LogReplay {
     /// A log of a member that was founded with this membership.
     #[must_use]
-    pub fn new(initial: Membership) -> Fold {
-        Fold { recovered: Recovered::empty(initial), begin: Begin::Unknown }
+    pub fn new(initial: Membership) -> LogReplay {
+        LogReplay { recovered: Recovered::empty(initial), begin: Begin::Unknown }
     }
 
     /// Lets the next record take effect.
     ///
     /// # Errors
     /// It does not fit; nothing was changed.
-    pub fn add(&mut self, mut write: Write<Batch>) -> Result<(), Unfoldable> {
+    pub fn add(&mut self, mut write: Write<Batch>) -> Result<(), ReplayError> {
         if self.begin == Begin::Unknown {
             self.begin = if write.previous == LogId::default() { Begin::Known } else { Begin::Guessed };
             self.start_behind(&mut write);
@@ -80,9 +80,9 @@ impl Fold {
     ///
     /// # Errors
     /// The log begins in the middle and never said so.
-    pub fn finish(self) -> Result<Recovered<Batch>, Unfoldable> {
+    pub fn finish(self) -> Result<Recovered<Batch>, ReplayError> {
         match self.begin {
-            Begin::Guessed => Err(Unfoldable::NoBase(self.recovered.base.last)),
+            Begin::Guessed => Err(ReplayError::NoBase(self.recovered.base.last)),
             Begin::Unknown | Begin::Known => Ok(self.recovered),
         }
     }
@@ -114,7 +114,7 @@ mod tests {
 
     #[test]
     fn a_log_may_begin_with_a_record_whose_base_lies_before_it() {
-        let mut fold = Fold::new(Membership::of_voters([NodeId(1)]));
+        let mut fold = LogReplay::new(Membership::of_voters([NodeId(1)]));
         for write in [write(Some(10), 15, 0), write(None, 15, 5), write(Some(12), 20, 0), write(Some(17), 20, 3)] {
             fold.add(write).expect("each record follows the one before it");
         }
@@ -124,7 +124,7 @@ mod tests {
 
     #[test]
     fn a_base_behind_the_word_of_a_newer_one_changes_nothing() {
-        let mut fold = Fold::new(Membership::of_voters([NodeId(1)]));
+        let mut fold = LogReplay::new(Membership::of_voters([NodeId(1)]));
         for write in [write(None, 0, 20), write(Some(17), 20, 0), write(Some(12), 20, 3)] {
             fold.add(write).expect("each record follows the one before it");
         }

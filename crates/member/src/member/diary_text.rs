@@ -1,4 +1,4 @@
-//! The consensus core's facts in plain words, with the members' names. It may not know any time, nor what was seen.
+//! Text of Raft's events for the diary, with the members' names. It may not know any time, nor what was seen.
 
 use std::collections::{BTreeMap, BTreeSet};
 

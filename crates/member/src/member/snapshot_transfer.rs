@@ -1,15 +1,15 @@
-//! Which snapshots are on their way from and to this member, and how far they are. It may not know connections.
+//! Progress of the snapshot transfers from and to this member. It may not know connections.
 
 use std::collections::BTreeMap;
 
 use raft::NodeId;
 
 use super::Member;
-use crate::{DiaryKind, Now, TransferStatus};
+use crate::{DiaryKind, Now, SnapshotTransferStatus};
 
 /// What became of a snapshot on its way.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum TransferStep {
+pub enum SnapshotTransferStep {
     /// It begins from its first byte.
     Began {
         /// Its length in bytes.
@@ -41,50 +41,50 @@ pub enum TransferStep {
 }
 
 /// All that are under way, by peer and whether they are sent.
-pub(super) type Transfers = BTreeMap<(NodeId, bool), TransferStatus>;
+pub(super) type SnapshotTransfers = BTreeMap<(NodeId, bool), SnapshotTransferStatus>;
 
 impl Member {
-    pub(super) fn transfer(&mut self, now: Now, peer: NodeId, sending: bool, step: TransferStep) {
+    pub(super) fn transfer(&mut self, now: Now, peer: NodeId, sending: bool, step: SnapshotTransferStep) {
         self.status_due = true;
         if !sending {
             self.snapshot_arrives(now, &step);
         }
-        let name = self.story.name(peer);
+        let name = self.diary.name(peer);
         let way = if sending { format!("to {name}") } else { format!("from {name}") };
-        let new = |bytes, total| TransferStatus { peer, sending, bytes, total, resumed: 0 };
+        let new = |bytes, total| SnapshotTransferStatus { peer, sending, bytes, total, resumed: 0 };
         let known = self.transfers.get_mut(&(peer, sending));
         let line = match step {
-            TransferStep::Began { total } => {
+            SnapshotTransferStep::Began { total } => {
                 self.transfers.insert((peer, sending), new(0, total));
                 format!("snapshot {way} started: {total} bytes")
             }
-            TransferStep::Resumed { at, total } => {
+            SnapshotTransferStep::Resumed { at, total } => {
                 let transfer = self.transfers.entry((peer, sending)).or_insert(new(at, total));
                 transfer.bytes = at;
                 transfer.resumed += 1;
                 format!("snapshot {way} resumed at byte {at} of {total}")
             }
-            TransferStep::At(bytes) => {
+            SnapshotTransferStep::At(bytes) => {
                 if let Some(transfer) = known {
                     transfer.bytes = bytes;
                 }
                 return;
             }
-            TransferStep::Broke { at, why } => {
+            SnapshotTransferStep::Broke { at, why } => {
                 if let Some(transfer) = known {
                     transfer.bytes = at;
                 }
                 format!("snapshot {way} interrupted at byte {at}: {why}")
             }
-            TransferStep::Done => {
+            SnapshotTransferStep::Done => {
                 self.transfers.remove(&(peer, sending));
                 format!("snapshot {way} complete")
             }
-            TransferStep::Failed { why } => {
+            SnapshotTransferStep::Failed { why } => {
                 self.transfers.remove(&(peer, sending));
                 format!("snapshot {way} failed: {why}")
             }
         };
-        self.story.note(DiaryKind::Snapshot, line);
+        self.diary.note(DiaryKind::Snapshot, line);
     }
 }

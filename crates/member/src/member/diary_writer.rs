@@ -1,7 +1,7 @@
-//! What happens to this member and why, in plain words and numbers: the writer of its diary. The core gives the
-//! facts, this file adds names, times, and what the disk and the peers were like. Nothing is ever decided by it.
+//! Writer of the election diary: events and their causes, in words and numbers. The core gives the facts, this file adds names,
+//! times, and what the disk and the peers were like. Nothing is ever decided by it.
 
-mod telling;
+mod raft_events;
 #[cfg(test)]
 mod tests;
 
@@ -9,9 +9,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use raft::{Cause, NodeId, SoftState, Ticket, Trigger};
 
+use super::diary_sampling::DiarySampler;
+use super::diary_text::{Names, transfer};
 use super::gauges::{Disk, RoundTrips};
-use super::repeats::Repeats;
-use super::words::{Names, transfer};
 use crate::clock::{MILLISECOND, Now};
 use crate::diary::{DiaryEntry, DiaryKind, Facts, PeerFacts};
 use crate::{Histogram, MemberRole, PeerMessage, RoleChange};
@@ -26,7 +26,7 @@ const STORM_SPAN: u64 = 1_000 * MILLISECOND;
 
 /// The member's memory of what it saw of the others, and what came of it.
 #[derive(Clone, Debug)]
-pub(super) struct Story {
+pub(super) struct DiaryWriter {
     own: NodeId,
     names: Names,
     now: Now,
@@ -51,13 +51,13 @@ pub(super) struct Story {
     expired: (u64, u64),
     disk: Disk,
     round_trips: RoundTrips,
-    repeats: Repeats,
+    repeats: DiarySampler,
     entries: Vec<DiaryEntry>,
 }
 
-impl Story {
-    pub(super) fn new(own: NodeId, names: BTreeMap<NodeId, String>, log_end: raft::LogId, now: Now) -> Story {
-        Story {
+impl DiaryWriter {
+    pub(super) fn new(own: NodeId, names: BTreeMap<NodeId, String>, log_end: raft::LogId, now: Now) -> DiaryWriter {
+        DiaryWriter {
             own,
             names: Names::new(names),
             now,
@@ -77,7 +77,7 @@ impl Story {
             expired: (0, 0),
             disk: Disk::default(),
             round_trips: RoundTrips::default(),
-            repeats: Repeats::default(),
+            repeats: DiarySampler::default(),
             entries: Vec::new(),
         }
     }
@@ -362,7 +362,7 @@ impl Story {
     }
 }
 
-/// Kinds of which one after another may come for hours: see [`Repeats`].
+/// Kinds of which one after another may come for hours: see [`DiarySampler`].
 fn comes_in_series(kind: DiaryKind) -> bool {
     use DiaryKind as Kind;
     is_of_elections(kind)

@@ -1,4 +1,4 @@
-//! Decisions that were asked of a leader which is none any more, while the connection to it stands.
+//! Requests in doubt: forwarded to a member that has lost its leadership, while the connection to it stays open.
 //!
 //! A leader that stood still is deposed with requests in its sockets that it never read. It declines them when it runs again:
 //! they were definitely not applied, and the next leader is asked. What it had put into its log already it cannot tell of, and
@@ -10,13 +10,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use raft::NodeId;
 
-use super::Asking;
-use crate::message::Question;
+use super::Forwarder;
+use crate::message::LeaderRequest;
 use crate::{Failure, Reason, StreamId};
 
 /// The questions in doubt.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Doubts {
+pub(super) struct InDoubt {
     /// The former leader.
     of: Option<NodeId>,
     /// When each question is given up, in nanoseconds.
@@ -25,7 +25,7 @@ pub(super) struct Doubts {
     probe: Option<(u64, bool)>,
 }
 
-impl Doubts {
+impl InDoubt {
     pub(super) fn contains(&self, number: u64) -> bool {
         self.numbers.contains_key(&number)
     }
@@ -36,21 +36,21 @@ impl Doubts {
     }
 }
 
-impl Asking {
-    /// Another member leads, or none does. What the leader before was asked is in doubt for up to `patience` nanoseconds if it
+impl Forwarder {
+    /// Another member leads, or none does. What the leader before was asked is in doubt for up to `timeout` nanoseconds if it
     /// is connected. Gives the number of the probe for it, if there is a doubt.
-    pub(in crate::member) fn leader_changed(&mut self, now: u64, former: Option<NodeId>, patience: u64) -> Option<u64> {
+    pub(in crate::member) fn leader_changed(&mut self, now: u64, former: Option<NodeId>, timeout: u64) -> Option<u64> {
         if former.is_some() && self.doubts.of != former {
             self.give_up_doubts();
         }
         let is_sent = |number: &u64| self.was_sent(*number) && !self.doubts.contains(*number);
-        let is_decision = |asked: &super::Asked| matches!(asked.question, Question::Decide { .. });
+        let is_decision = |asked: &super::PendingRequest| matches!(asked.question, LeaderRequest::Decide { .. });
         let sent = self.asked.iter().filter(|(number, asked)| is_sent(number) && is_decision(asked));
         let sent: Vec<u64> = sent.map(|(number, _)| number).collect();
         let doubted = former.is_some() && !sent.is_empty();
         if doubted {
             self.doubts.of = former;
-            self.doubts.numbers.extend(sent.into_iter().map(|number| (number, now.saturating_add(patience))));
+            self.doubts.numbers.extend(sent.into_iter().map(|number| (number, now.saturating_add(timeout))));
         }
         self.leader_lost();
         doubted.then(|| self.probe(false))

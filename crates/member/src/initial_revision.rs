@@ -1,4 +1,4 @@
-//! The revision at which a new ensemble begins. It may not know how a configuration spells it.
+//! Initial revision of a new ensemble. It may not know how a configuration spells it.
 //!
 //! Clients remember the newest revision that they saw, and refuse a server that is behind it. So an ensemble that takes the
 //! place of another one can begin at a revision that is higher than any they saw. Each founder then begins with the same
@@ -38,7 +38,7 @@ pub fn differ(one: u64, other: u64) -> bool {
 mod tests {
     use super::*;
     use crate::NodeId;
-    use crate::member::{Greeter, Peers};
+    use crate::member::{PeerKind, Peers};
 
     #[test]
     fn only_founders_of_one_revision_and_their_ensemble_agree() {
@@ -65,7 +65,7 @@ mod tests {
     fn a_founder_that_was_not_added_to_the_ensemble_is_not_let_in() {
         let ensemble = number(mark(1 << 40), 77 << 32);
         let peers = Peers { ensemble_id: ensemble, list: Vec::new(), last_id: 3, ..Peers::default() };
-        assert_eq!(peers.greeted_by(NodeId(4), mark(1 << 40)), Greeter::Unknown);
-        assert_eq!(peers.greeted_by(NodeId(4), ensemble), Greeter::Newer);
+        assert_eq!(peers.classify(NodeId(4), mark(1 << 40)), PeerKind::Unknown);
+        assert_eq!(peers.classify(NodeId(4), ensemble), PeerKind::Newer);
     }
 }

@@ -1,12 +1,12 @@
-//! From what the consensus core reports to entries of the diary: one entry for each event, none left out.
+//! Diary entries for the events of Raft: one entry for each event, none left out.
 
 use raft::{Cause, ElectionKind, Index, NodeId, RaftEvent, SoftState, TallyEnd, VoteRefusal};
 
-use super::super::words::{election_kind, place, tally_end, transfer};
-use super::{Story, is_of_elections, role_of};
+use super::super::diary_text::{election_kind, place, tally_end, transfer};
+use super::{DiaryWriter, is_of_elections, role_of};
 use crate::diary::{DiaryKind, Facts};
 
-impl Story {
+impl DiaryWriter {
     /// Takes in what the core reports.
     pub(in crate::member) fn tell(&mut self, event: &RaftEvent) {
         match event {

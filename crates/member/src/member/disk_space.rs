@@ -1,5 +1,5 @@
-//! What a member does while its disk is full. Its log goes on in segments that were kept for that time; they are for what
-//! makes room again.
+//! Operation of a member with a full disk. Its log goes on in segments that were kept for that time; they are for what makes room
+//! again.
 //!
 //! - A leader hands leadership to a member whose disk has room. Nobody hands it to one that is short for its priority, and
 //!   who is short lets others campaign first. If all are short, the leader stays.
@@ -19,10 +19,10 @@ use std::collections::BTreeMap;
 use raft::{Input, Membership, NodeId};
 
 use super::Member;
-use super::leading::Leading;
+use super::leading::LeaderState;
 use super::snapshots::SAVE_AGAIN_AFTER;
 use crate::clock::MILLISECOND;
-use crate::message::{PeerMessage, Room};
+use crate::message::{DiskSpace, PeerMessage};
 use crate::{DiaryKind, Now, ShortageStatus};
 
 /// The state is written down anew when it got smaller by one part in so many.
@@ -45,12 +45,12 @@ pub struct DiskShortage {
 
 /// What stands against a request that would take of the last room there is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Scarce {
+pub(super) struct LowSpace {
     pub(super) bytes_left: u64,
     pub(super) reserve_bytes: u64,
 }
 
-impl Scarce {
+impl LowSpace {
     /// Whether so little is left that it is for what makes the state smaller alone.
     pub(super) fn is_strict(self) -> bool {
         self.bytes_left < self.reserve_bytes / 2
@@ -64,7 +64,7 @@ pub(super) struct Space {
     /// Since when it is, in nanoseconds, and in wall-clock milliseconds since 1970.
     since: (u64, u64),
     /// What members with whom there is a connection have said of themselves.
-    peers: BTreeMap<NodeId, Room>,
+    peers: BTreeMap<NodeId, DiskSpace>,
     /// When leadership is handed on next.
     hand_over_at: u64,
     /// When the state is written down next, if it got smaller.
@@ -91,8 +91,8 @@ impl Space {
         })
     }
 
-    fn own_room(&self) -> Option<Room> {
-        self.own.as_ref().map(|&DiskShortage { bytes_left, reserve_bytes, waits, .. }| Room {
+    fn own_room(&self) -> Option<DiskSpace> {
+        self.own.as_ref().map(|&DiskShortage { bytes_left, reserve_bytes, waits, .. }| DiskSpace {
             bytes_left,
             reserve_bytes,
             waits,
@@ -112,14 +112,14 @@ impl Member {
                     "disk full ({why}): the log uses its reserve, {bytes_left} of {reserve_bytes} bytes are left. As leader it \
                      refuses writes that add data"
                 );
-                self.story.note(DiaryKind::Space, line);
+                self.diary.note(DiaryKind::Space, line);
                 self.space.since = (now.nanoseconds, now.unix_milliseconds);
                 self.save_to_make_room(now);
             }
             (Some(_), None) => {
                 let took = now.nanoseconds.saturating_sub(self.space.since.0) / MILLISECOND;
                 let line = format!("disk has space again after {took} ms: writes resume");
-                self.story.note(DiaryKind::Space, line);
+                self.diary.note(DiaryKind::Space, line);
                 self.space.passed = 0;
             }
             (Some(_), Some(_)) => {}
@@ -131,17 +131,17 @@ impl Member {
             _ => None,
         };
         if let Some(line) = line {
-            self.story.note(DiaryKind::Space, line.into());
+            self.diary.note(DiaryKind::Space, line.into());
         }
         self.status_due = true;
         let room = self.space.own_room();
         let to_all = self.connected.iter().map(|&peer| (peer, PeerMessage::Space { room }));
         self.effects.send.extend(to_all);
-        self.mind_space(now);
+        self.check_disk_space(now);
     }
 
     /// A member says that its disk is full, or is not any more.
-    pub(super) fn peer_short(&mut self, peer: NodeId, room: Option<Room>) {
+    pub(super) fn peer_short(&mut self, peer: NodeId, room: Option<DiskSpace>) {
         if !self.connected.contains(&peer) {
             return;
         }
@@ -164,7 +164,7 @@ impl Member {
     }
 
     /// There is a connection to this peer: it does not know yet.
-    pub(super) fn tell_of_space(&mut self, peer: NodeId) {
+    pub(super) fn send_disk_space(&mut self, peer: NodeId) {
         if let Some(room) = self.space.own_room() {
             self.effects.send.push((peer, PeerMessage::Space { room: Some(room) }));
         }
@@ -178,7 +178,7 @@ impl Member {
     }
 
     /// What is to be done now and then while the disk is full.
-    pub(super) fn mind_space(&mut self, now: Now) {
+    pub(super) fn check_disk_space(&mut self, now: Now) {
         if !self.space.is_short() {
             return;
         }
@@ -198,7 +198,7 @@ impl Member {
 
     fn bytes_to_save(&self) -> u64 {
         // What was compacted leaves the state of a leader before it leaves the committed one.
-        let state = self.leading.as_ref().map_or(&self.committed, Leading::newest);
+        let state = self.leading.as_ref().map_or(&self.committed, LeaderState::newest);
         state.bytes() + state.history_bytes()
     }
 
@@ -217,8 +217,8 @@ impl Member {
         // A hand-over that comes to nothing holds requests up for an election timeout.
         let pause = self.options.pacing().election_max.saturating_mul(4);
         self.space.hand_over_at = now.nanoseconds.saturating_add(pause);
-        let line = format!("transfers leadership to {}, because its own disk is full", self.story.name(successor));
-        self.story.note(DiaryKind::Space, line);
+        let line = format!("transfers leadership to {}, because its own disk is full", self.diary.name(successor));
+        self.diary.note(DiaryKind::Space, line);
         let tag = self.new_tag();
         self.raft.step(Input::TransferLeader(tag, Some(successor)));
     }
@@ -234,7 +234,7 @@ impl Member {
     }
 
     /// What stands against growth, if anything does.
-    pub(super) fn scarce(&self) -> Option<Scarce> {
+    pub(super) fn scarce(&self) -> Option<LowSpace> {
         let own = self.space.own_room();
         let membership = self.raft.membership();
         let of_others = self.space.peers.iter().filter(|(id, _)| membership.is_voter(**id)).map(|(_, room)| *room);
@@ -242,7 +242,7 @@ impl Member {
         if own.is_none() && is_majority(membership, |id| self.has_room(id)) {
             return None;
         }
-        Some(Scarce { bytes_left: least.bytes_left, reserve_bytes: least.reserve_bytes })
+        Some(LowSpace { bytes_left: least.bytes_left, reserve_bytes: least.reserve_bytes })
     }
 
     /// Whether a majority can make entries durable, as far as this member knows.

@@ -1,12 +1,12 @@
-//! How much of each protocol a member sends to the leader without an answer. The rest waits here, where connections take turns. So
-//! one protocol's requests fill neither the connection to the leader nor the leader's memory. It may not know what is asked.
+//! Flow control of forwarding: a window of unanswered bytes for each protocol. The rest waits here, where connections take turns.
+//! So one protocol's requests fill neither the connection to the leader nor the leader's memory. It may not know what is asked.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::ProtocolId;
 use crate::member::backlog::Flow;
 use crate::member::fair_queue::FairQueue;
-use crate::message::Question;
+use crate::message::LeaderRequest;
 
 /// What a request counts for beside its bytes, so that small ones are bounded too.
 const REQUEST_BYTES: usize = 256;
@@ -35,8 +35,8 @@ impl Window {
     }
 
     /// Whether a new question may be sent now. If not, [`Window::leave`] gives it later.
-    pub(super) fn enter(&mut self, number: u64, question: &Question, is_urgent: bool) -> bool {
-        let Question::Decide { protocol, client, stream, request } = question else { return true };
+    pub(super) fn enter(&mut self, number: u64, question: &LeaderRequest, is_urgent: bool) -> bool {
+        let LeaderRequest::Decide { protocol, client, stream, request } = question else { return true };
         let (flow, bytes) = (Flow::of(*client, *stream), request.len() + REQUEST_BYTES);
         let open = self.protocols.entry(*protocol).or_default();
         let has_room = open.bytes < self.limit && open.waiting.is_empty();
@@ -50,8 +50,8 @@ impl Window {
     }
 
     /// A question was answered or failed. Those that may be sent in its place join `unsent`.
-    pub(super) fn leave(&mut self, number: u64, question: &Question, unsent: &mut BTreeSet<u64>) {
-        let Question::Decide { protocol, request, .. } = question else { return };
+    pub(super) fn leave(&mut self, number: u64, question: &LeaderRequest, unsent: &mut BTreeSet<u64>) {
+        let LeaderRequest::Decide { protocol, request, .. } = question else { return };
         if self.held.remove(&number) {
             return;
         }

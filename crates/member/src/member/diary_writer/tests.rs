@@ -22,16 +22,16 @@ fn id(term: u64, index: u64) -> LogId {
 }
 
 /// The diary of m1, which heard m2 at 900 and lost the connection to it at 1000; it is 1012 now.
-fn story() -> Story {
+fn diary() -> DiaryWriter {
     let names = [M1, M2, M3].map(|id| (id, format!("m{}", id.0))).into();
-    let mut story = Story::new(M1, names, id(3, 9), at(0));
-    story.turn(at(900), 900 * MILLISECOND);
-    story.heard(M2);
-    story.turn(at(1000), 1000 * MILLISECOND);
-    story.lost(M2);
-    story.take();
-    story.turn(at(1012), 1012 * MILLISECOND);
-    story
+    let mut diary = DiaryWriter::new(M1, names, id(3, 9), at(0));
+    diary.turn(at(900), 900 * MILLISECOND);
+    diary.heard(M2);
+    diary.turn(at(1000), 1000 * MILLISECOND);
+    diary.lost(M2);
+    diary.take();
+    diary.turn(at(1012), 1012 * MILLISECOND);
+    diary
 }
 
 fn stands(role: raft::Role, leader: Option<NodeId>, cause: Cause) -> RaftEvent {
@@ -39,9 +39,9 @@ fn stands(role: raft::Role, leader: Option<NodeId>, cause: Cause) -> RaftEvent {
 }
 
 fn written(event: &RaftEvent) -> DiaryEntry {
-    let mut story = story();
-    story.tell(event);
-    let mut entries = story.take();
+    let mut diary = diary();
+    diary.tell(event);
+    let mut entries = diary.take();
     assert_eq!(entries.len(), 1, "{event:?}");
     entries.remove(0)
 }
@@ -285,18 +285,18 @@ fn every_refusal_has_its_words_and_no_member_is_called_by_its_number() {
 
 #[test]
 fn an_election_tells_its_cause_its_votes_and_the_conditions() {
-    let mut story = story();
-    story.connected(M3);
-    story.synced(2_000_000, 9_000_000);
-    story.began_to_write(Ticket(4));
-    let pings = story.pings();
+    let mut diary = diary();
+    diary.connected(M3);
+    diary.synced(2_000_000, 9_000_000);
+    diary.began_to_write(Ticket(4));
+    let pings = diary.pings();
     assert_eq!(pings, [(M3, PeerMessage::Ping { number: 1 })], "only who is connected");
-    story.turn(at(1015), 1015 * MILLISECOND);
-    story.answered(M3, 1);
+    diary.turn(at(1015), 1015 * MILLISECOND);
+    diary.answered(M3, 1);
     let trigger = Trigger::ConnectionLost { leader: M2 };
-    story.tell(&stands(raft::Role::Candidate, None, Cause::Campaigns(trigger)));
-    story.turn(at(1020), 1020 * MILLISECOND);
-    story.tell(&RaftEvent::Tallied {
+    diary.tell(&stands(raft::Role::Candidate, None, Cause::Campaigns(trigger)));
+    diary.turn(at(1020), 1020 * MILLISECOND);
+    diary.tell(&RaftEvent::Tallied {
         kind: ElectionKind::Vote,
         term: Term(5),
         end: TallyEnd::Won,
@@ -304,8 +304,8 @@ fn an_election_tells_its_cause_its_votes_and_the_conditions() {
         refused: Vec::new(),
         silent: vec![M2],
     });
-    story.tell(&stands(raft::Role::Leader, Some(M1), Cause::Elected { trigger, votes: 2, voters: 3 }));
-    let leader = story.take().pop().expect("was written");
+    diary.tell(&stands(raft::Role::Leader, Some(M1), Cause::Elected { trigger, votes: 2, voters: 3 }));
+    let leader = diary.take().pop().expect("was written");
     assert_eq!(leader.kind, DiaryKind::Leader);
     assert_eq!(leader.text, "leads term 5: m2's connection was lost 20 ms ago; elected in 5 ms by 2 of 3");
     let facts = leader.facts;
@@ -321,22 +321,22 @@ fn an_election_tells_its_cause_its_votes_and_the_conditions() {
 
 #[test]
 fn stepping_down_is_told_apart_from_following() {
-    let mut story = story();
+    let mut diary = diary();
     let elected = Cause::Elected { trigger: Trigger::Alone, votes: 2, voters: 3 };
-    story.tell(&stands(raft::Role::Leader, Some(M1), elected));
-    story.tell(&stands(raft::Role::Follower, None, Cause::LostMajority { heard: 1, voters: 3 }));
-    story.tell(&stands(raft::Role::Follower, Some(M3), Cause::HeardLeader(M3)));
-    let entries: Vec<(DiaryKind, String)> = story.take().into_iter().map(|entry| (entry.kind, entry.text)).collect();
+    diary.tell(&stands(raft::Role::Leader, Some(M1), elected));
+    diary.tell(&stands(raft::Role::Follower, None, Cause::LostMajority { heard: 1, voters: 3 }));
+    diary.tell(&stands(raft::Role::Follower, Some(M3), Cause::HeardLeader(M3)));
+    let entries: Vec<(DiaryKind, String)> = diary.take().into_iter().map(|entry| (entry.kind, entry.text)).collect();
     let cause = "lost the quorum: contact to 1 of 3 voters";
     assert_eq!(entries[1], (DiaryKind::StepDown, format!("lost leadership, term 5: {cause}")));
     assert_eq!(entries[2], (DiaryKind::Follower, "follows m3 in term 5".into()));
-    assert_eq!(story.changes().len(), 3);
-    assert_eq!(story.leader_changes(), 2);
+    assert_eq!(diary.changes().len(), 3);
+    assert_eq!(diary.leader_changes(), 2);
 }
 
 #[test]
 fn what_happens_for_hours_fills_no_diary() {
-    let mut story = story();
+    let mut diary = diary();
     let refused = RaftEvent::Refused {
         kind: ElectionKind::PreVote,
         to: M3,
@@ -344,57 +344,57 @@ fn what_happens_for_hours_fills_no_diary() {
         why: VoteRefusal::LeaderAlive(Some(M2)),
     };
     for second in 2..2002 {
-        story.turn(at(second * 1000), second * 1000 * MILLISECOND);
-        story.tell(&refused);
+        diary.turn(at(second * 1000), second * 1000 * MILLISECOND);
+        diary.tell(&refused);
     }
-    let times: Vec<Option<u64>> = story.take().iter().map(|entry| entry.facts.times).collect();
+    let times: Vec<Option<u64>> = diary.take().iter().map(|entry| entry.facts.times).collect();
     let powers = (1..11).map(|power| Some(1 << power));
     assert_eq!(times, std::iter::once(None).chain(powers).collect::<Vec<_>>());
-    story.turn(at(2_100_000), 2_100_000 * MILLISECOND);
-    story.tell(&refused);
-    assert_eq!(story.take().len(), 1, "after a pause it is news again");
+    diary.turn(at(2_100_000), 2_100_000 * MILLISECOND);
+    diary.tell(&refused);
+    assert_eq!(diary.take().len(), 1, "after a pause it is news again");
 }
 
 #[test]
 fn a_member_that_did_not_run_says_so() {
-    let mut story = story();
-    story.turn(at(1300), 1300 * MILLISECOND);
-    assert_eq!(story.take(), [], "woken when it was due");
-    story.turn(at(6300), 1350 * MILLISECOND);
-    let entry = story.take().remove(0);
+    let mut diary = diary();
+    diary.turn(at(1300), 1300 * MILLISECOND);
+    assert_eq!(diary.take(), [], "woken when it was due");
+    diary.turn(at(6300), 1350 * MILLISECOND);
+    let entry = diary.take().remove(0);
     assert_eq!(entry.kind, DiaryKind::Paused);
     assert!(entry.text.starts_with("paused for 5000 ms"), "{}", entry.text);
 }
 
 #[test]
 fn a_storm_of_expiries_is_one_entry() {
-    let mut story = story();
+    let mut diary = diary();
     for (time, count) in [(2000, 10), (2500, 7), (2900, 0), (3100, 0), (4000, 3), (9000, 0)] {
-        story.turn(at(time), time * MILLISECOND);
-        story.expired(count);
+        diary.turn(at(time), time * MILLISECOND);
+        diary.expired(count);
     }
-    let texts: Vec<String> = story.take().into_iter().map(|entry| entry.text).collect();
+    let texts: Vec<String> = diary.take().into_iter().map(|entry| entry.text).collect();
     assert_eq!(texts, ["17 leases expired within one second"]);
 }
 
 #[test]
 fn the_longest_sync_is_forgotten_after_a_while() {
-    let mut story = story();
-    let worst_after = |story: &mut Story, time: u64, took: u64| {
-        story.turn(at(time), time * MILLISECOND);
-        story.synced(took, took);
-        story.disk.facts(story.now).expect("is known").worst_microseconds
+    let mut diary = diary();
+    let worst_after = |diary: &mut DiaryWriter, time: u64, took: u64| {
+        diary.turn(at(time), time * MILLISECOND);
+        diary.synced(took, took);
+        diary.disk.facts(diary.now).expect("is known").worst_microseconds
     };
-    assert_eq!(worst_after(&mut story, 2_000, 5_000_000), 5_000);
-    assert_eq!(worst_after(&mut story, 31_000, 1_000_000), 5_000);
-    assert_eq!(worst_after(&mut story, 62_000, 1_000_000), 1_000);
+    assert_eq!(worst_after(&mut diary, 2_000, 5_000_000), 5_000);
+    assert_eq!(worst_after(&mut diary, 31_000, 1_000_000), 5_000);
+    assert_eq!(worst_after(&mut diary, 62_000, 1_000_000), 1_000);
 }
 
 #[test]
 fn a_diary_begins_with_the_start_even_if_peers_were_quicker() {
-    let mut story = Story::new(M1, [(M2, "m2".to_owned())].into(), LogId::default(), at(0));
-    story.connected(M2);
-    story.tell(&stands(raft::Role::Follower, None, Cause::Started));
-    let texts: Vec<String> = story.take().into_iter().map(|entry| entry.text).collect();
+    let mut diary = DiaryWriter::new(M1, [(M2, "m2".to_owned())].into(), LogId::default(), at(0));
+    diary.connected(M2);
+    diary.tell(&stands(raft::Role::Follower, None, Cause::Started));
+    let texts: Vec<String> = diary.take().into_iter().map(|entry| entry.text).collect();
     assert_eq!(texts, ["started as a follower in term 5; its log is empty", "is connected to m2"]);
 }

@@ -1,5 +1,5 @@
-//! What a member does when its rows are not those of the others: it stops serving, gets the state of its leader, puts its own
-//! log on top of that, and serves again. If it leads, it stops deciding at once and hands leadership on first.
+//! Repair of a diverged state: the member stops serving, gets the leader's snapshot, replays its own log on it, and serves again.
+//! If it leads, it stops deciding at once and hands leadership on first.
 //!
 //! Its log is sound: entries carry checksums of their own. So it goes on to vote and to acknowledge entries, and only what
 //! it made of them is thrown away. It campaigns only if nobody else does for long: it could not decide anything.
@@ -32,7 +32,7 @@ const CAMPAIGN_AT: u32 = 8;
 
 /// How far a member is with getting another state.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Healing {
+pub(super) struct StateRepair {
     /// Since when it does not serve, in nanoseconds; none while all is well.
     since: Option<u64>,
     /// It is certain that this member is wrong.
@@ -62,7 +62,7 @@ struct Received {
     state: State,
 }
 
-impl Healing {
+impl StateRepair {
     pub(super) fn is_under_way(&self) -> bool {
         self.since.is_some()
     }
@@ -104,13 +104,13 @@ impl Member {
     /// This member's rows are not those of the others, and it is this one that is wrong: whatever it would answer from now
     /// on could be wrong too.
     pub(super) fn diverged(&mut self, now: Now, divergence: Divergence) {
-        if self.healing.replaces_state() {
+        if self.state_repair.replaces_state() {
             return;
         }
         let Divergence { index, own, others } = divergence;
         let leads = self.leading.is_some();
         let next = if leads { "transfers leadership, " } else { "" };
-        self.story.note(
+        self.diary.note(
             DiaryKind::Divergence,
             format!(
                 "state diverged after entry {index} (hash {own:032x}, the other members have {others:032x}): {next}stops \
@@ -122,10 +122,10 @@ impl Member {
 
     /// Rows of this member changed in its memory, and its hash does not show it: nobody else can notice.
     pub(super) fn decayed(&mut self, now: Now) {
-        if self.healing.replaces_state() {
+        if self.state_repair.replaces_state() {
             return;
         }
-        self.story.note(
+        self.diary.note(
             DiaryKind::Divergence,
             "memory error: data changed in RAM. The member stops serving and is repaired from its disk or the leader. Test \
                  this machine's memory".to_string(),
@@ -143,23 +143,23 @@ impl Member {
     /// Another state is to take the place of this member's. The leader is asked for its own from `ask_at` on, in nanoseconds.
     fn give_up_state(&mut self, now: Now, ask_at: u64) {
         self.stop_serving(now);
-        self.healing.certain = true;
-        self.healing.ask_at = ask_at;
+        self.state_repair.certain = true;
+        self.state_repair.ask_at = ask_at;
         if let Some(leading) = self.leading.take() {
-            self.membership.reign_ended();
+            self.membership.leadership_ended();
             let told = leading.resign(&mut self.effects.discarded);
-            self.tell_from(now, told);
+            self.respond_from(now, told);
             self.start_leading(now);
         }
     }
 
     /// This member's rows are not the leader's, and too few members were heard to say who is wrong.
     pub(super) fn doubted(&mut self, now: Now, divergence: Divergence) {
-        if self.healing.is_under_way() {
+        if self.state_repair.is_under_way() {
             return;
         }
         let Divergence { index, own, others } = divergence;
-        self.story.note(
+        self.diary.note(
             DiaryKind::Divergence,
             format!(
                 "state differs from the leader's after entry {index} (hash {own:032x}, the leader has {others:032x}): stops \
@@ -170,32 +170,32 @@ impl Member {
     }
 
     fn stop_serving(&mut self, now: Now) {
-        self.healing.since.get_or_insert(now.nanoseconds);
-        self.asking.stop(&Reason::Diverged);
+        self.state_repair.since.get_or_insert(now.nanoseconds);
+        self.forwarder.stop(&Reason::Diverged);
         self.snapshots.abandon();
         self.status_due = true;
     }
 
     /// This member's rows are those of the others: if it was in doubt, it is not any more.
     pub(super) fn cleared(&mut self, now: Now) {
-        if self.healing.replaces_state() {
+        if self.state_repair.replaces_state() {
             return;
         }
-        let Some(since) = self.healing.since.take() else { return };
-        self.asking.start_again();
+        let Some(since) = self.state_repair.since.take() else { return };
+        self.forwarder.start_again();
         let took = now.nanoseconds.saturating_sub(since) / MILLISECOND;
-        self.story.note(DiaryKind::Repaired, format!("state matches the majority, serving again after {took} ms"));
+        self.diary.note(DiaryKind::Repaired, format!("state matches the majority, serving again after {took} ms"));
         self.status_due = true;
     }
 
     /// Asks the leader for its state, as long as this member needs one.
     pub(super) fn ask_for_state(&mut self, now: Now) {
         let Some(leader) = self.soft_state.leader.filter(|leader| self.connected.contains(leader)) else { return };
-        let is_there = self.healing.received.is_some();
-        if !self.healing.replaces_state() || is_there || now.nanoseconds < self.healing.ask_at {
+        let is_there = self.state_repair.received.is_some();
+        if !self.state_repair.replaces_state() || is_there || now.nanoseconds < self.state_repair.ask_at {
             return;
         }
-        self.healing.ask_at = now.nanoseconds.saturating_add(ASK_AGAIN);
+        self.state_repair.ask_at = now.nanoseconds.saturating_add(ASK_AGAIN);
         let above = self.raft.entries_after(Index::ZERO).next().map_or(self.applied, |(first, _)| first.previous());
         self.effects.send.push((leader, PeerMessage::WantState { above: above.0 }));
     }
@@ -212,7 +212,7 @@ impl Member {
         if self.snapshots.newest_index().is_some_and(|newest| newest >= above) {
             self.send_snapshot(peer);
         } else {
-            self.healing.wanted_by.insert(peer, above);
+            self.state_repair.wanted_by.insert(peer, above);
             self.snapshots.order_now();
         }
     }
@@ -220,14 +220,14 @@ impl Member {
     /// A snapshot was written: those who waited for one get it.
     pub(super) fn send_wanted_states(&mut self) {
         if self.soft_state.role != Role::Leader {
-            self.healing.wanted_by.clear();
+            self.state_repair.wanted_by.clear();
         }
         // What was written down before this member gave up its state may be wrong.
-        if self.healing.is_under_way() {
+        if self.state_repair.is_under_way() {
             return;
         }
         let newest = self.snapshots.newest_index().unwrap_or_default();
-        let ready: Vec<_> = self.healing.wanted_by.extract_if(.., |_, above| *above <= newest).collect();
+        let ready: Vec<_> = self.state_repair.wanted_by.extract_if(.., |_, above| *above <= newest).collect();
         ready.into_iter().for_each(|(peer, _)| self.send_snapshot(peer));
     }
 
@@ -235,10 +235,10 @@ impl Member {
     pub(super) fn heal(&mut self, now: Now, meta: &SnapshotMeta, state: State) -> Option<State> {
         let last: Index = meta.last.index;
         if last <= self.applied {
-            if self.healing.received.as_ref().is_some_and(|received| received.reached >= last) {
+            if self.state_repair.received.as_ref().is_some_and(|received| received.reached >= last) {
                 return Some(state);
             }
-            let before = self.healing.received.replace(Received { taken_at: last, reached: last, state });
+            let before = self.state_repair.received.replace(Received { taken_at: last, reached: last, state });
             return before.map(|received| received.state);
         }
         self.raft.step(Input::InstallSnapshot(meta.clone()));
@@ -253,8 +253,8 @@ impl Member {
 
     /// Puts the entries that were applied already on top of a received state, as many as one turn should. Once it has all of them
     /// it takes the place of this member's own.
-    pub(super) fn go_on_healing(&mut self, now: Now) {
-        let Some(Received { taken_at, mut reached, mut state }) = self.healing.received.take() else { return };
+    pub(super) fn continue_repair(&mut self, now: Now) {
+        let Some(Received { taken_at, mut reached, mut state }) = self.state_repair.received.take() else { return };
         let (mut weight, mut fits) = (0, true);
         for (index, entry) in self.raft.entries_after(reached).take_while(|(index, _)| *index <= self.applied) {
             if weight >= self.applied_per_turn() {
@@ -278,7 +278,7 @@ impl Member {
             let before = self.replace_state(now, taken_at, state);
             self.effects.discarded.push(before);
         } else {
-            self.healing.received = Some(Received { taken_at, reached, state });
+            self.state_repair.received = Some(Received { taken_at, reached, state });
             self.hurried = true;
         }
     }
@@ -287,16 +287,17 @@ impl Member {
     /// before.
     fn replace_state(&mut self, now: Now, taken_at: Index, state: State) -> State {
         let before = std::mem::replace(&mut self.committed, state);
-        let took = self.healing.since.take().map_or(0, |since| now.nanoseconds.saturating_sub(since) / MILLISECOND);
-        self.effects.discarded.extend(self.healing.received.take().map(|received| received.state));
-        self.healing.certain = false;
-        self.healing.healed += 1;
+        let took =
+            self.state_repair.since.take().map_or(0, |since| now.nanoseconds.saturating_sub(since) / MILLISECOND);
+        self.effects.discarded.extend(self.state_repair.received.take().map(|received| received.state));
+        self.state_repair.certain = false;
+        self.state_repair.healed += 1;
         self.digests = Digests::continued(&self.digests);
         // What this member wrote down by itself before may be wrong as well.
         self.snapshots.order_now();
         self.published_index = Index::ZERO;
-        self.asking.start_again();
-        self.story.note(
+        self.forwarder.start_again();
+        self.diary.note(
             DiaryKind::Repaired,
             format!("state repaired after {took} ms from a snapshot of entry {taken_at}, serving again"),
         );

@@ -1,4 +1,4 @@
-//! What a member with a full disk does and refuses, and how it goes on.
+//! Tests of a member with a full disk: its refusals, and its recovery.
 
 use std::time::Duration;
 
