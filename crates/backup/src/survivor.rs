@@ -26,7 +26,7 @@ use member::roster::Roster;
 use member::{Logged, decode_logged};
 use node::{
     Batch, DiaryEntry, DiaryKind, Facts, LOG_FOLDER, LogReplay, Members, Options, Protocol, SNAPSHOT_FOLDER, Snapshots,
-    carry_over, unfinished_recovery,
+    copy_diary, unfinished_recovery,
 };
 
 /// What a stopped member holds.
@@ -170,7 +170,7 @@ pub fn found_anew(
         text,
         facts: Facts::default(),
     };
-    carry_over(&options.data, &beginning.data, &told)?;
+    copy_diary(&options.data, &beginning.data, &told)?;
     exchange::exchange(&options.data, unix_milliseconds / 1000)
 }
 

@@ -16,7 +16,7 @@ pub(crate) fn aside<T: Send + 'static>(
     let (tell, told) = oneshot::channel();
     let thread = std::thread::Builder::new().name("etcd aside".to_owned());
     let started = thread.spawn(server::inherit_scope(move || {
-        node::stand_back();
+        node::lower_priority();
         // Whoever asked may be gone.
         let _ = tell.send(work());
     }));

@@ -1,4 +1,4 @@
-//! What a protocol's front end holds: the door to the member from any task. It may not know what the core
+//! Handle of the member: a front end submits requests and reads the state through it, from any task. It may not know what the core
 //! thread does with a request, only how to post one and await its answer.
 
 use std::collections::BTreeMap;
@@ -19,7 +19,7 @@ use tokio::sync::{oneshot, watch};
 use crate::cutoff::{Cutoff, Cutoffs, last_view};
 use crate::hub::{Hub, Mailbox};
 use crate::memory::{Memory, Share};
-use crate::shell::diary::Shelf;
+use crate::shell::diary::DiaryStore;
 use crate::shell::inbox::{Class, Inbox, Posted};
 use crate::timings::Timings;
 use crate::traffic::Traffic;
@@ -92,13 +92,13 @@ pub(crate) struct Shared {
     /// Until when this member may act as leader, in nanoseconds since `started`.
     pub(crate) confirmed_until: AtomicU64,
     pub(crate) memory: Arc<Memory>,
-    diary: Shelf,
+    diary: DiaryStore,
     next_tag: AtomicU64,
     next_stream: AtomicU64,
 }
 
 impl Shared {
-    pub(crate) fn new(inbox: Inbox, view: View, status: Status, limits: Limits, diary: Shelf) -> Arc<Shared> {
+    pub(crate) fn new(inbox: Inbox, view: View, status: Status, limits: Limits, diary: DiaryStore) -> Arc<Shared> {
         let hub = Arc::new(Hub::new(view.revision(), limits.mailbox_changes, limits.client_memory_bytes / 8));
         Arc::new(Shared {
             inbox,

@@ -44,17 +44,17 @@ pub use options::{Encryption, Options};
 pub use port::BoundPort;
 pub use restart::Unconfirmed;
 pub use shell::diary::read_diary;
-pub use shell::{Fatal, RecoveryError, Running, StartError, random, stand_back, start, start_with};
+pub use shell::{Fatal, RecoveryError, Running, StartError, lower_priority, random, start, start_with};
 // The half of the shell that knows files but no threads: the simulator runs it over disks in memory, and backups are made and
 // read with it.
 pub use shell::{
-    Attempts, DIARY_FOLDER, DamagedSegments, LOG_FOLDER, LogWriter, PEERS_FOLDER, Partial, Receiving, Recovery,
-    SNAPSHOT_FOLDER, ScrubRound, Scrubbed, SnapshotFile, Snapshots, carry_over, load_stream, recover_from,
-    snapshot_head, snapshot_pieces, unfinished_recovery,
+    DIARY_FOLDER, DamagedSegments, IncomingSnapshot, LOG_FOLDER, LogWriter, PEERS_FOLDER, PartialSnapshot, Recovery,
+    SNAPSHOT_FOLDER, ScrubRound, ScrubStep, SnapshotFile, Snapshots, TransferAttempts, copy_diary, load_stream,
+    recover_from, snapshot_head, snapshot_pieces, unfinished_recovery,
 };
 pub use slots::{Slot, Slots};
 pub use throttle::LogThrottle;
-pub use traffic::{PeerTraffic, Transfers};
+pub use traffic::{PeerTraffic, SnapshotTransfers};
 
 /// # Panics
 /// Always, for a test of the panic hook, which goes by the panic's crate. Debug builds only.

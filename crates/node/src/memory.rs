@@ -123,7 +123,7 @@ enum Part {
 impl Share {
     /// Waits until `bytes` may be allocated. Nothing is held if the future is dropped.
     ///
-    /// A task must not wait here while it holds a charge that only itself releases: all tasks could then wait for each other. It
+    /// A task must not wait here while it holds a charge that only itself frees: all tasks could then wait for each other. It
     /// reserves once for all its steps, or goes on with [`Charge::resize`].
     pub async fn reserve(&self, bytes: usize) -> Charge {
         if let Ok(charge) = self.try_reserve(bytes) {
@@ -172,7 +172,7 @@ impl Share {
         Err(Reason::Overloaded { limit: KEY, value: self.0.memory.limit as u64 })
     }
 
-    /// Charges bytes that are allocated already, even beyond the budget. Later reservations wait until they are released.
+    /// Charges bytes that are allocated already, even beyond the budget. Later reservations wait until they are freed.
     pub fn charge(&self, bytes: usize) -> Charge {
         let part = self.try_small(bytes).or_else(|| self.try_large(bytes)).unwrap_or_else(|| {
             self.0.own.take_anyway(bytes);
@@ -245,9 +245,9 @@ impl Share {
     }
 }
 
-/// Bytes of the budget. They are released when this value is dropped.
+/// Bytes of the budget. They are freed when this value is dropped.
 #[derive(Debug)]
-#[must_use = "the bytes are released when the charge is dropped"]
+#[must_use = "the bytes are freed when the charge is dropped"]
 pub struct Charge {
     share: Share,
     bytes: usize,
@@ -264,7 +264,7 @@ impl Charge {
     /// Holds `bytes` from now on, without waiting: as [`Share::charge`] if they are more.
     pub fn resize(&mut self, bytes: usize) {
         if bytes <= self.bytes {
-            return self.release(self.bytes - bytes);
+            return self.free(self.bytes - bytes);
         }
         if self.part == Part::Small {
             *self = self.share.charge(bytes);
@@ -276,7 +276,7 @@ impl Charge {
         self.bytes = bytes;
     }
 
-    fn release(&mut self, bytes: usize) {
+    fn free(&mut self, bytes: usize) {
         self.bytes -= bytes;
         self.share.0.account.held.fetch_sub(bytes, Ordering::Relaxed);
         self.share.pools(self.part).into_iter().for_each(|pool| pool.give_back(bytes));
@@ -285,6 +285,6 @@ impl Charge {
 
 impl Drop for Charge {
     fn drop(&mut self) {
-        self.release(self.bytes);
+        self.free(self.bytes);
     }
 }

@@ -1,4 +1,4 @@
-//! How the limit on open files is divided, so that clients leave enough for the log. It does not count what is open.
+//! Division of the limit on open files, so that clients leave enough for the log. It does not count what is open.
 
 use rustix::process::{Resource, getrlimit};
 

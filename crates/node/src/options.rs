@@ -1,5 +1,5 @@
-//! What a running member is told: who it is, where it listens, and where its data lies. It may not know how the settings are
-//! spelt in a file.
+//! Options of a running member: its identity, its addresses and its data folder. It may not know how the settings are spelt in a
+//! file.
 
 use std::path::PathBuf;
 use std::sync::Arc;

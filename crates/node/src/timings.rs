@@ -1,4 +1,4 @@
-//! What this member's threads take their time for. Only for people to read.
+//! Timings of this member's threads. Only for people to read.
 
 use std::sync::atomic::AtomicU64;
 

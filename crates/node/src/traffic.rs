@@ -1,4 +1,4 @@
-//! What members exchange, counted where it passes. It knows no message, and nothing is ever decided by it.
+//! Counters of the traffic between members. It knows no message, and nothing is ever decided by it.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -21,14 +21,14 @@ pub struct PeerTraffic {
     /// How often the connection to it ended.
     pub disconnected: u64,
     /// Snapshots to it. One that goes on after its connection broke counts once.
-    pub snapshots_sent: Transfers,
+    pub snapshots_sent: SnapshotTransfers,
     /// Snapshots from it, by connection: one that goes on after its connection broke counts as failed and again.
-    pub snapshots_received: Transfers,
+    pub snapshots_received: SnapshotTransfers,
 }
 
 /// Snapshots on one way.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Transfers {
+pub struct SnapshotTransfers {
     /// How many are under way now.
     pub under_way: u64,
     /// How many were kept at the other end.
@@ -106,9 +106,9 @@ struct SharedTransfers {
 }
 
 impl SharedTransfers {
-    fn read(&self) -> Transfers {
+    fn read(&self) -> SnapshotTransfers {
         let durations = self.durations.read();
-        Transfers {
+        SnapshotTransfers {
             under_way: self.under_way.load(Ordering::Relaxed),
             succeeded: durations.count(),
             failed: self.failed.load(Ordering::Relaxed),
@@ -169,7 +169,8 @@ mod tests {
         let traffic = Traffic::default();
         let flow = traffic.with(NodeId(2));
         let counts = || {
-            let Transfers { under_way, succeeded, failed, durations } = traffic.read()[&NodeId(2)].snapshots_sent;
+            let SnapshotTransfers { under_way, succeeded, failed, durations } =
+                traffic.read()[&NodeId(2)].snapshots_sent;
             assert_eq!(durations.count(), succeeded);
             (under_way, succeeded, failed)
         };
@@ -179,6 +180,6 @@ mod tests {
         assert_eq!(counts(), (1, 1, 0));
         drop(other);
         assert_eq!(counts(), (0, 1, 1));
-        assert_eq!(traffic.read()[&NodeId(2)].snapshots_received, Transfers::default());
+        assert_eq!(traffic.read()[&NodeId(2)].snapshots_received, SnapshotTransfers::default());
     }
 }

@@ -14,7 +14,7 @@ use super::archivist::Archivist;
 use super::{FolderVault, Vault};
 use crate::BackupOptions;
 use member::Archived;
-use node::{AppliedEntries, Handle, View, stand_back};
+use node::{AppliedEntries, Handle, View, lower_priority};
 
 /// The longest that states rest after one that failed.
 const REST_MAX: Duration = Duration::from_secs(600);
@@ -79,7 +79,7 @@ impl Keeper {
 
     /// Works until the member stops, and puts the rest there then.
     pub(crate) fn run(mut self) {
-        stand_back();
+        lower_priority();
         let mut due = Instant::now() + self.flush_interval;
         loop {
             let taken = self.waiting.next(due.saturating_duration_since(Instant::now()));

@@ -1,4 +1,4 @@
-//! What a million leases cost that are kept alive: `cargo xtask bench leases`.
+//! Benchmark of a million leases that are kept alive: `cargo xtask bench leases`.
 //!
 //! One member that leads itself, as the shell drives it but without a disk: entries are durable at once. Its clock is
 //! moved by hand, so that a minute of leases takes as long as its work does. Times are what the thread had of a processor.

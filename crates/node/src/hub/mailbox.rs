@@ -265,7 +265,7 @@ impl Mailbox {
         Some(match content.items.pop_front()? {
             Item::Changes { group, revision, batch } => {
                 content.subtract(&batch);
-                self.hub.dispatchers[group].held.release(batch.list_bytes());
+                self.hub.dispatchers[group].held.free(batch.list_bytes());
                 Delivery::Changes { revision, changes: batch.changes }
             }
             Item::Lost { token, from_revision } => Delivery::Lost { token, from_revision },

@@ -23,7 +23,7 @@ impl Held {
         self.0.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    pub(super) fn release(&self, bytes: usize) {
+    pub(super) fn free(&self, bytes: usize) {
         self.0.fetch_sub(bytes, Ordering::Relaxed);
     }
 }
@@ -86,7 +86,7 @@ impl Notice {
 impl Drop for Notice {
     fn drop(&mut self) {
         if let Some(held) = &self.held {
-            held.release(self.bytes() + self.forms.iter().filter_map(OnceLock::get).map(Bytes::len).sum::<usize>());
+            held.free(self.bytes() + self.forms.iter().filter_map(OnceLock::get).map(Bytes::len).sum::<usize>());
         }
     }
 }

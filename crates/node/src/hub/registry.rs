@@ -161,7 +161,7 @@ impl Registry {
             let queue = &self.mailboxes.get(&mailbox).expect("a mailbox with a watch is registered").queue;
             // Only the watches that were due lose their place; the quiet ones of the same box keep theirs.
             if let Err(batch) = queue.push(self.group, due.revision, batch, self.capacity) {
-                self.held.release(batch.list_bytes());
+                self.held.free(batch.list_bytes());
                 self.lose(mailbox, batch.places(due.revision));
             } else {
                 filled.push(Arc::clone(queue));
@@ -198,7 +198,7 @@ impl Registry {
             }
             let mut places = due.remove(mailbox).places(due.revision);
             let queue = self.mailboxes[&mailbox].queue.clone();
-            self.held.release(queue.withdraw(self.group, &mut places));
+            self.held.free(queue.withdraw(self.group, &mut places));
             places.into_keys().for_each(|token| self.unwatch(mailbox, token));
         }
         self.held_least = self.held.bytes() + due.list_bytes;

@@ -1,4 +1,4 @@
-//! What a box holds is bounded; who reads too slowly is told from where to read on, and nobody else is disturbed.
+//! Tests of the hub: a mailbox is bounded, and a slow watcher learns its revision to resume from and delays no other.
 
 use std::sync::Arc;
 

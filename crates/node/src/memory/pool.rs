@@ -1,9 +1,9 @@
 //! One part of the budget: bytes that are handed out in the order of asking. It does not know who holds them.
 //!
-//! While no task waits, taking and releasing cost one atomic operation each, and no lock.
+//! While no task waits, taking and freeing cost one atomic operation each, and no lock.
 
 use std::sync::atomic::AtomicUsize;
-// A release must see a new waiter, or that waiter must see the release.
+// A task that frees bytes must see a new waiter, or that waiter must see the free bytes.
 use std::sync::atomic::Ordering::SeqCst;
 
 use tokio::sync::{Mutex, Notify};
@@ -18,7 +18,7 @@ pub(super) struct Pool {
     waiters: AtomicUsize,
     /// The first waiter holds it. Tokio's mutex is fair.
     queue: Mutex<()>,
-    released: Notify,
+    freed: Notify,
 }
 
 /// Bytes that go back to their pool unless they are kept.
@@ -31,7 +31,7 @@ struct Waiter<'a>(&'a Pool);
 impl Pool {
     pub(super) fn new(size: usize) -> Pool {
         let (held, waiters) = (AtomicUsize::new(0), AtomicUsize::new(0));
-        Pool { size, largest: usize::MAX, held, waiters, queue: Mutex::new(()), released: Notify::new() }
+        Pool { size, largest: usize::MAX, held, waiters, queue: Mutex::new(()), freed: Notify::new() }
     }
 
     /// A pool of which up to seven eighths may be held for ever. One large amount may overdraw it, or it would never fit.
@@ -44,7 +44,7 @@ impl Pool {
         let _waiter = Waiter(self);
         let _first = self.queue.lock().await;
         while !self.take_if_free(bytes) {
-            self.released.notified().await;
+            self.freed.notified().await;
         }
         Taken(self, bytes)
     }
@@ -65,7 +65,7 @@ impl Pool {
     pub(super) fn give_back(&self, bytes: usize) {
         self.held.fetch_sub(bytes, SeqCst);
         if self.waiters.load(SeqCst) > 0 {
-            self.released.notify_one();
+            self.freed.notify_one();
         }
     }
 

@@ -52,7 +52,7 @@ fn a_full_connection_waits_alone_and_still_sends_small_messages() {
 }
 
 #[test]
-fn a_small_message_goes_on_when_another_small_one_is_released() {
+fn a_small_message_goes_on_when_another_small_one_is_freed() {
     let share = memory().share(GREEDY);
     let _large = share.try_reserve(2 * MIB).unwrap();
     let mut small: Vec<Charge> = std::iter::from_fn(|| share.try_reserve(SMALL_MESSAGE_BYTES).ok()).collect();
@@ -102,7 +102,7 @@ fn a_dropped_waiter_holds_nothing() {
 }
 
 #[test]
-fn bytes_beyond_the_budget_delay_later_reservations_until_they_are_released() {
+fn bytes_beyond_the_budget_delay_later_reservations_until_they_are_freed() {
     let memory = memory();
     let mut charge = memory.share(GREEDY).charge(100);
     charge.resize(MIB);

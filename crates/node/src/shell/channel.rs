@@ -1,5 +1,4 @@
-//! How a connection between two members comes to stand, in plain text or encrypted. It may not know who speaks on it, or what
-//! is said.
+//! Connection setup between two members, in plain text or with TLS. It may not know who speaks on it, or what is said.
 
 use std::io;
 use std::time::Duration;
@@ -12,11 +11,11 @@ use super::handshake::HandshakeError;
 use crate::Encryption;
 
 /// The addresses that a name stands for must be known within this time.
-const RESOLVE_WITHIN: Duration = Duration::from_secs(30);
+const RESOLVE_TIMEOUT: Duration = Duration::from_secs(30);
 /// An attempt to connect to one of them is given up after this time.
-const CONNECT_WITHIN: Duration = Duration::from_secs(1);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// A handshake is given up after this time.
-const HANDSHAKE_WITHIN: Duration = Duration::from_secs(2);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Where and how to try a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,10 +40,10 @@ pub(super) fn routes(addresses: impl Iterator<Item = String>, encryption: Option
 /// Dials. Each address that a name stands for has its own time, and finding them out has more: where one of the servers for
 /// names is gone, the system asks the next only after seconds.
 pub(super) async fn dial(route: &Route, encryption: Option<&Encryption>) -> Result<Wire, HandshakeError> {
-    let found = timeout(RESOLVE_WITHIN, lookup_host(&route.address)).await.map_err(|_| HandshakeError::Late)??;
+    let found = timeout(RESOLVE_TIMEOUT, lookup_host(&route.address)).await.map_err(|_| HandshakeError::Late)??;
     let mut problem = HandshakeError::Broken(io::Error::other("host name not found"));
     for address in found {
-        match timeout(CONNECT_WITHIN, TcpStream::connect(address)).await {
+        match timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
             Ok(Ok(socket)) => {
                 socket.set_nodelay(true)?;
                 return match encryption.filter(|_| route.encrypted) {
@@ -61,7 +60,7 @@ pub(super) async fn dial(route: &Route, encryption: Option<&Encryption>) -> Resu
 
 async fn encrypt(mutual: &Mutual, address: &str, socket: TcpStream) -> Result<Wire, HandshakeError> {
     let encrypted =
-        timeout(HANDSHAKE_WITHIN, mutual.connect(address, socket)).await.map_err(|_| HandshakeError::Late)?;
+        timeout(HANDSHAKE_TIMEOUT, mutual.connect(address, socket)).await.map_err(|_| HandshakeError::Late)?;
     encrypted.map_err(HandshakeError::Handshake)
 }
 
@@ -69,11 +68,11 @@ async fn encrypt(mutual: &Mutual, address: &str, socket: TcpStream) -> Result<Wi
 pub(super) async fn take(socket: TcpStream, encryption: Option<&Encryption>) -> Result<Wire, HandshakeError> {
     socket.set_nodelay(true)?;
     let encrypted =
-        timeout(HANDSHAKE_WITHIN, tls::begins_encrypted(&socket)).await.map_err(|_| HandshakeError::Late)?;
+        timeout(HANDSHAKE_TIMEOUT, tls::begins_encrypted(&socket)).await.map_err(|_| HandshakeError::Late)?;
     if !encrypted? {
         return Ok(Wire::Plain(socket));
     }
     let mutual = &encryption.ok_or(HandshakeError::Encrypted)?.mutual;
-    let encrypted = timeout(HANDSHAKE_WITHIN, mutual.accept(socket)).await.map_err(|_| HandshakeError::Late)?;
+    let encrypted = timeout(HANDSHAKE_TIMEOUT, mutual.accept(socket)).await.map_err(|_| HandshakeError::Late)?;
     encrypted.map_err(HandshakeError::Handshake)
 }

@@ -10,12 +10,12 @@ use tokio::sync::watch;
 use tracing::{error, info};
 
 use super::Fatal;
-use super::diary::Pen;
+use super::diary::DiarySender;
 use super::inbox::{Class, Taken};
 use super::large_pages::LargePages;
-use super::links::Links;
-use super::transfer::Store;
-use super::writer::SyncTimes;
+use super::log_writer::SyncTimes;
+use super::snapshot_transfer::Store;
+use super::transport::Transport;
 use crate::applied::AppliedQueue;
 use crate::handle::{Completion, Shared};
 use crate::{Batch, Failure, Now, Reason, View};
@@ -86,11 +86,11 @@ pub(super) struct Core {
     pub(super) log: Sender<Write<Batch>>,
     /// The log thread was found to be gone.
     pub(super) log_gone: bool,
-    pub(super) links: Arc<Links>,
+    pub(super) transport: Arc<Transport>,
     pub(super) store: Store,
     /// To the continuous backup, if there is one.
     pub(super) archive: Option<AppliedQueue>,
-    pub(super) diary: Pen,
+    pub(super) diary: DiarySender,
     pub(super) sync_times: Arc<SyncTimes>,
     pub(super) runtime: tokio::runtime::Handle,
     pub(super) published: watch::Sender<Arc<View>>,
@@ -123,7 +123,7 @@ impl Core {
                     waiting.insert(tag, Waiter::Request((completion, posted.class), posted.weight));
                 }
                 if let Event::Connected(peer) = posted.event {
-                    self.links.open(peer);
+                    self.transport.open(peer);
                 }
                 going_on &= !matches!(posted.event, Event::Stop | Event::LogFailed { .. });
                 self.member.step(now, posted.event);
@@ -178,10 +178,10 @@ impl Core {
             self.fatal.send_replace(Some(Fatal::Failed(why)));
             return false;
         }
-        self.links.send(&effects.send);
+        self.transport.send(&effects.send);
         // Only after what was said: whoever leaves is told of it.
         if let Some(peers) = effects.peers {
-            self.links.follow(&self.runtime, &peers);
+            self.transport.follow(&self.runtime, &peers);
         }
         for write in effects.write {
             if self.log.send(write).is_err() {
@@ -200,7 +200,7 @@ impl Core {
             self.store.clone().save(order);
         }
         for peer in effects.send_snapshot {
-            self.runtime.spawn(self.store.clone().send(self.links.clone(), peer));
+            self.runtime.spawn(self.store.clone().send(self.transport.clone(), peer));
         }
         let (mut published, mut before, mut passed_on) = (None, None, None);
         if let Some(Published { state, index, term, members }) = effects.publish {

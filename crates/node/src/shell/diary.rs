@@ -36,7 +36,7 @@ const UNWRITTEN_BYTES_MAX: usize = 256 * 1024;
 /// Synced when nothing was written for so long: a diary's sync must not hold up that of the log during an election.
 const SYNC_AFTER: Duration = Duration::from_secs(1);
 /// How long a member that must stop waits for its last entry to be written.
-const LAST_WORDS: Duration = Duration::from_millis(500);
+const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
 const CHECK: &str = ",\"check\":\"";
 const CHECK_BYTES: usize = CHECK.len() + 10;
 
@@ -78,7 +78,7 @@ fn read(storage: &mut impl Storage) -> io::Result<Diary> {
 ///
 /// # Errors
 /// A file cannot be read or written.
-pub fn carry_over(from: &Path, to: &Path, entry: &DiaryEntry) -> io::Result<()> {
+pub fn copy_diary(from: &Path, to: &Path, entry: &DiaryEntry) -> io::Result<()> {
     let mut files = Files::new(Folder::open(&to.join(DIARY_FOLDER)).map_err(io::Error::other)?);
     let before = read_diary(from)?;
     for entry in before.entries.iter().chain([entry]) {
@@ -217,14 +217,14 @@ impl<S: Storage> Files<S> {
 
 /// A diary for its readers: the files belong to whoever holds the lock.
 #[derive(Clone)]
-pub(crate) struct Shelf {
+pub(crate) struct DiaryStore {
     /// Without one if the folder could not be opened: then there is nothing to read.
     files: Option<Arc<Mutex<Files<Folder>>>>,
     orders: SyncSender<Order>,
 }
 
 /// What the core thread writes with. It never waits for the disk.
-pub(super) struct Pen {
+pub(super) struct DiarySender {
     orders: SyncSender<Order>,
 }
 
@@ -240,17 +240,17 @@ enum Order {
 pub(super) struct Orders(Receiver<Order>);
 
 /// Opens the diary in this data folder. A member whose diary cannot be opened lives without.
-pub(super) fn open(data: &Path) -> (Shelf, Pen, Orders) {
+pub(super) fn open(data: &Path) -> (DiaryStore, DiarySender, Orders) {
     let folder = Folder::open(&data.join(DIARY_FOLDER));
     if let Err(problem) = &folder {
         warn!("cannot open the diary: {problem}");
     }
     let files = folder.ok().map(|folder| Arc::new(Mutex::new(Files::new(folder))));
     let (orders, receiver) = sync_channel(WAITING_MAX);
-    (Shelf { files, orders: orders.clone() }, Pen { orders }, Orders(receiver))
+    (DiaryStore { files, orders: orders.clone() }, DiarySender { orders }, Orders(receiver))
 }
 
-impl Pen {
+impl DiarySender {
     /// Writes this down soon, if there is room for it.
     pub(super) fn write(&self, entry: DiaryEntry) {
         write(&self.orders, entry);
@@ -262,7 +262,7 @@ impl Pen {
     }
 }
 
-impl Drop for Pen {
+impl Drop for DiarySender {
     fn drop(&mut self) {
         // Its thread may have ended before.
         let _ = self.orders.send(Order::End);
@@ -281,11 +281,11 @@ fn flush(orders: &SyncSender<Order>) {
     let (done, wait) = sync_channel(1);
     if orders.try_send(Order::Flush(done)).is_ok() {
         // In time or not: what is in the files is what there is.
-        let _ = wait.recv_timeout(LAST_WORDS);
+        let _ = wait.recv_timeout(FLUSH_TIMEOUT);
     }
 }
 
-impl Shelf {
+impl DiaryStore {
     /// Works off what the core thread wants written down, until it is gone.
     pub(super) fn keep(&self, orders: &Orders) {
         let Some(files) = &self.files else { return };
@@ -309,7 +309,7 @@ fn lock<S: Storage>(files: &Mutex<Files<S>>) -> MutexGuard<'_, Files<S>> {
 }
 
 fn keep<S: Storage>(files: &Mutex<Files<S>>, orders: &Orders, sync_after: Duration) {
-    let mut trouble = Trouble::default();
+    let mut trouble = FailureLog::default();
     loop {
         match orders.0.recv_timeout(sync_after) {
             Ok(Order::Entry(entry)) => {
@@ -339,17 +339,17 @@ fn catch_up_and_sync<S: Storage>(files: &Mutex<Files<S>>) -> io::Result<()> {
 
 /// Says once that the diary cannot be written, and once that it can again.
 #[derive(Default)]
-struct Trouble {
+struct FailureLog {
     lasts: bool,
     lost: u64,
 }
 
-impl Trouble {
+impl FailureLog {
     fn note(&mut self, outcome: io::Result<()>) {
         match outcome {
             Ok(()) if self.lasts => {
                 warn!("diary writable again; {} entries dropped", self.lost);
-                *self = Trouble::default();
+                *self = FailureLog::default();
             }
             Err(problem) if !self.lasts => {
                 warn!("cannot write the diary: {problem}. The newest entries are only in memory");

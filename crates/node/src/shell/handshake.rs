@@ -1,5 +1,4 @@
-//! How two members greet each other when a connection is made, and how they refuse each other in plain words.
-//! It may not know what is said afterwards.
+//! Handshake between two members, and the texts of its refusals. It may not know what is said afterwards.
 //!
 //! The dialler sends the magic bytes, the version of the greeting and who it is; the other answers with one byte and what
 //! belongs to it. Numbers are little-endian.
@@ -24,8 +23,8 @@ use raft::{Lane, NodeId};
 use tls::Wire;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use super::acquaintance::MeetError;
-use super::circle::GUESTS_MAX;
+use super::peer_identity::PeerIdentityError;
+use super::peer_set::UNKNOWN_PEERS_MAX;
 use member::id_of;
 
 const MAGIC: [u8; 4] = *b"CNCL";
@@ -71,7 +70,7 @@ pub(super) struct Handshake {
     pub(super) from: NodeId,
     pub(super) to: NodeId,
     pub(super) purpose: Purpose,
-    /// The number of the dialler's data folder: see `acquaintance`.
+    /// The number of the dialler's data folder: see `peer_identity`.
     pub(super) folder: u64,
     /// The dialler's name, for one who never heard of it.
     pub(super) name: String,
@@ -114,8 +113,8 @@ pub(super) enum HandshakeError {
     Itself(NodeId),
     #[error("unknown member {} of ensemble {:?}: add it with `conclave member add`", .0.from.0, .0.ensemble)]
     NotAMember(Box<Handshake>),
-    #[error("unknown member {} of ensemble {:?}: too many unknown members are connected (limit {GUESTS_MAX})", .0.from.0, .0.ensemble)]
-    TooManyGuests(Box<Handshake>),
+    #[error("unknown member {} of ensemble {:?}: too many unknown members are connected (limit {UNKNOWN_PEERS_MAX})", .0.from.0, .0.ensemble)]
+    TooManyUnknownPeers(Box<Handshake>),
     #[error("member {} was removed from ensemble {:?}", .0.from.0, .0.ensemble)]
     Removed(Box<Handshake>),
     #[error(
@@ -133,9 +132,9 @@ pub(super) enum HandshakeError {
          folder",
         id_of(*from)
     )]
-    NotItself { from: NodeId, why: MeetError },
+    NotItself { from: NodeId, why: PeerIdentityError },
     #[error("cannot accept member {} yet: {why}. Check the disk of the member that refuses", id_of(*from))]
-    Unsaved { from: NodeId, why: MeetError },
+    Unsaved { from: NodeId, why: PeerIdentityError },
     #[error(
         "member number mismatch: member {} is number {} here, and number {} in the ensemble. If the member was removed before, \
          start it with an empty data folder", id_of(*own), own.0, number.0
@@ -149,10 +148,10 @@ pub(super) enum HandshakeError {
 
 impl HandshakeError {
     /// Only another folder tells the peer that this member has data. After a failed write, it just tries again.
-    pub(super) fn unmet(from: NodeId, why: MeetError) -> HandshakeError {
+    pub(super) fn unmet(from: NodeId, why: PeerIdentityError) -> HandshakeError {
         match why {
-            MeetError::OtherFolder { .. } => HandshakeError::NotItself { from, why },
-            MeetError::Unwritten(_) => HandshakeError::Unsaved { from, why },
+            PeerIdentityError::OtherFolder { .. } => HandshakeError::NotItself { from, why },
+            PeerIdentityError::Unwritten(_) => HandshakeError::Unsaved { from, why },
         }
     }
 }
@@ -321,8 +320,8 @@ async fn get_counted(stream: &mut Wire) -> Result<Bytes, HandshakeError> {
 }
 
 /// Tells whoever speaks HTTP to the port for members that there is no page, and where clients are served.
-pub(super) async fn turn_away(stream: &mut Wire, clients: &BTreeMap<String, String>) -> io::Result<()> {
-    let rest = hear_out(stream).await?;
+pub(super) async fn reject_http(stream: &mut Wire, clients: &BTreeMap<String, String>) -> io::Result<()> {
+    let rest = drain_request(stream).await?;
     let served: Vec<String> = clients.iter().map(|(protocol, address)| format!("{protocol} at {address}")).collect();
     let served = served.join(", ");
     let body = format!("This is the peer port. Clients connect to: {served}.\n");
@@ -336,7 +335,7 @@ pub(super) async fn turn_away(stream: &mut Wire, clients: &BTreeMap<String, Stri
 }
 
 /// Takes the head of a request, in however many pieces it comes, and says how many bytes may follow it.
-async fn hear_out(stream: &mut Wire) -> io::Result<u64> {
+async fn drain_request(stream: &mut Wire) -> io::Result<u64> {
     let mut head = Vec::new();
     let mut rest = stream.take(REQUEST_MAX);
     while !head.windows(END_OF_HEAD.len()).any(|bytes| bytes == END_OF_HEAD) {
@@ -378,13 +377,13 @@ mod tests {
 
     use super::*;
 
-    const PATIENCE: Duration = Duration::from_secs(30);
+    const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
 
     #[test]
     fn a_full_disk_at_the_first_meeting_is_not_taken_for_a_changed_data_folder() {
         let says_changed = |why| HandshakeError::unmet(NodeId(2), why).to_string().starts_with(OTHER_FOLDER);
-        assert!(says_changed(MeetError::OtherFolder { known: 1, found: 2 }));
-        assert!(!says_changed(MeetError::Unwritten(std::io::ErrorKind::StorageFull.into())));
+        assert!(says_changed(PeerIdentityError::OtherFolder { known: 1, found: 2 }));
+        assert!(!says_changed(PeerIdentityError::Unwritten(std::io::ErrorKind::StorageFull.into())));
     }
 
     /// Sends a request piece by piece, of which only the last may be answered, and returns the answer.
@@ -394,7 +393,9 @@ mod tests {
         let member = tokio::spawn(async move {
             let mut stream = Wire::Plain(listener.accept().await.unwrap().0);
             assert!(matches!(Handshake::receive(&mut stream).await, Err(HandshakeError::Http)));
-            turn_away(&mut stream, &BTreeMap::from([("notes".to_owned(), "localhost:9000".to_owned())])).await.unwrap();
+            reject_http(&mut stream, &BTreeMap::from([("notes".to_owned(), "localhost:9000".to_owned())]))
+                .await
+                .unwrap();
         });
         let mut stream = TcpStream::connect(address).await.unwrap();
         stream.set_nodelay(true).unwrap();
@@ -405,9 +406,9 @@ mod tests {
         }
         stream.write_all(last).await.unwrap();
         let mut answer = String::new();
-        timeout(PATIENCE, stream.read_to_string(&mut answer)).await.unwrap().unwrap();
+        timeout(LOCK_TIMEOUT, stream.read_to_string(&mut answer)).await.unwrap().unwrap();
         drop(stream);
-        timeout(PATIENCE, member).await.unwrap().unwrap();
+        timeout(LOCK_TIMEOUT, member).await.unwrap().unwrap();
         answer
     }
 
@@ -445,8 +446,8 @@ mod tests {
         let address = listener.local_addr().unwrap();
         let member = tokio::spawn(async move { answer(Wire::Plain(listener.accept().await.unwrap().0)).await });
         let mut stream = Wire::Plain(TcpStream::connect(address).await.unwrap());
-        let greeted = timeout(PATIENCE, greeting().send(&mut stream, newest)).await.unwrap();
-        timeout(PATIENCE, member).await.unwrap().unwrap();
+        let greeted = timeout(LOCK_TIMEOUT, greeting().send(&mut stream, newest)).await.unwrap();
+        timeout(LOCK_TIMEOUT, member).await.unwrap().unwrap();
         greeted
     }
 

@@ -317,7 +317,7 @@ mod tests {
         }
     }
 
-    /// One thread reads messages of a connection while another closes it, as `links` does.
+    /// One thread reads messages of a connection while another closes it, as `transport` does.
     #[test]
     fn nothing_of_a_connection_comes_behind_its_end() {
         const PEER: NodeId = NodeId(2);

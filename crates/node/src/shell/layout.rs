@@ -1,4 +1,4 @@
-//! Where in the log the entries are, as far as giving back segments needs to know. It may not know the log itself.
+//! Positions of the entries in the log, as far as a purge of segments needs them. It may not know the log itself.
 
 use log::Sequence;
 use raft::{Index, LogId, Write};

@@ -3,30 +3,30 @@
 //! One core thread runs the member, one log thread writes its records, and everything that waits for a socket is a
 //! task on the caller's tokio runtime.
 
-mod acquaintance;
 mod channel;
-mod circle;
 mod core;
-mod decay;
 pub(crate) mod diary;
-mod doubt;
+mod folder_lock;
 mod handshake;
-mod healing;
 pub(crate) mod inbox;
 mod large_pages;
 mod layout;
-mod links;
+mod log_repair;
+mod log_writer;
+mod memory_check;
 mod outbox;
-mod pace;
+mod peer_identity;
+mod peer_set;
+mod rate_limit;
 mod recovery;
-mod relock;
-mod round;
 mod scrub;
+mod scrub_round;
 mod snapshot_file;
+mod snapshot_recheck;
+mod snapshot_transfer;
 mod snapshots;
-mod transfer;
-mod way;
-mod writer;
+mod transfer_retry;
+mod transport;
 
 use std::io;
 use std::path::PathBuf;
@@ -40,19 +40,19 @@ use tokio::time::timeout;
 use tracing::info;
 
 use self::core::{Clock, Core};
-pub use self::diary::{DIARY_FOLDER, carry_over};
+pub use self::diary::{DIARY_FOLDER, copy_diary};
 use self::inbox::Inbox;
 use self::large_pages::LargePages;
-use self::links::Links;
+pub use self::log_writer::LogWriter;
 pub use self::recovery::{
     LOG_FOLDER, PEERS_FOLDER, Recovery, RecoveryError, SNAPSHOT_FOLDER, recover_from, unfinished_recovery,
 };
-pub use self::round::{DamagedSegments, ScrubRound, Scrubbed};
 use self::scrub::Scrubber;
-pub use self::snapshots::{Receiving, SnapshotFile, Snapshots, load_stream, snapshot_head, snapshot_pieces};
-use self::transfer::Store;
-pub use self::way::{Attempts, Partial};
-pub use self::writer::LogWriter;
+pub use self::scrub_round::{DamagedSegments, ScrubRound, ScrubStep};
+use self::snapshot_transfer::Store;
+pub use self::snapshots::{IncomingSnapshot, SnapshotFile, Snapshots, load_stream, snapshot_head, snapshot_pieces};
+pub use self::transfer_retry::{PartialSnapshot, TransferAttempts};
+use self::transport::Transport;
 use crate::applied::AppliedQueue;
 use crate::handle::Shared;
 use crate::hub::Hub;
@@ -61,10 +61,10 @@ use member::release::{NEWEST_VERSION, Release};
 use member::{Event, Member, Published};
 
 /// How long a stopping leader waits for another to take over.
-const HAND_OVER_WITHIN: Duration = Duration::from_secs(1);
+const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long a stopping member waits for each of its threads.
-const THREAD_ENDS_WITHIN: Duration = Duration::from_secs(5);
+const THREAD_END_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Why a member cannot start, in words for whoever started it.
 #[derive(Debug, thiserror::Error)]
@@ -129,7 +129,7 @@ pub struct Running {
     fatal: watch::Receiver<Option<Fatal>>,
     threads: Vec<JoinHandle<()>>,
     tasks: JoinSet<()>,
-    links: Arc<Links>,
+    transport: Arc<Transport>,
     store: Store,
     /// Ends the scrub when it is dropped.
     scrubs: mpsc::Sender<()>,
@@ -185,9 +185,9 @@ pub async fn start_with(
     let Published { state, index, term, members } = member.published();
     let reading_in = (newest > index).then_some((newest, large_pages));
     let view = View { state, index, term, members };
-    let (shelf, pen, orders) = diary::open(&options.data);
-    let shared = Shared::new(Inbox::new(limits), view, member.status(), limits, shelf.clone());
-    let (acquaintances, problem) = recovery::peers_folder(&options)?;
+    let (diary_store, diary_sender, orders) = diary::open(&options.data);
+    let shared = Shared::new(Inbox::new(limits), view, member.status(), limits, diary_store.clone());
+    let (identities, problem) = recovery::peers_folder(&options)?;
     for what in findings.into_iter().chain(problem) {
         shared.inbox.post(Event::DamageFound { what });
     }
@@ -196,14 +196,14 @@ pub async fn start_with(
     let (scrubs, stopped) = mpsc::channel();
     let (log_folder, snapshots) = (options.data.join(LOG_FOLDER), options.data.join(SNAPSHOT_FOLDER));
     let scrubber = Scrubber { log: log_folder, snapshots, store: store.clone(), shared: shared.clone(), stopped };
-    let links = Links::new(&options, own.clone(), folder, release, acquaintances, store.clone(), shared.clone());
+    let transport = Transport::new(&options, own.clone(), folder, release, identities, store.clone(), shared.clone());
 
     let listener = port.listen().map_err(cannot_listen)?;
     let (handle, mut tasks) = (Handle::new(shared.clone()), JoinSet::new());
     // Also if no client asks: the quorum may be gone again when one does.
     tasks.spawn(handle.clone().until_caught_up());
-    links.follow(&tokio::runtime::Handle::current(), &member.peers());
-    links.start(listener, &mut tasks);
+    transport.follow(&tokio::runtime::Handle::current(), &member.peers());
+    transport.start(listener, &mut tasks);
     let (published, follow_published) = watch::channel(shared.view.load_full());
     tasks.spawn(Hub::run(shared.clone(), follow_published));
 
@@ -219,10 +219,10 @@ pub async fn start_with(
         shared: shared.clone(),
         log: to_log,
         log_gone: false,
-        links: links.clone(),
+        transport: transport.clone(),
         store,
         archive,
-        diary: pen,
+        diary: diary_sender,
         sync_times,
         runtime: tokio::runtime::Handle::current(),
         published,
@@ -230,7 +230,7 @@ pub async fn start_with(
         fatal,
         patience,
     };
-    let diary_thread = move || shelf.keep(&orders);
+    let diary_thread = move || diary_store.keep(&orders);
     let scrub_thread = move || scrubber.run();
     let threads = vec![
         spawn("scrub", scrub_thread)?,
@@ -239,7 +239,7 @@ pub async fn start_with(
         spawn("core", move || core.run())?,
     ];
     info!("member {} of ensemble {} started", own.name, options.ensemble);
-    Ok(Running { handle, shared, fatal: watch_fatal, threads, tasks, links, store: kept, scrubs })
+    Ok(Running { handle, shared, fatal: watch_fatal, threads, tasks, transport, store: kept, scrubs })
 }
 
 impl Running {
@@ -252,7 +252,7 @@ impl Running {
     /// The connections to the peer port that have not finished their handshake.
     #[must_use]
     pub fn peer_handshakes(&self) -> Arc<crate::Slots> {
-        Arc::clone(&self.links.handshakes)
+        Arc::clone(&self.transport.handshakes)
     }
 
     /// Resolves when the member had to stop by itself, with the reason.
@@ -278,18 +278,18 @@ impl Running {
             self.shared.inbox.post(Event::Resign);
             // Whether somebody took over, or nobody is left who could, for they stop too: after this time it stops all
             // the same.
-            let _ = timeout(HAND_OVER_WITHIN, status.wait_for(|status| !could_hand_over(status))).await;
+            let _ = timeout(HAND_OVER_TIMEOUT, status.wait_for(|status| !could_hand_over(status))).await;
         }
         self.shared.inbox.post(Event::Stop);
         drop(self.scrubs);
         self.threads.extend(self.store.close());
         for thread in self.threads.drain(..).rev() {
             // The core first, for it feeds the log and the diary. A disk that hangs must not keep the process from ending.
-            let _ = timeout(THREAD_ENDS_WITHIN, tokio::task::spawn_blocking(move || thread.join())).await;
+            let _ = timeout(THREAD_END_TIMEOUT, tokio::task::spawn_blocking(move || thread.join())).await;
         }
         self.shared.hub.close();
         self.tasks.shutdown().await;
-        self.links.close_down().await;
+        self.transport.close_down().await;
     }
 }
 
@@ -298,7 +298,7 @@ fn spawn(name: &str, body: impl FnOnce() + Send + 'static) -> Result<JoinHandle<
 }
 
 /// Lets everything else on this machine go first, as far as the processor is concerned: for a thread whose work has time.
-pub fn stand_back() {
+pub fn lower_priority() {
     const NICENESS: i32 = 10;
     // Where the system does not allow it the work is done all the same.
     let _ = rustix::process::setpriority_process(Some(rustix::thread::gettid()), NICENESS);

@@ -1,4 +1,4 @@
-//! What waits to be said on one lane to a peer, and its way onto the socket. It may not know what it says.
+//! Send queue of one lane to a peer, and its writes to the socket. It may not know what it says.
 //!
 //! Whoever has something to say writes it onto the socket himself: waking a task for it would take longer than the
 //! write. Only what the socket does not take at once is left to the lane's own task.

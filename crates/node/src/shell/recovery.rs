@@ -1,5 +1,5 @@
-//! What a start finds in the data folder: the member's identity, its snapshots and its log, folded into what
-//! consensus and state begin with. It may not know how records lie in segments, nor what is done about damage (see `healing`).
+//! Recovery at the start: reads the identity, the snapshots and the log of the data folder, and replays them for Raft and the
+//! state. It may not know how records lie in segments, nor what is done about damage (see `log_repair`).
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -11,12 +11,12 @@ use raft::{Index, Recovered, SnapshotMeta};
 use state::{State, TableSpec};
 use tracing::{info, warn};
 
-use super::acquaintance::Acquaintances;
-use super::healing::{self, Damage};
+use super::folder_lock::once_unlocked;
 use super::layout::Layout;
-use super::relock::once_released;
+use super::log_repair::{self, Damage};
+use super::log_writer::LogWriter;
+use super::peer_identity::PeerIdentities;
 use super::snapshots::Snapshots;
-use super::writer::LogWriter;
 use crate::{Batch, LogReplay, Options, Protocol};
 use member::wire::GROUP;
 use member::{Logged, decode_logged};
@@ -147,7 +147,7 @@ pub(super) fn recover(
         return Err(RecoveryError::HalfFounded { folder: options.data.clone() });
     }
     let log = Folder::open(&options.data.join(LOG_FOLDER))?;
-    let snapshots = once_released(|| Folder::open(&options.data.join(SNAPSHOT_FOLDER)))?;
+    let snapshots = once_unlocked(|| Folder::open(&options.data.join(SNAPSHOT_FOLDER)))?;
     recover_from(log, snapshots, options, name, protocols, salt)
 }
 
@@ -195,9 +195,9 @@ pub fn recover_from<S: Storage>(
 }
 
 /// Opens what is known of the peers' data folders, with what was wrong with it.
-pub(super) fn peers_folder(options: &Options) -> Result<(Acquaintances<Folder>, Option<String>), RecoveryError> {
+pub(super) fn peers_folder(options: &Options) -> Result<(PeerIdentities<Folder>, Option<String>), RecoveryError> {
     let folder = options.data.join(PEERS_FOLDER);
-    let opened = Acquaintances::open(Folder::open(&folder)?);
+    let opened = PeerIdentities::open(Folder::open(&folder)?);
     opened.map_err(|source| RecoveryError::Peers { folder, source })
 }
 
@@ -239,7 +239,7 @@ impl Start<'_> {
         let folder = self.folder.to_owned();
         match error {
             IdentityError::Log(lost @ OpenError::Lost) => {
-                RecoveryError::Damaged { folder, damage: lost.to_string(), advice: healing::JOIN_AS_NEW }
+                RecoveryError::Damaged { folder, damage: lost.to_string(), advice: log_repair::JOIN_AS_NEW }
             }
             error => RecoveryError::Log { folder, source: error.into() },
         }
@@ -258,8 +258,8 @@ impl Start<'_> {
         })
     }
 
-    fn healing(&self) -> healing::Healing<'_> {
-        healing::Healing { folder: self.folder, options: self.options, log_options: &self.log_options }
+    fn healing(&self) -> log_repair::LogRepair<'_> {
+        log_repair::LogRepair { folder: self.folder, options: self.options, log_options: &self.log_options }
     }
 
     /// Cuts the damage out of a log that was refused for it, and opens what is left.

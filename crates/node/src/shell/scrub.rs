@@ -1,6 +1,6 @@
-//! The scrub: reads what this member wrote long ago again, at its leisure, and tells the member what is not there any more.
-//! It has a thread of its own, which stands back behind all others. What is read and what follows from it is decided in
-//! `round`; here are the folders, the pace and the pauses.
+//! Scrubbing: reads old segments and snapshots again, slowly, and reports corruption to the member. It has a thread of its own,
+//! which stands back behind all others. What is read and what follows from it is decided in `scrub_round`; here are the folders,
+//! the pace and the pauses.
 //!
 //! The newest segment is left out, for it is being written; every restart reads it.
 
@@ -12,10 +12,10 @@ use std::time::{Duration, Instant};
 use log::Folder;
 use tracing::warn;
 
-use super::pace::Pace;
-use super::round::{DamagedSegments, ScrubRound, Scrubbed};
-use super::stand_back;
-use super::transfer::Store;
+use super::lower_priority;
+use super::rate_limit::RateLimiter;
+use super::scrub_round::{DamagedSegments, ScrubRound, ScrubStep};
+use super::snapshot_transfer::Store;
 use crate::Limits;
 use crate::handle::Shared;
 
@@ -42,7 +42,7 @@ impl Scrubber {
         if scrub_interval.is_zero() {
             return;
         }
-        stand_back();
+        lower_priority();
         // The first round begins after a while, not beside a restart.
         while self.rest(scrub_interval).is_ok() && self.round().is_ok() {}
     }
@@ -57,14 +57,14 @@ impl Scrubber {
     /// Reads everything once, and does not end before what was damaged is gone.
     fn round(&self) -> Result<(), Stopped> {
         let (Some(log), Some(snapshots)) = (look(&self.log), look(&self.snapshots)) else { return Ok(()) };
-        let mut pace = Pace::new(self.shared.limits.scrub_bytes_per_second);
+        let mut pace = RateLimiter::new(self.shared.limits.scrub_bytes_per_second);
         let began = Instant::now();
         let mut round = ScrubRound::begin(log, snapshots);
         let damaged = loop {
             match round.step() {
-                Scrubbed::Read(bytes) => self.rest(pace.worked(bytes, began.elapsed()))?,
-                Scrubbed::Snapshot { file, problem } => self.store.set_aside(file, problem),
-                Scrubbed::Over(told, damaged) => {
+                ScrubStep::Read(bytes) => self.rest(pace.worked(bytes, began.elapsed()))?,
+                ScrubStep::Snapshot { file, problem } => self.store.set_aside(file, problem),
+                ScrubStep::Over(told, damaged) => {
                     self.shared.inbox.post(told);
                     break damaged;
                 }

@@ -31,7 +31,7 @@ mod receiving;
 #[cfg(test)]
 mod tests;
 
-pub use self::receiving::Receiving;
+pub use self::receiving::IncomingSnapshot;
 
 const PREFIX: &str = "snapshot-";
 const UNFINISHED: &str = ".unfinished";

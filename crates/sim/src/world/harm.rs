@@ -7,7 +7,7 @@
 use node::{Corruption, Event};
 use raft::LogId;
 
-use node::{DamagedSegments, NodeId, ScrubRound, Scrubbed};
+use node::{DamagedSegments, NodeId, ScrubRound, ScrubStep};
 
 use super::clients::Waiter;
 use super::faults::Fading;
@@ -194,8 +194,8 @@ impl World {
                 0
             }
             Scrub::Reading(round) => match round.step() {
-                Scrubbed::Read(_) => host.chance.below(PIECE_TAKES),
-                Scrubbed::Snapshot { file, problem } => {
+                ScrubStep::Read(_) => host.chance.below(PIECE_TAKES),
+                ScrubStep::Snapshot { file, problem } => {
                     let what = format!("{file}: {problem}");
                     if host.disk.set_aside(&file, problem).is_ok() {
                         host.unsaved = true;
@@ -203,7 +203,7 @@ impl World {
                     }
                     0
                 }
-                Scrubbed::Over(told, damaged) => {
+                ScrubStep::Over(told, damaged) => {
                     heard.push(told);
                     process.scrub = if damaged.is_empty() { Scrub::Resting } else { Scrub::Waiting(damaged) };
                     if matches!(process.scrub, Scrub::Resting) { interval } else { 0 }

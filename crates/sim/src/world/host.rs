@@ -8,7 +8,7 @@ use log::memory::MemoryFile;
 use member::release::{FIRST_VERSION, NEWEST_VERSION, Release};
 use member::roster::Roster;
 use node::{DiskShortage, Event, Member, PeerMessage, Peers, Published, RequestTag};
-use node::{Hub, MemberOptions, NodeId, Options, Partial, Protocol, Receiving};
+use node::{Hub, IncomingSnapshot, MemberOptions, NodeId, Options, PartialSnapshot, Protocol};
 use state::LeaseId;
 
 use super::clients::Waiter;
@@ -97,7 +97,7 @@ pub(super) struct Process {
     pub(super) log_failed: bool,
     pub(super) scrub: Scrub,
     /// The beginning of a snapshot whose connection broke.
-    pub(super) partial: Option<Partial<Receiving<MemoryFile>>>,
+    pub(super) partial: Option<PartialSnapshot<IncomingSnapshot<MemoryFile>>>,
     /// What it was told of a full disk.
     pub(super) shortage: Option<DiskShortage>,
     /// It will be looked whether there is room.

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::io;
 
 use log::memory::MemoryFile;
-use node::{Attempts, NodeId, Partial, SnapshotFile, Snapshots};
 use node::{Event, SnapshotRequest, SnapshotTransferStep};
+use node::{NodeId, PartialSnapshot, SnapshotFile, Snapshots, TransferAttempts};
 use raft::LogId;
 
 use super::faults::Fading;
@@ -50,7 +50,7 @@ struct Sending {
     stage: Stage,
     /// How long a piece takes, in nanoseconds.
     pace: u64,
-    attempts: Attempts,
+    attempts: TransferAttempts,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -116,7 +116,9 @@ impl World {
         if let Some(file) = &file {
             self.tell_of_transfer(from, to, true, SnapshotTransferStep::Began { total: file.length });
         }
-        self.transfers.under_way.insert((from, to), Sending { life, file, stage, pace, attempts: Attempts::default() });
+        self.transfers
+            .under_way
+            .insert((from, to), Sending { life, file, stage, pace, attempts: TransferAttempts::default() });
         self.after(wait, Action::Carry { from, life, to });
     }
 
@@ -213,7 +215,7 @@ impl World {
                 partial
             }
             None => match host.disk.snapshots().and_then(Snapshots::begin_receiving) {
-                Ok(target) => Partial::new(file.length, file.mark, target),
+                Ok(target) => PartialSnapshot::new(file.length, file.mark, target),
                 Err(problem) => return Carried::Broke(0, problem.to_string()),
             },
         };

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use node::{Histogram, MemberStatus, NodeId, PeerTraffic, Status, Transfers};
+use node::{Histogram, MemberStatus, NodeId, PeerTraffic, SnapshotTransfers, Status};
 use server::metrics::{Buckets, MetricsPage};
 
 use super::Counts;
@@ -82,7 +82,7 @@ const NUMBERS: [Number; 8] = [
 ];
 
 /// How long snapshots took: its name, the label of the peer, what it says, and which snapshots.
-type Durations = (&'static str, &'static str, &'static str, fn(&PeerTraffic) -> &Transfers);
+type Durations = (&'static str, &'static str, &'static str, fn(&PeerTraffic) -> &SnapshotTransfers);
 
 const DURATIONS: [Durations; 2] = [
     ("snapshot_send_total_duration_seconds", "To", "Duration of sending a snapshot, in seconds", |one| {

@@ -1,4 +1,4 @@
-//! What becomes of lines in the files of a diary.
+//! Tests of the diary's files.
 
 use std::sync::mpsc::channel;
 
@@ -108,9 +108,9 @@ fn what_a_full_disk_does_not_take_is_read_from_memory_and_written_when_there_is_
     let files = Mutex::new(Files::new(storage.kill()));
     let keep_all = |numbers: std::ops::RangeInclusive<u64>| {
         let (orders, receiver) = sync_channel(WAITING_MAX);
-        let pen = Pen { orders };
-        numbers.for_each(|number| pen.write(entry(number)));
-        drop(pen);
+        let diary_sender = DiarySender { orders };
+        numbers.for_each(|number| diary_sender.write(entry(number)));
+        drop(diary_sender);
         keep(&files, &Orders(receiver), SYNC_AFTER);
     };
     let read_all = || lock(&files).read().expect("reads").entries.iter().map(|entry| entry.unix_milliseconds).collect();
@@ -156,11 +156,11 @@ fn last_words_are_written_before_the_flush_returns() {
     std::thread::scope(|scope| {
         let files = &files;
         scope.spawn(move || keep(files, &Orders(receiver), SYNC_AFTER));
-        let pen = Pen { orders };
-        pen.write(entry(1));
+        let diary_sender = DiarySender { orders };
+        diary_sender.write(entry(1));
         // As a flush does, but however long it takes.
         let (flushed, all_written) = sync_channel(1);
-        pen.orders.send(Order::Flush(flushed)).expect("somebody keeps the diary");
+        diary_sender.orders.send(Order::Flush(flushed)).expect("somebody keeps the diary");
         all_written.recv().expect("it says when");
         done.send(numbers(&mut lock(files).storage).0).expect("is received");
     });

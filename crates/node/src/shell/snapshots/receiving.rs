@@ -15,7 +15,7 @@ use super::{Checking, KEEP, Loading, Snapshots, UNFINISHED, name_of};
 const READ_AT_ONCE: usize = 1 << 20;
 
 /// A snapshot that is being received.
-pub struct Receiving<F> {
+pub struct IncomingSnapshot<F> {
     file: F,
     written: u64,
     stage: Stage,
@@ -32,7 +32,7 @@ enum Stage {
     Over,
 }
 
-impl<F> Receiving<F> {
+impl<F> IncomingSnapshot<F> {
     /// The file, to write and sync what comes of it.
     pub(in crate::shell) fn file(&self) -> &F {
         &self.file
@@ -61,24 +61,24 @@ impl<S: Storage> Snapshots<S> {
     ///
     /// # Errors
     /// The storage's own.
-    pub fn begin_receiving(&mut self) -> io::Result<Receiving<S::File>> {
+    pub fn begin_receiving(&mut self) -> io::Result<IncomingSnapshot<S::File>> {
         let file = self.create(&received_name())?;
         crash_site("transfer.receive.after-create");
-        Ok(Receiving { file, written: 0, stage: Stage::Loading(None) })
+        Ok(IncomingSnapshot { file, written: 0, stage: Stage::Loading(None) })
     }
 
     /// Writes down the next piece of it and reads on. What is found wrong by that is told when all is across.
     ///
     /// # Errors
     /// The storage's own, when it writes.
-    pub fn receive(&mut self, receiving: &mut Receiving<S::File>, piece: &[u8]) -> io::Result<()> {
+    pub fn receive(&mut self, receiving: &mut IncomingSnapshot<S::File>, piece: &[u8]) -> io::Result<()> {
         self.storage.write_at(&receiving.file, receiving.written, &[IoSlice::new(piece)])?;
         self.read_written(receiving, receiving.written + piece.len() as u64);
         Ok(())
     }
 
     /// So many bytes of it are written down: reads on. What is found wrong by that is told when all is across.
-    pub(in crate::shell) fn read_written(&mut self, receiving: &mut Receiving<S::File>, written: u64) {
+    pub(in crate::shell) fn read_written(&mut self, receiving: &mut IncomingSnapshot<S::File>, written: u64) {
         receiving.written = written;
         match self.read_on(receiving) {
             // The rest of a block comes with the next piece.
@@ -102,7 +102,7 @@ impl<S: Storage> Snapshots<S> {
     /// The storage's own, or that what was read is no whole snapshot.
     pub fn finish_receiving(
         &mut self,
-        mut receiving: Receiving<S::File>,
+        mut receiving: IncomingSnapshot<S::File>,
         length: u64,
     ) -> io::Result<(SnapshotMeta, State)> {
         loop {
@@ -115,7 +115,7 @@ impl<S: Storage> Snapshots<S> {
     /// Goes on with that for a moment. Gives what is kept, at the end.
     pub(crate) fn finish_a_piece(
         &mut self,
-        receiving: &mut Receiving<S::File>,
+        receiving: &mut IncomingSnapshot<S::File>,
         length: u64,
     ) -> io::Result<Option<(SnapshotMeta, State)>> {
         match std::mem::replace(&mut receiving.stage, Stage::Over) {
@@ -146,8 +146,8 @@ impl<S: Storage> Snapshots<S> {
     }
 
     /// Reads what is there, but no more than a few pieces. True at the end of what is there.
-    fn read_on(&mut self, receiving: &mut Receiving<S::File>) -> io::Result<bool> {
-        let Receiving { file, written, stage: Stage::Loading(loading), .. } = receiving else { return Ok(true) };
+    fn read_on(&mut self, receiving: &mut IncomingSnapshot<S::File>) -> io::Result<bool> {
+        let IncomingSnapshot { file, written, stage: Stage::Loading(loading), .. } = receiving else { return Ok(true) };
         let loading = match loading {
             Some(loading) => loading,
             None => loading.insert(Box::new(Loading::begin(&mut self.storage, file, *written, &self.specs)?)),
@@ -163,7 +163,7 @@ impl<S: Storage> Snapshots<S> {
     }
 
     /// All of it was read: what the cache holds is whole, now comes what the disk holds.
-    fn begin_check(&mut self, receiving: &mut Receiving<S::File>) -> io::Result<()> {
+    fn begin_check(&mut self, receiving: &mut IncomingSnapshot<S::File>) -> io::Result<()> {
         let Stage::Loading(Some(loading)) = std::mem::replace(&mut receiving.stage, Stage::Over) else { return Ok(()) };
         let (meta, state) = loading.finish()?;
         crash_site("transfer.receive.before-check");

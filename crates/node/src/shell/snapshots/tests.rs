@@ -304,8 +304,8 @@ fn what_a_peer_sends_is_kept_only_if_it_is_whole() {
 fn carry(
     sender: &mut Snapshots<MemoryStorage>,
     receiver: &mut Snapshots<MemoryStorage>,
-    mut before: impl FnMut(usize, &mut Receiving<MemoryFile>, &mut Vec<u8>),
-) -> (Receiving<MemoryFile>, u64, usize) {
+    mut before: impl FnMut(usize, &mut IncomingSnapshot<MemoryFile>, &mut Vec<u8>),
+) -> (IncomingSnapshot<MemoryFile>, u64, usize) {
     let file = sender.newest_file().expect("reads").expect("there is one");
     let mut target = receiver.begin_receiving().expect("creates");
     let (mut at, mut pieces) = (0, 0);

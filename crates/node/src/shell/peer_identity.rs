@@ -1,4 +1,4 @@
-//! Which data folder each peer has, as this member first met it. It may not know what a folder holds.
+//! Identities of the peers' data folders, as this member first saw them. It may not know what a folder holds.
 //!
 //! Invariant: **a member is its disk, not its name.** A member whose disk was lost has forgotten its votes and what it
 //! acknowledged; under its old id it could help to elect a leader that lacks committed entries. So every folder has a
@@ -24,26 +24,26 @@ const MEMBERS_MAX: usize = 10_000;
 const FILE_MAX: u64 = 1 << 20;
 
 /// The peers that were met.
-pub(super) struct Acquaintances<S> {
+pub(super) struct PeerIdentities<S> {
     storage: S,
     known: BTreeMap<NodeId, u64>,
 }
 
 /// Why a peer is not met.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum MeetError {
+pub(super) enum PeerIdentityError {
     #[error("expected data folder {known:016x}, found {found:016x}")]
     OtherFolder { known: u64, found: u64 },
     #[error("cannot save its data folder ID: {0}")]
     Unwritten(#[from] io::Error),
 }
 
-impl<S: Storage> Acquaintances<S> {
+impl<S: Storage> PeerIdentities<S> {
     /// Reads who was met. The sentence says what was wrong with the file.
     ///
     /// # Errors
     /// The storage fails.
-    pub(super) fn open(mut storage: S) -> io::Result<(Acquaintances<S>, Option<String>)> {
+    pub(super) fn open(mut storage: S) -> io::Result<(PeerIdentities<S>, Option<String>)> {
         let content = match replace::read(&mut storage, FILE, FILE_MAX) {
             Ok(content) => content,
             Err(failure) if failure.source.kind() == io::ErrorKind::FileTooLarge => Some(Vec::new()),
@@ -57,17 +57,17 @@ impl<S: Storage> Acquaintances<S> {
                 (BTreeMap::new(), Some(problem))
             }
         };
-        Ok((Acquaintances { storage, known }, problem))
+        Ok((PeerIdentities { storage, known }, problem))
     }
 
     /// A peer comes with this folder.
     ///
     /// # Errors
     /// It was met with another, or that it was met cannot be made durable.
-    pub(super) fn meet(&mut self, peer: NodeId, folder: u64) -> Result<(), MeetError> {
+    pub(super) fn meet(&mut self, peer: NodeId, folder: u64) -> Result<(), PeerIdentityError> {
         match self.known.get(&peer) {
             Some(&known) if known == folder => Ok(()),
-            Some(&known) => Err(MeetError::OtherFolder { known, found: folder }),
+            Some(&known) => Err(PeerIdentityError::OtherFolder { known, found: folder }),
             None => {
                 let mut known = self.known.clone();
                 known.insert(peer, folder);
@@ -115,28 +115,28 @@ mod tests {
     #[test]
     fn a_peer_that_comes_with_another_folder_is_refused_for_good() {
         let storage = MemoryStorage::new();
-        let (mut met, problem) = Acquaintances::open(storage.clone()).expect("opens");
+        let (mut met, problem) = PeerIdentities::open(storage.clone()).expect("opens");
         assert_eq!(problem, None);
         met.meet(NodeId(2), 7).expect("it was never met");
-        let (mut met, _) = Acquaintances::open(storage.crash(1)).expect("opens after a loss of power");
+        let (mut met, _) = PeerIdentities::open(storage.crash(1)).expect("opens after a loss of power");
         met.meet(NodeId(2), 7).expect("it is the same");
         met.meet(NodeId(3), 9).expect("another may come");
         for _ in 0..2 {
             let refused = met.meet(NodeId(2), 8).expect_err("its disk is another");
-            assert!(matches!(refused, MeetError::OtherFolder { known: 7, found: 8 }), "{refused}");
+            assert!(matches!(refused, PeerIdentityError::OtherFolder { known: 7, found: 8 }), "{refused}");
         }
     }
 
     #[test]
     fn every_changed_byte_of_the_file_is_noticed() {
         let storage = MemoryStorage::new();
-        Acquaintances::open(storage.clone()).expect("opens").0.meet(NodeId(2), 7).expect("writes");
+        PeerIdentities::open(storage.clone()).expect("opens").0.meet(NodeId(2), 7).expect("writes");
         let length = storage.content(FILE).expect("it is there").len();
         for at in 0..length {
             for cut in [true, false] {
                 let damaged = storage.fork();
                 damaged.edit(FILE, |bytes| if cut { bytes.truncate(at) } else { bytes[at] ^= 1 });
-                let (mut met, problem) = Acquaintances::open(damaged.kill()).expect("opens");
+                let (mut met, problem) = PeerIdentities::open(damaged.kill()).expect("opens");
                 assert!(problem.is_some(), "byte {at}");
                 met.meet(NodeId(2), 8).expect("nothing is known any more");
             }

@@ -1,4 +1,4 @@
-//! What the log holds when its beginning was given back, and when there was no room for more.
+//! Tests of the log's content after a purge, and with a full disk.
 
 use log::memory::MemoryStorage;
 use raft::{Body, Entry, LogId, Membership, NodeId, Recovered, SnapshotMeta, Term, Ticket};

@@ -1,45 +1,44 @@
-//! A snapshot's way over connections that break, as plain values: whether another attempt is made, and where it goes on.
-//! Whoever carries the bytes - the shell over sockets, the simulator over its own network - asks these. It may not know
-//! connections, files or time.
+//! Retry and resumption of a snapshot transfer over connections that break, as plain values. Whoever carries the bytes - the shell
+//! over sockets, the simulator over its own network - asks these. It may not know connections, files or time.
 
 /// So many attempts in a row that got nothing across end a way; it begins anew when the leader asks for it.
-const VAIN_ATTEMPTS: u32 = 5;
+const ATTEMPTS_WITHOUT_PROGRESS: u32 = 5;
 
 /// The sender's side: how far the attempts got so far.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Attempts {
+pub struct TransferAttempts {
     reached: u64,
     vain: u32,
 }
 
-impl Attempts {
+impl TransferAttempts {
     /// An attempt broke when so many bytes were across. True if another one is to be made.
     #[must_use]
     pub fn broke(&mut self, at: u64) -> bool {
         self.vain = if at > self.reached { 0 } else { self.vain + 1 };
         self.reached = self.reached.max(at);
-        self.vain < VAIN_ATTEMPTS
+        self.vain < ATTEMPTS_WITHOUT_PROGRESS
     }
 }
 
 /// The receiver's side: the beginning of a file, kept while its connection is broken.
 #[derive(Clone, Debug)]
-pub struct Partial<F> {
+pub struct PartialSnapshot<F> {
     length: u64,
     mark: u64,
     file: F,
     at: u64,
 }
 
-impl<F> Partial<F> {
+impl<F> PartialSnapshot<F> {
     /// Nothing was received yet of a file of this length and with this mark.
-    pub fn new(length: u64, mark: u64, file: F) -> Partial<F> {
-        Partial { length, mark, file, at: 0 }
+    pub fn new(length: u64, mark: u64, file: F) -> PartialSnapshot<F> {
+        PartialSnapshot { length, mark, file, at: 0 }
     }
 
     /// This beginning, if it is one of the file that is announced now.
     #[must_use]
-    pub fn of(self, length: u64, mark: u64) -> Option<Partial<F>> {
+    pub fn of(self, length: u64, mark: u64) -> Option<PartialSnapshot<F>> {
         Some(self).filter(|partial| (partial.length, partial.mark) == (length, mark))
     }
 
@@ -85,7 +84,7 @@ mod tests {
 
     #[test]
     fn attempts_go_on_as_long_as_something_gets_across() {
-        let mut attempts = Attempts::default();
+        let mut attempts = TransferAttempts::default();
         for at in 1..20 {
             assert!(attempts.broke(at * 100));
         }
@@ -95,7 +94,7 @@ mod tests {
 
     #[test]
     fn a_beginning_goes_on_only_as_a_part_of_the_same_file() {
-        let mut partial = Partial::new(100, 7, ());
+        let mut partial = PartialSnapshot::new(100, 7, ());
         partial.received(40);
         assert_eq!((partial.at(), partial.left()), (40, 60));
         assert!(partial.clone().of(100, 8).is_none() && partial.clone().of(99, 7).is_none());

@@ -1,19 +1,19 @@
-//! Memory that fails. A row that changed behind everybody's back is written into the next snapshot with checksums that fit, and
-//! shows only when all rows are hashed: as every snapshot is before it counts, and as a start would. It may not know what a member
-//! does without a state.
+//! Detection of memory corruption. A row that changed behind everybody's back is written into the next snapshot with checksums that
+//! fit, and shows only when all rows are hashed: as every snapshot is before it counts, and as a start would. It may not know what
+//! a member does without a state.
 
 use std::io;
 
 use tracing::warn;
 
 use super::snapshot_file::is_decay;
-use super::transfer::Store;
+use super::snapshot_transfer::Store;
 use member::{Event, SnapshotRequest};
 
 impl Store {
     /// A snapshot could not be kept. If that is because the rows in memory are not those that were once put there, the member is
     /// told, and given what its disk knows of them. Reads everything, and waits for the disk.
-    pub(super) fn look_for_decay(&self, order: &SnapshotRequest, problem: &io::Error) {
+    pub(super) fn check_memory(&self, order: &SnapshotRequest, problem: &io::Error) {
         // What changed only on its way into the file is written again.
         if !is_decay(problem) || order.state.recompute_hash() == order.state.hash() {
             return;

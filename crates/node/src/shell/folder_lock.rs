@@ -6,17 +6,19 @@ use std::time::{Duration, Instant};
 use log::{Folder, FolderError};
 
 /// How long a start waits for such a thread.
-const PATIENCE: Duration = Duration::from_secs(120);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(20);
 
 /// Opens a folder, and waits while this process holds its lock. The caller has locked the log, so no other member runs on it.
-pub(super) fn once_released(mut open: impl FnMut() -> Result<Folder, FolderError>) -> Result<Folder, FolderError> {
+pub(super) fn once_unlocked(mut open: impl FnMut() -> Result<Folder, FolderError>) -> Result<Folder, FolderError> {
     let (own, begin) = (format!("process {}", std::process::id()), Instant::now());
     loop {
         match open() {
-            Err(FolderError::Locked { holder: Some(holder), .. }) if holder == own && begin.elapsed() < PATIENCE => {
+            Err(FolderError::Locked { holder: Some(holder), .. })
+                if holder == own && begin.elapsed() < LOCK_TIMEOUT =>
+            {
                 std::thread::sleep(PAUSE);
             }
             opened => return opened,
@@ -26,17 +28,17 @@ pub(super) fn once_released(mut open: impl FnMut() -> Result<Folder, FolderError
 
 #[cfg(test)]
 mod tests {
-    use super::{Folder, FolderError, once_released};
+    use super::{Folder, FolderError, once_unlocked};
 
     #[test]
     fn a_start_waits_for_its_own_process_and_for_no_other() {
         let folder = tempfile::tempdir().expect("a folder");
         let mut former = Some(Folder::open(folder.path()).expect("it is free"));
-        let opened = once_released(|| Folder::open(folder.path()).inspect_err(|_| former = None));
+        let opened = once_unlocked(|| Folder::open(folder.path()).inspect_err(|_| former = None));
         assert!(opened.is_ok() && former.is_none());
 
         let mut attempts = 0;
-        let refused = once_released(|| {
+        let refused = once_unlocked(|| {
             attempts += 1;
             Err(FolderError::Locked { path: folder.path().to_owned(), holder: Some("process 0".into()) })
         });

@@ -30,10 +30,10 @@ fn store(data: &Path) -> Store {
     let member = Member::restore(options.of_member(false), Vec::new(), Recovered::default(), State::new(&[]), now, 1);
     let Published { state, index, term, members } = member.published();
     let view = View { state, index, term, members };
-    let (shelf, ..) = diary::open(data);
+    let (diary_store, ..) = diary::open(data);
     let folder = Folder::open(&data.join("snapshots")).expect("opens");
     let snapshots = Snapshots::open(folder, Vec::new()).expect("opens");
-    Store::new(snapshots, Shared::new(Inbox::new(limits), view, member.status(), limits, shelf))
+    Store::new(snapshots, Shared::new(Inbox::new(limits), view, member.status(), limits, diary_store))
 }
 
 #[test]
@@ -41,7 +41,7 @@ fn on_a_full_disk_what_came_of_an_interrupted_transfer_makes_room_for_a_snapshot
     let folder = tempfile::tempdir().expect("there is room");
     let store = store(folder.path());
     let beginning = store.with_snapshots(Snapshots::begin_receiving).expect("creates");
-    let partial = Partial::new(10, 1, Arc::new(Mutex::new(beginning)));
+    let partial = PartialSnapshot::new(10, 1, Arc::new(Mutex::new(beginning)));
     *store.received.try_lock().expect("nobody receives") = Some(partial);
     let is_there = || folder.path().join("snapshots/received.unfinished").exists();
     let save = |index, alone| {

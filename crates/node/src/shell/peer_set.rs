@@ -1,5 +1,5 @@
-//! With whom this member is connected at present: the members that it knows, and *guests*, who greeted it and were added
-//! behind everything that it has heard. It may not know how a connection is made.
+//! Set of the current peers: the known members, and unknown ones that joined after the newest membership that this member has. It
+//! may not know how a connection is made.
 //!
 //! Invariant: **whoever is behind can be told.** A member that was away while all others were replaced, or one that
 //! begins with a snapshot from before, does not know the leader of today by its log. It learns of it only from the
@@ -20,13 +20,13 @@ use member::Peers;
 use member::release::Release;
 
 /// So many guests are received at a time: more than an ensemble has voters.
-pub(super) const GUESTS_MAX: usize = 16;
+pub(super) const UNKNOWN_PEERS_MAX: usize = 16;
 /// What is said to a peer, by lane.
 pub(super) const LANES: [Lane; 2] = [Lane::Control, Lane::Bulk];
 
 /// Who the peers are at present.
 #[derive(Default)]
-pub(super) struct Circle {
+pub(super) struct PeerSet {
     pub(super) peers: BTreeMap<NodeId, Arc<Peer>>,
     /// What the member said of them last: whoever is not named there is a guest.
     pub(super) said: Peers,
@@ -60,14 +60,14 @@ pub(super) struct Connections {
 /// Seen from this member.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Direction {
-    Says,
-    Hears,
+    Outbound,
+    Inbound,
 }
 
-impl Circle {
+impl PeerSet {
     /// The circle once the member said who belongs. Whoever it still has not heard of stays.
-    pub(super) fn follow(&self, own: NodeId, said: &Peers) -> Circle {
-        let mut circle = Circle { said: said.clone(), ..Circle::default() };
+    pub(super) fn follow(&self, own: NodeId, said: &Peers) -> PeerSet {
+        let mut peer_set = PeerSet { said: said.clone(), ..PeerSet::default() };
         for address in said.list.iter().filter(|address| address.id != own) {
             let peer = match self.peers.get(&address.id) {
                 Some(known) => {
@@ -76,20 +76,20 @@ impl Circle {
                 }
                 None => Arc::new(Peer::new(address.clone())),
             };
-            circle.peers.insert(address.id, peer);
+            peer_set.peers.insert(address.id, peer);
         }
         let newer = self.peers.range(NodeId(said.last_id.saturating_add(1))..);
         for (&id, peer) in newer.filter(|(id, _)| **id != own) {
-            if circle.guests() == GUESTS_MAX {
+            if peer_set.unknown_peers() == UNKNOWN_PEERS_MAX {
                 break;
             }
-            circle.peers.entry(id).or_insert_with(|| peer.clone());
+            peer_set.peers.entry(id).or_insert_with(|| peer.clone());
         }
-        circle
+        peer_set
     }
 
     /// The circle with whoever greets as a guest; `None` if there are too many.
-    pub(super) fn receive(&self, handshake: &Handshake) -> Option<Circle> {
+    pub(super) fn receive(&self, handshake: &Handshake) -> Option<PeerSet> {
         let address = MemberAddress {
             id: handshake.from,
             name: handshake.name.clone(),
@@ -97,18 +97,18 @@ impl Circle {
             client: BTreeMap::new(),
             priority: 0,
         };
-        let mut circle = Circle { peers: self.peers.clone(), said: self.said.clone() };
-        circle.peers.insert(handshake.from, Arc::new(Peer::new(address)));
-        (circle.guests() <= GUESTS_MAX).then_some(circle)
+        let mut peer_set = PeerSet { peers: self.peers.clone(), said: self.said.clone() };
+        peer_set.peers.insert(handshake.from, Arc::new(Peer::new(address)));
+        (peer_set.unknown_peers() <= UNKNOWN_PEERS_MAX).then_some(peer_set)
     }
 
-    fn guests(&self) -> usize {
+    fn unknown_peers(&self) -> usize {
         let known = |id: &NodeId| self.said.list.iter().any(|member| member.id == *id);
         self.peers.keys().filter(|id| !known(id)).count()
     }
 
     /// Who is in this circle and not in another.
-    pub(super) fn without<'a>(&'a self, other: &'a Circle) -> impl Iterator<Item = &'a Arc<Peer>> {
+    pub(super) fn without<'a>(&'a self, other: &'a PeerSet) -> impl Iterator<Item = &'a Arc<Peer>> {
         self.peers.values().filter(|peer| !other.peers.contains_key(&peer.id))
     }
 }
@@ -181,40 +181,40 @@ mod tests {
         }
     }
 
-    fn ids(circle: &Circle) -> Vec<u64> {
-        circle.peers.keys().map(|id| id.0).collect()
+    fn ids(peer_set: &PeerSet) -> Vec<u64> {
+        peer_set.peers.keys().map(|id| id.0).collect()
     }
 
     #[test]
     fn a_guest_stays_until_the_log_tells_of_it_and_goes_when_it_tells_of_its_removal() {
-        let circle = Circle::default().follow(NodeId(1), &said(&[1, 2, 3], 3));
-        let circle = circle.receive(&greeting(6)).expect("there is room");
-        assert_eq!(ids(&circle), [2, 3, 6]);
-        let guest = circle.peers[&NodeId(6)].clone();
-        let circle = circle.follow(NodeId(1), &said(&[1, 2, 5], 5));
-        assert_eq!(ids(&circle), [2, 5, 6]);
-        let known = circle.follow(NodeId(1), &said(&[1, 5, 6], 6));
+        let peer_set = PeerSet::default().follow(NodeId(1), &said(&[1, 2, 3], 3));
+        let peer_set = peer_set.receive(&greeting(6)).expect("there is room");
+        assert_eq!(ids(&peer_set), [2, 3, 6]);
+        let guest = peer_set.peers[&NodeId(6)].clone();
+        let peer_set = peer_set.follow(NodeId(1), &said(&[1, 2, 5], 5));
+        assert_eq!(ids(&peer_set), [2, 5, 6]);
+        let known = peer_set.follow(NodeId(1), &said(&[1, 5, 6], 6));
         assert!(Arc::ptr_eq(&known.peers[&NodeId(6)], &guest), "its connections stand");
         assert_eq!(guest.address().peer, "m6:7271");
         let mut moved = said(&[1, 5, 6], 6);
         moved.list[2].peer = "elsewhere:7271".to_owned();
         assert!(Arc::ptr_eq(&known.follow(NodeId(1), &moved).peers[&NodeId(6)], &guest), "they stand though it moves");
         assert_eq!(guest.address().peer, "elsewhere:7271");
-        let removed = circle.follow(NodeId(1), &said(&[1, 5], 6));
+        let removed = peer_set.follow(NodeId(1), &said(&[1, 5], 6));
         assert_eq!(ids(&removed), [5]);
-        assert_eq!(circle.without(&removed).map(|peer| peer.id.0).collect::<Vec<_>>(), [2, 6]);
+        assert_eq!(peer_set.without(&removed).map(|peer| peer.id.0).collect::<Vec<_>>(), [2, 6]);
     }
 
     #[test]
     fn there_are_only_so_many_guests() {
-        let mut circle = Circle::default().follow(NodeId(1), &said(&[1, 2], 2));
-        let last = 2 + GUESTS_MAX as u64;
+        let mut peer_set = PeerSet::default().follow(NodeId(1), &said(&[1, 2], 2));
+        let last = 2 + UNKNOWN_PEERS_MAX as u64;
         for id in 3..=last {
-            circle = circle.receive(&greeting(id)).expect("there is room");
+            peer_set = peer_set.receive(&greeting(id)).expect("there is room");
         }
-        assert!(circle.receive(&greeting(last + 1)).is_none());
+        assert!(peer_set.receive(&greeting(last + 1)).is_none());
         // One of them becomes known: there is room again.
-        let circle = circle.follow(NodeId(1), &said(&[1, 3], 3));
-        assert!(circle.receive(&greeting(last + 1)).is_some());
+        let peer_set = peer_set.follow(NodeId(1), &said(&[1, 3], 3));
+        assert!(peer_set.receive(&greeting(last + 1)).is_some());
     }
 }

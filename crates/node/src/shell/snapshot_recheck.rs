@@ -1,5 +1,5 @@
-//! A snapshot that did not get across is read again. What keeps a peer from taking it may be its own damage, and the scrub would
-//! come to it only in its own time, while it is sent again and again. It may not know why a way broke.
+//! Recheck of a snapshot whose transfer failed. What keeps a peer from taking it may be its own damage, and the scrub would come to
+//! it only in its own time, while it is sent again and again. It may not know why a way broke.
 
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -7,20 +7,20 @@ use std::time::{Duration, Instant};
 
 use tracing::warn;
 
+use super::snapshot_transfer::{REST_MAX, Store};
 use super::snapshots::Snapshots;
-use super::transfer::{REST_MAX, Store};
 use member::{Corruption, Event};
 
 /// A file that was found whole is not read again within this time: who cannot be reached says nothing about it.
-const BELIEVED_FOR: Duration = Duration::from_secs(600);
+const RECHECK_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Which snapshot was read again last, and when, if it was whole.
-pub(super) type Believed = Arc<Mutex<Option<(String, Instant)>>>;
+pub(super) type LastRecheck = Arc<Mutex<Option<(String, Instant)>>>;
 
 impl Store {
     /// Reads the newest snapshot again, a moment at a time. One that is damaged or cannot be read is set aside, and the member
     /// told. Waits for the disk.
-    pub(super) fn doubt_newest(&self) {
+    pub(super) fn recheck_newest(&self) {
         if let Err(problem) = self.read_newest_again() {
             warn!("cannot check the snapshot that failed to transfer: {problem}");
         }
@@ -29,7 +29,7 @@ impl Store {
     fn read_newest_again(&self) -> io::Result<()> {
         let mut believed = self.believed.lock().expect("no holder of the name panics");
         let Some(name) = self.with_snapshots(Snapshots::names)?.pop() else { return Ok(()) };
-        if believed.as_ref().is_some_and(|(known, since)| *known == name && since.elapsed() < BELIEVED_FOR) {
+        if believed.as_ref().is_some_and(|(known, since)| *known == name && since.elapsed() < RECHECK_INTERVAL) {
             return Ok(());
         }
         *believed = None;

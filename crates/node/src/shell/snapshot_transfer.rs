@@ -1,5 +1,5 @@
-//! Snapshots on their way: from this member's state into a file, from a file to a peer, from a peer into a file.
-//! It may not know when that is due, or what becomes of it.
+//! Snapshot transfer: from this member's state into a file, from a file to a peer, from a peer into a file. It may not know when
+//! that is due, or what becomes of it.
 //!
 //! A snapshot travels on a connection of its own, so that it delays neither heartbeats nor entries, a piece at a time, at
 //! most as fast as `limits.transfer_bytes_per_second`. After the greeting come its length and its mark (8 and 8,
@@ -21,28 +21,28 @@ use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
-use self::intake::Intake;
-use super::doubt::Believed;
+use self::receive_writer::ReceiveWriter;
 use super::handshake::HandshakeError;
 use super::large_pages::LargePages;
-use super::links::Links;
-use super::pace::Pace;
-use super::snapshots::{Receiving, SnapshotFile, Snapshots};
-use super::way::{Attempts, Partial};
-use super::{spawn, stand_back};
+use super::rate_limit::RateLimiter;
+use super::snapshot_recheck::LastRecheck;
+use super::snapshots::{IncomingSnapshot, SnapshotFile, Snapshots};
+use super::transfer_retry::{PartialSnapshot, TransferAttempts};
+use super::transport::Transport;
+use super::{lower_priority, spawn};
 use crate::handle::Shared;
 use member::{Event, SnapshotRequest, SnapshotTransferStep};
 
-mod intake;
+mod receive_writer;
 #[cfg(test)]
 mod tests;
 
 const PIECE_BYTES: usize = 256 * 1024;
 const KEPT: u8 = 1;
 /// A piece must get on within this time, or the other side is taken for gone.
-const PIECE_WITHIN: Duration = Duration::from_secs(10);
+const PIECE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The receiver must have checked and kept the whole within this time.
-const KEPT_WITHIN: Duration = Duration::from_secs(300);
+const KEPT_TIMEOUT: Duration = Duration::from_secs(300);
 /// After a failure the next attempt is made, and the leader is told of the last one, only after a pause.
 const PAUSE: Duration = Duration::from_secs(1);
 /// A rest in the writing or reading of a snapshot lasts no longer: a disk that hangs is not made to wait as well.
@@ -52,7 +52,7 @@ const TELL_EVERY: Duration = Duration::from_secs(1);
 
 type SourceFile = SnapshotFile<<Folder as Storage>::File>;
 /// The beginning of a file that is received. Only whoever just writes or reads it holds its lock.
-type Received = Partial<Arc<Mutex<Receiving<<Folder as Storage>::File>>>>;
+type Received = PartialSnapshot<Arc<Mutex<IncomingSnapshot<<Folder as Storage>::File>>>>;
 
 /// The member's snapshots, for whoever has to do with them; only one at a time.
 #[derive(Clone)]
@@ -65,7 +65,7 @@ pub(super) struct Store {
     /// To whom a snapshot is under way.
     sending: Arc<Mutex<BTreeSet<NodeId>>>,
     /// Which one was read again lately because it did not get across.
-    pub(super) believed: Believed,
+    pub(super) believed: LastRecheck,
     pub(super) shared: Arc<Shared>,
 }
 
@@ -80,11 +80,11 @@ impl Store {
     pub(super) fn save(self, order: SnapshotRequest) {
         let (shared, saving) = (self.shared.clone(), self.saving.clone());
         let work = move || {
-            stand_back();
+            lower_priority();
             self.shared.inbox.post(match self.save_all(&order) {
                 Ok(()) => Event::SnapshotWritten { meta: order.meta },
                 Err(problem) => {
-                    self.look_for_decay(&order, &problem);
+                    self.check_memory(&order, &problem);
                     Event::SnapshotFailed { why: problem.to_string() }
                 }
             });
@@ -127,13 +127,13 @@ impl Store {
     }
 
     /// Sends the newest snapshot to a peer, and reports. One that is under way to it already will be reported.
-    pub(super) async fn send(self, links: Arc<Links>, to: NodeId) {
+    pub(super) async fn send(self, transport: Arc<Transport>, to: NodeId) {
         if !self.sending().insert(to) {
             return;
         }
         let counted = self.shared.traffic.with(to).begin_sending();
         let (at, sent) = match self.with(Snapshots::newest_file).await {
-            Ok(Some(file)) => (file.meta.last, self.send_file(&links, to, file).await),
+            Ok(Some(file)) => (file.meta.last, self.send_file(&transport, to, file).await),
             Ok(None) => (LogId::default(), Err(HandshakeError::Broken(io::Error::other("there is no snapshot yet")))),
             Err(problem) => (LogId::default(), Err(problem.into())),
         };
@@ -141,10 +141,10 @@ impl Store {
             Ok(()) => counted.succeeded(),
             Err(problem) => {
                 drop(counted);
-                warn!("cannot send a snapshot to member {}: {problem}", links.name(to));
+                warn!("cannot send a snapshot to member {}: {problem}", transport.name(to));
                 self.tell(to, true, SnapshotTransferStep::Failed { why: problem.to_string() });
                 let store = self.clone();
-                let doubting = spawn_blocking(move || store.doubt_newest());
+                let doubting = spawn_blocking(move || store.recheck_newest());
                 let _ = tokio::join!(doubting, sleep(PAUSE));
             }
         }
@@ -153,13 +153,13 @@ impl Store {
     }
 
     /// The file stays the same, whatever newer ones are written meanwhile: what is across already counts.
-    async fn send_file(&self, links: &Links, to: NodeId, file: SourceFile) -> Result<(), HandshakeError> {
+    async fn send_file(&self, transport: &Transport, to: NodeId, file: SourceFile) -> Result<(), HandshakeError> {
         let file = Arc::new(file);
         self.tell(to, true, SnapshotTransferStep::Began { total: file.length });
-        let mut attempts = Attempts::default();
+        let mut attempts = TransferAttempts::default();
         loop {
             let mut at = 0;
-            let Err(problem) = self.send_rest(links, to, &file, &mut at).await else {
+            let Err(problem) = self.send_rest(transport, to, &file, &mut at).await else {
                 self.tell(to, true, SnapshotTransferStep::Done);
                 return Ok(());
             };
@@ -173,24 +173,24 @@ impl Store {
 
     async fn send_rest(
         &self,
-        links: &Links,
+        transport: &Transport,
         to: NodeId,
         file: &Arc<SourceFile>,
         at: &mut u64,
     ) -> Result<(), HandshakeError> {
-        let mut stream = links.dial_for_snapshot(to).await?;
+        let mut stream = transport.dial_for_snapshot(to).await?;
         crash_site("transfer.send.before-length");
         stream.write_u64_le(file.length).await?;
         stream.write_u64_le(file.mark).await?;
         stream.flush().await?;
-        let from = within(PIECE_WITHIN, stream.read_u64_le()).await?;
+        let from = within(PIECE_TIMEOUT, stream.read_u64_le()).await?;
         if from > file.length {
             return Err(HandshakeError::Refused(format!("it says it has {from} bytes of {}", file.length)));
         }
         *at = from;
         self.send_pieces(&mut stream, to, file, at).await?;
-        within(PIECE_WITHIN, stream.flush()).await?;
-        let answer = within(KEPT_WITHIN, stream.read_u8()).await?;
+        within(PIECE_TIMEOUT, stream.flush()).await?;
+        let answer = within(KEPT_TIMEOUT, stream.read_u8()).await?;
         crash_site("transfer.send.after-answer");
         match answer {
             KEPT => Ok(()),
@@ -206,7 +206,7 @@ impl Store {
         file: &Arc<SourceFile>,
         at: &mut u64,
     ) -> Result<(), HandshakeError> {
-        let mut pace = Pace::new(self.shared.limits.transfer_bytes_per_second);
+        let mut pace = RateLimiter::new(self.shared.limits.transfer_bytes_per_second);
         let (began, mut told) = (Instant::now(), Instant::now());
         let read = async |at: u64| {
             let source = file.clone();
@@ -215,7 +215,7 @@ impl Store {
         let mut piece = read(*at).await?;
         while !piece.is_empty() {
             let behind = *at + piece.len() as u64;
-            let (sent, next) = tokio::join!(within(PIECE_WITHIN, stream.write_all(&piece)), read(behind));
+            let (sent, next) = tokio::join!(within(PIECE_TIMEOUT, stream.write_all(&piece)), read(behind));
             sent?;
             *at = behind;
             crash_site("transfer.send.after-piece");
@@ -237,11 +237,13 @@ impl Store {
         };
         let counted = self.shared.traffic.with(from).begin_receiving();
         let _large_pages = LargePages::allow();
-        let length = within(PIECE_WITHIN, stream.read_u64_le()).await?;
-        let mark = within(PIECE_WITHIN, stream.read_u64_le()).await?;
+        let length = within(PIECE_TIMEOUT, stream.read_u64_le()).await?;
+        let mark = within(PIECE_TIMEOUT, stream.read_u64_le()).await?;
         let mut partial = match received.take().and_then(|partial| partial.of(length, mark)) {
             Some(partial) => partial,
-            None => Partial::new(length, mark, Arc::new(Mutex::new(self.with(Snapshots::begin_receiving).await?))),
+            None => {
+                PartialSnapshot::new(length, mark, Arc::new(Mutex::new(self.with(Snapshots::begin_receiving).await?)))
+            }
         };
         stream.write_u64_le(partial.at()).await?;
         stream.flush().await?;
@@ -281,7 +283,7 @@ impl Store {
     async fn receive_rest(&self, from: NodeId, stream: &mut Wire, partial: &mut Received) -> io::Result<()> {
         let target = partial.file().clone();
         let file = locked(&target).file().try_clone()?;
-        let mut intake = Intake::new(target, file.into(), partial.at());
+        let mut intake = ReceiveWriter::new(target, file.into(), partial.at());
         let came = self.receive_pieces(from, stream, partial, &mut intake).await;
         intake.end().await;
         came
@@ -294,7 +296,7 @@ impl Store {
         from: NodeId,
         stream: &mut Wire,
         partial: &mut Received,
-        intake: &mut Intake,
+        intake: &mut ReceiveWriter,
     ) -> io::Result<()> {
         let mut told = Instant::now();
         let mut piece = next_piece(stream, Vec::new(), partial.left()).await?;
@@ -378,7 +380,7 @@ async fn next_piece(stream: &mut Wire, mut piece: Vec<u8>, left: u64) -> io::Res
     piece.resize(usize::try_from(left).unwrap_or(usize::MAX).min(PIECE_BYTES), 0);
     let mut count = 0;
     while count < piece.len() {
-        match within(PIECE_WITHIN, stream.read(&mut piece[count..])).await {
+        match within(PIECE_TIMEOUT, stream.read(&mut piece[count..])).await {
             Ok(0) if count == 0 => return Err(io::ErrorKind::UnexpectedEof.into()),
             Err(problem) if count == 0 => return Err(problem),
             // What came is kept; what ended the connection shows again at the next read.

@@ -1,6 +1,5 @@
-//! Takes in what comes of a snapshot, while a state is made of what came before: writes it down and makes it durable little by
-//! little. So the disk works beside the processor, and never has so much waiting for it that the log does. It may not know
-//! what is in the file.
+//! Writer of an incoming snapshot: writes and syncs each piece, while a state is built from the earlier ones. So the disk works
+//! beside the processor, and never has so much waiting for it that the log does. It may not know what is in the file.
 
 use std::fs::File;
 use std::io;
@@ -11,15 +10,15 @@ use log::{Folder, Storage, crash_site};
 use tokio::task::{JoinHandle, spawn_blocking};
 
 use super::locked;
-use crate::shell::snapshots::Receiving;
+use crate::shell::snapshots::IncomingSnapshot;
 
 /// Bytes after which what came is synced. More than of a snapshot of one's own: whoever lacks one has little else to do.
 const SYNC_EVERY: u64 = 4 << 20;
 
-type Target = Arc<Mutex<Receiving<<Folder as Storage>::File>>>;
+type Target = Arc<Mutex<IncomingSnapshot<<Folder as Storage>::File>>>;
 
 /// The writes and syncs of one file, one of each at a time.
-pub(super) struct Intake {
+pub(super) struct ReceiveWriter {
     target: Target,
     file: Arc<File>,
     /// How many bytes were written when the last sync began.
@@ -27,10 +26,10 @@ pub(super) struct Intake {
     sync: Option<JoinHandle<()>>,
 }
 
-impl Intake {
+impl ReceiveWriter {
     /// Goes on with a file of which so much is there; the next sync takes along what of that is not durable yet.
-    pub(super) fn new(target: Target, file: File, begun_at: u64) -> Intake {
-        Intake { target, file: Arc::new(file), begun_at, sync: None }
+    pub(super) fn new(target: Target, file: File, begun_at: u64) -> ReceiveWriter {
+        ReceiveWriter { target, file: Arc::new(file), begun_at, sync: None }
     }
 
     /// Writes a piece at its place, and gives its memory back.

@@ -29,7 +29,7 @@ pub struct ScrubRound<S: Storage> {
 }
 
 /// What a step of a round came to.
-pub enum Scrubbed {
+pub enum ScrubStep {
     /// So many bytes were read.
     Read(usize),
     /// This snapshot is damaged or cannot be read, and is to be set aside.
@@ -95,7 +95,7 @@ impl<S: Storage> ScrubRound<S> {
     }
 
     /// Reads a piece.
-    pub fn step(&mut self) -> Scrubbed {
+    pub fn step(&mut self) -> ScrubStep {
         loop {
             let Some((_, reading)) = &mut self.reading else {
                 let Some(target) = self.next() else { return self.finish() };
@@ -159,7 +159,7 @@ impl<S: Storage> ScrubRound<S> {
     }
 
     /// A file was read to its end, or as far as it can be.
-    fn found(&mut self, target: Target, read: Read) -> Option<Scrubbed> {
+    fn found(&mut self, target: Target, read: Read) -> Option<ScrubStep> {
         match (target, read) {
             // Unless it was given back and is written anew by now.
             (Target::Segment(generation, false), Read::Damaged(_)) => {
@@ -176,7 +176,7 @@ impl<S: Storage> ScrubRound<S> {
             }
             (Target::Snapshot(file, true), Read::Refused(problem)) => {
                 self.files += 1;
-                return Some(Scrubbed::Snapshot { file, problem });
+                return Some(ScrubStep::Snapshot { file, problem });
             }
             _ => {}
         }
@@ -184,14 +184,14 @@ impl<S: Storage> ScrubRound<S> {
         None
     }
 
-    fn went_on(&mut self, bytes: usize) -> Scrubbed {
+    fn went_on(&mut self, bytes: usize) -> ScrubStep {
         self.bytes += bytes as u64;
-        Scrubbed::Read(bytes)
+        ScrubStep::Read(bytes)
     }
 
-    fn finish(&mut self) -> Scrubbed {
+    fn finish(&mut self) -> ScrubStep {
         let told = Event::Scrubbed { files: self.files, bytes: self.bytes };
-        Scrubbed::Over(told, std::mem::take(&mut self.damaged))
+        ScrubStep::Over(told, std::mem::take(&mut self.damaged))
     }
 }
 

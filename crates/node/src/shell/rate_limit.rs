@@ -1,5 +1,4 @@
-//! How fast something may go on that has time: so many bytes a second, without catching up on what was not used. It reads
-//! no clock and waits for nobody.
+//! Rate limit for background work, in bytes a second. Unused time earns no burst. It reads no clock and waits for nobody.
 
 use std::time::Duration;
 
@@ -8,16 +7,16 @@ const AHEAD_MAX: Duration = Duration::from_millis(20);
 
 /// The pace of some work.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Pace {
+pub(super) struct RateLimiter {
     /// 0: as fast as it can.
     bytes_per_second: u64,
     /// When the work so far would be over at this pace, on the clock of whoever asks.
     over_at: Duration,
 }
 
-impl Pace {
-    pub(super) fn new(bytes_per_second: u64) -> Pace {
-        Pace { bytes_per_second, over_at: Duration::ZERO }
+impl RateLimiter {
+    pub(super) fn new(bytes_per_second: u64) -> RateLimiter {
+        RateLimiter { bytes_per_second, over_at: Duration::ZERO }
     }
 
     /// So many bytes were worked on by `now`: how long to wait before going on.
@@ -39,7 +38,7 @@ mod tests {
 
     #[test]
     fn work_takes_as_long_as_its_pace_says_and_a_pause_is_not_caught_up_on() {
-        let mut pace = Pace::new(1_000_000);
+        let mut pace = RateLimiter::new(1_000_000);
         let mut now = Duration::ZERO;
         let mut work = |bytes: usize, now: &mut Duration| {
             for _ in 0..bytes / 10_000 {
@@ -56,6 +55,6 @@ mod tests {
 
     #[test]
     fn without_a_limit_nothing_waits() {
-        assert_eq!(Pace::new(0).worked(usize::MAX, Duration::ZERO), Duration::ZERO);
+        assert_eq!(RateLimiter::new(0).worked(usize::MAX, Duration::ZERO), Duration::ZERO);
     }
 }

@@ -1,5 +1,5 @@
-//! The ways between members: two connections to each peer (one per lane) for what this member says, two from each
-//! peer for what it hears. It may not know what the messages mean.
+//! Peer transport: two outbound connections to each peer (one per lane), and two inbound ones from it. It may not know what the
+//! messages mean.
 //!
 //! A peer is *connected* while all four stand. When one breaks, all four are closed and made anew: what was under
 //! way is lost as a whole, and the member hears of it as one event. Who the peers are, the member says, again whenever
@@ -26,12 +26,12 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, info, warn};
 
-use super::acquaintance::Acquaintances;
 use super::channel::{self, Route};
-use super::circle::{Circle, Connections, Direction, LANES, Peer};
-use super::handshake::{Handshake, HandshakeError, OTHER_FOLDER, Purpose, turn_away};
+use super::handshake::{Handshake, HandshakeError, OTHER_FOLDER, Purpose, reject_http};
 use super::outbox::Outbox;
-use super::transfer::Store;
+use super::peer_identity::PeerIdentities;
+use super::peer_set::{Connections, Direction, LANES, Peer, PeerSet};
+use super::snapshot_transfer::Store;
 use crate::handle::Shared;
 use crate::{Encryption, FileBudget, MemberAddress, Options, Slot, Slots};
 use member::PeerMessage;
@@ -42,7 +42,7 @@ use member::wire::{decode_frame, encode_frame};
 use member::{Event, PeerKind, Peers};
 
 /// A greeting must come within this time.
-const HANDSHAKE_WITHIN: Duration = Duration::from_secs(2);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The first pause between two attempts; it doubles up to [`PAUSE_MAX`].
 const PAUSE_MIN: Duration = Duration::from_millis(10);
 const PAUSE_MAX: Duration = Duration::from_millis(500);
@@ -54,10 +54,10 @@ const SILENCE_MAX: Duration = Duration::from_secs(4);
 const FRAME_MAX: usize = 64 * 1024 * 1024;
 
 /// Connections to a member that was removed stay so long, so that it hears of it.
-const FAREWELL: Duration = Duration::from_secs(1);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// All peers of this member.
-pub(super) struct Links {
+pub(super) struct Transport {
     own: MemberAddress,
     ensemble: String,
     /// Whether this member was to be added to an ensemble that exists.
@@ -66,11 +66,11 @@ pub(super) struct Links {
     folder: u64,
     /// What this member understands.
     release: Release,
-    acquaintances: Mutex<Acquaintances<Folder>>,
+    identities: Mutex<PeerIdentities<Folder>>,
     encryption: Option<Encryption>,
     /// Where the configuration says that members are, by id: tried when they are not where the ensemble knows them.
     hints: BTreeMap<u64, String>,
-    circle: ArcSwap<Circle>,
+    peer_set: ArcSwap<PeerSet>,
     /// Whoever replaces the circle holds this.
     replacing: Mutex<()>,
     /// The tasks of all connections: those that keep them up, and those that hear peers.
@@ -90,27 +90,27 @@ struct Generation {
     changes: watch::Receiver<u64>,
 }
 
-impl Links {
+impl Transport {
     pub(super) fn new(
         options: &Options,
         own: MemberAddress,
         folder: u64,
         release: Release,
-        acquaintances: Acquaintances<Folder>,
+        identities: PeerIdentities<Folder>,
         store: Store,
         shared: Arc<Shared>,
-    ) -> Arc<Links> {
+    ) -> Arc<Transport> {
         let others = options.members.iter().filter(|member| member.id != options.id);
-        Arc::new(Links {
+        Arc::new(Transport {
             own,
             ensemble: options.ensemble.clone(),
             joins: options.join,
             folder,
             release,
             encryption: options.encryption.clone(),
-            acquaintances: Mutex::new(acquaintances),
+            identities: Mutex::new(identities),
             hints: others.map(|member| (id_of(member.id), member.peer.clone())).collect(),
-            circle: ArcSwap::default(),
+            peer_set: ArcSwap::default(),
             replacing: Mutex::default(),
             tasks: Mutex::default(),
             handshakes: Slots::new("peer", FileBudget::of_process().peer_handshakes),
@@ -127,9 +127,9 @@ impl Links {
     /// These are the members from now on: whoever was removed is dialled no more, and refused when it dials.
     pub(super) fn follow(self: &Arc<Self>, runtime: &Handle, said: &Peers) {
         let _alone = self.replacing.lock().expect("no holder of the circle panics");
-        self.replace(runtime, self.circle.load().follow(self.own.id, said));
+        self.replace(runtime, self.peer_set.load().follow(self.own.id, said));
         // One that connected before the level rose may be too old for it.
-        for peer in self.circle.load().peers.values() {
+        for peer in self.peer_set.load().peers.values() {
             let mut connections = peer.lock();
             if connections.release.as_ref().is_some_and(|release| said.level.check(release).is_err()) {
                 self.close_all(peer, &mut connections);
@@ -138,14 +138,14 @@ impl Links {
     }
 
     /// From now on these are the peers. To be called under the lock.
-    fn replace(self: &Arc<Self>, runtime: &Handle, circle: Circle) {
-        let before = self.circle.swap(Arc::new(circle));
-        let present = self.circle.load();
+    fn replace(self: &Arc<Self>, runtime: &Handle, peer_set: PeerSet) {
+        let before = self.peer_set.swap(Arc::new(peer_set));
+        let present = self.peer_set.load();
         for peer in before.without(&present) {
-            let (links, peer) = (self.clone(), peer.clone());
+            let (transport, peer) = (self.clone(), peer.clone());
             let farewell = async move {
-                sleep(FAREWELL).await;
-                links.part_with(&peer);
+                sleep(CLOSE_TIMEOUT).await;
+                transport.disconnect(&peer);
             };
             self.tasks().spawn_on(farewell, runtime);
         }
@@ -162,7 +162,7 @@ impl Links {
         tasks.shutdown().await;
     }
 
-    fn part_with(&self, peer: &Peer) {
+    fn disconnect(&self, peer: &Peer) {
         peer.tasks().drain(..).for_each(|task| task.abort());
         self.close_all(peer, &mut peer.lock());
     }
@@ -174,7 +174,7 @@ impl Links {
     }
 
     fn peer(&self, id: NodeId) -> Option<Arc<Peer>> {
-        self.circle.load().peers.get(&id).cloned()
+        self.peer_set.load().peers.get(&id).cloned()
     }
 
     /// Sends messages, in order for each peer and lane. Without a connection they are dropped: whoever sends knows what
@@ -183,10 +183,10 @@ impl Links {
         if messages.is_empty() {
             return;
         }
-        let circle = self.circle.load();
+        let peer_set = self.peer_set.load();
         let limit = self.shared.limits.peer_queue_bytes;
         for (to, message) in messages {
-            let Some(peer) = circle.peers.get(to) else { continue };
+            let Some(peer) = peer_set.peers.get(to) else { continue };
             let frame = || {
                 let parts = encode_frame(message);
                 self.shared.traffic.with(*to).count_sent(&parts);
@@ -198,7 +198,7 @@ impl Links {
                 self.close_all(peer, &mut peer.lock());
             }
         }
-        circle.peers.values().flat_map(|peer| peer.lanes.values()).for_each(Outbox::flush);
+        peer_set.peers.values().flat_map(|peer| peer.lanes.values()).for_each(Outbox::flush);
     }
 
     /// A connection of its own to a peer, on which a snapshot may be sent.
@@ -232,9 +232,9 @@ impl Links {
         loop {
             match listener.accept().await {
                 Ok((stream, address)) => {
-                    let (links, slot) = (self.clone(), self.handshakes.take(address.ip()).await);
+                    let (transport, slot) = (self.clone(), self.handshakes.take(address.ip()).await);
                     self.tasks().spawn(async move {
-                        if let Err(problem) = links.hear(stream, slot).await {
+                        if let Err(problem) = transport.hear(stream, slot).await {
                             debug!("peer connection from {address} ended: {problem}");
                         }
                     });
@@ -250,18 +250,20 @@ impl Links {
     /// The handshake of a connection that came in. `None`: it is no peer's, and was told so.
     async fn identify(self: &Arc<Self>, socket: TcpStream) -> Result<Option<Identified>, HandshakeError> {
         let mut stream = channel::take(socket, self.encryption.as_ref()).await?;
-        let handshake =
-            match timeout(HANDSHAKE_WITHIN, Handshake::receive(&mut stream)).await.map_err(|_| HandshakeError::Late)? {
-                Err(HandshakeError::Http) => {
-                    let told = timeout(HANDSHAKE_WITHIN, turn_away(&mut stream, &self.own.client)).await;
-                    told.map_err(|_| HandshakeError::Late)??;
-                    return Ok(None);
-                }
-                Err(problem @ HandshakeError::Version(_)) => {
-                    return refuse(&mut stream, problem, true).await.map(|()| None);
-                }
-                received => received?,
-            };
+        let handshake = match timeout(HANDSHAKE_TIMEOUT, Handshake::receive(&mut stream))
+            .await
+            .map_err(|_| HandshakeError::Late)?
+        {
+            Err(HandshakeError::Http) => {
+                let told = timeout(HANDSHAKE_TIMEOUT, reject_http(&mut stream, &self.own.client)).await;
+                told.map_err(|_| HandshakeError::Late)??;
+                return Ok(None);
+            }
+            Err(problem @ HandshakeError::Version(_)) => {
+                return refuse(&mut stream, problem, true).await.map(|()| None);
+            }
+            received => received?,
+        };
         let release = handshake.release.clone();
         let must_encrypt = self.encryption.as_ref().is_some_and(|encryption| !encryption.optional);
         let admitted = if must_encrypt && matches!(stream, Wire::Plain(_)) {
@@ -285,7 +287,7 @@ impl Links {
             Purpose::Lane(lane) => lane,
             Purpose::Snapshot => return Ok(self.store.receive(peer.id, &mut stream).await?),
         };
-        let mut generation = self.stands(&peer, lane, Direction::Hears, release, || {});
+        let mut generation = self.stands(&peer, lane, Direction::Inbound, release, || {});
         peer.there.notify_waiters();
         let ended = tokio::select! {
             ended = self.read_frames(&peer, generation.number, &mut stream) => ended,
@@ -311,7 +313,7 @@ impl Links {
         if handshake.from == self.own.id {
             return Err(HandshakeError::Itself(handshake.from));
         }
-        let own = self.circle.load().said.ensemble_id;
+        let own = self.peer_set.load().said.ensemble_id;
         // A mark that this member lacks may be that of a restored backup.
         let has_data = handshake.knows_ensemble() || (own == 0 && handshake.ensemble_id != 0);
         self.shared.inbox.post(Event::PeerHasData { peer: handshake.from, has_data });
@@ -325,10 +327,10 @@ impl Links {
         {
             return Err(HandshakeError::OtherEnsemble { handshake: Box::new(handshake), own });
         }
-        let circle = self.circle.load();
-        if let Err(why) = circle.said.level.check(&handshake.release) {
+        let peer_set = self.peer_set.load();
+        if let Err(why) = peer_set.said.level.check(&handshake.release) {
             // One that was removed is to stop, whatever it runs.
-            return Err(match circle.said.classify(handshake.from, handshake.ensemble_id) {
+            return Err(match peer_set.said.classify(handshake.from, handshake.ensemble_id) {
                 PeerKind::Removed => HandshakeError::Removed(Box::new(handshake)),
                 _ => HandshakeError::Release { from: handshake.from, why },
             });
@@ -337,8 +339,8 @@ impl Links {
             Some(peer) => peer,
             None => self.receive_newer(&handshake)?,
         };
-        let mut acquaintances = self.acquaintances.lock().expect("no holder of the acquaintances panics");
-        let met = acquaintances.meet(handshake.from, handshake.folder);
+        let mut identities = self.identities.lock().expect("no holder of the acquaintances panics");
+        let met = identities.meet(handshake.from, handshake.folder);
         met.map_err(|why| HandshakeError::unmet(handshake.from, why))?;
         if self.is_unplaced() && handshake.knows_ensemble() && peer.address().name != handshake.name {
             // The configuration gives this ID to another member.
@@ -349,23 +351,23 @@ impl Links {
 
     /// Whether this member joins, and knows the IDs of the members by its configuration alone.
     fn is_unplaced(&self) -> bool {
-        self.joins && self.circle.load().said.ensemble_id == 0
+        self.joins && self.peer_set.load().said.ensemble_id == 0
     }
 
     /// Somebody greets who is no peer: if it was added behind everything that this member has heard, it becomes one.
     fn receive_newer(self: &Arc<Self>, handshake: &Handshake) -> Result<Arc<Peer>, HandshakeError> {
         let _alone = self.replacing.lock().expect("no holder of the circle panics");
-        let circle = self.circle.load_full();
-        if let Some(peer) = circle.peers.get(&handshake.from) {
+        let peer_set = self.peer_set.load_full();
+        if let Some(peer) = peer_set.peers.get(&handshake.from) {
             return Ok(peer.clone());
         }
         let told = || Box::new(handshake.clone());
-        match circle.said.classify(handshake.from, handshake.ensemble_id) {
+        match peer_set.said.classify(handshake.from, handshake.ensemble_id) {
             PeerKind::Newer | PeerKind::Known => {}
             PeerKind::Removed => return Err(HandshakeError::Removed(told())),
             PeerKind::Unknown => return Err(HandshakeError::NotAMember(told())),
         }
-        let larger = circle.receive(handshake).ok_or_else(|| HandshakeError::TooManyGuests(told()))?;
+        let larger = peer_set.receive(handshake).ok_or_else(|| HandshakeError::TooManyUnknownPeers(told()))?;
         info!("accepted new member {} at {}", handshake.name, handshake.address);
         self.replace(&Handle::current(), larger);
         Ok(self.peer(handshake.from).expect("it was just put there"))
@@ -440,7 +442,7 @@ impl Links {
 
     /// A connection to a peer that welcomed this member, and what the peer understands.
     async fn greet(&self, peer: &Peer, route: &Route, purpose: Purpose) -> Result<(Wire, Release), HandshakeError> {
-        let level = self.circle.load().said.level.clone();
+        let level = self.peer_set.load().said.level.clone();
         let greeted = match self.greet_as(peer, route, purpose, true).await {
             Err(HandshakeError::Older(_)) if level.version == FIRST_VERSION => {
                 self.greet_as(peer, route, purpose, false).await
@@ -464,7 +466,7 @@ impl Links {
         let mut stream = channel::dial(route, self.encryption.as_ref()).await?;
         let handshake = Handshake {
             ensemble: self.ensemble.clone(),
-            ensemble_id: self.circle.load().said.ensemble_id,
+            ensemble_id: self.peer_set.load().said.ensemble_id,
             from: self.own.id,
             to: peer.id,
             purpose,
@@ -473,7 +475,7 @@ impl Links {
             address: self.own.peer.clone(),
             release: self.release.clone(),
         };
-        let greeted = timeout(HANDSHAKE_WITHIN, handshake.send(&mut stream, newest)).await;
+        let greeted = timeout(HANDSHAKE_TIMEOUT, handshake.send(&mut stream, newest)).await;
         let release = greeted.map_err(|_| HandshakeError::Late)??;
         Ok((stream, release))
     }
@@ -482,7 +484,7 @@ impl Links {
         let (socket, speaker) = stream.into_speaking();
         let stream = Arc::new(socket);
         let outbox = &peer.lanes[&lane];
-        let mut generation = self.stands(peer, lane, Direction::Says, release, || outbox.attach(&stream, speaker));
+        let mut generation = self.stands(peer, lane, Direction::Outbound, release, || outbox.attach(&stream, speaker));
         tokio::select! {
             // The peer never speaks here: whatever this ends with, the connection has ended.
             () = ended(&stream) => {}
@@ -497,7 +499,7 @@ impl Links {
     pub(super) fn open(&self, to: NodeId) {
         let Some(peer) = self.peer(to) else { return };
         let mut connections = peer.lock();
-        let level = &self.circle.load().said.level;
+        let level = &self.peer_set.load().said.level;
         if connections.release.as_ref().is_some_and(|release| level.check(release).is_err()) {
             // The level rose while it connected.
             self.close_all(&peer, &mut connections);

@@ -1,6 +1,6 @@
-//! Damage behind acknowledged data: what this member may still say of itself, and how its log is continued without
-//! what was lost. It may not know how damage is found (see `recovery`) or how what is missing comes back (the
-//! consensus core's).
+//! Repair of a log with corruption in acknowledged data: the member keeps its ballot and its acknowledged index, and continues
+//! without the lost entries. It may not know how damage is found (see `recovery`) or how what is missing comes back (the consensus
+//! core's).
 //!
 //! Invariant: **a member never speaks for entries or votes that it cannot show.** What was acknowledged and lost is
 //! written into the log as *missing* before the damage is cut out of it, in the same step. While anything is missing the
@@ -46,7 +46,7 @@ pub(super) struct Damage<'a> {
 }
 
 /// Whose log it is.
-pub(super) struct Healing<'a> {
+pub(super) struct LogRepair<'a> {
     pub(super) folder: &'a Path,
     pub(super) options: &'a Options,
     pub(super) log_options: &'a log::LogOptions,
@@ -63,7 +63,7 @@ struct Continuation {
     membership: Membership,
 }
 
-impl Healing<'_> {
+impl LogRepair<'_> {
     /// Cuts the log where the damage begins and continues it with what this member promised and with what it misses.
     /// Gives the sentence for the diary.
     ///
