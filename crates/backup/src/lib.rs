@@ -3,16 +3,16 @@
 //!
 //! | module | what it does |
 //! |---|---|
-//! | [`founding`] | a backup as a file, and the data folders of a new ensemble that begins with it |
+//! | [`backup_file`] | a backup as a file, and the data folders of a new ensemble that begins with it |
 //! | [`archive`] | the continuous backup: kept by a running member, and restored to any moment |
-//! | [`beginning`] | a new ensemble that begins at a chosen revision |
+//! | [`initial_revision`] | a new ensemble that begins at a chosen revision |
 //! | [`survivor`] | a new ensemble from one member, when the majority is lost |
 //!
 //! It may not know any protocol's words.
 
 mod archive;
-mod beginning;
-mod founding;
+mod backup_file;
+mod initial_revision;
 mod options;
 mod survivor;
 
@@ -21,13 +21,13 @@ use std::sync::Arc;
 use node::{Options, Protocol, Running, StartError};
 
 pub use archive::{
-    ArchiveMoment, ArchiveState, FolderVault, RestoreError, Restored, Until, Vault, restore as restore_archive,
+    ArchiveState, FolderStore, ObjectStore, RestoreError, RestorePoint, Restored, Until, restore as restore_archive,
     states as archive_states,
 };
-pub use beginning::begin_at;
-pub use founding::{Backup, REVISIONS_AHEAD, backup_head, backup_pieces, check_backup, found_with, read_backup};
+pub use backup_file::{Backup, REVISIONS_AHEAD, backup_head, backup_pieces, bootstrap_from, check_backup, read_backup};
+pub use initial_revision::begin_at;
 pub use options::BackupOptions;
-pub use survivor::{Survivor, finish_founding, found_anew, read_survivor};
+pub use survivor::{Survivor, finish_new_ensemble, force_new_ensemble, read_survivor};
 
 /// Starts a member that keeps a continuous backup, if it is to keep one: see [`node::start`].
 ///
@@ -42,6 +42,7 @@ pub async fn start(
     let (queue, entries) = node::applied_queue();
     let own = options.clone().numbered().id;
     let mut running = node::start_with(options, protocols, Some(queue)).await?;
-    running.stops_with(archive::Keeper::start(own, backup, entries, running.handle()).map_err(StartError::Thread)?);
+    running
+        .stops_with(archive::ArchiveWorker::start(own, backup, entries, running.handle()).map_err(StartError::Thread)?);
     Ok(running)
 }

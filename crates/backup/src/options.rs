@@ -1,4 +1,4 @@
-//! How a continuous backup is told where and how often. It may not know how the settings are spelt in a file.
+//! Options of a continuous backup: its folder and its intervals. It may not know how the settings are spelt in a file.
 
 use std::path::PathBuf;
 use std::time::Duration;

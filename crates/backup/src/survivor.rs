@@ -1,11 +1,11 @@
-//! What a member that is stopped holds, read without changing anything, and how it becomes the beginning of a new ensemble
-//! when the majority of the old one is lost for good. It may not know who decides that, or where the folders came from.
+//! Recovery from the loss of a majority: reads the data of a stopped member without changing it, and starts a new ensemble from it.
+//! It may not know who decides that, or where the folders came from.
 //!
 //! The new ensemble has the survivor's whole log applied, also what may never have been committed: whatever was
 //! acknowledged and is here is kept. It gets a number of its own, by which the members that were lost are refused if they
 //! come back, a history of its own, and revisions far beyond any that the old one can have given.
 
-mod exchange;
+mod folder_swap;
 
 use std::fs;
 use std::io;
@@ -19,7 +19,7 @@ use raft::{Body, Index, LogId, Recovered};
 use state::State;
 
 use crate::REVISIONS_AHEAD;
-use crate::founding::{found, specs};
+use crate::backup_file::{found, specs};
 use member::apply_batch;
 use member::release::{NEWEST_VERSION, Release};
 use member::roster::Roster;
@@ -135,8 +135,8 @@ fn read_log(folder: &mut Folder, options: &Options, problems: &mut Vec<String>) 
 ///
 /// # Errors
 /// Files cannot be written or renamed. What it held is where it was then, or some of it is set aside: see
-/// [`finish_founding`].
-pub fn found_anew(
+/// [`finish_new_ensemble`].
+pub fn force_new_ensemble(
     options: &Options,
     protocols: &[Arc<dyn Protocol>],
     survivor: Survivor,
@@ -171,16 +171,16 @@ pub fn found_anew(
         facts: Facts::default(),
     };
     copy_diary(&options.data, &beginning.data, &told)?;
-    exchange::exchange(&options.data, unix_milliseconds / 1000)
+    folder_swap::exchange(&options.data, unix_milliseconds / 1000)
 }
 
-/// Takes the last steps of a [`found_anew`] that was interrupted when the old log was set aside already: what is new is
+/// Takes the last steps of a [`force_new_ensemble`] that was interrupted when the old log was set aside already: what is new is
 /// whole by then, and takes its place. False if there is nothing to be finished.
 ///
 /// # Errors
 /// Folders cannot be renamed.
-pub fn finish_founding(options: &Options) -> io::Result<bool> {
-    exchange::finish(&options.data)
+pub fn finish_new_ensemble(options: &Options) -> io::Result<bool> {
+    folder_swap::finish(&options.data)
 }
 
 impl Survivor {

@@ -1,5 +1,5 @@
-//! What goes on behind a running member's back, with real files, threads and sockets: damage at rest, the continuous backup,
-//! a snapshot's way over a connection that breaks; and what becomes of a survivor.
+//! Tests of a running member's background work, with real files, threads and sockets: scrubbing, the continuous backup, a snapshot
+//! transfer over a connection that breaks, and recovery from a survivor.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 extern crate node as conclave_node;
@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use conclave_backup::{
-    BackupOptions, FolderVault, Until, archive_states, found_anew, read_survivor, restore_archive, start,
+    BackupOptions, FolderStore, Until, archive_states, force_new_ensemble, read_survivor, restore_archive, start,
 };
 use node::{Handle, Limits, MemberAddress, MembershipChange, NodeId, Options, Running, Status, Timing};
 use ports::free_address;
@@ -161,7 +161,7 @@ async fn damage_at_rest_is_named_and_outlived_and_a_survivor_goes_on_alone() {
     assert_eq!(survivor.identity.name, "m1");
     let number = survivor.members.ensemble_id;
     let place = std::fs::metadata(&data).unwrap().ino();
-    let aside = found_anew(&options, &protocols(), survivor, 1).unwrap();
+    let aside = force_new_ensemble(&options, &protocols(), survivor, 1).unwrap();
     assert!(aside.join("log").exists());
     assert_eq!(std::fs::metadata(&data).unwrap().ino(), place, "a folder on which a disk is mounted has to stay");
     let running = alone(&options, None).await;
@@ -191,11 +191,11 @@ async fn the_continuous_backup_gives_every_revision_back() {
         wait_for(&handle, "the backup", |status| status.backup.as_ref().is_some_and(|one| one.reached >= goal)).await;
         running.stop().await;
     }
-    let mut vault = FolderVault::look(&archive).unwrap();
-    assert_eq!(archive_states(&mut vault).unwrap().len(), 1, "the second life goes on where the first ended");
-    let begins = archive_states(&mut vault).unwrap()[0].revision;
+    let mut store = FolderStore::look(&archive).unwrap();
+    assert_eq!(archive_states(&mut store).unwrap().len(), 1, "the second life goes on where the first ended");
+    let begins = archive_states(&mut store).unwrap()[0].revision;
     for (revision, hash) in hashes.into_iter().filter(|(revision, _)| *revision >= begins) {
-        let restored = restore_archive(&mut vault, &protocols(), None, Until::Revision(revision)).unwrap();
+        let restored = restore_archive(&mut store, &protocols(), None, Until::Revision(revision)).unwrap();
         assert_eq!(restored.state.hash(), hash, "revision {revision}");
     }
 }
@@ -218,8 +218,8 @@ async fn a_backup_folder_that_cannot_be_opened_keeps_nobody_from_starting_and_is
     let goal = handle.status().applied;
     wait_for(&handle, "the backup", |status| status.backup.as_ref().is_some_and(|one| one.reached >= goal)).await;
     running.stop().await;
-    let mut vault = FolderVault::look(&archive).unwrap();
-    let restored = restore_archive(&mut vault, &protocols(), None, Until::Newest).unwrap();
+    let mut store = FolderStore::look(&archive).unwrap();
+    let restored = restore_archive(&mut store, &protocols(), None, Until::Newest).unwrap();
     assert_eq!(restored.state.hash(), handle.view().state.hash());
 }
 

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use conclave_backup::{REVISIONS_AHEAD, backup_pieces, found_with, read_backup};
+use conclave_backup::{REVISIONS_AHEAD, backup_pieces, bootstrap_from, read_backup};
 use log::Folder;
 use member::initial_revision::is_mark;
 use member::roster::Roster;
@@ -91,7 +91,7 @@ fn every_member_begins_with_the_same_rows_in_a_new_history() {
         // As the root of a new file system has one.
         fs::create_dir_all(options.data.join("lost+found")).unwrap();
         let state = read_backup(&file, &protocols()).unwrap().state;
-        found_with(&options, &protocols(), state).unwrap();
+        bootstrap_from(&options, &protocols(), state).unwrap();
         let log = Folder::open(&options.data.join("log")).unwrap();
         let snapshots = Folder::open(&options.data.join("snapshots")).unwrap();
         let found = recover_from(log, snapshots, &options, &format!("m{id}"), &protocols(), 1).unwrap();
@@ -112,7 +112,7 @@ fn every_member_begins_with_the_same_rows_in_a_new_history() {
         assert!(lines.iter().any(|line| line.text.contains("begins behind 1@1")), "{lines:?}");
     }
     assert!(hashes.windows(2).all(|pair| pair[0] == pair[1]));
-    let again = found_with(&options(1, &folder.path().join("m1")), &protocols(), backup.state);
+    let again = bootstrap_from(&options(1, &folder.path().join("m1")), &protocols(), backup.state);
     assert!(again.unwrap_err().to_string().contains("not empty"));
 }
 

@@ -1,4 +1,4 @@
-//! Who a member is, with real files and sockets: the id of a removed member is given to a new one, and an ensemble begins at
+//! Tests of a member's identity, with real files and sockets: a new member gets the id of a removed one, and an ensemble begins at
 //! the revision that its founders choose.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 

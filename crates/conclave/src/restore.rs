@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, anyhow, bail};
-use backup::{ArchiveState, Backup, FolderVault, RestoreError, Until};
+use backup::{ArchiveState, Backup, FolderStore, RestoreError, Until};
 
 use crate::config::{self, Configuration};
 use crate::{moment, owner, protocols, screen, snapshot};
@@ -43,7 +43,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     if arguments.from.is_file() {
         bail!("{shown} is a file: use the folder of backup.folder, or `conclave snapshot restore` for a single backup");
     }
-    let mut vault = FolderVault::look(&arguments.from).with_context(|| format!("cannot read {shown}"))?;
+    let mut vault = FolderStore::look(&arguments.from).with_context(|| format!("cannot read {shown}"))?;
     let Some(config) = arguments.config.as_deref().filter(|_| !arguments.list) else {
         return list(&mut vault, &arguments.from);
     };
@@ -84,7 +84,7 @@ pub(crate) fn found(
 ) -> anyhow::Result<(PathBuf, String)> {
     let own = configuration.data_folder();
     let options = node::Options { data: data.unwrap_or(&own).to_owned(), ..configuration.node_options() };
-    owner::write_as_owner(&options.data, || Ok(backup::found_with(&options, &protocols::all(), backup.state)?))
+    owner::write_as_owner(&options.data, || Ok(backup::bootstrap_from(&options, &protocols::all(), backup.state)?))
         .with_context(|| format!("cannot restore to {}", options.data.display()))?;
     let folder = options.data.canonicalize().with_context(|| format!("cannot find {}", options.data.display()))?;
     let advice = if own.canonicalize().is_ok_and(|own| own == folder) {
@@ -138,7 +138,7 @@ fn moment_wanted(text: &str) -> anyhow::Result<Until> {
     }
 }
 
-fn list(vault: &mut FolderVault, folder: &Path) -> anyhow::Result<()> {
+fn list(vault: &mut FolderStore, folder: &Path) -> anyhow::Result<()> {
     let states = backup::archive_states(vault).with_context(|| format!("cannot read {}", folder.display()))?;
     if states.is_empty() {
         bail!("no continuous backup in {}", folder.display());

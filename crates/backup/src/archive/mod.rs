@@ -9,21 +9,21 @@
 //! E is the ensemble's number (16 hexadecimal digits), the others have 20 decimal digits. An `entries` object: `CENT`, format
 //! (1), index of the entry before (8), the entries as a record of the log has them, CRC-32C of all so far (4).
 //!
-//! It may not know where objects lie: that is a [`Vault`].
+//! It may not know where objects lie: that is an [`ObjectStore`].
 
-mod archivist;
-mod keeper;
+mod object_store;
 mod restore;
-mod vault;
+mod worker;
+mod writer;
 
 use std::io;
 
 use bytes::Bytes;
 use raft::Entry;
 
-pub(crate) use self::keeper::Keeper;
-pub use self::restore::{ArchiveMoment, ArchiveState, RestoreError, Restored, Until, restore, states};
-pub use self::vault::{FolderVault, Vault};
+pub use self::object_store::{FolderStore, ObjectStore};
+pub use self::restore::{ArchiveState, RestoreError, RestorePoint, Restored, Until, restore, states};
+pub(crate) use self::worker::ArchiveWorker;
 use member::codec::{Reader, Writer};
 use node::Batch;
 

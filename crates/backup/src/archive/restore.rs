@@ -8,8 +8,8 @@ use std::sync::Arc;
 use raft::{Body, Entry, Index, LogId, Term};
 use state::{Delta, State};
 
-use super::{ENTRIES_BYTES_MAX, Object, Vault, decode_entries};
-use crate::founding::specs;
+use super::{ENTRIES_BYTES_MAX, Object, ObjectStore, decode_entries};
+use crate::backup_file::specs;
 use node::{Batch, Protocol, load_stream};
 
 /// Bytes that are read at a time.
@@ -37,15 +37,15 @@ pub struct Restored {
 }
 
 impl Restored {
-    fn moment(&self) -> ArchiveMoment {
+    fn moment(&self) -> RestorePoint {
         let (revision, unix_milliseconds) = (self.state.revision(), self.state.time_milliseconds());
-        ArchiveMoment { index: self.last.1, revision, unix_milliseconds }
+        RestorePoint { index: self.last.1, revision, unix_milliseconds }
     }
 }
 
 /// A moment that an archive gives back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ArchiveMoment {
+pub struct RestorePoint {
     /// The entry behind which it is.
     pub index: u64,
     /// Its revision.
@@ -66,15 +66,15 @@ pub enum RestoreError {
     )]
     Hole {
         /// The last one before the hole.
-        before: ArchiveMoment,
+        before: RestorePoint,
         /// The first one behind it, if anything behind it can be restored.
-        behind: Option<ArchiveMoment>,
+        behind: Option<RestorePoint>,
     },
     /// The wanted time lies behind the last change. Nothing tells whether the cluster was idle since, or the backup had stopped.
     #[error("the backup ends at entry {} (revision {}), before this time", end.index, end.revision)]
     Ended {
         /// The last moment.
-        end: ArchiveMoment,
+        end: RestorePoint,
     },
     /// It does not reach that moment, or what is needed is damaged or missing.
     #[error(transparent)]
@@ -108,8 +108,8 @@ pub struct ArchiveState {
 ///
 /// # Errors
 /// The archive cannot be listed.
-pub fn states(vault: &mut dyn Vault) -> io::Result<Vec<ArchiveState>> {
-    let objects: Vec<Object> = vault.list()?.iter().filter_map(|name| Object::parse(name)).collect();
+pub fn states(store: &mut dyn ObjectStore) -> io::Result<Vec<ArchiveState>> {
+    let objects: Vec<Object> = store.list()?.iter().filter_map(|name| Object::parse(name)).collect();
     let state = |object: &Object| match *object {
         Object::Snapshot { ensemble, index, revision, time_milliseconds } => Some(ArchiveState {
             ensemble_id: ensemble,
@@ -143,20 +143,20 @@ pub(super) fn reach(objects: &[Object], of: u64, from: u64) -> u64 {
 /// # Errors
 /// The archive does not reach that moment or has a hole there; or what is needed is damaged or missing, with its name.
 pub fn restore(
-    vault: &mut dyn Vault,
+    store: &mut dyn ObjectStore,
     protocols: &[Arc<dyn Protocol>],
     ensemble: Option<u64>,
     until: Until,
 ) -> Result<Restored, RestoreError> {
-    let names = vault.list()?;
+    let names = store.list()?;
     let objects: Vec<Object> = names.iter().filter_map(|name| Object::parse(name)).collect();
     let ensemble = match ensemble {
         Some(named) => named,
-        None => changed_last(vault, &objects)?,
+        None => changed_last(store, &objects)?,
     };
     let start = choose(&objects, ensemble, until)?;
     let name = start.object.name();
-    let source = vault.open(&name)?;
+    let source = store.open(&name)?;
     let (meta, mut state) = load_stream(&mut BufReader::with_capacity(READ_AHEAD, source), &specs(protocols))
         .map_err(|problem| named(&name, &problem))?;
     if meta.last.index.0 != start.index {
@@ -173,7 +173,7 @@ pub fn restore(
             break;
         }
         let name = object.name();
-        let entries = read_entries(vault, *object)?;
+        let entries = read_entries(store, *object)?;
         for (index, entry) in (first..=end).zip(&entries) {
             if index <= last.index.0 {
                 continue;
@@ -206,10 +206,10 @@ pub fn restore(
 }
 
 /// The entries of an object, if they are those that its name promises.
-fn read_entries(vault: &mut dyn Vault, object: Object) -> io::Result<Vec<Entry<Batch>>> {
+fn read_entries(store: &mut dyn ObjectStore, object: Object) -> io::Result<Vec<Entry<Batch>>> {
     let name = object.name();
     let mut bytes = Vec::new();
-    vault.open(&name)?.take(ENTRIES_BYTES_MAX).read_to_end(&mut bytes)?;
+    store.open(&name)?.take(ENTRIES_BYTES_MAX).read_to_end(&mut bytes)?;
     let (previous, entries) = decode_entries(bytes.into()).map_err(|problem| named(&name, &problem))?;
     let held = (previous.saturating_add(1), previous.saturating_add(entries.len() as u64));
     if !matches!(object, Object::Entries { first, last, .. } if (first, last) == held) {
@@ -232,7 +232,7 @@ fn refuse_renamed(names: &[String], of: u64, entry: u64) -> io::Result<()> {
 }
 
 /// The ensemble with the newest change. The times of snapshots do not tell it: a restored ensemble begins with an old one.
-fn changed_last(vault: &mut dyn Vault, objects: &[Object]) -> io::Result<u64> {
+fn changed_last(store: &mut dyn ObjectStore, objects: &[Object]) -> io::Result<u64> {
     let mut newest: BTreeMap<u64, (u64, u64)> = BTreeMap::new();
     for object in objects {
         let (ensemble, moment) = match *object {
@@ -243,7 +243,7 @@ fn changed_last(vault: &mut dyn Vault, objects: &[Object]) -> io::Result<u64> {
     }
     if newest.len() > 1 {
         for (of, (time, _)) in &mut newest {
-            *time = last_change(vault, objects, *of)?.max(*time);
+            *time = last_change(store, objects, *of)?.max(*time);
         }
     }
     let found = newest.into_iter().max_by_key(|(_, moment)| *moment).map(|(ensemble, _)| ensemble);
@@ -253,10 +253,10 @@ fn changed_last(vault: &mut dyn Vault, objects: &[Object]) -> io::Result<u64> {
 }
 
 /// The time of the last change in the entries of an ensemble; 0 if there is none.
-fn last_change(vault: &mut dyn Vault, objects: &[Object], of: u64) -> io::Result<u64> {
+fn last_change(store: &mut dyn ObjectStore, objects: &[Object], of: u64) -> io::Result<u64> {
     let is_own = |object: &&Object| matches!(object, Object::Entries { ensemble, .. } if *ensemble == of);
     for object in objects.iter().rev().filter(is_own) {
-        let entries = read_entries(vault, *object)
+        let entries = read_entries(store, *object)
             .map_err(|problem| io::Error::other(format!("{problem}. --ensemble selects another cluster")))?;
         let last = entries.iter().rev().find_map(|entry| match &entry.body {
             Body::Command(batch) => batch.deltas().last().cloned(),
@@ -283,7 +283,7 @@ fn hole(objects: &[Object], end: &Restored) -> RestoreError {
         Object::Snapshot { ensemble, index, revision, time_milliseconds }
             if ensemble == end.ensemble_id && index > end.last.1 =>
         {
-            Some(ArchiveMoment { index, revision, unix_milliseconds: time_milliseconds })
+            Some(RestorePoint { index, revision, unix_milliseconds: time_milliseconds })
         }
         _ => None,
     });

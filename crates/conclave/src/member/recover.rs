@@ -16,7 +16,7 @@ pub(super) fn run(config: Option<&Path>, others: &[PathBuf], yes: bool) -> anyho
         config.context("missing --config FILE: the configuration of the survivor that becomes the new cluster")?;
     let configuration = config::load(config)?.configuration;
     let options = configuration.node_options().numbered();
-    let finished = owner::write_as_owner(&options.data, || Ok(backup::finish_founding(&options)?));
+    let finished = owner::write_as_owner(&options.data, || Ok(backup::finish_new_ensemble(&options)?));
     if finished.with_context(|| format!("cannot finish the recovery of {}", options.data.display()))? {
         screen::print_line(&format!(
             "finished an interrupted recovery: {} is a cluster of its own now. Start it with `conclave serve --config {}`, then \
@@ -50,7 +50,7 @@ pub(super) fn run(config: Option<&Path>, others: &[PathBuf], yes: bool) -> anyho
     }
     let now = moment::now();
     let (name, revision) = (chosen.identity.name.clone(), chosen.new_revision());
-    let found = || Ok(backup::found_anew(&options, &protocols::all(), chosen, now)?);
+    let found = || Ok(backup::force_new_ensemble(&options, &protocols::all(), chosen, now)?);
     let aside = owner::write_as_owner(&options.data, found)
         .with_context(|| format!("cannot make {} a new cluster", options.data.display()))?;
     screen::print_line(&format!(

@@ -7,7 +7,7 @@ use std::time::Duration;
 use log::Operation;
 use log::memory::MemoryStorage;
 
-use super::super::archivist::Archivist;
+use super::super::writer::ArchiveWriter;
 use super::*;
 use crate::BackupOptions;
 use member::{Archived, Random};
@@ -24,8 +24,8 @@ struct World {
     chance: Random,
     folder: MemoryStorage,
     /// Opened anew after every failure, as the keeper does.
-    vault: Option<FolderVault<MemoryStorage>>,
-    archivist: Archivist,
+    store: Option<FolderStore<MemoryStorage>>,
+    writer: ArchiveWriter,
     keep: Duration,
     state: State,
     /// All entries, and how many of them the archivist was given.
@@ -46,9 +46,9 @@ impl World {
         let state = State::new(&SPECS);
         World {
             chance: Random(seed),
-            archivist: archivist(keep),
+            writer: writer(keep),
             folder,
-            vault: None,
+            store: None,
             keep,
             behind: BTreeMap::from([(0, (state.revision(), 0, state.hash()))]),
             state,
@@ -113,7 +113,7 @@ impl World {
             if self.below(20) == 0 {
                 self.meet("entries left out");
             } else {
-                self.archivist.take((self.given as u64, entry));
+                self.writer.take((self.given as u64, entry));
             }
         }
     }
@@ -124,18 +124,18 @@ impl World {
         self.hear();
         if result.is_err() {
             self.meet("failures");
-            self.vault = None;
+            self.store = None;
         }
     }
 
     fn try_to_put_there(&mut self) -> io::Result<()> {
         let view = self.view();
-        let vault = match &mut self.vault {
-            Some(vault) => vault,
-            closed => closed.insert(FolderVault::over(self.folder.clone())?),
+        let store = match &mut self.store {
+            Some(store) => store,
+            closed => closed.insert(FolderStore::over(self.folder.clone())?),
         };
-        self.archivist.put_entries(vault, &view)?;
-        if self.archivist.lacks_state(&view) { self.archivist.put_state(vault, &view) } else { Ok(()) }
+        self.writer.put_entries(store, &view)?;
+        if self.writer.lacks_state(&view) { self.writer.put_state(store, &view) } else { Ok(()) }
     }
 
     fn view(&self) -> View {
@@ -144,7 +144,7 @@ impl World {
 
     /// Takes in what the archivist tells.
     fn hear(&mut self) {
-        for news in self.archivist.news() {
+        for news in self.writer.news() {
             match news {
                 Archived::State { index, reached, .. } => {
                     self.meet("states put there");
@@ -191,8 +191,8 @@ impl World {
             self.meet("losses of power");
             self.folder.crash(self.chance.next())
         };
-        self.vault = None;
-        self.archivist = archivist(self.keep);
+        self.store = None;
+        self.writer = writer(self.keep);
         // What the member's log holds behind its own snapshot is applied again.
         self.given = self.given.saturating_sub(usize::try_from(self.below(30)).expect("a small number"));
         self.look();
@@ -202,9 +202,9 @@ impl World {
     fn look(&mut self) {
         let folder = self.folder.fork();
         folder.fail_nothing();
-        let mut vault = FolderVault::over(folder).expect("nothing fails here");
+        let mut store = FolderStore::over(folder).expect("nothing fails here");
         let newest = self.told.iter().copied().max();
-        match restored(&mut vault, Until::Newest) {
+        match restored(&mut store, Until::Newest) {
             Ok(found) => {
                 assert!(
                     Some(found.last.1) >= newest,
@@ -228,17 +228,17 @@ impl World {
             }
             self.meet("moments restored");
             let found =
-                restored(&mut vault, Until::Revision(revision)).unwrap_or_else(|why| panic!("entry {index}: {why}"));
+                restored(&mut store, Until::Revision(revision)).unwrap_or_else(|why| panic!("entry {index}: {why}"));
             assert_eq!((found.state.revision(), found.state.hash()), (revision, hash), "entry {index}");
         }
-        self.look_at_any_time(&mut vault, newest.expect("something was told"));
+        self.look_at_any_time(&mut store, newest.expect("something was told"));
     }
 
     /// A moment between comes back as it was, or is refused.
-    fn look_at_any_time(&mut self, vault: &mut dyn Vault, newest: u64) {
+    fn look_at_any_time(&mut self, store: &mut dyn ObjectStore, newest: u64) {
         let index = self.below(newest + 1);
         let (_, time, hash) = self.behind[&index];
-        match restored(vault, Until::UnixMilliseconds(time)) {
+        match restored(store, Until::UnixMilliseconds(time)) {
             Ok(found) => assert_eq!(found.state.hash(), hash, "entry {index}"),
             Err(RestoreError::Hole { before, behind }) => {
                 let behind = behind.expect("a state follows every hole");
@@ -251,9 +251,9 @@ impl World {
     }
 }
 
-fn archivist(keep: Duration) -> Archivist {
+fn writer(keep: Duration) -> ArchiveWriter {
     let options = BackupOptions { snapshot_interval: SNAPSHOT_EVERY, keep, ..BackupOptions::default() };
-    Archivist::new(NodeId(1), options)
+    ArchiveWriter::new(NodeId(1), options)
 }
 
 /// Entries of one change each, one to a second, and the state behind each.
@@ -269,32 +269,32 @@ fn entries(count: u64) -> Vec<(Entry<Batch>, State)> {
 }
 
 /// Gives the archivist entries with these numbers, of which the first is 1.
-fn take(archivist: &mut Archivist, entries: &[(Entry<Batch>, State)], numbers: std::ops::RangeInclusive<u64>) {
+fn take(writer: &mut ArchiveWriter, entries: &[(Entry<Batch>, State)], numbers: std::ops::RangeInclusive<u64>) {
     for number in numbers {
         let at = usize::try_from(number - 1).expect("it is in memory");
-        archivist.take((number, entries[at].0.clone()));
+        writer.take((number, entries[at].0.clone()));
     }
 }
 
 #[test]
 fn a_state_that_is_ahead_of_the_entries_leaves_no_moment_out() {
-    let (mut vault, mut archivist, entries) = (Memory::default(), archivist(Duration::ZERO), entries(40));
-    take(&mut archivist, &entries, 1..=1);
+    let (mut store, mut writer, entries) = (Memory::default(), writer(Duration::ZERO), entries(40));
+    take(&mut writer, &entries, 1..=1);
     let first = view(&entries[0].1, 1);
-    archivist.put_entries(&mut vault, &first).expect("memory takes it");
-    archivist.put_state(&mut vault, &first).expect("memory takes it");
+    writer.put_entries(&mut store, &first).expect("memory takes it");
+    writer.put_state(&mut store, &first).expect("memory takes it");
     // Under load the entries up to the present state are still on their way when the next one is due.
-    take(&mut archivist, &entries, 2..=10);
+    take(&mut writer, &entries, 2..=10);
     let ahead = view(&entries[29].1, 30);
-    archivist.put_entries(&mut vault, &ahead).expect("memory takes it");
-    assert!(archivist.lacks_state(&ahead), "the interval has passed");
-    archivist.put_state(&mut vault, &ahead).expect("memory takes it");
-    take(&mut archivist, &entries, 11..=40);
-    archivist.put_entries(&mut vault, &view(&entries[39].1, 40)).expect("memory takes it");
+    writer.put_entries(&mut store, &ahead).expect("memory takes it");
+    assert!(writer.lacks_state(&ahead), "the interval has passed");
+    writer.put_state(&mut store, &ahead).expect("memory takes it");
+    take(&mut writer, &entries, 11..=40);
+    writer.put_entries(&mut store, &view(&entries[39].1, 40)).expect("memory takes it");
     for (_, state) in &entries {
         let (revision, time) = (state.revision(), state.time_milliseconds());
         for until in [Until::Revision(revision), Until::UnixMilliseconds(time)] {
-            let found = restored(&mut vault, until).unwrap_or_else(|why| panic!("{until:?}: {why}"));
+            let found = restored(&mut store, until).unwrap_or_else(|why| panic!("{until:?}: {why}"));
             assert_eq!(found.state.hash(), state.hash(), "{until:?}");
         }
     }
@@ -303,24 +303,24 @@ fn a_state_that_is_ahead_of_the_entries_leaves_no_moment_out() {
 #[test]
 fn entries_wait_while_nothing_can_be_put_there() {
     let folder = MemoryStorage::new();
-    let mut vault = FolderVault::over(folder.clone()).expect("nothing fails yet");
-    let (mut archivist, entries) = (archivist(Duration::ZERO), entries(20));
-    take(&mut archivist, &entries, 1..=1);
+    let mut store = FolderStore::over(folder.clone()).expect("nothing fails yet");
+    let (mut writer, entries) = (writer(Duration::ZERO), entries(20));
+    take(&mut writer, &entries, 1..=1);
     let first = view(&entries[0].1, 1);
-    archivist.put_entries(&mut vault, &first).expect("there is room");
-    archivist.put_state(&mut vault, &first).expect("there is room");
+    writer.put_entries(&mut store, &first).expect("there is room");
+    writer.put_state(&mut store, &first).expect("there is room");
     folder.set_capacity(Some(0));
     for number in 2..=20 {
-        take(&mut archivist, &entries, number..=number);
+        take(&mut writer, &entries, number..=number);
         let now = view(&entries[usize::try_from(number - 1).expect("it is small")].1, number);
-        archivist.put_entries(&mut vault, &now).expect_err("there is no room");
-        assert!(!archivist.lacks_state(&now), "nothing is missing");
+        writer.put_entries(&mut store, &now).expect_err("there is no room");
+        assert!(!writer.lacks_state(&now), "nothing is missing");
         assert_eq!(folder.names().len(), 1, "nothing is left of the attempt");
     }
     folder.set_capacity(None);
-    archivist.put_entries(&mut vault, &view(&entries[19].1, 20)).expect("there is room again");
+    writer.put_entries(&mut store, &view(&entries[19].1, 20)).expect("there is room again");
     for (_, state) in &entries {
-        let found = restored(&mut vault, Until::Revision(state.revision())).expect("it is there");
+        let found = restored(&mut store, Until::Revision(state.revision())).expect("it is there");
         assert_eq!(found.state.hash(), state.hash());
     }
 }

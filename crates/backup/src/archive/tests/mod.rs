@@ -1,4 +1,4 @@
-//! What an archive gives back, for every moment of a history with all that can lie in one.
+//! Tests of point-in-time restores, for every moment of a history with all kinds of entries.
 
 mod faults;
 
@@ -39,7 +39,7 @@ impl Protocol for Notes {
 #[derive(Default)]
 struct Memory(BTreeMap<String, Vec<u8>>);
 
-impl Vault for Memory {
+impl ObjectStore for Memory {
     fn list(&mut self) -> io::Result<Vec<String>> {
         Ok(self.0.keys().cloned().collect())
     }
@@ -63,13 +63,13 @@ impl Vault for Memory {
 
 /// A history of 60 revisions, three to an entry and one to a second; states in the archive behind entries 0, 8 and 16.
 fn history() -> (Memory, Vec<State>) {
-    let mut vault = Memory::default();
+    let mut store = Memory::default();
     let mut state = State::new(&SPECS);
     let mut states = vec![state.clone()];
     let mut entries: Vec<Entry<Batch>> = Vec::new();
     for index in 0..20u64 {
         if index % 8 == 0 {
-            put_state(&mut vault, index, &state);
+            put_state(&mut store, index, &state);
         }
         let mut deltas = Vec::new();
         for number in index * 3..index * 3 + 3 {
@@ -84,21 +84,21 @@ fn history() -> (Memory, Vec<State>) {
         let last = first + object.len() as u64 - 1;
         let bytes = encode_entries(first - 1, object);
         let name = Object::Entries { ensemble: ENSEMBLE, first, last }.name();
-        vault.put(&name, &mut std::iter::once(bytes)).expect("memory takes it");
+        store.put(&name, &mut std::iter::once(bytes)).expect("memory takes it");
     }
-    (vault, states)
+    (store, states)
 }
 
-fn put_state(vault: &mut Memory, index: u64, state: &State) {
+fn put_state(store: &mut Memory, index: u64, state: &State) {
     let (revision, time_milliseconds) = (state.revision(), state.time_milliseconds());
     let name = Object::Snapshot { ensemble: ENSEMBLE, index, revision, time_milliseconds }.name();
     let membership = Membership::of_voters([NodeId(1)]);
     let meta = SnapshotMeta { last: raft::LogId::new(Term(1), Index(index)), membership };
-    vault.put(&name, &mut snapshot_pieces(&meta, state)).expect("memory takes it");
+    store.put(&name, &mut snapshot_pieces(&meta, state)).expect("memory takes it");
 }
 
-fn restored(vault: &mut dyn Vault, until: Until) -> Result<Restored, RestoreError> {
-    restore(vault, &[Arc::new(Notes) as Arc<dyn Protocol>], None, until)
+fn restored(store: &mut dyn ObjectStore, until: Until) -> Result<Restored, RestoreError> {
+    restore(store, &[Arc::new(Notes) as Arc<dyn Protocol>], None, until)
 }
 
 /// What a member publishes behind this entry.
@@ -109,84 +109,84 @@ fn view(state: &State, index: u64) -> View {
 
 #[test]
 fn every_revision_and_every_moment_comes_back() {
-    let (mut vault, states) = history();
+    let (mut store, states) = history();
     for (at, state) in states.iter().enumerate() {
         let revision = state.revision();
-        let by_revision = restored(&mut vault, Until::Revision(revision)).expect("it is reached");
+        let by_revision = restored(&mut store, Until::Revision(revision)).expect("it is reached");
         assert_eq!(by_revision.state.hash(), state.hash(), "revision {revision}");
         for milliseconds in [0, if at < 60 { 999 } else { 0 }] {
             let moment = Until::UnixMilliseconds(1_000 * at as u64 + milliseconds);
-            let by_time = restored(&mut vault, moment).expect("it is reached");
+            let by_time = restored(&mut store, moment).expect("it is reached");
             assert_eq!(by_time.state.hash(), state.hash(), "{moment:?}");
         }
     }
-    let newest = restored(&mut vault, Until::Newest).expect("it is there");
+    let newest = restored(&mut store, Until::Newest).expect("it is there");
     assert_eq!((newest.state.hash(), newest.last), (states[60].hash(), (1, 20)));
     assert_eq!(newest.ensemble_id, ENSEMBLE);
 }
 
 #[test]
 fn what_is_not_there_is_said() {
-    let (mut vault, states) = history();
+    let (mut store, states) = history();
     let beyond = states[60].revision() + 1;
-    let refused = restored(&mut vault, Until::Revision(beyond)).err().expect("it is not reached").to_string();
+    let refused = restored(&mut store, Until::Revision(beyond)).err().expect("it is not reached").to_string();
     assert!(refused.contains("ends at revision 61 (entry 20)"), "{refused}");
-    let refused = restored(&mut vault, Until::Revision(0)).err().expect("there is none").to_string();
+    let refused = restored(&mut store, Until::Revision(0)).err().expect("there is none").to_string();
     assert!(refused.contains("begins later"), "{refused}");
     assert!(restored(&mut Memory::default(), Until::Newest).is_err());
 }
 
 #[test]
 fn a_time_behind_the_last_change_is_refused() {
-    let (mut vault, _) = history();
-    let refused = restored(&mut vault, Until::UnixMilliseconds(60_001)).err().expect("the backup may have stopped");
+    let (mut store, _) = history();
+    let refused = restored(&mut store, Until::UnixMilliseconds(60_001)).err().expect("the backup may have stopped");
     assert!(matches!(refused, RestoreError::Ended { end } if (end.index, end.revision) == (20, 61)), "{refused}");
 }
 
 #[test]
 fn a_tail_that_is_cut_packed_or_replaced_is_refused() {
     let name = |first, last| Object::Entries { ensemble: ENSEMBLE, first, last }.name();
-    let (mut vault, _) = history();
-    let tail = vault.0.remove(&name(19, 20)).expect("it was there");
+    let (mut store, _) = history();
+    let tail = store.0.remove(&name(19, 20)).expect("it was there");
     for (file, bytes, words) in [
         (name(19, 20), tail[..tail.len() - 9].to_vec(), "checksum mismatch"),
         (format!("{}.gz", name(19, 20)), tail, "it holds later changes. Unpack it"),
-        (name(19, 20), vault.0[&name(16, 18)].clone(), "it holds the entries 16 to 18"),
+        (name(19, 20), store.0[&name(16, 18)].clone(), "it holds the entries 16 to 18"),
     ] {
-        vault.0.insert(file.clone(), bytes);
-        let refused = restored(&mut vault, Until::Newest).err().expect(words).to_string();
+        store.0.insert(file.clone(), bytes);
+        let refused = restored(&mut store, Until::Newest).err().expect(words).to_string();
         assert!(refused.starts_with(&file) && refused.contains(words), "{refused}");
-        vault.0.remove(&file);
+        store.0.remove(&file);
     }
 }
 
 #[test]
 fn the_newest_moment_is_that_of_the_cluster_that_changed_last() {
     const RESTORED: u64 = 7;
-    let (mut vault, states) = history();
+    let (mut store, states) = history();
     // It begins with a state that is older than the snapshots of the other one.
     let mut state = states[10].clone();
     let (revision, time_milliseconds) = (state.revision(), state.time_milliseconds());
     let name = Object::Snapshot { ensemble: RESTORED, index: 1, revision, time_milliseconds }.name();
-    vault.put(&name, &mut crate::backup_pieces(&view(&state, 1), NodeId(1))).expect("memory takes it");
+    store.put(&name, &mut crate::backup_pieces(&view(&state, 1), NodeId(1))).expect("memory takes it");
     let mut transaction = state.begin(100_000);
     transaction.put(TABLE, b"after", b"the restore", LeaseId::NONE);
     let body = Body::Command(Batch::seal(&[transaction.finish().expect("a row was put")]));
     let entries = encode_entries(1, &[Entry { term: Term(2), body }, Entry { term: Term(3), body: Body::Noop }]);
-    vault.0.insert(Object::Entries { ensemble: RESTORED, first: 2, last: 3 }.name(), entries.to_vec());
-    let newest = restored(&mut vault, Until::Newest).expect("it is there");
+    store.0.insert(Object::Entries { ensemble: RESTORED, first: 2, last: 3 }.name(), entries.to_vec());
+    let newest = restored(&mut store, Until::Newest).expect("it is there");
     assert_eq!((newest.ensemble_id, newest.state.hash()), (RESTORED, state.hash()));
 }
 
 #[test]
 fn a_moment_in_a_hole_is_refused_with_those_around_it() {
-    let (mut vault, states) = history();
+    let (mut store, states) = history();
     let lost = Object::Entries { ensemble: ENSEMBLE, first: 10, last: 12 }.name();
-    vault.remove(&lost).expect("it was there");
+    store.remove(&lost).expect("it was there");
     for until in
         [Until::Revision(29), Until::Revision(48), Until::UnixMilliseconds(27_000), Until::UnixMilliseconds(47_999)]
     {
-        match restored(&mut vault, until) {
+        match restored(&mut store, until) {
             Err(RestoreError::Hole { before, behind: Some(behind) }) => {
                 assert_eq!((before.index, before.revision, before.unix_milliseconds), (9, 28, 27_000), "{until:?}");
                 assert_eq!((behind.index, behind.revision, behind.unix_milliseconds), (16, 49, 48_000), "{until:?}");
@@ -201,28 +201,28 @@ fn a_moment_in_a_hole_is_refused_with_those_around_it() {
         (Until::UnixMilliseconds(48_000), 48),
         (Until::Newest, 60),
     ] {
-        let found = restored(&mut vault, until).unwrap_or_else(|why| panic!("{until:?}: {why}"));
+        let found = restored(&mut store, until).unwrap_or_else(|why| panic!("{until:?}: {why}"));
         assert_eq!(found.state.hash(), states[at].hash(), "{until:?}");
     }
     let lost = Object::Entries { ensemble: ENSEMBLE, first: 16, last: 18 }.name();
-    vault.remove(&lost).expect("it was there");
-    let refused = restored(&mut vault, Until::Newest).err().expect("the way to the newest is lost");
+    store.remove(&lost).expect("it was there");
+    let refused = restored(&mut store, Until::Newest).err().expect("the way to the newest is lost");
     assert!(matches!(refused, RestoreError::Hole { before, behind: None } if before.index == 16), "{refused}");
 }
 
 #[test]
 fn damage_is_named_and_never_restored() {
-    let (mut vault, states) = history();
-    let names: Vec<String> = vault.0.keys().cloned().collect();
+    let (mut store, states) = history();
+    let names: Vec<String> = store.0.keys().cloned().collect();
     for name in names {
-        let length = vault.0[&name].len();
+        let length = store.0[&name].len();
         for at in (0..length).step_by(7).chain([length - 1]) {
-            vault.0.get_mut(&name).expect("it is there")[at] ^= 0x40;
-            match restored(&mut vault, Until::Newest) {
+            store.0.get_mut(&name).expect("it is there")[at] ^= 0x40;
+            match restored(&mut store, Until::Newest) {
                 Ok(whole) => assert_eq!(whole.state.hash(), states[60].hash(), "{name} byte {at}"),
                 Err(refused) => assert!(refused.to_string().contains(&name), "{name} byte {at}: {refused}"),
             }
-            vault.0.get_mut(&name).expect("it is there")[at] ^= 0x40;
+            store.0.get_mut(&name).expect("it is there")[at] ^= 0x40;
         }
     }
 }

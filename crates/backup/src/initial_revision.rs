@@ -10,7 +10,7 @@ use member::roster::Roster;
 use node::{LOG_FOLDER, Options, Protocol, SNAPSHOT_FOLDER};
 use state::State;
 
-use crate::founding::{found, marked, specs};
+use crate::backup_file::{found, marked, specs};
 
 /// The folder in which the beginning is made.
 const UNFINISHED: &str = "founding.unfinished";

@@ -1,5 +1,5 @@
-//! A state as a file of its own: taken from a running member, checked, and made the beginning of a new ensemble. It may
-//! not know where the file comes from or goes to.
+//! Backup files: taken from a running member, verified, and restored as the first state of a new ensemble. It may not know where
+//! the file comes from or goes to.
 //!
 //! The file is a snapshot as members write it (`docs/formats.md`). What it says of the log and the members of the
 //! ensemble it was taken from is for people; a new ensemble begins with members, log and history of its own. Its revision
@@ -100,7 +100,7 @@ pub fn read_backup(file: &Path, protocols: &[Arc<dyn Protocol>]) -> io::Result<B
 ///
 /// # Errors
 /// The folder is not empty, or cannot be written.
-pub fn found_with(options: &Options, protocols: &[Arc<dyn Protocol>], state: State) -> io::Result<()> {
+pub fn bootstrap_from(options: &Options, protocols: &[Arc<dyn Protocol>], state: State) -> io::Result<()> {
     // By the mark, members refuse those with another backup, with none, and of the old ensemble.
     let content = u64::try_from(state.hash() >> 64).expect("64 bits are left");
     let membership = marked(Roster::founding(&options.members), state.revision() ^ content);

@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 use raft::NodeId;
 use tracing::{info, warn};
 
-use super::archivist::Archivist;
-use super::{FolderVault, Vault};
+use super::writer::ArchiveWriter;
+use super::{FolderStore, ObjectStore};
 use crate::BackupOptions;
 use member::Archived;
 use node::{AppliedEntries, Handle, View, lower_priority};
@@ -20,14 +20,14 @@ use node::{AppliedEntries, Handle, View, lower_priority};
 const REST_MAX: Duration = Duration::from_secs(600);
 
 /// Opens the place of an archive. That may take long, or for ever.
-pub(crate) type Open = Box<dyn FnMut() -> io::Result<Box<dyn Vault>> + Send>;
+pub(crate) type Open = Box<dyn FnMut() -> io::Result<Box<dyn ObjectStore>> + Send>;
 
 /// What the thread works with.
-pub(crate) struct Keeper {
-    archivist: Archivist,
+pub(crate) struct ArchiveWorker {
+    writer: ArchiveWriter,
     open: Open,
     /// Opened anew after every failure: what lies there may be another file system by then.
-    vault: Option<Box<dyn Vault>>,
+    store: Option<Box<dyn ObjectStore>>,
     flush_interval: Duration,
     /// No state is begun before this moment: one that fails may have filled the disk before it did.
     states_from: Instant,
@@ -39,7 +39,7 @@ pub(crate) struct Keeper {
     member: Handle,
 }
 
-impl Keeper {
+impl ArchiveWorker {
     /// Keeps the continuous backup of this member on a thread of its own, which ends after the member has stopped. The folder is
     /// opened there: it may lie on a machine that is down, and nobody else waits for that.
     ///
@@ -52,9 +52,9 @@ impl Keeper {
         member: Handle,
     ) -> io::Result<JoinHandle<()>> {
         let folder = options.folder.clone();
-        let open = move || Ok(Box::new(FolderVault::open(&folder)?) as Box<dyn Vault>);
-        let keeper = Keeper::new(own, options, Box::new(open), entries, member);
-        std::thread::Builder::new().name("backup".into()).spawn(move || keeper.run())
+        let open = move || Ok(Box::new(FolderStore::open(&folder)?) as Box<dyn ObjectStore>);
+        let worker = ArchiveWorker::new(own, options, Box::new(open), entries, member);
+        std::thread::Builder::new().name("backup".into()).spawn(move || worker.run())
     }
 
     pub(crate) fn new(
@@ -63,12 +63,12 @@ impl Keeper {
         open: Open,
         waiting: AppliedEntries,
         member: Handle,
-    ) -> Keeper {
-        Keeper {
+    ) -> ArchiveWorker {
+        ArchiveWorker {
             flush_interval: options.flush_interval,
-            archivist: Archivist::new(own, options),
+            writer: ArchiveWriter::new(own, options),
             open,
-            vault: None,
+            store: None,
             states_from: Instant::now(),
             rest: Duration::ZERO,
             problem: None,
@@ -85,10 +85,10 @@ impl Keeper {
             let taken = self.waiting.next(due.saturating_duration_since(Instant::now()));
             let ends = matches!(taken, Err(RecvTimeoutError::Disconnected));
             if let Ok(applied) = taken {
-                self.archivist.take(applied);
+                self.writer.take(applied);
             }
             // Nothing is pressing where the last attempt failed: entries wait, and states rest.
-            let presses = self.problem.is_none() && self.archivist.is_pressing();
+            let presses = self.problem.is_none() && self.writer.is_pressing();
             if ends || presses || Instant::now() >= due {
                 self.bring_up_to_date();
                 due = Instant::now() + self.flush_interval;
@@ -104,10 +104,10 @@ impl Keeper {
         // Published before the entries came here, so it is at least as new as they are.
         let view = self.member.view();
         let result = self.put_there(&view);
-        self.archivist.news().into_iter().for_each(|archived| self.tell(archived));
+        self.writer.news().into_iter().for_each(|archived| self.tell(archived));
         match result {
             Err(failure) => {
-                self.vault = None;
+                self.store = None;
                 let why = failure.to_string();
                 if self.problem.as_ref() != Some(&why) {
                     warn!("backup failing: {why}");
@@ -115,7 +115,7 @@ impl Keeper {
                 self.problem = Some(why.clone());
                 self.tell(Archived::Failed { why });
             }
-            Ok(()) if self.problem.is_some() && !self.archivist.lacks_state(&view) => {
+            Ok(()) if self.problem.is_some() && !self.writer.lacks_state(&view) => {
                 info!("backup working again");
                 self.problem = None;
             }
@@ -124,15 +124,15 @@ impl Keeper {
     }
 
     fn put_there(&mut self, view: &View) -> io::Result<()> {
-        let vault = match &mut self.vault {
-            Some(vault) => vault,
+        let store = match &mut self.store {
+            Some(store) => store,
             closed => closed.insert((self.open)()?),
         };
-        self.archivist.put_entries(&mut **vault, view)?;
-        if !self.archivist.lacks_state(view) || Instant::now() < self.states_from {
+        self.writer.put_entries(&mut **store, view)?;
+        if !self.writer.lacks_state(view) || Instant::now() < self.states_from {
             return Ok(());
         }
-        let result = self.archivist.put_state(&mut **vault, view);
+        let result = self.writer.put_state(&mut **store, view);
         self.rest = if result.is_ok() { Duration::ZERO } else { longer(self.rest, self.flush_interval) };
         self.states_from = Instant::now() + self.rest;
         result

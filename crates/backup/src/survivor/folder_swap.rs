@@ -1,5 +1,4 @@
-//! How new folders take the place of a member's old ones, in steps that a crash may come between. It may not know what they
-//! hold.
+//! Crash-safe replacement of a member's folders by new ones. It may not know what they hold.
 //!
 //! All of it happens within the data folder, for that may be the root of a file system, which has no other name. The old log
 //! is set aside first and the new one comes last: in between there is none, and nobody takes the half for a whole.

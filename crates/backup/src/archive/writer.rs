@@ -1,6 +1,6 @@
-//! What an archive is to hold next: entries in their order, a state where it has none or misses something, and nothing that
-//! is older than it has to be. It may not know threads, clocks or where objects lie. After an error everything still waits
-//! that was not put there, and it may be asked again.
+//! Writer of an archive: appends entries in order, adds a snapshot where one is missing, and deletes expired objects. It may not
+//! know threads, clocks or where objects lie. After an error everything still waits that was not put there, and it may be asked
+//! again.
 
 use std::io;
 use std::time::Duration;
@@ -8,9 +8,9 @@ use std::time::Duration;
 use raft::{Entry, NodeId};
 
 use super::restore::reach;
-use super::{Object, Vault, encode_entries};
+use super::{Object, ObjectStore, encode_entries};
 use crate::BackupOptions;
-use crate::founding::backup_pieces;
+use crate::backup_file::backup_pieces;
 use member::Archived;
 use node::{AppliedEntry as Applied, Batch, View};
 
@@ -20,7 +20,7 @@ const OBJECT_BYTES: usize = 8 << 20;
 const WAITING_BYTES_MAX: usize = 32 << 20;
 
 /// Puts together what goes into an archive.
-pub(super) struct Archivist {
+pub(super) struct ArchiveWriter {
     own: NodeId,
     options: BackupOptions,
     /// Unknown until the archive was looked at, and if it holds nothing of this ensemble.
@@ -45,9 +45,9 @@ struct Progress {
     newest_snapshot: u64,
 }
 
-impl Archivist {
-    pub(super) fn new(own: NodeId, options: BackupOptions) -> Archivist {
-        Archivist {
+impl ArchiveWriter {
+    pub(super) fn new(own: NodeId, options: BackupOptions) -> ArchiveWriter {
+        ArchiveWriter {
             own,
             options,
             progress: None,
@@ -93,20 +93,20 @@ impl Archivist {
     ///
     /// # Errors
     /// The archive's own.
-    pub(super) fn put_entries(&mut self, vault: &mut dyn Vault, view: &View) -> io::Result<()> {
+    pub(super) fn put_entries(&mut self, store: &mut dyn ObjectStore, view: &View) -> io::Result<()> {
         let ensemble = view.members.ensemble_id;
         if ensemble == 0 || self.taken == 0 {
             // Its number comes with one of the first entries.
             return Ok(());
         }
         if self.progress.as_ref().is_none_or(|progress| progress.ensemble != ensemble) {
-            self.progress = self.found(vault, ensemble)?;
+            self.progress = self.found(store, ensemble)?;
             self.compare(view);
         }
         let Some(progress) = self.progress.as_mut().filter(|_| !self.waiting.is_empty()) else { return Ok(()) };
         let (first, last) = (self.first, self.first + self.waiting.len() as u64 - 1);
         let name = Object::Entries { ensemble, first, last }.name();
-        let bytes = vault.put(&name, &mut std::iter::once(encode_entries(first - 1, &self.waiting)))?;
+        let bytes = store.put(&name, &mut std::iter::once(encode_entries(first - 1, &self.waiting)))?;
         progress.reached = last;
         if progress.newest_snapshot == 0 {
             // The interval begins with the first change.
@@ -118,8 +118,8 @@ impl Archivist {
     }
 
     /// How far the archive of this ensemble reaches already.
-    fn found(&self, vault: &mut dyn Vault, ensemble: u64) -> io::Result<Option<Progress>> {
-        let objects = objects(vault, ensemble)?;
+    fn found(&self, store: &mut dyn ObjectStore, ensemble: u64) -> io::Result<Option<Progress>> {
+        let objects = objects(store, ensemble)?;
         let newest = objects.iter().rev().find_map(|object| match *object {
             Object::Snapshot { index, time_milliseconds, .. } => Some((index, time_milliseconds)),
             Object::Entries { .. } => None,
@@ -168,17 +168,17 @@ impl Archivist {
         progress.newest_snapshot != 0 && view.state.time_milliseconds() >= due && view.index >= progress.reached
     }
 
-    /// Puts the present state there, and removes what is too old. To be called behind [`put_entries`](Archivist::put_entries).
+    /// Puts the present state there, and removes what is too old. To be called behind [`put_entries`](ArchiveWriter::put_entries).
     ///
     /// # Errors
     /// The archive's own.
-    pub(super) fn put_state(&mut self, vault: &mut dyn Vault, view: &View) -> io::Result<()> {
+    pub(super) fn put_state(&mut self, store: &mut dyn ObjectStore, view: &View) -> io::Result<()> {
         let (ensemble, time_milliseconds) = (view.members.ensemble_id, view.state.time_milliseconds());
         // First, for that may be what makes room.
-        let removed = self.remove_old(vault, ensemble, time_milliseconds);
+        let removed = self.remove_old(store, ensemble, time_milliseconds);
         let revision = view.state.revision();
         let name = Object::Snapshot { ensemble, index: view.index, revision, time_milliseconds }.name();
-        let bytes = vault.put(&name, &mut backup_pieces(view, self.own))?;
+        let bytes = store.put(&name, &mut backup_pieces(view, self.own))?;
         let before = self.progress.as_ref().filter(|_| !self.left_out).map(|progress| progress.reached);
         // It may be ahead of entries that are still to come. They are put there all the same: they are the way to every
         // moment between.
@@ -194,13 +194,13 @@ impl Archivist {
     }
 
     /// Removes what is not needed to restore any moment of the time that is to be kept.
-    fn remove_old(&self, vault: &mut dyn Vault, ensemble: u64, now_milliseconds: u64) -> io::Result<()> {
+    fn remove_old(&self, store: &mut dyn ObjectStore, ensemble: u64, now_milliseconds: u64) -> io::Result<()> {
         if self.options.keep == Duration::ZERO {
             return Ok(());
         }
         let keep = u64::try_from(self.options.keep.as_millis()).unwrap_or(u64::MAX);
         let Some(oldest) = now_milliseconds.checked_sub(keep) else { return Ok(()) };
-        let objects = objects(vault, ensemble)?;
+        let objects = objects(store, ensemble)?;
         let begin = objects.iter().rev().find_map(|object| match *object {
             Object::Snapshot { index, time_milliseconds, .. } if time_milliseconds <= oldest => Some(index),
             _ => None,
@@ -212,7 +212,7 @@ impl Archivist {
                 Object::Entries { last, .. } => last > begin,
             };
             if !needed {
-                vault.remove(&object.name())?;
+                store.remove(&object.name())?;
             }
         }
         Ok(())
@@ -220,8 +220,8 @@ impl Archivist {
 }
 
 /// The objects of one ensemble, in the order of its log.
-fn objects(vault: &mut dyn Vault, of: u64) -> io::Result<Vec<Object>> {
-    let mut objects: Vec<Object> = vault.list()?.iter().filter_map(|name| Object::parse(name)).collect();
+fn objects(store: &mut dyn ObjectStore, of: u64) -> io::Result<Vec<Object>> {
+    let mut objects: Vec<Object> = store.list()?.iter().filter_map(|name| Object::parse(name)).collect();
     objects.retain(|object| match *object {
         Object::Snapshot { ensemble, .. } | Object::Entries { ensemble, .. } => ensemble == of,
     });

@@ -1,5 +1,5 @@
-//! Where the objects of an archive lie: a folder today, object storage some day. An object is put once, as a whole, and
-//! never changed; whoever lists sees only whole ones. Nothing here knows what an object holds.
+//! Object store of an archive, and its implementation as a folder. An object is put once, as a whole, and never changed; whoever
+//! lists sees only whole ones. Nothing here knows what an object holds.
 
 use std::io::{self, IoSlice, Read};
 use std::path::Path;
@@ -8,7 +8,7 @@ use bytes::Bytes;
 use log::{Folder, Storage, crash_site};
 
 /// A place for objects with names.
-pub trait Vault: Send {
+pub trait ObjectStore: Send {
     /// The names of all objects, in order.
     ///
     /// # Errors
@@ -41,36 +41,36 @@ const UNFINISHED: &str = ".unfinished";
 const SYNC_EVERY: u64 = 4 << 20;
 
 /// A folder of files.
-pub struct FolderVault<S: Storage = Folder>(S);
+pub struct FolderStore<S: Storage = Folder>(S);
 
-impl FolderVault {
+impl FolderStore {
     /// Opens the folder for one writer, creating it if need be.
     ///
     /// # Errors
     /// Somebody else writes there, or the system refuses.
-    pub fn open(path: &Path) -> io::Result<FolderVault> {
-        FolderVault::over(Folder::open(path).map_err(io::Error::other)?)
+    pub fn open(path: &Path) -> io::Result<FolderStore> {
+        FolderStore::over(Folder::open(path).map_err(io::Error::other)?)
     }
 
     /// Opens the folder to read, whoever writes there.
     ///
     /// # Errors
     /// There is none, or the system refuses.
-    pub fn look(path: &Path) -> io::Result<FolderVault> {
-        Ok(FolderVault(Folder::inspect(path).map_err(io::Error::other)?))
+    pub fn look(path: &Path) -> io::Result<FolderStore> {
+        Ok(FolderStore(Folder::inspect(path).map_err(io::Error::other)?))
     }
 }
 
-impl<S: Storage> FolderVault<S> {
+impl<S: Storage> FolderStore<S> {
     /// Over a folder that nobody else writes to.
     ///
     /// # Errors
     /// What is left of an object that was not finished cannot be removed.
-    pub(crate) fn over(mut folder: S) -> io::Result<FolderVault<S>> {
+    pub(crate) fn over(mut folder: S) -> io::Result<FolderStore<S>> {
         for name in folder.list()?.iter().filter(|name| name.ends_with(UNFINISHED)) {
             folder.remove(name)?;
         }
-        Ok(FolderVault(folder))
+        Ok(FolderStore(folder))
     }
 
     /// Writes an object under the one name, and gives it the other when it is whole and durable.
@@ -98,7 +98,7 @@ impl<S: Storage> FolderVault<S> {
     }
 }
 
-impl<S: Storage> Vault for FolderVault<S> {
+impl<S: Storage> ObjectStore for FolderStore<S> {
     fn list(&mut self) -> io::Result<Vec<String>> {
         let mut names = self.0.list()?;
         names.retain(|name| !name.ends_with(UNFINISHED) && !name.ends_with('/'));
