@@ -13,7 +13,7 @@ use hyper::{Request, Response, StatusCode, Version, header};
 use hyper_util::rt::TokioIo;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tls::{Mutual, Wire};
+use tls::{MaybeTls, MutualTls};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -27,7 +27,7 @@ const ANSWER_BYTES_MAX: usize = 16 << 20;
 /// The certificate of a member, for one admin address.
 #[derive(Clone, Copy)]
 pub(crate) struct Certified<'a> {
-    pub(crate) mutual: &'a Mutual,
+    pub(crate) mutual: &'a MutualTls,
     /// The address in the list of members, if the member is reached at another one. Its certificate names that host.
     pub(crate) listed: Option<&'a str>,
 }
@@ -106,8 +106,8 @@ pub(crate) async fn respond(
 }
 
 /// A connection to the admin address of a member, encrypted if there is a certificate to show.
-async fn connect(address: &str, certified: Option<Certified<'_>>) -> anyhow::Result<Wire> {
-    let Some(Certified { mutual, listed }) = certified else { return Ok(Wire::Plain(dial(address).await?)) };
+async fn connect(address: &str, certified: Option<Certified<'_>>) -> anyhow::Result<MaybeTls> {
+    let Some(Certified { mutual, listed }) = certified else { return Ok(MaybeTls::Plain(dial(address).await?)) };
     if let Some(listed) = listed
         && let Ok(wire) = mutual.connect(listed, dial(address).await?).await
     {

@@ -66,7 +66,7 @@ impl Options {
 #[derive(Clone, Debug)]
 pub struct Encryption {
     /// The certificate of this member, and who vouches for those of the others.
-    pub mutual: Arc<tls::Mutual>,
+    pub mutual: Arc<tls::MutualTls>,
     /// Members that do not encrypt are spoken with in plain text: for an ensemble whose members learn it one after the other.
     pub optional: bool,
 }

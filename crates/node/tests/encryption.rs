@@ -13,7 +13,7 @@ use bytes::Bytes;
 use conclave_node::{Encryption, Handle, Limits, MemberAddress, NodeId, Options, Running, Status, Timing, start};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use tempfile::TempDir;
-use tls::{ClientCertificates, Mutual, Settings};
+use tls::{ClientCertificates, MutualTls, Settings};
 use tokio::time::{sleep, timeout};
 
 use crate::notes::{NOTES, protocols};
@@ -52,7 +52,7 @@ impl Authority {
             clients: ClientCertificates::Required,
             application_protocols: Vec::new(),
         };
-        Some(Encryption { mutual: Arc::new(Mutual::new(settings).unwrap()), optional })
+        Some(Encryption { mutual: Arc::new(MutualTls::new(settings).unwrap()), optional })
     }
 }
 

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use futures_core::Stream;
 use node::LogThrottle;
-use tls::{Acceptor, Wire};
+use tls::{Acceptor, MaybeTls};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
@@ -71,7 +71,7 @@ pub struct Connection {
     /// The client's address. IPv4 addresses have their own form on every port.
     pub client: SocketAddr,
     /// The connection itself.
-    pub wire: Wire,
+    pub wire: MaybeTls,
     /// Its place among the limits.
     pub place: Place,
 }
@@ -161,12 +161,12 @@ impl Incoming {
         let own = self.options.first_byte_timeout;
         let silence = self.scope.as_ref().map(|scope| scope.first_byte_timeout.min(own.unwrap_or(Duration::MAX)));
         let (acceptor, is_required) = match (&self.options.tls, silence) {
-            (TlsMode::Off, None) => return Some(Connection { client, wire: Wire::Plain(socket), place }),
+            (TlsMode::Off, None) => return Some(Connection { client, wire: MaybeTls::Plain(socket), place }),
             (TlsMode::Off, Some(silence)) => {
                 self.handshakes.spawn(async move {
                     has_spoken(&socket, client, silence).await.then(|| Connection {
                         client,
-                        wire: Wire::Plain(socket),
+                        wire: MaybeTls::Plain(socket),
                         place,
                     })
                 });
@@ -212,14 +212,14 @@ async fn encrypt(
     is_required: bool,
     patience: Duration,
     places: &Semaphore,
-) -> io::Result<Wire> {
+) -> io::Result<MaybeTls> {
     let is_encrypted = tls::begins_encrypted(&socket).await?;
     if !is_encrypted && !is_required {
-        return Ok(Wire::Plain(socket));
+        return Ok(MaybeTls::Plain(socket));
     }
     let _place = places.acquire().await.map_err(io::Error::other)?;
     let encrypted = timeout(patience, acceptor.accept(socket)).await??;
-    Ok(Wire::Encrypted(Box::new(encrypted.into())))
+    Ok(MaybeTls::Encrypted(Box::new(encrypted.into())))
 }
 
 impl Stream for Incoming {
@@ -268,7 +268,7 @@ mod tests {
     use std::path::Path;
 
     use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
-    use tls::{ClientCertificates, Mutual, Settings};
+    use tls::{ClientCertificates, MutualTls, Settings};
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
     use super::*;
@@ -328,7 +328,7 @@ mod tests {
     async fn a_client_that_sends_nothing_delays_no_handshake() {
         let folder = tempfile::tempdir().unwrap();
         let settings = certificates(folder.path());
-        let client = Mutual::new(settings.clone()).unwrap();
+        let client = MutualTls::new(settings.clone()).unwrap();
         let acceptor = Arc::new(Acceptor::new(settings).unwrap());
         for tls in [TlsMode::Required(Arc::clone(&acceptor)), TlsMode::Optional(acceptor)] {
             let is_optional = matches!(tls, TlsMode::Optional(_));
@@ -349,7 +349,7 @@ mod tests {
             silent.write_all(b"plain").await.unwrap();
             if is_optional {
                 let accepted = incoming.accept().await;
-                assert!(matches!(accepted.wire, Wire::Plain(_)));
+                assert!(matches!(accepted.wire, MaybeTls::Plain(_)));
             } else {
                 let mut alert = Vec::new();
                 tokio::select! {

@@ -19,7 +19,7 @@ pub struct TlsFiles {
 }
 
 impl TlsFiles {
-    /// What [`tls::Acceptor`] and [`tls::Mutual`] need; `None` if no certificate is named.
+    /// What [`tls::Acceptor`] and [`tls::MutualTls`] need; `None` if no certificate is named.
     #[must_use]
     pub fn settings(&self, base: &Path) -> Option<tls::Settings> {
         let (certificate, key) = (self.certificate.as_ref()?, self.key.as_ref()?);

@@ -10,7 +10,7 @@ use tokio_rustls::rustls::{self, CertificateError, ServerConfig};
 
 use crate::files::{Settings, TlsError};
 use crate::peer::Peer;
-use crate::renewal::{LOOK_PAUSE, Renewed};
+use crate::reload::{RELOAD_INTERVAL, Reloading};
 
 /// An encrypted connection.
 pub type Encrypted<S> = tokio_rustls::server::TlsStream<S>;
@@ -18,7 +18,7 @@ pub type Encrypted<S> = tokio_rustls::server::TlsStream<S>;
 /// Encrypts accepted connections. Files that changed are taken up by the next connection, within a second; connections
 /// that stand are not disturbed. Files that do not fit together, as in the middle of a renewal, leave what was good in
 /// place, with a warning that names them.
-pub struct Acceptor(Renewed<Arc<ServerConfig>>);
+pub struct Acceptor(Reloading<Arc<ServerConfig>>);
 
 impl std::fmt::Debug for Acceptor {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -32,12 +32,12 @@ impl Acceptor {
     /// # Errors
     /// [`TlsError`], if they are not there or do not fit together.
     pub fn new(settings: Settings) -> Result<Acceptor, TlsError> {
-        Acceptor::looking_every(settings, LOOK_PAUSE)
+        Acceptor::looking_every(settings, RELOAD_INTERVAL)
     }
 
     pub(crate) fn looking_every(settings: Settings, pause: Duration) -> Result<Acceptor, TlsError> {
-        Renewed::new(settings, pause, |settings| settings.load().map(Arc::new))
-            .map(Renewed::with_warnings)
+        Reloading::new(settings, pause, |settings| settings.load().map(Arc::new))
+            .map(Reloading::with_warnings)
             .map(Acceptor)
     }
 

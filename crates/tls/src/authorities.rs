@@ -6,14 +6,14 @@ use tokio_rustls::rustls::{CertificateError, Error, RootCertStore};
 
 use crate::chain::Refusal;
 use crate::der;
-use crate::expiry::Dates;
+use crate::expiry::ValidityPeriod;
 
 /// Certificates that may sign others.
 #[derive(Debug)]
 pub(crate) struct Authorities {
     store: RootCertStore,
     /// In the order of the store.
-    dates: Vec<Dates>,
+    dates: Vec<ValidityPeriod>,
 }
 
 impl Authorities {
@@ -23,7 +23,7 @@ impl Authorities {
         let (mut store, mut dates) = (RootCertStore::empty(), Vec::new());
         for certificate in certificates {
             store.add(certificate.clone())?;
-            dates.push(Dates::of(certificate).ok_or(CertificateError::BadEncoding)?);
+            dates.push(ValidityPeriod::of(certificate).ok_or(CertificateError::BadEncoding)?);
         }
         Ok(Authorities { store, dates })
     }

@@ -18,7 +18,7 @@ use crate::der;
 
 /// The verifier of one listener.
 #[derive(Debug)]
-pub(crate) struct Clients {
+pub(crate) struct ClientVerifier {
     /// rustls lets each of its authorities sign for clients, so it gets only those that may sign.
     signing: Authorities,
     authorities: Vec<CertificateDer<'static>>,
@@ -29,7 +29,7 @@ pub(crate) struct Clients {
     provider: Arc<CryptoProvider>,
 }
 
-impl Clients {
+impl ClientVerifier {
     /// Trusts these certificates. Those that are authorities may sign for clients; the others are clients themselves.
     ///
     /// # Errors
@@ -38,18 +38,18 @@ impl Clients {
         authorities: Vec<CertificateDer<'static>>,
         is_required: bool,
         provider: &Arc<CryptoProvider>,
-    ) -> Result<Clients, Error> {
+    ) -> Result<ClientVerifier, Error> {
         let mut all = RootCertStore::empty();
         for authority in &authorities {
             all.add(authority.clone())?;
         }
         let signing = Authorities::new(authorities.iter().filter(|authority| chain::may_sign(authority)))?;
         let (algorithms, provider) = (provider.signature_verification_algorithms, Arc::clone(provider));
-        Ok(Clients { signing, authorities, names: all.subjects(), is_required, algorithms, provider })
+        Ok(ClientVerifier { signing, authorities, names: all.subjects(), is_required, algorithms, provider })
     }
 }
 
-impl ClientCertVerifier for Clients {
+impl ClientCertVerifier for ClientVerifier {
     fn client_auth_mandatory(&self) -> bool {
         self.is_required
     }

@@ -1,4 +1,4 @@
-//! When certificates begin and expire, and the warnings in the log before they expire. It knows no connection.
+//! Validity periods of certificates, and the warnings in the log before they expire. It knows no connection.
 
 use std::path::Path;
 use std::time::Duration;
@@ -21,7 +21,7 @@ pub const WARNING_SECONDS: u64 = 14 * DAY_SECONDS;
 
 /// When a certificate is valid.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Dates {
+pub struct ValidityPeriod {
     /// Its subject, as in [`Peer::subject`].
     pub subject: String,
     /// Its first second, since 1970.
@@ -30,14 +30,14 @@ pub struct Dates {
     pub end_seconds: u64,
 }
 
-impl Dates {
+impl ValidityPeriod {
     /// `None` if the bytes are no certificate.
-    pub(crate) fn of(certificate: &[u8]) -> Option<Dates> {
+    pub(crate) fn of(certificate: &[u8]) -> Option<ValidityPeriod> {
         let (_, validity) = Validity::from_der(der::validity_onwards(certificate)?).ok()?;
         let [begin_seconds, end_seconds] =
             [validity.not_before, validity.not_after].map(|time| u64::try_from(time.timestamp()).unwrap_or(0));
         let subject = Peer::read(certificate).map(|peer| peer.subject).unwrap_or_default();
-        Some(Dates { subject, begin_seconds, end_seconds })
+        Some(ValidityPeriod { subject, begin_seconds, end_seconds })
     }
 
     pub(crate) fn include(&self, now: UnixTime) -> bool {
@@ -49,11 +49,13 @@ impl Dates {
     ///
     /// # Errors
     /// The file cannot be read, or holds no certificate.
-    pub fn in_file(file: &Path) -> Result<Vec<Dates>, TlsError> {
+    pub fn in_file(file: &Path) -> Result<Vec<ValidityPeriod>, TlsError> {
         let certificates = certificates(file, "certificate")?;
-        let all: Vec<_> = certificates.iter().filter_map(|der| Some((Dates::of(der)?, der::key_of(der)?))).collect();
-        let is_renewed = |old: &Dates, old_key: &[u8]| {
-            let continues = |new: &Dates| new.begin_seconds <= old.end_seconds && old.end_seconds < new.end_seconds;
+        let all: Vec<_> =
+            certificates.iter().filter_map(|der| Some((ValidityPeriod::of(der)?, der::key_of(der)?))).collect();
+        let is_renewed = |old: &ValidityPeriod, old_key: &[u8]| {
+            let continues =
+                |new: &ValidityPeriod| new.begin_seconds <= old.end_seconds && old.end_seconds < new.end_seconds;
             all.iter().any(|(new, key)| new.subject == old.subject && *key == old_key && continues(new))
         };
         Ok(all.iter().filter(|(dates, key)| !is_renewed(dates, key)).map(|(dates, _)| dates.clone()).collect())
@@ -65,7 +67,7 @@ pub(crate) fn warnings(settings: &Settings, now: UnixTime) -> Vec<String> {
     let authorities = settings.client_authorities.iter().map(|file| (file, AUTHORITY));
     let mut found = Vec::new();
     for (file, what) in authorities.chain([(&settings.certificate, "certificate")]) {
-        for Dates { subject, end_seconds, .. } in Dates::in_file(file).unwrap_or_default() {
+        for ValidityPeriod { subject, end_seconds, .. } in ValidityPeriod::in_file(file).unwrap_or_default() {
             let state = match end_seconds.checked_sub(now.as_secs()) {
                 None => "has expired".to_owned(),
                 Some(left) if left <= WARNING_SECONDS => format!("expires soon, in {} h", left / 3600),

@@ -15,9 +15,9 @@ use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_rustls::rustls::{ClientConfig, InconsistentKeys, ServerConfig, SupportedProtocolVersion};
 
 use crate::authorities::Authorities;
-use crate::clients::Clients;
+use crate::clients::ClientVerifier;
 use crate::der;
-use crate::servers::Servers;
+use crate::servers::ServerVerifier;
 use crate::signatures::provider;
 
 /// Whether clients show certificates.
@@ -122,7 +122,7 @@ impl Settings {
         versions: &[&'static SupportedProtocolVersion],
     ) -> Result<ClientConfig, TlsError> {
         let servers =
-            Servers { authorities: self.authorities()?, algorithms: provider.signature_verification_algorithms };
+            ServerVerifier { authorities: self.authorities()?, algorithms: provider.signature_verification_algorithms };
         let builder = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(versions)
             .map_err(|error| self.unfit(&error))?
@@ -160,7 +160,7 @@ impl Settings {
     ) -> Result<Arc<dyn ClientCertVerifier>, TlsError> {
         let file = self.client_authorities.as_ref().ok_or(TlsError::NoAuthorities)?;
         let authorities = certificates(file, AUTHORITY)?;
-        let clients = Clients::new(authorities, asked == ClientCertificates::Required, provider);
+        let clients = ClientVerifier::new(authorities, asked == ClientCertificates::Required, provider);
         Ok(Arc::new(clients.map_err(|error| no_authority(file, &error))?))
     }
 }

@@ -2,9 +2,9 @@
 //! peer has proven to be.
 //!
 //! - [`Acceptor`] turns accepted connections of clients into encrypted ones.
-//! - [`Mutual`] does that for both ends, which trust the same authorities.
+//! - [`MutualTls`] does that for both ends, which trust the same authorities.
 //! - [`Peer`] is what a client's certificate says of the client.
-//! - [`Dates`] are the times at which certificates begin and expire.
+//! - [`ValidityPeriod`] are the times at which certificates begin and expire.
 //!
 //! It knows files and connections; it may not know a protocol, a port, or what an identity may do.
 
@@ -19,16 +19,16 @@ mod expiry;
 mod files;
 mod mutual;
 mod peer;
-mod renewal;
+mod reload;
 mod servers;
 mod signatures;
 #[cfg(test)]
 mod tests;
 
 pub use acceptor::{Acceptor, Encrypted, certificate_refusal, peer_of};
-pub use expiry::{Dates, WARNING_SECONDS};
+pub use expiry::{ValidityPeriod, WARNING_SECONDS};
 pub use files::{ClientCertificates, Settings, TlsError};
-pub use mutual::{Mutual, Speaker, Wire};
+pub use mutual::{Encryptor, MaybeTls, MutualTls};
 pub use peer::Peer;
 
 /// The first byte of every TLS connection: a handshake record. No length of a sane frame and no letter begins so.

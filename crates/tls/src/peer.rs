@@ -1,5 +1,5 @@
-//! Who a certificate is for: its subject, in the text form of RFC 2253. It reads just as much of a certificate as that
-//! needs; whether the certificate can be trusted was found out before, by the handshake.
+//! Subject of a certificate, in the text form of RFC 2253. It reads just as much of a certificate as that needs; whether the
+//! certificate can be trusted was found out before, by the handshake.
 
 use crate::der::{Element, SEQUENCE, element, expect, subject_onwards};
 

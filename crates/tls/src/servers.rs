@@ -11,12 +11,12 @@ use crate::authorities::Authorities;
 
 /// The verifier of the end that dials.
 #[derive(Debug)]
-pub(crate) struct Servers {
+pub(crate) struct ServerVerifier {
     pub(crate) authorities: Authorities,
     pub(crate) algorithms: WebPkiSupportedAlgorithms,
 }
 
-impl ServerCertVerifier for Servers {
+impl ServerCertVerifier for ServerVerifier {
     fn verify_server_cert(
         &self,
         server: &CertificateDer<'_>,

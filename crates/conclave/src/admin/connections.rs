@@ -17,7 +17,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use node::{Charge, Encryption, Slot};
 use server::told_to_stop;
 use socket2::SockRef;
-use tls::Wire;
+use tls::MaybeTls;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch::Receiver;
 use tokio::task::JoinSet;
@@ -80,7 +80,7 @@ impl Server {
             wire = timeout(self.admin.timeout, self.handshake(socket)) => wire??,
             () = told_to_stop(self.stop.clone()) => return Ok(()),
         };
-        let is_trusted = IsTrusted(matches!(wire, Wire::Encrypted(_)));
+        let is_trusted = IsTrusted(matches!(wire, MaybeTls::Encrypted(_)));
         let service = hyper::service::service_fn(|mut request: Request<Incoming>| async move {
             slot.touch();
             request.extensions_mut().insert(ConnectInfo(is_trusted));
@@ -100,10 +100,10 @@ impl Server {
     }
 
     /// Waits for the first byte, and for the TLS handshake if the client begins one.
-    async fn handshake(&self, socket: TcpStream) -> io::Result<Wire> {
+    async fn handshake(&self, socket: TcpStream) -> io::Result<MaybeTls> {
         match (tls::begins_encrypted(&socket).await?, &self.encryption) {
             (true, Some(encryption)) => encryption.mutual.accept(socket).await,
-            _ => Ok(Wire::Plain(socket)),
+            _ => Ok(MaybeTls::Plain(socket)),
         }
     }
 

@@ -167,7 +167,7 @@ impl Configuration {
     pub(crate) fn encryption(&self) -> Result<Option<node::Encryption>, tls::TlsError> {
         let Some(settings) = self.peers_tls.settings(&self.base) else { return Ok(None) };
         let settings = tls::Settings { clients: tls::ClientCertificates::Required, ..settings };
-        let mutual = Arc::new(tls::Mutual::new(settings)?);
+        let mutual = Arc::new(tls::MutualTls::new(settings)?);
         Ok(Some(node::Encryption { mutual, optional: self.peers_tls.client_optional }))
     }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use server::TlsFiles;
-use tls::{Acceptor, Dates, Mutual, WARNING_SECONDS};
+use tls::{Acceptor, MutualTls, ValidityPeriod, WARNING_SECONDS};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::finding::{Check, Finding, Severity};
@@ -30,7 +30,7 @@ fn check_files(configuration: &Configuration, now: u64) -> Vec<Finding> {
         if !is_authority && name != "tls_certificate" {
             continue;
         }
-        let dates = match Dates::in_file(&configuration.base.join(file)) {
+        let dates = match ValidityPeriod::in_file(&configuration.base.join(file)) {
             Ok(dates) => dates,
             Err(problem) => {
                 let message = format!("{key} = {file:?}: {problem}. Correct the path or the file");
@@ -59,15 +59,15 @@ fn check_files(configuration: &Configuration, now: u64) -> Vec<Finding> {
 }
 
 /// Each authority that is out of date locks its own clients out. That is only a warning while another one is valid.
-fn judge_authorities(place: &str, all: &[Dates], now: u64) -> Vec<Finding> {
-    let judged = |dates: &Dates| judge(&format!("{place} ({})", dates.subject), dates, now);
-    let is_valid = |dates: &Dates| judged(dates).is_none_or(|finding| finding.severity != Severity::Error);
+fn judge_authorities(place: &str, all: &[ValidityPeriod], now: u64) -> Vec<Finding> {
+    let judged = |dates: &ValidityPeriod| judge(&format!("{place} ({})", dates.subject), dates, now);
+    let is_valid = |dates: &ValidityPeriod| judged(dates).is_none_or(|finding| finding.severity != Severity::Error);
     let severity = if all.iter().any(is_valid) { Severity::Warning } else { Severity::Error };
     all.iter().filter_map(judged).map(|finding| Finding { severity, ..finding }).collect()
 }
 
 /// `now` is in milliseconds since 1970.
-fn judge(place: &str, dates: &Dates, now: u64) -> Option<Finding> {
+fn judge(place: &str, dates: &ValidityPeriod, now: u64) -> Option<Finding> {
     let [begin, end] = [dates.begin_seconds, dates.end_seconds].map(|seconds| seconds.saturating_mul(1000));
     let date = moment::date(end);
     if end <= now {
@@ -104,7 +104,7 @@ async fn check_peers(configuration: &Configuration) -> Vec<Finding> {
 }
 
 /// A handshake within this process, with a server that must be the host in `address`.
-async fn shake_hands(mutual: &Mutual, address: &str) -> anyhow::Result<()> {
+async fn shake_hands(mutual: &MutualTls, address: &str) -> anyhow::Result<()> {
     let listener = TcpListener::bind("127.0.0.1:0").await.context("cannot listen for a test")?;
     let (client, server) = tokio::join!(TcpStream::connect(listener.local_addr()?), listener.accept());
     let (client, (server, _)) = (client?, server?);
@@ -172,13 +172,13 @@ mod tests {
 
     const NOW: u64 = 100 * 86_400_000;
 
-    fn days(subject: &str, begin: u64, end: u64) -> Dates {
-        Dates { subject: subject.to_owned(), begin_seconds: begin * 86_400, end_seconds: end * 86_400 }
+    fn days(subject: &str, begin: u64, end: u64) -> ValidityPeriod {
+        ValidityPeriod { subject: subject.to_owned(), begin_seconds: begin * 86_400, end_seconds: end * 86_400 }
     }
 
     #[test]
     fn each_authority_is_judged_and_one_valid_authority_is_enough() {
-        let judged = |all: &[Dates]| judge_authorities("k", all, NOW);
+        let judged = |all: &[ValidityPeriod]| judge_authorities("k", all, NOW);
         let (old, early, valid) = (days("CN=old", 0, 99), days("CN=early", 101, 900), days("CN=valid", 0, 900));
         let ended = "k (CN=old) ended on 1970-04-10: renew the certificate";
         assert_eq!(judged(&[old.clone(), valid]), [Finding::warning(Check::Certificates, ended)]);

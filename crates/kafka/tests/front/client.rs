@@ -21,7 +21,7 @@ use node::{Limits, MemberAddress, MemoryUse, NodeId, Options, Protocol, Running,
 use server::{FrontEnd as _, Listen, Opening, Port, bind};
 use settings::Section;
 use tempfile::TempDir;
-use tls::{Mutual, Wire};
+use tls::{MaybeTls, MutualTls};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -161,11 +161,11 @@ impl Member {
     }
 
     pub(crate) async fn connect(&self) -> Client {
-        Client { socket: Wire::Plain(TcpStream::connect(self.address).await.unwrap()), number: 0 }
+        Client { socket: MaybeTls::Plain(TcpStream::connect(self.address).await.unwrap()), number: 0 }
     }
 
     /// Connects by TLS, with the certificate of `client`.
-    pub(crate) async fn connect_as(&self, client: &Mutual) -> Client {
+    pub(crate) async fn connect_as(&self, client: &MutualTls) -> Client {
         let socket = TcpStream::connect(self.address).await.unwrap();
         Client { socket: client.connect(&self.address.to_string(), socket).await.unwrap(), number: 0 }
     }
@@ -173,7 +173,7 @@ impl Member {
 
 /// A connection.
 pub(crate) struct Client {
-    socket: Wire,
+    socket: MaybeTls,
     number: i32,
 }
 

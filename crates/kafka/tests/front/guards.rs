@@ -7,7 +7,7 @@ use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryDat
 use kafka_protocol::messages::{AlterClientQuotasRequest, ApiVersionsRequest};
 use rcgen::{BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair};
 use server::FrontEnd as _;
-use tls::{ClientCertificates, Mutual};
+use tls::{ClientCertificates, MutualTls};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -98,8 +98,14 @@ async fn rules_map_the_subject_of_a_certificate_to_its_user() {
     let holder = |name: &str| {
         let (certificate, key) = (file(&format!("{name}.pem")).into(), file(&format!("{name}.key")).into());
         let (client_authorities, clients) = (Some(file("ca.pem").into()), ClientCertificates::Required);
-        Mutual::new(tls::Settings { certificate, key, client_authorities, clients, application_protocols: Vec::new() })
-            .unwrap()
+        MutualTls::new(tls::Settings {
+            certificate,
+            key,
+            client_authorities,
+            clients,
+            application_protocols: Vec::new(),
+        })
+        .unwrap()
     };
     let request = fetch(CLUSTER_ID, 1, 0, 0);
     assert_eq!(member.connect_as(&holder("Broker-1")).await.ask(&request, 17).await.error_code, 0);

@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use tls::{Mutual, Wire};
+use tls::{MaybeTls, MutualTls};
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 
@@ -39,7 +39,7 @@ pub(super) fn routes(addresses: impl Iterator<Item = String>, encryption: Option
 
 /// Dials. Each address that a name stands for has its own time, and finding them out has more: where one of the servers for
 /// names is gone, the system asks the next only after seconds.
-pub(super) async fn dial(route: &Route, encryption: Option<&Encryption>) -> Result<Wire, HandshakeError> {
+pub(super) async fn dial(route: &Route, encryption: Option<&Encryption>) -> Result<MaybeTls, HandshakeError> {
     let found = timeout(RESOLVE_TIMEOUT, lookup_host(&route.address)).await.map_err(|_| HandshakeError::Late)??;
     let mut problem = HandshakeError::Broken(io::Error::other("host name not found"));
     for address in found {
@@ -48,7 +48,7 @@ pub(super) async fn dial(route: &Route, encryption: Option<&Encryption>) -> Resu
                 socket.set_nodelay(true)?;
                 return match encryption.filter(|_| route.encrypted) {
                     Some(encryption) => encrypt(&encryption.mutual, &route.address, socket).await,
-                    None => Ok(Wire::Plain(socket)),
+                    None => Ok(MaybeTls::Plain(socket)),
                 };
             }
             Ok(Err(broken)) => problem = broken.into(),
@@ -58,19 +58,19 @@ pub(super) async fn dial(route: &Route, encryption: Option<&Encryption>) -> Resu
     Err(problem)
 }
 
-async fn encrypt(mutual: &Mutual, address: &str, socket: TcpStream) -> Result<Wire, HandshakeError> {
+async fn encrypt(mutual: &MutualTls, address: &str, socket: TcpStream) -> Result<MaybeTls, HandshakeError> {
     let encrypted =
         timeout(HANDSHAKE_TIMEOUT, mutual.connect(address, socket)).await.map_err(|_| HandshakeError::Late)?;
     encrypted.map_err(HandshakeError::Handshake)
 }
 
 /// Takes a connection that somebody dialled, encrypted if it begins so.
-pub(super) async fn take(socket: TcpStream, encryption: Option<&Encryption>) -> Result<Wire, HandshakeError> {
+pub(super) async fn take(socket: TcpStream, encryption: Option<&Encryption>) -> Result<MaybeTls, HandshakeError> {
     socket.set_nodelay(true)?;
     let encrypted =
         timeout(HANDSHAKE_TIMEOUT, tls::begins_encrypted(&socket)).await.map_err(|_| HandshakeError::Late)?;
     if !encrypted? {
-        return Ok(Wire::Plain(socket));
+        return Ok(MaybeTls::Plain(socket));
     }
     let mutual = &encryption.ok_or(HandshakeError::Encrypted)?.mutual;
     let encrypted = timeout(HANDSHAKE_TIMEOUT, mutual.accept(socket)).await.map_err(|_| HandshakeError::Late)?;

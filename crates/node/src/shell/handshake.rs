@@ -20,7 +20,7 @@ use member::codec::{Reader, Writer};
 use member::initial_revision::is_mark;
 use member::release::{FIRST_VERSION, Release};
 use raft::{Lane, NodeId};
-use tls::Wire;
+use tls::MaybeTls;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::peer_identity::PeerIdentityError;
@@ -198,7 +198,7 @@ impl Handshake {
     ///
     /// # Errors
     /// [`HandshakeError::Older`] if it understands the first greeting only, and `newest` was tried.
-    pub(super) async fn send(&self, stream: &mut Wire, newest: bool) -> Result<Release, HandshakeError> {
+    pub(super) async fn send(&self, stream: &mut MaybeTls, newest: bool) -> Result<Release, HandshakeError> {
         stream.write_all(&self.encode(newest)).await?;
         stream.flush().await?;
         const NEW_WELCOME: u8 = TO_NEWEST + WELCOME;
@@ -218,7 +218,7 @@ impl Handshake {
     }
 
     /// Hears who dials.
-    pub(super) async fn receive(stream: &mut Wire) -> Result<Handshake, HandshakeError> {
+    pub(super) async fn receive(stream: &mut MaybeTls) -> Result<Handshake, HandshakeError> {
         let mut magic = [0; 4];
         stream.read_exact(&mut magic).await?;
         if HTTP.contains(&magic) {
@@ -241,7 +241,7 @@ impl Handshake {
         }
     }
 
-    async fn receive_first(stream: &mut Wire) -> Result<Handshake, HandshakeError> {
+    async fn receive_first(stream: &mut MaybeTls) -> Result<Handshake, HandshakeError> {
         let purpose = Purpose::of(stream.read_u8().await?).ok_or(HandshakeError::Foreign)?;
         let from = NodeId(stream.read_u64_le().await?);
         let to = NodeId(stream.read_u64_le().await?);
@@ -264,7 +264,7 @@ impl Handshake {
     }
 
     /// Answers a greeting with a welcome.
-    pub(super) async fn welcome(stream: &mut Wire, greeted_by: &Release, own: &Release) -> io::Result<()> {
+    pub(super) async fn welcome(stream: &mut MaybeTls, greeted_by: &Release, own: &Release) -> io::Result<()> {
         if greeted_by.newest == FIRST_VERSION {
             stream.write_u8(WELCOME).await?;
         } else {
@@ -278,7 +278,7 @@ impl Handshake {
     }
 
     /// Answers a greeting with a refusal and its reason. `first`: it was the first greeting, or one that is not understood.
-    pub(super) async fn refuse(stream: &mut Wire, problem: &HandshakeError, first: bool) -> io::Result<()> {
+    pub(super) async fn refuse(stream: &mut MaybeTls, problem: &HandshakeError, first: bool) -> io::Result<()> {
         let code = if matches!(problem, HandshakeError::Removed(_)) { REMOVED } else { REFUSED };
         let mut bytes = vec![if first { code } else { TO_NEWEST + code }];
         put_text(&mut bytes, &problem.to_string());
@@ -309,7 +309,7 @@ fn put_counted(bytes: &mut Vec<u8>, writer: Writer) {
     writer.finish().iter().for_each(|part| bytes.extend_from_slice(part));
 }
 
-async fn get_counted(stream: &mut Wire) -> Result<Bytes, HandshakeError> {
+async fn get_counted(stream: &mut MaybeTls) -> Result<Bytes, HandshakeError> {
     let length = stream.read_u32_le().await? as usize;
     if length > GREETING_MAX {
         return Err(HandshakeError::Foreign);
@@ -320,7 +320,7 @@ async fn get_counted(stream: &mut Wire) -> Result<Bytes, HandshakeError> {
 }
 
 /// Tells whoever speaks HTTP to the port for members that there is no page, and where clients are served.
-pub(super) async fn reject_http(stream: &mut Wire, clients: &BTreeMap<String, String>) -> io::Result<()> {
+pub(super) async fn reject_http(stream: &mut MaybeTls, clients: &BTreeMap<String, String>) -> io::Result<()> {
     let rest = drain_request(stream).await?;
     let served: Vec<String> = clients.iter().map(|(protocol, address)| format!("{protocol} at {address}")).collect();
     let served = served.join(", ");
@@ -335,7 +335,7 @@ pub(super) async fn reject_http(stream: &mut Wire, clients: &BTreeMap<String, St
 }
 
 /// Takes the head of a request, in however many pieces it comes, and says how many bytes may follow it.
-async fn drain_request(stream: &mut Wire) -> io::Result<u64> {
+async fn drain_request(stream: &mut MaybeTls) -> io::Result<u64> {
     let mut head = Vec::new();
     let mut rest = stream.take(REQUEST_MAX);
     while !head.windows(END_OF_HEAD.len()).any(|bytes| bytes == END_OF_HEAD) {
@@ -357,7 +357,7 @@ fn put_text(bytes: &mut Vec<u8>, text: &str) {
     bytes.extend_from_slice(&text.as_bytes()[..end]);
 }
 
-async fn get_text(stream: &mut Wire) -> Result<String, HandshakeError> {
+async fn get_text(stream: &mut MaybeTls) -> Result<String, HandshakeError> {
     let length = usize::from(stream.read_u16_le().await?);
     if length > TEXT_MAX {
         return Err(HandshakeError::Foreign);
@@ -391,7 +391,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let member = tokio::spawn(async move {
-            let mut stream = Wire::Plain(listener.accept().await.unwrap().0);
+            let mut stream = MaybeTls::Plain(listener.accept().await.unwrap().0);
             assert!(matches!(Handshake::receive(&mut stream).await, Err(HandshakeError::Http)));
             reject_http(&mut stream, &BTreeMap::from([("notes".to_owned(), "localhost:9000".to_owned())]))
                 .await
@@ -438,14 +438,14 @@ mod tests {
     }
 
     /// Greets a member that hears the greeting and answers by `answer`.
-    async fn greet<F>(newest: bool, answer: fn(Wire) -> F) -> Result<Release, HandshakeError>
+    async fn greet<F>(newest: bool, answer: fn(MaybeTls) -> F) -> Result<Release, HandshakeError>
     where
         F: Future<Output = ()> + Send + 'static,
     {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let member = tokio::spawn(async move { answer(Wire::Plain(listener.accept().await.unwrap().0)).await });
-        let mut stream = Wire::Plain(TcpStream::connect(address).await.unwrap());
+        let member = tokio::spawn(async move { answer(MaybeTls::Plain(listener.accept().await.unwrap().0)).await });
+        let mut stream = MaybeTls::Plain(TcpStream::connect(address).await.unwrap());
         let greeted = timeout(LOCK_TIMEOUT, greeting().send(&mut stream, newest)).await.unwrap();
         timeout(LOCK_TIMEOUT, member).await.unwrap().unwrap();
         greeted

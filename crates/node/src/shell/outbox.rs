@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
-use tls::Speaker;
+use tls::Encryptor;
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio::time::timeout;
@@ -40,7 +40,7 @@ struct Queue {
     /// Where they go, unless the box is closed.
     stream: Option<Arc<TcpStream>>,
     /// What encrypts them on their way, if anything does.
-    speaker: Option<Speaker>,
+    encryptor: Option<Encryptor>,
     /// The lane's task is at it.
     stalled: bool,
 }
@@ -77,10 +77,10 @@ impl Outbox {
     }
 
     /// What is said goes onto this socket from now on, encrypted if there is something to encrypt it with.
-    pub(super) fn attach(&self, stream: &Arc<TcpStream>, speaker: Option<Speaker>) {
+    pub(super) fn attach(&self, stream: &Arc<TcpStream>, encryptor: Option<Encryptor>) {
         let mut queue = self.lock();
         queue.stream = Some(stream.clone());
-        queue.speaker = speaker;
+        queue.encryptor = encryptor;
     }
 
     /// Forgets everything, the socket too, and takes no messages.
@@ -137,8 +137,8 @@ impl Queue {
     fn write(&mut self) -> io::Result<bool> {
         let Some(stream) = self.stream.clone() else { return Err(io::ErrorKind::NotConnected.into()) };
         loop {
-            if let Some(speaker) = &mut self.speaker
-                && !speaker.send(&stream)?
+            if let Some(encryptor) = &mut self.encryptor
+                && !encryptor.send(&stream)?
             {
                 return Ok(false);
             }
@@ -147,8 +147,8 @@ impl Queue {
             }
             let mut slices = [io::IoSlice::new(&[]); SLICES];
             let count = slices.iter_mut().zip(&self.parts).map(|(slice, part)| *slice = io::IoSlice::new(part)).count();
-            let written = match &mut self.speaker {
-                Some(speaker) => speaker.encrypt(&slices[..count]),
+            let written = match &mut self.encryptor {
+                Some(encryptor) => encryptor.encrypt(&slices[..count]),
                 None => stream.try_write_vectored(&slices[..count]),
             };
             match written {

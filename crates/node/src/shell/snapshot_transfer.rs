@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use log::{Folder, Storage, crash_site};
 use raft::{LogId, NodeId, SnapshotMeta};
 use state::State;
-use tls::Wire;
+use tls::MaybeTls;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
@@ -201,7 +201,7 @@ impl Store {
     /// Each piece is read while the one before goes out.
     async fn send_pieces(
         &self,
-        stream: &mut Wire,
+        stream: &mut MaybeTls,
         to: NodeId,
         file: &Arc<SourceFile>,
         at: &mut u64,
@@ -231,7 +231,7 @@ impl Store {
     }
 
     /// Receives a snapshot from a peer that announced one, and hands it to the member.
-    pub(super) async fn receive(&self, from: NodeId, stream: &mut Wire) -> io::Result<()> {
+    pub(super) async fn receive(&self, from: NodeId, stream: &mut MaybeTls) -> io::Result<()> {
         let Ok(mut received) = self.received.try_lock() else {
             return Err(io::Error::other("another snapshot is just being received"));
         };
@@ -280,7 +280,7 @@ impl Store {
         stream.flush().await
     }
 
-    async fn receive_rest(&self, from: NodeId, stream: &mut Wire, partial: &mut Received) -> io::Result<()> {
+    async fn receive_rest(&self, from: NodeId, stream: &mut MaybeTls, partial: &mut Received) -> io::Result<()> {
         let target = partial.file().clone();
         let file = locked(&target).file().try_clone()?;
         let mut intake = ReceiveWriter::new(target, file.into(), partial.at());
@@ -294,7 +294,7 @@ impl Store {
     async fn receive_pieces(
         &self,
         from: NodeId,
-        stream: &mut Wire,
+        stream: &mut MaybeTls,
         partial: &mut Received,
         intake: &mut ReceiveWriter,
     ) -> io::Result<()> {
@@ -376,7 +376,7 @@ impl Store {
 }
 
 /// The next piece from a connection, with so many bytes still to come; empty if there are none.
-async fn next_piece(stream: &mut Wire, mut piece: Vec<u8>, left: u64) -> io::Result<Vec<u8>> {
+async fn next_piece(stream: &mut MaybeTls, mut piece: Vec<u8>, left: u64) -> io::Result<Vec<u8>> {
     piece.resize(usize::try_from(left).unwrap_or(usize::MAX).min(PIECE_BYTES), 0);
     let mut count = 0;
     while count < piece.len() {

@@ -17,7 +17,7 @@ use arc_swap::ArcSwap;
 use bytes::BytesMut;
 use log::Folder;
 use raft::{Lane, NodeId};
-use tls::Wire;
+use tls::MaybeTls;
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
@@ -82,7 +82,7 @@ pub(super) struct Transport {
 }
 
 /// A connection whose handshake is accepted.
-type Identified = (Wire, Arc<Peer>, Purpose, Release);
+type Identified = (MaybeTls, Arc<Peer>, Purpose, Release);
 
 /// The era of a connection, and the news of its end.
 struct Generation {
@@ -202,7 +202,7 @@ impl Transport {
     }
 
     /// A connection of its own to a peer, on which a snapshot may be sent.
-    pub(super) async fn dial_for_snapshot(&self, to: NodeId) -> Result<Wire, HandshakeError> {
+    pub(super) async fn dial_for_snapshot(&self, to: NodeId) -> Result<MaybeTls, HandshakeError> {
         let peer = self.peer(to).ok_or_else(|| io::Error::other("unknown member"))?;
         let mut problem = HandshakeError::Late;
         for route in self.routes(&peer) {
@@ -266,7 +266,7 @@ impl Transport {
         };
         let release = handshake.release.clone();
         let must_encrypt = self.encryption.as_ref().is_some_and(|encryption| !encryption.optional);
-        let admitted = if must_encrypt && matches!(stream, Wire::Plain(_)) {
+        let admitted = if must_encrypt && matches!(stream, MaybeTls::Plain(_)) {
             Err(HandshakeError::Plain(handshake.from))
         } else {
             self.admit(handshake)
@@ -373,7 +373,7 @@ impl Transport {
         Ok(self.peer(handshake.from).expect("it was just put there"))
     }
 
-    async fn read_frames(&self, peer: &Peer, generation: u64, stream: &mut Wire) -> io::Result<()> {
+    async fn read_frames(&self, peer: &Peer, generation: u64, stream: &mut MaybeTls) -> io::Result<()> {
         let from = peer.id;
         let mut received = BytesMut::with_capacity(64 * 1024);
         let flow = self.shared.traffic.with(from);
@@ -441,7 +441,7 @@ impl Transport {
     }
 
     /// A connection to a peer that welcomed this member, and what the peer understands.
-    async fn greet(&self, peer: &Peer, route: &Route, purpose: Purpose) -> Result<(Wire, Release), HandshakeError> {
+    async fn greet(&self, peer: &Peer, route: &Route, purpose: Purpose) -> Result<(MaybeTls, Release), HandshakeError> {
         let level = self.peer_set.load().said.level.clone();
         let greeted = match self.greet_as(peer, route, purpose, true).await {
             Err(HandshakeError::Older(_)) if level.version == FIRST_VERSION => {
@@ -462,7 +462,7 @@ impl Transport {
         route: &Route,
         purpose: Purpose,
         newest: bool,
-    ) -> Result<(Wire, Release), HandshakeError> {
+    ) -> Result<(MaybeTls, Release), HandshakeError> {
         let mut stream = channel::dial(route, self.encryption.as_ref()).await?;
         let handshake = Handshake {
             ensemble: self.ensemble.clone(),
@@ -480,11 +480,12 @@ impl Transport {
         Ok((stream, release))
     }
 
-    async fn say(&self, peer: &Peer, lane: Lane, stream: Wire, release: Release) {
-        let (socket, speaker) = stream.into_speaking();
+    async fn say(&self, peer: &Peer, lane: Lane, stream: MaybeTls, release: Release) {
+        let (socket, encryptor) = stream.into_sender();
         let stream = Arc::new(socket);
         let outbox = &peer.lanes[&lane];
-        let mut generation = self.stands(peer, lane, Direction::Outbound, release, || outbox.attach(&stream, speaker));
+        let mut generation =
+            self.stands(peer, lane, Direction::Outbound, release, || outbox.attach(&stream, encryptor));
         tokio::select! {
             // The peer never speaks here: whatever this ends with, the connection has ended.
             () = ended(&stream) => {}
@@ -558,7 +559,7 @@ impl Transport {
 }
 
 /// Tells whoever greeted, and people here, why it is not let in.
-async fn refuse(stream: &mut Wire, problem: HandshakeError, first: bool) -> Result<(), HandshakeError> {
+async fn refuse(stream: &mut MaybeTls, problem: HandshakeError, first: bool) -> Result<(), HandshakeError> {
     match problem {
         HandshakeError::NotAMember(_) | HandshakeError::Numbered { .. } => debug!("peer refused: {problem}"),
         _ => warn!("peer refused: {problem}"),

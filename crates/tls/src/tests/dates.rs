@@ -8,8 +8,8 @@ use tokio_rustls::rustls::server::danger::ClientCertVerifier as _;
 use tokio_rustls::rustls::version::{TLS12, TLS13};
 
 use super::*;
-use crate::clients::Clients;
-use crate::{Dates, Mutual, WARNING_SECONDS, certificate_refusal, expiry};
+use crate::clients::ClientVerifier;
+use crate::{MutualTls, ValidityPeriod, WARNING_SECONDS, certificate_refusal, expiry};
 
 const OUT_OF_DATE: &str = "the CA certificate CN=authority has expired or is not yet valid";
 
@@ -51,7 +51,7 @@ async fn refusal(authority: &Authority, clients: ClientCertificates) -> Option<S
 /// The results of the member that dials, and of the one that is dialled.
 async fn members_meet(dialling: &Authority, dialled: &Authority) -> [Result<(), String>; 2] {
     let [dialling, dialled] =
-        [dialling, dialled].map(|end| Mutual::new(end.settings(ClientCertificates::Required)).unwrap());
+        [dialling, dialled].map(|end| MutualTls::new(end.settings(ClientCertificates::Required)).unwrap());
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (near, far) = tokio::join!(TcpStream::connect(listener.local_addr().unwrap()), listener.accept());
     let ends = tokio::join!(dialling.connect("localhost:1", near.unwrap()), dialled.accept(far.unwrap().0));
@@ -71,9 +71,10 @@ async fn clients_of_an_authority_that_is_out_of_date_are_refused() {
 fn the_dates_of_an_authority_count_at_each_handshake() {
     let authority = authority([2020, 2040]);
     let provider = Arc::new(crate::signatures::provider());
-    let clients = Clients::new(vec![authority.issuer.der().clone()], true, &provider).unwrap();
+    let clients = ClientVerifier::new(vec![authority.issuer.der().clone()], true, &provider).unwrap();
     let client = CertificateDer::from_pem_file(authority.path().join("client.pem")).unwrap();
-    let Dates { begin_seconds: begin, end_seconds: end, .. } = Dates::of(authority.issuer.der()).unwrap();
+    let ValidityPeriod { begin_seconds: begin, end_seconds: end, .. } =
+        ValidityPeriod::of(authority.issuer.der()).unwrap();
     let accepted = [begin - 1, begin, end, end + 1].map(|seconds| {
         clients.verify_client_cert(&client, &[], UnixTime::since_unix_epoch(Duration::from_secs(seconds))).is_ok()
     });
@@ -138,7 +139,7 @@ fn certificates_get_a_warning_for_their_last_two_weeks_until_they_are_renewed() 
     let authority = authority([2020, 2040]);
     let settings = authority.settings(ClientCertificates::Required);
     let at = |seconds| expiry::warnings(&settings, UnixTime::since_unix_epoch(Duration::from_secs(seconds)));
-    let end = Dates::of(authority.issuer.der()).unwrap().end_seconds;
+    let end = ValidityPeriod::of(authority.issuer.der()).unwrap().end_seconds;
     let remedy = format!("renew \"CN=authority\" in {}", authority.path().join("authority.pem").display());
     assert_eq!(at(end - WARNING_SECONDS - 1), [""; 0]);
     assert_eq!(at(end - WARNING_SECONDS), [format!("CA certificate expires soon, in 336 h: {remedy}")]);
@@ -150,6 +151,6 @@ fn certificates_get_a_warning_for_their_last_two_weeks_until_they_are_renewed() 
     }
     trust(&authority, &[authority.issuer.pem(), renewed(&authority, [2039, 9000])]);
     assert_eq!(at(end + 1), [""; 0]);
-    let own = at(Dates::in_file(&settings.certificate).unwrap()[0].end_seconds - 7200);
+    let own = at(ValidityPeriod::in_file(&settings.certificate).unwrap()[0].end_seconds - 7200);
     assert!(own.len() == 1 && own[0].starts_with("certificate expires soon, in 2 h: renew \"CN=server\""), "{own:?}");
 }

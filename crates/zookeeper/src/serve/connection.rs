@@ -9,7 +9,7 @@ use std::task::Poll;
 use bytes::BytesMut;
 use node::{Delivery, Mailbox};
 use server::{Connection, is_stopping};
-use tls::Wire;
+use tls::MaybeTls;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::watch::Receiver;
 use tokio::time::Instant;
@@ -29,11 +29,11 @@ pub(super) async fn serve(front: Arc<Front>, connection: Connection, is_secure: 
     let mut closing = front.closing.subscribe();
     let attended = async {
         match wire {
-            Wire::Plain(socket) => {
+            MaybeTls::Plain(socket) => {
                 let (reader, writer) = socket.into_split();
                 attend(front, place, None, reader, writer, shutdown).await;
             }
-            encrypted @ Wire::Encrypted(_) => {
+            encrypted @ MaybeTls::Encrypted(_) => {
                 let identity = encrypted.peer();
                 let (reader, writer) = tokio::io::split(encrypted);
                 attend(front, place, identity, reader, writer, shutdown).await;

@@ -1,4 +1,4 @@
-//! What is made of certificates' files, and made anew when they change. It knows when to look at the files, no connection.
+//! Reloading of certificates when their files change. It knows when to look at the files, no connection.
 
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
@@ -10,11 +10,11 @@ use crate::expiry;
 use crate::files::{Settings, Stamp, TlsError};
 
 /// Files are looked at when a connection comes, but not more often than this.
-pub(crate) const LOOK_PAUSE: Duration = Duration::from_secs(1);
+pub(crate) const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Files that changed are taken up by the next connection, within a second; connections that stand are not disturbed. Files
 /// that do not fit together, as in the middle of a renewal, leave what was good in place, with a warning that names them.
-pub(crate) struct Renewed<T> {
+pub(crate) struct Reloading<T> {
     settings: Settings,
     make: fn(&Settings) -> Result<T, TlsError>,
     pause: Duration,
@@ -30,22 +30,22 @@ struct Current<T> {
     looked: Instant,
 }
 
-impl<T: Clone> Renewed<T> {
+impl<T: Clone> Reloading<T> {
     /// Reads the files for the first time.
     pub(crate) fn new(
         settings: Settings,
         pause: Duration,
         make: fn(&Settings) -> Result<T, TlsError>,
-    ) -> Result<Renewed<T>, TlsError> {
+    ) -> Result<Reloading<T>, TlsError> {
         // Stamps before content: a change in between is seen as one later.
         let stamps = settings.stamps();
         let current = Mutex::new(Current { made: make(&settings)?, stamps, looked: Instant::now() });
-        Ok(Renewed { settings, make, pause, current, warnings: None })
+        Ok(Reloading { settings, make, pause, current, warnings: None })
     }
 
     /// Warns of certificates that expire: now, after each reload, and once a day.
-    pub(crate) fn with_warnings(self) -> Renewed<T> {
-        Renewed { warnings: Some(expiry::warn_daily(&self.settings)), ..self }
+    pub(crate) fn with_warnings(self) -> Reloading<T> {
+        Reloading { warnings: Some(expiry::warn_daily(&self.settings)), ..self }
     }
 
     pub(crate) fn settings(&self) -> &Settings {
