@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use crate::{Coverage, Settings, World};
 
-/// Worlds are deep in places: a state is released along its tree.
+/// Worlds are deep in places: a state is freed along its tree.
 const STACK_BYTES: usize = 16 << 20;
 
 /// Which seeds are to be run, and how.
@@ -41,7 +41,7 @@ pub struct Finding {
 
 /// What came of the seeds so far.
 #[derive(Clone, Debug, Default)]
-pub struct Harvest {
+pub struct CampaignResult {
     /// What was covered.
     pub coverage: Coverage,
     /// How long all worlds together lasted, in their own time.
@@ -67,11 +67,11 @@ impl Campaign {
     ///
     /// # Panics
     /// If no thread can be started.
-    pub fn run(&self, progress: &(dyn Fn(u64, &Harvest) + Sync)) -> Harvest {
+    pub fn run(&self, progress: &(dyn Fn(u64, &CampaignResult) + Sync)) -> CampaignResult {
         let begun = Instant::now();
         let end = self.from.saturating_add(self.count);
         let next = AtomicU64::new(self.from);
-        let harvest = Mutex::new(Harvest { next: self.from, ..Harvest::default() });
+        let harvest = Mutex::new(CampaignResult { next: self.from, ..CampaignResult::default() });
         let worker = || {
             while self.limit.is_none_or(|limit| begun.elapsed() < limit) {
                 let seed = next.fetch_add(1, Ordering::Relaxed);
@@ -109,14 +109,14 @@ impl Campaign {
     }
 }
 
-impl Harvest {
+impl CampaignResult {
     fn take_in(&mut self, seed: u64, found: Result<crate::Report, String>) {
         self.next = self.next.max(seed + 1);
         match found {
             Ok(report) => {
                 self.seeds += 1;
                 self.simulated += Duration::from_nanos(report.simulated);
-                self.digest ^= crate::chance::mix(report.digest ^ seed);
+                self.digest ^= crate::rng::mix(report.digest ^ seed);
                 self.coverage.merge(&report.coverage);
             }
             Err(what) => self.findings.push(Finding { seed, what }),

@@ -1,4 +1,4 @@
-//! What simulations covered: counts by name. It decides nothing.
+//! Coverage of simulations: counts by name. It decides nothing.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,8 +1,8 @@
 //! A member's disk: its real log and its real snapshots, by the member's own code, over folders in memory that forget
 //! what was not synced; and the log thread in front of it, which takes simulated time. It may not know when anything
-//! happens, only in which order. What goes wrong behind the member's back stands in [`harm`].
+//! happens, only in which order. What goes wrong behind the member's back stands in [`corruption`].
 
-pub mod harm;
+pub mod corruption;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -15,7 +15,7 @@ use node::{DiskShortage, SnapshotRequest};
 use raft::{Recovered, SnapshotMeta, Ticket, Write};
 use state::State;
 
-use crate::chance::Chance;
+use crate::rng::Rng;
 use crate::sabotage::Sabotage;
 
 /// The most operations on files that one append takes: two writes, a sync, a mark, and a roll to a new segment.
@@ -248,7 +248,7 @@ impl Disk {
     }
 
     /// The process ends, perhaps in the middle of a write.
-    pub fn die(&mut self, death: Death, chance: &mut Chance) {
+    pub fn die(&mut self, death: Death, chance: &mut Rng) {
         if death == Death::Stopped && self.writer.is_some() {
             self.hand_over();
         }

@@ -8,7 +8,7 @@ use crate::{Report, Settings, Violation, World};
 
 /// What happens to the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Blow {
+pub enum LeaderFault {
     /// It is cut off, and another takes its place while it does not know of it.
     Deposed,
     /// It is killed.
@@ -21,9 +21,15 @@ pub enum Blow {
     StepsAside,
 }
 
-impl Blow {
+impl LeaderFault {
     /// All of them.
-    pub const ALL: [Blow; 5] = [Blow::Deposed, Blow::Killed, Blow::Unpowered, Blow::Paused, Blow::StepsAside];
+    pub const ALL: [LeaderFault; 5] = [
+        LeaderFault::Deposed,
+        LeaderFault::Killed,
+        LeaderFault::Unpowered,
+        LeaderFault::Paused,
+        LeaderFault::StepsAside,
+    ];
 }
 
 /// A blow, and when it falls.
@@ -32,7 +38,7 @@ pub struct Drill {
     /// The step after which it falls.
     pub step: u64,
     /// What it is.
-    pub blow: Blow,
+    pub blow: LeaderFault,
 }
 
 /// How long such a world is busy, in nanoseconds.
@@ -45,7 +51,7 @@ const BUSY: u64 = 1500 * MILLISECOND;
 /// # Errors
 /// The world breaks before any blow falls.
 pub fn busy_steps(seed: u64, milliseconds: u64) -> Result<Range<u64>, Violation> {
-    let mut world = World::new(seed, settings(u64::MAX, Blow::Killed), None);
+    let mut world = World::new(seed, settings(u64::MAX, LeaderFault::Killed), None);
     let first = world.steps_until(BUSY)?;
     Ok(first..world.steps_until(BUSY + milliseconds * MILLISECOND)?)
 }
@@ -54,10 +60,10 @@ pub fn busy_steps(seed: u64, milliseconds: u64) -> Result<Range<u64>, Violation>
 ///
 /// # Errors
 /// The first invariant that does not hold.
-pub fn run(seed: u64, step: u64, blow: Blow) -> Result<Report, Violation> {
+pub fn run(seed: u64, step: u64, blow: LeaderFault) -> Result<Report, Violation> {
     World::new(seed, settings(step, blow), None).run()
 }
 
-fn settings(step: u64, blow: Blow) -> Settings {
+fn settings(step: u64, blow: LeaderFault) -> Settings {
     Settings { drill: Some(Drill { step, blow }), ..Settings::default() }
 }

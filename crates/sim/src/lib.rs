@@ -12,7 +12,6 @@
 //! member's shell and keeps the member: what is wrong in the shell is not found here.
 
 pub mod campaign;
-pub mod chance;
 pub mod check;
 pub mod clock;
 pub mod coverage;
@@ -25,6 +24,7 @@ pub mod neighbours;
 pub mod network;
 pub mod plan;
 pub mod registers;
+pub mod rng;
 pub mod sabotage;
 mod world;
 

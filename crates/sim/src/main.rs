@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use conclave_sim::campaign::{self, Campaign, Finding, Harvest};
+use conclave_sim::campaign::{self, Campaign, CampaignResult, Finding};
 use conclave_sim::{Coverage, Fault, Invariant, Settings, World};
 
 const HELP: &str = "\
@@ -46,7 +46,7 @@ enum Kind {
 
 /// What the command line asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Wishes {
+struct Flags {
     world: Kind,
     from: u64,
     count: u64,
@@ -66,10 +66,10 @@ fn main() -> ExitCode {
     } else if has("--list") {
         say(&Coverage::list()).map(|()| true)
     } else {
-        parse(&arguments).map_err(io::Error::other).and_then(|wishes| match wishes.world {
-            Kind::Ensemble => run(wishes),
-            Kind::Neighbours => neighbours(wishes),
-            Kind::Partitions => partitions(wishes),
+        parse(&arguments).map_err(io::Error::other).and_then(|flags| match flags.world {
+            Kind::Ensemble => run(flags),
+            Kind::Neighbours => neighbours(flags),
+            Kind::Partitions => partitions(flags),
         })
     };
     match ran {
@@ -84,12 +84,12 @@ fn main() -> ExitCode {
 }
 
 /// Runs seeds of a greedy protocol beside a quiet one. False if a rule was broken.
-fn neighbours(wishes: Wishes) -> io::Result<bool> {
+fn neighbours(flags: Flags) -> io::Result<bool> {
     let begun = Instant::now();
-    let limit = wishes.minutes.map(|minutes| Duration::from_secs(minutes * 60));
+    let limit = flags.minutes.map(|minutes| Duration::from_secs(minutes * 60));
     let (mut writes, mut longest, mut unfinished, mut greed) = (0, 0, 0, node::ProtocolWork::default());
-    let mut next = wishes.from;
-    while next - wishes.from < wishes.count && limit.is_none_or(|limit| begun.elapsed() < limit) {
+    let mut next = flags.from;
+    while next - flags.from < flags.count && limit.is_none_or(|limit| begun.elapsed() < limit) {
         match conclave_sim::neighbours::run(next, true) {
             Ok(outcome) => {
                 writes += outcome.quiet_writes;
@@ -108,7 +108,7 @@ fn neighbours(wishes: Wishes) -> io::Result<bool> {
     say(&format!(
         "summary from={} next={next} quiet_writes={writes} longest_wait_milliseconds={} steps={steps} unfinished={unfinished} \
          background={background} panics={panics} seconds={}\n",
-        wishes.from,
+        flags.from,
         longest / 1_000_000,
         begun.elapsed().as_secs(),
     ))?;
@@ -116,12 +116,12 @@ fn neighbours(wishes: Wishes) -> io::Result<bool> {
 }
 
 /// Runs seeds of partitions. False if an acknowledged record was lost, or another rule was broken.
-fn partitions(wishes: Wishes) -> io::Result<bool> {
+fn partitions(flags: Flags) -> io::Result<bool> {
     let begun = Instant::now();
-    let limit = wishes.minutes.map(|minutes| Duration::from_secs(minutes * 60));
+    let limit = flags.minutes.map(|minutes| Duration::from_secs(minutes * 60));
     let (mut acknowledged, mut elections, mut unclean, mut moved) = (0, 0, 0, 0);
-    let mut next = wishes.from;
-    while next - wishes.from < wishes.count && limit.is_none_or(|limit| begun.elapsed() < limit) {
+    let mut next = flags.from;
+    while next - flags.from < flags.count && limit.is_none_or(|limit| begun.elapsed() < limit) {
         match kafka::testing::replication::run(next, PARTITION_STEPS) {
             Ok(outcome) => {
                 acknowledged += outcome.acknowledged;
@@ -139,14 +139,14 @@ fn partitions(wishes: Wishes) -> io::Result<bool> {
     say(&format!(
         "summary from={} next={next} acknowledged={acknowledged} elections={elections} unclean={unclean} moved={moved} \
          lost=0 seconds={}\n",
-        wishes.from,
+        flags.from,
         begun.elapsed().as_secs(),
     ))?;
     Ok(true)
 }
 
-fn parse(arguments: &[String]) -> Result<Wishes, String> {
-    let mut wishes = Wishes {
+fn parse(arguments: &[String]) -> Result<Flags, String> {
+    let mut flags = Flags {
         world: Kind::Ensemble,
         from: 1,
         count: 100,
@@ -161,11 +161,11 @@ fn parse(arguments: &[String]) -> Result<Wishes, String> {
     while let Some(name) = rest.next() {
         match name.as_str() {
             "--trace" => {
-                wishes.trace = true;
+                flags.trace = true;
                 continue;
             }
             "--keep-going" => {
-                wishes.keep_going = true;
+                flags.keep_going = true;
                 continue;
             }
             _ => {}
@@ -173,36 +173,36 @@ fn parse(arguments: &[String]) -> Result<Wishes, String> {
         let value = rest.next().ok_or_else(|| format!("{name} needs a value; see --help"))?;
         let number = value.parse::<u64>().map_err(|_| format!("{name} {value}: not a number"))?;
         match name.as_str() {
-            "--seeds" => wishes.count = number,
-            "--neighbours" => (wishes.world, wishes.count) = (Kind::Neighbours, number),
-            "--partitions" => (wishes.world, wishes.count) = (Kind::Partitions, number),
-            "--from" => wishes.from = number,
-            "--seed" => (wishes.from, wishes.count, wishes.alone) = (number, 1, true),
-            "--jobs" => wishes.jobs = usize::try_from(number).unwrap_or(usize::MAX).clamp(1, 256),
-            "--minutes" => wishes.minutes = Some(number),
-            "--simulate" => wishes.seconds = Some(number),
+            "--seeds" => flags.count = number,
+            "--neighbours" => (flags.world, flags.count) = (Kind::Neighbours, number),
+            "--partitions" => (flags.world, flags.count) = (Kind::Partitions, number),
+            "--from" => flags.from = number,
+            "--seed" => (flags.from, flags.count, flags.alone) = (number, 1, true),
+            "--jobs" => flags.jobs = usize::try_from(number).unwrap_or(usize::MAX).clamp(1, 256),
+            "--minutes" => flags.minutes = Some(number),
+            "--simulate" => flags.seconds = Some(number),
             _ => return Err(format!("{name} is not known; see --help")),
         }
     }
-    if wishes.trace && !wishes.alone {
+    if flags.trace && !flags.alone {
         return Err("--trace is for one seed: add --seed N".into());
     }
-    Ok(wishes)
+    Ok(flags)
 }
 
 /// Runs what is wished for. False if something was violated.
-fn run(wishes: Wishes) -> io::Result<bool> {
+fn run(flags: Flags) -> io::Result<bool> {
     campaign::tell_the_seed_of_a_panic(print_line);
-    let settings = Settings { duration: wishes.seconds.map(|seconds| seconds * 1_000_000_000), ..Settings::default() };
-    if wishes.trace {
-        return trace(wishes.from, settings, wishes.seconds);
+    let settings = Settings { duration: flags.seconds.map(|seconds| seconds * 1_000_000_000), ..Settings::default() };
+    if flags.trace {
+        return trace(flags.from, settings, flags.seconds);
     }
     let campaign = Campaign {
-        from: wishes.from,
-        count: wishes.count,
-        jobs: wishes.jobs,
-        limit: wishes.minutes.map(|minutes| Duration::from_secs(minutes * 60)),
-        keep_going: wishes.keep_going,
+        from: flags.from,
+        count: flags.count,
+        jobs: flags.jobs,
+        limit: flags.minutes.map(|minutes| Duration::from_secs(minutes * 60)),
+        keep_going: flags.keep_going,
         settings,
     };
     let begun = Instant::now();
@@ -210,13 +210,13 @@ fn run(wishes: Wishes) -> io::Result<bool> {
     let harvest = campaign.run(&|seed, harvest| {
         let Ok(mut said) = said.lock() else { return };
         if let Some(finding) = harvest.findings.last().filter(|finding| finding.seed == seed) {
-            print_line(&describe(finding, wishes.seconds));
+            print_line(&describe(finding, flags.seconds));
         } else if said.elapsed() >= SAY_EVERY {
             *said = Instant::now();
-            print_line(&format!("... {}", sum(harvest, wishes.from, begun.elapsed())));
+            print_line(&format!("... {}", sum(harvest, flags.from, begun.elapsed())));
         }
     });
-    report(&harvest, wishes, begun.elapsed())
+    report(&harvest, flags, begun.elapsed())
 }
 
 /// One seed, with everything that happens. False if something was violated.
@@ -237,10 +237,10 @@ fn trace(seed: u64, settings: Settings, seconds: Option<u64>) -> io::Result<bool
     }
 }
 
-fn report(harvest: &Harvest, wishes: Wishes, took: Duration) -> io::Result<bool> {
+fn report(harvest: &CampaignResult, flags: Flags, took: Duration) -> io::Result<bool> {
     say(&format!("{}", harvest.coverage))?;
     for finding in &harvest.findings {
-        say(&format!("{}\n", describe(finding, wishes.seconds)))?;
+        say(&format!("{}\n", describe(finding, flags.seconds)))?;
     }
     let never = harvest.coverage.never();
     let vacuous = harvest.seeds >= SEEDS_TO_SEE_ALL && !never.is_empty();
@@ -250,13 +250,13 @@ fn report(harvest: &Harvest, wishes: Wishes, took: Duration) -> io::Result<bool>
     if harvest.seeds == 0 {
         say("no seed came to its end\n")?;
     }
-    say(&format!("{}\n", sum(harvest, wishes.from, took)))?;
+    say(&format!("{}\n", sum(harvest, flags.from, took)))?;
     Ok(harvest.findings.is_empty() && !vacuous && harvest.seeds > 0)
 }
 
 /// One line for programs.
-fn sum(harvest: &Harvest, from: u64, took: Duration) -> String {
-    let Harvest { coverage, simulated, seeds, findings, next, digest } = harvest;
+fn sum(harvest: &CampaignResult, from: u64, took: Duration) -> String {
+    let CampaignResult { coverage, simulated, seeds, findings, next, digest } = harvest;
     let hours = simulated.as_secs_f64() / 3600.0;
     let (faults, kinds) = (coverage.faults(), Fault::ALL.len());
     let steps = coverage.of("steps");

@@ -11,8 +11,8 @@ use std::collections::{BTreeMap, VecDeque};
 use node::{LeaderRequest, NodeId, PeerMessage};
 use raft::{Entry, Lane, Message};
 
-use crate::chance::Chance;
 use crate::clock::{MICROSECOND, MILLISECOND, SECOND};
+use crate::rng::Rng;
 
 /// Both lanes.
 pub const LANES: [Lane; 2] = [Lane::Control, Lane::Bulk];
@@ -22,7 +22,7 @@ const RETRANSMISSION: u64 = 5 * MILLISECOND;
 /// A connection, by the lower and the higher of its ends.
 pub type Pair = (NodeId, NodeId);
 /// A direction: from, to.
-pub type Way = (NodeId, NodeId);
+pub type Direction = (NodeId, NodeId);
 
 /// The connection between two members.
 pub fn pair(one: NodeId, other: NodeId) -> Pair {
@@ -35,7 +35,7 @@ pub struct Due {
     /// The true time.
     pub at: u64,
     /// The direction.
-    pub way: Way,
+    pub way: Direction,
     /// The lane.
     pub lane: Lane,
     /// The connection they are on.
@@ -64,12 +64,12 @@ pub struct Conditions {
     /// Bytes per second, if that matters.
     pub bandwidth: Option<u64>,
     /// What happens to consensus messages, if the promise is broken.
-    pub harsh: Option<Harsh>,
+    pub harsh: Option<LinkFaults>,
 }
 
 /// How a way breaks its promise, in messages of a thousand.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Harsh {
+pub struct LinkFaults {
     /// Dropped.
     pub drop: u64,
     /// Delivered twice.
@@ -106,10 +106,10 @@ struct Connection {
 
 /// All ways and connections of an ensemble.
 pub struct Network {
-    ways: BTreeMap<Way, OneWay>,
+    ways: BTreeMap<Direction, OneWay>,
     connections: BTreeMap<Pair, Connection>,
     normal: Conditions,
-    chance: Chance,
+    chance: Rng,
     /// A lane that holds more bytes than this loses its connection.
     queue_bytes: u64,
     lossy: bool,
@@ -121,7 +121,7 @@ impl Network {
 
     /// A network without connections.
     #[must_use]
-    pub fn new(members: &[NodeId], normal: Conditions, queue_bytes: u64, chance: Chance) -> Network {
+    pub fn new(members: &[NodeId], normal: Conditions, queue_bytes: u64, chance: Rng) -> Network {
         let mut network =
             Network { ways: BTreeMap::new(), connections: BTreeMap::new(), normal, chance, queue_bytes, lossy: false };
         for (place, &member) in members.iter().enumerate() {
@@ -148,7 +148,7 @@ impl Network {
 
     /// Every direction.
     #[must_use]
-    pub fn ways(&self) -> Vec<Way> {
+    pub fn ways(&self) -> Vec<Direction> {
         self.ways.keys().copied().collect()
     }
 
@@ -159,7 +159,7 @@ impl Network {
     }
 
     /// What a direction does at present, to be changed.
-    pub fn conditions(&mut self, way: Way) -> &mut Conditions {
+    pub fn conditions(&mut self, way: Direction) -> &mut Conditions {
         &mut self.way(way).conditions
     }
 
@@ -177,7 +177,7 @@ impl Network {
     }
 
     /// Takes a message from its sender.
-    pub fn send(&mut self, now: u64, way: Way, message: PeerMessage) -> Sent {
+    pub fn send(&mut self, now: u64, way: Direction, message: PeerMessage) -> Sent {
         let connection = self.connections[&pair(way.0, way.1)];
         if !connection.up {
             return Sent::Lost;
@@ -204,7 +204,7 @@ impl Network {
 
     /// Whether the lanes of a direction hold more than a sender may keep for a peer.
     #[must_use]
-    pub fn overflows(&self, way: Way) -> bool {
+    pub fn overflows(&self, way: Direction) -> bool {
         self.ways[&way].lanes.iter().any(|queue| queue.bytes > self.queue_bytes)
     }
 
@@ -273,7 +273,7 @@ impl Network {
     }
 
     /// Blocks a direction once more.
-    pub fn block(&mut self, now: u64, way: Way) {
+    pub fn block(&mut self, now: u64, way: Direction) {
         let way = self.way(way);
         if way.blocks == 0 {
             way.blocked_since = now;
@@ -282,7 +282,7 @@ impl Network {
     }
 
     /// Takes one block off a direction. If that opens it, gives when what was held back arrives.
-    pub fn unblock(&mut self, now: u64, way: Way) -> Vec<Due> {
+    pub fn unblock(&mut self, now: u64, way: Direction) -> Vec<Due> {
         let one_way = self.way(way);
         one_way.blocks = one_way.blocks.saturating_sub(1);
         if one_way.blocks > 0 {
@@ -305,7 +305,7 @@ impl Network {
 
     /// Since when a direction is blocked, if it is.
     #[must_use]
-    pub fn blocked_since(&self, way: Way) -> Option<u64> {
+    pub fn blocked_since(&self, way: Direction) -> Option<u64> {
         let way = &self.ways[&way];
         (way.blocks > 0).then_some(way.blocked_since)
     }
@@ -328,7 +328,7 @@ impl Network {
         due
     }
 
-    fn way(&mut self, way: Way) -> &mut OneWay {
+    fn way(&mut self, way: Direction) -> &mut OneWay {
         self.ways.get_mut(&way).expect("every two members have a way to each other")
     }
 
@@ -341,7 +341,13 @@ impl Network {
     }
 
     /// Decides whether a message is dropped or leaves its lane. `None`: it stays in its lane.
-    fn send_harshly(&mut self, now: u64, conditions: &Conditions, harsh: Harsh, message: &PeerMessage) -> Option<Sent> {
+    fn send_harshly(
+        &mut self,
+        now: u64,
+        conditions: &Conditions,
+        harsh: LinkFaults,
+        message: &PeerMessage,
+    ) -> Option<Sent> {
         if self.chance.per_mille(harsh.drop) {
             return Some(Sent::Lost);
         }
@@ -387,7 +393,7 @@ mod tests {
     fn network() -> Network {
         let normal =
             Conditions { delay: MILLISECOND, jitter: MILLISECOND, lane_delay: [0; 2], bandwidth: None, harsh: None };
-        let mut network = Network::new(&[A, B], normal, 1 << 20, Chance::new(1));
+        let mut network = Network::new(&[A, B], normal, 1 << 20, Rng::new(1));
         network.connect(0, (A, B)).expect("nothing stands in the way");
         network
     }

@@ -1,16 +1,15 @@
-//! What kind of world a seed makes: how many members, how fast everything is, and which faults there are. Each seed
-//! enables a random subset of the faults (swarm testing): a bug that needs many crashes and no partition is found in
-//! the worlds that have just that.
+//! Plan of a world, drawn from its seed: the number of members, the latencies and the faults. Each seed enables a random subset of
+//! the faults (swarm testing): a bug that needs many crashes and no partition is found in the worlds that have just that.
 
 use std::time::Duration;
 
 use node::{Limits, Timing};
 
-use crate::chance::Chance;
 use crate::clock::{MICROSECOND, MILLISECOND, MINUTE, SECOND};
 use crate::drill::Drill;
 use crate::fault::Fault;
 use crate::network::Conditions;
+use crate::rng::Rng;
 use crate::sabotage::Sabotage;
 
 /// What is asked of a simulation, beside its seed.
@@ -112,7 +111,7 @@ pub struct Weights {
 
 impl Plan {
     /// The world that belongs to a seed.
-    pub fn draw(chance: &mut Chance, settings: Settings) -> Plan {
+    pub fn draw(chance: &mut Rng, settings: Settings) -> Plan {
         // Who names a duration wants much to happen in it.
         let sparse = chance.percent(60) && settings.duration.is_none();
         let pace = if sparse { Pace::Sparse } else { Pace::Dense };
@@ -208,7 +207,7 @@ impl ClientPlan {
     /// longer to run.
     const REQUESTS_PER_SECOND: u64 = 400;
 
-    fn draw(chance: &mut Chance) -> ClientPlan {
+    fn draw(chance: &mut Rng) -> ClientPlan {
         let count = chance.between(2, 8);
         let window = chance.magnitude(1, 12);
         // A client that wakes asks half of its window on average, and wakes twice in its longest pause.
@@ -237,7 +236,7 @@ impl ClientPlan {
 
     /// The same clients with much more time between what they do, and leases that last longer: in one world of five so long
     /// that leaders write down what is left of them.
-    fn slowed(self, chance: &mut Chance) -> ClientPlan {
+    fn slowed(self, chance: &mut Rng) -> ClientPlan {
         let least = if chance.percent(20) { chance.between(120_000, 200_000) } else { chance.magnitude(1000, 20_000) };
         ClientPlan {
             count: self.count.min(4),
@@ -249,7 +248,7 @@ impl ClientPlan {
 }
 
 /// In one world of five the members are as far apart as cities are.
-fn draw_delay(chance: &mut Chance) -> u64 {
+fn draw_delay(chance: &mut Rng) -> u64 {
     if chance.percent(20) {
         chance.magnitude(5 * MILLISECOND, 40 * MILLISECOND)
     } else {
@@ -257,7 +256,7 @@ fn draw_delay(chance: &mut Chance) -> u64 {
     }
 }
 
-fn draw_timing(pace: Pace, chance: &mut Chance) -> Timing {
+fn draw_timing(pace: Pace, chance: &mut Rng) -> Timing {
     let default = Timing::default();
     let slower = |factor| Timing {
         heartbeat: default.heartbeat * factor,
@@ -280,7 +279,7 @@ fn draw_timing(pace: Pace, chance: &mut Chance) -> Timing {
 const SEGMENT_BYTES_MIN: u64 = 64 << 10;
 
 /// Bounds so small that they are reached.
-fn draw_limits(pace: Pace, chance: &mut Chance) -> Limits {
+fn draw_limits(pace: Pace, chance: &mut Rng) -> Limits {
     let change_bytes = 16 << 10;
     let mut limits = Limits {
         change_bytes,

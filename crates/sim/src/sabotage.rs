@@ -9,7 +9,7 @@ pub enum Sabotage {
     /// Disks report writes as durable and never write them.
     NeverWrite,
     /// Leaders answer their own clients when an entry is appended, not when it is committed.
-    ReleaseEarly,
+    ReplyEarly,
     /// Every request is handed to its member twice.
     SubmitTwice,
     /// Answers are given twice.

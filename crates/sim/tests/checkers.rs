@@ -1,11 +1,11 @@
 //! The checkers, held against histories whose verdict is known.
 
-use conclave_sim::chance::Chance;
 use conclave_sim::check::model::Model;
 use conclave_sim::check::revision_order::{self, Rule};
 use conclave_sim::check::wing_gong::{self, Bounds, Call, OneRegister, Verdict};
 use conclave_sim::check::{Done, History, Operation, Outcome, Step};
 use conclave_sim::registers::{Action, Answer, RequestId};
+use conclave_sim::rng::Rng;
 
 /// A history in the making: requests get their numbers in the order in which they are written down.
 #[derive(Default)]
@@ -205,7 +205,7 @@ fn tried(calls: &[Call<OneRegister>]) -> bool {
 fn the_search_agrees_with_trying_every_order() {
     let mut verdicts = [0_u32; 2];
     for seed in 0..3000 {
-        let mut chance = Chance::new(seed);
+        let mut chance = Rng::new(seed);
         let count = chance.between(2, 6);
         let calls: Vec<Call<OneRegister>> = (0..count).map(|id| random_call(&mut chance, id)).collect();
         let expected = tried(&calls);
@@ -217,10 +217,10 @@ fn the_search_agrees_with_trying_every_order() {
     assert!(verdicts.iter().all(|&count| count > 300), "both verdicts are frequent: {verdicts:?}");
 }
 
-fn random_call(chance: &mut Chance, id: u64) -> Call<OneRegister> {
+fn random_call(chance: &mut Rng, id: u64) -> Call<OneRegister> {
     let asked = chance.below(20);
     let over = if chance.percent(15) { u64::MAX } else { asked + chance.below(15) };
-    let content = |chance: &mut Chance| chance.percent(75).then(|| chance.below(3));
+    let content = |chance: &mut Rng| chance.percent(75).then(|| chance.below(3));
     let action = match chance.below(4) {
         0 => Action::Put { register: 1, value: chance.below(3), lease: 0, padding: 0 },
         1 => Action::Get { register: 1 },
@@ -241,7 +241,7 @@ fn the_model_and_the_protocol_mean_the_same() {
     use conclave_sim::registers::Registers;
     use node::{Context, NodeId, Protocol};
 
-    let mut chance = Chance::new(1);
+    let mut chance = Rng::new(1);
     let mut state = state::State::new(Registers.tables());
     let mut model = Model::default();
     let context = Context { random: 0, origin: NodeId(1), term: 1 };
@@ -261,9 +261,9 @@ fn the_model_and_the_protocol_mean_the_same() {
     assert!(answers.values().all(|&count| count > 200), "every kind of answer is frequent: {answers:?}");
 }
 
-fn random_action(chance: &mut Chance) -> Action {
+fn random_action(chance: &mut Rng) -> Action {
     let register = chance.below(4).try_into().expect("small");
-    let content = |chance: &mut Chance| chance.percent(50).then(|| chance.below(3));
+    let content = |chance: &mut Rng| chance.percent(50).then(|| chance.below(3));
     let lease = chance.between(1, 3).cast_signed();
     match chance.below(8) {
         0 => Action::Put { register, value: chance.below(3), lease: 0, padding: 5 },

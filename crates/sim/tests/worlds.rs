@@ -99,7 +99,7 @@ fn a_disk_that_forgets_votes_is_caught() {
 
 #[test]
 fn a_leader_that_answers_before_commit_is_caught() {
-    assert_eq!(caught(Sabotage::ReleaseEarly).invariant, Invariant::RepliesFollowCommit);
+    assert_eq!(caught(Sabotage::ReplyEarly).invariant, Invariant::RepliesFollowCommit);
 }
 
 #[test]

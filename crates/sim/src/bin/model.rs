@@ -18,7 +18,7 @@ Exits with 1 if a promise is broken, or if something that must happen somewhere 
 ";
 
 /// What the command line asks for.
-struct Wishes {
+struct Flags {
     deep: bool,
     transitions: NonZeroUsize,
     only: String,
@@ -32,7 +32,7 @@ fn main() -> ExitCode {
     }
     // A broken promise is caught and told with its path: the panic by which it shows need not be heard as well.
     std::panic::set_hook(Box::new(|_| ()));
-    match parse(&arguments).map_err(io::Error::other).and_then(|wishes| run(&wishes)) {
+    match parse(&arguments).map_err(io::Error::other).and_then(|flags| run(&flags)) {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(problem) => {
@@ -43,40 +43,40 @@ fn main() -> ExitCode {
     }
 }
 
-fn parse(arguments: &[String]) -> Result<Wishes, String> {
+fn parse(arguments: &[String]) -> Result<Flags, String> {
     let transitions = NonZeroUsize::MIN.saturating_add(20_000_000 - 1);
-    let mut wishes = Wishes { deep: false, transitions, only: String::new(), until_broken: false };
+    let mut flags = Flags { deep: false, transitions, only: String::new(), until_broken: false };
     let mut rest = arguments.iter();
     while let Some(name) = rest.next() {
         if name == "--deep" {
-            wishes.deep = true;
+            flags.deep = true;
             continue;
         }
         if name == "--until-broken" {
-            wishes.until_broken = true;
+            flags.until_broken = true;
             continue;
         }
         let value = rest.next().ok_or_else(|| format!("{name} is not known, or needs a value; see --help"))?;
         match name.as_str() {
-            "--transitions" => wishes.transitions = value.parse().map_err(|_| format!("{value}: not a number"))?,
-            "--only" => wishes.only.clone_from(value),
+            "--transitions" => flags.transitions = value.parse().map_err(|_| format!("{value}: not a number"))?,
+            "--only" => flags.only.clone_from(value),
             _ => return Err(format!("{name} is not known; see --help")),
         }
     }
-    Ok(wishes)
+    Ok(flags)
 }
 
 /// Explores what is wished for. False if something is not as it must be.
-fn run(wishes: &Wishes) -> io::Result<bool> {
+fn run(flags: &Flags) -> io::Result<bool> {
     let (mut scenes, mut transitions, mut good) = (0, 0, true);
-    let worlds = model::configurations(wishes.deep).into_iter().filter(|world| world.name.contains(&wishes.only));
+    let worlds = model::configurations(flags.deep).into_iter().filter(|world| world.name.contains(&flags.only));
     for world in worlds {
-        let report = model::explore(&world, wishes.transitions);
+        let report = model::explore(&world, flags.transitions);
         say(&report.to_string())?;
         scenes += report.scenes;
         transitions += report.transitions;
         good &= report.verdict.is_good();
-        if wishes.until_broken && !good {
+        if flags.until_broken && !good {
             break;
         }
     }

@@ -1,4 +1,4 @@
-//! What clients remember, and what the committed log says was done.
+//! History of a run: the clients' operations, and the changes in the committed log.
 
 use std::collections::{BTreeMap, BTreeSet};
 

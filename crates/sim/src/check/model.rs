@@ -1,4 +1,4 @@
-//! What the registers mean, written down a second time, as plainly as can be. It shares no code with the protocol.
+//! Sequential model of the registers, as plain as possible. It shares no code with the protocol.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! What clients are told, and when.
+//! Invariants of replies: their content and their time.
 
 use node::NodeId;
 use raft::Index;
@@ -10,7 +10,7 @@ use crate::registers::{Answer, Reply, RequestId};
 ///
 /// # Errors
 /// It comes sooner.
-pub fn replies_are_released_after_commit(request: RequestId, reply: &Reply, ledger: &Ledger) -> Verdict {
+pub fn replies_are_sent_after_commit(request: RequestId, reply: &Reply, ledger: &Ledger) -> Verdict {
     const NAME: Invariant = Invariant::RepliesFollowCommit;
     if reply.answer == Answer::Done {
         let done = ledger.receipt(request).map(|(_, revision)| revision);

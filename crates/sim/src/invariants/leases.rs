@@ -33,12 +33,12 @@ impl Life {
 
 /// All leases that were ever granted.
 #[derive(Clone, Debug, Default)]
-pub struct LeaseBook {
+pub struct LeaseHistory {
     lives: BTreeMap<i64, Life>,
     jumps: Vec<u64>,
 }
 
-impl LeaseBook {
+impl LeaseHistory {
     /// A clock jumped.
     pub fn jumped(&mut self, now: u64) {
         self.jumps.push(now);

@@ -1,4 +1,4 @@
-//! What was decided for ever: every entry that any member ever knew to be committed, put once into a state of its own.
+//! Ledger of committed entries: every entry that any member knew to be committed, applied once to a state of its own.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -29,7 +29,7 @@ pub struct Decided {
 
 /// Something that an entry did.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Deed {
+pub enum EntryEffect {
     /// It did what this request asks for.
     Request(RequestId),
     /// This lease ran out.
@@ -136,7 +136,7 @@ impl Ledger {
     ///
     /// # Errors
     /// It cannot be put, or does something a second time.
-    pub fn decide(&mut self, entry: &Entry<Batch>, known_in: Term) -> Result<Vec<Deed>, Violation> {
+    pub fn decide(&mut self, entry: &Entry<Batch>, known_in: Term) -> Result<Vec<EntryEffect>, Violation> {
         let index = self.last().next();
         let mut deeds = Vec::new();
         if let Body::Membership(membership) = &entry.body {
@@ -164,7 +164,7 @@ impl Ledger {
         Ok(deeds)
     }
 
-    fn put(&mut self, index: Index, delta: &[u8], deeds: &mut Vec<Deed>) -> Verdict {
+    fn put(&mut self, index: Index, delta: &[u8], deeds: &mut Vec<EntryEffect>) -> Verdict {
         const NAME: Invariant = Invariant::CommittedEntriesApply;
         let before = self.reference.revision();
         let has_separate_histories = self.reference.has_separate_histories();
@@ -180,18 +180,18 @@ impl Ledger {
                 Edit::Put { table: RECEIPTS, value, .. } => {
                     let request = u64::from_le_bytes(eight(value)?);
                     self.receive(request, index, revision)?;
-                    deeds.push(Deed::Request(request));
+                    deeds.push(EntryEffect::Request(request));
                     step = Some(Step::Request(request));
                 }
                 Edit::Put { table: EXPIRIES, value, .. } => {
                     let lease = i64::from_le_bytes(eight(value)?);
-                    deeds.push(Deed::Expired(lease));
+                    deeds.push(EntryEffect::Expired(lease));
                     step = Some(Step::Expired(lease));
                 }
                 Edit::Grant { lease, ttl_milliseconds, .. } => {
-                    deeds.push(Deed::Granted { lease: lease.0, ttl_milliseconds });
+                    deeds.push(EntryEffect::Granted { lease: lease.0, ttl_milliseconds });
                 }
-                Edit::Revoke { lease } => deeds.push(Deed::Ended(lease.0)),
+                Edit::Revoke { lease } => deeds.push(EntryEffect::Ended(lease.0)),
                 Edit::Compact { .. } => ensure(!has_separate_histories, Invariant::OnlyWhatWasAskedFor, || {
                     format!("entry {index} compacts all protocols, although each has its own compaction point")
                 })?,

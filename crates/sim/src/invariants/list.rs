@@ -89,7 +89,7 @@ invariants! {
     /// A request is carried out once at the most.
     NoRequestTwice = "no request is applied twice",
     /// A decision reaches its client only after everything it saw or made is committed.
-    RepliesFollowCommit = "replies are released after commit",
+    RepliesFollowCommit = "replies are sent after commit",
     /// A member answers its client only after it applied what the answer rests on.
     RepliesAreApplied = "replies are applied where they are given",
     /// A request that was said not to be applied never is.

@@ -1,31 +1,31 @@
-//! What must hold after every step, each a named function outside the code under test. They look at what members
-//! write, say and publish, and at what clients are told, never at what a member believes of itself alone.
+//! Invariants that hold after every step, each a named function outside the code under test. They look at what members write, say
+//! and publish, and at what clients are told, never at what a member believes of itself alone.
 //!
 //! - [`consensus`]: one leader a term, logs that match, entries that stay.
 //! - [`durability`]: nothing is promised that a crash can take back.
 //! - [`published`]: equal states, dense revisions, a feed without gaps.
 //! - [`clients`]: what clients were told, and when.
 //! - [`leases`]: not early, not never.
-//! - [`at_rest`]: damage on disks is found, told apart, never spoken over, and healed.
+//! - [`corruption`]: damage on disks is found, told apart, never spoken over, and healed.
 //!
-//! [`Ledger`] holds what was decided for ever; [`Witness`] sees everything and calls the functions.
+//! [`Ledger`] holds what was decided for ever; [`Observer`] sees everything and calls the functions.
 
-pub mod at_rest;
 pub mod clients;
 pub mod consensus;
+pub mod corruption;
 pub mod durability;
 pub mod leases;
 mod ledger;
 mod list;
+mod observer;
 pub mod published;
 pub mod watches;
-mod witness;
 
 use std::fmt;
 
-pub use ledger::{Decided, Deed, Ledger};
+pub use ledger::{Decided, EntryEffect, Ledger};
 pub use list::{Invariant, take_looks};
-pub use witness::{View, Witness};
+pub use observer::{Observer, View};
 
 /// An invariant that does not hold.
 #[derive(Clone, Debug, PartialEq, Eq)]

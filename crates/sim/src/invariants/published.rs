@@ -1,4 +1,4 @@
-//! What members publish.
+//! Invariants of published states.
 
 use node::NodeId;
 use node::Published;

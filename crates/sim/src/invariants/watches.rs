@@ -1,4 +1,4 @@
-//! What watchers are told: every change once, in order, and nothing else.
+//! Invariants of watches: every change once, in order, and nothing else.
 
 use super::{Invariant, Verdict, ensure};
 use crate::registers::Register;

@@ -6,8 +6,8 @@ use raft::testing::{Cluster, SafetyProperty};
 use raft::{Config, Learner, Membership, NodeId, Raft};
 use stateright::{Model, Property};
 
-use super::beginnings::{FIRST, SECOND, THIRD, buried, diverged, idle, led, outlived};
-use super::scene::{Action, Budget, Scene};
+use super::initial_states::{FIRST, SECOND, THIRD, buried, diverged, idle, led, outlived};
+use super::transitions::{Action, Budget, ModelState};
 
 /// A small world.
 #[derive(Clone, Debug)]
@@ -336,7 +336,7 @@ fn handing_over(deep: bool) -> Configuration {
     }
 }
 
-fn elected(world: &Configuration, scene: &Scene) -> bool {
+fn elected(world: &Configuration, scene: &ModelState) -> bool {
     scene.cluster.ledger.elections() > (world.begin)().ledger.elections()
 }
 
@@ -360,7 +360,7 @@ impl Wanted {
     }
 
     fn property(self) -> Property<Configuration> {
-        let condition: fn(&Configuration, &Scene) -> bool = match self {
+        let condition: fn(&Configuration, &ModelState) -> bool = match self {
             Self::Elected => elected,
             Self::ElectedAtFirst => {
                 |world, scene| elected(world, scene) && scene.left.elections + 1 == world.budget.elections
@@ -386,10 +386,10 @@ pub(super) const OWN_ASSERTIONS: &str = "the core's own assertions";
 
 /// The promise as a property. (Properties are plain functions, so each needs its own.)
 fn kept(promise: SafetyProperty) -> Property<Configuration> {
-    fn keeps(scene: &Scene, promise: SafetyProperty) -> bool {
+    fn keeps(scene: &ModelState, promise: SafetyProperty) -> bool {
         scene.breach.as_deref().and_then(SafetyProperty::broken_by) != Some(promise)
     }
-    let condition: fn(&Configuration, &Scene) -> bool = match promise {
+    let condition: fn(&Configuration, &ModelState) -> bool = match promise {
         SafetyProperty::OneLeaderPerTerm => |_, scene| keeps(scene, SafetyProperty::OneLeaderPerTerm),
         SafetyProperty::LogMatching => |_, scene| keeps(scene, SafetyProperty::LogMatching),
         SafetyProperty::LeaderCompleteness => |_, scene| keeps(scene, SafetyProperty::LeaderCompleteness),
@@ -404,23 +404,23 @@ fn kept(promise: SafetyProperty) -> Property<Configuration> {
 }
 
 impl Model for Configuration {
-    type State = Scene;
+    type State = ModelState;
     type Action = Action;
 
-    fn init_states(&self) -> Vec<Scene> {
-        vec![Scene::new((self.begin)(), self.budget)]
+    fn init_states(&self) -> Vec<ModelState> {
+        vec![ModelState::new((self.begin)(), self.budget)]
     }
 
-    fn actions(&self, scene: &Scene, actions: &mut Vec<Action>) {
+    fn actions(&self, scene: &ModelState, actions: &mut Vec<Action>) {
         scene.actions(self, actions);
     }
 
-    fn next_state(&self, scene: &Scene, action: Action) -> Option<Scene> {
+    fn next_state(&self, scene: &ModelState, action: Action) -> Option<ModelState> {
         scene.after(self, action)
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        let own = |_: &Self, scene: &Scene| {
+        let own = |_: &Self, scene: &ModelState| {
             scene.breach.as_deref().is_none_or(|breach| SafetyProperty::broken_by(breach).is_some())
         };
         let mut properties: Vec<_> = SafetyProperty::ALL.into_iter().map(kept).collect();
@@ -429,7 +429,7 @@ impl Model for Configuration {
         properties
     }
 
-    fn within_boundary(&self, scene: &Scene) -> bool {
+    fn within_boundary(&self, scene: &ModelState) -> bool {
         let in_terms = scene.cluster.running().all(|(_, raft)| raft.status().ballot.term.0 <= self.last_term);
         in_terms && scene.cluster.wire.len() <= self.most_messages
     }

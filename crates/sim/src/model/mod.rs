@@ -1,6 +1,6 @@
 //! The model check: every behaviour of the shipped consensus core, within bounds.
 //!
-//! `stateright` explores a graph. A node is a [`Scene`]: a whole ensemble of `raft::testing`, which is three real cores,
+//! `stateright` explores a graph. A node is a [`ModelState`]: a whole ensemble of `raft::testing`, which is three real cores,
 //! their disks with the writes under way, and all messages under way, in no order. An edge is one [`Action`]: a message
 //! arrives (any of them), a disk finishes a write, a timer runs out, a member dies with any number of its unfinished
 //! writes kept, a client asks for something. In every node every promise of the core must hold.
@@ -14,15 +14,15 @@
 //! walker and the simulator. A message that never arrives is a lost message; so loss needs no action of its own, except
 //! where room on the wire is bounded.
 
-mod beginnings;
 mod configuration;
+mod initial_states;
 mod report;
-mod scene;
+mod transitions;
 
-pub use beginnings::led;
 pub use configuration::{Configuration, configurations};
+pub use initial_states::led;
 pub use report::{Report, Verdict};
-pub use scene::{Action, Budget, Scene};
+pub use transitions::{Action, Budget, ModelState};
 
 use std::num::NonZeroUsize;
 use std::time::Instant;

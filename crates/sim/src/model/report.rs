@@ -1,4 +1,4 @@
-//! What came of exploring one small world, made for the eye.
+//! Report of the model check for one small world.
 
 use std::fmt::{self, Display, Formatter};
 use std::num::NonZeroUsize;
@@ -8,7 +8,7 @@ use raft::testing::{SafetyProperty, render};
 use stateright::{Checker, Path};
 
 use super::configuration::{Configuration, OWN_ASSERTIONS};
-use super::scene::{Action, Scene, Told};
+use super::transitions::{Action, ModelState, Told};
 
 /// See the file's head.
 #[derive(Clone, Debug)]
@@ -92,7 +92,7 @@ fn verdict(world: &Configuration, checker: &impl Checker<Configuration>, exhaust
 }
 
 /// A path through scenes, told like a script.
-fn trace(world: &Configuration, path: Path<Scene, Action>) -> String {
+fn trace(world: &Configuration, path: Path<ModelState, Action>) -> String {
     let mut shown = format!("It begins: {}.\n", world.beginning);
     for (scene, action) in path.into_vec() {
         let Some(action) = action else { break };
@@ -106,7 +106,7 @@ fn trace(world: &Configuration, path: Path<Scene, Action>) -> String {
 }
 
 /// What happens, in words.
-fn told_before(scene: &Scene, action: Action) -> String {
+fn told_before(scene: &ModelState, action: Action) -> String {
     let wire = &scene.cluster.wire;
     match action {
         Action::Deliver(position) => render::envelope("→", &wire[position]),

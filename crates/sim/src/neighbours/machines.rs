@@ -12,8 +12,8 @@ use node::{
 use state::{State, Work};
 
 use super::protocols::{BULK, BULK_ROWS, Greedy, Quiet, TABLES};
-use crate::chance::Chance;
 use crate::clock::MILLISECOND;
+use crate::rng::Rng;
 
 pub(super) const MEMBERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
@@ -63,7 +63,7 @@ fn limits(isolation: bool) -> Limits {
 }
 
 impl Machines {
-    pub(super) fn new(chance: &mut Chance, isolation: bool) -> Machines {
+    pub(super) fn new(chance: &mut Rng, isolation: bool) -> Machines {
         let protocols: Vec<Arc<dyn Protocol>> = vec![Arc::new(Greedy), Arc::new(Quiet)];
         let address = |id: NodeId| {
             let (name, client) = (format!("m{}", id.0), BTreeMap::new());

@@ -18,9 +18,9 @@ use bytes::Bytes;
 use node::{Event, Failure, NodeId, ProtocolWork, Reason, RequestTag, StreamId};
 
 use self::machines::{Answered, MEMBERS, Machines};
-use self::protocols::{GREEDY, Greed, LEASE, QUIET, SPREAD_ROWS, has_note, kept_order, spread_rows};
-use crate::chance::Chance;
+use self::protocols::{GREEDY, GreedyLoad, LEASE, QUIET, SPREAD_ROWS, has_note, kept_order, spread_rows};
 use crate::clock::{MILLISECOND, SECOND};
+use crate::rng::Rng;
 
 /// The longest wait of a quiet write. One greedy request takes up to a second on these machines.
 pub const LONGEST_WAIT: u64 = 150 * MILLISECOND;
@@ -47,12 +47,12 @@ pub struct Outcome {
 
 enum Asked {
     Quiet { at: u64, client: usize },
-    Greedy { greed: Greed, stream: u64, client: usize },
+    Greedy { greed: GreedyLoad, stream: u64, client: usize },
 }
 
 struct Run {
     machines: Machines,
-    chance: Chance,
+    chance: Rng,
     asked: BTreeMap<u64, Asked>,
     tags: u64,
     /// For each member: whether its quiet client waits, and the stream and the open requests of its greedy client.
@@ -71,7 +71,7 @@ struct Run {
 /// # Errors
 /// The rule that was broken.
 pub fn run(seed: u64, isolation: bool) -> Result<Outcome, String> {
-    let mut chance = Chance::new(seed);
+    let mut chance = Rng::new(seed);
     let first_fault = BEGIN + chance.between(SECOND, 3 * SECOND);
     let mut run = Run {
         machines: Machines::new(&mut chance, isolation),
@@ -149,9 +149,9 @@ impl Run {
     /// Sends a burst without waiting, once the burst before is answered.
     fn ask_greedily(&mut self, client: usize, id: NodeId) {
         let (stream, 0) = self.greedy[client] else { return };
-        let greed = Greed::ALL[self.chance.position(Greed::ALL.len())];
-        let floods = if greed == Greed::Flood { 150 } else { 1 };
-        for greed in std::iter::once(greed).chain(std::iter::repeat_n(Greed::Flood, floods)) {
+        let greed = GreedyLoad::ALL[self.chance.position(GreedyLoad::ALL.len())];
+        let floods = if greed == GreedyLoad::Flood { 150 } else { 1 };
+        for greed in std::iter::once(greed).chain(std::iter::repeat_n(GreedyLoad::Flood, floods)) {
             let tag = self.tag();
             let request = greed.encode(stream, tag.0);
             self.asked.insert(tag.0, Asked::Greedy { greed, stream, client });
@@ -178,13 +178,13 @@ impl Run {
             Some(Asked::Greedy { greed, stream, client }) => {
                 self.greedy[client].1 -= 1;
                 let has_panicked = answer == Err(Failure::NotApplied(Reason::Panicked));
-                if (has_panicked && greed != Greed::Panic) || (answer.is_ok() && greed == Greed::Panic) {
+                if (has_panicked && greed != GreedyLoad::Panic) || (answer.is_ok() && greed == GreedyLoad::Panic) {
                     return Err(format!("{greed:?} is answered with {answer:?}"));
                 }
                 if answer.is_err() && !has_panicked && self.greedy[client].0 == stream {
                     self.greedy[client].0 = self.tag().0;
                 }
-                self.spreads.extend((greed == Greed::Spread).then(|| (tag, answer.map(drop))));
+                self.spreads.extend((greed == GreedyLoad::Spread).then(|| (tag, answer.map(drop))));
             }
             None => {}
         }

@@ -32,7 +32,7 @@ pub(super) const TABLES: [TableSpec; 4] = [
 
 /// What the greedy protocol does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Greed {
+pub(super) enum GreedyLoad {
     /// Puts a large value.
     Flood,
     /// Puts many rows in steps.
@@ -47,13 +47,19 @@ pub(super) enum Greed {
     Panic,
 }
 
-impl Greed {
-    pub(super) const ALL: [Greed; 6] =
-        [Greed::Flood, Greed::Spread, Greed::Fill, Greed::Clear, Greed::Scan, Greed::Panic];
+impl GreedyLoad {
+    pub(super) const ALL: [GreedyLoad; 6] = [
+        GreedyLoad::Flood,
+        GreedyLoad::Spread,
+        GreedyLoad::Fill,
+        GreedyLoad::Clear,
+        GreedyLoad::Scan,
+        GreedyLoad::Panic,
+    ];
 
     /// Numbers rise within a stream.
     pub(super) fn encode(self, stream: u64, number: u64) -> Bytes {
-        let padding = vec![0; if self == Greed::Flood { 4_000 } else { 0 }];
+        let padding = vec![0; if self == GreedyLoad::Flood { 4_000 } else { 0 }];
         [&[self as u8][..], &stream.to_be_bytes(), &number.to_be_bytes(), &padding].concat().into()
     }
 }
@@ -96,9 +102,9 @@ impl Protocol for Greedy {
         }
         transaction.put(STREAMS, stream, number, LeaseId::NONE);
         let key = |row: u64| [number, &row.to_be_bytes()].concat();
-        match Greed::ALL[usize::from(request[0])] {
-            Greed::Flood => transaction.put(SPREAD, b"flood", request, LeaseId::NONE),
-            Greed::Spread => {
+        match GreedyLoad::ALL[usize::from(request[0])] {
+            GreedyLoad::Flood => transaction.put(SPREAD, b"flood", request, LeaseId::NONE),
+            GreedyLoad::Spread => {
                 for row in cursor.try_into().map_or(0, u64::from_be_bytes)..SPREAD_ROWS {
                     if transaction.is_spent() {
                         return Step::More(Bytes::copy_from_slice(&row.to_be_bytes()));
@@ -106,13 +112,15 @@ impl Protocol for Greedy {
                     transaction.put(SPREAD, &key(row), b"", LeaseId::NONE);
                 }
             }
-            Greed::Fill => (0..BULK_ROWS).for_each(|row| transaction.put(BULK, &key(row), b"", LeaseId::NONE)),
-            Greed::Clear => {
+            GreedyLoad::Fill => (0..BULK_ROWS).for_each(|row| transaction.put(BULK, &key(row), b"", LeaseId::NONE)),
+            GreedyLoad::Clear => {
                 transaction.look_away();
                 transaction.delete_range(BULK, Bound::Unbounded, Bound::Unbounded);
             }
-            Greed::Scan => (0..20_000).for_each(|row| assert!(transaction.state().get(SPREAD, &key(row)).is_none())),
-            Greed::Panic => {
+            GreedyLoad::Scan => {
+                (0..20_000).for_each(|row| assert!(transaction.state().get(SPREAD, &key(row)).is_none()))
+            }
+            GreedyLoad::Panic => {
                 let rows = if number[7] % 2 == 0 { BULK_ROWS / 2 } else { 1 };
                 (0..rows).for_each(|row| transaction.put(BULK, &key(row), b"", LeaseId::NONE));
                 // As a panic unwinds, but without a line on the terminal.

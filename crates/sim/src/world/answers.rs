@@ -1,4 +1,4 @@
-//! What clients are told: each answer is held against what may be said, and remembered.
+//! Replies to clients: each is checked against the invariants, and recorded.
 
 use node::{Answer as Told, RequestTag};
 use node::{Failure, NodeId, Reason};
@@ -54,7 +54,7 @@ impl World {
                 match failure {
                     Failure::NotApplied(_) => {
                         self.coverage.count("requests not applied");
-                        clients::not_applied_is_never_applied(request, self.witness.ledger().receipt(request))?;
+                        clients::not_applied_is_never_applied(request, self.observer.ledger().receipt(request))?;
                         if breaks { Outcome::NotApplied } else { Outcome::Refused }
                     }
                     Failure::Unknown(_) => {
@@ -72,7 +72,7 @@ impl World {
 
     fn replied(&mut self, id: NodeId, client: usize, request: RequestId, reply: &Reply) -> Verdict {
         self.note_client(client, || format!("{request} is answered by {id}: {reply:?}"));
-        clients::replies_are_released_after_commit(request, reply, self.witness.ledger())?;
+        clients::replies_are_sent_after_commit(request, reply, self.observer.ledger())?;
         let published = self.published_revision(id);
         clients::replies_are_applied_where_they_are_given(id, request, reply, published)?;
         self.acknowledged = self.acknowledged.max(reply.revision);

@@ -10,16 +10,16 @@ use state::LeaseId;
 
 use super::operators::Order;
 use super::{Action as Happening, World};
-use crate::chance::Chance;
 use crate::check::{Done, Operation, Outcome};
 use crate::clock::{MILLISECOND, SECOND};
 use crate::invariants::{Verdict, Violation};
 use crate::registers::{Action, Answer, Register, Registers, Reply, Request, RequestId};
+use crate::rng::Rng;
 use crate::sabotage::Sabotage;
 
 /// How clients feel at present.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Mood {
+pub(super) struct ClientMode {
     /// They ask much more than usual.
     pub(super) bursting: bool,
     /// They send so many bytes more than needed.
@@ -57,7 +57,7 @@ impl Waiter {
 /// One client.
 pub(super) struct Client {
     pub(super) number: u32,
-    pub(super) chance: Chance,
+    pub(super) chance: Rng,
     pub(super) token: u64,
     /// The member it is connected to, and which life of it.
     pub(super) home: Option<(NodeId, u64)>,
@@ -90,7 +90,7 @@ pub(super) struct Holding {
 pub(super) const GROUPS: [Register; 3] = [0, 1000, 2000];
 
 impl Client {
-    pub(super) fn new(number: u32, mut chance: Chance) -> Client {
+    pub(super) fn new(number: u32, mut chance: Rng) -> Client {
         let ordered = chance.percent(75);
         Client {
             number,
@@ -419,13 +419,13 @@ impl World {
     }
 
     /// What a leader that does not wait for its entries to be committed would answer at once.
-    pub(super) fn released_early(
+    pub(super) fn replied_early(
         &mut self,
         id: NodeId,
         writes: &[Write<Batch>],
     ) -> Vec<(RequestTag, Result<Told, Failure>)> {
         let Some(process) = &self.hosts[&id].process else { return Vec::new() };
-        if self.plan.sabotage != Some(Sabotage::ReleaseEarly) || !process.waiting.values().any(Waiter::is_request) {
+        if self.plan.sabotage != Some(Sabotage::ReplyEarly) || !process.waiting.values().any(Waiter::is_request) {
             return Vec::new();
         }
         let mut done = BTreeMap::new();

@@ -5,7 +5,7 @@ use node::{NodeId, PeerMessage, decode_frame, encode_frame};
 use super::World;
 use crate::clock::SECOND;
 use crate::invariants::{Invariant, Verdict, ensure};
-use crate::network::{Way, pair};
+use crate::network::{Direction, pair};
 
 /// From how many voters on a majority can tell who is wrong.
 const JUDGES: usize = 3;
@@ -14,7 +14,7 @@ const FRAME_MAX: usize = 16 << 20;
 
 impl World {
     /// A bit of a message changes on the wire. The frame's checksum must show it, and the connection is given up.
-    pub(super) fn corrupt(&mut self, way: Way, message: &PeerMessage) -> Verdict {
+    pub(super) fn corrupt(&mut self, way: Direction, message: &PeerMessage) -> Verdict {
         let mut bytes = encode_frame(message).concat();
         for _ in 0..self.chance.between(1, 3) {
             let at = self.chance.position(bytes.len());
@@ -78,7 +78,7 @@ impl World {
     pub(super) fn written_over(&mut self, id: NodeId) {
         let host = &self.hosts[&id];
         let (Some(_), Some(process)) = (host.damaged, &host.process) else { return };
-        let decided = self.witness.ledger().at(raft::Index(process.published.index));
+        let decided = self.observer.ledger().at(raft::Index(process.published.index));
         if decided.is_some_and(|decided| decided.hash == process.published.state.hash()) {
             self.coverage.count("flipped bits written over");
             self.host(id).damaged = None;
@@ -87,11 +87,11 @@ impl World {
 
     /// Of two voters that differ the leader counts as right. A damaged one among so few ends before it leads.
     pub(super) fn spare_others(&mut self, id: NodeId) -> bool {
-        self.voters() < JUDGES && self.hosts[&id].damaged.is_some() && self.witness.view(id).leads.is_some()
+        self.voters() < JUDGES && self.hosts[&id].damaged.is_some() && self.observer.view(id).leads.is_some()
     }
 
     fn voters(&self) -> usize {
-        self.witness.ledger().membership().all_voters().len()
+        self.observer.ledger().membership().all_voters().len()
     }
 
     /// After the faults: whoever is damaged is noticed as soon as anything is decided.

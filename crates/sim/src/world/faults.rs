@@ -1,4 +1,4 @@
-//! What goes wrong: each kind of fault, from its beginning to its end.
+//! Fault injection: each kind of fault, from its beginning to its end.
 
 use std::io;
 
@@ -6,15 +6,15 @@ use log::Operation;
 use node::Event;
 use node::NodeId;
 
-use super::clients::Mood;
+use super::clients::ClientMode;
 use super::{Action, World};
 use crate::clock::{MILLISECOND, SECOND, VirtualClock};
 use crate::coverage::Situation;
 use crate::disk::Death;
-use crate::drill::Blow;
+use crate::drill::LeaderFault;
 use crate::fault::Fault;
 use crate::invariants::leases::{FASTEST_CLOCK, SLOWEST_CLOCK};
-use crate::network::{Conditions, Harsh, Way, pair};
+use crate::network::{Conditions, Direction, LinkFaults, pair};
 use crate::sabotage::Sabotage;
 
 /// How long a process that ended stays away, in nanoseconds: least and most.
@@ -25,17 +25,17 @@ pub(super) enum Strike {
     /// A process is killed, if it runs.
     Kill(NodeId),
     /// These ways are blocked for so long.
-    Block(Vec<Way>, u64),
+    Block(Vec<Direction>, u64),
     /// A process stops in an orderly way.
     Stop(NodeId),
 }
 
 /// What is to be taken back when a fault is over.
-pub(super) enum Fading {
+pub(super) enum FaultUndo {
     /// Blocks of these ways.
-    Blocks(Vec<Way>),
+    Blocks(Vec<Direction>),
     /// The conditions of these ways.
-    Conditions(Vec<Way>),
+    Conditions(Vec<Direction>),
     /// A process is no longer sluggish, or its disk no longer slow or full.
     Sluggish(NodeId),
     SlowSync(NodeId),
@@ -47,7 +47,7 @@ pub(super) enum Fading {
     /// A clock runs on.
     Frozen(NodeId),
     /// Clients are themselves again.
-    Mood,
+    ClientMode,
 }
 
 impl World {
@@ -148,21 +148,21 @@ impl World {
         }
     }
 
-    pub(super) fn fade(&mut self, fading: Fading) {
+    pub(super) fn fade(&mut self, fading: FaultUndo) {
         let now = self.now;
         match fading {
-            Fading::Blocks(ways) => ways.into_iter().for_each(|way| self.unblock(way)),
-            Fading::Conditions(ways) => {
+            FaultUndo::Blocks(ways) => ways.into_iter().for_each(|way| self.unblock(way)),
+            FaultUndo::Conditions(ways) => {
                 let normal = self.network.normal();
                 ways.into_iter().for_each(|way| *self.network.conditions(way) = normal);
             }
-            Fading::Sluggish(id) => self.host(id).sluggish = 0,
-            Fading::SlowSync(id) => self.host(id).slow_sync = 0,
-            Fading::DiskFull(id) => self.empty_disk(id),
-            Fading::Harm(id) => self.end_harm(id),
-            Fading::Transfers => self.transfers.breaking = false,
-            Fading::Frozen(id) => self.host(id).clock.thaw(now),
-            Fading::Mood => self.mood = Mood { resting: self.mood.resting, ..Mood::default() },
+            FaultUndo::Sluggish(id) => self.host(id).sluggish = 0,
+            FaultUndo::SlowSync(id) => self.host(id).slow_sync = 0,
+            FaultUndo::DiskFull(id) => self.empty_disk(id),
+            FaultUndo::Harm(id) => self.end_harm(id),
+            FaultUndo::Transfers => self.transfers.breaking = false,
+            FaultUndo::Frozen(id) => self.host(id).clock.thaw(now),
+            FaultUndo::ClientMode => self.mood = ClientMode { resting: self.mood.resting, ..ClientMode::default() },
         }
     }
 
@@ -171,7 +171,7 @@ impl World {
         self.epoch += 1;
         self.corrupted_next.clear();
         self.transfers.heal();
-        self.mood = Mood { resting: true, ..Mood::default() };
+        self.mood = ClientMode { resting: true, ..ClientMode::default() };
         for due in self.network.heal(self.now) {
             self.at(due.at, Action::Deliver(due));
         }
@@ -198,16 +198,16 @@ impl World {
 
     /// Who leads, if anybody does: the leader of the latest term.
     pub(super) fn leader(&self) -> Option<NodeId> {
-        let led = |id: NodeId| self.witness.view(id).leads.map(|term| (term, id));
+        let led = |id: NodeId| self.observer.view(id).leads.map(|term| (term, id));
         self.ids().into_iter().filter_map(led).max().map(|(_, id)| id)
     }
 
     fn situation(&self) -> Situation {
-        let leaders = self.ids().into_iter().filter(|&id| self.witness.view(id).leads.is_some()).count();
+        let leaders = self.ids().into_iter().filter(|&id| self.observer.view(id).leads.is_some()).count();
         match (leaders, self.leader()) {
             (2.., _) => Situation::Rivals,
             (_, Some(id)) => {
-                let view = self.witness.view(id);
+                let view = self.observer.view(id);
                 if view.log.last().index > view.commit { Situation::Busy } else { Situation::Idle }
             }
             (_, None) => Situation::NoLeader,
@@ -231,7 +231,7 @@ impl World {
     }
 
     /// Two ways or more, both directions of one connection.
-    fn any_link(&mut self) -> Vec<Way> {
+    fn any_link(&mut self) -> Vec<Direction> {
         let pairs = self.network.pairs();
         let (one, other) = self.chance.pick(&pairs).expect("there are at least two members");
         vec![(one, other), (other, one)]
@@ -242,7 +242,7 @@ impl World {
         self.after(wait, Action::Strike { epoch, strike });
     }
 
-    pub(super) fn until(&mut self, wait: u64, fading: Fading) {
+    pub(super) fn until(&mut self, wait: u64, fading: FaultUndo) {
         let epoch = self.epoch;
         self.after(wait, Action::Fade { epoch, fading });
     }
@@ -268,7 +268,7 @@ impl World {
             *self.network.conditions(way) = worse;
         }
         let span = self.span();
-        self.until(span, Fading::Conditions(ways));
+        self.until(span, FaultUndo::Conditions(ways));
     }
 
     fn turn_harsh(&mut self, fault: Fault) {
@@ -280,11 +280,11 @@ impl World {
                 Fault::Drop => harsh.drop = share,
                 Fault::Double => harsh.double = share,
                 Fault::Reorder => harsh.reorder = share,
-                _ => *harsh = Harsh { replay: share / 5, ..*harsh },
+                _ => *harsh = LinkFaults { replay: share / 5, ..*harsh },
             }
         }
         let span = self.span();
-        self.until(span, Fading::Conditions(ways));
+        self.until(span, FaultUndo::Conditions(ways));
     }
 
     fn break_connections(&mut self, fault: Fault) {
@@ -321,8 +321,8 @@ impl World {
         // Who is alone is cut off from nobody.
         let cut = self.chance.between(1, (ids.len() as u64 - 1).max(1));
         let side: Vec<NodeId> = order.into_iter().zip(0..cut).map(|(id, _)| id).collect();
-        let across = |way: &Way| side.contains(&way.0) != side.contains(&way.1);
-        let blocked: Vec<Way> = match fault {
+        let across = |way: &Direction| side.contains(&way.0) != side.contains(&way.1);
+        let blocked: Vec<Direction> = match fault {
             Fault::Isolate | Fault::IsolateLeader => {
                 ways.into_iter().filter(|way| way.0 == one || way.1 == one).collect()
             }
@@ -344,9 +344,9 @@ impl World {
         self.block_for(blocked, span);
     }
 
-    fn block_for(&mut self, ways: Vec<Way>, nanoseconds: u64) {
+    fn block_for(&mut self, ways: Vec<Direction>, nanoseconds: u64) {
         ways.iter().for_each(|&way| self.block(way));
-        self.until(nanoseconds, Fading::Blocks(ways));
+        self.until(nanoseconds, FaultUndo::Blocks(ways));
     }
 
     fn flap(&mut self) {
@@ -425,7 +425,7 @@ impl World {
                 let (id, span) = (self.anybody(), self.span());
                 let late = self.chance.magnitude(MILLISECOND, 100 * MILLISECOND);
                 self.host(id).sluggish = late;
-                self.until(span, Fading::Sluggish(id));
+                self.until(span, FaultUndo::Sluggish(id));
             }
         }
     }
@@ -437,7 +437,7 @@ impl World {
             Fault::SlowSync | Fault::SlowSyncLeader => {
                 let slow = self.chance.magnitude(5 * MILLISECOND, SECOND);
                 self.host(id).slow_sync = slow;
-                self.until(span, Fading::SlowSync(id));
+                self.until(span, FaultUndo::SlowSync(id));
             }
             Fault::StuckSync => {
                 let timeout = self.election_timeout();
@@ -458,7 +458,7 @@ impl World {
                 let disk = &mut self.host(id).disk;
                 disk.set_room(Some(room));
                 self.host(id).disk_full = true;
-                self.until(span, Fading::DiskFull(id));
+                self.until(span, FaultUndo::DiskFull(id));
             }
         }
     }
@@ -483,7 +483,7 @@ impl World {
             _ => {
                 let span = self.span();
                 self.host(id).clock.freeze(now);
-                self.until(span, Fading::Frozen(id));
+                self.until(span, FaultUndo::Frozen(id));
             }
         }
     }
@@ -496,16 +496,16 @@ impl World {
     }
 
     /// The one blow of a drill.
-    pub(super) fn strike_leader(&mut self, blow: Blow) {
+    pub(super) fn strike_leader(&mut self, blow: LeaderFault) {
         let Some(leader) = self.leader() else { return };
         self.coverage.count("blows to a leader");
         self.note("drill", || format!("{leader}: {blow:?}"));
         match blow {
-            Blow::Killed => self.die(leader, Death::Killed, SECOND),
-            Blow::Unpowered => self.die(leader, Death::PowerLost, SECOND),
-            Blow::Paused => self.pause(leader, SECOND),
-            Blow::StepsAside => self.step_aside(),
-            Blow::Deposed => {
+            LeaderFault::Killed => self.die(leader, Death::Killed, SECOND),
+            LeaderFault::Unpowered => self.die(leader, Death::PowerLost, SECOND),
+            LeaderFault::Paused => self.pause(leader, SECOND),
+            LeaderFault::StepsAside => self.step_aside(),
+            LeaderFault::Deposed => {
                 let ways = self.network.ways().into_iter().filter(|way| way.0 == leader || way.1 == leader);
                 self.block_for(ways.collect(), SECOND);
             }
@@ -535,6 +535,6 @@ impl World {
             _ => self.mood.silent = true,
         }
         let span = self.span();
-        self.until(span, Fading::Mood);
+        self.until(span, FaultUndo::ClientMode);
     }
 }

@@ -12,15 +12,15 @@ use node::{Hub, IncomingSnapshot, MemberOptions, NodeId, Options, PartialSnapsho
 use state::LeaseId;
 
 use super::clients::Waiter;
-use super::harm::Scrub;
+use super::corruption::Scrub;
 use super::operators::address;
 use super::{Action, World, watchers};
-use crate::chance::Chance;
 use crate::clock::{MICROSECOND, MILLISECOND, SECOND, VirtualClock};
 use crate::disk::{Death, Disk, Found, Written};
 use crate::invariants::{Invariant, Verdict, must};
 use crate::network::pair;
 use crate::plan::Plan;
+use crate::rng::Rng;
 
 /// After so long without a sign of life a peer gives a connection up, in nanoseconds: a machine that vanished closes
 /// nothing.
@@ -34,7 +34,7 @@ pub(super) struct Host {
     pub(super) options: Options,
     pub(super) clock: VirtualClock,
     pub(super) disk: Disk,
-    pub(super) chance: Chance,
+    pub(super) chance: Rng,
     /// Counts its processes.
     pub(super) life: u64,
     pub(super) process: Option<Process>,
@@ -105,7 +105,7 @@ pub(super) struct Process {
 }
 
 impl Host {
-    pub(super) fn new(id: NodeId, plan: &Plan, chance: Chance) -> Host {
+    pub(super) fn new(id: NodeId, plan: &Plan, chance: Rng) -> Host {
         let founds = id.0 <= plan.members;
         let options = Options {
             ensemble: "simulated".into(),
@@ -206,7 +206,7 @@ impl World {
         let Found { consensus: found, state, findings } = recovered;
         let seed = host.chance.next();
         // While the ensemble is of the first level, its members run programs of any version.
-        let is_first = Roster::of(self.witness.ledger().membership()).level.version == FIRST_VERSION;
+        let is_first = Roster::of(self.observer.ledger().membership()).level.version == FIRST_VERSION;
         host.peer_version = if is_first && host.chance.percent(30) { FIRST_VERSION } else { NEWEST_VERSION };
         let mut options = MemberOptions { peer_version: host.peer_version, ..host.options.of_member(false) };
         let restore = |options: &MemberOptions| {
@@ -225,7 +225,7 @@ impl World {
         let told = format!("starts: {}, log {} to {}", found.ballot, found.base.last, found.last());
         self.coverage.count_if(found.loaded.is_some(), "starts from a snapshot");
         let missing = found.missing;
-        self.witness.started(id, found, &doubtful, &published, harmed)?;
+        self.observer.started(id, found, &doubtful, &published, harmed)?;
         host.process = Some(Process {
             member,
             inbox: Vec::new(),
@@ -270,7 +270,7 @@ impl World {
         host.paused = None;
         host.damaged = None;
         let life = host.life;
-        self.witness.ended(id);
+        self.observer.ended(id);
         self.coverage.count(match death {
             Death::Stopped => "orderly stops",
             Death::Killed => "kills",
@@ -357,7 +357,7 @@ impl World {
         match host.disk.finish() {
             Written::Durable(ticket, writes, purge_error) => {
                 self.coverage.count("syncs");
-                self.witness.durable(id, writes)?;
+                self.observer.durable(id, writes)?;
                 process.inbox.push(Event::Written(ticket));
                 if let Some(why) = purge_error {
                     process.log_failed = true;

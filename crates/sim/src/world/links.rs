@@ -12,7 +12,7 @@ use super::{Action, World};
 use crate::clock::MILLISECOND;
 use crate::disk::Death;
 use crate::invariants::Verdict;
-use crate::network::{Due, Pair, Sent, Way, pair};
+use crate::network::{Direction, Due, Pair, Sent, pair};
 
 /// In so many of a hundred cases, an end learns of a connection up to so much later than the other.
 const LEARNS_LATE: (u64, u64) = (5, 200 * MILLISECOND);
@@ -124,7 +124,7 @@ impl World {
     }
 
     /// One of two members does not know the other: it was not added yet, or was removed, and is told so.
-    fn turn_away(&mut self, (from, to): Way, greeter: PeerKind) {
+    fn turn_away(&mut self, (from, to): Direction, greeter: PeerKind) {
         let open = [(from, to), (to, from)].into_iter().all(|way| self.network.blocked_since(way).is_none());
         let awake = [from, to].iter().all(|id| self.hosts[id].paused.is_none());
         if open && awake && greeter == PeerKind::Removed {
@@ -202,7 +202,7 @@ impl World {
     }
 
     /// Blocks a direction.
-    pub(super) fn block(&mut self, way: Way) {
+    pub(super) fn block(&mut self, way: Direction) {
         self.network.block(self.now, way);
         if let Some(since) = self.network.blocked_since(way) {
             self.after(SILENCE_MAX, Action::Silent { way, since });
@@ -210,14 +210,14 @@ impl World {
     }
 
     /// Takes one block off a direction.
-    pub(super) fn unblock(&mut self, way: Way) {
+    pub(super) fn unblock(&mut self, way: Direction) {
         for due in self.network.unblock(self.now, way) {
             self.at(due.at, Action::Deliver(due));
         }
     }
 
     /// A receiver has heard nothing for too long: because the way is blocked, or the other end stands still.
-    pub(super) fn silent(&mut self, way: Way, since: u64) {
+    pub(super) fn silent(&mut self, way: Direction, since: u64) {
         let blocked = self.network.blocked_since(way) == Some(since);
         let paused = self.hosts[&way.0].paused == Some(since);
         if blocked || paused {

@@ -4,14 +4,14 @@
 //! thing out, doing it and checking what came of it is one step. Nothing else moves time.
 //!
 //! Parts: [`host`] (machines and processes), [`turns`] (what a member's turn brings about), [`links`] (connections and
-//! messages), [`snapshots`] (states as files), [`faults`] (what goes wrong), [`harm`] (disks that do, and the scrub),
+//! messages), [`snapshots`] (states as files), [`faults`] (what goes wrong), [`corruption`] (disks that do, and the scrub),
 //! [`clients`] (who asks and remembers), [`settle`] (what must come true once nothing goes wrong any more).
 
 mod answers;
 mod clients;
+mod corruption;
 mod damage;
 mod faults;
-mod harm;
 mod host;
 mod links;
 mod operators;
@@ -27,20 +27,20 @@ use node::{NodeId, PeerMessage, Protocol};
 use raft::Lane;
 
 use self::clients::Client;
-use self::faults::{Fading, Strike};
+use self::faults::{FaultUndo, Strike};
 use self::host::Host;
 use self::snapshots::Transfers;
 use self::watchers::Watcher;
-use crate::chance::{Chance, mix};
 use crate::check::History;
 use crate::clock::{MILLISECOND, SECOND};
 use crate::coverage::Coverage;
 use crate::drill::Drill;
-use crate::invariants::leases::LeaseBook;
-use crate::invariants::{Invariant, Verdict, Violation, Witness, ensure, take_looks};
-use crate::network::{Due, Network, Pair, Way};
+use crate::invariants::leases::LeaseHistory;
+use crate::invariants::{Invariant, Observer, Verdict, Violation, ensure, take_looks};
+use crate::network::{Direction, Due, Network, Pair};
 use crate::plan::{Plan, Settings};
 use crate::registers::Registers;
+use crate::rng::{Rng, mix};
 
 /// More than any world does in a second.
 const STEPS_IN_A_SECOND: u64 = 1_000_000;
@@ -58,7 +58,7 @@ enum Action {
     /// A process learns that a connection stands or broke.
     Learn { id: NodeId, life: u64, peer: NodeId, generation: u64, stands: bool },
     /// Nothing came this way for so long that the receiver gives the connection up.
-    Silent { way: Way, since: u64 },
+    Silent { way: Direction, since: u64 },
     /// A disk is done with a write.
     Synced { id: NodeId, life: u64 },
     /// A log whose disk was full looks whether there is room.
@@ -90,7 +90,7 @@ enum Action {
     /// A part of a longer fault is due.
     Strike { epoch: u64, strike: Strike },
     /// A fault is over.
-    Fade { epoch: u64, fading: Fading },
+    Fade { epoch: u64, fading: FaultUndo },
 }
 
 /// What a simulation came to when nothing was violated.
@@ -120,13 +120,13 @@ pub struct World {
     /// Turns of members, and messages by kind: counted apart, for there are so many.
     turns: u64,
     messages: [u64; turns::MESSAGES.len()],
-    chance: Chance,
+    chance: Rng,
     protocols: Vec<Arc<dyn Protocol>>,
     hosts: BTreeMap<NodeId, Host>,
     network: Network,
     attempts: BTreeSet<Pair>,
     /// The next message on these ways arrives with other bits.
-    corrupted_next: BTreeSet<Way>,
+    corrupted_next: BTreeSet<Direction>,
     transfers: Transfers,
     clients: Vec<Client>,
     watchers: Vec<Watcher>,
@@ -138,11 +138,11 @@ pub struct World {
     /// The newest revision that any client was told of.
     acknowledged: u64,
     history: History,
-    leases: LeaseBook,
-    witness: Witness,
+    leases: LeaseHistory,
+    observer: Observer,
     /// Counts the times that everything was healed: what a fault of an earlier time left to be done is void.
     epoch: u64,
-    mood: clients::Mood,
+    mood: clients::ClientMode,
     coverage: Coverage,
     trace: Option<Trace>,
 }
@@ -153,7 +153,7 @@ impl World {
     pub fn new(seed: u64, settings: Settings, trace: Option<Trace>) -> World {
         // What an earlier world on this thread looked at is not this one's.
         let _ = take_looks();
-        let mut chance = Chance::new(seed);
+        let mut chance = Rng::new(seed);
         let plan = Plan::draw(&mut chance, settings);
         let members: Vec<NodeId> = (1..=plan.members + plan.spares).map(NodeId).collect();
         let protocols: Vec<Arc<dyn Protocol>> = vec![Arc::new(Registers)];
@@ -188,10 +188,10 @@ impl World {
             grants: BTreeMap::new(),
             acknowledged: 0,
             history: History::default(),
-            leases: LeaseBook::default(),
-            witness: Witness::new(initial, Registers.tables()),
+            leases: LeaseHistory::default(),
+            observer: Observer::new(initial, Registers.tables()),
             epoch: 0,
-            mood: clients::Mood::default(),
+            mood: clients::ClientMode::default(),
             coverage: Coverage::default(),
             trace,
             protocols,

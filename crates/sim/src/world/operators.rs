@@ -34,12 +34,12 @@ const REPEAT_EVERY: u64 = 2 * SECOND;
 impl World {
     /// Who belongs to the ensemble, as far as it is decided.
     pub(super) fn members(&self) -> Vec<NodeId> {
-        self.witness.ledger().membership().members().into_iter().collect()
+        self.observer.ledger().membership().members().into_iter().collect()
     }
 
     /// Something is ordered.
     pub(super) fn operate(&mut self, fault: Fault) {
-        let membership = self.witness.ledger().membership().clone();
+        let membership = self.observer.ledger().membership().clone();
         // With one less, what a harmed disk forgot could be what only a minority still has. And who was lost for good is
         // removed before another goes: the two may be all that held something, and the leader may not have noticed yet
         // that it can spare none.
@@ -86,7 +86,7 @@ impl World {
     fn add_again(&mut self, learner: bool) -> bool {
         let members = self.members();
         let is_free = |id: NodeId| members.iter().all(|member| id_of(*member) != id_of(id));
-        let was_removed = |id: &NodeId| self.witness.ledger().ever_belonged(*id) && is_free(*id);
+        let was_removed = |id: &NodeId| self.observer.ledger().ever_belonged(*id) && is_free(*id);
         let removed: Vec<NodeId> =
             self.hosts.iter().filter(|(id, host)| host.gone && was_removed(id)).map(|(&id, _)| id).collect();
         let Some(id) = self.chance.pick(&removed) else { return false };
@@ -110,7 +110,7 @@ impl World {
             }
             let others: Vec<NodeId> = self.hosts.keys().copied().collect();
             self.network.add(id, &others);
-            self.witness.add(id);
+            self.observer.add(id);
             let mut host = Host::new(id, &self.plan, self.chance.branch());
             host.present = true;
             host.options.members = peers.list.iter().map(|member| address(member.id)).collect();
@@ -157,7 +157,7 @@ impl World {
         match told {
             Ok(Told::Changed { member }) => {
                 self.coverage.count("orders carried out");
-                let ledger = self.witness.ledger();
+                let ledger = self.observer.ledger();
                 let now = ledger.membership();
                 let done = match order {
                     // Once an id was used again, every new member has a higher number than its id.
@@ -193,7 +193,7 @@ impl World {
     fn lose_one(&mut self, membership: &Membership) {
         let voters: Vec<NodeId> = membership.voters.iter().copied().collect();
         // Of two voters, which a removal under way may leave, none can be spared.
-        let decided = membership.outgoing.is_empty() && !self.witness.is_membership_changing();
+        let decided = membership.outgoing.is_empty() && !self.observer.is_membership_changing();
         let settled = decided && !self.is_order_under_way();
         if voters.len() < 3 || !settled || !self.hosts.values().any(Host::is_spare) {
             return;
@@ -202,7 +202,7 @@ impl World {
         self.coverage.count("disks lost");
         self.note_of(id, || "is lost with its disk".into());
         self.take_away(id, Death::PowerLost);
-        self.witness.lost(id);
+        self.observer.lost(id);
         self.after(SECOND, Action::Replace(id));
     }
 
@@ -215,7 +215,7 @@ impl World {
 
     /// A lost member is removed, as often as it takes, and then replaced.
     pub(super) fn replace(&mut self, id: NodeId) {
-        if self.witness.ledger().membership().contains(id) {
+        if self.observer.ledger().membership().contains(id) {
             self.order(Order::Remove(id), MembershipChange::Remove { id });
             self.after(REPEAT_EVERY, Action::Replace(id));
         } else if !self.mood.resting {
@@ -236,7 +236,7 @@ impl World {
 
     /// A member stops because it was removed.
     pub(super) fn retire(&mut self, id: NodeId, why: &str) -> Verdict {
-        let membership = self.witness.ledger().membership();
+        let membership = self.observer.ledger().membership();
         ensure(!membership.contains(id), Invariant::MembersStopOnlyWithReason, || {
             format!("{id} belongs to {:?} and stops: {why}", membership.members())
         })?;

@@ -70,7 +70,7 @@ impl World {
     /// The leader dies, and all others notice it in the same moment: sooner or later one of them is elected, and it must be
     /// sooner. While there are faults nobody can say so, for an election that a fault disturbs begins anew.
     fn outlive_the_leader(&mut self) -> Verdict {
-        let voters = self.witness.ledger().membership().all_voters().len();
+        let voters = self.observer.ledger().membership().all_voters().len();
         let Some(leader) = self.leader().filter(|_| voters > 2) else { return Ok(()) };
         let most = TIMEOUTS_TO_ELECT * self.election_timeout();
         let died = self.now;
@@ -91,10 +91,10 @@ impl World {
     /// What keeps the ensemble from being well, in words.
     fn what_is_not_well(&self) -> Option<String> {
         let Some(leader) = self.leader() else { return Some("there is no leader".into()) };
-        let last = self.witness.ledger().last();
+        let last = self.observer.ledger().last();
         let members = self.members();
         if let Some(removed) = self.ids().into_iter().find(|&id| {
-            self.witness.ledger().ever_belonged(id) && !members.contains(&id) && self.will_be_told(id, &members)
+            self.observer.ledger().ever_belonged(id) && !members.contains(&id) && self.will_be_told(id, &members)
         }) {
             return Some(format!("{removed} was removed and still runs"));
         }
@@ -155,10 +155,10 @@ impl World {
         let longest = self.leases.longest() / SLOWEST_CLOCK * 1_000_000;
         let begun = self.now;
         let end = self.now + longest + 2 * SECOND;
-        while self.now < end && self.witness.ledger().reference().lease_count() > 0 {
+        while self.now < end && self.observer.ledger().reference().lease_count() > 0 {
             self.run_until(self.now + LOOK_EVERY)?;
         }
-        let left = self.witness.ledger().reference().lease_count();
+        let left = self.observer.ledger().reference().lease_count();
         leases_end_within_their_bound(left, (self.now - begun) / MILLISECOND)
     }
 
@@ -169,7 +169,7 @@ impl World {
                 published::running_hashes_are_true(id, &process.published.state)?;
             }
         }
-        self.history.steps.clone_from(self.witness.ledger().steps());
+        self.history.steps.clone_from(self.observer.ledger().steps());
         let judged = revision_order::check(&self.history).map_err(|anomaly| format!("{anomaly:?}"));
         must(judged, Invariant::HistoriesFollowRevisions, || "the whole history".into())?;
         let alone = |register| register < super::clients::GROUPS[1];
@@ -185,9 +185,9 @@ impl World {
     }
 
     pub(super) fn finish_counting(&mut self) {
-        self.coverage.add("elections won", self.witness.elections());
-        self.coverage.add("entries decided", self.witness.ledger().last().0);
-        self.coverage.add("entries overwritten", self.witness.overwritten());
+        self.coverage.add("elections won", self.observer.elections());
+        self.coverage.add("entries decided", self.observer.ledger().last().0);
+        self.coverage.add("entries overwritten", self.observer.overwritten());
         self.coverage.add("seeds", 1);
         self.coverage.looked_at(take_looks());
         self.coverage.add("steps", self.steps);
@@ -196,8 +196,8 @@ impl World {
             self.coverage.add(name, count);
         }
         self.coverage.add("simulated seconds", self.now / SECOND);
-        let decided = self.witness.ledger().decided().last();
+        let decided = self.observer.ledger().decided().last();
         let end = decided.map_or(0, |decided| u64::try_from(decided.hash >> 64).unwrap_or(0));
-        self.digest = crate::chance::mix(self.digest ^ end);
+        self.digest = crate::rng::mix(self.digest ^ end);
     }
 }

@@ -9,11 +9,11 @@ use node::{Event, SnapshotRequest, SnapshotTransferStep};
 use node::{NodeId, PartialSnapshot, SnapshotFile, Snapshots, TransferAttempts};
 use raft::LogId;
 
-use super::faults::Fading;
+use super::faults::FaultUndo;
 use super::{Action, World};
 use crate::clock::{MICROSECOND, MILLISECOND, SECOND};
 use crate::invariants::{Verdict, Violation};
-use crate::network::{Way, pair};
+use crate::network::{Direction, pair};
 
 /// A snapshot is carried in pieces of this many bytes.
 const PIECE_BYTES: usize = 4096;
@@ -32,7 +32,7 @@ pub(super) struct Transfers {
     pub(super) breaking: bool,
     /// Their connections are fast and never break by chance.
     healed: bool,
-    under_way: BTreeMap<Way, Sending>,
+    under_way: BTreeMap<Direction, Sending>,
 }
 
 impl Transfers {
@@ -90,7 +90,7 @@ impl World {
                 self.host(id).unsaved = false;
                 self.look_whether_whole(id);
                 self.coverage.count("snapshots written");
-                self.witness.kept(id, meta.last);
+                self.observer.kept(id, meta.last);
                 Event::SnapshotWritten { meta }
             }
             Err(why) => {
@@ -272,7 +272,7 @@ impl World {
         self.host(to).unsaved = false;
         let last = meta.last;
         self.note_of(to, || format!("received the snapshot of entry {last} from {from}"));
-        self.witness.received(to, last, state.hash())?;
+        self.observer.received(to, last, state.hash())?;
         self.tell_of_transfer(to, from, false, SnapshotTransferStep::Done);
         self.host(to).post(Event::SnapshotReceived { meta, state: Box::new(state) });
         self.wake(to);
@@ -287,7 +287,7 @@ impl World {
     pub(super) fn break_transfers(&mut self) {
         self.transfers.breaking = true;
         let span = self.span() + 5 * SECOND;
-        self.until(span, Fading::Transfers);
+        self.until(span, FaultUndo::Transfers);
     }
 
     fn tell_of_transfer(&mut self, id: NodeId, peer: NodeId, sending: bool, step: SnapshotTransferStep) {

@@ -8,7 +8,7 @@ use super::faults::DOWNTIME;
 use super::{Action, World};
 use crate::clock::MILLISECOND;
 use crate::disk::Death;
-use crate::invariants::{Deed, Verdict, published};
+use crate::invariants::{EntryEffect, Verdict, published};
 use crate::sabotage::Sabotage;
 
 /// The kinds of messages between members, as they are counted.
@@ -62,7 +62,7 @@ impl World {
             process.member.raft().check();
         }
         let log_failed = process.log_failed;
-        let deeds = self.witness.turned(at, id, &effects, process.member.raft(), host.damaged.is_some())?;
+        let deeds = self.observer.turned(at, id, &effects, process.member.raft(), host.damaged.is_some())?;
         self.turns += 1;
         self.look_whether_whole(id);
         self.note_deeds(deeds)?;
@@ -97,17 +97,17 @@ impl World {
         self.turn_in(id, due.clamp(1000, patience));
     }
 
-    fn note_deeds(&mut self, deeds: Vec<(u64, Deed)>) -> Verdict {
+    fn note_deeds(&mut self, deeds: Vec<(u64, EntryEffect)>) -> Verdict {
         for (proposed, deed) in deeds {
             match deed {
-                Deed::Request(_) => self.coverage.count("requests done"),
-                Deed::Ended(lease) => self.leases.ended(lease),
-                Deed::Expired(lease) => {
+                EntryEffect::Request(_) => self.coverage.count("requests done"),
+                EntryEffect::Ended(lease) => self.leases.ended(lease),
+                EntryEffect::Expired(lease) => {
                     self.coverage.count("leases expired");
                     self.note("ledger", || format!("lease {lease} ran out"));
                     self.leases.expired(lease, proposed)?;
                 }
-                Deed::Granted { lease, ttl_milliseconds } => {
+                EntryEffect::Granted { lease, ttl_milliseconds } => {
                     // The grant was asked for before it was proposed; its client's own time is noted when it is told.
                     self.leases.granted(lease, ttl_milliseconds, self.asked_for(lease));
                 }
@@ -126,7 +126,7 @@ impl World {
             let (takes, life) = (self.chance.magnitude(MILLISECOND / 10, 20 * MILLISECOND), self.host(id).life);
             self.after(takes, Action::Decided { id, life, event: Box::new(job.run()) });
         }
-        let early = self.released_early(id, &effects.write);
+        let early = self.replied_early(id, &effects.write);
         if let Some(peers) = &effects.peers {
             self.number_machines(peers);
         }

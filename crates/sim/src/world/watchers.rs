@@ -5,10 +5,10 @@
 use node::{Delivery, Hub, Interest, Mailbox, NodeId};
 
 use super::{Action, World};
-use crate::chance::Chance;
 use crate::clock::{MILLISECOND, SECOND};
 use crate::invariants::{Verdict, watches};
 use crate::registers::{Register, Registers};
+use crate::rng::Rng;
 
 /// The one watch that a watcher has in its box.
 const TOKEN: u64 = 1;
@@ -16,7 +16,7 @@ const TOKEN: u64 = 1;
 /// One watcher.
 pub(super) struct Watcher {
     number: usize,
-    chance: Chance,
+    chance: Rng,
     /// The registers it follows: from the first, included, to the second, excluded.
     registers: (Register, Register),
     /// It fires once and is set anew.
@@ -33,7 +33,7 @@ struct Connection {
 }
 
 impl Watcher {
-    pub(super) fn new(number: usize, groups: [Register; 3], counts: [u16; 3], mut chance: Chance) -> Watcher {
+    pub(super) fn new(number: usize, groups: [Register; 3], counts: [u16; 3], mut chance: Rng) -> Watcher {
         let group = chance.position(groups.len());
         let (first, count) = (groups[group], counts[group]);
         let once = chance.percent(40);
@@ -180,7 +180,7 @@ impl World {
             .collect();
         let Some(&(last, ..)) = news.last() else { return Ok(()) };
         // A watch that fires once is told of one revision, and knows nothing of later ones.
-        let due = self.witness.ledger().changes(this.cursor + 1, last, registers);
+        let due = self.observer.ledger().changes(this.cursor + 1, last, registers);
         watches::watchers_see_every_change_once(number, &news, &due)?;
         self.coverage.add("changes told to watchers", news.len() as u64);
         self.watchers[watcher].cursor = last;
@@ -190,7 +190,7 @@ impl World {
     /// The hub has handed out everything up to a revision, and the watcher has taken it all: it must know everything.
     fn watched_through(&mut self, watcher: usize, through: u64) -> Verdict {
         let this = &self.watchers[watcher];
-        let due = self.witness.ledger().changes(this.cursor + 1, through, this.registers);
+        let due = self.observer.ledger().changes(this.cursor + 1, through, this.registers);
         watches::watchers_miss_nothing(this.number, through, &due)?;
         let this = &mut self.watchers[watcher];
         this.cursor = this.cursor.max(through);
@@ -210,7 +210,7 @@ impl World {
     /// After all is well: whoever watches learns of everything that was decided.
     pub(super) fn watchers_catch_up(&mut self) -> Verdict {
         self.run_until(self.now + 2 * SECOND)?;
-        let last = self.witness.ledger().reference().revision();
+        let last = self.observer.ledger().reference().revision();
         let members = self.members();
         for watcher in 0..self.watchers.len() {
             self.watchers[watcher].connection.take_if(|connection| !members.contains(&connection.home.0));
@@ -220,7 +220,7 @@ impl World {
             }
             let this = &self.watchers[watcher];
             if !this.once && this.connection.is_some() {
-                let due = self.witness.ledger().changes(this.cursor + 1, last, this.registers);
+                let due = self.observer.ledger().changes(this.cursor + 1, last, this.registers);
                 watches::watchers_miss_nothing(this.number, last, &due)?;
             }
         }

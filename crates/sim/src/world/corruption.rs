@@ -10,13 +10,13 @@ use raft::LogId;
 use node::{DamagedSegments, NodeId, ScrubRound, ScrubStep};
 
 use super::clients::Waiter;
-use super::faults::Fading;
+use super::faults::FaultUndo;
 use super::{Action, World};
 use crate::clock::{MILLISECOND, SECOND};
 use crate::disk::Death;
-use crate::disk::harm::Place;
+use crate::disk::corruption::Place;
 use crate::fault::Fault;
-use crate::invariants::{Invariant, Verdict, at_rest, ensure, must};
+use crate::invariants::{Invariant, Verdict, corruption, ensure, must};
 
 /// How often the scrub looks whether a damaged segment is gone, in nanoseconds: as its thread does.
 const LOOK_AGAIN: u64 = SECOND;
@@ -46,12 +46,12 @@ impl World {
 
     /// Whether this member's disk may be harmed now.
     fn may_be_harmed(&self, id: NodeId) -> bool {
-        let membership = self.witness.ledger().membership();
+        let membership = self.observer.ledger().membership();
         let there = |member: &NodeId| self.hosts[member].present;
         let waits = |host: &super::host::Host| {
             host.process.iter().any(|process| process.waiting.values().any(|waiter| matches!(waiter, Waiter::Order(_))))
         };
-        let changes = self.ids().iter().any(|id| self.witness.view(*id).log.membership() != membership);
+        let changes = self.ids().iter().any(|id| self.observer.view(*id).log.membership() != membership);
         membership.contains(id)
             && membership.voters.len() >= VOTERS_MIN
             && membership.outgoing.is_empty()
@@ -99,7 +99,7 @@ impl World {
         }
         if matches!(fault, Fault::LostWrite | Fault::MisdirectedWrite | Fault::ReadError | Fault::LostSectors) {
             let span = self.span() + 5 * SECOND;
-            self.until(span, Fading::Harm(id));
+            self.until(span, FaultUndo::Harm(id));
         }
     }
 
@@ -116,7 +116,7 @@ impl World {
     /// A harmed disk is whole again once none of its bytes is wrong and its member has everything back.
     pub(super) fn look_whether_whole(&mut self, id: NodeId) {
         let now = self.now;
-        let owes = self.witness.view(id).owed.is_some();
+        let owes = self.observer.view(id).owed.is_some();
         let host = self.host(id);
         let Some(since) = host.harmed else { return };
         let waits = host.process.as_ref().is_some_and(|process| match &process.scrub {
@@ -145,7 +145,7 @@ impl World {
         must(if excused { Ok(()) } else { Err(why) }, Invariant::MembersStartAgain, || id.to_string())?;
         self.coverage.count("starts that could not read");
         self.note_of(id, || format!("cannot start: {why}"));
-        at_rest::failed_reads_name_their_file(id, why)
+        corruption::failed_reads_name_their_file(id, why)
     }
 
     /// What a start said about its disk.
@@ -156,7 +156,7 @@ impl World {
         findings: Vec<String>,
         harmed: bool,
     ) -> Verdict {
-        at_rest::whole_disks_raise_no_alarm(id, harmed, &findings)?;
+        corruption::whole_disks_raise_no_alarm(id, harmed, &findings)?;
         self.coverage.count_if(!findings.is_empty(), "starts that found damage");
         self.coverage.count_if(missing.is_some(), "starts without something acknowledged");
         for what in findings {
@@ -231,7 +231,7 @@ impl World {
                 Event::CorruptionFound(rot) => {
                     let (Corruption::Segment { what, .. } | Corruption::Snapshot { what, .. }) = rot;
                     let harmed = self.hosts[&id].harmed.is_some();
-                    at_rest::whole_disks_raise_no_alarm(id, harmed, std::slice::from_ref(what))?;
+                    corruption::whole_disks_raise_no_alarm(id, harmed, std::slice::from_ref(what))?;
                     self.coverage.count("damage found by the scrub");
                     let told = what.clone();
                     self.note_of(id, || format!("the scrub finds: {told}"));
@@ -276,7 +276,7 @@ impl World {
             .map(|id| (id, self.hosts[&id].disk.wrong()))
             .collect();
         ensure(harmed.is_empty(), Invariant::HarmedDisksBecomeWhole, || {
-            let owed: Vec<_> = harmed.iter().map(|(id, _)| self.witness.view(*id).owed).collect();
+            let owed: Vec<_> = harmed.iter().map(|(id, _)| self.observer.view(*id).owed).collect();
             format!("{harmed:?} are still harmed after {WHOLE_WITHIN} s, and owe {owed:?}")
         })
     }
@@ -291,7 +291,7 @@ impl World {
             }
             let found = host.disk.rehearse(&host.options, &self.protocols, seed);
             let found = must(found, Invariant::DisksEndWhole, || id.to_string())?;
-            self.witness.holds_everything(id, &found)?;
+            self.observer.holds_everything(id, &found)?;
             self.coverage.count("disks that ended whole");
         }
         Ok(())

@@ -1,4 +1,4 @@
-//! What goes wrong with a disk behind its member's back, and what of that a member can be asked to tell.
+//! Corruption of a simulated disk, and the part of it that a member must detect.
 //!
 //! Everything before the last acknowledged batch is shown to have been acknowledged by that batch, whatever becomes of it.
 //! Damage to the last batch itself is told from a torn write only by the mark behind it, which a loss of power may take:
@@ -8,7 +8,7 @@
 use log::memory::MisdirectedWrite;
 
 use super::{Disk, Found};
-use crate::chance::Chance;
+use crate::rng::Rng;
 
 /// A segment's header block, in bytes; its header stands at its beginning.
 const HEADER_BLOCK: u64 = 4096;
@@ -53,7 +53,7 @@ impl Disk {
     }
 
     /// A place in a segment where damage must be told: file and offset.
-    fn place_in_log(&self, chance: &mut Chance) -> Option<(String, u64)> {
+    fn place_in_log(&self, chance: &mut Rng) -> Option<(String, u64)> {
         let newest = *self.written.last_key_value()?.0;
         let names = self.log_folder.names();
         let bounds = self.written.iter().map(|(generation, end)| {
@@ -66,14 +66,14 @@ impl Disk {
         Some((name, chance.between(HEADER_BLOCK, end - 1)))
     }
 
-    fn place_in_snapshots(&self, chance: &mut Chance) -> Option<(String, u64)> {
+    fn place_in_snapshots(&self, chance: &mut Rng) -> Option<(String, u64)> {
         let names: Vec<String> = self.snapshot_folder.names().into_iter().filter(|name| is_snapshot(name)).collect();
         let name = names.get(chance.position(names.len().max(1)))?.clone();
         let length = self.snapshot_folder.content(&name)?.len() as u64;
         (length > 0).then(|| (name, chance.below(length)))
     }
 
-    fn place_in(&self, place: Place, chance: &mut Chance) -> Option<(String, u64)> {
+    fn place_in(&self, place: Place, chance: &mut Rng) -> Option<(String, u64)> {
         match place {
             Place::Log => self.place_in_log(chance),
             Place::Snapshots => self.place_in_snapshots(chance),
@@ -81,7 +81,7 @@ impl Disk {
     }
 
     /// Bits change at rest, in one place or a few. Says where.
-    pub fn rot(&mut self, place: Place, chance: &mut Chance) -> Option<String> {
+    pub fn rot(&mut self, place: Place, chance: &mut Rng) -> Option<String> {
         let mut told = Vec::new();
         for _ in 0..chance.magnitude(1, 4) {
             let header = place == Place::Log && chance.percent(10);
@@ -101,7 +101,7 @@ impl Disk {
     }
 
     /// One of the next writes is acknowledged and does not stand where it should; somewhere else perhaps. Says where.
-    pub fn misdirect_next(&mut self, place: Place, misdirected: bool, chance: &mut Chance) -> Option<String> {
+    pub fn misdirect_next(&mut self, place: Place, misdirected: bool, chance: &mut Rng) -> Option<String> {
         let lands = if misdirected { Some(self.place_in(place, chance)?) } else { None };
         let lands = lands.map(|(name, offset)| (name, offset - offset % SECTOR));
         let (suffix, from) = match place {
@@ -117,7 +117,7 @@ impl Disk {
     }
 
     /// A sector or several cannot be read, or nothing of a file. Says where.
-    pub fn lose_sectors(&mut self, place: Place, chance: &mut Chance) -> Option<String> {
+    pub fn lose_sectors(&mut self, place: Place, chance: &mut Rng) -> Option<String> {
         let (name, offset) = self.place_in(place, chance)?;
         self.answers_nothing = chance.percent(50);
         if self.answers_nothing {

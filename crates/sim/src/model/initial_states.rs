@@ -1,5 +1,4 @@
-//! How the small worlds begin: ensembles to which something has happened already, each told in its comment. Knows nothing
-//! of what may happen next.
+//! Initial states of the model check: ensembles with a history, each described in its comment. Knows nothing of what may happen next.
 
 use raft::testing::Cluster;
 use raft::{Config, Envelope, Input, Membership, Message, NodeId, Role, Tag, Term};

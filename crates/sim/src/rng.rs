@@ -1,30 +1,30 @@
-//! The one source of chance. Every choice of a simulation comes from a [`Chance`] that grew out of the seed, so that
-//! the seed is the whole story. It knows nothing of what is decided by it.
+//! Random numbers of a simulation. Every choice of a simulation comes from a [`Rng`] that grew out of the seed, so that the seed is
+//! the whole story. It knows nothing of what is decided by it.
 
 /// A stream of random numbers (xoshiro256++ by Blackman and Vigna, seeded by SplitMix64 as they advise).
 ///
 /// Whole numbers only: no result depends on how a machine rounds.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Chance {
+pub struct Rng {
     state: [u64; 4],
 }
 
-impl Chance {
+impl Rng {
     /// The stream that belongs to a seed.
     #[must_use]
-    pub fn new(seed: u64) -> Chance {
+    pub fn new(seed: u64) -> Rng {
         let mut counter = seed;
         let state = [(); 4].map(|()| {
             counter = counter.wrapping_add(0x9e37_79b9_7f4a_7c15);
             mix(counter)
         });
-        Chance { state }
+        Rng { state }
     }
 
     /// A stream of its own for one part of the world, so that what one part draws does not shift the others.
     #[must_use]
-    pub fn branch(&mut self) -> Chance {
-        Chance::new(self.next())
+    pub fn branch(&mut self) -> Rng {
+        Rng::new(self.next())
     }
 
     /// Any number.
@@ -110,7 +110,7 @@ mod tests {
     #[test]
     fn the_same_seed_draws_the_same_numbers_and_another_seed_others() {
         let draw = |seed| {
-            let mut chance = Chance::new(seed);
+            let mut chance = Rng::new(seed);
             (0..8).map(|_| chance.next()).collect::<Vec<_>>()
         };
         assert_eq!(draw(7), draw(7));
@@ -119,7 +119,7 @@ mod tests {
 
     #[test]
     fn bounds_are_kept_and_reached() {
-        let mut chance = Chance::new(1);
+        let mut chance = Rng::new(1);
         let drawn: Vec<u64> = (0..1000).map(|_| chance.between(3, 7)).collect();
         assert_eq!(drawn.iter().min(), Some(&3));
         assert_eq!(drawn.iter().max(), Some(&7));
@@ -131,7 +131,7 @@ mod tests {
 
     #[test]
     fn a_shuffle_loses_nothing() {
-        let mut chance = Chance::new(1);
+        let mut chance = Rng::new(1);
         let mut things: Vec<u32> = (0..50).collect();
         chance.shuffle(&mut things);
         assert_ne!(things, (0..50).collect::<Vec<_>>());

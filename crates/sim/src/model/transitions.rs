@@ -9,7 +9,7 @@ use super::configuration::Configuration;
 
 /// An ensemble at one moment, and what may still happen to it.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-pub struct Scene {
+pub struct ModelState {
     /// Three cores, their disks, and what is under way between them.
     pub cluster: Cluster<u8>,
     /// What may still happen.
@@ -93,7 +93,7 @@ pub enum Action {
 /// What the members told in one step, in order: for traces.
 pub(super) type Told = Vec<(NodeId, Effects<u8>)>;
 
-impl Scene {
+impl ModelState {
     pub(super) fn new(mut cluster: Cluster<u8>, left: Budget) -> Self {
         cluster.forget_history();
         Self { cluster, left, installed: false, served: false, handed_over: false, breach: None }

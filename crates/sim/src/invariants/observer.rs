@@ -7,7 +7,7 @@ use raft::{Body, Entry, Index, LogId, Membership, Message, Raft, Recovered, Term
 use state::TableSpec;
 
 use super::consensus::{self, Entries};
-use super::{Deed, Invariant, Ledger, Verdict, Violation, at_rest, durability, must, published};
+use super::{EntryEffect, Invariant, Ledger, Verdict, Violation, corruption, durability, must, published};
 use crate::disk::Found;
 
 /// What is known of one member from what it does.
@@ -96,26 +96,26 @@ fn term_at(log: &Recovered<Batch>, index: Index) -> Option<Term> {
 }
 
 /// What was seen of all members.
-pub struct Witness {
+pub struct Observer {
     views: BTreeMap<NodeId, View>,
     leaders: BTreeMap<Term, NodeId>,
-    candidates: at_rest::Candidates,
+    candidates: corruption::Candidates,
     entries: Entries,
     ledger: Ledger,
     overwritten: u64,
 }
 
-impl Witness {
+impl Observer {
     /// Nothing was seen yet of these members, each of which begins with a membership.
     #[must_use]
-    pub fn new(members: impl IntoIterator<Item = (NodeId, Membership)>, specs: &[TableSpec]) -> Witness {
+    pub fn new(members: impl IntoIterator<Item = (NodeId, Membership)>, specs: &[TableSpec]) -> Observer {
         let view = |initial| View::new(Recovered::empty(initial), (0, 0));
         let members: Vec<_> = members.into_iter().collect();
         let founding = members.first().map(|(_, initial)| initial.clone()).unwrap_or_default();
-        Witness {
+        Observer {
             views: members.into_iter().map(|(id, initial)| (id, view(initial))).collect(),
             leaders: BTreeMap::new(),
-            candidates: at_rest::Candidates::new(),
+            candidates: corruption::Candidates::new(),
             entries: Entries::new(),
             ledger: Ledger::new(specs, founding),
             overwritten: 0,
@@ -182,7 +182,7 @@ impl Witness {
         }
         let (mut owed, mut lost) = (before.owed, before.lost.clone());
         if harmed && (!all || owed.is_some()) {
-            owed = at_rest::lost_writes_are_owed(id, &found, before, doubtful, &self.entries)?;
+            owed = corruption::lost_writes_are_owed(id, &found, before, doubtful, &self.entries)?;
         }
         if !all {
             lost = Some(before.durable.clone());
@@ -248,7 +248,7 @@ impl Witness {
         effects: &MemberEffects,
         raft: &Raft<Batch>,
         damaged: bool,
-    ) -> Result<Vec<(u64, Deed)>, Violation> {
+    ) -> Result<Vec<(u64, EntryEffect)>, Violation> {
         let marks = raft.positions();
         for write in &effects.write {
             self.wrote(now, id, write)?;
@@ -261,7 +261,7 @@ impl Witness {
         view.leads = leads;
         let owed = view.owed;
         if let Some(term) = newly {
-            at_rest::who_owes_votes_for_who_has(id, owed, true, None, &self.candidates)?;
+            corruption::who_owes_votes_for_who_has(id, owed, true, None, &self.candidates)?;
             self.elected(id, term)?;
         }
         let deeds = self.committed(id, raft, marks.commit)?;
@@ -269,7 +269,7 @@ impl Witness {
         view.commit = marks.commit;
         view.applied = marks.applied;
         for (_, message) in &effects.send {
-            at_rest::who_owes_votes_for_who_has(id, owed, false, Some(message), &self.candidates)?;
+            corruption::who_owes_votes_for_who_has(id, owed, false, Some(message), &self.candidates)?;
             if let PeerMessage::Raft(envelope) = message {
                 if let Message::RequestVote { last, .. } = envelope.message {
                     // Who died before its ballot was written may ask again in the same term.
@@ -317,7 +317,7 @@ impl Witness {
     /// # Errors
     /// It is not what everybody's disk holds.
     pub fn holds_everything(&self, id: NodeId, found: &Found) -> Verdict {
-        at_rest::disks_end_whole(id, found, &self.views[&id].durable, &self.ledger)
+        corruption::disks_end_whole(id, found, &self.views[&id].durable, &self.ledger)
     }
 
     /// A member keeps a snapshot that a peer sent.
@@ -325,7 +325,7 @@ impl Witness {
     /// # Errors
     /// It holds something else than was decided.
     pub fn received(&mut self, id: NodeId, last: LogId, hash: u128) -> Verdict {
-        at_rest::snapshots_arrive_whole(id, last, hash, &self.ledger)?;
+        corruption::snapshots_arrive_whole(id, last, hash, &self.ledger)?;
         self.kept(id, last);
         Ok(())
     }
@@ -337,7 +337,12 @@ impl Witness {
         consensus::leaders_hold_what_is_committed(id, term, view, &self.ledger)
     }
 
-    fn committed(&mut self, id: NodeId, raft: &Raft<Batch>, commit: Index) -> Result<Vec<(u64, Deed)>, Violation> {
+    fn committed(
+        &mut self,
+        id: NodeId,
+        raft: &Raft<Batch>,
+        commit: Index,
+    ) -> Result<Vec<(u64, EntryEffect)>, Violation> {
         let mut deeds = Vec::new();
         let (before, term) = (self.views[&id].commit, self.views[&id].term);
         // A leader can drop an entry from memory in the turn that commits it. Its log on disk still has the entry.
@@ -361,7 +366,7 @@ impl Witness {
             }
         }
         for (_, deed) in &deeds {
-            if let Deed::Ended(lease) = deed {
+            if let EntryEffect::Ended(lease) = deed {
                 published::ended_leases_hold_nothing(*lease, self.ledger.reference())?;
             }
         }
