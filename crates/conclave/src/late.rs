@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Error, bail};
 use node::{Handle, ProtocolId, View};
 use server::FrontEnd;
-use server::live::{Stage, standing};
+use server::live::{Stage, import_status};
 use tokio::time::sleep;
 use tracing::info;
 
@@ -69,5 +69,5 @@ pub(crate) fn served(configuration: &Configuration) -> impl Iterator<Item = &'st
 
 /// Whether the import of a protocol's data is over. `None`: there was none.
 fn is_open(view: &View, protocol: ProtocolId) -> Option<bool> {
-    standing(view, protocol).map(|standing| standing.stage == Stage::Open)
+    import_status(view, protocol).map(|standing| standing.stage == Stage::Open)
 }

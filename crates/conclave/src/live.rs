@@ -8,8 +8,8 @@ use anyhow::{Context as _, Error, bail, ensure};
 use clap::{ArgMatches, FromArgMatches as _};
 use hyper::body::Bytes;
 use node::Encryption;
-use server::live::{self, Batch, Placer, Stage, Target};
-use server::{FollowData, FrontEnd, Work};
+use server::live::{self, Batch, ImportWriter, Stage, Target};
+use server::{BoxFuture, FollowData, FrontEnd};
 
 use crate::admin::ImportLine;
 use crate::ask::{ask, exchange};
@@ -74,7 +74,7 @@ pub(crate) async fn open(arguments: &OpenArguments) -> anyhow::Result<()> {
 /// Refuses a finished import whose source went on. Otherwise returns a line that says how far its data reach.
 async fn check_source(front_end: &dyn FrontEnd, reached: &Arc<Reached>) -> anyhow::Result<Option<String>> {
     let protocol = late::number(front_end);
-    let standing = live::look(&**reached, protocol).await.map_err(Error::msg)?;
+    let standing = live::fetch_status(&**reached, protocol).await.map_err(Error::msg)?;
     let Some(finished) = standing.filter(|standing| standing.stage == Stage::Equal) else { return Ok(None) };
     let why = match front_end.check_source(&finished).await {
         Ok(line) => return Ok(Some(line)),
@@ -84,9 +84,9 @@ async fn check_source(front_end: &dyn FrontEnd, reached: &Arc<Reached>) -> anyho
     };
     // The members note it, because a source that is stopped later cannot tell it again.
     let noted = async {
-        let mut placer = Placer::begin(reached.clone(), protocol).await?;
-        if placer.standing() == Some(&finished) {
-            placer.place(&Batch::new(protocol), finished.revision, &finished.position, false).await?;
+        let mut import_writer = ImportWriter::begin(reached.clone(), protocol).await?;
+        if import_writer.status() == Some(&finished) {
+            import_writer.write(&Batch::new(protocol), finished.revision, &finished.position, false).await?;
         }
         Ok::<(), String>(())
     };
@@ -141,7 +141,7 @@ pub(crate) async fn reach(cluster: &Cluster) -> anyhow::Result<Reached> {
 
 impl Target for Reached {
     /// Asks one member after another until one answers.
-    fn order(&self, order: Bytes) -> Work<'_, Result<Bytes, String>> {
+    fn submit(&self, order: Bytes) -> BoxFuture<'_, Result<Bytes, String>> {
         Box::pin(async move {
             let mut reasons = Vec::new();
             for _ in &self.members {
@@ -159,7 +159,7 @@ impl Target for Reached {
         })
     }
 
-    fn say(&self, line: &str) {
+    fn print(&self, line: &str) {
         screen::print_line(line);
     }
 }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Error};
 use node::Handle;
 use server::live::load::{self, generation};
-use server::{FrontEnd, OpenedFrontEnd, Opening, Scope, Work, bind_each, is_stopping, told_to_stop};
+use server::{BoxFuture, FrontEnd, OpenContext, OpenedFrontEnd, Scope, bind_each, is_stopping, wait_for_shutdown};
 use tokio::runtime::{self, Runtime};
 use tokio::sync::watch::Receiver;
 use tokio::task::JoinHandle;
@@ -82,7 +82,7 @@ impl Supervisor {
         let opening = threads.handle().spawn(async move {
             let listen =
                 configuration.listen_on(front_end.name()).context("a protocol without an address is not served")?;
-            let opening = Opening {
+            let opening = OpenContext {
                 settings: configuration.protocols.of(front_end),
                 base: &configuration.base,
                 data: &configuration.data_folder(),
@@ -107,7 +107,7 @@ impl Supervisor {
         let (connection, stop) = (member.connection(protocol), self.stop.clone());
         // A socket belongs to the runtime on which it begins to listen.
         let listening = threads.handle().spawn(async move { front_end.serve(connection, stop) });
-        let work: Work<'static, ()> =
+        let work: BoxFuture<'static, ()> =
             listening.await.with_context(|| format!("cannot serve {}", self.scope.name))??;
         #[cfg(debug_assertions)]
         let work = server::faults::with_serving_fault(work, Arc::clone(&self.scope));
@@ -128,7 +128,7 @@ impl Supervisor {
                     };
                     tokio::select! {
                         serving = next => serving,
-                        () = told_to_stop(self.stop.clone()) => return,
+                        () = wait_for_shutdown(self.stop.clone()) => return,
                     }
                 }
             };
@@ -192,6 +192,6 @@ pub(crate) async fn finish_loads(member: Handle, stop: Receiver<bool>) {
     let protocols: Vec<_> = FRONT_ENDS.iter().map(|front_end| late::number(*front_end)).collect();
     tokio::select! {
         () = load::finish_loads(&member, &protocols) => {}
-        () = told_to_stop(stop) => {}
+        () = wait_for_shutdown(stop) => {}
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use node::Protocol;
-use server::{Ensemble, FrontEnd, FrontEndError, OpenedFrontEnd, Opening, Work};
+use server::{BoxFuture, Ensemble, FrontEnd, FrontEndError, OpenContext, OpenedFrontEnd};
 use settings::{KIB, Keys, Kind, Number, Presence, Section, key};
 
 use crate::prepare::Counter;
@@ -75,7 +75,7 @@ impl FrontEnd for CounterFrontEnd {
         Arc::new(Counter)
     }
 
-    fn open<'a>(&'a self, opening: Opening<'a>) -> Work<'a, Result<Box<dyn OpenedFrontEnd>, FrontEndError>> {
+    fn open<'a>(&'a self, opening: OpenContext<'a>) -> BoxFuture<'a, Result<Box<dyn OpenedFrontEnd>, FrontEndError>> {
         Box::pin(async {
             let settings = opening.settings.values::<Settings>().clone();
             Ok(Box::new(Service { ports: opening.ports, settings }) as Box<dyn OpenedFrontEnd>)

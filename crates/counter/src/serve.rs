@@ -6,8 +6,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use node::{Charge, Delivery, Failure, Handle, Interest, Mailbox, StreamId, View};
 use server::{
-    AcceptOptions, Connection, ConnectionLimits, Incoming, ListenError, OpenedFrontEnd, Places, Port, Work,
-    has_state_for, listen_on, serve_connections, told_to_stop,
+    AcceptOptions, BoxFuture, Connection, ConnectionLimiter, ConnectionLimits, Incoming, ListenError, OpenedFrontEnd,
+    Port, listen_on, serve_connections, wait_for_shutdown, wait_until_caught_up,
 };
 use tokio::io::{AsyncWriteExt as _, ReadHalf, WriteHalf, split};
 use tokio::sync::watch::Receiver;
@@ -29,16 +29,16 @@ pub(crate) struct Service {
 }
 
 impl OpenedFrontEnd for Service {
-    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<Work<'static, ()>, ListenError> {
+    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<BoxFuture<'static, ()>, ListenError> {
         let Service { ports, settings } = *self;
         let limits = ConnectionLimits { connections: settings.connections, ..ConnectionLimits::default() };
-        let options = AcceptOptions { places: Places::new(limits), ..AcceptOptions::default() };
+        let options = AcceptOptions { limiter: ConnectionLimiter::new(limits), ..AcceptOptions::default() };
         let stopping = shutdown.clone();
         Ok(Box::pin(serve_connections(Incoming::new(listen_on(ports)?, options), shutdown, move |connection| {
             // Each connection has its own share of the memory, and its own turns at the leader.
             let (settings, member, stopping) = (settings.clone(), member.connection(PROTOCOL), stopping.clone());
             async move {
-                if has_state_for(connection.client, &member, &stopping).await {
+                if wait_until_caught_up(connection.client, &member, &stopping).await {
                     // An error is a lost connection, which the client notices.
                     let _ = Client::run(connection, settings, member, stopping).await;
                 }
@@ -93,7 +93,7 @@ impl Client {
                     self.say(answer).await?;
                 }
                 delivery = self.mailbox.recv() => self.notify(delivery).await?,
-                () = told_to_stop(shutdown.clone()) => return Ok(()),
+                () = wait_for_shutdown(shutdown.clone()) => return Ok(()),
             }
         }
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use conclave_counter::FRONT_END;
 use node::{Limits, MemberAddress, NodeId, Options, Protocol, Running, Status, Timing, start};
-use server::{FrontEnd as _, Listen, Opening, bind};
+use server::{FrontEnd as _, Listen, OpenContext, bind};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
@@ -51,7 +51,7 @@ impl Member {
             has_protocol.then(|| FRONT_END.protocol(&settings)).into_iter().collect();
         let port = bind(&Listen::at("127.0.0.1:0")).await.unwrap();
         let address = port.local_addr().unwrap().to_string();
-        let opening = Opening { settings: &settings, base: data, data, ports: vec![port], encrypted_peers: false };
+        let opening = OpenContext { settings: &settings, base: data, data, ports: vec![port], encrypted_peers: false };
         let opened = FRONT_END.open(opening).await.unwrap();
         let running = start(options, protocols).await.unwrap();
         let shutdown = watch::Sender::new(false);

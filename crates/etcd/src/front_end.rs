@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use node::{Handle, Protocol};
 use server::{
-    Ensemble, FrontEnd, FrontEndError, Listen, ListenError, OpenedFrontEnd, Opening, Port, ProtocolCommand, Work, bind,
-    listen_on,
+    BoxFuture, Ensemble, FrontEnd, FrontEndError, Listen, ListenError, OpenContext, OpenedFrontEnd, Port,
+    ProtocolCommand, bind, listen_on,
 };
 use settings::Section;
 use tokio::sync::watch::Receiver;
@@ -59,7 +59,7 @@ impl FrontEnd for EtcdFrontEnd {
         Arc::new(Etcd::new(settings.values()))
     }
 
-    fn open<'a>(&'a self, opening: Opening<'a>) -> Work<'a, Result<Box<dyn OpenedFrontEnd>, FrontEndError>> {
+    fn open<'a>(&'a self, opening: OpenContext<'a>) -> BoxFuture<'a, Result<Box<dyn OpenedFrontEnd>, FrontEndError>> {
         Box::pin(open(opening))
     }
 
@@ -81,7 +81,7 @@ impl FrontEnd for EtcdFrontEnd {
         moving::has_copied_all(position)
     }
 
-    fn check_source<'a>(&'a self, finished: &'a server::live::Standing) -> Work<'a, Result<String, String>> {
+    fn check_source<'a>(&'a self, finished: &'a server::live::ImportStatus) -> BoxFuture<'a, Result<String, String>> {
         Box::pin(moving::check_source(finished))
     }
 
@@ -108,7 +108,7 @@ struct OpenedEtcd {
     pages: Vec<Port>,
 }
 
-async fn open(opening: Opening<'_>) -> Result<Box<dyn OpenedFrontEnd>, FrontEndError> {
+async fn open(opening: OpenContext<'_>) -> Result<Box<dyn OpenedFrontEnd>, FrontEndError> {
     let stated: &EtcdOptions = opening.settings.values();
     let mut pages = Vec::new();
     for address in &stated.metrics_listen {
@@ -120,7 +120,7 @@ async fn open(opening: Opening<'_>) -> Result<Box<dyn OpenedFrontEnd>, FrontEndE
 }
 
 impl OpenedFrontEnd for OpenedEtcd {
-    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<Work<'static, ()>, ListenError> {
+    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<BoxFuture<'static, ()>, ListenError> {
         let service = self.service.with_pages_on(listen_on(self.pages)?);
         Ok(Box::pin(service.serve(listen_on(self.ports)?, member, shutdown)))
     }

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use node::Protocol;
-use server::{Ensemble, FrontEnd, FrontEndError, OpenedFrontEnd, Opening, ProtocolCommand, TlsMode, Work};
+use server::{BoxFuture, Ensemble, FrontEnd, FrontEndError, OpenContext, OpenedFrontEnd, ProtocolCommand, TlsMode};
 use settings::Section;
 use tls::Acceptor;
 
@@ -70,7 +70,7 @@ impl FrontEnd for KafkaFrontEnd {
         Arc::new(Kafka::new(settings.values::<Settings>().rules.clone()))
     }
 
-    fn open<'a>(&'a self, opening: Opening<'a>) -> Work<'a, Result<Box<dyn OpenedFrontEnd>, FrontEndError>> {
+    fn open<'a>(&'a self, opening: OpenContext<'a>) -> BoxFuture<'a, Result<Box<dyn OpenedFrontEnd>, FrontEndError>> {
         Box::pin(async move {
             let settings = opening.settings.values::<Settings>().clone();
             let tls = match settings.tls.settings(opening.base) {

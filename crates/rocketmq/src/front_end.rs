@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use node::{Handle, Protocol};
 use server::{
-    Ensemble, FrontEnd, FrontEndError, ListenError, OpenedFrontEnd, Opening, Pages, Port, ProtocolCommand, TlsMode,
-    Work, listen_on,
+    BoxFuture, Ensemble, FrontEnd, FrontEndError, ListenError, OpenContext, OpenedFrontEnd, Pages, Port,
+    ProtocolCommand, TlsMode, listen_on,
 };
 use settings::Section;
 use settings::translation::Address;
@@ -74,7 +74,7 @@ impl FrontEnd for RocketMqFrontEnd {
         Arc::new(RocketMq { limits: settings.values::<RocketMqSettings>().limits })
     }
 
-    fn open<'a>(&'a self, opening: Opening<'a>) -> Work<'a, Result<Box<dyn OpenedFrontEnd>, FrontEndError>> {
+    fn open<'a>(&'a self, opening: OpenContext<'a>) -> BoxFuture<'a, Result<Box<dyn OpenedFrontEnd>, FrontEndError>> {
         Box::pin(async move {
             let settings = opening.settings.values::<RocketMqSettings>().clone();
             let acceptor = match settings.tls.settings(opening.base) {
@@ -113,7 +113,7 @@ impl OpenedFrontEnd for OpenPorts {
         pages(&self.served)
     }
 
-    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<Work<'static, ()>, ListenError> {
+    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<BoxFuture<'static, ()>, ListenError> {
         let OpenPorts { ports, settings, tls, served } = *self;
         let listeners = listen_on(ports)?;
         Ok(Box::pin(async move { serve(listeners, settings, tls, member, shutdown, &served).await }))

@@ -10,7 +10,7 @@ use sorting::Scratch;
 use state::State;
 
 use crate::live::Target;
-use crate::{Import, ImportedRows, Work};
+use crate::{BoxFuture, Import, ImportedRows};
 
 /// The text for standard output, or why there is none.
 pub type CommandResult = Result<String, CommandError>;
@@ -50,7 +50,7 @@ pub enum CommandAction {
 }
 
 /// Runs a command with its arguments.
-pub type RunCommand = Box<dyn Fn(&ArgMatches) -> Work<'static, CommandResult>>;
+pub type RunCommand = Box<dyn Fn(&ArgMatches) -> BoxFuture<'static, CommandResult>>;
 
 /// Translates the configuration that the arguments name. The error says what stands in the way.
 pub type TranslateConfiguration = Box<dyn Fn(&ArgMatches, &dyn Schema) -> Result<String, String>>;
@@ -68,7 +68,7 @@ pub type ImportResult = Result<(ImportedRows, String), String>;
 pub type FollowData = Box<dyn Fn(&ArgMatches, Arc<dyn Target>) -> Followed>;
 
 /// The end of a copy: a report, or what is wrong.
-pub type Followed = Work<'static, Result<String, String>>;
+pub type Followed = BoxFuture<'static, Result<String, String>>;
 
 /// Writes a state to this path, where nothing is yet, and returns a report for people. The program renames the path when it is
 /// complete, and removes it after an error.
@@ -85,7 +85,7 @@ pub struct Imported {
 impl ProtocolCommand {
     /// The command `conclave NAME`. Name, help and arguments are those of `A`.
     #[must_use]
-    pub fn new<A: Parser + 'static>(run: fn(A) -> Work<'static, CommandResult>) -> ProtocolCommand {
+    pub fn new<A: Parser + 'static>(run: fn(A) -> BoxFuture<'static, CommandResult>) -> ProtocolCommand {
         let action = CommandAction::Run(Box::new(move |matches| run(arguments(matches))));
         ProtocolCommand { description: A::command(), action }
     }

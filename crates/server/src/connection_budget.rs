@@ -26,7 +26,7 @@ pub struct ConnectionShare {
 
 /// One connection in the budget, until this value is dropped.
 #[derive(Debug)]
-pub(crate) struct Admitted {
+pub(crate) struct BudgetPermit {
     share: Arc<ConnectionShare>,
     _permit: OwnedSemaphorePermit,
 }
@@ -73,14 +73,14 @@ impl ConnectionShare {
     }
 
     /// Counts a new connection, unless the protocol's reserve and the common part are full.
-    pub(crate) fn admit(self: &Arc<Self>) -> Option<Admitted> {
+    pub(crate) fn admit(self: &Arc<Self>) -> Option<BudgetPermit> {
         let parts = [&self.reserve, &self.budget.common];
         let Some(permit) = parts.into_iter().find_map(|part| Arc::clone(part).try_acquire_owned().ok()) else {
             self.refused.fetch_add(1, Ordering::Relaxed);
             return None;
         };
         self.open.fetch_add(1, Ordering::Relaxed);
-        Some(Admitted { share: Arc::clone(self), _permit: permit })
+        Some(BudgetPermit { share: Arc::clone(self), _permit: permit })
     }
 
     /// The log line for a refused connection.
@@ -90,7 +90,7 @@ impl ConnectionShare {
     }
 }
 
-impl Drop for Admitted {
+impl Drop for BudgetPermit {
     fn drop(&mut self) {
         self.share.open.fetch_sub(1, Ordering::Relaxed);
     }

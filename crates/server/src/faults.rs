@@ -10,7 +10,7 @@ use state::{LeaseId, TableSpec, Transaction};
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, oneshot};
 
-use crate::{Scope, Work};
+use crate::{BoxFuture, Scope};
 
 const ASKED: &str = "a test asked for this panic";
 
@@ -64,7 +64,7 @@ impl Fault {
 }
 
 /// The main task of a protocol, with [`Faults::serving`] and [`Faults::block_threads`].
-pub async fn with_serving_fault(work: Work<'static, ()>, scope: Arc<Scope>) {
+pub async fn with_serving_fault(work: BoxFuture<'static, ()>, scope: Arc<Scope>) {
     tokio::select! {
         () = work => {}
         () = scope.faults.serving.notified() => panic!("{ASKED}"),

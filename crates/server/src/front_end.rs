@@ -1,4 +1,4 @@
-//! How a protocol describes itself to the program, once. The program has a list of these descriptions and knows nothing else of
+//! The description of a protocol for the program. The program has a list of these descriptions and knows nothing else of
 //! any protocol: configuration keys, ports, pages and the output of `conclave dev` follow from them.
 
 use std::error::Error;
@@ -17,7 +17,7 @@ use crate::{ListenError, Port, ProtocolCommand};
 pub type FrontEndError = Box<dyn Error + Send + Sync>;
 
 /// Something that takes a while.
-pub type Work<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// One protocol, as the program sees it.
 pub trait FrontEnd: Send + Sync {
@@ -62,7 +62,7 @@ pub trait FrontEnd: Send + Sync {
     ///
     /// # Errors
     /// What cannot be read or opened. The member does not start then.
-    fn open<'a>(&'a self, opening: Opening<'a>) -> Work<'a, Result<Box<dyn OpenedFrontEnd>, FrontEndError>>;
+    fn open<'a>(&'a self, opening: OpenContext<'a>) -> BoxFuture<'a, Result<Box<dyn OpenedFrontEnd>, FrontEndError>>;
 
     /// A command that tries this protocol, or lines of a configuration file, for people to paste. Several lines stand below each other.
     fn example(&self, ensemble: &Ensemble<'_>) -> String;
@@ -87,7 +87,7 @@ pub trait FrontEnd: Send + Sync {
 
     /// Asks the source of a finished live import whether it went on. Returns a line that says how far the data reach, and what
     /// was checked. The error says why the source may have newer writes.
-    fn check_source<'a>(&'a self, _finished: &'a crate::live::Standing) -> Work<'a, Result<String, String>> {
+    fn check_source<'a>(&'a self, _finished: &'a crate::live::ImportStatus) -> BoxFuture<'a, Result<String, String>> {
         Box::pin(std::future::ready(Ok("note: writes that the source took after --finish are missing".to_owned())))
     }
 
@@ -118,7 +118,7 @@ pub struct Ensemble<'a> {
 }
 
 /// What a protocol is opened with.
-pub struct Opening<'a> {
+pub struct OpenContext<'a> {
     /// Its section of the configuration, checked.
     pub settings: &'a Section,
     /// The folder to which files in the settings are relative.
@@ -143,7 +143,7 @@ pub trait OpenedFrontEnd: Send {
     ///
     /// # Errors
     /// A port cannot listen.
-    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<Work<'static, ()>, ListenError>;
+    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<BoxFuture<'static, ()>, ListenError>;
 }
 
 /// Pages of a protocol on the admin address.

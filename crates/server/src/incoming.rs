@@ -20,7 +20,7 @@ use tokio::time::{Sleep, sleep, timeout};
 use tracing::{debug, info, warn};
 
 use crate::Scope;
-use crate::limits::{Place, Places};
+use crate::limits::{ConnectionLimiter, ConnectionPermit};
 
 /// The most TLS handshakes at a time on the ports of one [`Incoming`]. Further clients wait.
 const HANDSHAKES: usize = 1024;
@@ -50,7 +50,7 @@ pub struct AcceptOptions {
     /// How long a client may take to send its first byte, if that is less than the [`Scope`] allows.
     pub first_byte_timeout: Option<Duration>,
     /// The protocol's own limits. Those of the [`Scope`] apply as well.
-    pub places: Arc<Places>,
+    pub limiter: Arc<ConnectionLimiter>,
 }
 
 impl Default for AcceptOptions {
@@ -60,7 +60,7 @@ impl Default for AcceptOptions {
             tls: TlsMode::Off,
             handshake_timeout: Duration::from_secs(10),
             first_byte_timeout: None,
-            places: Arc::default(),
+            limiter: Arc::default(),
         }
     }
 }
@@ -72,8 +72,8 @@ pub struct Connection {
     pub client: SocketAddr,
     /// The connection itself.
     pub wire: MaybeTls,
-    /// Its place among the limits.
-    pub place: Place,
+    /// Its permit among the limits.
+    pub permit: ConnectionPermit,
 }
 
 /// Accepts the connections that come to some ports. A slow handshake delays no other client. The ports close when this value is
@@ -85,7 +85,7 @@ pub struct Incoming {
     listeners: Vec<TcpListener>,
     options: AcceptOptions,
     handshakes: JoinSet<Option<Connection>>,
-    handshake_places: Arc<Semaphore>,
+    handshake_permits: Arc<Semaphore>,
     pause: Option<Pin<Box<Sleep>>>,
     scope: Option<Arc<Scope>>,
     refusal_lines: LogThrottle,
@@ -95,9 +95,17 @@ impl Incoming {
     /// The connections that come to `listeners`.
     #[must_use]
     pub fn new(listeners: Vec<TcpListener>, options: AcceptOptions) -> Incoming {
-        let handshake_places = Arc::new(Semaphore::new(HANDSHAKES));
+        let handshake_permits = Arc::new(Semaphore::new(HANDSHAKES));
         let (scope, refusal_lines) = (Scope::current(), LogThrottle::default());
-        Incoming { listeners, options, handshakes: JoinSet::new(), handshake_places, pause: None, scope, refusal_lines }
+        Incoming {
+            listeners,
+            options,
+            handshakes: JoinSet::new(),
+            handshake_permits,
+            pause: None,
+            scope,
+            refusal_lines,
+        }
     }
 
     /// The next connection. Nothing is lost if the future is dropped.
@@ -107,8 +115,8 @@ impl Incoming {
 
     fn poll_accept(&mut self, context: &mut Context<'_>) -> Poll<Connection> {
         loop {
-            while let Poll::Ready(Some(shaken)) = self.handshakes.poll_join_next(context) {
-                if let Ok(Some(connection)) = shaken {
+            while let Poll::Ready(Some(finished)) = self.handshakes.poll_join_next(context) {
+                if let Ok(Some(connection)) = finished {
                     return Poll::Ready(connection);
                 }
             }
@@ -133,41 +141,41 @@ impl Incoming {
         }
     }
 
-    /// A place within the protocol's own limits and those of all protocols.
-    fn place(&self, client: SocketAddr) -> Option<Place> {
+    /// A permit within the protocol's own limits and those of all protocols.
+    fn permit(&self, client: SocketAddr) -> Option<ConnectionPermit> {
         let refused = |reason: &dyn Fn() -> String| {
             if self.refusal_lines.allows(Instant::now()) {
                 warn!(%client, "{}", reason());
             }
         };
-        let mut place =
-            self.options.places.take(client.ip()).inspect_err(|error| refused(&|| error.to_string())).ok()?;
+        let mut permit =
+            self.options.limiter.acquire(client.ip()).inspect_err(|error| refused(&|| error.to_string())).ok()?;
         if let Some(scope) = &self.scope {
-            place.admitted = scope.connections.admit();
-            if place.admitted.is_none() {
+            permit.budget = scope.connections.admit();
+            if permit.budget.is_none() {
                 refused(&|| scope.connections.refusal(scope.name));
                 return None;
             }
         }
-        Some(place)
+        Some(permit)
     }
 
-    /// The connection, if there is a place for it and nothing to wait for. First bytes and handshakes are awaited in tasks.
+    /// The connection, if there is a permit for it and nothing to wait for. First bytes and handshakes are awaited in tasks.
     fn admit(&mut self, socket: TcpStream, client: SocketAddr) -> Option<Connection> {
         let client = SocketAddr::new(client.ip().to_canonical(), client.port());
-        let place = self.place(client)?;
+        let permit = self.permit(client)?;
         // Small answers must not wait for the acknowledgement of earlier ones. A lost connection fails at its first read.
         let _ = socket.set_nodelay(true);
         let own = self.options.first_byte_timeout;
         let silence = self.scope.as_ref().map(|scope| scope.first_byte_timeout.min(own.unwrap_or(Duration::MAX)));
         let (acceptor, is_required) = match (&self.options.tls, silence) {
-            (TlsMode::Off, None) => return Some(Connection { client, wire: MaybeTls::Plain(socket), place }),
+            (TlsMode::Off, None) => return Some(Connection { client, wire: MaybeTls::Plain(socket), permit }),
             (TlsMode::Off, Some(silence)) => {
                 self.handshakes.spawn(async move {
-                    has_spoken(&socket, client, silence).await.then(|| Connection {
+                    has_first_byte(&socket, client, silence).await.then(|| Connection {
                         client,
                         wire: MaybeTls::Plain(socket),
-                        place,
+                        permit,
                     })
                 });
                 return None;
@@ -175,18 +183,18 @@ impl Incoming {
             (TlsMode::Required(acceptor), _) => (Arc::clone(acceptor), true),
             (TlsMode::Optional(acceptor), _) => (Arc::clone(acceptor), false),
         };
-        let (patience, places) = (self.options.handshake_timeout, Arc::clone(&self.handshake_places));
+        let (handshake_timeout, permits) = (self.options.handshake_timeout, Arc::clone(&self.handshake_permits));
         self.handshakes.spawn(async move {
-            if !has_spoken(&socket, client, silence.unwrap_or(patience)).await {
+            if !has_first_byte(&socket, client, silence.unwrap_or(handshake_timeout)).await {
                 return None;
             }
             // On the heap, so that a silent client does not cost the memory of a handshake.
-            match Box::pin(encrypt(socket, &acceptor, is_required, patience, &places)).await {
-                Ok(wire) => return Some(Connection { client, wire, place }),
+            match Box::pin(encrypt(socket, &acceptor, is_required, handshake_timeout, &permits)).await {
+                Ok(wire) => return Some(Connection { client, wire, permit }),
                 Err(error) => match tls::certificate_refusal(&error) {
                     Some(reason) => warn!(%client, reason, "client certificate rejected"),
                     None if error.kind() == io::ErrorKind::TimedOut => {
-                        info!(%client, "TLS handshake timed out after {patience:?}");
+                        info!(%client, "TLS handshake timed out after {handshake_timeout:?}");
                     }
                     None => info!(%client, %error, "TLS handshake failed"),
                 },
@@ -198,7 +206,7 @@ impl Incoming {
 }
 
 /// Waits for the client's first byte, and leaves it in the socket. False if the client closes or is silent for too long.
-async fn has_spoken(socket: &TcpStream, client: SocketAddr, silence: Duration) -> bool {
+async fn has_first_byte(socket: &TcpStream, client: SocketAddr, silence: Duration) -> bool {
     let peeked = timeout(silence, socket.peek(&mut [0])).await;
     if peeked.is_err() {
         debug!(%client, "connection closed: no first byte within {silence:?}");
@@ -210,15 +218,15 @@ async fn encrypt(
     socket: TcpStream,
     acceptor: &Acceptor,
     is_required: bool,
-    patience: Duration,
-    places: &Semaphore,
+    handshake_timeout: Duration,
+    handshakes: &Semaphore,
 ) -> io::Result<MaybeTls> {
     let is_encrypted = tls::begins_encrypted(&socket).await?;
     if !is_encrypted && !is_required {
         return Ok(MaybeTls::Plain(socket));
     }
-    let _place = places.acquire().await.map_err(io::Error::other)?;
-    let encrypted = timeout(patience, acceptor.accept(socket)).await??;
+    let _permit = handshakes.acquire().await.map_err(io::Error::other)?;
+    let encrypted = timeout(handshake_timeout, acceptor.accept(socket)).await??;
     Ok(MaybeTls::Encrypted(Box::new(encrypted.into())))
 }
 
@@ -305,8 +313,8 @@ mod tests {
 
     #[tokio::test]
     async fn connections_come_from_all_ports_within_the_limits() {
-        let places = Places::new(ConnectionLimits { connections: 2, connections_per_address: 0 });
-        let (mut incoming, addresses) = ports(AcceptOptions { places, ..AcceptOptions::default() }).await;
+        let limiter = ConnectionLimiter::new(ConnectionLimits { connections: 2, connections_per_address: 0 });
+        let (mut incoming, addresses) = ports(AcceptOptions { limiter, ..AcceptOptions::default() }).await;
         let mut clients = Vec::new();
         let mut accepted = Vec::new();
         for address in &addresses {

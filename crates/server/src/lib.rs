@@ -1,4 +1,4 @@
-//! What every protocol's server needs, and how a protocol describes itself to the program.
+//! The frame of all front ends: the description of a protocol, and the listeners, limits and imports that every protocol needs.
 //!
 //! | module | what it holds |
 //! |---|---|
@@ -44,13 +44,13 @@ pub use command::{
 };
 pub use connection_budget::{ConnectionBudget, ConnectionShare};
 pub use explanation::{Explanation, ProtocolEvent};
-pub use front_end::{Ensemble, FrontEnd, FrontEndError, OpenedFrontEnd, Opening, Pages, Work};
+pub use front_end::{BoxFuture, Ensemble, FrontEnd, FrontEndError, OpenContext, OpenedFrontEnd, Pages};
 pub use import::{Import, ImportError, ImportedRows};
 pub use incoming::{AcceptOptions, Connection, Incoming, TlsMode};
-pub use limits::{ConnectionLimits, Place, Places, TooManyConnections};
+pub use limits::{ConnectionLimiter, ConnectionLimits, ConnectionPermit, TooManyConnections};
 pub use listen::{Listen, ListenError, Port, bind, bind_each, listen_on};
 pub use metrics::MetricsPage;
 pub use scope::{Scope, inherit_scope};
-pub use serving::{has_state_for, is_stopping, serve_connections, told_to_stop, while_leading};
+pub use serving::{is_stopping, serve_connections, wait_for_shutdown, wait_until_caught_up, while_leading};
 pub use sorting::Scratch;
 pub use tls_files::TlsFiles;

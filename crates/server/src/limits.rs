@@ -1,11 +1,11 @@
-//! How many connections there may be at a time, in all and from one address. Knows no socket.
+//! Limits on the number of connections, in all and from one address. Knows no socket.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use crate::connection_budget::Admitted;
+use crate::connection_budget::BudgetPermit;
 
 /// The most connections at a time; 0 means no limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -16,30 +16,30 @@ pub struct ConnectionLimits {
     pub connections_per_address: usize,
 }
 
-/// Places for connections. Ports that share a limit share this value.
+/// Counts connections against their limits. Ports that share a limit share this value.
 #[derive(Debug, Default)]
-pub struct Places {
+pub struct ConnectionLimiter {
     limits: ConnectionLimits,
-    taken: Mutex<Taken>,
+    taken: Mutex<Counts>,
     refused: AtomicU64,
 }
 
 #[derive(Debug, Default)]
-struct Taken {
+struct Counts {
     count: usize,
     by_address: BTreeMap<IpAddr, usize>,
 }
 
-/// A connection's place. It is free again when this value is dropped.
+/// A connection's permit. It is free again when this value is dropped.
 #[derive(Debug)]
-pub struct Place {
-    places: Arc<Places>,
+pub struct ConnectionPermit {
+    limiter: Arc<ConnectionLimiter>,
     address: IpAddr,
     /// The connection in the budget of all protocols.
-    pub(crate) admitted: Option<Admitted>,
+    pub(crate) budget: Option<BudgetPermit>,
 }
 
-/// A connection has no place.
+/// A connection has no permit.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("too many connections: {limit} = {value}")]
 pub struct TooManyConnections {
@@ -47,18 +47,18 @@ pub struct TooManyConnections {
     value: usize,
 }
 
-impl Places {
-    /// As many places as the limits allow.
+impl ConnectionLimiter {
+    /// A limiter without connections.
     #[must_use]
-    pub fn new(limits: ConnectionLimits) -> Arc<Places> {
-        Arc::new(Places { limits, ..Places::default() })
+    pub fn new(limits: ConnectionLimits) -> Arc<ConnectionLimiter> {
+        Arc::new(ConnectionLimiter { limits, ..ConnectionLimiter::default() })
     }
 
-    /// A place for a connection from this address.
+    /// A permit for a connection from this address.
     ///
     /// # Errors
     /// The limit that is reached.
-    pub fn take(self: &Arc<Places>, address: IpAddr) -> Result<Place, TooManyConnections> {
+    pub fn acquire(self: &Arc<ConnectionLimiter>, address: IpAddr) -> Result<ConnectionPermit, TooManyConnections> {
         let ConnectionLimits { connections, connections_per_address } = self.limits;
         let mut taken = self.taken();
         let from_address = taken.by_address.get(&address).copied().unwrap_or(0);
@@ -72,7 +72,7 @@ impl Places {
         }
         taken.count += 1;
         taken.by_address.insert(address, from_address + 1);
-        Ok(Place { places: Arc::clone(self), address, admitted: None })
+        Ok(ConnectionPermit { limiter: Arc::clone(self), address, budget: None })
     }
 
     /// How many connections were refused so far.
@@ -81,14 +81,14 @@ impl Places {
         self.refused.load(Ordering::Relaxed)
     }
 
-    fn taken(&self) -> MutexGuard<'_, Taken> {
+    fn taken(&self) -> MutexGuard<'_, Counts> {
         self.taken.lock().expect("nothing panics while the lock is held")
     }
 }
 
-impl Drop for Place {
+impl Drop for ConnectionPermit {
     fn drop(&mut self) {
-        let mut taken = self.places.taken();
+        let mut taken = self.limiter.taken();
         taken.count -= 1;
         let left = taken.by_address.get(&self.address).map_or(0, |count| count - 1);
         if left == 0 {
@@ -104,27 +104,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_is_refused_at_each_limit_and_free_again_after_its_connection() {
-        let places = Places::new(ConnectionLimits { connections: 3, connections_per_address: 2 });
+    fn a_permit_is_refused_at_each_limit_and_free_again_after_its_connection() {
+        let limiter = ConnectionLimiter::new(ConnectionLimits { connections: 3, connections_per_address: 2 });
         let [one, other] = [IpAddr::from([10, 0, 0, 1]), IpAddr::from([10, 0, 0, 2])];
-        let first = places.take(one).expect("the first");
-        let _second = places.take(one).expect("the second");
-        let refusal = places.take(one).expect_err("the address has two already").to_string();
+        let first = limiter.acquire(one).expect("the first");
+        let _second = limiter.acquire(one).expect("the second");
+        let refusal = limiter.acquire(one).expect_err("the address has two already").to_string();
         assert_eq!(refusal, "too many connections: connections_per_address = 2");
-        let _third = places.take(other).expect("another address");
-        let refusal = places.take(other).expect_err("there are three already").to_string();
+        let _third = limiter.acquire(other).expect("another address");
+        let refusal = limiter.acquire(other).expect_err("there are three already").to_string();
         assert_eq!(refusal, "too many connections: connections = 3");
         drop(first);
-        let _again = places.take(one).expect("a place is free");
-        assert_eq!(places.refused(), 2);
+        let _again = limiter.acquire(one).expect("a place is free");
+        assert_eq!(limiter.refused(), 2);
     }
 
     #[test]
     fn zero_is_no_limit() {
-        let places = Places::new(ConnectionLimits::default());
-        let taken: Vec<_> = (0..1000).map(|_| places.take(IpAddr::from([10, 0, 0, 1]))).collect();
+        let limiter = ConnectionLimiter::new(ConnectionLimits::default());
+        let taken: Vec<_> = (0..1000).map(|_| limiter.acquire(IpAddr::from([10, 0, 0, 1]))).collect();
         assert!(taken.iter().all(Result::is_ok));
         drop(taken);
-        assert!(places.taken().by_address.is_empty(), "nothing is kept of addresses without connections");
+        assert!(limiter.taken().by_address.is_empty(), "nothing is kept of addresses without connections");
     }
 }

@@ -1,4 +1,4 @@
-//! What the program knows of a protocol without its help: its threads, its connections and its panics. Knows no protocol by name.
+//! The scope of a protocol: its threads, its connections and its panics, which the program tracks without its help. Knows no protocol by name.
 //!
 //! Each thread of a protocol is in its [`Scope`]. So [`crate::Incoming`] finds the protocol's limits, and the panic hook finds its counter.
 

@@ -17,13 +17,13 @@ use tracing::info;
 use crate::incoming::{Connection, Incoming};
 
 /// How long requests under way may take once the member stops. It is shorter than the member itself waits.
-pub const STOP_GRACE: Duration = Duration::from_secs(1);
+pub const SHUTDOWN_GRACE: Duration = Duration::from_secs(1);
 
 /// The pause before work of the leader begins again after a panic.
 const PANIC_PAUSE: Duration = Duration::from_millis(250);
 
 /// Waits until the member stops: the value becomes true, or its sender is gone.
-pub async fn told_to_stop(mut shutdown: Receiver<bool>) {
+pub async fn wait_for_shutdown(mut shutdown: Receiver<bool>) {
     // An error means that the sender is gone.
     let _ = shutdown.wait_for(|stop| *stop).await;
 }
@@ -35,14 +35,14 @@ pub fn is_stopping(shutdown: &Receiver<bool>) -> bool {
 }
 
 /// Serves each connection by `serve`, in a task of its own, until `shutdown` becomes true. Then the ports close. Each connection has
-/// [`STOP_GRACE`] to answer its requests and to end: `serve` needs a receiver of its own to notice. What is left is closed.
+/// [`SHUTDOWN_GRACE`] to answer its requests and to end: `serve` needs a receiver of its own to notice. What is left is closed.
 pub async fn serve_connections<F: Future<Output = ()> + Send + 'static>(
     mut incoming: Incoming,
     shutdown: Receiver<bool>,
     serve: impl Fn(Connection) -> F,
 ) {
     let mut served = JoinSet::new();
-    let stopped = told_to_stop(shutdown);
+    let stopped = wait_for_shutdown(shutdown);
     tokio::pin!(stopped);
     loop {
         tokio::select! {
@@ -66,7 +66,7 @@ pub async fn serve_connections<F: Future<Output = ()> + Send + 'static>(
     }
     drop(incoming);
     let ended = async { while served.join_next().await.is_some() {} };
-    if timeout(STOP_GRACE, ended).await.is_err() {
+    if timeout(SHUTDOWN_GRACE, ended).await.is_err() {
         served.shutdown().await;
     }
 }
@@ -92,12 +92,12 @@ fn is_in_charge(status: &Status, protocol: &str) -> bool {
 
 /// `led` tells the term in which the member leads.
 async fn in_each_term<T, F: Future<Output = ()>>(
-    mut standing: Receiver<T>,
+    mut status_changes: Receiver<T>,
     led: impl Fn(&T) -> Option<u64>,
     mut work: impl FnMut() -> F,
 ) {
     loop {
-        let leading = standing.wait_for(|status| led(status).is_some()).await;
+        let leading = status_changes.wait_for(|status| led(status).is_some()).await;
         let Ok(term) = leading.map(|status| led(&status)) else { return };
         let work = async {
             while has_panicked(async { work().await }).await {
@@ -107,7 +107,7 @@ async fn in_each_term<T, F: Future<Output = ()>>(
         };
         tokio::select! {
             () = work => {}
-            ended = standing.wait_for(|status| led(status) != term) => if ended.is_err() { return },
+            ended = status_changes.wait_for(|status| led(status) != term) => if ended.is_err() { return },
         }
     }
 }
@@ -124,11 +124,11 @@ async fn has_panicked(work: impl Future<Output = ()>) -> bool {
 
 /// Waits until a member that starts has caught up, for a protocol whose clients read the member's own state. If it is false, the
 /// connection is to be closed: the client then tries another member.
-pub async fn has_state_for(client: SocketAddr, member: &Handle, shutdown: &Receiver<bool>) -> bool {
+pub async fn wait_until_caught_up(client: SocketAddr, member: &Handle, shutdown: &Receiver<bool>) -> bool {
     tokio::select! {
         biased;
         caught_up = member.caught_up_soon() => caught_up.inspect_err(|why| info!(%client, "connection closed: {why}")).is_ok(),
-        () = told_to_stop(shutdown.clone()) => false,
+        () = wait_for_shutdown(shutdown.clone()) => false,
     }
 }
 
@@ -155,7 +155,7 @@ mod tests {
                 async move {
                     while let Ok(byte) = connection.read_u8().await {
                         taken.send(byte).unwrap();
-                        told_to_stop(stopped.clone()).await;
+                        wait_for_shutdown(stopped.clone()).await;
                         connection.write_u8(byte).await.unwrap();
                     }
                 }
@@ -181,7 +181,7 @@ mod tests {
 
     #[tokio::test]
     async fn work_of_the_leader_begins_again_after_a_panic() {
-        let (_standing, changes) = watch::channel(Some(3));
+        let (_status_changes, changes) = watch::channel(Some(3));
         let (events, mut attempts) = mpsc::unbounded_channel();
         let mut count = 0;
         let work = move || {
@@ -202,7 +202,7 @@ mod tests {
                 self.0.send("ended").unwrap();
             }
         }
-        let (standing, changes) = watch::channel(None);
+        let (status_changes, changes) = watch::channel(None);
         let (events, mut told) = mpsc::unbounded_channel();
         let work = move || {
             let events = events.clone();
@@ -213,15 +213,15 @@ mod tests {
             }
         };
         let leading = tokio::spawn(in_each_term(changes, |term| *term, work));
-        standing.send_replace(Some(3));
+        status_changes.send_replace(Some(3));
         assert_eq!(told.recv().await, Some("begun"));
         // The same term again changes nothing.
-        standing.send_replace(Some(3));
-        standing.send_replace(Some(4));
+        status_changes.send_replace(Some(3));
+        status_changes.send_replace(Some(4));
         assert_eq!([told.recv().await, told.recv().await], [Some("ended"), Some("begun")]);
-        standing.send_replace(None);
+        status_changes.send_replace(None);
         assert_eq!(told.recv().await, Some("ended"));
-        drop(standing);
+        drop(status_changes);
         leading.await.unwrap();
         assert_eq!(told.recv().await, None);
     }

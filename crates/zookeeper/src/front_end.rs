@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use node::{Handle, Protocol};
 use server::{
-    Ensemble, FrontEnd, FrontEndError, Listen, ListenError, OpenedFrontEnd, Opening, Pages, Port, ProtocolCommand,
-    Work, bind_each, listen_on,
+    BoxFuture, Ensemble, FrontEnd, FrontEndError, Listen, ListenError, OpenContext, OpenedFrontEnd, Pages, Port,
+    ProtocolCommand, bind_each, listen_on,
 };
 use settings::Section;
 use tls::Acceptor;
@@ -98,7 +98,7 @@ impl FrontEnd for ZooKeeperFrontEnd {
         Arc::new(ZooKeeper::new(settings.values::<ZooKeeperSettings>().rules.clone()))
     }
 
-    fn open<'a>(&'a self, opening: Opening<'a>) -> Work<'a, Result<Box<dyn OpenedFrontEnd>, FrontEndError>> {
+    fn open<'a>(&'a self, opening: OpenContext<'a>) -> BoxFuture<'a, Result<Box<dyn OpenedFrontEnd>, FrontEndError>> {
         Box::pin(async move {
             let settings: &ZooKeeperSettings = opening.settings.values();
             let mut secure = Vec::new();
@@ -138,7 +138,7 @@ impl FrontEnd for ZooKeeperFrontEnd {
         ]
     }
 
-    fn check_source<'a>(&'a self, finished: &'a server::live::Standing) -> Work<'a, Result<String, String>> {
+    fn check_source<'a>(&'a self, finished: &'a server::live::ImportStatus) -> BoxFuture<'a, Result<String, String>> {
         Box::pin(moving::check_source(finished))
     }
 
@@ -165,7 +165,7 @@ impl OpenedFrontEnd for OpenPorts {
         pages(&self.served)
     }
 
-    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<Work<'static, ()>, ListenError> {
+    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<BoxFuture<'static, ()>, ListenError> {
         let OpenPorts { options, plain, secure, served } = *self;
         let (plain, secure) = (listen_on(plain)?, listen_on(secure)?);
         Ok(Box::pin(async move {

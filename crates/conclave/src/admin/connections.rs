@@ -15,7 +15,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use node::{Charge, Encryption, Slot};
-use server::told_to_stop;
+use server::wait_for_shutdown;
 use socket2::SockRef;
 use tls::MaybeTls;
 use tokio::net::{TcpListener, TcpStream};
@@ -67,7 +67,7 @@ pub(super) async fn serve(listener: TcpListener, server: Server) {
     };
     tokio::select! {
         () = accept => {}
-        () = told_to_stop(server.stop.clone()) => {}
+        () = wait_for_shutdown(server.stop.clone()) => {}
     }
     drop(listener);
     while connections.join_next().await.is_some() {}
@@ -78,7 +78,7 @@ impl Server {
         SockRef::from(&socket).set_tcp_user_timeout(Some(UNREAD_TIMEOUT))?;
         let wire = tokio::select! {
             wire = timeout(self.admin.timeout, self.handshake(socket)) => wire??,
-            () = told_to_stop(self.stop.clone()) => return Ok(()),
+            () = wait_for_shutdown(self.stop.clone()) => return Ok(()),
         };
         let is_trusted = IsTrusted(matches!(wire, MaybeTls::Encrypted(_)));
         let service = hyper::service::service_fn(|mut request: Request<Incoming>| async move {
@@ -94,7 +94,7 @@ impl Server {
         let mut connection = std::pin::pin!(builder.serve_connection(TokioIo::new(wire), service));
         tokio::select! {
             ended = connection.as_mut() => return ended.map_err(io::Error::other),
-            () = told_to_stop(self.stop.clone()) => connection.as_mut().graceful_shutdown(),
+            () = wait_for_shutdown(self.stop.clone()) => connection.as_mut().graceful_shutdown(),
         }
         connection.await.map_err(io::Error::other)
     }

@@ -8,7 +8,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Json, Response};
 use node::{Reason, StreamId};
 use serde::{Deserialize, Serialize};
-use server::live::{self, Stage, refusal, standing};
+use server::live::{self, Stage, import_status, refusal};
 
 use super::{Shared, starting};
 use crate::late;
@@ -33,7 +33,7 @@ pub(super) async fn show(State(shared): State<Arc<Shared>>) -> Response {
     }
     let view = handle.view();
     let line = |front_end: &&dyn server::FrontEnd| {
-        let found = standing(&view, late::number(*front_end));
+        let found = import_status(&view, late::number(*front_end));
         let stage = match found.as_ref().map(|found| found.stage) {
             None => "none",
             Some(Stage::Following) => "following",

@@ -9,7 +9,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Json, Response};
 use node::{Handle, ProtocolId, Reason, StreamId};
 use serde::{Deserialize, Serialize};
-use server::live::load::{Holdings, NEEDS_UPGRADE, PEER_VERSION};
+use server::live::load::{DataUsage, NEEDS_UPGRADE, PEER_VERSION};
 use server::live::refusal;
 
 use super::{Shared, starting};
@@ -28,7 +28,7 @@ pub(crate) struct LoadReport {
     /// `limits.request_bytes`.
     pub(crate) request_bytes: usize,
     /// The data of each protocol, by its name.
-    pub(crate) protocols: BTreeMap<String, Holdings>,
+    pub(crate) protocols: BTreeMap<String, DataUsage>,
 }
 
 pub(super) async fn show(State(shared): State<Arc<Shared>>) -> Response {
@@ -39,7 +39,7 @@ pub(super) async fn show(State(shared): State<Arc<Shared>>) -> Response {
     };
     let holdings = |front_end: &&dyn server::FrontEnd| {
         let protocol = front_end.protocol(&front_end.settings());
-        (front_end.name().to_owned(), Holdings::of(&view, protocol.id(), protocol.tables(), front_end.load_rules()))
+        (front_end.name().to_owned(), DataUsage::of(&view, protocol.id(), protocol.tables(), front_end.load_rules()))
     };
     let quotas = handle.limits().protocol_quotas.iter();
     let report = LoadReport {

@@ -5,7 +5,7 @@ use std::io::{BufRead as _, IsTerminal as _};
 use std::path::PathBuf;
 
 use anyhow::{Context as _, Error, bail, ensure};
-use server::live::load::{self, Holdings, Loaded, NEEDS_UPGRADE, PEER_VERSION, Source, staged_bytes};
+use server::live::load::{self, DataUsage, Loaded, NEEDS_UPGRADE, PEER_VERSION, Source, staged_bytes};
 
 use super::progress::ProgressBar;
 use crate::admin::{LoadReport, UpgradeReport};
@@ -40,10 +40,10 @@ pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let mut backup = super::read_protocol(&arguments.file, name)?;
     let doubts = super::doubts(&arguments.file, &backup);
     let revision = backup.state.revision();
-    let saved = Holdings::of(&backup.state, protocol.id(), protocol.tables(), rules);
+    let saved = DataUsage::of(&backup.state, protocol.id(), protocol.tables(), rules);
     ensure!(saved.rows > 0, "{file} has no data of {name}: check the file and --protocol");
     rules.adapt(&mut backup.state);
-    let loaded = Holdings::of(&backup.state, protocol.id(), protocol.tables(), rules);
+    let loaded = DataUsage::of(&backup.state, protocol.id(), protocol.tables(), rules);
     let source = Source { state: &backup.state, protocol: protocol.id(), tables: protocol.tables() };
 
     let reached = reach(&arguments.cluster).await?;
@@ -80,7 +80,7 @@ pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn amount(holdings: &Holdings) -> String {
+fn amount(holdings: &DataUsage) -> String {
     format!("{} rows ({} bytes)", holdings.rows, holdings.bytes)
 }
 
@@ -107,7 +107,7 @@ async fn look(reached: &Reached) -> anyhow::Result<(String, LoadReport)> {
 }
 
 /// Refuses a load that would fill the quota on its way, and keep other clients from writing until it fails.
-fn check_room(report: &LoadReport, name: &str, present: &Holdings, needed: u64) -> anyhow::Result<()> {
+fn check_room(report: &LoadReport, name: &str, present: &DataUsage, needed: u64) -> anyhow::Result<()> {
     if let Some(limit) = report.protocol_quotas.get(name).filter(|limit| needed > **limit) {
         bail!(
             "quota exceeded: the load needs {needed} bytes, {name}.quota_bytes = {limit}. Raise it. Nothing was changed"

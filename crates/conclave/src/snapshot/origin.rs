@@ -8,7 +8,7 @@ use std::path::Path;
 use anyhow::bail;
 use backup::Backup;
 use node::{LOG_FOLDER, SNAPSHOT_FOLDER};
-use server::live::{Stage, standing};
+use server::live::{Stage, import_status};
 use settings::packed;
 
 use crate::late;
@@ -44,7 +44,7 @@ pub(crate) fn check_format(file: &Path) -> anyhow::Result<()> {
 /// The protocols of which the backup holds only what a live import had copied so far.
 pub(crate) fn unfinished_imports(backup: &Backup) -> Vec<&'static str> {
     let unfinished = FRONT_ENDS.iter().filter(|front_end| {
-        standing(&backup.state, late::number(**front_end)).is_some_and(|import| import.stage != Stage::Open)
+        import_status(&backup.state, late::number(**front_end)).is_some_and(|import| import.stage != Stage::Open)
     });
     unfinished.map(|front_end| front_end.name()).collect()
 }

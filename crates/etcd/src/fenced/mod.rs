@@ -9,7 +9,7 @@ use std::io::Read as _;
 
 use access::Access;
 use anyhow::{Context as _, bail, ensure};
-use server::{CommandError, CommandResult, Work};
+use server::{BoxFuture, CommandError, CommandResult};
 
 use crate::wire::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use crate::wire::etcdserverpb::request_op::Request as Operation;
@@ -69,7 +69,7 @@ struct Lock {
 }
 
 /// Does what was asked for.
-pub(crate) fn run(arguments: Arguments) -> Work<'static, CommandResult> {
+pub(crate) fn run(arguments: Arguments) -> BoxFuture<'static, CommandResult> {
     Box::pin(async {
         write(arguments).await.map_err(|error| CommandError {
             message: format!("{error:#}"),

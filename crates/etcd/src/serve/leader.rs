@@ -40,7 +40,7 @@ pub(super) async fn caught_up(State(door): State<Door>, request: Request, next: 
     if !door.handle.has_caught_up() && is_guarded(request.uri().path()) {
         let refused = tokio::select! {
             caught_up = door.handle.caught_up() => caught_up.err().map(|why| status_of_question(&why.0)),
-            () = server::told_to_stop(door.shutdown.clone()) => Some(Refusal::Stopped.into()),
+            () = server::wait_for_shutdown(door.shutdown.clone()) => Some(Refusal::Stopped.into()),
         };
         if let Some(status) = refused {
             return status.into_http::<Body>();

@@ -33,7 +33,7 @@ use conclave_etcd::wire::v3lockpb::{LockRequest, UnlockRequest};
 use conclave_etcd::{Etcd, EtcdOptions, EtcdService, FRONT_END};
 use node::{MemberAddress, NodeId, Running};
 use prost::Message as _;
-use server::{FrontEnd as _, Opening};
+use server::{FrontEnd as _, OpenContext};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;

@@ -32,8 +32,8 @@ fn described(stated: &[(&str, &str)]) -> Section {
     section
 }
 
-fn opening<'a>(settings: &'a Section, base: &'a Path, ports: Vec<Port>) -> Opening<'a> {
-    Opening { settings, base, data: base, ports, encrypted_peers: false }
+fn opening<'a>(settings: &'a Section, base: &'a Path, ports: Vec<Port>) -> OpenContext<'a> {
+    OpenContext { settings, base, data: base, ports, encrypted_peers: false }
 }
 
 /// Serves the member a second time, as the program does it.

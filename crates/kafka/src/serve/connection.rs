@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kafka_protocol::messages::ApiKey;
-use server::{Connection, told_to_stop};
+use server::{Connection, wait_for_shutdown};
 use tokio::sync::watch::Receiver;
 use tracing::{debug, warn};
 
@@ -22,7 +22,7 @@ use crate::wire::{Frame, FrameError, answer_too_new};
 /// Serves a client until it leaves, sends bytes that are no request, or the member stops.
 pub(super) async fn serve(front: Arc<Front>, connection: Connection, shutdown: Receiver<bool>) {
     let client = connection.client;
-    if !server::has_state_for(client, &front.member, &shutdown).await {
+    if !server::wait_until_caught_up(client, &front.member, &shutdown).await {
         return;
     }
     if let Err(error) = serve_until_closed(&front, connection, shutdown).await {
@@ -41,7 +41,7 @@ async fn serve_until_closed(front: &Arc<Front>, connection: Connection, shutdown
         }
         let user = tokio::select! {
             user = log_in(front, users, &mut transport) => user?,
-            () = told_to_stop(shutdown.clone()) => None,
+            () = wait_for_shutdown(shutdown.clone()) => None,
         };
         let Some(user) = user else { return Ok(()) };
         caller.principal = format!("User:{user}");
@@ -49,7 +49,7 @@ async fn serve_until_closed(front: &Arc<Front>, connection: Connection, shutdown
     loop {
         let received = tokio::select! {
             received = transport.receive(|key| limit(&front.settings, key)) => received?,
-            () = told_to_stop(shutdown.clone()) => None,
+            () = wait_for_shutdown(shutdown.clone()) => None,
         };
         let Some(Received { key, bytes, mut held }) = received else { return Ok(()) };
         let answered = {

@@ -22,8 +22,8 @@ use std::sync::Arc;
 
 use node::Handle;
 use server::{
-    AcceptOptions, ConnectionLimits, Incoming, ListenError, OpenedFrontEnd, Pages, Places, Port, TlsMode, Work,
-    listen_on, serve_connections, while_leading,
+    AcceptOptions, BoxFuture, ConnectionLimiter, ConnectionLimits, Incoming, ListenError, OpenedFrontEnd, Pages, Port,
+    TlsMode, listen_on, serve_connections, while_leading,
 };
 use tokio::sync::watch::Receiver;
 
@@ -57,14 +57,14 @@ impl OpenedFrontEnd for Service {
         pages(&self.served)
     }
 
-    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<Work<'static, ()>, ListenError> {
+    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<BoxFuture<'static, ()>, ListenError> {
         let Service { ports, tls, settings, access, served } = *self;
         let listeners = listen_on(ports)?;
         let limits = ConnectionLimits {
             connections: settings.connections,
             connections_per_address: settings.connections_per_address,
         };
-        let options = AcceptOptions { tls, places: Places::new(limits), ..AcceptOptions::default() };
+        let options = AcceptOptions { tls, limiter: ConnectionLimiter::new(limits), ..AcceptOptions::default() };
         let cluster_id = cluster_id(&settings, &member.status().ensemble);
         let front = Arc::new(Front::new(member.connection(PROTOCOL), settings, access));
         let reports = Reports { member, cluster_id, active: front.active.subscribe() };

@@ -18,7 +18,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Decodable as _, Encodable as _, Request, StrBytes};
 use node::{Limits, MemberAddress, MemoryUse, NodeId, Options, Protocol, Running, Timing, start};
-use server::{FrontEnd as _, Listen, Opening, Port, bind};
+use server::{FrontEnd as _, Listen, OpenContext, Port, bind};
 use settings::Section;
 use tempfile::TempDir;
 use tls::{MaybeTls, MutualTls};
@@ -131,7 +131,7 @@ impl Member {
             limits,
         };
         let (base, data) = (folder.path(), folder.path());
-        let opening = Opening { settings: &settings, base, data, ports: vec![port], encrypted_peers: false };
+        let opening = OpenContext { settings: &settings, base, data, ports: vec![port], encrypted_peers: false };
         let opened = FRONT_END.open(opening).await.unwrap();
         let running = start(options, other.into_iter().chain([FRONT_END.protocol(&settings)]).collect()).await.unwrap();
         let shutdown = watch::Sender::new(false);

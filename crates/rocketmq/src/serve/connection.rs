@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use node::{Charge, Reason};
-use server::{Connection, is_stopping, told_to_stop};
+use server::{Connection, is_stopping, wait_for_shutdown};
 use tokio::io::AsyncWriteExt as _;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, sleep_until, timeout};
@@ -57,7 +57,7 @@ type Answered = Option<(i32, Answer, Charge)>;
 /// Serves a connection to its end. If it was a broker's last one, finds out whether the broker is dead.
 pub(super) async fn serve(front: Arc<Front>, connection: Connection) {
     let address = connection.client;
-    if !server::has_state_for(address, &front.member, &front.stopping).await {
+    if !server::wait_until_caught_up(address, &front.member, &front.stopping).await {
         return;
     }
     let client = Client::new(Arc::clone(&front));
@@ -130,7 +130,7 @@ impl Served {
                     Some(at) if at == deadline => return Err(End::Late("the client did not send its whole request")),
                     _ => return Ok(()),
                 },
-                () = told_to_stop(client.front.stopping.clone()) => break,
+                () = wait_for_shutdown(client.front.stopping.clone()) => break,
             }
         }
         // A frame that is half read may hold memory that an answer waits for.

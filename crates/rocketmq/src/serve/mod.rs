@@ -17,7 +17,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use node::{Handle, MemberRole};
-use server::{AcceptOptions, ConnectionLimits, Incoming, Places, TlsMode, serve_connections, while_leading};
+use server::{AcceptOptions, ConnectionLimiter, ConnectionLimits, Incoming, TlsMode, serve_connections, while_leading};
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio::sync::watch::Receiver;
@@ -50,7 +50,7 @@ pub(crate) struct Front {
     presence: Presence,
     heard: Heard,
     counters: Counters,
-    places: Arc<Places>,
+    places: Arc<ConnectionLimiter>,
     /// The first port.
     address: SocketAddr,
     /// Becomes true when the member stops.
@@ -76,8 +76,8 @@ pub(crate) async fn serve(
     let address = listeners.first().and_then(|listener| listener.local_addr().ok());
     let address = address.expect("the program opens a port at least, and an open port has an address");
     let RocketMqSettings { connections, connections_per_address, .. } = settings;
-    let places = Places::new(ConnectionLimits { connections, connections_per_address });
-    let options = AcceptOptions { tls, places: Arc::clone(&places), ..AcceptOptions::default() };
+    let places = ConnectionLimiter::new(ConnectionLimits { connections, connections_per_address });
+    let options = AcceptOptions { tls, limiter: Arc::clone(&places), ..AcceptOptions::default() };
     let routes = Routes::new(&settings);
     // The member's own requests, such as elections, take turns with those of connections.
     let member = member.connection(PROTOCOL);

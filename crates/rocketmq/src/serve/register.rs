@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use node::View;
-use server::told_to_stop;
+use server::wait_for_shutdown;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
@@ -161,7 +161,7 @@ impl Registering {
         tokio::select! {
             // Without the master, the answer says nothing of it.
             _ = timeout(MASTER_PATIENCE, master) => {}
-            () = told_to_stop(self.client.front.stopping.clone()) => {}
+            () = wait_for_shutdown(self.client.front.stopping.clone()) => {}
         }
         self.answer(&member.view())
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use conclave_rocketmq::FRONT_END;
 use node::{Handle, Limits, MemberAddress, NodeId, Options, Running, Timing, start};
-use server::{FrontEnd as _, Listen, Opening, bind};
+use server::{FrontEnd as _, Listen, OpenContext, bind};
 use settings::Section;
 use tempfile::TempDir;
 use tokio::sync::watch;
@@ -160,7 +160,7 @@ async fn member(
         limits,
     };
     let ports = vec![bind(&Listen::at(&address.client["rocketmq"])).await.unwrap()];
-    let opening = Opening { settings, base: data, data, ports, encrypted_peers: false };
+    let opening = OpenContext { settings, base: data, data, ports, encrypted_peers: false };
     let opened = FRONT_END.open(opening).await.unwrap();
     let running = start(options, vec![FRONT_END.protocol(settings)]).await.unwrap();
     let shutdown = watch::Sender::new(false);

@@ -1,4 +1,4 @@
-//! Carries out orders on the leader. An order is one transaction: its rows, and how far the import is then.
+//! Carries out requests on the leader. A request is one transaction: its rows, and how far the import is then.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -9,13 +9,13 @@ use node::{Context, Protocol, ProtocolId};
 use state::{LeaseId, State, TableId, TableSpec, Transaction};
 
 use super::load::{self, LoadRules, PlainRules};
-use super::order::{Edit, Mark, Order, Place, Reply, Stage, Standing, Task, UNREADABLE, lease_of};
-use super::{IMPORTS, PROTOCOL, TABLES, standing};
+use super::request::{Edit, ImportStatus, Reply, Request, RequestId, Stage, Task, UNREADABLE, WriteBatch, lease_of};
+use super::{IMPORTS, PROTOCOL, TABLES, import_status};
 
 /// Revisions that a protocol skips if nothing proves that its rows are the newest of the source: as many as a restored backup.
 pub(super) const REVISIONS_AHEAD: u64 = 1_000_000_000;
 
-/// Rows that one order removes without naming them, and the bytes of their keys: both bound the entry that it becomes.
+/// Rows that one request removes without naming them, and the bytes of their keys: both bound the entry that it becomes.
 const REMOVED_MAX: usize = 10_000;
 const REMOVED_BYTES_MAX: usize = 1 << 20;
 
@@ -110,8 +110,8 @@ impl Protocol for LiveImport {
         let decided = if load::is_load(request) {
             load::decide::decide(self, context, transaction, request)
         } else {
-            let order = Order::read(request).ok_or(UNREADABLE.to_owned());
-            order.and_then(|order| self.decide(transaction, &order)).map(|reply| reply.encode())
+            let request = Request::read(request).ok_or(UNREADABLE.to_owned());
+            request.and_then(|request| self.decide(transaction, &request)).map(|reply| reply.encode())
         };
         decided.unwrap_or_else(|why| {
             transaction.rollback(&before);
@@ -126,31 +126,31 @@ impl Protocol for LiveImport {
 }
 
 impl LiveImport {
-    fn decide(&self, transaction: &mut Transaction<'_>, order: &Order<'_>) -> Result<Reply, String> {
-        let protocol = order.protocol;
+    fn decide(&self, transaction: &mut Transaction<'_>, request: &Request<'_>) -> Result<Reply, String> {
+        let protocol = request.protocol;
         let tables = self.importable(protocol)?.tables;
-        let present = standing(transaction.state(), protocol);
-        let place = match &order.task {
-            Task::Look => return Ok(Reply::Standing(present)),
+        let present = import_status(transaction.state(), protocol);
+        let write = match &request.task {
+            Task::Status => return Ok(Reply::Status(present)),
             Task::Open { new_history } => {
                 let present = present.ok_or("there is no import: start `conclave import follow` first")?;
                 return open(self, transaction, protocol, present, *new_history)
-                    .map(|opened| Reply::Standing(Some(opened)));
+                    .map(|opened| Reply::Status(Some(opened)));
             }
-            Task::Place(place) => place,
+            Task::Write(write) => write,
         };
         match &present {
-            Some(Standing { stage: Stage::Open, .. }) => {
+            Some(ImportStatus { stage: Stage::Open, .. }) => {
                 return Err("the import is over, and clients are served: nothing was changed".to_owned());
             }
-            Some(Standing { mark, .. }) if *mark != place.expected => return Ok(Reply::Conflict(*mark)),
-            None if place.expected != Mark::default() => return Ok(Reply::Conflict(Mark::default())),
+            Some(ImportStatus { id, .. }) if *id != write.expected => return Ok(Reply::Conflict(*id)),
+            None if write.expected != RequestId::default() => return Ok(Reply::Conflict(RequestId::default())),
             None if tables.iter().any(|table| !transaction.state().is_empty(table.id)) => {
                 return Err(HAS_DATA.to_owned());
             }
             _ => {}
         }
-        let edits = place.edits().ok_or(UNREADABLE)?;
+        let edits = write.edits().ok_or(UNREADABLE)?;
         let may_change = |edit: &Edit<'_>| match *edit {
             Edit::Row { table: IMPORTS, key, .. } | Edit::Remove { table: IMPORTS, key } => is_lease(protocol, key),
             Edit::Only { table: IMPORTS, from, to } => {
@@ -164,8 +164,8 @@ impl LiveImport {
         if !edits.iter().all(may_change) {
             return Err("the rows belong to another protocol: nothing was changed".to_owned());
         }
-        self.advance(transaction, protocol, place.revision)?;
-        put(transaction, protocol, present, place, &edits)
+        self.advance(transaction, protocol, write.revision)?;
+        put(transaction, protocol, present, write, &edits)
     }
 }
 
@@ -178,8 +178,8 @@ fn is_lease(protocol: ProtocolId, key: &[u8]) -> bool {
 fn put(
     transaction: &mut Transaction<'_>,
     protocol: ProtocolId,
-    present: Option<Standing>,
-    place: &Place<'_>,
+    present: Option<ImportStatus>,
+    write: &WriteBatch<'_>,
     edits: &[Edit<'_>],
 ) -> Result<Reply, String> {
     let mut changes = Changes::default();
@@ -220,23 +220,23 @@ fn put(
             }
         }
     }
-    let stage = if place.is_equal && changes.count == 0 { Stage::Equal } else { Stage::Following };
+    let stage = if write.is_equal && changes.count == 0 { Stage::Equal } else { Stage::Following };
     // Rows that are left to be removed are a reason to come back to this place.
     let position = match &present {
         Some(present) if more => present.position.clone(),
-        _ => place.position.to_vec(),
+        _ => write.position.to_vec(),
     };
-    let next = Standing { stage, revision: place.revision, position, mark: place.mark };
+    let next = ImportStatus { stage, revision: write.revision, position, id: write.id };
     let is_as_before =
-        present.as_ref().is_some_and(|present| Standing { mark: present.mark, ..next.clone() } == *present);
-    let mark = match present {
-        Some(present) if is_as_before && changes.count == 0 => present.mark,
+        present.as_ref().is_some_and(|present| ImportStatus { id: present.id, ..next.clone() } == *present);
+    let id = match present {
+        Some(present) if is_as_before && changes.count == 0 => present.id,
         _ => {
             transaction.put(IMPORTS, &[protocol.0], &next.encode(), LeaseId::NONE);
-            place.mark
+            write.id
         }
     };
-    Ok(Reply::Placed { mark, changed: changes.count, first: changes.first.unwrap_or_default(), more })
+    Ok(Reply::Written { id, changed: changes.count, first: changes.first.unwrap_or_default(), more })
 }
 
 /// Rows that differed from those of the source.
@@ -291,9 +291,9 @@ fn open(
     imports: &LiveImport,
     transaction: &mut Transaction<'_>,
     protocol: ProtocolId,
-    present: Standing,
+    present: ImportStatus,
     new_history: bool,
-) -> Result<Standing, String> {
+) -> Result<ImportStatus, String> {
     match present.stage {
         Stage::Open => return Ok(present),
         Stage::Following if present.position.is_empty() => return Err(INCOMPLETE.to_owned()),
@@ -321,7 +321,7 @@ fn open(
     }
     transaction.delete_range(IMPORTS, bounds.0, bounds.1);
     let revision = imports.importable(protocol)?.compact(transaction)?;
-    let opened = Standing { stage: Stage::Open, revision, ..present };
+    let opened = ImportStatus { stage: Stage::Open, revision, ..present };
     transaction.put(IMPORTS, &[protocol.0], &opened.encode(), LeaseId::NONE);
     Ok(opened)
 }

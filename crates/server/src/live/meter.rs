@@ -30,8 +30,8 @@ impl<const N: usize> Meter<N> {
             return None;
         }
         let milliseconds = u64::try_from(spent.as_millis()).unwrap_or(u64::MAX);
-        let grown = |place: usize| counters[place].saturating_sub(self.shown[place]);
-        let rates = std::array::from_fn(|place| grown(place).saturating_mul(1000) / milliseconds);
+        let grown = |index: usize| counters[index].saturating_sub(self.shown[index]);
+        let rates = std::array::from_fn(|index| grown(index).saturating_mul(1000) / milliseconds);
         (self.shown_at, self.shown) = (now, counters);
         Some(rates)
     }

@@ -2,14 +2,14 @@
 //!
 //! | module | what it does |
 //! |---|---|
-//! | [`order`] | what a follower asks of the leader, and the answers, as bytes |
-//! | [`decide`] | carries out orders on the leader, as one more protocol of the member |
-//! | [`placer`] | gives orders, each exactly once, also if members or the follower are killed |
-//! | [`load`] | replaces the data of one protocol by those of a backup, with orders of its own |
+//! | [`request`] | what an importer asks of the leader, and the answers, as bytes |
+//! | [`decide`] | carries out requests on the leader, as one more protocol of the member |
+//! | [`writer`] | sends requests, each exactly once, also if members or the importer are killed |
+//! | [`load`] | replaces the data of one protocol by those of a backup, with requests of its own |
 //! | [`meter`] | rates for the lines that show progress |
 //!
-//! A *follower* is a process that reads the other system. Its place in the source stands in a row of the same entry as the rows that
-//! it read, so a follower can be killed at any moment and the next one goes on exactly there. Leases wait in rows as well, and begin
+//! An *importer* is a process that reads the other system. Its position in the source stands in a row of the same entry as the rows that
+//! it read, so an importer can be killed at any moment and the next one goes on exactly there. Leases wait in rows as well, and begin
 //! when the protocol opens: nothing expires before.
 //!
 //! It knows no system and no file. Until the protocol opens, its clients must not be served: the program keeps the ports closed.
@@ -17,10 +17,10 @@
 mod decide;
 pub mod load;
 mod meter;
-mod order;
-mod placer;
+mod request;
 #[cfg(test)]
 mod tests;
+mod writer;
 
 use axum::body::Bytes;
 use node::ProtocolId;
@@ -28,13 +28,13 @@ use state::{History, State, TableId, TableSpec};
 
 pub use decide::LiveImport;
 pub use meter::Meter;
-pub use order::{Batch, Stage, Standing, lease_order};
-pub use placer::{Placed, Placer};
+pub use request::{Batch, ImportStatus, Stage, lease_order};
+pub use writer::{ImportWriter, WriteOutcome};
 
-use crate::Work;
-use order::{Order, Reply, Task};
+use crate::BoxFuture;
+use request::{Reply, Request, Task};
 
-/// The number under which members decide orders.
+/// The number under which members decide requests.
 pub const PROTOCOL: ProtocolId = ProtocolId(10);
 
 /// How far each import is, by the number of its protocol; and behind that number its leases, and the rows of its load.
@@ -43,22 +43,22 @@ pub(crate) const IMPORTS: TableId = TableId(0xa0);
 pub(crate) static TABLES: [TableSpec; 1] =
     [TableSpec { id: IMPORTS, name: "live imports", history: History::Unversioned }];
 
-/// The members that take the data, as a follower sees them.
+/// The members that take the data, as an importer sees them.
 pub trait Target: Send + Sync {
-    /// Has the leader carry out an order, and gives its answer. After an error the order may have been carried out all the same.
-    fn order(&self, order: Bytes) -> Work<'_, Result<Bytes, String>>;
+    /// Has the leader carry out a request, and gives its answer. After an error the request may have been carried out all the same.
+    fn submit(&self, request: Bytes) -> BoxFuture<'_, Result<Bytes, String>>;
 
     /// Shows people a line.
-    fn say(&self, line: &str);
+    fn print(&self, line: &str);
 }
 
 /// How far the import of a protocol's data is. `None`: there was none.
 #[must_use]
-pub fn standing(state: &State, protocol: ProtocolId) -> Option<Standing> {
-    Standing::read(state.get(IMPORTS, &[protocol.0])?.value())
+pub fn import_status(state: &State, protocol: ProtocolId) -> Option<ImportStatus> {
+    ImportStatus::read(state.get(IMPORTS, &[protocol.0])?.value())
 }
 
-/// The answer to an order that the member refuses by itself.
+/// The answer to a request that the member refuses by itself.
 #[must_use]
 pub fn refusal(why: &str) -> Bytes {
     Reply::Refused(why.to_owned()).encode()
@@ -75,26 +75,26 @@ pub async fn open(
     new_history: bool,
     has_copied_all: impl FnOnce(&[u8]) -> bool,
 ) -> Result<u64, String> {
-    let following = look(target, protocol).await?.filter(|standing| standing.stage == Stage::Following);
-    if following.is_some_and(|standing| !has_copied_all(&standing.position)) {
+    let following = fetch_status(target, protocol).await?.filter(|status| status.stage == Stage::Following);
+    if following.is_some_and(|status| !has_copied_all(&status.position)) {
         return Err(decide::INCOMPLETE.to_owned());
     }
-    Ok(ask(target, protocol, Task::Open { new_history }).await?.ok_or(order::UNREADABLE)?.revision)
+    Ok(ask(target, protocol, Task::Open { new_history }).await?.ok_or(request::UNREADABLE)?.revision)
 }
 
 /// How far the import is, as the leader tells it. `None`: there was none.
 ///
 /// # Errors
 /// The members do not answer, or cannot import.
-pub async fn look(target: &dyn Target, protocol: ProtocolId) -> Result<Option<Standing>, String> {
-    ask(target, protocol, Task::Look).await
+pub async fn fetch_status(target: &dyn Target, protocol: ProtocolId) -> Result<Option<ImportStatus>, String> {
+    ask(target, protocol, Task::Status).await
 }
 
-async fn ask(target: &dyn Target, protocol: ProtocolId, task: Task<'_>) -> Result<Option<Standing>, String> {
-    let answer = target.order(Order { protocol, task }.encode()).await?;
-    match Reply::read(&answer).ok_or(order::UNREADABLE)? {
-        Reply::Standing(standing) => Ok(standing),
+async fn ask(target: &dyn Target, protocol: ProtocolId, task: Task<'_>) -> Result<Option<ImportStatus>, String> {
+    let answer = target.submit(Request { protocol, task }.encode()).await?;
+    match Reply::read(&answer).ok_or(request::UNREADABLE)? {
+        Reply::Status(status) => Ok(status),
         Reply::Refused(why) => Err(why),
-        _ => Err(order::UNREADABLE.to_owned()),
+        _ => Err(request::UNREADABLE.to_owned()),
     }
 }

@@ -1,4 +1,4 @@
-//! Orders, carried out on a state as the leader does it.
+//! Requests, carried out on a state as the leader does it.
 
 use std::sync::{Arc, Mutex};
 
@@ -50,11 +50,11 @@ impl Leader {
 }
 
 impl Target for Leader {
-    fn order(&self, order: Bytes) -> Work<'_, Result<Bytes, String>> {
+    fn submit(&self, request: Bytes) -> BoxFuture<'_, Result<Bytes, String>> {
         let mut state = self.state.lock().unwrap();
         let mut transaction = state.begin(1000);
         let context = Context { random: 1, origin: NodeId(1), term: 1 };
-        let answer = self.deciding.prepare(&context, &mut transaction, &order);
+        let answer = self.deciding.prepare(&context, &mut transaction, &request);
         transaction.finish();
         state.check();
         let mut lost = self.lost.lock().unwrap();
@@ -63,7 +63,7 @@ impl Target for Leader {
         Box::pin(std::future::ready(if is_lost { Err("the leader is gone".to_owned()) } else { Ok(answer) }))
     }
 
-    fn say(&self, _: &str) {}
+    fn print(&self, _: &str) {}
 }
 
 fn numbers(modified: u64, lease: LeaseId) -> RowNumbers {
@@ -90,21 +90,21 @@ fn keys(state: &State) -> Vec<String> {
 #[tokio::test]
 async fn an_import_goes_on_where_it_was() {
     let leader = Leader::new();
-    let mut first = Placer::begin(leader.clone(), OWNER).await.unwrap();
-    assert_eq!(first.standing(), None);
+    let mut first = ImportWriter::begin(leader.clone(), OWNER).await.unwrap();
+    assert_eq!(first.status(), None);
     *leader.lost.lock().unwrap() = 1;
-    let placed = first.place(&rows(&["a", "b", "d"], "", None), 100, b"one", false).await.unwrap();
-    assert!(placed.changed > 0, "{placed:?}");
+    let outcome = first.write(&rows(&["a", "b", "d"], "", None), 100, b"one", false).await.unwrap();
+    assert!(outcome.changed > 0, "{outcome:?}");
     assert_eq!((keys(&leader.state()), leader.state().revision()), (vec!["a".into(), "b".into(), "d".into()], 100));
 
-    let mut second = Placer::begin(leader.clone(), OWNER).await.unwrap();
-    let found = second.standing().unwrap();
+    let mut second = ImportWriter::begin(leader.clone(), OWNER).await.unwrap();
+    let found = second.status().unwrap();
     assert_eq!((found.stage, found.revision, found.position.as_slice()), (Stage::Following, 100, &b"one"[..]));
-    let placed = second.place(&rows(&["b", "c"], "b", Some("d")), 110, b"two", false).await.unwrap();
-    assert_eq!(placed, Placed { changed: 1, first: "rows c".to_owned() });
-    let placed = second.place(&rows(&["b"], "b", Some("d")), 110, b"two", false).await.unwrap();
-    assert_eq!((placed.changed, keys(&leader.state())), (1, vec!["a".into(), "b".into(), "d".into()]));
-    let late = first.place(&rows(&[], "", None), 120, b"", false).await.unwrap_err();
+    let outcome = second.write(&rows(&["b", "c"], "b", Some("d")), 110, b"two", false).await.unwrap();
+    assert_eq!(outcome, WriteOutcome { changed: 1, first: "rows c".to_owned() });
+    let outcome = second.write(&rows(&["b"], "b", Some("d")), 110, b"two", false).await.unwrap();
+    assert_eq!((outcome.changed, keys(&leader.state())), (1, vec!["a".into(), "b".into(), "d".into()]));
+    let late = first.write(&rows(&[], "", None), 120, b"", false).await.unwrap_err();
     assert!(late.contains("another `conclave import follow`"), "{late}");
     assert_eq!(leader.state().len(ROWS), 3);
 }
@@ -114,42 +114,42 @@ async fn only_rows_that_were_compared_are_opened_and_leases_begin_then() {
     let leader = Leader::new();
     let refused = open(&*leader, OWNER, false, |_| true).await.unwrap_err();
     assert!(refused.starts_with("there is no import"), "{refused}");
-    let mut placer = Placer::begin(leader.clone(), OWNER).await.unwrap();
+    let mut writer = ImportWriter::begin(leader.clone(), OWNER).await.unwrap();
     let mut batch = rows(&["a"], "", None);
     batch.lease(LeaseId(-7), 1000);
     batch.lease(LeaseId(7), 5000);
-    placer.place(&batch, 90, b"one", true).await.unwrap();
+    writer.write(&batch, 90, b"one", true).await.unwrap();
     let refused = open(&*leader, OWNER, false, |_| true).await.unwrap_err();
     assert!(refused.contains("--new-history"), "a row was new: {refused}");
 
     let mut batch = Batch::new(OWNER);
     batch.lease(LeaseId(7), 5000);
     batch.only_leases(None, None);
-    assert_eq!(placer.place(&batch, 90, b"", true).await.unwrap().changed, 1);
+    assert_eq!(writer.write(&batch, 90, b"", true).await.unwrap().changed, 1);
     batch.count(ROWS, 2);
-    let counted = placer.place(&batch, 90, b"", true).await.unwrap();
-    assert_eq!(counted, Placed { changed: 1, first: "1 rows instead of 2".to_owned() });
-    assert_eq!(placer.place(&rows(&["a"], "", None), 90, b"", true).await.unwrap().changed, 0);
+    let counted = writer.write(&batch, 90, b"", true).await.unwrap();
+    assert_eq!(counted, WriteOutcome { changed: 1, first: "1 rows instead of 2".to_owned() });
+    assert_eq!(writer.write(&rows(&["a"], "", None), 90, b"", true).await.unwrap().changed, 0);
     assert_eq!(leader.state().lease_count(), 0);
 
     assert_eq!(open(&*leader, OWNER, false, |_| true).await, Ok(91));
     let state = leader.state();
     assert_eq!((state.compacted(), state.lease_count(), state.lease_row_count(LeaseId(7))), (91, 1, 1));
     assert_eq!(state.lease(LeaseId(7)).unwrap().ttl_milliseconds, 5000);
-    assert_eq!((standing(&state, OWNER).unwrap().stage, state.len(IMPORTS)), (Stage::Open, 1));
+    assert_eq!((import_status(&state, OWNER).unwrap().stage, state.len(IMPORTS)), (Stage::Open, 1));
     assert_eq!(open(&*leader, OWNER, false, |_| true).await, Ok(91), "it is open already");
-    let late = placer.place(&rows(&[], "", None), 120, b"", false).await.unwrap_err();
+    let late = writer.write(&rows(&[], "", None), 120, b"", false).await.unwrap_err();
     assert!(late.starts_with("the import is over"), "{late}");
 }
 
 #[tokio::test]
 async fn an_import_without_a_comparison_opens_far_ahead() {
     let leader = Leader::new();
-    let mut placer = Placer::begin(leader.clone(), OWNER).await.unwrap();
-    placer.place(&rows(&["a"], "", None), 90, b"", false).await.unwrap();
+    let mut writer = ImportWriter::begin(leader.clone(), OWNER).await.unwrap();
+    writer.write(&rows(&["a"], "", None), 90, b"", false).await.unwrap();
     let refused = open(&*leader, OWNER, true, |_| true).await.unwrap_err();
     assert!(refused.starts_with("the copy is incomplete"), "{refused}");
-    placer.place(&Batch::new(OWNER), 90, b"one", false).await.unwrap();
+    writer.write(&Batch::new(OWNER), 90, b"one", false).await.unwrap();
     let refused = open(&*leader, OWNER, true, |_| false).await.unwrap_err();
     assert!(refused.starts_with("the copy is incomplete"), "the protocol says so: {refused}");
     assert_eq!(open(&*leader, OWNER, true, |_| true).await, Ok(1_000_000_090));
@@ -167,8 +167,8 @@ async fn an_import_leaves_the_history_of_other_protocols() {
     }
     let leader = Leader::new();
     *leader.state.lock().unwrap() = state;
-    let mut placer = Placer::begin(leader.clone(), OWNER).await.unwrap();
-    placer.place(&rows(&["a"], "", None), 90, b"one", false).await.unwrap();
+    let mut writer = ImportWriter::begin(leader.clone(), OWNER).await.unwrap();
+    writer.write(&rows(&["a"], "", None), 90, b"one", false).await.unwrap();
     let opened = open(&*leader, OWNER, true, |_| true).await.unwrap();
     let state = leader.state();
     assert_eq!((state.compacted_of(ROWS), state.compacted_of(OTHER.id)), (opened, 0));
@@ -180,7 +180,8 @@ async fn data_of_others_are_left_alone() {
     let leader = Leader::new();
     let refused = |batch: Batch, leader: Arc<Leader>| async move {
         let before = leader.state().hash();
-        let why = Placer::begin(leader.clone(), OWNER).await.unwrap().place(&batch, 90, b"", false).await.unwrap_err();
+        let why =
+            ImportWriter::begin(leader.clone(), OWNER).await.unwrap().write(&batch, 90, b"", false).await.unwrap_err();
         assert_eq!(leader.state().hash(), before);
         why
     };
@@ -207,23 +208,23 @@ async fn data_of_others_are_left_alone() {
 fn garbage_is_refused() {
     let leader = Leader::new();
     let batch = rows(&["a"], "", Some("b"));
-    let mark = order::Mark { run: 1, order: 1 };
-    let place = order::Place {
-        expected: order::Mark::default(),
-        mark,
+    let id = request::RequestId { run: 1, request: 1 };
+    let write = request::WriteBatch {
+        expected: request::RequestId::default(),
+        id,
         revision: 90,
         is_equal: false,
         position: b"",
         edits: &batch.edits,
     };
-    let whole = Order { protocol: OWNER, task: Task::Place(place) }.encode();
+    let whole = Request { protocol: OWNER, task: Task::Write(write) }.encode();
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
     for length in 0..whole.len() {
-        let answer = runtime.block_on(leader.order(whole.slice(..length))).unwrap();
-        // A whole order without changes comes among them, and what follows it is late.
+        let answer = runtime.block_on(leader.submit(whole.slice(..length))).unwrap();
+        // A whole request without changes comes among them, and what follows it is late.
         let reply = Reply::read(&answer);
         let is_harmless =
-            matches!(reply, Some(Reply::Refused(_) | Reply::Conflict(_) | Reply::Placed { changed: 0, .. }));
+            matches!(reply, Some(Reply::Refused(_) | Reply::Conflict(_) | Reply::Written { changed: 0, .. }));
         assert!(is_harmless, "{length} bytes: {reply:?}");
         for cut in 0..answer.len() {
             assert_eq!(Reply::read(&answer[..cut]), None);

@@ -24,7 +24,7 @@ use crate::wire::Frames;
 
 /// Serves a connection until it ends, or until the member stops and its requests are answered.
 pub(super) async fn serve(front: Arc<Front>, connection: Connection, is_secure: bool, shutdown: Receiver<bool>) {
-    let Connection { client: peer, wire, place: _place } = connection;
+    let Connection { client: peer, wire, permit: _place } = connection;
     let place = front.admit(peer, is_secure);
     let mut closing = front.closing.subscribe();
     let attended = async {

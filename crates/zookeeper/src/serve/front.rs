@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use node::{Handle, Histogram, SharedHistogram, StreamId};
-use server::{ConnectionLimits, Places};
+use server::{ConnectionLimiter, ConnectionLimits};
 use state::LeaseId;
 use tokio::sync::watch;
 use tracing::{debug, info, warn};
@@ -44,7 +44,7 @@ pub(super) struct Front {
     /// Closes all connections.
     pub(super) closing: watch::Sender<()>,
     /// How many connections there may be.
-    pub(super) places: Arc<Places>,
+    pub(super) places: Arc<ConnectionLimiter>,
     pub(super) requests: Arc<AllRequests>,
     pub(super) watch_memory: Arc<WatchMemory>,
     /// Held during a [turn](super::large::Turn).
@@ -156,7 +156,7 @@ impl Front {
             Advertised::Nothing
         });
         let ZooKeeperOptions { connections, connections_per_address, .. } = options;
-        let places = Places::new(ConnectionLimits { connections, connections_per_address });
+        let places = ConnectionLimiter::new(ConnectionLimits { connections, connections_per_address });
         Arc::new(Front {
             requests: AllRequests::new(handle.share()),
             handle,

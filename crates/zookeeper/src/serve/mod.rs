@@ -129,7 +129,8 @@ async fn serve_ports(
     shutdown: &watch::Receiver<bool>,
 ) {
     let (handshake_timeout, places) = (front.options.handshake_timeout, Arc::clone(&front.places));
-    let options = AcceptOptions { tls, handshake_timeout, first_byte_timeout: Some(handshake_timeout), places };
+    let options =
+        AcceptOptions { tls, handshake_timeout, first_byte_timeout: Some(handshake_timeout), limiter: places };
     let serve = |connection| connection::serve(Arc::clone(front), connection, is_secure, shutdown.clone());
     serve_connections(Incoming::new(listeners, options), shutdown.clone(), serve).await;
 }

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use conclave_zookeeper::{FRONT_END, WORDS, ZooKeeperOptions};
-use server::{FrontEnd, Listen, OpenedFrontEnd, Opening, Port, bind};
+use server::{FrontEnd, Listen, OpenContext, OpenedFrontEnd, Port, bind};
 use settings::Section;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::{TcpListener, TcpStream};
@@ -32,7 +32,7 @@ async fn open_among(
     base: &Path,
     ports: Vec<Port>,
 ) -> Result<Box<dyn OpenedFrontEnd>, String> {
-    let opening = Opening { settings, base, data: base, ports, encrypted_peers };
+    let opening = OpenContext { settings, base, data: base, ports, encrypted_peers };
     FRONT_END.open(opening).await.map_err(|error| error.to_string())
 }
 

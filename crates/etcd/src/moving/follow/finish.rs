@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Error, ensure};
 use prost::Message as _;
-use server::live::{Batch, Placed};
+use server::live::{Batch, WriteOutcome};
 
 use super::Follower;
 use super::rows::Step;
@@ -20,7 +20,7 @@ const STANDSTILL: Duration = Duration::from_secs(3);
 impl Follower {
     /// Ends with a report once both sides are equal and etcd takes no writes.
     pub(super) async fn finish(&mut self, source: &Source, watch: &mut Watch) -> anyhow::Result<String> {
-        self.placer.say("comparing all keys; etcd still takes writes");
+        self.import_writer.print("comparing all keys; etcd still takes writes");
         let mut comparisons = 0;
         let spent = loop {
             let begun = Instant::now();
@@ -29,17 +29,18 @@ impl Follower {
                 break begun.elapsed();
             }
             comparisons += 1;
-            self.placer.say(&format!("{} differences were corrected, first {}", found.changed, found.first));
+            self.import_writer.print(&format!("{} differences were corrected, first {}", found.changed, found.first));
             ensure!(comparisons < COMPARISONS, "differences come back: {}", found.first);
         };
-        self.placer.say("etcd refuses writes from now on (alarm CORRUPT). `etcdctl alarm disarm` ends that");
+        self.import_writer.print("etcd refuses writes from now on (alarm CORRUPT). `etcdctl alarm disarm` ends that");
         source.freeze(true).await?;
         let ended = self.take_last(source, watch, spent <= STANDSTILL).await;
         if ended.is_err() {
             match source.freeze(false).await {
-                Ok(()) => self.placer.say("etcd takes writes again"),
+                Ok(()) => self.import_writer.print("etcd takes writes again"),
                 Err(error) => {
-                    self.placer.say(&format!("etcd may still refuse writes, see `etcdctl alarm list`: {error}"));
+                    self.import_writer
+                        .print(&format!("etcd may still refuse writes, see `etcdctl alarm list`: {error}"));
                 }
             }
         }
@@ -47,8 +48,8 @@ impl Follower {
     }
 
     /// Compares all keys with the copy while both change, and takes what differs.
-    async fn compare(&mut self, source: &Source, watch: &mut Watch) -> anyhow::Result<Placed> {
-        let (mut from, mut found) = (Vec::new(), Placed::default());
+    async fn compare(&mut self, source: &Source, watch: &mut Watch) -> anyhow::Result<WriteOutcome> {
+        let (mut from, mut found) = (Vec::new(), WriteOutcome::default());
         loop {
             self.take_waiting(source, watch).await?;
             let Some(page) = self.take_page(source, watch, (&from, Step::Compare)).await? else { continue };
@@ -82,7 +83,7 @@ impl Follower {
         let mut batch = Batch::new(PROTOCOL);
         batch.count(KEYS, head.keys);
         let position = self.position.encode_to_vec();
-        let placed = self.placer.place(&batch, head.revision, &position, true).await.map_err(Error::msg)?;
+        let placed = self.import_writer.write(&batch, head.revision, &position, true).await.map_err(Error::msg)?;
         ensure!(placed.changed == 0, "the copy differs from etcd: {}", placed.first);
         Ok(format!(
             "equal at revision {}: keys {}, leases {leases}\n\

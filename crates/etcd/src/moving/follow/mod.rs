@@ -27,7 +27,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Error, bail, ensure};
 use prost::Message;
 use server::Followed;
-use server::live::{Batch, Placer, Stage, Target};
+use server::live::{Batch, ImportWriter, Stage, Target};
 use tokio::time::{interval, sleep, timeout};
 
 use self::progress::Progress;
@@ -81,7 +81,7 @@ pub(crate) fn has_copied_all(position: &[u8]) -> bool {
 
 /// Takes what the source has to the ensemble.
 struct Follower {
-    placer: Placer,
+    import_writer: ImportWriter,
     position: Position,
     /// The time to live of leases that the ensemble has, in milliseconds.
     leases: HashMap<i64, u64>,
@@ -98,17 +98,18 @@ pub(crate) fn follow(arguments: FollowArguments, target: Arc<dyn Target>) -> Fol
 }
 
 async fn run(arguments: &FollowArguments, target: Arc<dyn Target>) -> anyhow::Result<String> {
-    let placer = Placer::begin(target, PROTOCOL).await.map_err(Error::msg)?;
+    let import_writer = ImportWriter::begin(target, PROTOCOL).await.map_err(Error::msg)?;
     // An address that is wrong is told at once; later, a silent one may come back.
     let mut source = Source::reach(&arguments.access).await?;
-    let position = match placer.standing() {
+    let position = match import_writer.status() {
         None => Position { cluster: source.head().await?.cluster, copied: Some(Vec::new()), ..Position::default() },
         Some(standing) if standing.stage == Stage::Open => bail!("the import is over: etcd clients are served"),
         Some(standing) => Position::decode(&standing.position[..]).context("cannot read how far the import is")?,
     };
     let position = Position { endpoints: arguments.access.clone().or_variables(variable).urls(), ..position };
     let (leases, progress) = (HashMap::new(), Progress::begin());
-    let mut follower = Follower { placer, position, leases, accounts: None, page_keys: rows::FIRST_PAGE, progress };
+    let mut follower =
+        Follower { import_writer, position, leases, accounts: None, page_keys: rows::FIRST_PAGE, progress };
     loop {
         let error = match follower.go_on(&source, arguments.finish).await {
             Ok(report) => return Ok(report),
@@ -116,11 +117,11 @@ async fn run(arguments: &FollowArguments, target: Arc<dyn Target>) -> anyhow::Re
         };
         match error.downcast_ref::<SourceError>() {
             Some(lost) if lost.is_compacted() => {
-                follower.placer.say("etcd compacted changes before they were taken: copying what differs");
+                follower.import_writer.print("etcd compacted changes before they were taken: copying what differs");
                 follower.position = Position { revision: 0, copied: Some(Vec::new()), ..follower.position };
                 continue;
             }
-            Some(lost) if lost.is_passing() => follower.placer.say(&format!("connecting again: {error:#}")),
+            Some(lost) if lost.is_passing() => follower.import_writer.print(&format!("connecting again: {error:#}")),
             _ => return Err(error),
         }
         source = loop {
@@ -226,7 +227,7 @@ impl Follower {
 
     fn tell(&mut self) {
         if let Some(line) = self.progress.line(&self.position) {
-            self.placer.say(&line);
+            self.import_writer.print(&line);
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use prost::Message as _;
-use server::live::Standing;
+use server::live::ImportStatus;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -15,7 +15,7 @@ use crate::fenced::access::Access;
 const PATIENCE: Duration = Duration::from_secs(3);
 
 /// See [`server::FrontEnd::check_source`].
-pub(crate) async fn check_source(finished: &Standing) -> Result<String, String> {
+pub(crate) async fn check_source(finished: &ImportStatus) -> Result<String, String> {
     let Position { cluster, revision, endpoints, .. } = Position::decode(&finished.position[..]).unwrap_or_default();
     let mut asked = JoinSet::new();
     for endpoint in endpoints {

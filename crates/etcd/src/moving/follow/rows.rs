@@ -7,7 +7,7 @@ use std::{env, fs};
 
 use anyhow::{Context as _, Error};
 use prost::Message as _;
-use server::live::{Batch, Placed, lease_order};
+use server::live::{Batch, WriteOutcome, lease_order};
 use state::{LeaseId, RowNumbers};
 use tokio::task::{JoinSet, spawn_blocking};
 
@@ -43,14 +43,14 @@ pub(super) struct Page {
     /// Where the next one begins, if there is one.
     pub(super) next: Option<Vec<u8>>,
     /// What the ensemble had otherwise.
-    pub(super) placed: Placed,
+    pub(super) placed: WriteOutcome,
 }
 
 impl Follower {
     /// Has the ensemble change these rows. The place in the source goes with them.
-    pub(super) async fn place(&mut self, batch: &Batch, revision: u64) -> anyhow::Result<Placed> {
+    pub(super) async fn place(&mut self, batch: &Batch, revision: u64) -> anyhow::Result<WriteOutcome> {
         let position = self.position.encode_to_vec();
-        let placed = self.placer.place(batch, revision, &position, false).await.map_err(Error::msg)?;
+        let placed = self.import_writer.write(batch, revision, &position, false).await.map_err(Error::msg)?;
         self.progress.bytes += batch.bytes() as u64;
         Ok(placed)
     }
@@ -61,7 +61,7 @@ impl Follower {
         let (keys, more) = source.page(from, revision, self.page_keys).await?;
         self.learn_leases(source, keys.iter()).await?;
         let next = keys.last().filter(|_| more).map(|last| [&last.key[..], &[0]].concat());
-        let (mut placed, mut bytes) = (Placed::default(), 0);
+        let (mut placed, mut bytes) = (WriteOutcome::default(), 0);
         let (mut begin, mut batch) = (from.to_vec(), Batch::new(PROTOCOL));
         for key in &keys {
             if batch.bytes() >= ORDER_BYTES {
@@ -88,7 +88,7 @@ impl Follower {
         batch: &mut Batch,
         (from, to): (&[u8], Option<&[u8]>),
         step: Step,
-        placed: &mut Placed,
+        placed: &mut WriteOutcome,
     ) -> anyhow::Result<()> {
         batch.only(KEYS, from, to);
         if step == Step::Copy {

@@ -17,7 +17,7 @@ use axum::body::{Body, HttpBody as _};
 use axum::http::Response;
 use bytes::{Buf as _, BytesMut};
 use http2::{ErrorCode, Http2Connection, Http2Settings, Part, head_block, trailer_block};
-use server::told_to_stop;
+use server::wait_for_shutdown;
 use tokio::io::{AsyncReadExt as _, AsyncWrite as _, AsyncWriteExt as _};
 use tokio::sync::watch::Receiver;
 use tokio::task::coop::has_budget_remaining;
@@ -133,7 +133,7 @@ pub(super) async fn serve(
         silence: Box::pin(sleep(options.keepalive_interval)),
         service,
     };
-    let mut stopped = pin!(told_to_stop(shutdown.clone()));
+    let mut stopped = pin!(wait_for_shutdown(shutdown.clone()));
     let (mut is_stopping, mut is_first) = (false, true);
     let ended = poll_fn(|context| {
         // The future wakes this task, so it is polled again only when there is something to hear.

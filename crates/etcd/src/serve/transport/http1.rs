@@ -10,7 +10,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1::Builder;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use server::told_to_stop;
+use server::wait_for_shutdown;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::watch::Receiver;
 use tokio::time::{sleep, timeout};
@@ -61,7 +61,7 @@ pub(super) async fn serve(
     let ended = tokio::select! {
         ended = &mut connection => ended,
         () = stalled(&client) => return log_stalled(address, client.options.unread_patience),
-        () = told_to_stop(shutdown) => {
+        () = wait_for_shutdown(shutdown) => {
             connection.as_mut().graceful_shutdown();
             connection.await
         }

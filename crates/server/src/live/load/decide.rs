@@ -1,36 +1,36 @@
-//! Carries out the orders of a load on the leader, up to its commit. Every check comes before the commit, so no later step can fail.
+//! Carries out the requests of a load on the leader, up to its commit. Every check comes before the commit, so no later step can fail.
 
 use axum::body::Bytes;
 use node::{Context, ProtocolId};
 use state::{LeaseId, Transaction};
 
-use super::order::{Item, Order, Report};
+use super::cutover::Cutover;
 use super::record::{Load, Phase, StagedLease, row_key, staged_count};
-use super::switch::Switch;
-use super::{Holdings, NEEDS_UPGRADE};
+use super::request::{Item, Report, Request};
+use super::{DataUsage, NEEDS_UPGRADE};
 use crate::live::decide::{Importable, REVISIONS_AHEAD};
-use crate::live::order::{Mark, UNREADABLE};
-use crate::live::{IMPORTS, LiveImport, Stage, Standing};
+use crate::live::request::{RequestId, UNREADABLE};
+use crate::live::{IMPORTS, ImportStatus, LiveImport, Stage};
 
 pub(super) const HOLDS_DATA: &str = "the protocol holds data: add --replace to replace them. Nothing was changed";
 
 pub(super) const GIVEN_UP: &str = "the load was given up, because another load of this protocol began or this one stood still for \
                                    a minute. It changed nothing";
 
-/// Carries out an order, and returns the answer. After an error the caller rolls the transaction back.
+/// Carries out a request, and returns the answer. After an error the caller rolls the transaction back.
 pub(in crate::live) fn decide(
     imports: &LiveImport,
     context: &Context,
     transaction: &mut Transaction<'_>,
     request: &[u8],
 ) -> Result<Bytes, String> {
-    let (protocol, order) = Order::read(request).ok_or(UNREADABLE)?;
+    let (protocol, request) = Request::read(request).ok_or(UNREADABLE)?;
     let target = imports.importable(protocol)?;
     let before = Load::of(transaction.state(), protocol);
     let mut load = before;
     let is_staging = |run| before.run == run && before.phase == Phase::Staging;
-    match order {
-        Order::Begin { run, may_replace, revision } if run != load.run && !load.phase.has_steps() => {
+    match request {
+        Request::Begin { run, may_replace, revision } if run != load.run && !load.phase.has_steps() => {
             if !transaction.state().has_separate_histories() {
                 return Err(NEEDS_UPGRADE.to_owned());
             }
@@ -48,17 +48,17 @@ pub(in crate::live) fn decide(
                 },
             };
         }
-        Order::Stage { run, number, items } if is_staging(run) => {
-            if number == load.orders + 1 {
+        Request::Stage { run, number, items } if is_staging(run) => {
+            if number == load.requests + 1 {
                 let items = Item::read_all(items).ok_or(UNREADABLE)?;
                 let bytes = transaction.state().table_bytes(IMPORTS);
                 items.iter().try_for_each(|item| stage(transaction, protocol, target, load.revision, item))?;
                 load.staged_bytes += transaction.state().table_bytes(IMPORTS).saturating_sub(bytes);
-                load.orders = number;
+                load.requests = number;
             }
         }
-        Order::Stage { .. } => return Err(GIVEN_UP.to_owned()),
-        Order::Commit { run, items } if is_staging(run) => {
+        Request::Stage { .. } => return Err(GIVEN_UP.to_owned()),
+        Request::Commit { run, items } if is_staging(run) => {
             check_replace(transaction, protocol, target, load.may_replace)?;
             let staged = staged_count(transaction.state(), protocol);
             if staged != items {
@@ -67,22 +67,22 @@ pub(in crate::live) fn decide(
             commit(imports, transaction, protocol, target, load.revision)?;
             (load.phase, load.staged_bytes) = (Phase::Holding, 0);
         }
-        Order::Discard { run } if is_staging(run) => load.phase = Phase::Discarding,
-        Order::Step { bytes } => Switch::new(transaction, protocol, target, &mut load, bytes).step(context.random),
-        Order::Look | Order::Begin { .. } | Order::Commit { .. } | Order::Discard { .. } => {}
+        Request::Discard { run } if is_staging(run) => load.phase = Phase::Discarding,
+        Request::Step { bytes } => Cutover::new(transaction, protocol, target, &mut load, bytes).step(context.random),
+        Request::Status | Request::Begin { .. } | Request::Commit { .. } | Request::Discard { .. } => {}
     }
     if load != before {
         load.put(transaction, protocol);
     }
     let state = transaction.state();
     let is_old = matches!(load.phase, Phase::Holding | Phase::Clearing);
-    let old_rows = if is_old { target.holdings(state, protocol).rows } else { 0 };
+    let old_rows = if is_old { target.data_usage(state, protocol).rows } else { 0 };
     Ok(Report { load, rows_left: old_rows + staged_count(state, protocol) }.encode())
 }
 
 impl Importable {
-    fn holdings(&self, state: &state::State, protocol: ProtocolId) -> Holdings {
-        Holdings::of(state, protocol, self.tables, self.rules)
+    fn data_usage(&self, state: &state::State, protocol: ProtocolId) -> DataUsage {
+        DataUsage::of(state, protocol, self.tables, self.rules)
     }
 }
 
@@ -92,7 +92,7 @@ fn check_replace(
     target: &Importable,
     may_replace: bool,
 ) -> Result<(), String> {
-    let is_refused = !may_replace && target.holdings(transaction.state(), protocol).holds_data;
+    let is_refused = !may_replace && target.data_usage(transaction.state(), protocol).holds_data;
     if is_refused { Err(HOLDS_DATA.to_owned()) } else { Ok(()) }
 }
 
@@ -115,7 +115,7 @@ fn stage(
     let spec = target.tables.iter().find(|spec| spec.id == table);
     let spec = spec.ok_or("the rows belong to another protocol: nothing was changed")?;
     let refused = |why: &str| format!("cannot load {} {}: {why}. Nothing was changed", spec.name, key.escape_ascii());
-    super::switch::numbers(row).row(spec, &[], &[]).map_err(|error| refused(&error.to_string()))?;
+    super::cutover::numbers(row).row(spec, &[], &[]).map_err(|error| refused(&error.to_string()))?;
     if row.modified() > revision {
         return Err(refused("the row is newer than the backup"));
     }
@@ -143,7 +143,7 @@ fn commit(
     imports.advance(transaction, protocol, revision)?;
     target.compact(transaction)?;
     // This ends a live import, and opens ports that wait for one.
-    let import = Standing { stage: Stage::Open, revision, position: Vec::new(), mark: Mark::default() };
+    let import = ImportStatus { stage: Stage::Open, revision, position: Vec::new(), id: RequestId::default() };
     transaction.put(IMPORTS, &[protocol.0], &import.encode(), LeaseId::NONE);
     Ok(())
 }

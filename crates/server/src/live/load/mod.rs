@@ -3,39 +3,39 @@
 //! | module | what it does |
 //! |---|---|
 //! | [`send`] | the command's side: sends the rows, commits, and waits for the end |
-//! | [`order`], [`record`] | orders and answers as bytes; the rows that say how far a load is |
+//! | [`request`], [`record`] | requests and answers as bytes; the rows that say how far a load is |
 //! | [`decide`] | stages rows and commits, on the leader |
-//! | [`switch`] | the bounded steps from the commit to the end |
-//! | [`drive`] | the leader's task that orders those steps |
+//! | [`cutover`] | the bounded steps from the commit to the end |
+//! | [`driver`] | the leader's task that submits those steps |
 //! | [`guard`] | keeps the protocol's requests out meanwhile |
 //!
-//! The rows are first *staged* in the table of imports, while the protocol serves its old data. One order then *commits* the load and
+//! The rows are first *staged* in the table of imports, while the protocol serves its old data. One request then *commits* the load and
 //! closes the protocol. All that is left to do stands in rows, so any leader finishes the load without the command.
 //!
 //! Invariant: **no client sees or changes the tables of a closed protocol.** The leader refuses its requests, and front ends get a
 //! handle that ends with their [`generation`]. It knows no protocol: [`LoadRules`] hold what differs between them.
 
+mod cutover;
 pub(super) mod decide;
-mod drive;
+mod driver;
 mod guard;
-mod order;
 mod record;
+mod request;
 mod send;
-mod switch;
 #[cfg(test)]
 mod tests;
 
 use node::ProtocolId;
 use state::{State, TableId, TableSpec, Transaction};
 
-pub use drive::{finish_in_backup, finish_loads};
+pub use driver::{finish_in_backup, finish_loads};
 pub use guard::Guarded;
-pub use order::begun_by;
-pub(super) use order::{is_essential, is_load};
 pub use record::generation;
+pub use request::begun_by;
+pub(super) use request::{is_essential, is_load};
 pub use send::{Loaded, Progress, Source, load, staged_bytes};
 
-use super::{Stage, standing};
+use super::{Stage, import_status};
 
 /// The first version of the peer protocol whose members can load.
 pub const PEER_VERSION: u16 = 7;
@@ -44,8 +44,8 @@ pub const PEER_VERSION: u16 = 7;
 pub const NEEDS_UPGRADE: &str =
     "a load requires peer protocol 7: upgrade all members, and run `conclave upgrade finish`. Nothing was changed";
 
-/// Rows and leases that one order handles at most.
-const ROWS_PER_ORDER: usize = 1024;
+/// Rows and leases that one request handles at most.
+const ROWS_PER_REQUEST: usize = 1024;
 
 /// What a load must know of a protocol. Except for `adapt`, the leader calls these: their work is bounded, and they never panic.
 pub trait LoadRules: Send + Sync {
@@ -80,7 +80,7 @@ impl LoadRules for PlainRules {}
 
 /// What a state holds of one protocol.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub struct Holdings {
+pub struct DataUsage {
     /// Whether a load would replace data of clients, or of an unfinished live import.
     pub holds_data: bool,
     /// Rows of its tables.
@@ -91,12 +91,12 @@ pub struct Holdings {
     pub staged_bytes: u64,
 }
 
-impl Holdings {
+impl DataUsage {
     /// Counts without reading rows.
     #[must_use]
-    pub fn of(state: &State, protocol: ProtocolId, tables: &[TableSpec], rules: &dyn LoadRules) -> Holdings {
-        let is_importing = standing(state, protocol).is_some_and(|import| import.stage != Stage::Open);
-        Holdings {
+    pub fn of(state: &State, protocol: ProtocolId, tables: &[TableSpec], rules: &dyn LoadRules) -> DataUsage {
+        let is_importing = import_status(state, protocol).is_some_and(|import| import.stage != Stage::Open);
+        DataUsage {
             holds_data: is_importing || rules.holds_data(state, tables),
             rows: tables.iter().map(|table| state.len(table.id) as u64).sum(),
             bytes: tables.iter().map(|table| state.table_bytes(table.id)).sum(),

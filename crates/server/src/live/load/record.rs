@@ -11,7 +11,7 @@ use std::ops::Bound;
 use node::ProtocolId;
 use state::{LeaseId, Row, State, TableId, Transaction};
 
-use crate::live::order::Input;
+use crate::live::request::Input;
 use crate::live::{IMPORTS, lease_order};
 
 const LOAD: u8 = 2;
@@ -74,8 +74,8 @@ pub(super) struct Load {
     pub(super) run: u64,
     /// The run of the last load that was finished, or 0.
     pub(super) generation: u64,
-    /// Orders with rows that were carried out.
-    pub(super) orders: u64,
+    /// Requests with rows that were carried out.
+    pub(super) requests: u64,
     /// Bytes that were staged, until the commit.
     pub(super) staged_bytes: u64,
     /// The revision of the backup. At the end, the revision from which clients go on.
@@ -101,8 +101,8 @@ impl Load {
     }
 
     pub(super) fn encode(&self) -> Vec<u8> {
-        let Load { phase, may_replace, run, generation, orders, staged_bytes, revision, cursor, renumbered } = *self;
-        let numbers = [run, generation, orders, staged_bytes, revision, cursor.0.cast_unsigned(), renumbered];
+        let Load { phase, may_replace, run, generation, requests, staged_bytes, revision, cursor, renumbered } = *self;
+        let numbers = [run, generation, requests, staged_bytes, revision, cursor.0.cast_unsigned(), renumbered];
         [&[phase as u8, u8::from(may_replace)], numbers.map(u64::to_le_bytes).as_flattened()].concat()
     }
 
@@ -112,7 +112,7 @@ impl Load {
             may_replace: input.flag()?,
             run: input.number()?,
             generation: input.number()?,
-            orders: input.number()?,
+            requests: input.number()?,
             staged_bytes: input.number()?,
             revision: input.number()?,
             cursor: LeaseId(input.number()?.cast_signed()),

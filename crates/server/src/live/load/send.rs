@@ -6,19 +6,19 @@ use node::ProtocolId;
 use state::{LeaseId, Row, RowNumbers, State, TableSpec};
 use tokio::time::sleep;
 
-use super::ROWS_PER_ORDER;
+use super::ROWS_PER_REQUEST;
+use super::cutover::numbers;
 use super::decide::GIVEN_UP;
-use super::order::{Item, Order, Report};
 use super::record::{ROW_PREFIX_BYTES, StagedLease};
-use super::switch::numbers;
+use super::request::{Item, Report, Request};
 use crate::live::Target;
-use crate::live::placer::until_answered;
+use crate::live::writer::until_answered;
 
 /// The pause between two questions for the progress of the leader.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// Bytes of the rows in one order at most, unless it is a single row.
-const ORDER_BYTES: usize = 512 << 10;
+/// Bytes of the rows in one request at most, unless it is a single row.
+const BATCH_BYTES: usize = 512 << 10;
 
 /// What is loaded.
 #[derive(Clone, Copy)]
@@ -98,18 +98,18 @@ pub async fn load(
 ) -> Result<Loaded, String> {
     let run = node::random().max(1);
     let total = source.rows() + source.leases().count() as u64;
-    let order_bytes = ORDER_BYTES.min(request_bytes / 2);
+    let batch_bytes = BATCH_BYTES.min(request_bytes / 2);
     let mut sender =
-        Sender { target, source, show, run, order_bytes, total, orders: 0, sent: 0, items: Vec::new(), waiting: 0 };
+        Sender { target, source, show, run, batch_bytes, total, requests: 0, sent: 0, items: Vec::new(), waiting: 0 };
     let committed = match sender.stage(may_replace).await {
-        Ok(()) => sender.ask_for_outcome(Order::Commit { run, items: total }).await?,
+        Ok(()) => sender.ask_for_outcome(Request::Commit { run, items: total }).await?,
         Err(why) => Err(why),
     };
     match committed {
         Ok(report) => sender.wait_for_end(report).await,
         Err(why) => {
-            // If this order is lost, the leader gives the load up by itself.
-            let _ = target.order(Order::Discard { run }.encode(source.protocol)).await;
+            // If this request is lost, the leader gives the load up by itself.
+            let _ = target.submit(Request::Discard { run }.encode(source.protocol)).await;
             Err(why)
         }
     }
@@ -120,27 +120,27 @@ struct Sender<'a> {
     source: &'a Source<'a>,
     show: &'a mut (dyn FnMut(Progress) + Send),
     run: u64,
-    order_bytes: usize,
+    batch_bytes: usize,
     /// Rows and leases of the backup.
     total: u64,
-    orders: u64,
+    requests: u64,
     /// Rows and leases that the members have.
     sent: u64,
-    /// Those of the next order, and their number.
+    /// Those of the next request, and their number.
     items: Vec<u8>,
     waiting: usize,
 }
 
 impl Sender<'_> {
-    /// Gives an order before the commit.
-    async fn ask(&mut self, order: axum::body::Bytes) -> Result<Report, String> {
-        let answer = until_answered(self.target, &order).await;
+    /// Sends a request before the commit.
+    async fn ask(&mut self, request: axum::body::Bytes) -> Result<Report, String> {
+        let answer = until_answered(self.target, &request).await;
         Report::read(&answer.map_err(|why| format!("{why}. Nothing was changed"))?)
     }
 
-    /// Gives the commit or a later order. The inner error is a refusal.
-    async fn ask_for_outcome(&mut self, order: Order<'_>) -> Result<Result<Report, String>, String> {
-        let answer = until_answered(self.target, &order.encode(self.source.protocol)).await;
+    /// Sends the commit or a later request. The inner error is a refusal.
+    async fn ask_for_outcome(&mut self, request: Request<'_>) -> Result<Result<Report, String>, String> {
+        let answer = until_answered(self.target, &request.encode(self.source.protocol)).await;
         let unknown =
             |why| format!("{why}. The outcome is unknown: the members finish the load if they have committed it");
         Ok(Report::read(&answer.map_err(unknown)?))
@@ -148,7 +148,7 @@ impl Sender<'_> {
 
     async fn stage(&mut self, may_replace: bool) -> Result<(), String> {
         let source = self.source;
-        let begin = Order::Begin { run: self.run, may_replace, revision: source.state.revision() };
+        let begin = Request::Begin { run: self.run, may_replace, revision: source.state.revision() };
         while self.ask(begin.encode(source.protocol)).await?.load.run != self.run {
             sleep(PAUSE).await;
         }
@@ -167,7 +167,7 @@ impl Sender<'_> {
     async fn add(&mut self, item: Item<'_>) -> Result<(), String> {
         let before = self.items.len();
         item.write(&mut self.items);
-        if self.waiting == ROWS_PER_ORDER || (self.waiting > 0 && self.items.len() > self.order_bytes) {
+        if self.waiting == ROWS_PER_REQUEST || (self.waiting > 0 && self.items.len() > self.batch_bytes) {
             self.send(before).await?;
         }
         self.waiting += 1;
@@ -176,9 +176,9 @@ impl Sender<'_> {
 
     /// Sends the items that wait, which take this many bytes.
     async fn send(&mut self, bytes: usize) -> Result<(), String> {
-        self.orders += 1;
-        let order = Order::Stage { run: self.run, number: self.orders, items: &self.items[..bytes] };
-        self.ask(order.encode(self.source.protocol)).await?;
+        self.requests += 1;
+        let request = Request::Stage { run: self.run, number: self.requests, items: &self.items[..bytes] };
+        self.ask(request.encode(self.source.protocol)).await?;
         self.items.drain(..bytes);
         self.sent += std::mem::take(&mut self.waiting) as u64;
         (self.show)(Progress { is_committed: false, done: self.sent, total: self.total });
@@ -196,7 +196,7 @@ impl Sender<'_> {
             }
             (self.show)(Progress { is_committed: true, done: total.saturating_sub(report.rows_left), total });
             sleep(PAUSE).await;
-            report = self.ask_for_outcome(Order::Look).await??;
+            report = self.ask_for_outcome(Request::Status).await??;
         }
         (self.show)(Progress { is_committed: true, done: total, total });
         Ok(Loaded { revision: report.load.revision, renumbered_leases: report.load.renumbered })

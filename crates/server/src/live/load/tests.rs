@@ -6,10 +6,10 @@ use axum::body::Bytes;
 use node::{Context, NodeId, Protocol};
 use state::{Formats, History, LeaseId, Row};
 
-use super::order::Order;
 use super::record::{Load, Phase, staged_count};
+use super::request::Request;
 use super::*;
-use crate::Work;
+use crate::BoxFuture;
 use crate::live::{LiveImport, TABLES, Target};
 
 const OWN: ProtocolId = ProtocolId(1);
@@ -90,7 +90,7 @@ fn leases(state: &State, protocol: ProtocolId) -> Vec<(LeaseId, state::Lease)> {
     state.leases().filter(|(_, lease)| lease.owner == protocol.0).map(|(id, lease)| (id, *lease)).collect()
 }
 
-/// A leader that keeps the state after each order. It gets each order twice, as after a lost answer.
+/// A leader that keeps the state after each request. It gets each request twice, as after a lost answer.
 struct Leader(Mutex<Vec<State>>);
 
 impl Leader {
@@ -102,13 +102,13 @@ impl Leader {
         self.0.lock().unwrap().last().unwrap().clone()
     }
 
-    /// Decides an order within the bounds, and applies it as a follower does.
-    fn decide(&self, order: &[u8]) -> Bytes {
+    /// Decides a request within the bounds, and applies it as a follower does.
+    fn decide(&self, request: &[u8]) -> Bytes {
         let (mut state, mut follower) = (self.state(), self.state());
         let mut transaction = state.begin(5);
-        let answer = imports().prepare(&CONTEXT, &mut transaction, order);
+        let answer = imports().prepare(&CONTEXT, &mut transaction, request);
         let cost = transaction.work().cost();
-        assert!(cost <= 12 * ROWS_PER_ORDER as u64, "an order costs {cost}");
+        assert!(cost <= 12 * ROWS_PER_REQUEST as u64, "an order costs {cost}");
         if let Some(delta) = transaction.finish() {
             assert!(delta.len() as u64 <= STEP_BYTES + 1000, "an order writes {} bytes", delta.len());
             follower.apply(&delta).unwrap();
@@ -120,7 +120,7 @@ impl Leader {
 
     fn take_steps(&self) {
         while Load::of(&self.state(), OWN).phase.has_steps() {
-            self.decide(&Order::Step { bytes: STEP_BYTES }.encode(OWN));
+            self.decide(&Request::Step { bytes: STEP_BYTES }.encode(OWN));
         }
     }
 
@@ -131,14 +131,14 @@ impl Leader {
 }
 
 impl Target for Leader {
-    fn order(&self, order: Bytes) -> Work<'_, Result<Bytes, String>> {
-        self.decide(&order);
-        let answer = self.decide(&order);
+    fn submit(&self, request: Bytes) -> BoxFuture<'_, Result<Bytes, String>> {
+        self.decide(&request);
+        let answer = self.decide(&request);
         self.take_steps();
         Box::pin(std::future::ready(Ok(answer)))
     }
 
-    fn say(&self, _: &str) {}
+    fn print(&self, _: &str) {}
 }
 
 #[tokio::test]
@@ -223,10 +223,10 @@ async fn a_load_is_refused_for_data_without_replace_and_before_an_upgrade() {
     }
     // A client writes between the beginning and the commit.
     let leader = Leader::new(empty());
-    leader.decide(&Order::Begin { run: 9, may_replace: false, revision: 1 }.encode(OWN));
+    leader.decide(&Request::Begin { run: 9, may_replace: false, revision: 1 }.encode(OWN));
     put(leader.0.lock().unwrap().last_mut().unwrap(), OWN, "key", 0);
-    let answer = leader.decide(&Order::Commit { run: 9, items: 0 }.encode(OWN));
-    assert_eq!(order::Report::read(&answer).unwrap_err(), decide::HOLDS_DATA);
+    let answer = leader.decide(&Request::Commit { run: 9, items: 0 }.encode(OWN));
+    assert_eq!(request::Report::read(&answer).unwrap_err(), decide::HOLDS_DATA);
 }
 
 #[tokio::test]
@@ -238,25 +238,25 @@ async fn the_rows_of_a_killed_command_give_way_to_the_next_load() {
     let run = Load::of(&leader.state(), OWN).run;
     leader.load(&backup, false).await.unwrap();
     assert_eq!((rows(&leader.state(), OWN), leader.state().lease_count()), (rows(&backup, OWN), 1));
-    let late = leader.decide(&Order::Stage { run, number: 2, items: &[] }.encode(OWN));
-    assert_eq!(order::Report::read(&late).unwrap_err(), decide::GIVEN_UP);
+    let late = leader.decide(&Request::Stage { run, number: 2, items: &[] }.encode(OWN));
+    assert_eq!(request::Report::read(&late).unwrap_err(), decide::GIVEN_UP);
 }
 
 #[test]
 fn rows_that_could_not_be_placed_and_cut_orders_are_refused_before_the_commit() {
     let leader = Leader::new(empty());
-    leader.decide(&Order::Begin { run: 9, may_replace: false, revision: 3 }.encode(OWN));
+    leader.decide(&Request::Begin { run: 9, may_replace: false, revision: 3 }.encode(OWN));
     let hash = leader.state().hash();
     let backup = rows(&filled("key", 3, 10), OWN);
     for (owner, row, words) in [(OTHER, 0, "another protocol"), (OWN, 1, "lease is missing"), (OWN, 2, "newer than")] {
         let mut items = Vec::new();
-        order::Item::Row { table: table(owner), key: b"key", row: backup[row].1.clone() }.write(&mut items);
-        let order = Order::Stage { run: 9, number: 1, items: &items }.encode(OWN);
-        assert!(order::Report::read(&leader.decide(&order)).unwrap_err().contains(words), "{words}");
-        for end in (0..order.len()).filter(|end| *end != order.len() - items.len()) {
-            assert!(order::Report::read(&leader.decide(&order[..end])).is_err());
+        request::Item::Row { table: table(owner), key: b"key", row: backup[row].1.clone() }.write(&mut items);
+        let request = Request::Stage { run: 9, number: 1, items: &items }.encode(OWN);
+        assert!(request::Report::read(&leader.decide(&request)).unwrap_err().contains(words), "{words}");
+        for end in (0..request.len()).filter(|end| *end != request.len() - items.len()) {
+            assert!(request::Report::read(&leader.decide(&request[..end])).is_err());
         }
     }
-    assert!(order::Report::read(&leader.decide(&Order::Commit { run: 9, items: 1 }.encode(OWN))).is_err());
+    assert!(request::Report::read(&leader.decide(&Request::Commit { run: 9, items: 1 }.encode(OWN))).is_err());
     assert_eq!(leader.state().hash(), hash);
 }

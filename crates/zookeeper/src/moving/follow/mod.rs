@@ -24,7 +24,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Error, bail, ensure};
-use server::live::{Batch, Placed, Placer, Stage, Target};
+use server::live::{Batch, ImportWriter, Stage, Target, WriteOutcome};
 use server::{Followed, Scratch};
 use tokio::sync::mpsc::Receiver;
 use zkdata::{Proof, Replay, ServerFolder};
@@ -67,12 +67,12 @@ struct Pass {
     cursor: Cursor,
     /// Passes before this one, over the same tree. The first one copies, and later ones compare.
     before: usize,
-    found: Placed,
+    found: WriteOutcome,
 }
 
 /// Takes the tree of the source to the members.
 struct Follower {
-    placer: Placer,
+    import_writer: ImportWriter,
     /// The newest zxid that the members or the clients of the source may have seen.
     revision: u64,
     mirror: Option<Mirror>,
@@ -102,15 +102,15 @@ async fn run(arguments: FollowArguments, target: Arc<dyn Target>) -> anyhow::Res
 
 impl Follower {
     async fn begin(target: Arc<dyn Target>, folder: Option<ServerFolder>) -> anyhow::Result<Follower> {
-        let placer = Placer::begin(target, PROTOCOL).await.map_err(Error::msg)?;
-        let revision = match placer.standing() {
+        let import_writer = ImportWriter::begin(target, PROTOCOL).await.map_err(Error::msg)?;
+        let revision = match import_writer.status() {
             Some(standing) if standing.stage == Stage::Open => {
                 bail!("the import is over: ZooKeeper clients are served")
             }
             standing => standing.map_or(1, |standing| standing.revision),
         };
         let (last_position, progress) = (WHOLE.to_vec(), Progress::begin());
-        Ok(Follower { placer, revision, mirror: None, pass: None, folder, last_position, progress })
+        Ok(Follower { import_writer, revision, mirror: None, pass: None, folder, last_position, progress })
     }
 
     /// Ends with a report once the servers are stopped and both sides are equal.
@@ -133,7 +133,7 @@ impl Follower {
             let is_passing = self.pass.is_some();
             if let Some(line) = self.mirror.as_ref().and_then(|mirror| self.progress.line(mirror.replay(), is_passing))
             {
-                self.placer.say(&line);
+                self.import_writer.print(&line);
             }
         }
     }
@@ -141,7 +141,7 @@ impl Follower {
     fn take(&mut self, event: Event) -> anyhow::Result<()> {
         match event {
             Event::Joined { address, epoch_zxid, tree } => {
-                self.placer.say(&format!("connected to the leader at {address}"));
+                self.import_writer.print(&format!("connected to the leader at {address}"));
                 if let Some(tree) = tree {
                     self.take_tree(tree, epoch_zxid)?;
                 }
@@ -151,7 +151,7 @@ impl Follower {
                 self.mirror.as_mut().expect("a tree comes before its transactions").apply(transaction);
                 self.progress.transactions += 1;
             }
-            Event::Lost(why) => self.placer.say(&format!("waiting for ZooKeeper: {why}")),
+            Event::Lost(why) => self.import_writer.print(&format!("waiting for ZooKeeper: {why}")),
             Event::Failed(why) => bail!(why),
             Event::Stopped => self.take_last()?,
         }
@@ -179,7 +179,8 @@ impl Follower {
         if let Some(mirror) = &mut self.mirror
             && let Some(transactions) = folder.transactions_behind(mirror.replay().zxid())?
         {
-            self.placer.say(&format!("all servers are stopped; {} more transactions in the log", transactions.len()));
+            self.import_writer
+                .print(&format!("all servers are stopped; {} more transactions in the log", transactions.len()));
             transactions.into_iter().for_each(|transaction| mirror.apply(transaction));
             let replay = mirror.replay();
             if replay.proof().is_ok() && replay.zxid().max(epoch_zxid) >= self.revision {
@@ -187,7 +188,7 @@ impl Follower {
                 return Ok(());
             }
         }
-        self.placer.say("all servers are stopped; reading the whole data folder");
+        self.import_writer.print("all servers are stopped; reading the whole data folder");
         self.mirror = None;
         self.take_tree(folder.read(&Scratch::new(&std::env::temp_dir()))?, epoch_zxid)?;
         self.revision = self.revision.max(epoch_zxid);
@@ -199,10 +200,10 @@ impl Follower {
         self.pass.as_ref().is_none_or(|pass| pass.before > 0)
     }
 
-    async fn place(&mut self, batch: &Batch, is_whole: bool) -> anyhow::Result<Placed> {
+    async fn place(&mut self, batch: &Batch, is_whole: bool) -> anyhow::Result<WriteOutcome> {
         let position = if is_whole { WHOLE } else { &[] };
         self.progress.bytes += batch.bytes() as u64;
-        self.placer.place(batch, self.revision, position, false).await.map_err(Error::msg)
+        self.import_writer.write(batch, self.revision, position, false).await.map_err(Error::msg)
     }
 
     /// Sends the rows that changed. There is at least one order, which notes the revision.
@@ -233,16 +234,17 @@ impl Follower {
     /// With `--finish`, passes go on until one finds no difference.
     async fn end_pass(&mut self, pass: &Pass, is_stopped: bool) -> anyhow::Result<()> {
         self.place(&Batch::new(PROTOCOL), true).await?;
-        let (zxid, Placed { changed, first }) = (self.revision, &pass.found);
+        let (zxid, WriteOutcome { changed, first }) = (self.revision, &pass.found);
         if self.folder.is_none() {
-            self.placer.say(&format!("following at zxid {zxid:#x}; rows that differed: {changed}"));
+            self.import_writer.print(&format!("following at zxid {zxid:#x}; rows that differed: {changed}"));
         } else if *changed > 0 {
             ensure!(pass.before + 1 < PASSES, "differences come back: {first}");
-            self.placer.say(&format!("rows that differed: {changed}, first {first}; comparing all nodes"));
+            self.import_writer.print(&format!("rows that differed: {changed}, first {first}; comparing all nodes"));
             self.pass = Some(Pass { before: pass.before + 1, ..Pass::default() });
             self.progress.rows = 0;
         } else if !is_stopped {
-            self.placer.say("no differences. Stop the ZooKeeper servers one by one, and the one of --finish last");
+            self.import_writer
+                .print("no differences. Stop the ZooKeeper servers one by one, and the one of --finish last");
         }
         Ok(())
     }
@@ -250,7 +252,7 @@ impl Follower {
     /// Has the members note that nothing is missing.
     async fn end(mut self) -> anyhow::Result<String> {
         let mirror = self.mirror.as_ref().expect("the stopped server has given a tree");
-        let placed = self.placer.place(&mirror.counts(), self.revision, &self.last_position, true).await;
+        let placed = self.import_writer.write(&mirror.counts(), self.revision, &self.last_position, true).await;
         let placed = placed.map_err(Error::msg)?;
         ensure!(placed.changed == 0, "the copy differs from ZooKeeper: {}. Run the command again", placed.first);
         let proof = match mirror.replay().proof()? {

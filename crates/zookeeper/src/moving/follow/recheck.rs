@@ -7,7 +7,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use server::live::Standing;
+use server::live::ImportStatus;
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -28,7 +28,7 @@ pub(super) fn position(servers: &[QuorumServer], data: &Path, logs: Option<&Path
 
 /// See [`server::FrontEnd::check_source`]. Stopped servers on other machines cannot be asked, so the line never says that nothing is
 /// missing.
-pub(crate) async fn check_source(finished: &Standing) -> Result<String, String> {
+pub(crate) async fn check_source(finished: &ImportStatus) -> Result<String, String> {
     let text = String::from_utf8_lossy(finished.position.strip_prefix(WHOLE).unwrap_or_default());
     if let [addresses, logs, data] = text.splitn(3, '\n').collect::<Vec<_>>()[..] {
         // Servers elect a leader before they take a write, and each leader begins an epoch.

@@ -5,7 +5,7 @@ use std::sync::Mutex;
 
 use bytes::Bytes;
 use node::{Context, NodeId, Protocol};
-use server::Work;
+use server::BoxFuture;
 use server::live::{self, LiveImport};
 use state::State;
 use zkdata::{DataTree, Origin, ServerData, Transaction};
@@ -33,7 +33,7 @@ impl Leader {
 }
 
 impl Target for Leader {
-    fn order(&self, order: Bytes) -> Work<'_, Result<Bytes, String>> {
+    fn submit(&self, order: Bytes) -> BoxFuture<'_, Result<Bytes, String>> {
         let mut state = self.1.lock().unwrap();
         let mut transaction = state.begin(1000);
         let answer = self.0.prepare(&Context { random: 1, origin: NodeId(1), term: 1 }, &mut transaction, &order);
@@ -41,7 +41,7 @@ impl Target for Leader {
         Box::pin(std::future::ready(Ok(answer)))
     }
 
-    fn say(&self, _: &str) {}
+    fn print(&self, _: &str) {}
 }
 
 /// The servers: their tree, and a seeded source of transactions that are possible in it.
@@ -183,10 +183,10 @@ async fn copied(leader: &Arc<Leader>, servers: &Servers) -> Follower {
 }
 
 /// An import of an empty tree that ended with this position.
-pub(super) async fn finished_at(last_position: Vec<u8>) -> live::Standing {
+pub(super) async fn finished_at(last_position: Vec<u8>) -> live::ImportStatus {
     let leader = Leader::new();
     Follower { last_position, ..copied(&leader, &Servers::new(0)).await }.end().await.unwrap();
-    live::standing(&leader.state(), PROTOCOL).unwrap()
+    live::import_status(&leader.state(), PROTOCOL).unwrap()
 }
 
 /// Followers are killed at random, also within a pass, and the servers go on meanwhile.
@@ -207,7 +207,7 @@ async fn rows_that_are_called_whole_are_those_of_the_servers() {
             }
             step(&mut follower).await;
             let state = leader.state();
-            if live::standing(&state, PROTOCOL).unwrap().position == WHOLE {
+            if live::import_status(&state, PROTOCOL).unwrap().position == WHOLE {
                 assert_same_rows(&state, &servers.imported(), &format!("seed {seed}, round {round}"));
                 whole += 1;
             }
@@ -223,7 +223,7 @@ async fn a_new_follower_writes_no_row_that_the_members_have() {
     copied(&leader, &servers).await;
     let mut follower = started(&leader, &servers).await;
     while let Some(pass) = &follower.pass {
-        assert_eq!(pass.found, Placed::default());
+        assert_eq!(pass.found, WriteOutcome::default());
         step(&mut follower).await;
     }
 }

@@ -1,18 +1,18 @@
-//! Orders of a follower and the leader's answers, as bytes. Numbers are little-endian; texts, keys and values stand behind their length.
+//! Requests of an importer and the leader's answers, as bytes. Numbers are little-endian; texts, keys and values stand behind their length.
 //! Whatever is read may be garbage: the answer is `None`.
 //!
 //! ```text
-//! order      format (1), protocol (1), task (1), then
-//!              1 look
-//!              2 place  mark that the ensemble has (16), mark of this order (16), revision (8), whether all is equal (1), position,
+//! request    format (1), protocol (1), task (1), then
+//!              1 status
+//!              2 write  request ID that the ensemble has (16), ID of this request (16), revision (8), whether all is equal (1), position,
 //!                       edits up to the end, each a kind (1) and its fields:
 //!                         1 row     table, created (8), modified (8), version (8), lease (8), key, value
 //!                         2 remove  table, key
 //!                         3 only    table, first key, whether a last one follows (1), key behind the last one
 //!                         4 count   table, number of rows (8)
 //!              3 open   whether revisions jump ahead (1)
-//!              4 an order of a [load](super::load)
-//! standing   format (1), stage (1), mark (16), revision (8), position
+//!              4 a request of a [load](super::load)
+//! status     format (1), stage (1), request ID (16), revision (8), position
 //! ```
 
 use axum::body::Bytes;
@@ -27,17 +27,17 @@ pub(super) const FORMAT: u8 = 1;
 pub(super) const UNREADABLE: &str =
     "the answer of the leader cannot be read: use the version of conclave that the members run";
 
-/// The last order that the ensemble carried out: a follower's run, and the number of the order in it.
+/// The last request that the ensemble carried out: an importer's run, and the number of the request in it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Mark {
+pub(super) struct RequestId {
     pub(super) run: u64,
-    pub(super) order: u64,
+    pub(super) request: u64,
 }
 
 /// What may happen to an import next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
-    /// A follower reads the source.
+    /// An importer reads the source.
     Following,
     /// The rows were compared with the source, and nothing came since.
     Equal,
@@ -47,19 +47,19 @@ pub enum Stage {
 
 /// How far an import is.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Standing {
+pub struct ImportStatus {
     /// What may happen next.
     pub stage: Stage,
     /// The revision that the rows have reached.
     pub revision: u64,
-    /// The follower's place in the source, in its own encoding.
+    /// The importer's position in the source, in its own encoding.
     pub position: Vec<u8>,
-    pub(super) mark: Mark,
+    pub(super) id: RequestId,
 }
 
-/// What a follower asks.
+/// What an importer asks.
 #[derive(Clone, Debug)]
-pub(super) struct Order<'a> {
+pub(super) struct Request<'a> {
     pub(super) protocol: ProtocolId,
     pub(super) task: Task<'a>,
 }
@@ -67,27 +67,27 @@ pub(super) struct Order<'a> {
 #[derive(Clone, Debug)]
 pub(super) enum Task<'a> {
     /// Tell how far the import is.
-    Look,
+    Status,
     /// Change rows.
-    Place(Place<'a>),
+    Write(WriteBatch<'a>),
     /// Have the protocol open.
     Open { new_history: bool },
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Place<'a> {
-    /// The order before this one. Another one means another follower.
-    pub(super) expected: Mark,
-    pub(super) mark: Mark,
+pub(super) struct WriteBatch<'a> {
+    /// The request before this one. Another one means another importer.
+    pub(super) expected: RequestId,
+    pub(super) id: RequestId,
     /// The newest revision of the rows.
     pub(super) revision: u64,
-    /// All rows were compared with the source, this order included.
+    /// All rows were compared with the source, this request included.
     pub(super) is_equal: bool,
     pub(super) position: &'a [u8],
     pub(super) edits: &'a [u8],
 }
 
-/// A change of rows, as an order spells it.
+/// A change of rows, as a request spells it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Edit<'a> {
     Row {
@@ -100,7 +100,7 @@ pub(super) enum Edit<'a> {
         table: TableId,
         key: &'a [u8],
     },
-    /// Of the rows from the first key on, and before the last one, those stay that the order puts.
+    /// Of the rows from the first key on, and before the last one, those stay that the request puts.
     Only {
         table: TableId,
         from: &'a [u8],
@@ -116,22 +116,22 @@ pub(super) enum Edit<'a> {
 /// The leader's answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Reply {
-    Standing(Option<Standing>),
-    /// The mark that the ensemble has now, the number of rows that were changed, the first of them, and whether there are more to
-    /// remove: then the same edits are to be ordered once more.
-    Placed {
-        mark: Mark,
+    Status(Option<ImportStatus>),
+    /// The request ID that the ensemble has now, the number of rows that were changed, the first of them, and whether there are more to
+    /// remove: then the same edits are to be sent once more.
+    Written {
+        id: RequestId,
         changed: u64,
         first: String,
         more: bool,
     },
-    /// Another order came before this one.
-    Conflict(Mark),
+    /// Another request came before this one.
+    Conflict(RequestId),
     Refused(String),
 }
 
-const LOOK: u8 = 1;
-const PLACE: u8 = 2;
+const STATUS: u8 = 1;
+const WRITE: u8 = 2;
 const OPEN: u8 = 3;
 
 const ROW: u8 = 1;
@@ -139,7 +139,7 @@ const REMOVE: u8 = 2;
 const ONLY: u8 = 3;
 const COUNT: u8 = 4;
 
-/// Changes for one order.
+/// Changes for one request.
 #[derive(Clone, Debug)]
 pub struct Batch {
     protocol: ProtocolId,
@@ -226,31 +226,31 @@ pub(super) fn lease_of(key: &[u8], value: &[u8]) -> Option<(LeaseId, u64)> {
     Some((LeaseId(id.cast_signed()), u64::from_le_bytes(value.try_into().ok()?)))
 }
 
-impl Standing {
+impl ImportStatus {
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut bytes = vec![FORMAT, self.stage as u8];
-        put_mark(&mut bytes, self.mark);
+        put_id(&mut bytes, self.id);
         bytes.extend_from_slice(&self.revision.to_le_bytes());
         put_counted(&mut bytes, &self.position);
         bytes
     }
 
-    pub(super) fn read(bytes: &[u8]) -> Option<Standing> {
-        Input(bytes).standing()
+    pub(super) fn read(bytes: &[u8]) -> Option<ImportStatus> {
+        Input(bytes).status()
     }
 }
 
-impl Order<'_> {
+impl Request<'_> {
     pub(super) fn encode(&self) -> Bytes {
         let mut bytes = vec![FORMAT, self.protocol.0];
         match &self.task {
-            Task::Look => bytes.push(LOOK),
+            Task::Status => bytes.push(STATUS),
             Task::Open { new_history } => bytes.extend_from_slice(&[OPEN, u8::from(*new_history)]),
-            Task::Place(Place { expected, mark, revision, is_equal, position, edits }) => {
+            Task::Write(WriteBatch { expected, id, revision, is_equal, position, edits }) => {
                 bytes.reserve(edits.len() + position.len() + 64);
-                bytes.push(PLACE);
-                put_mark(&mut bytes, *expected);
-                put_mark(&mut bytes, *mark);
+                bytes.push(WRITE);
+                put_id(&mut bytes, *expected);
+                put_id(&mut bytes, *id);
                 bytes.extend_from_slice(&revision.to_le_bytes());
                 bytes.push(u8::from(*is_equal));
                 put_counted(&mut bytes, position);
@@ -260,18 +260,18 @@ impl Order<'_> {
         bytes.into()
     }
 
-    pub(super) fn read(bytes: &[u8]) -> Option<Order<'_>> {
+    pub(super) fn read(bytes: &[u8]) -> Option<Request<'_>> {
         let mut input = Input(bytes);
         if input.byte()? != FORMAT {
             return None;
         }
         let protocol = ProtocolId(input.byte()?);
         let task = match input.byte()? {
-            LOOK => Task::Look,
+            STATUS => Task::Status,
             OPEN => Task::Open { new_history: input.flag()? },
-            PLACE => Task::Place(Place {
-                expected: input.mark()?,
-                mark: input.mark()?,
+            WRITE => Task::Write(WriteBatch {
+                expected: input.id()?,
+                id: input.id()?,
                 revision: input.number()?,
                 is_equal: input.flag()?,
                 position: input.counted()?,
@@ -279,11 +279,11 @@ impl Order<'_> {
             }),
             _ => return None,
         };
-        input.0.is_empty().then_some(Order { protocol, task })
+        input.0.is_empty().then_some(Request { protocol, task })
     }
 }
 
-impl<'a> Place<'a> {
+impl<'a> WriteBatch<'a> {
     /// The changes in order, if all of them can be read.
     pub(super) fn edits(&self) -> Option<Vec<Edit<'a>>> {
         let mut input = Input(self.edits);
@@ -318,21 +318,21 @@ impl Reply {
                 bytes.push(0);
                 put_counted(&mut bytes, why.as_bytes());
             }
-            Reply::Standing(None) => bytes.push(1),
-            Reply::Standing(Some(standing)) => {
+            Reply::Status(None) => bytes.push(1),
+            Reply::Status(Some(status)) => {
                 bytes.push(2);
-                bytes.extend_from_slice(&standing.encode());
+                bytes.extend_from_slice(&status.encode());
             }
-            Reply::Placed { mark, changed, first, more } => {
+            Reply::Written { id, changed, first, more } => {
                 bytes.push(3);
-                put_mark(&mut bytes, *mark);
+                put_id(&mut bytes, *id);
                 bytes.extend_from_slice(&changed.to_le_bytes());
                 put_counted(&mut bytes, first.as_bytes());
                 bytes.push(u8::from(*more));
             }
-            Reply::Conflict(mark) => {
+            Reply::Conflict(id) => {
                 bytes.push(4);
-                put_mark(&mut bytes, *mark);
+                put_id(&mut bytes, *id);
             }
         }
         bytes.into()
@@ -342,24 +342,21 @@ impl Reply {
         let mut input = Input(bytes);
         let reply = match input.byte()? {
             0 => Reply::Refused(input.text()?),
-            1 => Reply::Standing(None),
-            2 => Reply::Standing(Some(input.standing()?)),
-            3 => Reply::Placed {
-                mark: input.mark()?,
-                changed: input.number()?,
-                first: input.text()?,
-                more: input.flag()?,
-            },
-            4 => Reply::Conflict(input.mark()?),
+            1 => Reply::Status(None),
+            2 => Reply::Status(Some(input.status()?)),
+            3 => {
+                Reply::Written { id: input.id()?, changed: input.number()?, first: input.text()?, more: input.flag()? }
+            }
+            4 => Reply::Conflict(input.id()?),
             _ => return None,
         };
         input.0.is_empty().then_some(reply)
     }
 }
 
-fn put_mark(bytes: &mut Vec<u8>, mark: Mark) {
-    bytes.extend_from_slice(&mark.run.to_le_bytes());
-    bytes.extend_from_slice(&mark.order.to_le_bytes());
+fn put_id(bytes: &mut Vec<u8>, id: RequestId) {
+    bytes.extend_from_slice(&id.run.to_le_bytes());
+    bytes.extend_from_slice(&id.request.to_le_bytes());
 }
 
 pub(super) fn put_counted(bytes: &mut Vec<u8>, counted: &[u8]) {
@@ -390,8 +387,8 @@ impl<'a> Input<'a> {
         self.array().map(u64::from_le_bytes)
     }
 
-    fn mark(&mut self) -> Option<Mark> {
-        Some(Mark { run: self.number()?, order: self.number()? })
+    fn id(&mut self) -> Option<RequestId> {
+        Some(RequestId { run: self.number()?, request: self.number()? })
     }
 
     pub(super) fn counted(&mut self) -> Option<&'a [u8]> {
@@ -405,13 +402,13 @@ impl<'a> Input<'a> {
         String::from_utf8(self.counted()?.to_vec()).ok()
     }
 
-    fn standing(&mut self) -> Option<Standing> {
+    fn status(&mut self) -> Option<ImportStatus> {
         if self.byte()? != FORMAT {
             return None;
         }
         let stages = [Stage::Following, Stage::Equal, Stage::Open];
         let stage = *stages.get(usize::from(self.byte()?))?;
-        let mark = self.mark()?;
-        Some(Standing { stage, mark, revision: self.number()?, position: self.counted()?.to_vec() })
+        let id = self.id()?;
+        Some(ImportStatus { stage, id, revision: self.number()?, position: self.counted()?.to_vec() })
     }
 }

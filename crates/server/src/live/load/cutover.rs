@@ -1,5 +1,5 @@
 //! The steps of a load after its commit, and of one that was given up. Each step is bounded, and leaves all that the next one needs in
-//! rows. It knows no order.
+//! rows. It knows no request.
 //!
 //! A lease of the backup keeps its ID unless the ensemble uses that ID for something else: for another protocol, or for other rows.
 //! A client that holds such a lease would otherwise renew it, and rely on rows that are gone.
@@ -9,7 +9,7 @@ use std::ops::Bound;
 use node::ProtocolId;
 use state::{LeaseId, Row, RowNumbers, TableId, TableSpec, Transaction};
 
-use super::ROWS_PER_ORDER;
+use super::ROWS_PER_REQUEST;
 use super::record::{LEASES, Load, Phase, ROW_PREFIX_BYTES, ROWS, StagedLease, row_key};
 use crate::live::IMPORTS;
 use crate::live::decide::Importable;
@@ -26,7 +26,7 @@ const WAITING_LEASES: u8 = 0;
 const STAGED: &str = "only checked rows are staged";
 
 /// One step in the making.
-pub(super) struct Switch<'s, 't> {
+pub(super) struct Cutover<'s, 't> {
     transaction: &'s mut Transaction<'t>,
     protocol: ProtocolId,
     target: &'s Importable,
@@ -43,7 +43,7 @@ pub(super) fn numbers(row: &Row) -> RowNumbers {
     RowNumbers { created: row.created(), modified: row.modified(), version: row.version(), lease: row.lease() }
 }
 
-impl<'s, 't> Switch<'s, 't> {
+impl<'s, 't> Cutover<'s, 't> {
     /// A step that writes about `bytes` at most, or one row.
     pub(super) fn new(
         transaction: &'s mut Transaction<'t>,
@@ -52,7 +52,7 @@ impl<'s, 't> Switch<'s, 't> {
         load: &'s mut Load,
         bytes: u64,
     ) -> Self {
-        Switch { transaction, protocol, target, load, handled: 0, bytes_left: bytes }
+        Cutover { transaction, protocol, target, load, handled: 0, bytes_left: bytes }
     }
 
     /// Goes through the phases until the budget is used up or the load is over.
@@ -105,7 +105,7 @@ impl<'s, 't> Switch<'s, 't> {
     /// Takes one row of this size from the budget. The first one always fits.
     fn spend(&mut self, bytes: usize) -> Result<(), Spent> {
         let bytes = bytes as u64 + EDIT_BYTES;
-        if self.handled == ROWS_PER_ORDER || (self.handled > 0 && bytes > self.bytes_left) {
+        if self.handled == ROWS_PER_REQUEST || (self.handled > 0 && bytes > self.bytes_left) {
             return Err(Spent);
         }
         self.handled += 1;

@@ -1,4 +1,4 @@
-//! Orders the steps of loads that were committed or given up, so that they end without their command. It knows no phase's work.
+//! Submits the steps of loads that were committed or given up, so that they end without their command. It knows no phase's work.
 
 use std::time::Duration;
 
@@ -7,15 +7,15 @@ use state::{Formats, Row, State};
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
-use super::order::{Order, Report};
 use super::record::{Load, Phase};
+use super::request::{Report, Request};
 use crate::live::{LiveImport, PROTOCOL};
 use crate::while_leading;
 
 /// A load whose command sends nothing for this long is given up.
 const ABANDONED_AFTER: Duration = Duration::from_secs(60);
 
-/// The pause after an order that failed.
+/// The pause after a request that failed.
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Bytes that one step writes at most, unless it is a single row.
@@ -28,7 +28,7 @@ pub async fn finish_loads(member: &Handle, protocols: &[ProtocolId]) {
 }
 
 async fn lead(member: &Handle, protocols: &[ProtocolId]) {
-    let step = Order::Step { bytes: STEP_BYTES.min(member.limits().change_bytes / 2) as u64 };
+    let step = Request::Step { bytes: STEP_BYTES.min(member.limits().change_bytes / 2) as u64 };
     let mut last_failure = String::new();
     loop {
         let view = member.view();
@@ -36,20 +36,20 @@ async fn lead(member: &Handle, protocols: &[ProtocolId]) {
         let versions: Vec<_> = protocols.iter().map(|protocol| (*protocol, version(&view, *protocol))).collect();
         drop(view);
         let stepping = loads.iter().filter(|(_, load)| load.phase.has_steps());
-        let mut orders: Vec<_> = stepping.map(|(protocol, _)| step.encode(*protocol)).collect();
-        if orders.is_empty() {
+        let mut requests: Vec<_> = stepping.map(|(protocol, _)| step.encode(*protocol)).collect();
+        if requests.is_empty() {
             let changed = member.wait_for_state(move |state| {
                 versions.iter().any(|(protocol, seen)| version(state, *protocol) != *seen)
             });
             let staging = loads.iter().filter(|(_, load)| load.phase == Phase::Staging);
-            orders = staging.map(|(protocol, load)| Order::Discard { run: load.run }.encode(*protocol)).collect();
-            let patience = if orders.is_empty() { Duration::MAX } else { ABANDONED_AFTER };
-            if timeout(patience, changed).await.is_ok() {
+            requests = staging.map(|(protocol, load)| Request::Discard { run: load.run }.encode(*protocol)).collect();
+            let idle_timeout = if requests.is_empty() { Duration::MAX } else { ABANDONED_AFTER };
+            if timeout(idle_timeout, changed).await.is_ok() {
                 continue;
             }
         }
-        for order in orders {
-            let reply = member.submit(PROTOCOL, StreamId::NONE, order).await.map_err(|failure| failure.to_string());
+        for request in requests {
+            let reply = member.submit(PROTOCOL, StreamId::NONE, request).await.map_err(|failure| failure.to_string());
             if let Err(failure) = reply.and_then(|reply| Report::read(&reply.bytes)) {
                 if failure != last_failure {
                     warn!("a step of `conclave snapshot load` failed, and is tried again: {failure}");
@@ -70,7 +70,7 @@ fn version(state: &State, protocol: ProtocolId) -> Option<u64> {
 /// # Errors
 /// This program does not have the protocol.
 pub fn finish_in_backup(imports: &LiveImport, state: &mut State, protocol: ProtocolId) -> Result<(), String> {
-    let step = Order::Step { bytes: u64::MAX }.encode(protocol);
+    let step = Request::Step { bytes: u64::MAX }.encode(protocol);
     while Load::of(state, protocol).phase.is_closed() {
         // Those of the ensemble that committed it: they allow its largest rows.
         state.write_as(Formats::Fourth);

@@ -1,0 +1,143 @@
+//! Sends requests to the ensemble, each exactly once, although members fail and answers are lost. Knows no source.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use axum::body::Bytes;
+use node::ProtocolId;
+use tokio::time::sleep;
+
+use super::Target;
+use super::request::{Batch, ImportStatus, Reply, Request, RequestId, Task, UNREADABLE, WriteBatch};
+
+/// How long members may have no leader before an importer gives up. Its position is not lost.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// The pause before a request is sent again.
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// Brings a source's rows to the ensemble.
+pub struct ImportWriter {
+    target: Arc<dyn Target>,
+    protocol: ProtocolId,
+    status: Option<ImportStatus>,
+    /// The last request that was carried out, of whatever run.
+    present: RequestId,
+    /// The last request of this run.
+    last: RequestId,
+}
+
+/// What a request changed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct WriteOutcome {
+    /// Rows that were not as the request has them.
+    pub changed: u64,
+    /// The first of them, for people.
+    pub first: String,
+}
+
+impl WriteOutcome {
+    /// Counts what another request changed as well.
+    pub fn add(&mut self, other: WriteOutcome) {
+        if self.changed == 0 {
+            self.first = other.first;
+        }
+        self.changed += other.changed;
+    }
+}
+
+impl ImportWriter {
+    /// Asks how far the import is.
+    ///
+    /// # Errors
+    /// The members do not answer, or cannot import.
+    pub async fn begin(target: Arc<dyn Target>, protocol: ProtocolId) -> Result<ImportWriter, String> {
+        let last = RequestId { run: node::random(), request: 0 };
+        let mut writer = ImportWriter { target, protocol, status: None, present: RequestId::default(), last };
+        match writer.ask(&Request { protocol, task: Task::Status }.encode()).await? {
+            Reply::Status(status) => {
+                writer.present = status.as_ref().map_or(RequestId::default(), |status| status.id);
+                writer.status = status;
+                Ok(writer)
+            }
+            Reply::Refused(why) => Err(why),
+            _ => Err(UNREADABLE.to_owned()),
+        }
+    }
+
+    /// How far the import was when this began.
+    #[must_use]
+    pub fn status(&self) -> Option<&ImportStatus> {
+        self.status.as_ref()
+    }
+
+    /// Shows people a line.
+    pub fn print(&self, line: &str) {
+        self.target.print(line);
+    }
+
+    /// Changes rows of revisions up to `revision`, and notes the position in the source behind them. `is_equal` says that with these
+    /// changes every row was compared with the source. An empty position says that the rows contradict each other: the protocol
+    /// cannot be opened with them.
+    ///
+    /// # Errors
+    /// The ensemble refuses them, or has no leader for long, or another importer came between.
+    pub async fn write(
+        &mut self,
+        batch: &Batch,
+        revision: u64,
+        position: &[u8],
+        is_equal: bool,
+    ) -> Result<WriteOutcome, String> {
+        let mut outcome = WriteOutcome::default();
+        loop {
+            self.last.request += 1;
+            let write =
+                WriteBatch { expected: self.present, id: self.last, revision, is_equal, position, edits: &batch.edits };
+            let request = Request { protocol: self.protocol, task: Task::Write(write) }.encode();
+            let more = match self.ask(&request).await? {
+                Reply::Written { id, changed, first, more } => {
+                    self.present = id;
+                    outcome.add(WriteOutcome { changed, first });
+                    more
+                }
+                // It was carried out, and the answer was lost. What it changed is not known, nor whether there is more to remove.
+                Reply::Conflict(id) if id == self.last => {
+                    self.present = id;
+                    outcome.add(WriteOutcome { changed: 1, first: "in an order whose answer was lost".to_owned() });
+                    true
+                }
+                Reply::Conflict(_) => {
+                    return Err("another `conclave import follow` took over: run one at a time".to_owned());
+                }
+                Reply::Refused(why) => return Err(why),
+                Reply::Status(_) => return Err(UNREADABLE.to_owned()),
+            };
+            if !more {
+                return Ok(outcome);
+            }
+        }
+    }
+
+    async fn ask(&self, request: &Bytes) -> Result<Reply, String> {
+        Reply::read(&until_answered(&*self.target, request).await?).ok_or(UNREADABLE.to_owned())
+    }
+}
+
+/// Sends a request until it is answered.
+pub(super) async fn until_answered(target: &dyn Target, request: &Bytes) -> Result<Bytes, String> {
+    let begun = Instant::now();
+    let mut is_told = false;
+    loop {
+        match target.submit(request.clone()).await {
+            Ok(answer) => return Ok(answer),
+            Err(why) if begun.elapsed() > LEADER_TIMEOUT => return Err(why),
+            Err(why) if !is_told => {
+                target.print(&format!("waiting for the members: {why}"));
+                is_told = true;
+            }
+            Err(_) => {}
+        }
+        sleep(PAUSE).await;
+    }
+}
