@@ -8,14 +8,14 @@
 //! | [`section`] | the settings of one protocol, for a program that does not know their type |
 //! | [`text`] | configuration files as editors save them |
 //! | [`users`] | files of users and passwords |
-//! | [`packed`] | compressed files and archives |
+//! | [`archive`] | compressed files and archives |
 //! | [`translation`] | configurations of other systems as ours |
 //!
 //! It knows no protocol, and no key by name but those that every translation sets.
 
+pub mod archive;
 pub mod key;
 pub mod kind;
-pub mod packed;
 pub mod section;
 pub mod text;
 pub mod translation;

@@ -37,13 +37,13 @@ impl KeyDescription {
 }
 
 /// A table of keys with the values that were read by it. Begins with the defaults.
-pub struct Section(Box<dyn Erased>);
+pub struct Section(Box<dyn ErasedSection>);
 
 impl Section {
     /// The defaults of these keys.
     #[must_use]
     pub fn new<T: Clone + Default + Send + Sync + 'static>(keys: Keys<T>) -> Section {
-        Section(Box::new(Typed { keys, values: T::default() }))
+        Section(Box::new(TypedSection { keys, values: T::default() }))
     }
 
     /// The values.
@@ -98,21 +98,21 @@ impl Debug for Section {
 }
 
 /// What a section does whatever its type.
-trait Erased: Send + Sync {
+trait ErasedSection: Send + Sync {
     fn values(&self) -> &dyn Any;
     fn keys(&self) -> Vec<KeyDescription>;
     fn read(&mut self, name: &str, text: &str) -> Result<(), String>;
     fn show(&self, name: &str) -> String;
     fn fitted(&self, name: &str, text: &str) -> Result<(String, bool), String>;
-    fn duplicate(&self) -> Box<dyn Erased>;
+    fn duplicate(&self) -> Box<dyn ErasedSection>;
 }
 
-struct Typed<T: 'static> {
+struct TypedSection<T: 'static> {
     keys: Keys<T>,
     values: T,
 }
 
-impl<T> Typed<T> {
+impl<T> TypedSection<T> {
     fn all(&self) -> impl Iterator<Item = &'static SettingKey<T>> + use<T> {
         self.keys.iter().copied().flatten()
     }
@@ -122,7 +122,7 @@ impl<T> Typed<T> {
     }
 }
 
-impl<T: Clone + Default + Send + Sync + 'static> Erased for Typed<T> {
+impl<T: Clone + Default + Send + Sync + 'static> ErasedSection for TypedSection<T> {
     fn values(&self) -> &dyn Any {
         &self.values
     }
@@ -145,8 +145,8 @@ impl<T: Clone + Default + Send + Sync + 'static> Erased for Typed<T> {
         Ok((value, is_within))
     }
 
-    fn duplicate(&self) -> Box<dyn Erased> {
-        Box::new(Typed { keys: self.keys, values: self.values.clone() })
+    fn duplicate(&self) -> Box<dyn ErasedSection> {
+        Box::new(TypedSection { keys: self.keys, values: self.values.clone() })
     }
 }
 

@@ -23,7 +23,7 @@ pub fn read(path: &Path) -> Result<String, String> {
 
 /// The text that these bytes hold.
 pub fn decode(bytes: &[u8]) -> Result<String, String> {
-    if let Some(advice) = crate::packed::advice(bytes) {
+    if let Some(advice) = crate::archive::advice(bytes) {
         return Err(advice);
     }
     let text = match bytes {
@@ -90,7 +90,7 @@ pub const LOOKALIKES: [(char, &str); 14] = [
 ];
 
 /// The text with plain signs in the place of those that only look like them.
-pub fn plain_signs(text: &str) -> String {
+pub fn plain_characters(text: &str) -> String {
     let mut plain = String::with_capacity(text.len());
     for sign in text.chars() {
         match LOOKALIKES.iter().find(|(lookalike, _)| *lookalike == sign) {

@@ -9,14 +9,14 @@ use anyhow::bail;
 use backup::Backup;
 use node::{LOG_FOLDER, SNAPSHOT_FOLDER};
 use server::live::{Stage, import_status};
-use settings::packed;
+use settings::archive;
 
 use crate::late;
 use crate::protocols::FRONT_ENDS;
 
 /// Refuses a file that is evidently something else, with the next step. The error does not name the file.
 pub(crate) fn check_format(file: &Path) -> anyhow::Result<()> {
-    let head = match packed::head(file) {
+    let head = match archive::head(file) {
         Ok(head) => head,
         Err(error) if error.kind() == ErrorKind::NotFound => bail!("no such file. Check the path"),
         Err(error) if error.kind() == ErrorKind::IsADirectory => bail!(
@@ -31,7 +31,7 @@ pub(crate) fn check_format(file: &Path) -> anyhow::Result<()> {
     if head.is_empty() {
         bail!("the file is empty. Copy or save it again");
     }
-    if let Some(advice) = packed::advice(&head) {
+    if let Some(advice) = archive::advice(&head) {
         bail!("{advice}, and use the result");
     }
     if let Some(front_end) = FRONT_ENDS.iter().find(|front_end| front_end.is_original_data(&head)) {

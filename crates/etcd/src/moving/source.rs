@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, bail, ensure};
 use bolt::{BoltError, BoltFile, Order};
 use ring::digest::{Context, SHA256, SHA256_OUTPUT_LEN};
-use settings::packed;
+use settings::archive;
 
 use super::schema::{CONSISTENT_INDEX, LEASE, META, STORAGE_VERSION};
 use super::wal;
@@ -49,7 +49,7 @@ pub(super) fn open(path: &Path, log: Option<&Path>) -> anyhow::Result<Source> {
     let database = database_at(path)?;
     let shown = database.display();
     // Opening a file that cannot be read tells why.
-    if let Some(advice) = packed::head(&database).ok().and_then(|head| packed::advice(&head)) {
+    if let Some(advice) = archive::head(&database).ok().and_then(|head| archive::advice(&head)) {
         bail!("{shown}: {advice}, and import the result");
     }
     let file = BoltFile::open(&database)?;

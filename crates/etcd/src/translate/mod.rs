@@ -15,7 +15,8 @@ mod yaml;
 use flags::FLAGS;
 use flags::Translation::{Choice, Count, Elsewhere, Milliseconds, No, Restriction, Seconds, Span, Tokens};
 use settings::translation::{
-    Document, REQUEST_BYTES_MAX, Schema, SourceSetting, SourceSettings, make_room, milliseconds, whole, yes_or_no,
+    Document, REQUEST_BYTES_MAX, Schema, SourceSetting, SourceSettings, milliseconds, raise_request_limits, whole,
+    yes_or_no,
 };
 
 use crate::TokenKind;
@@ -207,7 +208,7 @@ fn requests(settings: &SourceSettings, document: &mut Document<'_>) {
     }
     let bytes = bytes.min(REQUEST_BYTES_MAX);
     document.set("etcd.max_request_bytes", &bytes.to_string(), setting);
-    make_room(document, bytes);
+    raise_request_limits(document, bytes);
     // What was written must be readable, with what stands beside it.
     document.raise("etcd.max_txn_answer_bytes", bytes * 4);
     document.raise("etcd.max_gateway_answer_bytes", bytes * 4);

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use settings::text::plain_signs;
+use settings::text::plain_characters;
 use settings::translation::{SourceSetting, note};
 
 /// How lines begin that set a variable, besides the name itself. The words behind some of them are split as a shell does.
@@ -17,7 +17,7 @@ const BEFORE: [(&str, bool); 6] =
 pub(super) fn read(file: &str, text: &str, prefix: &str) -> Result<Vec<SourceSetting>, Vec<String>> {
     let (mut found, mut problems) = (Vec::new(), Vec::new());
     let mut known = BTreeMap::new();
-    for (number, line) in joined(&plain_signs(text)) {
+    for (number, line) in joined(&plain_characters(text)) {
         let place = format!("{file}:{number}: ");
         let line = line.trim();
         if line.is_empty() || line.starts_with(['#', ';', '!']) {

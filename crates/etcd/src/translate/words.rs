@@ -1,7 +1,7 @@
 //! A command line as Go's flag package reads it: one dash or two, the value behind `=` or in the next word. Knows which flags are
 //! switches, and no value.
 
-use settings::text::plain_signs;
+use settings::text::plain_characters;
 use settings::translation::{SourceSetting, yes_or_no};
 
 use super::flags::{FLAGS, SWITCHES};
@@ -22,7 +22,7 @@ pub(super) fn read(words: &[String]) -> Result<Vec<(String, SourceSetting)>, Str
     let mut words = words.iter().enumerate().peekable();
     while let Some((number, written)) = words.next() {
         // Web pages and word processors make one long dash of two.
-        let word = plain_signs(written);
+        let word = plain_characters(written);
         let word = word.strip_prefix(['\u{2013}', '\u{2014}']).map_or(word.clone(), |flag| format!("--{flag}"));
         let Some(flag) = word.strip_prefix("--").or_else(|| word.strip_prefix('-')).filter(|flag| !flag.is_empty())
         else {
@@ -42,7 +42,7 @@ pub(super) fn read(words: &[String]) -> Result<Vec<(String, SourceSetting)>, Str
                 let is_flag =
                     |next: &str| next.starts_with('-') && !next[1..].starts_with(|sign: char| sign.is_ascii_digit());
                 match words.next_if(|(_, next)| !is_flag(next)) {
-                    Some((_, value)) => (flag, plain_signs(value).trim().to_owned()),
+                    Some((_, value)) => (flag, plain_characters(value).trim().to_owned()),
                     None if is_known(flag) => return Err(format!("{written} has no value: write {written}=value")),
                     None => (flag, "true".to_owned()),
                 }
@@ -59,7 +59,7 @@ pub(super) fn read(words: &[String]) -> Result<Vec<(String, SourceSetting)>, Str
 
 /// The words of a line. A value may contain blanks if its flag is the only one, or if it stands in quotes.
 fn split(line: &str) -> Vec<String> {
-    let line = plain_signs(line).replace("\\\r\n", " ").replace("\\\n", " ");
+    let line = plain_characters(line).replace("\\\r\n", " ").replace("\\\n", " ");
     let mut flags: Vec<String> = Vec::new();
     for word in line.split_inclusive(char::is_whitespace).filter(|word| word.trim() != "\\") {
         match flags.last_mut() {

@@ -1,7 +1,7 @@
 //! The file that etcd reads by `--config-file`: YAML whose keys are flags, some of them in sections. Knows no value.
 
 use saphyr_parser::{Event, Parser, ScalarStyle};
-use settings::text::plain_signs;
+use settings::text::plain_characters;
 use settings::translation::SourceSetting;
 
 /// Sections of the file, and how the flags begin whose names stand there without it.
@@ -18,7 +18,7 @@ const DEPTH_MAX: usize = 8;
 /// # Errors
 /// A sentence with the line that is no YAML.
 pub(super) fn read(file: &str, text: &str) -> Result<Vec<(String, SourceSetting)>, String> {
-    let text = plain_signs(text);
+    let text = plain_characters(text);
     let mut reading = Reading { file, found: Vec::new(), path: Vec::new(), open: Vec::new() };
     let mut parser = Parser::new_from_str(&text);
     while let Some(event) = parser.next_event() {

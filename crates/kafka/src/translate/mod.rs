@@ -20,7 +20,7 @@ mod users;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use settings::translation::{Document, REQUEST_BYTES_MAX, Schema, SourceSetting, SourceSettings, make_room};
+use settings::translation::{Document, REQUEST_BYTES_MAX, Schema, SourceSetting, SourceSettings, raise_request_limits};
 
 use self::keys::Translation::{Brokers, Count, Elsewhere, Flag, GroupLimit, Guard, Limit, No, Text, Time};
 use self::keys::UNLIMITED;
@@ -189,7 +189,7 @@ fn request_bytes(setting: &SourceSetting, document: &mut Document<'_>) {
                 document.remark(setting, &format!("the maximum request size is {REQUEST_BYTES_MAX} bytes"));
             }
             document.set("kafka.request_bytes", &format!("{}B", bytes.min(REQUEST_BYTES_MAX)), setting);
-            make_room(document, bytes);
+            raise_request_limits(document, bytes);
         }
         None => {}
     }

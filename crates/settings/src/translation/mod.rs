@@ -5,7 +5,7 @@
 //! | module | what it holds |
 //! |---|---|
 //! | [`setting`], [`values`] | a value with its place, and how the originals read it |
-//! | [`document`], [`room`] | our configuration as it grows, and its check |
+//! | [`document`], [`request_limits`] | our configuration as it grows, and its check |
 //! | [`authorities`] | the certificate authorities that a system trusts |
 //! | [`properties`] | the file format of servers in Java |
 //!
@@ -14,7 +14,7 @@
 pub mod authorities;
 pub mod document;
 pub mod properties;
-pub mod room;
+pub mod request_limits;
 pub mod setting;
 #[cfg(feature = "testing")]
 pub mod testing;
@@ -24,7 +24,7 @@ use std::collections::BTreeMap;
 
 pub use authorities::{SYSTEM_AUTHORITIES, system_authorities};
 pub use document::{Document, ListedMember, THIS_MACHINE};
-pub use room::{REQUEST_BYTES_MAX, make_room};
+pub use request_limits::{REQUEST_BYTES_MAX, raise_request_limits};
 pub use setting::{SourceSetting, SourceSettings};
 pub use values::{Address, host_of, is_any, is_loopback, milliseconds, note, whole, yes_or_no};
 

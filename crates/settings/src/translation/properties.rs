@@ -1,13 +1,13 @@
 //! Java's properties, the format of the configuration files of Java servers: comments, separators, escapes, lines that go on. Knows no key.
 
 use super::{SourceSetting, note};
-use crate::text::plain_signs;
+use crate::text::plain_characters;
 
 /// The properties of a file in order, each with its place. Notes behind values and quotes around them are no part of them, though
 /// Java takes them for one: the second part is false where Java reads another value.
 #[must_use]
 pub fn read(file: &str, text: &str) -> Vec<(SourceSetting, bool)> {
-    let text = plain_signs(text);
+    let text = plain_characters(text);
     let mut lines = (1..).zip(text.lines());
     let mut found = Vec::new();
     while let Some((number, line)) = lines.next() {

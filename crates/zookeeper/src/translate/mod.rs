@@ -14,7 +14,7 @@ use keys::{KEYS, WHITELIST};
 
 use settings::text;
 use settings::translation::{
-    Document, REQUEST_BYTES_MAX, Schema, SourceSetting, SourceSettings, make_room, properties, whole,
+    Document, REQUEST_BYTES_MAX, Schema, SourceSetting, SourceSettings, properties, raise_request_limits, whole,
 };
 
 use crate::serve::WORDS;
@@ -181,7 +181,7 @@ fn single(name: &str, setting: &SourceSetting, document: &mut Document<'_>) {
                 }
                 let bytes = bytes.min(REQUEST_BYTES_MAX);
                 document.set(key, &format!("{bytes}B"), setting);
-                make_room(document, bytes);
+                raise_request_limits(document, bytes);
             }
             None => document.refuse(setting, "must be a whole number of bytes"),
         },

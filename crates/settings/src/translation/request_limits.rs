@@ -10,7 +10,7 @@ pub const REQUEST_BYTES_MAX: u64 = 56 << 20;
 
 /// Raises the limits that a request of this size goes through, where the defaults are too small for it. They leave the same
 /// room around it as the defaults do.
-pub fn make_room(document: &mut Document<'_>, request_bytes: u64) {
+pub fn raise_request_limits(document: &mut Document<'_>, request_bytes: u64) {
     let least = document.default_bytes("limits.request_bytes");
     let request = request_bytes.min(REQUEST_BYTES_MAX) + REQUEST_FRAME_BYTES;
     if request <= least {
