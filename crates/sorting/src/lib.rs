@@ -1,5 +1,5 @@
-//! Sorts records that need not fit into memory: a full buffer goes to a temporary file in order of the keys, as a *run*. Reading merges
-//! the runs. Knows nothing of what stands in a record.
+//! External merge sort, for records that need not fit into memory. A full buffer goes to a temporary file in order of the keys, as a
+//! *run*. Reading merges the runs. Knows nothing of what stands in a record.
 //!
 //! ```text
 //! record    u32 length of the key, u32 length of the value, key, value; all numbers little-endian

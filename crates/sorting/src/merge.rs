@@ -1,4 +1,4 @@
-//! Reads sorted runs as one. Of each run, the next key and a buffer of the file are in memory.
+//! The k-way merge of sorted runs. Of each run, the next key and a buffer of the file are in memory.
 
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;

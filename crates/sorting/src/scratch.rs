@@ -1,4 +1,4 @@
-//! The place of temporary files. They have no names, so they take no room once the process has ended, however it ends.
+//! The folder of temporary files. They have no names, so they take no space once the process has ended, however it ends.
 
 use std::fs::{self, File};
 use std::io;
