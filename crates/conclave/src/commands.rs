@@ -11,10 +11,10 @@ use settings::translation::{ClientPort, Schema};
 
 use crate::config::{self, Configuration, Keyed as _};
 use crate::protocols::FRONT_ENDS;
-use crate::{live, moving, screen};
+use crate::{live_import, migration, terminal};
 
 /// Where commands of protocols stand on the command line.
-pub(crate) trait Place {
+pub(crate) trait CommandGroup {
     /// Whether a command stands here.
     fn has(action: &CommandAction) -> bool;
 }
@@ -34,31 +34,31 @@ pub(crate) struct InFollow;
 /// `conclave export NAME`
 pub(crate) struct InExport;
 
-impl Place for Alone {
+impl CommandGroup for Alone {
     fn has(action: &CommandAction) -> bool {
         matches!(action, CommandAction::Run(_))
     }
 }
 
-impl Place for InConfig {
+impl CommandGroup for InConfig {
     fn has(action: &CommandAction) -> bool {
         matches!(action, CommandAction::Translate(_))
     }
 }
 
-impl Place for InImport {
+impl CommandGroup for InImport {
     fn has(action: &CommandAction) -> bool {
         matches!(action, CommandAction::Import(_) | CommandAction::ImportRows(_))
     }
 }
 
-impl Place for InFollow {
+impl CommandGroup for InFollow {
     fn has(action: &CommandAction) -> bool {
         matches!(action, CommandAction::Follow(_))
     }
 }
 
-impl Place for InExport {
+impl CommandGroup for InExport {
     fn has(action: &CommandAction) -> bool {
         matches!(action, CommandAction::Export(_))
     }
@@ -72,7 +72,7 @@ pub(crate) struct OfProtocol<P> {
     place: PhantomData<P>,
 }
 
-impl<P: Place> OfProtocol<P> {
+impl<P: CommandGroup> OfProtocol<P> {
     /// The commands that stand here. Help lists those of the newest protocol first.
     fn all() -> impl Iterator<Item = ProtocolCommand> {
         let commands = FRONT_ENDS.iter().rev().flat_map(|front_end| front_end.commands());
@@ -86,17 +86,17 @@ impl<P: Place> OfProtocol<P> {
             CommandAction::Translate(translate) => {
                 translate(&self.arguments, &WholeConfiguration).map_err(anyhow::Error::msg)?
             }
-            CommandAction::Import(import) => moving::import(&import, &self.arguments)?,
-            CommandAction::ImportRows(import) => moving::import_rows(&import, &self.arguments)?,
-            CommandAction::Follow(follow) => live::follow(&self.name, &follow, &self.arguments)?,
-            CommandAction::Export(export) => moving::export(&self.name, &export, &self.arguments)?,
+            CommandAction::Import(import) => migration::import(&import, &self.arguments)?,
+            CommandAction::ImportRows(import) => migration::import_rows(&import, &self.arguments)?,
+            CommandAction::Follow(follow) => live_import::follow(&self.name, &follow, &self.arguments)?,
+            CommandAction::Export(export) => migration::export(&self.name, &export, &self.arguments)?,
         };
-        screen::print(&answer);
+        terminal::print(&answer);
         Ok(())
     }
 }
 
-impl<P: Place> Subcommand for OfProtocol<P> {
+impl<P: CommandGroup> Subcommand for OfProtocol<P> {
     fn augment_subcommands(command: Command) -> Command {
         command.subcommands(Self::all().map(described))
     }
@@ -110,7 +110,7 @@ impl<P: Place> Subcommand for OfProtocol<P> {
     }
 }
 
-impl<P: Place> FromArgMatches for OfProtocol<P> {
+impl<P: CommandGroup> FromArgMatches for OfProtocol<P> {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let missing = || clap::Error::new(clap::error::ErrorKind::MissingSubcommand);
         let (name, arguments) = matches.subcommand().ok_or_else(missing)?;
@@ -130,10 +130,10 @@ fn described(command: ProtocolCommand) -> Command {
     match command.action {
         CommandAction::Run(_) | CommandAction::Translate(_) => command.description,
         CommandAction::Import(_) | CommandAction::ImportRows(_) => {
-            moving::ImportFiles::augment_args(command.description)
+            migration::ImportFiles::augment_args(command.description)
         }
-        CommandAction::Follow(_) => live::Members::augment_args(command.description),
-        CommandAction::Export(_) => moving::ExportFiles::augment_args(command.description),
+        CommandAction::Follow(_) => live_import::Members::augment_args(command.description),
+        CommandAction::Export(_) => migration::ExportFiles::augment_args(command.description),
     }
 }
 

@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use anyhow::Context as _;
 use serde::Deserialize;
 
-use crate::ask::ask;
+use crate::admin_client::get_json;
 use crate::config::{self, ADMIN};
-use crate::screen;
+use crate::terminal;
 
 /// Asks one member for its health.
 #[derive(clap::Args)]
@@ -36,7 +36,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let listen = configuration.listen_on(ADMIN).context("members.admin is missing")?;
     let (path, state) = if arguments.alive { ("/health/alive", "alive") } else { ("/health", "ready") };
     let member = &configuration.member;
-    let answer: Answer = ask(listen.address, path).await.with_context(|| format!("{member} is not {state}"))?;
-    screen::print_line(&format!("{member} is {state}: {}", answer.reason));
+    let answer: Answer = get_json(listen.address, path).await.with_context(|| format!("{member} is not {state}"))?;
+    terminal::print_line(&format!("{member} is {state}: {}", answer.reason));
     Ok(())
 }

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use anyhow::{Context as _, bail};
 use node::LogLine;
 
-use crate::{protocols, screen};
+use crate::{protocols, terminal};
 
 /// Prints or checks a member's log.
 #[derive(clap::Args)]
@@ -52,15 +52,15 @@ pub(crate) fn run(arguments: Arguments) -> anyhow::Result<()> {
     let tell = |line: LogLine| {
         let wanted = dumping && line.sequence.is_none_or(|sequence| sequence >= from) || line.what == "damage";
         if wanted {
-            screen::print(&if target.json { format!("{}\n", json(&line)) } else { describe(&line) });
+            terminal::print(&if target.json { format!("{}\n", json(&line)) } else { describe(&line) });
         }
     };
     let summary = node::inspect_log(&target.data, &protocols::all(), tell)
         .with_context(|| format!("cannot read the log in {}", target.data.display()))?;
     if target.json {
-        screen::print_line(&json(&summary));
+        terminal::print_line(&json(&summary));
     } else {
-        screen::print_line(&format!(
+        terminal::print_line(&format!(
             "{} segments, {} records, {} bytes of records",
             summary.segments, summary.records, summary.bytes
         ));

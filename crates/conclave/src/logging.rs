@@ -1,4 +1,4 @@
-//! What a member writes to standard error. Knows no other module.
+//! Log output of a member, on standard error. Knows no other module.
 //!
 //! Whoever has something to say leaves it in a queue, and a thread of its own writes it. So nobody waits for whoever reads
 //! standard error: a journal that hangs must not hold up heartbeats.
@@ -29,7 +29,7 @@ const FILTER: &str = "CONCLAVE_LOG";
 const WAITING_BYTES: usize = 1 << 20;
 
 /// How long a process that ends waits for its last lines to be taken.
-const FAREWELL: Duration = Duration::from_secs(1);
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The log; when it is dropped, what waits is written.
 pub(crate) struct Logging(Arc<Queue>);
@@ -37,7 +37,7 @@ pub(crate) struct Logging(Arc<Queue>);
 impl Logging {
     /// Waits until the lines so far are written, but not for long.
     pub(crate) fn settle(&self) {
-        self.0.settle(FAREWELL);
+        self.0.settle(FLUSH_TIMEOUT);
     }
 }
 
@@ -67,7 +67,7 @@ pub(crate) fn start(format: Format) -> anyhow::Result<Logging> {
     // What led to a panic is worth more than anything else, and the process may end with it.
     let (last_words, say) = (queue.clone(), std::panic::take_hook());
     std::panic::set_hook(Box::new(move |panic| {
-        last_words.settle(FAREWELL);
+        last_words.settle(FLUSH_TIMEOUT);
         say(panic);
     }));
     Ok(Logging(queue))

@@ -3,7 +3,7 @@
 //! | module | what it does |
 //! |---|---|
 //! | [`config`] | the table of keys, and reading a configuration file by it |
-//! | [`serve`] | one member: binds its ports, starts the member's room and the protocols, stops them in order |
+//! | [`serve`] | one member: binds its ports, starts the member and the protocols, stops them in order |
 //! | [`supervisor`], [`scopes`] | each protocol's own threads and limits, and its restart after a failure |
 //! | [`panics`] | which panics abort the process |
 //! | [`admin`] | the HTTP address of a member: health, metrics, status |
@@ -14,43 +14,43 @@
 //! | [`upgrade`] | the versions of the members, and the end of a rolling upgrade |
 //! | [`commands`] | the commands that protocols add |
 //! | [`snapshot`], [`restore`] | backups, at one moment and of every moment |
-//! | [`moving`] | data of other systems as a backup, and back |
-//! | [`owner`] | restored files belong to the user of the member |
-//! | [`live`], [`late`] | data of other systems while they still run; and the ports that open after that |
-//! | [`ask`] | asking a member by HTTP |
+//! | [`migration`] | data of other systems as a backup, and back |
+//! | [`file_owner`] | restored files belong to the user of the member |
+//! | [`live_import`], [`deferred_start`] | data of other systems while they still run; and the ports that open after that |
+//! | [`admin_client`] | asking a member by HTTP |
 //! | [`why`] | the members' diaries as one story: why did the leader change? |
-//! | [`moment`] | dates, times of day and spans for people |
-//! | [`life`] | ties a process's life to its parent's |
-//! | [`files`] | how many files and sockets may be open |
-//! | [`screen`] | the only door to standard output |
+//! | [`time_format`] | dates, times of day and spans for people |
+//! | [`parent_death`] | ties a process's life to its parent's |
+//! | [`open_files`] | how many files and sockets may be open |
+//! | [`terminal`] | standard output and errors |
 //!
-//! It wires rooms together and decides nothing about consensus, storage or protocols.
+//! It wires crates together and decides nothing about consensus, storage or protocols.
 
 mod admin;
-mod ask;
+mod admin_client;
 mod commands;
 mod config;
+mod deferred_start;
 mod dev;
-mod files;
+mod file_owner;
 mod health;
 mod inspect;
-mod late;
-mod life;
-mod live;
+mod live_import;
 mod logging;
 mod member;
-mod moment;
-mod moving;
-mod owner;
+mod migration;
+mod open_files;
 mod panics;
+mod parent_death;
 mod preflight;
 mod protocols;
 mod restore;
 mod scopes;
-mod screen;
 mod serve;
 mod snapshot;
 mod supervisor;
+mod terminal;
+mod time_format;
 mod upgrade;
 mod why;
 
@@ -116,7 +116,7 @@ enum ImportCommand {
     #[command(subcommand)]
     Follow(commands::OfProtocol<commands::InFollow>),
     /// Serve the clients of a protocol whose data were copied
-    Open(live::OpenArguments),
+    Open(live_import::OpenArguments),
 }
 
 #[derive(Subcommand)]
@@ -148,7 +148,7 @@ fn main() -> ExitCode {
     match run(Arguments::parse().command) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            screen::complain(&format!("{error:#}"));
+            terminal::print_error(&format!("{error:#}"));
             if let Some(failed) = error.downcast_ref::<server::CommandError>() {
                 ExitCode::from(failed.exit_code)
             } else if matches!(error.downcast_ref(), Some(node::Fatal::Removed(_))) {
@@ -163,11 +163,11 @@ fn main() -> ExitCode {
 fn run(command: Command) -> anyhow::Result<()> {
     match command {
         Command::Dev(arguments) => {
-            arguments.life.bind_to_parent()?;
+            arguments.parent_death.bind_to_parent()?;
             runtime()?.block_on(dev::run(arguments))
         }
         Command::Serve(arguments) => {
-            arguments.life.bind_to_parent()?;
+            arguments.parent_death.bind_to_parent()?;
             let runtime = runtime()?;
             let result = runtime.block_on(serve::run(arguments));
             // What still runs hangs on a disk, and was waited for: it must not keep the process from ending.
@@ -190,11 +190,11 @@ fn run(command: Command) -> anyhow::Result<()> {
         Command::Restore(arguments) => restore::run(&arguments),
         Command::Import(ImportCommand::OfProtocol(command)) => command.run(),
         Command::Import(ImportCommand::Follow(command)) => command.run(),
-        Command::Import(ImportCommand::Open(arguments)) => runtime()?.block_on(live::open(&arguments)),
+        Command::Import(ImportCommand::Open(arguments)) => runtime()?.block_on(live_import::open(&arguments)),
         Command::Export(command) => command.run(),
         Command::Why(arguments) => runtime()?.block_on(why::run(arguments)),
         Command::Config(ConfigCommand::Keys { markdown }) => {
-            screen::print(&if markdown { config::page() } else { config::listing() });
+            terminal::print(&if markdown { config::page() } else { config::listing() });
             Ok(())
         }
         Command::Config(ConfigCommand::OfProtocol(command)) => command.run(),
@@ -211,12 +211,12 @@ fn check(path: &std::path::Path, member: Option<&str>) -> anyhow::Result<()> {
     let loaded = config::load_as(path, member)?;
     let files = config::unreadable_files(&loaded.configuration);
     for warning in loaded.warnings.iter().chain(files.iter().map(|(_, problem)| problem)) {
-        screen::print_line(&format!("warning: {warning}"));
+        terminal::print_line(&format!("warning: {warning}"));
     }
     let configuration = loaded.configuration;
     let problems = config::invalid_files(&configuration, &files);
     anyhow::ensure!(problems.is_empty(), "{}", problems.join("\n"));
-    screen::print_line(&format!(
+    terminal::print_line(&format!(
         "{}: OK (member {} of ensemble {}, {} members)",
         path.display(),
         configuration.member,

@@ -7,7 +7,7 @@ use anyhow::{Context as _, anyhow, bail};
 use backup::{ArchiveState, Backup, FolderStore, RestoreError, Until};
 
 use crate::config::{self, Configuration};
-use crate::{moment, owner, protocols, screen, snapshot};
+use crate::{file_owner, protocols, snapshot, terminal, time_format};
 
 /// Restores a member's folder from a continuous backup.
 #[derive(clap::Args)]
@@ -54,22 +54,22 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
         .with_context(|| format!("cannot restore this moment from {shown}"))?;
     let (revision, time) = (restored.state.revision(), restored.state.time_milliseconds());
     let backup = Backup { taken_at: (restored.last.1, restored.last.0), state: restored.state };
-    let doubts = snapshot::doubts(&arguments.from, &backup);
+    let warnings = snapshot::warnings(&arguments.from, &backup);
     let (folder, advice) = found(&configuration, arguments.data.as_deref(), backup)?;
-    screen::print(&format!(
+    terminal::print(&format!(
         "restored revision {revision} to {} (last change at {}, entry {} of cluster {:016x}); the new cluster starts at \
-         revision {}. Restore the same moment for every member of {} before you start any\n{advice}{doubts}",
+         revision {}. Restore the same moment for every member of {} before you start any\n{advice}{warnings}",
         folder.display(),
-        moment::date_and_time(time),
+        time_format::date_and_time(time),
         restored.last.1,
         restored.ensemble_id,
         revision.saturating_add(backup::REVISIONS_AHEAD),
         configuration.ensemble
     ));
     if until == Until::Newest {
-        screen::print_line(&format!(
+        terminal::print_line(&format!(
             "warning: the backup ends at {}. If the cluster acknowledged later writes, they are missing",
-            moment::date_and_time(time)
+            time_format::date_and_time(time)
         ));
     }
     Ok(())
@@ -84,8 +84,10 @@ pub(crate) fn found(
 ) -> anyhow::Result<(PathBuf, String)> {
     let own = configuration.data_folder();
     let options = node::Options { data: data.unwrap_or(&own).to_owned(), ..configuration.node_options() };
-    owner::write_as_owner(&options.data, || Ok(backup::bootstrap_from(&options, &protocols::all(), backup.state)?))
-        .with_context(|| format!("cannot restore to {}", options.data.display()))?;
+    file_owner::write_as_owner(&options.data, || {
+        Ok(backup::bootstrap_from(&options, &protocols::all(), backup.state)?)
+    })
+    .with_context(|| format!("cannot restore to {}", options.data.display()))?;
     let folder = options.data.canonicalize().with_context(|| format!("cannot find {}", options.data.display()))?;
     let advice = if own.canonicalize().is_ok_and(|own| own == folder) {
         String::new()
@@ -100,19 +102,19 @@ fn explain(error: RestoreError) -> anyhow::Error {
     if let RestoreError::Ended { end } = error {
         return anyhow!(
             "the backup ends at {} (revision {}), and later writes may be missing. Use --at {} for its last moment",
-            moment::date_and_time(end.unix_milliseconds),
+            time_format::date_and_time(end.unix_milliseconds),
             end.revision,
             end.revision
         );
     }
     let RestoreError::Hole { before, behind } = error else { return error.into() };
-    let begins = moment::date_and_time(before.unix_milliseconds);
+    let begins = time_format::date_and_time(before.unix_milliseconds);
     let instead = format!("Use --at {} for the last moment before the gap", before.revision);
     match behind {
         Some(behind) => anyhow!(
             "gap in the backup from {begins} (revision {}) to {} (revision {}). {instead}, or --at {} for the first one after it",
             before.revision,
-            moment::date_and_time(behind.unix_milliseconds),
+            time_format::date_and_time(behind.unix_milliseconds),
             behind.revision,
             behind.revision
         ),
@@ -128,7 +130,7 @@ fn moment_wanted(text: &str) -> anyhow::Result<Until> {
     if let Ok(revision) = text.parse() {
         return Ok(Until::Revision(revision));
     }
-    match moment::parse(text) {
+    match time_format::parse(text) {
         Some(unix_milliseconds) => Ok(Until::UnixMilliseconds(unix_milliseconds)),
         None => {
             bail!(
@@ -145,7 +147,7 @@ fn list(vault: &mut FolderStore, folder: &Path) -> anyhow::Result<()> {
     }
     for (at, state) in states.iter().enumerate() {
         let next = states.get(at + 1).filter(|next| next.ensemble_id == state.ensemble_id);
-        screen::print_line(&describe(state, next));
+        terminal::print_line(&describe(state, next));
     }
     Ok(())
 }
@@ -157,7 +159,7 @@ fn describe(state: &ArchiveState, next: Option<&ArchiveState>) -> String {
         "cluster {:016x}: from revision {} ({}, entry {}) to entry {}{hole}",
         state.ensemble_id,
         state.revision,
-        moment::date_and_time(state.unix_milliseconds),
+        time_format::date_and_time(state.unix_milliseconds),
         state.index,
         state.reaches
     )

@@ -8,7 +8,7 @@ use node::{FileBudget, ProtocolId};
 use server::{ConnectionBudget, Scope};
 
 use crate::config::Configuration;
-use crate::late;
+use crate::deferred_start;
 use crate::protocols::FRONT_ENDS;
 
 /// Limits on the connections of clients.
@@ -40,7 +40,7 @@ pub(crate) struct Scopes {
 impl Scopes {
     pub(crate) fn new(configuration: &Configuration) -> Scopes {
         let ClientLimits { connections, first_byte_timeout } = configuration.clients;
-        let (served, files) = (late::served(configuration).count(), FileBudget::of_process().clients);
+        let (served, files) = (deferred_start::served(configuration).count(), FileBudget::of_process().clients);
         let budget = if files < connections {
             ConnectionBudget::new(files, served, "Allow more open files: LimitNOFILE= (systemd) or `ulimit -n`")
         } else {
@@ -48,7 +48,10 @@ impl Scopes {
         };
         let scope = |name| Scope::new(name, budget.share(), first_byte_timeout);
         Scopes {
-            front_ends: FRONT_ENDS.iter().map(|protocol| (late::number(*protocol), scope(protocol.name()))).collect(),
+            front_ends: FRONT_ENDS
+                .iter()
+                .map(|protocol| (deferred_start::protocol_id(*protocol), scope(protocol.name())))
+                .collect(),
             import: scope("import"),
             connection_limit: budget.limit(),
         }

@@ -1,5 +1,5 @@
-//! `conclave serve`: one member, from its configuration file to its last breath. It opens the ports, starts the rooms
-//! below and stops them in order; what a request means is none of its business.
+//! `conclave serve`: runs one member from its configuration file. It opens the ports, starts the crates below and stops them in
+//! order; what a request means is none of its business.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -15,13 +15,13 @@ use tracing::{info, warn};
 
 use crate::admin::Admin;
 use crate::config::{self, ADMIN, Configuration, PEER, ports};
-use crate::files::{self, Files};
-use crate::life::Life;
 use crate::logging::Logging;
+use crate::open_files::{self, OpenFiles};
+use crate::parent_death::ParentDeath;
 use crate::protocols::{FRONT_ENDS, with_imports};
 use crate::scopes::Scopes;
 use crate::supervisor::{Supervisor, finish_loads};
-use crate::{admin, late, logging, panics};
+use crate::{admin, deferred_start, logging, panics};
 
 /// Runs one member.
 #[derive(clap::Args)]
@@ -37,20 +37,20 @@ pub(crate) struct Arguments {
     #[arg(long, value_enum, default_value = "text")]
     log: logging::Format,
     #[command(flatten)]
-    pub(crate) life: Life,
+    pub(crate) parent_death: ParentDeath,
 }
 
 /// How long a stopping member goes on for the calls of its clients that are under way.
-const DRAIN: Duration = Duration::from_secs(2);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long it waits for connections to the admin address to close after that.
-const FAREWELL: Duration = Duration::from_secs(3);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How long a member that has read its log waits for a leader before it listens for clients without one.
-const LEADER_WITHIN: Duration = Duration::from_millis(500);
+const LEADER_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// How long a member with a leader may take to catch up before it listens for clients all the same: probes need the ports.
-const CAUGHT_UP_WITHIN: Duration = Duration::from_secs(5);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What listens, in the order in which it ends.
 #[derive(Default)]
@@ -64,8 +64,8 @@ struct Servers {
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let loaded = config::load_as(&arguments.config, arguments.member.as_deref())?;
     let logging = Arc::new(logging::start(arguments.log)?);
-    files::raise_limit();
-    for warning in loaded.warnings.iter().chain(&Files::now().advice()) {
+    open_files::raise_limit();
+    for warning in loaded.warnings.iter().chain(&OpenFiles::now().advice()) {
         warn!("{warning}");
     }
     let configuration = Arc::new(loaded.configuration);
@@ -92,7 +92,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
         let signal = tokio::select! {
             _ = interrupted.recv() => "SIGINT",
             _ = terminated.recv() => "SIGTERM",
-            error = late::until_refused(&configuration, member.handle()) => return Err(error),
+            error = deferred_start::until_refused(&configuration, member.handle()) => return Err(error),
             reason = member.failed() => match reason {
                 node::Fatal::Numbered(given) => {
                     number = Some(given);
@@ -142,15 +142,16 @@ async fn start(
     let encryption = configuration.encryption().context("peers.tls_*")?;
     let admin = Arc::new(Admin::new(configuration, Arc::clone(scopes)));
     let mut served = Vec::new();
-    for front_end in late::served(configuration) {
+    for front_end in deferred_start::served(configuration) {
         let supervisor = Supervisor {
             front_end,
-            scope: Arc::clone(scopes.of(late::number(front_end))),
+            scope: Arc::clone(scopes.of(deferred_start::protocol_id(front_end))),
             configuration: Arc::clone(configuration),
             admin: Arc::clone(&admin),
             stop: told_to_stop.clone(),
         };
-        let opened = if late::awaits(configuration, front_end) { None } else { Some(supervisor.open().await?) };
+        let opened =
+            if deferred_start::awaits(configuration, front_end) { None } else { Some(supervisor.open().await?) };
         served.push((supervisor, opened));
     }
     servers.admin.spawn(admin::serve(admin_listener, encryption.clone(), Arc::clone(&admin), told_to_stop.clone()));
@@ -177,7 +178,7 @@ async fn start(
         _ = member.failed() => {}
     }
     let serving = async {
-        late::check(configuration, &handle)?;
+        deferred_start::check(configuration, &handle)?;
         for (supervisor, opened) in served {
             let serving = match opened {
                 Some(opened) => supervisor.listen(opened, &handle).await?,
@@ -208,9 +209,9 @@ async fn start(
 /// Waits until the member has caught up with its leader, unless that takes long.
 async fn until_ready(member: &node::Handle) {
     let mut status = member.status_changes();
-    if timeout(LEADER_WITHIN, status.wait_for(|status| status.can_read)).await.is_ok() {
+    if timeout(LEADER_TIMEOUT, status.wait_for(|status| status.can_read)).await.is_ok() {
         // The protocols refuse their clients for as long as it has not.
-        let _ = timeout(CAUGHT_UP_WITHIN, member.caught_up()).await;
+        let _ = timeout(CATCH_UP_TIMEOUT, member.caught_up()).await;
     }
 }
 
@@ -220,17 +221,17 @@ const REQUIRED: &str = "a configuration without this address is refused";
 /// Stops the member once its front ends, which take no new calls by now, have answered those under way: they can only while it
 /// runs.
 async fn stop(member: node::Running, servers: Servers) {
-    if !ended_within(DRAIN, servers.front_ends).await {
-        warn!("calls in progress after {DRAIN:?} are cancelled");
+    if !ended_within(DRAIN_TIMEOUT, servers.front_ends).await {
+        warn!("calls in progress after {DRAIN_TIMEOUT:?} are cancelled");
     }
     member.stop().await;
-    if !ended_within(FAREWELL, servers.admin).await {
-        warn!("connections to the admin address open after {FAREWELL:?} are closed");
+    if !ended_within(CLOSE_TIMEOUT, servers.admin).await {
+        warn!("connections to the admin address open after {CLOSE_TIMEOUT:?} are closed");
     }
 }
 
 /// Waits for listeners to end by themselves. False if they take longer; then they are given up.
-async fn ended_within(patience: Duration, mut listeners: JoinSet<()>) -> bool {
+async fn ended_within(limit: Duration, mut listeners: JoinSet<()>) -> bool {
     let ended = async { while listeners.join_next().await.is_some() {} };
-    timeout(patience, ended).await.is_ok()
+    timeout(limit, ended).await.is_ok()
 }

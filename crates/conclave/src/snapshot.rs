@@ -16,9 +16,9 @@ use backup::Backup;
 use server::live::load::finish_in_backup;
 
 use self::origin::unfinished_imports;
-pub(crate) use self::origin::{check_format, doubts};
+pub(crate) use self::origin::{check_format, warnings};
 use crate::why::sources::Cluster;
-use crate::{config, late, protocols, restore, screen};
+use crate::{config, deferred_start, protocols, restore, terminal};
 
 /// Saves, checks, restores and loads backups.
 #[derive(clap::Args)]
@@ -66,7 +66,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
         Task::Save { cluster, stale, file } => save::run(&cluster, stale, &file).await,
         Task::Verify { file } => {
             let backup = read(&file)?;
-            screen::print(&format!("{}\n{}", describe(&file, &backup), doubts(&file, &backup)));
+            terminal::print(&format!("{}\n{}", describe(&file, &backup), warnings(&file, &backup)));
             Ok(())
         }
         Task::Restore { file, config, data } => restore(&file, &config, data.as_deref()),
@@ -89,7 +89,8 @@ pub(crate) fn read_protocol(file: &Path, name: &str) -> anyhow::Result<Backup> {
          open {name}`",
         file.display()
     );
-    let (imports, protocol) = (protocols::imports(&protocols::all()), late::number(protocols::named(name)?));
+    let (imports, protocol) =
+        (protocols::imports(&protocols::all()), deferred_start::protocol_id(protocols::named(name)?));
     finish_in_backup(&imports, &mut backup.state, protocol).map_err(anyhow::Error::msg)?;
     Ok(backup)
 }
@@ -139,11 +140,11 @@ pub(crate) fn create(path: &Path) -> std::io::Result<File> {
 fn restore(file: &Path, config: &Path, data: Option<&Path>) -> anyhow::Result<()> {
     let configuration = config::load(config)?.configuration;
     let backup = read(file)?;
-    let (before, doubts) = (backup.state.revision(), doubts(file, &backup));
+    let (before, warnings) = (backup.state.revision(), warnings(file, &backup));
     let (folder, advice) = restore::found(&configuration, data, backup)?;
-    screen::print(&format!(
+    terminal::print(&format!(
         "restored revision {before} to {}; the new cluster starts at revision {}. Restore the same file for every member of {} \
-         before you start any\n{advice}{doubts}",
+         before you start any\n{advice}{warnings}",
         folder.display(),
         before.saturating_add(backup::REVISIONS_AHEAD),
         configuration.ensemble

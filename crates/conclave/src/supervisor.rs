@@ -18,7 +18,7 @@ use tracing::{error, info, warn};
 
 use crate::admin::Admin;
 use crate::config::Configuration;
-use crate::late;
+use crate::deferred_start;
 use crate::protocols::FRONT_ENDS;
 
 /// The pause before a start after a failure, and between attempts to open the ports.
@@ -99,7 +99,7 @@ impl Supervisor {
 
     /// Listens on the protocol's ports, and serves them. `None`: a load has closed the protocol.
     pub(crate) async fn listen(&self, opened: Opened, member: &Handle) -> anyhow::Result<Option<Serving>> {
-        let (Opened { threads, front_end }, protocol) = (opened, late::number(self.front_end));
+        let (Opened { threads, front_end }, protocol) = (opened, deferred_start::protocol_id(self.front_end));
         let Some(served) = generation(&member.view(), protocol) else { return Ok(None) };
         let Some(member) = member.until(move |state| generation(state, protocol) != Some(served)) else {
             return Ok(None);
@@ -149,10 +149,10 @@ impl Supervisor {
 
     /// Waits until clients may see the protocol's data.
     async fn until_ready(&self, member: &Handle) {
-        if late::awaits(&self.configuration, self.front_end) {
-            late::until_imported(self.front_end, member).await;
+        if deferred_start::awaits(&self.configuration, self.front_end) {
+            deferred_start::until_imported(self.front_end, member).await;
         }
-        let protocol = late::number(self.front_end);
+        let protocol = deferred_start::protocol_id(self.front_end);
         member.wait_for_state(move |state| generation(state, protocol).is_some()).await;
     }
 
@@ -189,7 +189,7 @@ impl Supervisor {
 
 /// Finishes loads whenever this member leads, until it is told to stop.
 pub(crate) async fn finish_loads(member: Handle, stop: Receiver<bool>) {
-    let protocols: Vec<_> = FRONT_ENDS.iter().map(|front_end| late::number(*front_end)).collect();
+    let protocols: Vec<_> = FRONT_ENDS.iter().map(|front_end| deferred_start::protocol_id(*front_end)).collect();
     tokio::select! {
         () = load::finish_loads(&member, &protocols) => {}
         () = wait_for_shutdown(stop) => {}

@@ -7,9 +7,9 @@ use std::path::PathBuf;
 use anyhow::{Context as _, bail};
 
 use crate::admin::{UpgradeOrder, UpgradeReport, VersionLine};
-use crate::ask::{ask, order};
+use crate::admin_client::{get_json, order};
 use crate::config::{self, Configuration};
-use crate::screen::{self, Paint, Style};
+use crate::terminal::{self, Paint, Style};
 use crate::why::sources;
 
 /// Shows and finishes a rolling upgrade.
@@ -53,9 +53,9 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
         report = order(&source.admin, source.certified(encryption.as_ref()), "/upgrade", &UpgradeOrder::Finish).await?;
     }
     if arguments.json {
-        screen::print_line(&serde_json::to_string(&report)?);
+        terminal::print_line(&serde_json::to_string(&report)?);
     } else {
-        screen::print(&text(&report, Style::for_output()));
+        terminal::print(&text(&report, Style::for_output()));
     }
     Ok(())
 }
@@ -65,7 +65,7 @@ async fn newest(sources: &[sources::Source]) -> anyhow::Result<(&sources::Source
     let mut problems = Vec::new();
     let mut waiting = None;
     for source in sources {
-        match ask::<UpgradeReport>(&source.admin, "/upgrade").await {
+        match get_json::<UpgradeReport>(&source.admin, "/upgrade").await {
             Ok(report) if is_of_older_member(&report) => {
                 problems.push(format!("{} runs an older version", source.name));
             }

@@ -1,7 +1,7 @@
 //! One bit of one member's state turns, in an ensemble of real processes: it is noticed within a second, the member stops
 //! serving, says so in its diary, status and metrics, and gets the state of the others. A follower first, then the leader.
 //!
-//! It lies here and not among the trials because it needs a build that can damage itself: that of the tests.
+//! It lies here and not among the end-to-end tests because it needs a build that can damage itself: that of the tests.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 /// How long to wait for anything at most.
-const PATIENCE: Duration = Duration::from_secs(180);
+const TIMEOUT: Duration = Duration::from_secs(180);
 /// How often a member is asked.
 const EVERY: Duration = Duration::from_millis(5);
 
@@ -28,7 +28,7 @@ impl Drop for Dev {
 
 fn ask(address: &str, method: &str, path: &str, body: &str) -> std::io::Result<String> {
     let mut stream = TcpStream::connect(address)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
     let length = body.len();
     write!(
         stream,
@@ -46,7 +46,7 @@ fn status(address: &str) -> Option<Value> {
 fn wait(what: &str, mut holds: impl FnMut() -> bool) {
     let start = Instant::now();
     while !holds() {
-        assert!(start.elapsed() < PATIENCE, "{what} did not come within {PATIENCE:?}");
+        assert!(start.elapsed() < TIMEOUT, "{what} did not come within {TIMEOUT:?}");
         std::thread::sleep(EVERY);
     }
 }

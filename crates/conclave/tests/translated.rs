@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use etcd_client::Client;
 
 /// How long to wait for anything at most.
-const PATIENCE: Duration = Duration::from_secs(180);
+const TIMEOUT: Duration = Duration::from_secs(180);
 /// How often is looked.
 const EVERY: Duration = Duration::from_millis(20);
 
@@ -88,7 +88,7 @@ async fn wait<T>(what: &str, mut attempt: impl AsyncFnMut() -> Option<T>) -> T {
         if let Some(found) = attempt().await {
             return found;
         }
-        assert!(start.elapsed() < PATIENCE, "{what} did not come within {PATIENCE:?}");
+        assert!(start.elapsed() < TIMEOUT, "{what} did not come within {TIMEOUT:?}");
         tokio::time::sleep(EVERY).await;
     }
 }
@@ -181,7 +181,7 @@ async fn servers_of_zookeeper_that_are_numbered_from_0_serve_at_their_ports() {
 /// What a member says of itself at the port for ZooKeeper's clients.
 fn mode(host: &str) -> Option<String> {
     let mut stream = TcpStream::connect((host, 2181)).ok()?;
-    stream.set_read_timeout(Some(PATIENCE)).ok()?;
+    stream.set_read_timeout(Some(TIMEOUT)).ok()?;
     stream.write_all(b"srvr").ok()?;
     let mut answer = String::new();
     stream.read_to_string(&mut answer).ok()?;

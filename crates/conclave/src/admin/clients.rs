@@ -1,4 +1,4 @@
-//! What the clients of each protocol and port hold of this member, for `/status` and `/metrics`. Nothing is counted here.
+//! Connections, memory and work of each protocol and port, for `/status` and `/metrics`. Nothing is counted here.
 
 use std::collections::BTreeMap;
 

@@ -25,7 +25,7 @@ use tokio::time::{sleep, timeout};
 use tower_service::Service as _;
 use tracing::debug;
 
-use super::door::IsTrusted;
+use super::access::IsTrusted;
 use super::{Admin, starting};
 
 /// The pause after the system refuses to hand over a connection.

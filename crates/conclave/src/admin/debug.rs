@@ -1,5 +1,5 @@
-//! What only a debug build does, for the trials: `POST /debug/damage` turns one bit of this member's state, `POST
-//! /debug/crash` tells the process at which crash site to die, and `POST /debug/panic` makes a protocol or the member panic.
+//! Fault injection, in debug builds only: `POST /debug/damage` flips one bit of this member's state, `POST /debug/crash` arms a
+//! crash site, and `POST /debug/panic` makes a protocol or the member panic.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Which entries of the diary `/diary` answers. Knows no transport.
+//! Selection of the entries that `/diary` answers. Knows no transport.
 
 use node::DiaryEntry;
 use serde::Deserialize;
@@ -8,7 +8,7 @@ pub(super) const DAMAGED: &str = "conclave-diary-damaged";
 
 /// What somebody wants to read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
-pub(super) struct Wanted {
+pub(super) struct DiaryQuery {
     /// Only what was written after this moment, in milliseconds since 1970.
     after: Option<u64>,
     /// How many entries.
@@ -20,9 +20,9 @@ const LIMIT: usize = 1000;
 
 /// Without `after` the newest entries. With it the oldest ones behind it, so that the time of the last entry is where
 /// to go on; for the sake of that, entries of the same millisecond are never torn apart.
-pub(super) fn select(mut entries: Vec<DiaryEntry>, wanted: &Wanted) -> Vec<DiaryEntry> {
-    let limit = wanted.limit.unwrap_or(LIMIT);
-    let Some(after) = wanted.after else {
+pub(super) fn select(mut entries: Vec<DiaryEntry>, query: &DiaryQuery) -> Vec<DiaryEntry> {
+    let limit = query.limit.unwrap_or(LIMIT);
+    let Some(after) = query.after else {
         return entries.split_off(entries.len().saturating_sub(limit));
     };
     entries.retain(|entry| entry.unix_milliseconds > after);
@@ -52,7 +52,7 @@ mod tests {
             text: String::new(),
             facts: Facts::default(),
         };
-        let selected = select(times.iter().map(entry).collect(), &Wanted { after, limit });
+        let selected = select(times.iter().map(entry).collect(), &DiaryQuery { after, limit });
         selected.iter().map(|entry| entry.unix_milliseconds).collect()
     }
 

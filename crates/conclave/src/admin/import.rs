@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use server::live::{self, Stage, import_status, refusal};
 
 use super::{Shared, starting};
-use crate::late;
+use crate::deferred_start;
 use crate::protocols::FRONT_ENDS;
 
 /// A protocol in the answer of `/import`.
@@ -33,7 +33,7 @@ pub(super) async fn show(State(shared): State<Arc<Shared>>) -> Response {
     }
     let view = handle.view();
     let line = |front_end: &&dyn server::FrontEnd| {
-        let found = import_status(&view, late::number(*front_end));
+        let found = import_status(&view, deferred_start::protocol_id(*front_end));
         let stage = match found.as_ref().map(|found| found.stage) {
             None => "none",
             Some(Stage::Following) => "following",

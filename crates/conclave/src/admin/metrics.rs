@@ -11,13 +11,13 @@ use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
 
 use super::clients::{ClientsReport, Usage};
-use crate::files::Files;
+use crate::open_files::OpenFiles;
 
 /// The content type of [`text`].
 pub(super) const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// All metrics of the member with this status, these files and these clients.
-pub(super) fn text(status: &Status, files: Files, clients: ClientsReport) -> String {
+pub(super) fn text(status: &Status, files: OpenFiles, clients: ClientsReport) -> String {
     let mut registry = Registry::with_prefix("conclave");
     registry.register_collector(Box::new(Scrape(status.clone(), files)));
     registry.register_collector(Box::new(clients));
@@ -27,11 +27,11 @@ pub(super) fn text(status: &Status, files: Files, clients: ClientsReport) -> Str
 }
 
 #[derive(Debug)]
-struct Scrape(Status, Files);
+struct Scrape(Status, OpenFiles);
 
 impl Collector for Scrape {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
-        let Files { open, limit } = self.1;
+        let OpenFiles { open, limit } = self.1;
         let files = [
             ("open_files", "Open files and sockets", open),
             ("open_files_limit", "Maximum number of open files and sockets", limit),

@@ -1,12 +1,13 @@
 //! The admin address of a member: `/health`, `/metrics`, `/status`, `/diary` and `/members` by HTTP, and the pages of protocols. It
 //! reads what the member tells of itself; the only thing it changes is who belongs to the ensemble, and who leads it.
 
+mod access;
 mod clients;
 mod connections;
 #[cfg(debug_assertions)]
 mod debug;
 mod diary;
-mod door;
+mod host_check;
 mod import;
 mod load;
 mod members;
@@ -14,7 +15,6 @@ mod metrics;
 mod pages;
 mod probe;
 mod report;
-mod site;
 mod snapshot;
 #[cfg(test)]
 mod tests;
@@ -38,6 +38,7 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
 
 use clients::ClientsReport;
+use host_check::Hosts;
 pub(crate) use import::ImportLine;
 pub(crate) use load::LoadReport;
 pub(crate) use members::{MemberLine, MembersReport, Order};
@@ -47,12 +48,11 @@ use report::Health;
 #[cfg(test)]
 pub(crate) use report::ScrubReport;
 pub(crate) use report::{ChangeReport, MemberReport, Report};
-use site::Hosts;
 pub(crate) use upgrade::{UpgradeOrder, UpgradeReport, VersionLine};
 
 use crate::config::{ADMIN, Configuration};
-use crate::files::Files;
-use crate::late;
+use crate::deferred_start;
+use crate::open_files::OpenFiles;
 use crate::protocols::FRONT_ENDS;
 use crate::scopes::Scopes;
 
@@ -76,7 +76,7 @@ pub(crate) struct Admin {
 
 impl Admin {
     pub(crate) fn new(configuration: &Configuration, scopes: Arc<Scopes>) -> Admin {
-        let awaiting = FRONT_ENDS.iter().filter(|front_end| late::awaits(configuration, **front_end));
+        let awaiting = FRONT_ENDS.iter().filter(|front_end| deferred_start::awaits(configuration, **front_end));
         Admin {
             member: configuration.member.clone(),
             hosts: Hosts::of(configuration),
@@ -118,7 +118,7 @@ pub(crate) async fn serve(
         admin: Arc::clone(&admin),
         told_to_stop: told_to_stop.clone(),
         probe: Probe::default(),
-        snapshots: snapshot::places(),
+        snapshots: snapshot::permits(),
     };
     let router = router(&Arc::new(shared));
     connections::serve(listener, connections::Server { admin, router, encryption, stop: told_to_stop }).await;
@@ -151,7 +151,7 @@ fn router(shared: &Arc<Shared>) -> Router {
     #[cfg(debug_assertions)]
     let router = router.route("/debug/panic", post(debug::panic));
     let guarded = router
-        .route_layer(from_fn_with_state(shared.admin.needs_certificate, door::guard))
+        .route_layer(from_fn_with_state(shared.admin.needs_certificate, access::guard))
         // These need no certificate.
         .route("/diary", get(diary))
         .route("/import", get(import::show))
@@ -160,7 +160,7 @@ fn router(shared: &Arc<Shared>) -> Router {
         .route("/status", get(status))
         .route("/status/follow", get(follow))
         .route("/upgrade", get(upgrade::show))
-        .route_layer(from_fn_with_state(hosts, site::guard));
+        .route_layer(from_fn_with_state(hosts, host_check::guard));
     Router::new()
         .route("/", get(index))
         .route("/health", get(health))
@@ -252,18 +252,18 @@ async fn status(State(shared): State<Arc<Shared>>) -> Response {
 
 async fn metrics(State(shared): State<Arc<Shared>>) -> Response {
     let Some(handle) = shared.admin.handle.get() else { return starting(&shared.admin) };
-    let text = metrics::text(&handle.status(), Files::now(), ClientsReport::of(&shared.admin, handle));
+    let text = metrics::text(&handle.status(), OpenFiles::now(), ClientsReport::of(&shared.admin, handle));
     ([(header::CONTENT_TYPE, metrics::CONTENT_TYPE)], text).into_response()
 }
 
-async fn diary(State(shared): State<Arc<Shared>>, Query(wanted): Query<diary::Wanted>) -> Response {
+async fn diary(State(shared): State<Arc<Shared>>, Query(query): Query<diary::DiaryQuery>) -> Response {
     let Some(handle) = shared.admin.handle.get() else {
         return starting(&shared.admin);
     };
     match handle.diary().await {
         Ok(found) => {
             let damaged = [(diary::DAMAGED, found.damaged.to_string())];
-            (damaged, Json(diary::select(found.entries, &wanted))).into_response()
+            (damaged, Json(diary::select(found.entries, &query))).into_response()
         }
         Err(problem) => {
             let message = format!("cannot read the diary: {problem}\n");

@@ -13,8 +13,8 @@ use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 use tower_service::Service as _;
 
-use super::door;
-use super::site::{self, Hosts};
+use super::access;
+use super::host_check::{self, Hosts};
 
 /// The pages of all protocols that are open.
 #[derive(Default)]
@@ -40,10 +40,10 @@ impl ProtocolPages {
     ) {
         let Pages { anywhere, mut guarded, private, index } = pages;
         if private.has_routes() {
-            guarded = guarded.merge(private.route_layer(from_fn_with_state(needs_certificate, door::guard)));
+            guarded = guarded.merge(private.route_layer(from_fn_with_state(needs_certificate, access::guard)));
         }
         if guarded.has_routes() {
-            guarded = guarded.route_layer(from_fn_with_state(hosts.clone(), site::guard));
+            guarded = guarded.route_layer(from_fn_with_state(hosts.clone(), host_check::guard));
         }
         let mut router = anywhere.merge(guarded);
         if router.has_routes() {

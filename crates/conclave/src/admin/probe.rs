@@ -1,5 +1,5 @@
-//! Whether the member serves, found out as its clients do: by asking it. Whoever wants to know while somebody asks shares
-//! the answer, so that any number of probes cost no more than one. Knows no HTTP.
+//! Readiness probe: a linearizable read through the member. Whoever wants to know while somebody asks shares the answer, so that
+//! any number of probes cost no more than one. Knows no HTTP.
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 /// How long the member may take. Those who probe it seldom wait longer.
-const PATIENCE: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// In words, why there was no answer.
 pub(super) type Answer = Result<(), String>;
@@ -41,10 +41,10 @@ impl Probe {
         let (tell, answer) = watch::channel(None);
         let question = question();
         tokio::spawn(async move {
-            let told = match timeout(PATIENCE, question).await {
+            let told = match timeout(TIMEOUT, question).await {
                 Ok(Ok(_)) => Ok(()),
                 Ok(Err(failure)) => Err(failure.to_string()),
-                Err(_) => Err(format!("read timed out after {PATIENCE:?}")),
+                Err(_) => Err(format!("read timed out after {TIMEOUT:?}")),
             };
             tell.send_replace(Some(told));
         });

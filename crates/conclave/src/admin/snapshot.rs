@@ -23,33 +23,33 @@ const READERS: usize = 2;
 const PIECES: usize = 8;
 
 /// How long a reader may take none of them. Then his backup is broken off.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Places for those who read.
-pub(super) fn places() -> Arc<Semaphore> {
+pub(super) fn permits() -> Arc<Semaphore> {
     Arc::new(Semaphore::new(READERS))
 }
 
 /// The query of `/snapshot`.
 #[derive(serde::Deserialize)]
-pub(super) struct Wanted {
+pub(super) struct SnapshotQuery {
     /// The member's own state will do, without a word of its leader.
     #[serde(default)]
     stale: bool,
 }
 
 /// The state with all writes that were acknowledged so far; writes go on meanwhile.
-pub(super) async fn send(State(shared): State<Arc<Shared>>, Query(wanted): Query<Wanted>) -> Response {
+pub(super) async fn send(State(shared): State<Arc<Shared>>, Query(query): Query<SnapshotQuery>) -> Response {
     let Some(handle) = shared.admin.handle.get() else {
         return starting(&shared.admin);
     };
     if handle.status().diverged {
         return refuse("this member's state diverged and is being repaired: use another member");
     }
-    let Ok(place) = shared.snapshots.clone().try_acquire_owned() else {
+    let Ok(permit) = shared.snapshots.clone().try_acquire_owned() else {
         return refuse(&format!("too many concurrent backups (limit {READERS}): retry later, or use another member"));
     };
-    let view = match wanted.stale {
+    let view = match query.stale {
         true => handle.caught_up().await.map(|()| handle.view()),
         false => handle.confirmed_view().await,
     };
@@ -59,8 +59,8 @@ pub(super) async fn send(State(shared): State<Arc<Shared>>, Query(wanted): Query
     };
     let (pieces, reader) = mpsc::channel(PIECES);
     tokio::task::spawn_blocking(move || {
-        let _place = place;
-        pass_on(backup::backup_pieces(&view, own), pieces, PATIENCE);
+        let _permit = permit;
+        pass_on(backup::backup_pieces(&view, own), pieces, TIMEOUT);
     });
     let body = Body::from_stream(ReceiverStream::new(reader));
     ([(header::CONTENT_TYPE, "application/octet-stream")], body).into_response()
@@ -71,10 +71,10 @@ fn refuse(why: &str) -> Response {
 }
 
 /// Gives the reader one piece after another, until he is gone or takes none for too long. Blocks its thread meanwhile.
-fn pass_on(pieces: impl Iterator<Item = Bytes>, reader: mpsc::Sender<io::Result<Bytes>>, patience: Duration) {
+fn pass_on(pieces: impl Iterator<Item = Bytes>, reader: mpsc::Sender<io::Result<Bytes>>, limit: Duration) {
     let runtime = Handle::current();
     for piece in pieces {
-        match runtime.block_on(reader.send_timeout(Ok(piece), patience)) {
+        match runtime.block_on(reader.send_timeout(Ok(piece), limit)) {
             Ok(()) => {}
             Err(SendTimeoutError::Closed(_)) => return,
             Err(SendTimeoutError::Timeout(_)) => {

@@ -1,11 +1,11 @@
-//! What the admin address says of a status.
+//! Tests of the reports and metrics that are made from a status.
 
 use std::collections::BTreeMap;
 
 use node::{Counters, MemberRole, MemberStatus, NodeId, RoleChange, Status};
 
 use super::{Health, Report, metrics};
-use crate::files::Files;
+use crate::open_files::OpenFiles;
 
 fn member(id: u64, connected: bool, matched: Option<u64>) -> MemberStatus {
     MemberStatus {
@@ -120,7 +120,7 @@ fn a_report_names_members_instead_of_numbers_and_survives_json() {
 
 #[test]
 fn metrics_are_open_metrics_text() {
-    let text = metrics::text(&leading(), Files { open: 12, limit: 1024 }, super::ClientsReport::default());
+    let text = metrics::text(&leading(), OpenFiles { open: 12, limit: 1024 }, super::ClientsReport::default());
     for line in [
         "conclave_open_files 12",
         "conclave_open_files_limit 1024",

@@ -1,4 +1,4 @@
-//! What no single key can tell: values that contradict each other, and values that are allowed but unwise.
+//! Checks across keys: values that contradict each other, and values that are allowed but unwise.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What a configuration file may say, and how it is refused. Every test enters through [`check`] or [`load`].
+//! Tests of valid configuration files, and of the errors for invalid ones. Every test enters through [`check`] or [`load`].
 
 use std::path::Path;
 use std::time::Duration;

@@ -14,9 +14,9 @@ use tokio::process::{Child, Command};
 use tokio::sync::{mpsc, watch};
 
 use super::Event;
+use super::narration::ClusterState;
 use super::plan::{Plan, Planned};
-use super::story::Scene;
-use crate::life;
+use crate::parent_death;
 
 /// What the members' keepers are to do.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd)]
@@ -37,7 +37,11 @@ const STOP: Duration = Duration::from_secs(15);
 
 impl Children {
     /// Starts all members. Must run on the main thread.
-    pub(super) fn start(plan: &Plan, scene: &mut Scene, events: &mpsc::Sender<Event>) -> anyhow::Result<Children> {
+    pub(super) fn start(
+        plan: &Plan,
+        scene: &mut ClusterState,
+        events: &mpsc::Sender<Event>,
+    ) -> anyhow::Result<Children> {
         let target = watch::Sender::new(Target::Run);
         let mut running = tokio::task::JoinSet::new();
         for (place, member) in plan.members.iter().enumerate() {
@@ -82,7 +86,7 @@ fn spawn(member: &Planned) -> anyhow::Result<Child> {
         .arg("serve")
         .arg("--config")
         .arg(&member.config)
-        .arg(life::OPTION)
+        .arg(parent_death::OPTION)
         .arg(std::process::id().to_string())
         .stdin(Stdio::null())
         .stdout(Stdio::null())

@@ -1,4 +1,4 @@
-//! The members' own word on their standing: reads `/status/follow` of an admin address, again and again.
+//! Follows `/status/follow` of a member's admin address, and reconnects.
 
 use std::io;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use tokio_util::io::StreamReader;
 
 use super::Event;
 use crate::admin::Report;
-use crate::ask::open;
+use crate::admin_client::open;
 
 /// How often a member that does not answer is asked again.
 const AGAIN: Duration = Duration::from_millis(100);

@@ -6,7 +6,7 @@
 //! | [`plan`] | who the members are, on which ports, with which configuration |
 //! | [`children`] | the processes: started, waited for, stopped |
 //! | [`follow`] | the members' own word on their standing, from their admin addresses |
-//! | [`story`] | from changed standings to sentences |
+//! | [`narration`] | from changed standings to sentences |
 //! | [`show`] | the table and the lines to paste |
 //!
 //! It knows no more of a member than its configuration file and its admin address: what it shows, anybody can see.
@@ -14,9 +14,9 @@
 mod children;
 mod folder;
 mod follow;
+mod narration;
 mod plan;
 mod show;
-mod story;
 #[cfg(test)]
 mod tests;
 
@@ -30,12 +30,12 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
 
 use crate::config::{self, ADMIN};
-use crate::life::Life;
-use crate::screen::{self, Paint, Style};
+use crate::parent_death::ParentDeath;
+use crate::terminal::{self, Paint, Style};
 use children::Children;
 use folder::Folder;
+use narration::ClusterState;
 use plan::Plan;
-use story::Scene;
 
 /// Runs a test cluster on this machine.
 #[derive(clap::Args)]
@@ -56,7 +56,7 @@ pub(crate) struct Arguments {
     #[arg(long)]
     json: bool,
     #[command(flatten)]
-    pub(crate) life: Life,
+    pub(crate) parent_death: ParentDeath,
 }
 
 const MEMBERS: usize = 3;
@@ -99,13 +99,13 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let settings: BTreeMap<String, String> = arguments.settings.into_iter().collect();
     let plan = Plan::make(&folder, arguments.members, &settings)?;
     plan.write()?;
-    let window = Window { style: Style::for_output(), quiet: arguments.json };
+    let monitor = Monitor { style: Style::for_output(), quiet: arguments.json };
     for notice in &plan.notices {
-        window.say(&window.style.paint(Paint::Warning, notice));
+        monitor.say(&monitor.style.paint(Paint::Warning, notice));
     }
 
     let (events, mut happening) = mpsc::channel(EVENTS);
-    let mut scene = Scene::new(&plan);
+    let mut scene = ClusterState::new(&plan);
     let mut children = Children::start(&plan, &mut scene, &events)?;
     for (place, member) in plan.members.iter().enumerate() {
         tokio::spawn(follow::follow(place, member.addresses[ADMIN].clone(), events.clone()));
@@ -116,29 +116,29 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     };
     match outcome {
         Some(Ok(())) => {
-            window.open(&plan, &scene);
+            monitor.open(&plan, &scene);
             tokio::select! {
-                () = watch(&window, &mut scene, &mut happening) => {}
+                () = watch(&monitor, &mut scene, &mut happening) => {}
                 () = interrupts.next() => {}
             }
         }
         Some(Err(error)) => {
-            stop(&window, &mut children, &mut happening, &mut interrupts).await;
+            stop(&monitor, &mut children, &mut happening, &mut interrupts).await;
             return Err(error);
         }
         None => {}
     }
-    stop(&window, &mut children, &mut happening, &mut interrupts).await;
+    stop(&monitor, &mut children, &mut happening, &mut interrupts).await;
     for line in scene.left_running() {
-        window.say(&line.painted(window.style));
+        monitor.say(&line.painted(monitor.style));
     }
     let shown = plan.folder.display();
-    window.say(&format!("All members are stopped. The data stays in {shown} for the next start."));
+    monitor.say(&format!("All members are stopped. The data stays in {shown} for the next start."));
     Ok(())
 }
 
 /// Waits until all members are there and agree on a leader that commits.
-async fn start(scene: &mut Scene, happening: &mut mpsc::Receiver<Event>) -> anyhow::Result<()> {
+async fn start(scene: &mut ClusterState, happening: &mut mpsc::Receiver<Event>) -> anyhow::Result<()> {
     let deadline = tokio::time::sleep(START);
     tokio::pin!(deadline);
     while !scene.ready() {
@@ -148,7 +148,7 @@ async fn start(scene: &mut Scene, happening: &mut mpsc::Receiver<Event>) -> anyh
                     scene.stands(place, *report);
                 }
                 Event::Silent(_) => {}
-                Event::Ended(place, how) => anyhow::bail!(scene.stillborn(place, &how)),
+                Event::Ended(place, how) => anyhow::bail!(scene.failed_to_start(place, &how)),
             },
             () = &mut deadline => anyhow::bail!(scene.unfinished(START)),
         }
@@ -157,7 +157,7 @@ async fn start(scene: &mut Scene, happening: &mut mpsc::Receiver<Event>) -> anyh
 }
 
 /// Shows what happens, for ever.
-async fn watch(window: &Window, scene: &mut Scene, happening: &mut mpsc::Receiver<Event>) {
+async fn watch(monitor: &Monitor, scene: &mut ClusterState, happening: &mut mpsc::Receiver<Event>) {
     while let Some(event) = happening.recv().await {
         let lines = match event {
             Event::Standing(place, report) => scene.stands(place, *report),
@@ -165,48 +165,48 @@ async fn watch(window: &Window, scene: &mut Scene, happening: &mut mpsc::Receive
             Event::Ended(place, how) => scene.ended(place, &how),
         };
         for line in lines {
-            window.say(&line.painted(window.style));
+            monitor.say(&line.painted(monitor.style));
         }
     }
 }
 
 /// Stops all members; a second interrupt stops waiting for them.
 async fn stop(
-    window: &Window,
+    monitor: &Monitor,
     children: &mut Children,
     happening: &mut mpsc::Receiver<Event>,
     interrupts: &mut Interrupts,
 ) {
-    window.say("Stopping all members.");
+    monitor.say("Stopping all members.");
     let stopped = tokio::select! {
         stopped = children.stop(happening) => stopped,
         () = interrupts.next() => false,
     };
     if !stopped {
-        window.say(&window.style.paint(Paint::Alarm, "Some members did not stop in time: killing them."));
+        monitor.say(&monitor.style.paint(Paint::Alarm, "Some members did not stop in time: killing them."));
         children.kill(happening).await;
     }
 }
 
 /// Where people watch.
-struct Window {
+struct Monitor {
     style: Style,
     quiet: bool,
 }
 
-impl Window {
+impl Monitor {
     fn say(&self, line: &str) {
         if !self.quiet {
-            screen::print_line(line);
+            terminal::print_line(line);
         }
     }
 
     /// All is ready.
-    fn open(&self, plan: &Plan, scene: &Scene) {
+    fn open(&self, plan: &Plan, scene: &ClusterState) {
         if self.quiet {
-            screen::print_line(&show::json(plan, scene));
+            terminal::print_line(&show::json(plan, scene));
         } else {
-            screen::print(&show::welcome(plan, scene, self.style));
+            terminal::print(&show::welcome(plan, scene, self.style));
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Who the members of a development ensemble are, on which ports, and the configuration file of each.
+//! Plan of a development ensemble: its members, their ports and their configuration files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;

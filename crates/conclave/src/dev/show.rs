@@ -1,4 +1,4 @@
-//! What a development ensemble looks like: the table, the lines to paste, and the same as JSON for scripts.
+//! Output of a development ensemble: the table, the lines to paste, and the same as JSON for scripts.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use serde::Serialize;
 use server::{Ensemble, FrontEnd};
 
+use super::narration::ClusterState;
 use super::plan::Plan;
-use super::story::Scene;
 use crate::config::{ADMIN, PEER, Port, ports};
 use crate::protocols::FRONT_ENDS;
-use crate::screen::{Paint, Style};
+use crate::terminal::{Paint, Style};
 
 /// How this program is called in lines to paste: as it was called itself.
 pub(super) fn program() -> String {
@@ -44,7 +44,7 @@ fn client_ports() -> impl Iterator<Item = Port> {
 }
 
 /// One line of JSON with everything a script needs.
-pub(super) fn json(plan: &Plan, scene: &Scene) -> String {
+pub(super) fn json(plan: &Plan, scene: &ClusterState) -> String {
     let members = plan.members.iter().enumerate().filter_map(|(place, member)| {
         let report = scene.report(place)?;
         Some(ReadyMember {
@@ -69,7 +69,7 @@ fn absolute(path: &Path) -> PathBuf {
 }
 
 /// The table and the lines to paste.
-pub(super) fn welcome(plan: &Plan, scene: &Scene, style: Style) -> String {
+pub(super) fn welcome(plan: &Plan, scene: &ClusterState, style: Style) -> String {
     let titles = ["member", "pid", "role"].into_iter().chain(client_ports().map(|port| port.title));
     let mut rows = vec![titles.map(str::to_owned).collect::<Vec<_>>()];
     let mut leader = None;

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use settings::Addresses;
 
 use super::folder::Folder;
+use super::narration::ClusterState;
 use super::plan::{Plan, Ports};
-use super::story::Scene;
 use crate::admin::{ChangeReport, Report};
 
 fn ports<'a>(addresses: &'a [Addresses], port: &str) -> Vec<&'a str> {
@@ -160,15 +160,15 @@ fn report(place: usize, pid: u32, changes: &[(&str, u64, &str)]) -> Report {
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "every caller hands over what it was just given")]
-fn told(lines: Vec<super::story::Line>) -> Vec<String> {
-    let plain = crate::screen::Style::for_stream(false);
+fn told(lines: Vec<super::narration::Line>) -> Vec<String> {
+    let plain = crate::terminal::Style::for_stream(false);
     lines.iter().map(|line| line.painted(plain)).collect()
 }
 
-fn scene(temporary: &tempfile::TempDir) -> Scene {
+fn scene(temporary: &tempfile::TempDir) -> ClusterState {
     let folder = Folder::open(temporary.path(), false).unwrap();
     let plan = plan(Some(3), &folder, &[]).unwrap();
-    let mut scene = Scene::new(&plan);
+    let mut scene = ClusterState::new(&plan);
     for (place, pid) in (0..3).zip(100..) {
         scene.started(place, Some(pid));
     }

@@ -18,10 +18,10 @@ use std::path::PathBuf;
 use anyhow::{Context as _, bail};
 
 use crate::admin::{MembersReport, Order, Report};
-use crate::ask::{ask, order};
+use crate::admin_client::{get_json, order};
 use crate::config::{self, ADMIN, Configuration, PEER, ports};
 use crate::protocols::FRONT_ENDS;
-use crate::screen::{self, Style};
+use crate::terminal::{self, Style};
 use crate::why::sources;
 
 /// Lists and changes the members of the cluster.
@@ -107,29 +107,29 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     }
     let found = sources::find(&arguments.admin, arguments.config.as_deref(), arguments.data.as_deref()).await?;
     let like = arguments.config.as_deref().map(config::load).transpose()?.map(|loaded| loaded.configuration);
-    let source = somebody(&found).await?;
+    let source = reachable_member(&found).await?;
     let added = matches!(arguments.task, Task::Add { .. });
     let report: MembersReport = match order_of(&arguments.task)? {
         Some(what) => {
             let encryption = like.as_ref().map(Configuration::encryption).transpose().context("peers.tls_*")?.flatten();
             order(&source.admin, source.certified(encryption.as_ref()), "/members", &what).await?
         }
-        None => ask(&source.admin, "/members").await?,
+        None => get_json(&source.admin, "/members").await?,
     };
     if arguments.json {
-        screen::print_line(&show::json(&report, like.as_ref(), added));
+        terminal::print_line(&show::json(&report, like.as_ref(), added));
     } else {
-        screen::print(&show::text(&arguments.task, &report, like.as_ref(), Style::for_output()));
+        terminal::print(&show::text(&arguments.task, &report, like.as_ref(), Style::for_output()));
     }
     Ok(())
 }
 
 /// A member that answers; one that can commit, if there is one.
-async fn somebody(sources: &[sources::Source]) -> anyhow::Result<&sources::Source> {
+async fn reachable_member(sources: &[sources::Source]) -> anyhow::Result<&sources::Source> {
     let mut problems = Vec::new();
     let mut cut_off = None;
     for source in sources {
-        match ask::<Report>(&source.admin, "/status").await {
+        match get_json::<Report>(&source.admin, "/status").await {
             Ok(report) if report.can_commit => return Ok(source),
             Ok(_) => cut_off = cut_off.or(Some(source)),
             Err(problem) => problems.push(format!("{problem:#}")),

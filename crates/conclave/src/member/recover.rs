@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, bail};
 use backup::Survivor;
 
-use crate::{config, moment, owner, protocols, screen};
+use crate::{config, file_owner, protocols, terminal, time_format};
 
 /// Shows the survivors, asks, and makes the one whose configuration is given a new ensemble.
 pub(super) fn run(config: Option<&Path>, others: &[PathBuf], yes: bool) -> anyhow::Result<()> {
@@ -16,9 +16,9 @@ pub(super) fn run(config: Option<&Path>, others: &[PathBuf], yes: bool) -> anyho
         config.context("missing --config FILE: the configuration of the survivor that becomes the new cluster")?;
     let configuration = config::load(config)?.configuration;
     let options = configuration.node_options().numbered();
-    let finished = owner::write_as_owner(&options.data, || Ok(backup::finish_new_ensemble(&options)?));
+    let finished = file_owner::write_as_owner(&options.data, || Ok(backup::finish_new_ensemble(&options)?));
     if finished.with_context(|| format!("cannot finish the recovery of {}", options.data.display()))? {
-        screen::print_line(&format!(
+        terminal::print_line(&format!(
             "finished an interrupted recovery: {} is a cluster of its own now. Start it with `conclave serve --config {}`, then \
              add members with `conclave member add`",
             configuration.member,
@@ -41,19 +41,19 @@ pub(super) fn run(config: Option<&Path>, others: &[PathBuf], yes: bool) -> anyho
     }
     let others: Vec<Survivor> = others.iter().map(|data| read(data)).collect::<anyhow::Result<_>>()?;
     for survivor in std::iter::once(&chosen).chain(&others) {
-        screen::print(&describe(survivor));
+        terminal::print(&describe(survivor));
     }
     compare(&chosen, &others)?;
-    screen::print(&what_may_be_lost(&chosen, &others));
+    terminal::print(&what_may_be_lost(&chosen, &others));
     if !yes {
         ask(&options.ensemble)?;
     }
-    let now = moment::now();
+    let now = time_format::now();
     let (name, revision) = (chosen.identity.name.clone(), chosen.new_revision());
     let found = || Ok(backup::force_new_ensemble(&options, &protocols::all(), chosen, now)?);
-    let aside = owner::write_as_owner(&options.data, found)
+    let aside = file_owner::write_as_owner(&options.data, found)
         .with_context(|| format!("cannot make {} a new cluster", options.data.display()))?;
-    screen::print_line(&format!(
+    terminal::print_line(&format!(
         "{name} is a cluster of its own now, starting at revision {revision}. Start it with `conclave serve --config {}`, \
          then add members with `conclave member add`. The old data is in {}. The cluster refuses the lost members if they \
          return",
@@ -71,7 +71,7 @@ fn describe(survivor: &Survivor) -> String {
         last.1,
         last.0,
         state.revision(),
-        moment::date_and_time(state.time_milliseconds())
+        time_format::date_and_time(state.time_milliseconds())
     );
     if let Some((_, lost)) = missing {
         text.push_str(&format!("  its disk lost acknowledged entries, up to entry {lost}\n"));
@@ -161,7 +161,7 @@ fn doubt(survivor: &Survivor, chosen: &Survivor) -> Option<String> {
 
 fn ask(ensemble: &str) -> anyhow::Result<()> {
     let input = std::io::stdin();
-    screen::print(&format!("Type the ensemble name ({ensemble}) to continue: "));
+    terminal::print(&format!("Type the ensemble name ({ensemble}) to continue: "));
     let mut answer = String::new();
     input.lock().read_line(&mut answer).context("cannot read the answer")?;
     if answer.trim() != ensemble {

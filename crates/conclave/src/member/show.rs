@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use super::{Task, template};
 use crate::admin::{MemberLine, MembersReport};
 use crate::config::{Configuration, PEER};
-use crate::screen::{Paint, Style};
+use crate::terminal::{Paint, Style};
 
 /// What the ensemble answered, for people. A new member gets the keys of `like`, another member, that are not its own.
 pub(super) fn text(task: &Task, report: &MembersReport, like: Option<&Configuration>, style: Style) -> String {

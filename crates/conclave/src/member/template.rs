@@ -1,5 +1,5 @@
-//! What a new member takes over from the configuration of another one: all that is common, with its own host, ports and files in
-//! the place of the other's. Knows no protocol by name.
+//! Template for a new member's configuration: the common keys of another member, with its own host, ports and files. Knows no
+//! protocol by name.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;

@@ -9,10 +9,10 @@ use tokio::net::{TcpListener, TcpStream};
 
 use super::finding::{Check, Finding, Severity};
 use crate::config::{ADMIN, Configuration, PEER, common};
-use crate::moment;
+use crate::time_format;
 
 pub(super) async fn check(configuration: Arc<Configuration>) -> Vec<Finding> {
-    let mut findings = check_files(&configuration, moment::now());
+    let mut findings = check_files(&configuration, time_format::now());
     // The handshake would tell the same once more.
     if findings.iter().all(|finding| finding.severity != Severity::Error) {
         findings.extend(check_peers(&configuration).await);
@@ -69,14 +69,14 @@ fn judge_authorities(place: &str, all: &[ValidityPeriod], now: u64) -> Vec<Findi
 /// `now` is in milliseconds since 1970.
 fn judge(place: &str, dates: &ValidityPeriod, now: u64) -> Option<Finding> {
     let [begin, end] = [dates.begin_seconds, dates.end_seconds].map(|seconds| seconds.saturating_mul(1000));
-    let date = moment::date(end);
+    let date = time_format::date(end);
     if end <= now {
         Some(Finding::error(Check::Certificates, format!("{place} ended on {date}: renew the certificate")))
     } else if now < begin {
-        let message = format!("{place} is not valid before {}: check the clock", moment::date(begin));
+        let message = format!("{place} is not valid before {}: check the clock", time_format::date(begin));
         Some(Finding::error(Check::Certificates, message))
     } else if end - now <= WARNING_SECONDS * 1000 {
-        let message = format!("{place} ends in {}, on {date}: renew the certificate", moment::span(end - now));
+        let message = format!("{place} ends in {}, on {date}: renew the certificate", time_format::span(end - now));
         Some(Finding::warning(Check::Certificates, message))
     } else {
         None

@@ -13,8 +13,8 @@ use rustix::process::geteuid;
 
 use super::finding::{Check, Finding, Severity};
 use crate::config::{Configuration, unreadable_files};
-use crate::owner::MEMBER_FOLDERS;
-pub(super) use crate::owner::existing;
+use crate::file_owner::MEMBER_FOLDERS;
+pub(super) use crate::file_owner::existing;
 
 /// The member to which a data folder belongs.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -36,7 +36,7 @@ use tokio::time::timeout;
 
 use self::finding::{Check, Finding, Severity};
 use crate::config::{self, Configuration};
-use crate::screen::{self, Style};
+use crate::terminal::{self, Style};
 
 /// Checks the machine and the network before a member starts.
 #[derive(clap::Args)]
@@ -95,9 +95,9 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
         findings.sort();
     }
     if arguments.json {
-        screen::print_line(&finding::json(&configuration.member, &findings)?);
+        terminal::print_line(&finding::json(&configuration.member, &findings)?);
     } else {
-        screen::print(&finding::text(&findings, Style::for_output()));
+        terminal::print(&finding::text(&findings, Style::for_output()));
     }
     match findings.iter().filter(|finding| finding.severity == Severity::Error).count() {
         0 => Ok(()),

@@ -14,16 +14,16 @@ use super::ports;
 use crate::config::Configuration;
 
 /// The longest wait for a name server.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) async fn check(configuration: Arc<Configuration>) -> Vec<Finding> {
     let mut lookups = JoinSet::new();
     for (host, key) in hosts(&configuration) {
         lookups.spawn(async move {
-            let problem = match timeout(PATIENCE, lookup_host((host.as_str(), 0))).await {
+            let problem = match timeout(TIMEOUT, lookup_host((host.as_str(), 0))).await {
                 Ok(Ok(_)) => return None,
                 Ok(Err(problem)) => problem.to_string(),
-                Err(_) => format!("no answer within {PATIENCE:?}"),
+                Err(_) => format!("no answer within {TIMEOUT:?}"),
             };
             Some(judge(&host, &key, &problem))
         });

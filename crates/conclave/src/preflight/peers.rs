@@ -14,12 +14,12 @@ use tokio::time::timeout;
 use super::finding::{Check, Finding};
 use super::folder::has_data;
 use crate::admin::{MembersReport, Report, UpgradeReport};
-use crate::ask::{ask, respond};
+use crate::admin_client::{get_json, respond};
 use crate::config::{ADMIN, Configuration, Member, PEER};
-use crate::moment;
+use crate::time_format;
 
 /// The longest wait for one answer.
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 /// Connections whose times are compared. Each takes one round trip.
 const ROUND_TRIPS: usize = 20;
 /// Clocks may differ by so many milliseconds. The answers tell whole seconds.
@@ -39,7 +39,7 @@ async fn examine(configuration: Arc<Configuration>, member: Member) -> Vec<Findi
     if lookup_host(admin).await.is_err() {
         return Vec::new();
     }
-    let report: Report = match ask(admin, "/status").await {
+    let report: Report = match get_json(admin, "/status").await {
         Ok(report) => report,
         Err(problem) => return vec![judge_silence(name, admin, &problem)],
     };
@@ -49,12 +49,12 @@ async fn examine(configuration: Arc<Configuration>, member: Member) -> Vec<Findi
     let (distance, clock, members, upgrade) = tokio::join!(
         round_trip(peer),
         clock(admin),
-        ask::<MembersReport>(admin, "/members"),
-        ask::<UpgradeReport>(admin, "/upgrade")
+        get_json::<MembersReport>(admin, "/members"),
+        get_json::<UpgradeReport>(admin, "/upgrade")
     );
     let mut findings = vec![judge_distance(name, peer, distance, configuration.timing.heartbeat)];
     findings.push(match clock {
-        Ok(clock) => judge_clock(name, clock, moment::now()),
+        Ok(clock) => judge_clock(name, clock, time_format::now()),
         Err(problem) => Some(Finding::skipped(Check::Clock, format!("{name} does not tell its time: {problem:#}"))),
     });
     // A member that is behind may not know all members.
@@ -75,9 +75,9 @@ async fn examine(configuration: Arc<Configuration>, member: Member) -> Vec<Findi
 async fn round_trip(address: &str) -> io::Result<Duration> {
     let begin = Instant::now();
     let mut times = Vec::new();
-    while times.len() < ROUND_TRIPS && (times.is_empty() || begin.elapsed() < PATIENCE) {
+    while times.len() < ROUND_TRIPS && (times.is_empty() || begin.elapsed() < TIMEOUT) {
         let start = Instant::now();
-        timeout(PATIENCE, TcpStream::connect(address)).await.map_err(|_| io::Error::from(ErrorKind::TimedOut))??;
+        timeout(TIMEOUT, TcpStream::connect(address)).await.map_err(|_| io::Error::from(ErrorKind::TimedOut))??;
         times.push(start.elapsed());
     }
     times.sort_unstable();
@@ -87,9 +87,9 @@ async fn round_trip(address: &str) -> io::Result<Duration> {
 /// The time of the member at `admin`, in milliseconds since 1970.
 async fn clock(admin: &str) -> anyhow::Result<u64> {
     let answer = respond(admin, None, Request::get("/health/alive"), String::new());
-    let answer = timeout(PATIENCE, answer).await.context("timed out")??;
+    let answer = timeout(TIMEOUT, answer).await.context("timed out")??;
     let date = answer.headers().get(header::DATE).context("no Date header")?;
-    moment::parse_http(date.to_str()?).with_context(|| format!("invalid Date header {date:?}"))
+    time_format::parse_http(date.to_str()?).with_context(|| format!("invalid Date header {date:?}"))
 }
 
 fn judge_silence(name: &str, admin: &str, problem: &anyhow::Error) -> Finding {
@@ -129,7 +129,7 @@ fn judge_distance(name: &str, peer: &str, distance: io::Result<Duration>, heartb
 fn judge_clock(name: &str, theirs: u64, own: u64) -> Option<Finding> {
     let (apart, direction) = if own > theirs { (own - theirs, "ahead of") } else { (theirs - own, "behind") };
     (apart > CLOCKS_APART).then(|| {
-        let apart = moment::span(apart);
+        let apart = time_format::span(apart);
         let message = format!(
             "this clock is {apart} {direction} that of {name}: certificates and backups go by it. Set it by NTP"
         );
@@ -183,8 +183,8 @@ mod tests {
         let address = listener.local_addr().unwrap().to_string();
         let router = Router::new().route("/health/alive", get(|| async { "" }));
         tokio::spawn(async move { axum::serve(listener, router).await });
-        let before = moment::now();
-        assert!((before - 1000..=moment::now()).contains(&clock(&address).await.unwrap()));
+        let before = time_format::now();
+        assert!((before - 1000..=time_format::now()).contains(&clock(&address).await.unwrap()));
         assert!(round_trip(&address).await.unwrap() > Duration::ZERO);
     }
 

@@ -12,18 +12,18 @@ use tokio::net::{TcpSocket, lookup_host};
 use super::finding::{Check, Finding};
 use super::sockets::{self, Process};
 use crate::config::{Configuration, common, ports};
-use crate::late;
+use crate::deferred_start;
 use crate::protocols::FRONT_ENDS;
 
 /// An address of this member, and its key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct ListenAddress {
     pub(super) address: String,
     pub(super) key: String,
 }
 
 /// All addresses at which this member listens.
-pub(super) fn listens(configuration: &Configuration) -> Vec<Place> {
+pub(super) fn listens(configuration: &Configuration) -> Vec<ListenAddress> {
     let usual = ports().filter_map(|port| configuration.listen_on(port.name));
     let mut stated: Vec<(String, String)> = usual.map(|listen| (listen.key, listen.address.to_owned())).collect();
     // Further ports of the protocols that this member serves.
@@ -34,7 +34,7 @@ pub(super) fn listens(configuration: &Configuration) -> Vec<Place> {
     };
     stated.extend(common(configuration).into_iter().filter(|(key, _)| served(key)));
     let places = stated.iter().flat_map(|(key, addresses)| {
-        addresses.split(',').map(|address| Place { address: address.trim().to_owned(), key: key.clone() })
+        addresses.split(',').map(|address| ListenAddress { address: address.trim().to_owned(), key: key.clone() })
     });
     places.collect()
 }
@@ -45,7 +45,7 @@ pub(super) async fn check(configuration: Arc<Configuration>) -> Vec<Finding> {
         if let Some((address, problem)) = try_to_bind(&place.address).await {
             let used = problem.kind() == ErrorKind::AddrInUse;
             if used && is_awaited(&configuration, &place) {
-                let Place { address, key } = &place;
+                let ListenAddress { address, key } = &place;
                 let message =
                     format!("{address} ({key}) is taken. With awaits_import, the member waits until it is free");
                 findings.push(Finding::skipped(Check::Ports, message));
@@ -58,8 +58,8 @@ pub(super) async fn check(configuration: Arc<Configuration>) -> Vec<Finding> {
 }
 
 /// Whether this port opens only after a live import. The old server has it until then.
-fn is_awaited(configuration: &Configuration, place: &Place) -> bool {
-    FRONT_ENDS.iter().filter(|front_end| late::awaits(configuration, **front_end)).any(|front_end| {
+fn is_awaited(configuration: &Configuration, place: &ListenAddress) -> bool {
+    FRONT_ENDS.iter().filter(|front_end| deferred_start::awaits(configuration, **front_end)).any(|front_end| {
         let name = front_end.name();
         configuration.listen_on(name).is_some_and(|listen| listen.key == place.key)
             || place.key.split('.').next() == Some(name)
@@ -85,8 +85,8 @@ fn bind(address: SocketAddr) -> io::Result<()> {
     socket.bind(address)
 }
 
-fn judge(place: &Place, problem: io::Error, holder: Option<Process>) -> Finding {
-    let Place { address, key } = place;
+fn judge(place: &ListenAddress, problem: io::Error, holder: Option<Process>) -> Finding {
+    let ListenAddress { address, key } = place;
     if let Some(Process { id, name }) = holder {
         let message = format!("{address} ({key}) is taken by {name} (process {id}): stop it, or change the port");
         return Finding::error(Check::Ports, message);
@@ -107,7 +107,7 @@ pub(super) fn check_range(configuration: &Configuration) -> Vec<Finding> {
 }
 
 /// `range` is as `1000 2000`, `reserved` as `1000,1100-1200`.
-fn judge_range(places: &[Place], range: &str, reserved: &str) -> Vec<Finding> {
+fn judge_range(places: &[ListenAddress], range: &str, reserved: &str) -> Vec<Finding> {
     let mut ends = range.split_whitespace().map(str::parse::<u16>);
     let (Some(Ok(first)), Some(Ok(last))) = (ends.next(), ends.next()) else { return Vec::new() };
     let is_reserved = |port: u16| {
@@ -116,7 +116,7 @@ fn judge_range(places: &[Place], range: &str, reserved: &str) -> Vec<Finding> {
             matches!((from.parse::<u16>(), to.parse::<u16>()), (Ok(from), Ok(to)) if (from..=to).contains(&port))
         })
     };
-    let finding = |place: &Place| {
+    let finding = |place: &ListenAddress| {
         let port: u16 = place.address.rsplit_once(':')?.1.parse().ok()?;
         ((first..=last).contains(&port) && !is_reserved(port)).then(|| {
             let message = format!(
@@ -136,8 +136,8 @@ mod tests {
 
     use super::*;
 
-    fn place(address: &str) -> Place {
-        Place { address: address.to_owned(), key: "members.etcd of m1".to_owned() }
+    fn place(address: &str) -> ListenAddress {
+        ListenAddress { address: address.to_owned(), key: "members.etcd of m1".to_owned() }
     }
 
     #[tokio::test]

@@ -7,13 +7,13 @@ use rustix::process::{Resource, getrlimit};
 
 use super::finding::{Check, Finding, size};
 use crate::config::Configuration;
-use crate::files::{self, Files};
+use crate::open_files::{self, OpenFiles};
 
 pub(super) fn check(configuration: &Configuration) -> Vec<Finding> {
     let limits = &configuration.limits;
     // As the member does at its start.
-    files::raise_limit();
-    let files = Files::now().advice().map(|advice| Finding::warning(Check::Files, advice));
+    open_files::raise_limit();
+    let files = OpenFiles::now().advice().map(|advice| Finding::warning(Check::Files, advice));
     let largest = getrlimit(Resource::Fsize).current.and_then(|limit| judge_file_size(limit, limits));
     let processors = of_groups("cpu.max").iter().find_map(|limit| judge_processors(limit));
     let mut findings: Vec<Finding> = [files, largest, processors].into_iter().flatten().collect();

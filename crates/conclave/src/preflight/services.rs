@@ -5,7 +5,7 @@ use std::path::Path;
 
 use super::finding::{Check, Finding};
 use crate::config::Configuration;
-use crate::late;
+use crate::deferred_start;
 use crate::protocols::FRONT_ENDS;
 
 /// The folder in which systemd keeps a link for each enabled service.
@@ -19,7 +19,7 @@ pub(super) fn check(configuration: &Configuration) -> Vec<Finding> {
         listen.address.split(',').any(|address| address.trim().ends_with(&usual))
     });
     // During a live import the old service must go on.
-    let taken = taken.filter(|(front_end, _)| !late::awaits(configuration, **front_end));
+    let taken = taken.filter(|(front_end, _)| !deferred_start::awaits(configuration, **front_end));
     let taken: Vec<(&str, u16)> = taken.map(|(front_end, _)| (front_end.name(), front_end.port())).collect();
     judge(&enabled(Path::new(ENABLED)), &taken)
 }

@@ -9,10 +9,10 @@ use server::live::load::{self, DataUsage, Loaded, NEEDS_UPGRADE, PEER_VERSION, S
 
 use super::progress::ProgressBar;
 use crate::admin::{LoadReport, UpgradeReport};
-use crate::ask::insist;
-use crate::live::{Reached, reach};
+use crate::admin_client::get_json_slow;
+use crate::live_import::{ClusterClient, connect_cluster};
 use crate::why::sources::Cluster;
-use crate::{protocols, screen};
+use crate::{protocols, terminal};
 
 // A description here would replace that of the command.
 #[derive(clap::Args)]
@@ -38,7 +38,7 @@ pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let (name, rules, file) = (front_end.name(), front_end.load_rules(), arguments.file.display());
     let protocol = front_end.protocol(&front_end.settings());
     let mut backup = super::read_protocol(&arguments.file, name)?;
-    let doubts = super::doubts(&arguments.file, &backup);
+    let warnings = super::warnings(&arguments.file, &backup);
     let revision = backup.state.revision();
     let saved = DataUsage::of(&backup.state, protocol.id(), protocol.tables(), rules);
     ensure!(saved.rows > 0, "{file} has no data of {name}: check the file and --protocol");
@@ -46,14 +46,14 @@ pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let loaded = DataUsage::of(&backup.state, protocol.id(), protocol.tables(), rules);
     let source = Source { state: &backup.state, protocol: protocol.id(), tables: protocol.tables() };
 
-    let reached = reach(&arguments.cluster).await?;
+    let reached = connect_cluster(&arguments.cluster).await?;
     let (ensemble, report) = look(&reached).await?;
     let present =
         report.protocols.get(name).with_context(|| format!("the members do not have {name}: upgrade them"))?;
     let replaced = if present.holds_data { amount(present) } else { "no data".to_owned() };
-    screen::print(&format!(
+    terminal::print(&format!(
         "load:    {} of {name} from {file}, at revision {revision}\nreplace: {replaced} of {name} in the cluster {ensemble}\n\
-         {}\n{doubts}",
+         {}\n{warnings}",
         amount(&loaded),
         rules.consequences()
     ));
@@ -71,9 +71,9 @@ pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let finished = load::load(&reached, &source, arguments.replace, report.request_bytes, &mut show).await;
     bar.end();
     let Loaded { revision, renumbered_leases } = finished.map_err(Error::msg)?;
-    screen::print_line(&format!("loaded {name}: its clients are served from revision {revision} on"));
+    terminal::print_line(&format!("loaded {name}: its clients are served from revision {revision} on"));
     if renumbered_leases > 0 {
-        screen::print_line(&format!(
+        terminal::print_line(&format!(
             "warning: leases with a new ID, because the cluster used theirs: {renumbered_leases}. They expire after their time to live"
         ));
     }
@@ -85,18 +85,18 @@ fn amount(holdings: &DataUsage) -> String {
 }
 
 /// The name of the cluster and what it holds, from the first member that has a quorum.
-async fn look(reached: &Reached) -> anyhow::Result<(String, LoadReport)> {
+async fn look(reached: &ClusterClient) -> anyhow::Result<(String, LoadReport)> {
     let mut failures = Vec::new();
     for member in &reached.members {
         let asked = async {
             let status = member.status().await?;
             ensure!(status.can_read, "{} has no quorum", member.name);
-            let versions = insist::<UpgradeReport>(&member.admin, None, "/upgrade").await;
+            let versions = get_json_slow::<UpgradeReport>(&member.admin, None, "/upgrade").await;
             let versions = versions.with_context(|| format!("{} tells no version: upgrade it", member.name))?;
             if versions.peer_protocol < PEER_VERSION {
                 return Ok(None);
             }
-            Ok(Some((status.ensemble, insist(&member.admin, None, "/load").await?)))
+            Ok(Some((status.ensemble, get_json_slow(&member.admin, None, "/load").await?)))
         };
         match asked.await {
             Ok(found) => return found.context(NEEDS_UPGRADE),
@@ -124,7 +124,7 @@ fn check_room(report: &LoadReport, name: &str, present: &DataUsage, needed: u64)
 
 fn confirm() -> anyhow::Result<()> {
     let input = std::io::stdin();
-    screen::print("Continue? [y/N] ");
+    terminal::print("Continue? [y/N] ");
     let mut answer = String::new();
     input.lock().read_line(&mut answer).context("cannot read the answer")?;
     let how = if input.is_terminal() { "" } else { "; without a terminal, use --yes" };

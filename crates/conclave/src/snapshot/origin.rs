@@ -1,5 +1,5 @@
-//! Where a file comes from that is given as a backup: what it is if it is none, and what it lacks if it is one. Knows no protocol
-//! by name.
+//! Origin of a file that is given as a backup: its real format if it is no backup, and the data that a backup lacks. Knows no
+//! protocol by name.
 
 use std::fmt::Write as _;
 use std::io::ErrorKind;
@@ -11,7 +11,7 @@ use node::{LOG_FOLDER, SNAPSHOT_FOLDER};
 use server::live::{Stage, import_status};
 use settings::archive;
 
-use crate::late;
+use crate::deferred_start;
 use crate::protocols::FRONT_ENDS;
 
 /// Refuses a file that is evidently something else, with the next step. The error does not name the file.
@@ -44,13 +44,14 @@ pub(crate) fn check_format(file: &Path) -> anyhow::Result<()> {
 /// The protocols of which the backup holds only what a live import had copied so far.
 pub(crate) fn unfinished_imports(backup: &Backup) -> Vec<&'static str> {
     let unfinished = FRONT_ENDS.iter().filter(|front_end| {
-        import_status(&backup.state, late::number(**front_end)).is_some_and(|import| import.stage != Stage::Open)
+        import_status(&backup.state, deferred_start::protocol_id(**front_end))
+            .is_some_and(|import| import.stage != Stage::Open)
     });
     unfinished.map(|front_end| front_end.name()).collect()
 }
 
 /// A line of warning for each reason why acknowledged data may be missing in this backup.
-pub(crate) fn doubts(file: &Path, backup: &Backup) -> String {
+pub(crate) fn warnings(file: &Path, backup: &Backup) -> String {
     let mut lines = String::new();
     let absolute = std::path::absolute(file).unwrap_or_else(|_| file.to_owned());
     let folder = absolute.parent().filter(|folder| folder.ends_with(SNAPSHOT_FOLDER));

@@ -4,7 +4,7 @@ use std::io::IsTerminal as _;
 
 use server::live::load::Progress;
 
-use crate::screen;
+use crate::terminal;
 
 /// Characters of the bar.
 const WIDTH: usize = 30;
@@ -29,19 +29,19 @@ impl ProgressBar {
         }
         if progress.is_committed && !matches!(before, Some((true, _))) {
             self.end();
-            screen::print_line("committed: the members finish the load, also without this command");
+            terminal::print_line("committed: the members finish the load, also without this command");
         }
         let title = if progress.is_committed { "switching" } else { "sending" };
         let bar = "#".repeat(usize::try_from(percent).unwrap_or(100) * WIDTH / 100);
         let line = format!("{title:<9} [{bar:<WIDTH$}] {percent:>3}%  {} of {} rows", progress.done, progress.total);
-        screen::print(&if is_terminal { format!("\r{line}") } else { format!("{line}\n") });
+        terminal::print(&if is_terminal { format!("\r{line}") } else { format!("{line}\n") });
         self.is_open = is_terminal;
     }
 
     /// Ends the line of the bar.
     pub(super) fn end(&mut self) {
         if std::mem::take(&mut self.is_open) {
-            screen::print("\n");
+            terminal::print("\n");
         }
     }
 }

@@ -15,13 +15,13 @@ use node::Encryption;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
 
-use super::{create, describe, doubts, finish, read, unfinished};
+use super::{create, describe, finish, read, unfinished, warnings};
 use crate::admin::Report;
 use crate::why::sources::{Cluster, Source};
-use crate::{ask, screen};
+use crate::{admin_client, terminal};
 
 /// A member that sends nothing for this long is taken for gone.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A member, and its status if it told it.
 struct Candidate {
@@ -70,9 +70,9 @@ pub(super) async fn run(cluster: &Cluster, stale: bool, file: &Path) -> anyhow::
         // The first error is the one to report, and the next run removes what is left.
         let _ = std::fs::remove_file(unfinished);
     })?;
-    screen::print(&format!("{} ({bytes} bytes from {name})\n{}", describe(file, &backup), doubts(file, &backup)));
+    terminal::print(&format!("{} ({bytes} bytes from {name})\n{}", describe(file, &backup), warnings(file, &backup)));
     if stale {
-        screen::print_line(&format!(
+        terminal::print_line(&format!(
             "warning: --stale: no leader confirmed the data of {name}, so newer acknowledged writes may be missing"
         ));
     }
@@ -136,7 +136,7 @@ impl Saving<'_> {
         if !self.stale && !candidate.has_quorum() {
             // Either a leader was elected meanwhile, or the member has an older version.
             drop(body);
-            let report: Report = ask::insist(admin, None, "/status").await?;
+            let report: Report = admin_client::get_json_slow(admin, None, "/status").await?;
             ensure!(
                 report.can_read,
                 "{name} has no quorum, so its data may lack acknowledged writes. Start the other members. If they are lost, use \
@@ -157,15 +157,16 @@ impl Saving<'_> {
 
     async fn open(&self, source: &Source) -> anyhow::Result<Incoming> {
         let request = Request::get(if self.stale { "/snapshot?stale=true" } else { "/snapshot" });
-        let opened = ask::open(&source.admin, source.certified(self.encryption.as_ref()), request, String::new());
-        timeout(PATIENCE, opened).await.with_context(|| late(&source.admin))?
+        let opened =
+            admin_client::open(&source.admin, source.certified(self.encryption.as_ref()), request, String::new());
+        timeout(TIMEOUT, opened).await.with_context(|| late(&source.admin))?
     }
 
     async fn write(&self, admin: &str, mut body: Incoming) -> anyhow::Result<u64> {
         let shown = self.unfinished.display();
         let mut file = create(self.unfinished).with_context(|| format!("cannot create {shown}"))?;
         let mut written = 0;
-        while let Some(frame) = timeout(PATIENCE, body.frame()).await.with_context(|| late(admin))? {
+        while let Some(frame) = timeout(TIMEOUT, body.frame()).await.with_context(|| late(admin))? {
             let frame = frame.with_context(|| format!("{admin} broke the backup off"))?;
             let piece = frame.into_data().unwrap_or_default();
             file.write_all(&piece).with_context(|| format!("cannot write {shown}"))?;
@@ -177,5 +178,5 @@ impl Saving<'_> {
 }
 
 fn late(admin: &str) -> String {
-    format!("{admin}: backup timed out after {PATIENCE:?}")
+    format!("{admin}: backup timed out after {TIMEOUT:?}")
 }

@@ -16,8 +16,8 @@ mod subject;
 mod tests;
 mod timeline;
 
-use crate::moment;
-use crate::screen::{self, Style};
+use crate::terminal::{self, Style};
+use crate::time_format;
 
 /// Shows why the leader changed.
 #[derive(clap::Args)]
@@ -45,7 +45,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
         } else {
             subject::page(&explanation, Style::for_output())
         };
-        screen::print(&shown);
+        terminal::print(&shown);
         return Ok(());
     }
     let witnesses = sources::hear(found).await;
@@ -55,12 +55,12 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
         anyhow::bail!("cannot read any diary:\n{}", problems.join("\n"));
     }
     let entries = timeline::merge(witnesses.iter().map(|witness| witness.entries.clone()));
-    let answer = answer::answer(&witnesses, &entries, moment::now());
+    let answer = answer::answer(&witnesses, &entries, time_format::now());
     if arguments.json {
-        screen::print_line(&show::json(&answer, &witnesses, &entries, arguments.last));
+        terminal::print_line(&show::json(&answer, &witnesses, &entries, arguments.last));
     } else {
         let moments = timeline::group(entries);
-        screen::print(&show::page(&answer, &moments, arguments.last, Style::for_output()));
+        terminal::print(&show::page(&answer, &moments, arguments.last, Style::for_output()));
     }
     Ok(())
 }

@@ -6,8 +6,8 @@ use serde::Serialize;
 use super::answer::conditions;
 use super::sources::{Origin, Witness};
 use super::timeline::Moment;
-use crate::moment::{date, time_of_day};
-use crate::screen::{Paint, Style};
+use crate::terminal::{Paint, Style};
+use crate::time_format::{date, time_of_day};
 
 /// The answer, and the newest `last` moments of the timeline.
 pub(super) fn page(answer: &[String], moments: &[Moment], last: usize, style: Style) -> String {

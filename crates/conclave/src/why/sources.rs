@@ -10,7 +10,7 @@ use serde::Serialize;
 use settings::translation::{Address, THIS_MACHINE};
 
 use crate::admin::Report;
-use crate::ask::{Certified, ask};
+use crate::admin_client::{ClientCertificate, get_json};
 use crate::config::{self, ADMIN, Configuration};
 
 /// The folder of a development ensemble if nobody names one; the same as that of `conclave dev`.
@@ -37,13 +37,13 @@ pub(crate) struct Source {
 
 impl Source {
     /// What to show this member, if the members use TLS.
-    pub(crate) fn certified<'a>(&'a self, encryption: Option<&'a Encryption>) -> Option<Certified<'a>> {
-        encryption.map(|encryption| Certified { mutual: &encryption.mutual, listed: self.listed.as_deref() })
+    pub(crate) fn certified<'a>(&'a self, encryption: Option<&'a Encryption>) -> Option<ClientCertificate<'a>> {
+        encryption.map(|encryption| ClientCertificate { mutual: &encryption.mutual, listed: self.listed.as_deref() })
     }
 
     /// Its status. Another member at its address is an error.
     pub(crate) async fn status(&self) -> anyhow::Result<Report> {
-        let report = ask(&self.admin, "/status").await?;
+        let report = get_json(&self.admin, "/status").await?;
         is_who_was_asked(self, &report)?;
         Ok(report)
     }
@@ -128,7 +128,7 @@ pub(crate) async fn find(admin: &[String], config: Option<&Path>, data: Option<&
         sources.extend(of_dev_folder(folder)?);
     }
     for address in admin {
-        let others = match ask::<Report>(address, "/status").await {
+        let others = match get_json::<Report>(address, "/status").await {
             Ok(report) => of_report(&report),
             Err(_) => Vec::new(),
         };
@@ -238,7 +238,7 @@ async fn hear_one(source: Source) -> Witness {
 
 /// A member's standing and diary, in its own words.
 async fn question(source: &Source) -> anyhow::Result<(Report, Vec<DiaryEntry>)> {
-    Ok((source.status().await?, ask(&source.admin, WHOLE_DIARY).await?))
+    Ok((source.status().await?, get_json(&source.admin, WHOLE_DIARY).await?))
 }
 
 /// A port may belong to somebody else by now, of another ensemble, whose story must not be mixed into this one.

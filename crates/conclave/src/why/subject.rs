@@ -6,10 +6,10 @@ use anyhow::{Context as _, bail};
 use server::{Explanation, ProtocolEvent};
 
 use super::sources::Source;
-use crate::ask::{ask, insist};
-use crate::moment::date_and_time;
+use crate::admin_client::{get_json, get_json_slow};
 use crate::protocols::FRONT_ENDS;
-use crate::screen::{Paint, Style};
+use crate::terminal::{Paint, Style};
+use crate::time_format::date_and_time;
 
 /// The explanation of the first member that answers. The certificate is read only if no member answers without it.
 pub(super) async fn explain(
@@ -28,7 +28,7 @@ pub(super) async fn explain(
     let path = format!("/{protocol}/why?of={}", encoded(of));
     let mut problems = Vec::new();
     for member in members {
-        match ask(&member.admin, &path).await {
+        match get_json(&member.admin, &path).await {
             Ok(explanation) => return Ok(explanation),
             Err(problem) => problems.push(format!("{problem:#}")),
         }
@@ -36,7 +36,7 @@ pub(super) async fn explain(
     if let Some(encryption) = encryption()? {
         problems.clear();
         for member in members {
-            match insist(&member.admin, member.certified(Some(&encryption)), &path).await {
+            match get_json_slow(&member.admin, member.certified(Some(&encryption)), &path).await {
                 Ok(explanation) => return Ok(explanation),
                 Err(problem) => problems.push(format!("{problem:#}")),
             }

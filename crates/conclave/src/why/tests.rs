@@ -7,7 +7,7 @@ use super::show;
 use super::sources::{Origin, Source, Witness, is_who_was_asked};
 use super::timeline::{Moment, group, merge};
 use crate::admin::Report;
-use crate::screen::Style;
+use crate::terminal::Style;
 
 /// 2026-03-01 12:00:00 UTC.
 const NOON: u64 = 1_772_366_400_000;

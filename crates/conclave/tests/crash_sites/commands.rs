@@ -22,7 +22,7 @@ fn works(arguments: &[&str], site: &str) {
 #[test]
 fn a_backup_is_restored_though_the_command_died_at_every_step() {
     let mut ensemble = Ensemble::plan(1);
-    ensemble.bring_back(0);
+    ensemble.restart(0);
     ensemble.leader();
     let (endpoint, admin) = (ensemble.members()[0].etcd.clone(), ensemble.members()[0].admin.clone());
     let mut load = Load::start(std::slice::from_ref(&endpoint));
@@ -41,7 +41,7 @@ fn a_backup_is_restored_though_the_command_died_at_every_step() {
         assert!(!again.status.success() && told.contains("is not empty"), "{site}: {told}");
         std::fs::remove_dir_all(&data).expect("it has a folder");
         works(&restore, site);
-        ensemble.bring_back(0);
+        ensemble.restart(0);
         ensemble.leader();
         load.check(&endpoint, site);
         ensemble.kill(0);
@@ -87,7 +87,7 @@ fn a_survivor_becomes_an_ensemble_though_the_command_died_at_every_step() {
         if site != "survivor.after-renames" {
             works(&recover, site);
         }
-        ensemble.bring_back(0);
+        ensemble.restart(0);
         ensemble.leader();
         load.check(&endpoints[0], site);
         ensemble.kill(0);

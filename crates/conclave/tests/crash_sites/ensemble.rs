@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 /// How long to wait for anything at most.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(180);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(180);
 /// How often is looked.
 const EVERY: Duration = Duration::from_millis(20);
 
@@ -56,14 +56,14 @@ pub(crate) fn wait<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
         if let Some(found) = look() {
             return found;
         }
-        assert!(start.elapsed() < PATIENCE, "{what} did not come within {PATIENCE:?}");
+        assert!(start.elapsed() < TIMEOUT, "{what} did not come within {TIMEOUT:?}");
         std::thread::sleep(EVERY);
     }
 }
 
 fn ask(address: &str, method: &str, path: &str, kind: &str, body: &str) -> std::io::Result<String> {
     let mut stream = TcpStream::connect(address)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
     let length = body.len();
     write!(
         stream,
@@ -173,7 +173,7 @@ impl Ensemble {
     }
 
     /// Starts a member and waits until it answers.
-    pub(crate) fn bring_back(&mut self, place: usize) {
+    pub(crate) fn restart(&mut self, place: usize) {
         self.launch(place, None);
         let pid = self.process(place).id();
         let admin = self.members[place].admin.clone();
@@ -211,7 +211,7 @@ impl Ensemble {
                 break status;
             }
             let words = || self.words(place);
-            assert!(start.elapsed() < PATIENCE, "{site} was not reached in time:\n{}", words());
+            assert!(start.elapsed() < TIMEOUT, "{site} was not reached in time:\n{}", words());
             std::thread::sleep(EVERY);
         };
         self.members[place].process = None;

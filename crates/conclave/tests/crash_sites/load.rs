@@ -13,7 +13,7 @@ use tokio::runtime::Runtime;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-use crate::ensemble::{PATIENCE, wait};
+use crate::ensemble::{TIMEOUT, wait};
 
 /// Writers of either kind.
 const WRITERS: usize = 2;
@@ -30,13 +30,13 @@ const PAGE: i64 = 2000;
 
 /// What was promised of a key.
 #[derive(Clone, Copy)]
-struct Promise {
+struct AcknowledgedWrite {
     /// The number of the newest value that was acknowledged, and of the newest that was tried.
     acknowledged: u64,
     tried: u64,
 }
 
-type Promises = Arc<Mutex<BTreeMap<String, Promise>>>;
+type AcknowledgedWrites = Arc<Mutex<BTreeMap<String, AcknowledgedWrite>>>;
 
 /// Writers at work.
 pub(crate) struct Load {
@@ -44,7 +44,7 @@ pub(crate) struct Load {
     at_work: watch::Sender<bool>,
     /// Whether a writer has nothing under way.
     idle: Vec<watch::Receiver<bool>>,
-    promises: Promises,
+    promises: AcknowledgedWrites,
 }
 
 /// The value of this number under a key: short, or long and like no other.
@@ -70,7 +70,7 @@ impl Load {
     pub(crate) fn start(endpoints: &[String]) -> Load {
         let runtime = Runtime::new().expect("threads");
         let (at_work, _) = watch::channel(true);
-        let mut load = Load { runtime, at_work, idle: Vec::new(), promises: Promises::default() };
+        let mut load = Load { runtime, at_work, idle: Vec::new(), promises: AcknowledgedWrites::default() };
         for writer in 0..WRITERS * 2 {
             let (tell, idle) = watch::channel(false);
             load.idle.push(idle);
@@ -101,9 +101,8 @@ impl Load {
     pub(crate) fn pause(&mut self) {
         self.at_work.send_replace(false);
         for idle in &mut self.idle {
-            let finished =
-                self.runtime.block_on(async { timeout(PATIENCE, idle.wait_for(|idle| *idle)).await.is_ok() });
-            assert!(finished, "a write was not acknowledged within {PATIENCE:?}");
+            let finished = self.runtime.block_on(async { timeout(TIMEOUT, idle.wait_for(|idle| *idle)).await.is_ok() });
+            assert!(finished, "a write was not acknowledged within {TIMEOUT:?}");
         }
     }
 
@@ -125,7 +124,7 @@ impl Load {
                         sleep(PACE).await;
                     }
                 };
-                timeout(PATIENCE, acknowledged).await.expect("it is acknowledged");
+                timeout(TIMEOUT, acknowledged).await.expect("it is acknowledged");
             }
         });
     }
@@ -138,7 +137,7 @@ impl Load {
         for (key, promise) in promises.iter() {
             let held = found.get(key).and_then(|value| number(value));
             let kept = held.is_some_and(|held| (promise.acknowledged..=promise.tried).contains(&held));
-            let Promise { acknowledged, tried } = promise;
+            let AcknowledgedWrite { acknowledged, tried } = promise;
             assert!(
                 kept || *acknowledged == 0,
                 "{what}: {key} was acknowledged up to {acknowledged} (tried: {tried}), found: {held:?}"
@@ -152,7 +151,7 @@ impl Load {
 
 struct Writer {
     client: Client,
-    promises: Promises,
+    promises: AcknowledgedWrites,
     name: String,
     long: bool,
 }
@@ -186,9 +185,9 @@ impl Writer {
         matches!(timeout(ATTEMPT, client.put(key, value, None)).await, Ok(Ok(_)))
     }
 
-    fn note(&self, key: &str, change: impl FnOnce(&mut Promise)) {
+    fn note(&self, key: &str, change: impl FnOnce(&mut AcknowledgedWrite)) {
         let mut promises = self.promises.lock().expect("no writer panics");
-        change(promises.entry(key.to_owned()).or_insert(Promise { acknowledged: 0, tried: 0 }));
+        change(promises.entry(key.to_owned()).or_insert(AcknowledgedWrite { acknowledged: 0, tried: 0 }));
     }
 }
 

@@ -9,7 +9,7 @@
 mod commands;
 mod ensemble;
 mod load;
-mod trial;
+mod scenario;
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -19,7 +19,7 @@ use std::time::Instant;
 use node::crash_sites::CRASH_SITES;
 
 use ensemble::{Ensemble, Member, files, flip, run, status, wait};
-use trial::Trial;
+use scenario::Scenario;
 
 /// What every write goes through: tried on a leader and on a follower.
 const WRITING: [&str; 20] = [
@@ -224,61 +224,61 @@ fn every_crash_site_stands_in_the_code() {
 }
 
 /// One who leads and one who follows die at the site while they run.
-fn dies_leading_and_following(trial: &mut Trial, site: &str) {
+fn dies_leading_and_following(scenario: &mut Scenario, site: &str) {
     let begun = Instant::now();
     for leading in [true, false] {
-        let place = if leading { trial.ensemble.leader() } else { trial.follower() };
-        trial.dies_at_work(place, site);
+        let place = if leading { scenario.ensemble.leader() } else { scenario.follower() };
+        scenario.dies_at_work(place, site);
     }
     eprintln!("{site}: {:?}", begun.elapsed());
 }
 
 #[test]
 fn what_was_acknowledged_outlives_a_death_at_every_step_of_a_write() {
-    let mut trial = Trial::start(3, |_| {});
+    let mut scenario = Scenario::start(3, |_| {});
     for site in WRITING {
-        dies_leading_and_following(&mut trial, site);
+        dies_leading_and_following(&mut scenario, site);
     }
     for site in STOPPING {
-        let place = trial.follower();
-        trial.ensemble.arm(place, site);
-        trial.ensemble.ask_to_stop(place);
-        trial.ensemble.wait_for_death(place, site);
-        trial.comes_back(place, site);
+        let place = scenario.follower();
+        scenario.ensemble.arm(place, site);
+        scenario.ensemble.ask_to_stop(place);
+        scenario.ensemble.wait_for_death(place, site);
+        scenario.comes_back(place, site);
     }
-    trial.end();
+    scenario.end();
 }
 
 #[test]
 fn what_was_acknowledged_outlives_a_death_at_every_step_beside_the_writes() {
-    let mut trial = Trial::start(3, |ensemble| {
+    let mut scenario = Scenario::start(3, |ensemble| {
         for (place, member) in ensemble.members().iter().enumerate() {
             let keys = "flush_interval = \"100ms\"\nsnapshot_interval = \"1s\"\nkeep = \"1s\"\n";
             ensemble.configure(place, &format!("\n[backup]\nfolder = \"backup-{}\"\n{keys}", member.name));
         }
     });
     for site in BESIDE {
-        dies_leading_and_following(&mut trial, site);
+        dies_leading_and_following(&mut scenario, site);
     }
-    trial.load.pause();
-    trial.ensemble.assert_equal("the backups");
-    for member in trial.ensemble.members() {
+    scenario.load.pause();
+    scenario.ensemble.assert_equal("the backups");
+    for member in scenario.ensemble.members() {
         let applied = status(&member.admin).expect("it answers")["applied"].as_u64().expect("a number");
         wait("a backup of everything", || {
             let backup = status(&member.admin)?["backup"].clone();
             (backup["reached"].as_u64() >= Some(applied) && backup["failures"] == 0).then_some(())
         });
     }
-    restores(&mut trial);
+    restores(&mut scenario);
 }
 
 /// The continuous backup of each member, whatever it died of in between, gives back everything that was acknowledged.
-fn restores(trial: &mut Trial) {
+fn restores(scenario: &mut Scenario) {
     let mut new = Ensemble::plan(1);
     let folders: Vec<String> =
-        trial.ensemble.members().iter().map(|member| format!("backup-{}", member.name)).collect();
+        scenario.ensemble.members().iter().map(|member| format!("backup-{}", member.name)).collect();
     for folder in folders {
-        let from = trial.ensemble.folder().join("ensemble").join(&folder);
+        let from = scenario.ensemble.folder().join("ensemble").join(&folder);
         let member = &new.members()[0];
         // There is no folder yet the first time.
         let _ = std::fs::remove_dir_all(&member.data);
@@ -286,9 +286,9 @@ fn restores(trial: &mut Trial) {
         let restored = run(&arguments, None);
         assert!(restored.status.success(), "{folder}: {}", String::from_utf8_lossy(&restored.stderr));
         let endpoint = member.etcd.clone();
-        new.bring_back(0);
+        new.restart(0);
         new.leader();
-        trial.load.check(&endpoint, &folder);
+        scenario.load.check(&endpoint, &folder);
         new.kill(0);
     }
 }
@@ -304,12 +304,12 @@ fn snapshots(member: &Member) -> Vec<u64> {
 }
 
 /// Kills a follower and waits until the others' logs do not reach back to where it is.
-fn falls_behind(trial: &mut Trial) -> usize {
-    let place = trial.follower();
-    let reached = status(&trial.ensemble.members()[place].admin).expect("it answers")["commit"].as_u64();
-    trial.ensemble.kill(place);
-    let leader = trial.ensemble.leader();
-    let leader = &trial.ensemble.members()[leader];
+fn falls_behind(scenario: &mut Scenario) -> usize {
+    let place = scenario.follower();
+    let reached = status(&scenario.ensemble.members()[place].admin).expect("it answers")["commit"].as_u64();
+    scenario.ensemble.kill(place);
+    let leader = scenario.ensemble.leader();
+    let leader = &scenario.ensemble.members()[leader];
     let oldest = || snapshots(leader).first().copied().filter(|&oldest| Some(oldest) > reached);
     let first = wait("snapshots behind its place", oldest);
     // With one more, the log is surely cut behind the first of them.
@@ -319,29 +319,29 @@ fn falls_behind(trial: &mut Trial) -> usize {
 
 #[test]
 fn what_was_acknowledged_outlives_a_death_at_every_step_of_a_snapshots_way() {
-    let mut trial = Trial::start(3, |_| {});
+    let mut scenario = Scenario::start(3, |_| {});
     for site in RECEIVING {
-        let place = falls_behind(&mut trial);
-        trial.dies_on_the_way_back(place, site);
+        let place = falls_behind(&mut scenario);
+        scenario.dies_on_the_way_back(place, site);
     }
     for site in SENDING {
-        let behind = falls_behind(&mut trial);
-        let leader = trial.ensemble.leader();
-        trial.ensemble.arm(leader, site);
-        trial.ensemble.launch(behind, None);
-        trial.ensemble.wait_for_death(leader, site);
-        trial.comes_back(leader, site);
+        let behind = falls_behind(&mut scenario);
+        let leader = scenario.ensemble.leader();
+        scenario.ensemble.arm(leader, site);
+        scenario.ensemble.launch(behind, None);
+        scenario.ensemble.wait_for_death(leader, site);
+        scenario.comes_back(leader, site);
     }
-    trial.load.grow(&trial.ensemble.members()[0].etcd, 900);
+    scenario.load.grow(&scenario.ensemble.members()[0].etcd, 900);
     for site in LARGE {
-        let place = trial.follower();
-        trial.dies_at_work(place, site);
+        let place = scenario.follower();
+        scenario.dies_at_work(place, site);
     }
     for site in LARGE_RECEIVING {
-        let place = falls_behind(&mut trial);
-        trial.dies_on_the_way_back(place, site);
+        let place = falls_behind(&mut scenario);
+        scenario.dies_on_the_way_back(place, site);
     }
-    trial.end();
+    scenario.end();
 }
 
 /// A record of a log.
@@ -370,47 +370,47 @@ const SPARES: u64 = 5;
 /// The header of a record; its body follows (`docs/formats.md`).
 const HEADER_BYTES: u64 = 48;
 
-fn prepare(trial: &mut Trial, place: usize, before: Before) {
+fn prepare(scenario: &mut Scenario, place: usize, before: Before) {
     match before {
-        Before::At(site) => trial.dies(place, site),
+        Before::At(site) => scenario.dies(place, site),
         Before::ManySpares => {
-            prepare(trial, place, Before::At("log.release.after-record"));
-            let log = trial.ensemble.members()[place].data.join("log");
-            let size = trial.ensemble.segment_size(place);
+            prepare(scenario, place, Before::At("log.release.after-record"));
+            let log = scenario.ensemble.members()[place].data.join("log");
+            let size = scenario.ensemble.segment_size(place);
             for number in 1..=SPARES {
                 let spare = File::create(log.join(format!("{number:020}.spare"))).expect("it can be made");
                 spare.set_len(size).expect("it can be as long as a segment");
             }
         }
         Before::TornTail => loop {
-            prepare(trial, place, Before::At("log.append.before-sync"));
-            let member = &trial.ensemble.members()[place];
+            prepare(scenario, place, Before::At("log.append.before-sync"));
+            let member = &scenario.ensemble.members()[place];
             let last = records(member).pop().expect("it has a log");
             if last.write {
                 break flip(&member.data.join("log").join(last.file), last.offset + HEADER_BYTES);
             }
             // It was a record without a body.
-            trial.ensemble.bring_back(place);
+            scenario.ensemble.restart(place);
         },
         Before::DamagedLog => {
-            wait_for_segments(trial, place);
-            trial.ensemble.kill(place);
-            spoil(&trial.ensemble.members()[place], before);
+            wait_for_segments(scenario, place);
+            scenario.ensemble.kill(place);
+            spoil(&scenario.ensemble.members()[place], before);
         }
         Before::DamagedLogAndUnusedSegment => {
-            wait_for_segments(trial, place);
-            trial.dies(place, "log.roll.after-seal");
-            spoil(&trial.ensemble.members()[place], before);
+            wait_for_segments(scenario, place);
+            scenario.dies(place, "log.roll.after-seal");
+            spoil(&scenario.ensemble.members()[place], before);
         }
         _ => {
-            trial.ensemble.kill(place);
-            spoil(&trial.ensemble.members()[place], before);
+            scenario.ensemble.kill(place);
+            spoil(&scenario.ensemble.members()[place], before);
         }
     }
 }
 
-fn wait_for_segments(trial: &Trial, place: usize) {
-    let segments = || files(&trial.ensemble.members()[place], "log", ".segment").len();
+fn wait_for_segments(scenario: &Scenario, place: usize) {
+    let segments = || files(&scenario.ensemble.members()[place], "log", ".segment").len();
     wait("several segments", || (segments() >= 3).then_some(()));
 }
 
@@ -443,38 +443,38 @@ fn spoil(member: &Member, what: Before) {
 
 #[test]
 fn what_was_acknowledged_outlives_a_death_at_every_step_of_a_start() {
-    let mut trial = Trial::start(3, |_| {});
+    let mut scenario = Scenario::start(3, |_| {});
     for (before, site) in STARTING {
-        let place = trial.follower();
-        dies_starting(&mut trial, place, before, site);
+        let place = scenario.follower();
+        dies_starting(&mut scenario, place, before, site);
     }
-    trial.end();
+    scenario.end();
 }
 
-fn dies_starting(trial: &mut Trial, place: usize, before: Before, site: &str) {
+fn dies_starting(scenario: &mut Scenario, place: usize, before: Before, site: &str) {
     let begun = Instant::now();
     // With one of them damaged there must be another.
-    wait("two snapshots", || (snapshots(&trial.ensemble.members()[place]).len() >= 2).then_some(()));
-    prepare(trial, place, before);
-    trial.dies_on_the_way_back(place, site);
+    wait("two snapshots", || (snapshots(&scenario.ensemble.members()[place]).len() >= 2).then_some(()));
+    prepare(scenario, place, before);
+    scenario.dies_on_the_way_back(place, site);
     eprintln!("{before:?}, {site}: {:?}", begun.elapsed());
 }
 
 /// Nobody gives back what such a member loses: everything has to be on its own disk.
 #[test]
 fn a_member_alone_has_what_it_acknowledged_whatever_step_it_died_at() {
-    let mut trial = Trial::start(1, |_| {});
+    let mut scenario = Scenario::start(1, |_| {});
     for site in WRITING.iter().chain(&BESIDE).filter(|site| !site.starts_with("backup")) {
-        trial.dies_at_work(0, site);
+        scenario.dies_at_work(0, site);
     }
     // The others need peers: to be healed by, or to be met.
     let needs_peers = |before: &Before| {
         matches!(before, Before::DamagedLog | Before::DamagedLogAndUnusedSegment | Before::NoAcquaintances)
     };
     for (before, site) in STARTING.iter().filter(|(before, _)| !needs_peers(before)) {
-        dies_starting(&mut trial, 0, *before, site);
+        dies_starting(&mut scenario, 0, *before, site);
     }
-    trial.end();
+    scenario.end();
 }
 
 #[test]
@@ -485,14 +485,14 @@ fn a_first_start_may_die_at_every_step_and_is_made_again() {
         let _ = std::fs::remove_dir_all(&ensemble.members()[0].data);
         ensemble.launch(0, Some(site));
         ensemble.wait_for_death(0, site);
-        ensemble.bring_back(0);
+        ensemble.restart(0);
         ensemble.leader();
         let endpoint = ensemble.members()[0].etcd.clone();
         let mut load = load::Load::start(std::slice::from_ref(&endpoint));
         load.wait_for_writes();
         load.pause();
         ensemble.kill(0);
-        ensemble.bring_back(0);
+        ensemble.restart(0);
         ensemble.leader();
         load.check(&endpoint, site);
         ensemble.kill(0);

@@ -9,7 +9,7 @@ use server::sample::{Sample, SampleAnswer, SampleClient};
 use tokio::io::{AsyncWriteExt as _, Interest};
 use tokio::net::{TcpSocket, TcpStream};
 
-use crate::PATIENCE;
+use crate::TIMEOUT;
 use crate::member::Member;
 
 /// The most bytes of one read.
@@ -80,9 +80,8 @@ impl Connection {
         }
         let interest =
             if self.output.is_empty() { Interest::READABLE } else { Interest::READABLE | Interest::WRITABLE };
-        let ready = tokio::time::timeout(PATIENCE, self.socket.ready(interest)).await;
-        ready
-            .with_context(|| format!("the member neither answers nor closes the connection within {PATIENCE:?}"))??;
+        let ready = tokio::time::timeout(TIMEOUT, self.socket.ready(interest)).await;
+        ready.with_context(|| format!("the member neither answers nor closes the connection within {TIMEOUT:?}"))??;
         self.input.reserve(READ_BYTES);
         Ok(match self.socket.try_read_buf(&mut self.input) {
             Ok(read) => read > 0,
@@ -93,7 +92,7 @@ impl Connection {
     /// Waits until the member sends bytes or closes the connection, and reads nothing.
     pub(crate) async fn has_unread(&self) -> anyhow::Result<()> {
         // An error of the socket is a closed connection.
-        let _ = tokio::time::timeout(PATIENCE, self.socket.peek(&mut [0])).await.context("no answer begins")?;
+        let _ = tokio::time::timeout(TIMEOUT, self.socket.peek(&mut [0])).await.context("no answer begins")?;
         Ok(())
     }
 

@@ -20,7 +20,7 @@ use crate::member::{Member, wait_until};
 use crate::protocols::FRONT_ENDS;
 
 /// How long anything may take before a test fails.
-const PATIENCE: Duration = Duration::from_secs(180);
+const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// `limits.client_memory_bytes` of the members.
 const BUDGET_BYTES: usize = 32 << 20;

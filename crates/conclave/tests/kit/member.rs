@@ -15,7 +15,7 @@ use tokio::net::TcpStream;
 
 use crate::connection::Connection;
 use crate::protocols::FRONT_ENDS;
-use crate::{BUDGET_BYTES, PATIENCE};
+use crate::{BUDGET_BYTES, TIMEOUT};
 
 /// The pause between two looks at something that has no event.
 const PAUSE: Duration = Duration::from_millis(10);
@@ -137,7 +137,7 @@ impl Member {
         let text = format!("{request} HTTP/1.0\r\nHost: {address}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
         socket.write_all(text.as_bytes()).await?;
         let mut answer = String::new();
-        tokio::time::timeout(PATIENCE, socket.read_to_string(&mut answer)).await??;
+        tokio::time::timeout(TIMEOUT, socket.read_to_string(&mut answer)).await??;
         ensure!(answer.starts_with("HTTP/1.0 20"), "{request}: {answer}");
         Ok(answer)
     }
@@ -154,7 +154,7 @@ impl Member {
 pub(crate) async fn wait_until(what: &str, holds: impl AsyncFn() -> anyhow::Result<bool>) -> anyhow::Result<()> {
     let start = Instant::now();
     while !holds().await? {
-        ensure!(start.elapsed() < PATIENCE, "{what} did not come within {PATIENCE:?}");
+        ensure!(start.elapsed() < TIMEOUT, "{what} did not come within {TIMEOUT:?}");
         tokio::time::sleep(PAUSE).await;
     }
     Ok(())

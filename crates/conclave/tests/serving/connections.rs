@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use etcd_client::Client;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use super::{ADMIN, ETCD, PATIENCE, PEER, Solo, ZOOKEEPER, wait};
+use super::{ADMIN, ETCD, PEER, SingleMember, TIMEOUT, ZOOKEEPER, wait};
 
 fn idle(address: &str, count: usize) -> Vec<TcpStream> {
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
@@ -17,7 +17,7 @@ fn idle(address: &str, count: usize) -> Vec<TcpStream> {
 /// Sends `bytes` on a new connection, and returns what comes until the member closes it.
 fn until_closed(address: &str, bytes: &str) -> String {
     let mut stream = TcpStream::connect(address).expect("the port is open");
-    stream.set_read_timeout(Some(PATIENCE)).expect("it can be set");
+    stream.set_read_timeout(Some(TIMEOUT)).expect("it can be set");
     let mut answer = String::new();
     if let Err(error) = stream.write_all(bytes.as_bytes()).and_then(|()| stream.read_to_string(&mut answer)) {
         assert!(matches!(error.kind(), ErrorKind::ConnectionReset | ErrorKind::BrokenPipe), "{address}: {error}");
@@ -27,7 +27,7 @@ fn until_closed(address: &str, bytes: &str) -> String {
 
 #[test]
 fn idle_connections_leave_files_for_the_log_the_other_protocols_and_the_probes() {
-    let (mut solo, pages) = (Solo::new(), ports::free_address());
+    let (mut solo, pages) = (SingleMember::new(), ports::free_address());
     solo.sections = format!(
         "[etcd]\nmetrics_listen = {pages:?}\n[limits]\nfirst_byte_timeout = \"1h\"\nsegment_bytes = \"1MiB\"\n\
          entry_bytes = \"64KiB\"\nchange_bytes = \"64KiB\"\n"
@@ -68,7 +68,7 @@ fn idle_connections_leave_files_for_the_log_the_other_protocols_and_the_probes()
 
 #[test]
 fn the_configured_limit_on_connections_applies_where_files_are_plenty() {
-    let mut solo = Solo::new();
+    let mut solo = SingleMember::new();
     solo.sections = "[limits]\nfirst_byte_timeout = \"1h\"\nclient_connections = 32\n".to_owned();
     solo.start_logged("true");
     let _idle = idle(&solo.addresses[ETCD], 40);
@@ -79,7 +79,7 @@ fn the_configured_limit_on_connections_applies_where_files_are_plenty() {
 
 #[test]
 fn silent_connections_and_half_sent_admin_requests_are_closed() {
-    let (mut solo, pages) = (Solo::new(), ports::free_address());
+    let (mut solo, pages) = (SingleMember::new(), ports::free_address());
     solo.sections = format!("[etcd]\nmetrics_listen = {pages:?}\n[limits]\nfirst_byte_timeout = \"100ms\"\n");
     solo.start_logged("true");
     let admin = &solo.addresses[ADMIN];
@@ -95,7 +95,7 @@ fn silent_connections_and_half_sent_admin_requests_are_closed() {
 
 #[test]
 fn bodies_on_the_admin_address_are_charged_to_the_budget() {
-    let mut solo = Solo::new();
+    let mut solo = SingleMember::new();
     solo.sections = "[limits]\nfirst_byte_timeout = \"1h\"\nclient_memory_bytes = \"32MiB\"\n".to_owned();
     solo.start_logged("true");
     let mut senders = idle(&solo.addresses[ADMIN], 5);
@@ -113,7 +113,7 @@ fn bodies_on_the_admin_address_are_charged_to_the_budget() {
 
 #[test]
 fn a_large_body_without_the_required_certificate_is_refused_before_its_end() {
-    let mut solo = Solo::new();
+    let mut solo = SingleMember::new();
     solo.certify();
     solo.sections += "[limits]\nfirst_byte_timeout = \"1h\"\n";
     solo.start_logged("true");

@@ -23,18 +23,18 @@ use rustix::fs::OFlags;
 use rustix::process::{Pid, Signal, kill_process};
 
 /// How long to wait for anything at most.
-const PATIENCE: Duration = Duration::from_secs(180);
+const TIMEOUT: Duration = Duration::from_secs(180);
 /// How often is looked.
 const EVERY: Duration = Duration::from_millis(5);
 
-/// The positions in [`Solo::addresses`].
+/// The positions in [`SingleMember::addresses`].
 const PEER: usize = 0;
 const ETCD: usize = 1;
 const ZOOKEEPER: usize = 2;
 const ADMIN: usize = 3;
 
 /// A member alone. Its process ends with it.
-struct Solo {
+struct SingleMember {
     folder: tempfile::TempDir,
     /// For peers, clients of etcd and of ZooKeeper, and administrators.
     addresses: [String; 4],
@@ -43,7 +43,7 @@ struct Solo {
     process: Option<Child>,
 }
 
-impl Drop for Solo {
+impl Drop for SingleMember {
     fn drop(&mut self) {
         if let Some(mut process) = self.process.take() {
             // It fails only for a process that is gone, which is what is wanted.
@@ -53,10 +53,15 @@ impl Drop for Solo {
     }
 }
 
-impl Solo {
-    fn new() -> Solo {
+impl SingleMember {
+    fn new() -> SingleMember {
         let addresses = [(); 4].map(|()| ports::free_address());
-        Solo { folder: tempfile::tempdir().expect("a folder"), addresses, sections: String::new(), process: None }
+        SingleMember {
+            folder: tempfile::tempdir().expect("a folder"),
+            addresses,
+            sections: String::new(),
+            process: None,
+        }
     }
 
     /// A file that does not say which member it is for.
@@ -103,7 +108,7 @@ impl Solo {
         wait("a member that is well", || self.get("/health").is_some_and(|answer| answer.starts_with("HTTP/1.0 200")));
     }
 
-    /// The same with a log that [`Solo::log`] reads.
+    /// The same with a log that [`SingleMember::log`] reads.
     fn start_logged(&mut self, first: &str) {
         self.start(first, File::create(self.folder.path().join("stderr")).expect("it can be written").into());
     }
@@ -130,7 +135,7 @@ impl Solo {
 
     fn connect(&self, port: usize) -> std::io::Result<TcpStream> {
         let stream = TcpStream::connect(&self.addresses[port])?;
-        stream.set_read_timeout(Some(PATIENCE))?;
+        stream.set_read_timeout(Some(TIMEOUT))?;
         Ok(stream)
     }
 
@@ -166,14 +171,14 @@ impl Solo {
 fn wait(what: &str, mut holds: impl FnMut() -> bool) {
     let start = Instant::now();
     while !holds() {
-        assert!(start.elapsed() < PATIENCE, "{what} did not come within {PATIENCE:?}");
+        assert!(start.elapsed() < TIMEOUT, "{what} did not come within {TIMEOUT:?}");
         std::thread::sleep(EVERY);
     }
 }
 
 #[test]
 fn a_member_takes_more_clients_than_the_soft_limit_on_files_allows() {
-    let mut solo = Solo::new();
+    let mut solo = SingleMember::new();
     solo.start("ulimit -Sn 256", Stdio::null());
     let clients: Vec<TcpStream> = (0..400).map(|_| solo.connect(1).expect("the port is open")).collect();
     let open = |metrics: &str| {
@@ -198,14 +203,14 @@ fn a_member_serves_and_stops_though_nobody_reads_its_log() {
         }
     } {}
     full.set_nonblocking(false).expect("it can be said");
-    let mut solo = Solo::new();
+    let mut solo = SingleMember::new();
     solo.start("true", OwnedFd::from(full).into());
     assert!(solo.stop().success());
 }
 
 #[test]
 fn a_member_that_still_starts_refuses_connections_and_stops_at_once() {
-    let mut solo = Solo::new();
+    let mut solo = SingleMember::new();
     solo.sections = "\n[zookeeper]\nsasl_users = \"users\"\n".to_owned();
     let users = solo.folder.path().join("users");
     assert!(Command::new("mkfifo").arg(&users).status().expect("it runs").success());
@@ -225,7 +230,7 @@ fn a_member_that_still_starts_refuses_connections_and_stops_at_once() {
 
 #[test]
 fn writes_that_are_under_way_when_a_member_is_stopped_are_answered() {
-    let mut solo = Solo::new();
+    let mut solo = SingleMember::new();
     solo.start("true", Stdio::null());
     let runtime = tokio::runtime::Runtime::new().expect("threads");
     let written = Arc::new(AtomicUsize::new(0));
@@ -256,7 +261,7 @@ fn writes_that_are_under_way_when_a_member_is_stopped_are_answered() {
 
 #[test]
 fn where_members_encrypt_orders_and_backups_take_a_certificate_of_theirs() {
-    let mut solo = Solo::new();
+    let mut solo = SingleMember::new();
     solo.certify();
     // That it is well is told to anybody.
     solo.start("true", Stdio::null());
@@ -283,7 +288,7 @@ fn where_members_encrypt_orders_and_backups_take_a_certificate_of_theirs() {
 /// By DNS rebinding a browser asks this member under the name of another site.
 #[test]
 fn a_web_page_of_another_site_gets_neither_members_nor_data() {
-    let mut solo = Solo::new();
+    let mut solo = SingleMember::new();
     solo.start("true", Stdio::null());
     let ask = |path: &str, host: &str| {
         let mut stream = solo.connect(3).expect("the port is open");
@@ -303,7 +308,7 @@ fn a_web_page_of_another_site_gets_neither_members_nor_data() {
 
 #[test]
 fn a_check_of_the_configuration_reads_the_users_beside_it() {
-    let mut solo = Solo::new();
+    let mut solo = SingleMember::new();
     solo.sections += "kafka = \"127.0.0.1:9093\"\n[kafka]\nsasl_users = \"users\"\n";
     let check = |users: &str| {
         if !users.is_empty() {
@@ -323,7 +328,7 @@ fn a_check_of_the_configuration_reads_the_users_beside_it() {
 
 #[test]
 fn the_environment_says_who_a_member_is_where_its_file_does_not() {
-    let solo = Solo::new();
+    let solo = SingleMember::new();
     let check = |member: &str| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_conclave"));
         let output = command.args(["config", "check", "--config"]).arg(solo.config()).env("CONCLAVE_MEMBER", member);
@@ -337,7 +342,7 @@ fn the_environment_says_who_a_member_is_where_its_file_does_not() {
 
 #[test]
 fn preflight_tells_what_a_running_member_takes_and_that_it_does_not_know_another() {
-    let mut solo = Solo::new();
+    let mut solo = SingleMember::new();
     solo.start("true", Stdio::null());
     let preflight = |config: PathBuf, member: &str| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_conclave"));

@@ -6,16 +6,16 @@ use std::os::unix::process::ExitStatusExt as _;
 use etcd_client::Client;
 use rustix::process::Signal;
 
-use super::{ADMIN, ETCD, Solo, ZOOKEEPER, wait};
+use super::{ADMIN, ETCD, SingleMember, ZOOKEEPER, wait};
 
-fn started() -> Solo {
-    let mut solo = Solo::new();
+fn started() -> SingleMember {
+    let mut solo = SingleMember::new();
     solo.start_logged("ulimit -c 0");
     solo
 }
 
 /// What comes back on a new connection. Empty if the connection fails.
-fn exchange(solo: &Solo, port: usize, request: &str) -> String {
+fn exchange(solo: &SingleMember, port: usize, request: &str) -> String {
     let mut answer = String::new();
     let exchanged = solo.connect(port).and_then(|mut stream| {
         stream.write_all(request.as_bytes())?;
@@ -24,19 +24,19 @@ fn exchange(solo: &Solo, port: usize, request: &str) -> String {
     exchanged.map(|_| answer).unwrap_or_default()
 }
 
-fn order(solo: &Solo, site: &str) -> String {
+fn order(solo: &SingleMember, site: &str) -> String {
     exchange(solo, ADMIN, &format!("POST /debug/panic HTTP/1.0\r\nContent-Length: {}\r\n\r\n{site}", site.len()))
 }
 
-fn arm(solo: &Solo, site: &str) {
+fn arm(solo: &SingleMember, site: &str) {
     assert!(order(solo, site).starts_with("HTTP/1.0 204"), "{site}");
 }
 
-fn zookeeper_answers(solo: &Solo) -> bool {
+fn zookeeper_answers(solo: &SingleMember) -> bool {
     exchange(solo, ZOOKEEPER, "srvr").contains("Mode: ")
 }
 
-fn page_status(solo: &Solo) -> String {
+fn page_status(solo: &SingleMember) -> String {
     solo.get("/metrics/zookeeper").expect("it answers")["HTTP/1.0 ".len()..][..3].to_owned()
 }
 
@@ -45,7 +45,8 @@ async fn a_panic_in_a_connection_a_page_or_a_server_ends_only_that() {
     let mut solo = started();
     let mut neighbour = Client::connect([&solo.addresses[ETCD]], None).await.unwrap();
     let (watcher, mut events) = neighbour.watch("k", None).await.unwrap().split();
-    let panics = |solo: &Solo| ["zookeeper", "etcd"].map(|protocol| solo.metric("protocol_panics_total", protocol));
+    let panics =
+        |solo: &SingleMember| ["zookeeper", "etcd"].map(|protocol| solo.metric("protocol_panics_total", protocol));
 
     arm(&solo, "zookeeper:connection");
     assert!(!zookeeper_answers(&solo));

@@ -1,10 +1,10 @@
-//! How many files and sockets this process may have open. Knows nothing of what is in them.
+//! Limit on the open files and sockets of this process. Knows nothing of what is in them.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// Open files and sockets, and the most that there may be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Files {
+pub(crate) struct OpenFiles {
     pub(crate) open: u64,
     pub(crate) limit: u64,
 }
@@ -21,16 +21,16 @@ pub(crate) fn raise_limit() {
     let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
 }
 
-impl Files {
+impl OpenFiles {
     /// As it is now.
-    pub(crate) fn now() -> Files {
+    pub(crate) fn now() -> OpenFiles {
         let open = std::fs::read_dir("/proc/self/fd").map_or(0, |files| files.count() as u64);
-        Files { open, limit: getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX) }
+        OpenFiles { open, limit: getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX) }
     }
 
     /// What to do about a limit that is low.
     pub(crate) fn advice(self) -> Option<String> {
-        let Files { limit, .. } = self;
+        let OpenFiles { limit, .. } = self;
         (limit < FEW).then(|| {
             format!(
                 "too few open files: the limit is {limit}, and each client needs one. Allow {FEW} or more: LimitNOFILE= (systemd) or \
@@ -46,14 +46,14 @@ mod tests {
 
     #[test]
     fn a_low_limit_is_named_with_the_knob_and_a_high_one_is_not() {
-        let advice = Files { open: 3, limit: 1024 }.advice().unwrap();
+        let advice = OpenFiles { open: 3, limit: 1024 }.advice().unwrap();
         assert!(advice.contains("the limit is 1024") && advice.contains("LimitNOFILE="), "{advice}");
-        assert_eq!(Files { open: 3, limit: 8192 }.advice(), None);
+        assert_eq!(OpenFiles { open: 3, limit: 8192 }.advice(), None);
     }
 
     #[test]
     fn open_files_are_counted() {
-        let before = Files::now();
+        let before = OpenFiles::now();
         assert!(before.open > 0 && before.open <= before.limit, "{before:?}");
     }
 }

@@ -1,4 +1,4 @@
-//! Moments for people: dates and times of day in UTC, and spans of time. Knows no clock but the one that is asked.
+//! Time formats for people: dates and times of day in UTC, and durations. Knows no clock but the one that is asked.
 
 use time::error::Format;
 use time::format_description::StaticFormatDescription;

@@ -12,9 +12,9 @@ use server::live::{self, Batch, ImportWriter, Stage, Target};
 use server::{BoxFuture, FollowData, FrontEnd};
 
 use crate::admin::ImportLine;
-use crate::ask::{ask, exchange};
+use crate::admin_client::{exchange, get_json};
 use crate::why::sources::{Cluster, Source};
-use crate::{late, protocols, screen};
+use crate::{deferred_start, protocols, terminal};
 
 // What the program adds to each command of `conclave import follow`. A description here would replace that of the command.
 #[derive(clap::Args)]
@@ -43,7 +43,7 @@ pub(crate) struct OpenArguments {
 pub(crate) fn follow(name: &str, follow: &FollowData, arguments: &ArgMatches) -> anyhow::Result<String> {
     let members = Members::from_arg_matches(arguments)?;
     crate::runtime()?.block_on(async {
-        let reached = reach(&members.cluster).await?;
+        let reached = connect_cluster(&members.cluster).await?;
         closed_everywhere(name, &reached.members, members.skip_unreachable).await?;
         follow(arguments, Arc::new(reached)).await.map_err(Error::msg)
     })
@@ -53,27 +53,27 @@ pub(crate) fn follow(name: &str, follow: &FollowData, arguments: &ArgMatches) ->
 pub(crate) async fn open(arguments: &OpenArguments) -> anyhow::Result<()> {
     let name = &arguments.protocol;
     let front_end = protocols::named(name)?;
-    let reached = Arc::new(reach(&arguments.cluster).await?);
+    let reached = Arc::new(connect_cluster(&arguments.cluster).await?);
     let checked = if arguments.new_history {
         Some("warning: --new-history: the last writes that the source acknowledged may be missing".to_owned())
     } else {
         check_source(front_end, &reached).await?
     };
     let has_copied_all = |position: &[u8]| front_end.has_copied_all(position);
-    let opened = live::open(&*reached, late::number(front_end), arguments.new_history, has_copied_all);
+    let opened = live::open(&*reached, deferred_start::protocol_id(front_end), arguments.new_history, has_copied_all);
     let revision = opened.await.map_err(Error::msg)?;
-    screen::print_line(&format!(
+    terminal::print_line(&format!(
         "{name} clients are served from revision {revision} on. Each member opens its port as soon as the address is free"
     ));
     if let Some(line) = checked {
-        screen::print_line(&line);
+        terminal::print_line(&line);
     }
     Ok(())
 }
 
 /// Refuses a finished import whose source went on. Otherwise returns a line that says how far its data reach.
-async fn check_source(front_end: &dyn FrontEnd, reached: &Arc<Reached>) -> anyhow::Result<Option<String>> {
-    let protocol = late::number(front_end);
+async fn check_source(front_end: &dyn FrontEnd, reached: &Arc<ClusterClient>) -> anyhow::Result<Option<String>> {
+    let protocol = deferred_start::protocol_id(front_end);
     let standing = live::fetch_status(&**reached, protocol).await.map_err(Error::msg)?;
     let Some(finished) = standing.filter(|standing| standing.stage == Stage::Equal) else { return Ok(None) };
     let why = match front_end.check_source(&finished).await {
@@ -99,7 +99,7 @@ async fn closed_everywhere(name: &str, sources: &[Source], skip_unreachable: boo
     let mut silent = Vec::new();
     let mut is_begun = false;
     for Source { name: member, admin, .. } in sources {
-        let lines: Vec<ImportLine> = match ask(admin, "/import").await {
+        let lines: Vec<ImportLine> = match get_json(admin, "/import").await {
             Ok(lines) => lines,
             Err(error) => {
                 silent.push(format!("{error:#}"));
@@ -128,18 +128,18 @@ async fn closed_everywhere(name: &str, sources: &[Source], skip_unreachable: boo
 }
 
 /// The members that take the data.
-pub(crate) struct Reached {
+pub(crate) struct ClusterClient {
     pub(crate) members: Vec<Source>,
     encryption: Option<Encryption>,
     /// Which of them answered last.
     place: AtomicUsize,
 }
 
-pub(crate) async fn reach(cluster: &Cluster) -> anyhow::Result<Reached> {
-    Ok(Reached { members: cluster.find().await?, encryption: cluster.encryption()?, place: AtomicUsize::new(0) })
+pub(crate) async fn connect_cluster(cluster: &Cluster) -> anyhow::Result<ClusterClient> {
+    Ok(ClusterClient { members: cluster.find().await?, encryption: cluster.encryption()?, place: AtomicUsize::new(0) })
 }
 
-impl Target for Reached {
+impl Target for ClusterClient {
     /// Asks one member after another until one answers.
     fn submit(&self, order: Bytes) -> BoxFuture<'_, Result<Bytes, String>> {
         Box::pin(async move {
@@ -160,6 +160,6 @@ impl Target for Reached {
     }
 
     fn print(&self, line: &str) {
-        screen::print_line(line);
+        terminal::print_line(line);
     }
 }

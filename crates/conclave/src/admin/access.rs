@@ -1,5 +1,5 @@
-//! Who comes to the admin address: anybody in plain text, or encrypted whoever has a certificate of the members' authorities.
-//! Where members must encrypt, only the latter gives orders and reads users' data. Knows no page.
+//! Access control of the admin address: a client connects in plain text, or with a certificate of the members' authorities. Where
+//! members must encrypt, only the latter gives orders and reads users' data. Knows no page.
 
 use axum::extract::connect_info::ConnectInfo;
 use axum::extract::{Request, State};

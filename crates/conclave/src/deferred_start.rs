@@ -14,7 +14,7 @@ use crate::config::Configuration;
 use crate::protocols::FRONT_ENDS;
 
 /// How often a member looks whether an import is over.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Whether this protocol's ports open only after an import.
 pub(crate) fn awaits(configuration: &Configuration, front_end: &dyn FrontEnd) -> bool {
@@ -22,19 +22,19 @@ pub(crate) fn awaits(configuration: &Configuration, front_end: &dyn FrontEnd) ->
 }
 
 /// The number by which members know a protocol.
-pub(crate) fn number(front_end: &dyn FrontEnd) -> ProtocolId {
+pub(crate) fn protocol_id(front_end: &dyn FrontEnd) -> ProtocolId {
     front_end.protocol(&front_end.settings()).id()
 }
 
 /// Waits until the import of this protocol is over.
 pub(crate) async fn until_imported(front_end: &dyn FrontEnd, member: &Handle) {
-    let (protocol, name) = (number(front_end), front_end.name());
+    let (protocol, name) = (protocol_id(front_end), front_end.name());
     let is_over = || is_open(&member.view(), protocol) == Some(true);
     if !is_over() {
         info!("the port for {name} stays closed until `conclave import open {name}`");
     }
     while !is_over() {
-        sleep(LOOK).await;
+        sleep(POLL_INTERVAL).await;
     }
     info!("the import is over: opening the port for {name}");
 }
@@ -45,7 +45,7 @@ pub(crate) async fn until_imported(front_end: &dyn FrontEnd, member: &Handle) {
 /// One of them is served although its import is not over.
 pub(crate) fn check(configuration: &Configuration, member: &Handle) -> anyhow::Result<()> {
     for front_end in served(configuration).filter(|front_end| !awaits(configuration, *front_end)) {
-        if member.has_caught_up() && is_open(&member.view(), number(front_end)) == Some(false) {
+        if member.has_caught_up() && is_open(&member.view(), protocol_id(front_end)) == Some(false) {
             let name = front_end.name();
             bail!("the live import of {name} is not over: set {name}.awaits_import = true");
         }

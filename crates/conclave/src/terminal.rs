@@ -1,5 +1,5 @@
-//! The only door to standard output and to plain words on standard error: colours where they belong, and no panic when
-//! the reader is gone. Knows nothing of what it prints.
+//! Terminal output: all text for standard output and errors, with colours, and without a panic if the reader is gone. Knows nothing
+//! of what it prints.
 
 use std::io::{IsTerminal as _, Write as _};
 use std::sync::mpsc;
@@ -17,10 +17,10 @@ pub(crate) fn print_line(line: &str) {
 }
 
 /// How long the end of this process waits for somebody to read why.
-const LAST_WORDS: Duration = Duration::from_secs(1);
+const ERROR_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Says on standard error what went wrong. A reader that hangs does not keep the process from ending.
-pub(crate) fn complain(message: &str) {
+pub(crate) fn print_error(message: &str) {
     let style = Style::for_stream(std::io::stderr().is_terminal());
     let line = format!("{} {message}\n", style.paint(Paint::Alarm, "error:"));
     let (done, said) = mpsc::channel();
@@ -30,7 +30,7 @@ pub(crate) fn complain(message: &str) {
         let _ = done.send(());
     };
     if std::thread::Builder::new().spawn(say).is_ok() {
-        let _ = said.recv_timeout(LAST_WORDS);
+        let _ = said.recv_timeout(ERROR_TIMEOUT);
     }
 }
 

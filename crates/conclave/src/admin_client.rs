@@ -1,5 +1,4 @@
-//! Asks an admin address: for a page, or for something to be done, which may take a member's certificate. Knows nothing of
-//! what stands on a page.
+//! HTTP client of the admin address, with a member's certificate where one is required. Knows nothing of what stands on a page.
 
 use std::io::ErrorKind;
 use std::time::Duration;
@@ -18,51 +17,51 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 /// A member that does not answer in this time is taken for silent.
-const PATIENCE: Duration = Duration::from_secs(2);
+const GET_TIMEOUT: Duration = Duration::from_secs(2);
 /// What is to be done may take as long as an election and its own time limit.
-const PATIENCE_TO_DO: Duration = Duration::from_secs(30);
+const ORDER_TIMEOUT: Duration = Duration::from_secs(30);
 /// The most bytes that are read of an answer: a whole diary with all its lines is smaller.
 const ANSWER_BYTES_MAX: usize = 16 << 20;
 
 /// The certificate of a member, for one admin address.
 #[derive(Clone, Copy)]
-pub(crate) struct Certified<'a> {
+pub(crate) struct ClientCertificate<'a> {
     pub(crate) mutual: &'a MutualTls,
     /// The address in the list of members, if the member is reached at another one. Its certificate names that host.
     pub(crate) listed: Option<&'a str>,
 }
 
 /// The JSON page at `path` of the member that listens on `address`.
-pub(crate) async fn ask<T: DeserializeOwned>(address: &str, path: &str) -> anyhow::Result<T> {
+pub(crate) async fn get_json<T: DeserializeOwned>(address: &str, path: &str) -> anyhow::Result<T> {
     let page = open(address, None, Request::get(path), String::new());
-    decode(address, path, page, PATIENCE).await
+    decode(address, path, page, GET_TIMEOUT).await
 }
 
 /// The same for a page that the command cannot do without, and that may take a certificate.
-pub(crate) async fn insist<T: DeserializeOwned>(
+pub(crate) async fn get_json_slow<T: DeserializeOwned>(
     address: &str,
-    certified: Option<Certified<'_>>,
+    certified: Option<ClientCertificate<'_>>,
     path: &str,
 ) -> anyhow::Result<T> {
-    decode(address, path, open(address, certified, Request::get(path), String::new()), PATIENCE_TO_DO).await
+    decode(address, path, open(address, certified, Request::get(path), String::new()), ORDER_TIMEOUT).await
 }
 
 /// The answer in JSON to an order in JSON, given at `path` of the member that listens on `address`.
 pub(crate) async fn order<T: DeserializeOwned>(
     address: &str,
-    certified: Option<Certified<'_>>,
+    certified: Option<ClientCertificate<'_>>,
     path: &str,
     order: &impl Serialize,
 ) -> anyhow::Result<T> {
     let body = serde_json::to_string(order).context("cannot encode the request as JSON")?;
     let request = Request::post(path).header(header::CONTENT_TYPE, "application/json");
-    decode(address, path, open(address, certified, request, body), PATIENCE_TO_DO).await
+    decode(address, path, open(address, certified, request, body), ORDER_TIMEOUT).await
 }
 
 /// Sends a request and returns the body of its answer, which is still on its way. An answer other than 200 is an error.
 pub(crate) async fn open(
     address: &str,
-    certified: Option<Certified<'_>>,
+    certified: Option<ClientCertificate<'_>>,
     request: Builder,
     body: String,
 ) -> anyhow::Result<Incoming> {
@@ -72,20 +71,20 @@ pub(crate) async fn open(
 /// The bytes that a member answers to these bytes at `path`.
 pub(crate) async fn exchange(
     address: &str,
-    certified: Option<Certified<'_>>,
+    certified: Option<ClientCertificate<'_>>,
     path: &str,
     body: Bytes,
 ) -> anyhow::Result<Bytes> {
     let request = Request::post(path).header(header::CONTENT_TYPE, "application/octet-stream");
     let answer = async { read(address, respond(address, certified, request, body).await?.into_body()).await };
-    let answer = timeout(PATIENCE_TO_DO, answer).await;
-    answer.with_context(|| format!("{address}: timed out after {PATIENCE_TO_DO:?}"))?.map(Bytes::from)
+    let answer = timeout(ORDER_TIMEOUT, answer).await;
+    answer.with_context(|| format!("{address}: timed out after {ORDER_TIMEOUT:?}"))?.map(Bytes::from)
 }
 
 /// The same with the head of the answer.
 pub(crate) async fn respond(
     address: &str,
-    certified: Option<Certified<'_>>,
+    certified: Option<ClientCertificate<'_>>,
     request: Builder,
     body: impl Into<Bytes>,
 ) -> anyhow::Result<Response<Incoming>> {
@@ -106,8 +105,10 @@ pub(crate) async fn respond(
 }
 
 /// A connection to the admin address of a member, encrypted if there is a certificate to show.
-async fn connect(address: &str, certified: Option<Certified<'_>>) -> anyhow::Result<MaybeTls> {
-    let Some(Certified { mutual, listed }) = certified else { return Ok(MaybeTls::Plain(dial(address).await?)) };
+async fn connect(address: &str, certified: Option<ClientCertificate<'_>>) -> anyhow::Result<MaybeTls> {
+    let Some(ClientCertificate { mutual, listed }) = certified else {
+        return Ok(MaybeTls::Plain(dial(address).await?));
+    };
     if let Some(listed) = listed
         && let Ok(wire) = mutual.connect(listed, dial(address).await?).await
     {
@@ -134,10 +135,10 @@ async fn decode<T: DeserializeOwned>(
     address: &str,
     path: &str,
     answer: impl Future<Output = anyhow::Result<Incoming>>,
-    patience: Duration,
+    limit: Duration,
 ) -> anyhow::Result<T> {
-    let answer = timeout(patience, async { read(address, answer.await?).await }).await;
-    let answer = answer.with_context(|| format!("{address}: timed out after {patience:?}"))??;
+    let answer = timeout(limit, async { read(address, answer.await?).await }).await;
+    let answer = answer.with_context(|| format!("{address}: timed out after {limit:?}"))??;
     serde_json::from_slice(&answer)
         .with_context(|| format!("unexpected response of {address} to {path}: version mismatch?"))
 }
@@ -166,7 +167,7 @@ mod tests {
     #[tokio::test]
     async fn pages_and_orders_are_answered_in_json() {
         let address = served().await;
-        assert_eq!(ask::<String>(&address, "/number").await.unwrap(), "HTTP/1.0");
+        assert_eq!(get_json::<String>(&address, "/number").await.unwrap(), "HTTP/1.0");
         assert_eq!(order::<Vec<u64>>(&address, None, "/double", &7).await.unwrap(), [7, 7]);
     }
 
@@ -174,7 +175,7 @@ mod tests {
     async fn refusals_and_answers_beyond_the_limit_are_errors() {
         let address = served().await;
         let error = |path| {
-            let asked = ask::<u64>(&address, path);
+            let asked = get_json::<u64>(&address, path);
             async { format!("{:#}", asked.await.unwrap_err()) }
         };
         assert_eq!(error("/refused").await, format!("{address} answers 403 Forbidden: no certificate"));

@@ -1,4 +1,4 @@
-//! From changed standings to sentences: a plain value that is told what happens and says what is worth saying.
+//! Narration of a development ensemble: a plain value that turns changes of status into lines of output.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -6,15 +6,15 @@ use std::time::Duration;
 use super::plan::Plan;
 use super::show::program;
 use crate::admin::{ChangeReport, Report};
-use crate::moment::time_of_day;
-use crate::screen::{Paint, Style};
+use crate::terminal::{Paint, Style};
+use crate::time_format::time_of_day;
 
 /// What is known of every member.
-pub(super) struct Scene {
-    players: Vec<Player>,
+pub(super) struct ClusterState {
+    members: Vec<MemberState>,
 }
 
-struct Player {
+struct MemberState {
     name: String,
     config: PathBuf,
     log: PathBuf,
@@ -55,9 +55,9 @@ impl Line {
     }
 }
 
-impl Scene {
-    pub(super) fn new(plan: &Plan) -> Scene {
-        let player = |member: &super::plan::Planned| Player {
+impl ClusterState {
+    pub(super) fn new(plan: &Plan) -> ClusterState {
+        let player = |member: &super::plan::Planned| MemberState {
             name: member.name.clone(),
             config: member.config.clone(),
             log: member.log.clone(),
@@ -66,23 +66,23 @@ impl Scene {
             child: None,
             ended: false,
         };
-        Scene { players: plan.members.iter().map(player).collect() }
+        ClusterState { members: plan.members.iter().map(player).collect() }
     }
 
     /// `dev` started this process for the member.
     pub(super) fn started(&mut self, place: usize, child: Option<u32>) {
-        self.players[place].child = child;
+        self.members[place].child = child;
     }
 
     /// The newest report of a member that runs.
     pub(super) fn report(&self, place: usize) -> Option<&Report> {
-        let player = &self.players[place];
+        let player = &self.members[place];
         player.report.as_ref().filter(|_| !player.ended)
     }
 
     /// All members run and agree on a leader that commits.
     pub(super) fn ready(&self) -> bool {
-        let reports: Option<Vec<&Report>> = (0..self.players.len()).map(|place| self.report(place)).collect();
+        let reports: Option<Vec<&Report>> = (0..self.members.len()).map(|place| self.report(place)).collect();
         reports.is_some_and(|reports| {
             reports
                 .iter()
@@ -92,7 +92,7 @@ impl Scene {
 
     /// A member told its standing. Returns what is new and worth telling.
     pub(super) fn stands(&mut self, place: usize, report: Report) -> Vec<Line> {
-        let player = &mut self.players[place];
+        let player = &mut self.members[place];
         let mut lines = Vec::new();
         let same_process = player.report.as_ref().is_some_and(|before| before.pid == report.pid);
         if player.ended && same_process {
@@ -119,24 +119,24 @@ impl Scene {
 
     /// A member's admin address fell silent. Of a process that was started here the end itself will tell more.
     pub(super) fn silent(&mut self, place: usize) -> Vec<Line> {
-        let player = &self.players[place];
+        let player = &self.members[place];
         let ours = player.report.as_ref().is_some_and(|report| Some(report.pid) == player.child);
         if ours || player.ended { Vec::new() } else { self.ended(place, "stopped responding") }
     }
 
     /// A member's process ended.
     pub(super) fn ended(&mut self, place: usize, how: &str) -> Vec<Line> {
-        let player = &mut self.players[place];
+        let player = &mut self.members[place];
         player.ended = true;
         let pid = player.report.as_ref().map_or_else(String::new, |report| format!(" (pid {})", report.pid));
         let mut lines = vec![
             Line::new(Paint::Alarm, format!("{}{pid} {how}. To restart it:", player.name)),
             Line::plain(format!("    {} serve --config {}", program(), player.config.display())),
         ];
-        let running = self.players.iter().filter(|player| !player.ended).count();
-        let majority = self.players.len() / 2 + 1;
+        let running = self.members.iter().filter(|player| !player.ended).count();
+        let majority = self.members.len() / 2 + 1;
         if running < majority {
-            let all = self.players.len();
+            let all = self.members.len();
             let text = format!("no quorum: {running} of {all} members run, {majority} are needed.");
             lines.push(Line::new(Paint::Warning, text));
         }
@@ -146,7 +146,7 @@ impl Scene {
     /// Members that were started by hand: they are not stopped here, and whoever started them should know.
     pub(super) fn left_running(&self) -> Vec<Line> {
         let mut lines = Vec::new();
-        for player in self.players.iter().filter(|player| !player.ended) {
+        for player in self.members.iter().filter(|player| !player.ended) {
             if let Some(report) = player.report.as_ref().filter(|report| Some(report.pid) != player.child) {
                 let text = format!("{} (pid {}) was started by hand and is left running.", player.name, report.pid);
                 lines.push(Line::new(Paint::Warning, text));
@@ -156,8 +156,8 @@ impl Scene {
     }
 
     /// A member ended before the ensemble was ready.
-    pub(super) fn stillborn(&self, place: usize, how: &str) -> String {
-        let player = &self.players[place];
+    pub(super) fn failed_to_start(&self, place: usize, how: &str) -> String {
+        let player = &self.members[place];
         let words = player.last_words();
         let log = player.log.display();
         format!("{} {how} during the start. The end of {log}:\n{words}", player.name)
@@ -166,7 +166,7 @@ impl Scene {
     /// The ensemble was not ready in time.
     pub(super) fn unfinished(&self, limit: Duration) -> String {
         let mut text = format!("no leader after {limit:?}:");
-        for player in &self.players {
+        for player in &self.members {
             let standing = player.report.as_ref().map_or_else(
                 || "is not reachable".to_owned(),
                 |report| match &report.leader {
@@ -183,16 +183,16 @@ impl Scene {
 }
 
 /// Lines of a log that are shown when its member did not come up.
-const LAST_WORDS: usize = 12;
+const LOG_TAIL_LINES: usize = 12;
 
-impl Player {
+impl MemberState {
     /// The end of what this run wrote to its log.
     fn last_words(&self) -> String {
         let text = std::fs::read(&self.log).unwrap_or_default();
         let start = usize::try_from(self.log_start).unwrap_or(usize::MAX).min(text.len());
         let text = String::from_utf8_lossy(&text[start..]);
         let lines: Vec<&str> = text.lines().collect();
-        let shown = &lines[lines.len().saturating_sub(LAST_WORDS)..];
+        let shown = &lines[lines.len().saturating_sub(LOG_TAIL_LINES)..];
         shown.iter().map(|line| format!("  {line}")).collect::<Vec<_>>().join("\n")
     }
 }

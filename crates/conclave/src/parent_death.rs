@@ -1,20 +1,20 @@
-//! Binding this process's life to its parent's, so that nobody is left behind when the parent is killed outright.
+//! Parent-death signal: ends this process with its parent, also if the parent is killed.
 
 use anyhow::Context as _;
 use rustix::process::{Signal, getppid, set_parent_process_death_signal};
 
 /// The hidden option of commands that others start.
 #[derive(clap::Args)]
-pub(crate) struct Life {
+pub(crate) struct ParentDeath {
     /// Die with the process of this number, which must be the parent: nobody is left behind if it is killed
     #[arg(long, hide = true, value_name = "PID")]
     parent: Option<i32>,
 }
 
-/// The option that [`Life`] reads.
+/// The option that [`ParentDeath`] reads.
 pub(crate) const OPTION: &str = "--parent";
 
-impl Life {
+impl ParentDeath {
     /// Asks the kernel to kill this process when its parent ends, if the parent wishes so.
     ///
     /// The parent is, to the kernel, the *thread* that started this process; whoever passes the option starts the

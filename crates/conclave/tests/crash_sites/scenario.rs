@@ -5,7 +5,7 @@ use crate::ensemble::Ensemble;
 use crate::load::Load;
 
 /// Members and their clients.
-pub(crate) struct Trial {
+pub(crate) struct Scenario {
     pub(crate) ensemble: Ensemble,
     pub(crate) load: Load,
     /// How many members have died: whose turn it is.
@@ -14,15 +14,15 @@ pub(crate) struct Trial {
     sizes: usize,
 }
 
-impl Trial {
+impl Scenario {
     /// Starts so many; `configure` may change configurations before that.
-    pub(crate) fn start(members: usize, configure: impl FnOnce(&Ensemble)) -> Trial {
+    pub(crate) fn start(members: usize, configure: impl FnOnce(&Ensemble)) -> Scenario {
         let mut ensemble = Ensemble::plan(members);
         configure(&ensemble);
         (0..members).for_each(|place| ensemble.launch(place, None));
         ensemble.leader();
         let endpoints: Vec<String> = ensemble.members().iter().map(|member| member.etcd.clone()).collect();
-        Trial { ensemble, load: Load::start(&endpoints), deaths: 0, sizes: 0 }
+        Scenario { ensemble, load: Load::start(&endpoints), deaths: 0, sizes: 0 }
     }
 
     /// Somebody who follows; another one each time.
@@ -59,7 +59,7 @@ impl Trial {
         self.ensemble.kill(place);
         self.sizes += 1;
         self.ensemble.set_segment_size(place, &format!("{}KiB", 1024 + 4 * self.sizes));
-        self.ensemble.bring_back(place);
+        self.ensemble.restart(place);
         if leads {
             self.ensemble.make_leader(place);
         }
@@ -74,7 +74,7 @@ impl Trial {
 
     /// A member that died is started again, and everything is compared.
     pub(crate) fn comes_back(&mut self, place: usize, site: &str) {
-        self.ensemble.bring_back(place);
+        self.ensemble.restart(place);
         self.compare(place, site);
         self.deaths += 1;
     }
