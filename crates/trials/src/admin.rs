@@ -8,14 +8,14 @@ use serde_json::Value;
 use ureq::http::Response;
 use ureq::{Agent, Body};
 
-use crate::PATIENCE;
+use crate::WAIT_TIMEOUT;
 
 /// The answer to one request: its status code and its body.
 ///
 /// # Errors
 /// Fails if nobody answers.
 pub fn get(address: &str, path: &str) -> anyhow::Result<(u16, String)> {
-    answer(request(address, path, PATIENCE)?)
+    answer(request(address, path, WAIT_TIMEOUT)?)
 }
 
 /// The answer to a body that is posted: its status code and its own body.
@@ -23,7 +23,7 @@ pub fn get(address: &str, path: &str) -> anyhow::Result<(u16, String)> {
 /// # Errors
 /// Fails if nobody answers.
 pub fn post(address: &str, path: &str, body: &str) -> anyhow::Result<(u16, String)> {
-    let answered = agent(PATIENCE).post(format!("http://{address}{path}")).send(body.as_bytes());
+    let answered = agent(WAIT_TIMEOUT).post(format!("http://{address}{path}")).send(body.as_bytes());
     answer(answered.with_context(|| format!("{address} does not answer"))?)
 }
 
@@ -41,9 +41,9 @@ pub fn status(address: &str) -> anyhow::Result<Value> {
 /// that does not answer yet is asked again.
 ///
 /// # Errors
-/// Fails after [`PATIENCE`], with the last standing heard.
+/// Fails after [`WAIT_TIMEOUT`], with the last standing heard.
 pub fn wait_until(address: &str, what: &str, mut wanted: impl FnMut(&Value) -> bool) -> anyhow::Result<Value> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     let mut last = None;
     while Instant::now() < deadline {
         match follow(address, deadline, &mut last, &mut wanted) {
@@ -51,16 +51,16 @@ pub fn wait_until(address: &str, what: &str, mut wanted: impl FnMut(&Value) -> b
             Err(_) => std::thread::sleep(Duration::from_millis(20)),
         }
     }
-    bail!("{address}: {what} did not come within {PATIENCE:?}; last heard: {last:?}")
+    bail!("{address}: {what} did not come within {WAIT_TIMEOUT:?}; last heard: {last:?}")
 }
 
 /// Asks a member again and again until its report is as `wanted`: for what is no change of role, term, leader or members,
 /// and so is not told to those who follow its status.
 ///
 /// # Errors
-/// Fails after [`PATIENCE`], with the last report heard.
+/// Fails after [`WAIT_TIMEOUT`], with the last report heard.
 pub fn ask_until(address: &str, what: &str, mut wanted: impl FnMut(&Value) -> bool) -> anyhow::Result<Value> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     let mut last = None;
     while Instant::now() < deadline {
         match status(address) {
@@ -69,7 +69,7 @@ pub fn ask_until(address: &str, what: &str, mut wanted: impl FnMut(&Value) -> bo
         }
         std::thread::sleep(Duration::from_millis(20));
     }
-    bail!("{address}: {what} did not come within {PATIENCE:?}; last heard: {last:?}")
+    bail!("{address}: {what} did not come within {WAIT_TIMEOUT:?}; last heard: {last:?}")
 }
 
 fn follow(

@@ -1,4 +1,4 @@
-//! Certificates for the trials of encrypted connections, made by openssl.
+//! Certificates for the tests of encrypted connections, made by openssl.
 
 use std::path::Path;
 use std::process::Command;

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use anyhow::ensure;
 use tempfile::TempDir;
 
-use crate::process::{Printed, Process, run};
+use crate::process::{CommandOutput, Process, run};
 use crate::python;
 
 /// Runs etcdctl against these endpoints and returns what it printed. `input` goes to its standard input.
@@ -23,7 +23,8 @@ pub fn etcdctl(endpoints: &str, arguments: &[&str], input: &str) -> anyhow::Resu
 /// # Errors
 /// Fails if it reports an error.
 pub fn etcdctl_at(program: &Path, endpoints: &str, arguments: &[&str], input: &str) -> anyhow::Result<String> {
-    let Printed { success, output, errors, .. } = run(etcdctl_command(program, endpoints).args(arguments), input)?;
+    let CommandOutput { success, output, errors, .. } =
+        run(etcdctl_command(program, endpoints).args(arguments), input)?;
     ensure!(success, "etcdctl {arguments:?} against {endpoints}:\n{output}{errors}");
     Ok(output)
 }
@@ -73,7 +74,7 @@ fn run_zkcli(arguments: &[&str], commands: &[&str], options: &str) -> anyhow::Re
     let mut command = Command::new("/usr/share/zookeeper/bin/zkCli.sh");
     let options = format!("-Xmx64m -XX:TieredStopAtLevel=1 {options}");
     command.args(arguments).env("JVMFLAGS", options);
-    let Printed { success, output, errors, .. } = run(&mut command, &format!("{}\nquit\n", commands.join("\n")))?;
+    let CommandOutput { success, output, errors, .. } = run(&mut command, &format!("{}\nquit\n", commands.join("\n")))?;
     ensure!(success, "zkCli.sh {arguments:?}:\n{output}\n{errors}");
     Ok(format!("{output}\n{errors}"))
 }
@@ -157,7 +158,7 @@ impl Curator {
         let sources = std::fs::read_dir(folder)?.map(|entry| Ok(entry?.path())).collect::<anyhow::Result<Vec<_>>>()?;
         let mut command = Command::new("javac");
         command.args(["-cp", &jars, "-d"]).arg(classes.path()).args(sources);
-        let Printed { success, output, errors, .. } = run(&mut command, "")?;
+        let CommandOutput { success, output, errors, .. } = run(&mut command, "")?;
         ensure!(success, "javac:\n{output}{errors}");
         Ok(Curator { classes, jars })
     }
@@ -180,7 +181,8 @@ impl Curator {
         ]);
         let mut recipes = Process::start("Curator", command.args(members).arg(below))?;
         // It has a line for each of its parts, and each may take its time.
-        while recipes.hear("its next part", |line| line == "well" || line.starts_with("visited "))? != "well" {}
+        while recipes.wait_for_line("its next part", |line| line == "well" || line.starts_with("visited "))? != "well" {
+        }
         Ok(())
     }
 }

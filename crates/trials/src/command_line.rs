@@ -1,4 +1,4 @@
-//! How the programs beside the trials are told their numbers, and how they tell what they saw.
+//! Command line and output of the long-running programs.
 
 use std::io::Write as _;
 

@@ -12,7 +12,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::process::{self, Process};
-use crate::{PATIENCE, admin, binary, free_addresses};
+use crate::{WAIT_TIMEOUT, admin, binary, free_addresses};
 
 /// How a member ends that was removed.
 const REMOVED: i32 = 4;
@@ -173,7 +173,7 @@ impl Ensemble {
         let mut options = vec!["--json", "--members", &count, "--fresh"];
         options.extend(settings.iter().flat_map(|setting| ["--set", setting]));
         let mut dev = dev_by(program, &data, &options)?;
-        let line = dev.hear("line of JSON", |_| true).map_err(|error| {
+        let line = dev.wait_for_line("line of JSON", |_| true).map_err(|error| {
             let errors = std::fs::read_to_string(data.with_extension("errors")).unwrap_or_default();
             error.context(errors)
         })?;
@@ -182,7 +182,7 @@ impl Ensemble {
     }
 
     /// Members that are started from now on run this program.
-    pub fn go_on_by(&mut self, program: &Path) {
+    pub fn use_program(&mut self, program: &Path) {
         program.clone_into(&mut self.program);
     }
 
@@ -263,7 +263,7 @@ impl Ensemble {
     /// # Errors
     /// Fails if it does not lead in time.
     pub fn make_leader(&self, name: &str) -> anyhow::Result<()> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         while self.leader_known_by(name)? != name {
             let told = self.member_command(&["lead", name]);
             ensure!(Instant::now() < deadline, "{name} does not lead, though it was told to: {told:?}");
@@ -301,15 +301,15 @@ impl Ensemble {
     ///
     /// # Errors
     /// Fails if it does not.
-    pub fn bring_back(&mut self, name: &str) -> anyhow::Result<()> {
-        self.bring_back_together(&[name])
+    pub fn restart(&mut self, name: &str) -> anyhow::Result<()> {
+        self.restart_together(&[name])
     }
 
     /// The same for several members at once, none of which waits for another.
     ///
     /// # Errors
     /// Fails if one of them does not answer.
-    pub fn bring_back_together(&mut self, names: &[&str]) -> anyhow::Result<()> {
+    pub fn restart_together(&mut self, names: &[&str]) -> anyhow::Result<()> {
         for &name in names {
             let member = self.members.iter_mut().find(|member| member.name == name).context("no such member")?;
             let process = serve_by(&self.program, &member.config, &member.config.with_extension("log"))?;
@@ -353,7 +353,7 @@ impl Ensemble {
     /// Fails if it is refused, or does not get its vote.
     pub fn add(&mut self, name: &str) -> anyhow::Result<()> {
         self.start_new(name, &[])?;
-        self.wait_for_standing(name, "voter")
+        self.wait_for_role(name, "voter")
     }
 
     /// Adds a member with an empty disk, with these further arguments, and starts it as it is told to.
@@ -397,7 +397,7 @@ impl Ensemble {
     ///
     /// # Errors
     /// Fails if it does not start.
-    pub fn start_uninvited(&mut self, name: &str, id: u64) -> anyhow::Result<String> {
+    pub fn start_without_add(&mut self, name: &str, id: u64) -> anyhow::Result<String> {
         let addresses = free_addresses::<5>();
         let known = self.members.first().context("an ensemble has members")?;
         let [own, data] =
@@ -427,14 +427,14 @@ impl Ensemble {
             config,
             data,
         });
-        self.bring_back(&name)
+        self.restart(&name)
     }
 
     /// Waits until the ensemble knows this member as a `voter`, `learner` or `joining`.
     ///
     /// # Errors
     /// Fails if that does not come.
-    pub fn wait_for_standing(&self, name: &str, standing: &str) -> anyhow::Result<()> {
+    pub fn wait_for_role(&self, name: &str, standing: &str) -> anyhow::Result<()> {
         let voter = standing == "voter";
         admin::wait_until(&self.member(name).admin, standing, |report| {
             let members = report["members"].as_array().into_iter().flatten();
@@ -452,7 +452,7 @@ impl Ensemble {
     /// # Errors
     /// Fails if that does not come.
     pub fn wait_for_list(&self, what: &str, wanted: impl Fn(&[Value]) -> bool) -> anyhow::Result<()> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         loop {
             let listed = self.member_command(&["list"])?;
             if wanted(listed["members"].as_array().context("no members")?) {

@@ -22,8 +22,8 @@ pub use self::fencing::compare_fencing;
 pub use self::guarded::{Layout, move_with_guards};
 pub use self::tools::{Tools, administer};
 use crate::ensemble::Ensemble;
-use crate::process::{Printed, Process, run};
-use crate::{PATIENCE, chosen, free_addresses};
+use crate::process::{CommandOutput, Process, run};
+use crate::{WAIT_TIMEOUT, chosen, free_addresses};
 
 /// Java that starts quickly: none of these processes lives long.
 const JAVA: [&str; 3] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Dorg.apache.logging.log4j.level=INFO"];
@@ -94,7 +94,7 @@ fn program(name: &str, jars: &str, classes: &Path) -> anyhow::Result<Command> {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/kafka").join(name).with_extension("java");
     let mut compile = Command::new("javac");
     compile.args(["-cp", jars, "-d"]).arg(classes).arg(source);
-    let Printed { success, output, errors, .. } = run(&mut compile, "")?;
+    let CommandOutput { success, output, errors, .. } = run(&mut compile, "")?;
     ensure!(success, "javac:\n{output}{errors}");
     let mut command = Command::new("java");
     command.arg("-Xmx192m").args(&JAVA[..2]).args(["-cp", &format!("{jars}:{}", classes.display()), name]);
@@ -121,7 +121,7 @@ impl Brokers {
             brokers.brokers.push(broker);
         }
         let all: Vec<usize> = (1..=count).collect();
-        brokers.bring_back(&all)?;
+        brokers.restart(&all)?;
         Ok(brokers)
     }
 
@@ -162,13 +162,13 @@ impl Brokers {
     ///
     /// # Errors
     /// Fails if one does not.
-    pub fn bring_back(&mut self, ids: &[usize]) -> anyhow::Result<()> {
+    pub fn restart(&mut self, ids: &[usize]) -> anyhow::Result<()> {
         for &id in ids {
             self.start_again(id)?;
         }
         for &id in ids {
             if !self.brokers[id - 1].serves {
-                self.broker(id)?.hear("its start", |line| line.contains(SERVES))?;
+                self.broker(id)?.wait_for_line("its start", |line| line.contains(SERVES))?;
                 self.brokers[id - 1].serves = true;
             }
         }
@@ -300,15 +300,15 @@ impl Brokers {
 /// Waits until all replicas of a topic's partitions are in sync, on three brokers.
 ///
 /// # Errors
-/// Fails if the client does not answer, or they are not within [`PATIENCE`].
+/// Fails if the client does not answer, or they are not within [`WAIT_TIMEOUT`].
 pub fn wait_for_replicas(client: &mut Process, topic: &str) -> anyhow::Result<()> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         let described = ask(client, &format!("describe {topic}"))?;
         if described.split(' ').all(|partition| partition.ends_with("[1,2,3]")) {
             return Ok(());
         }
-        ensure!(Instant::now() < deadline, "replicas of {topic} are not in sync after {PATIENCE:?}: {described}");
+        ensure!(Instant::now() < deadline, "replicas of {topic} are not in sync after {WAIT_TIMEOUT:?}: {described}");
         std::thread::sleep(Duration::from_millis(100));
     }
 }
@@ -318,6 +318,6 @@ pub fn wait_for_replicas(client: &mut Process, topic: &str) -> anyhow::Result<()
 /// # Errors
 /// Fails if it ends or does not answer.
 pub fn ask(client: &mut Process, line: &str) -> anyhow::Result<String> {
-    client.tell(line)?;
-    client.hear("an answer", |_| true)
+    client.write_line(line)?;
+    client.wait_for_line("an answer", |_| true)
 }

@@ -11,15 +11,15 @@
 //! | [`etcd`] | random requests to a real etcd and to a member of ours, compared |
 //! | [`kafka`] | real Kafka brokers with an ensemble as their controllers |
 //! | [`zookeeper`] | random requests to a real ZooKeeper and to an ensemble of ours, compared |
-//! | [`proxy`] | a way between members that breaks once |
-//! | [`relay`] | a way between members whose answers can be held back |
+//! | [`proxy`] | a proxy between members that breaks once |
+//! | [`relay`] | a proxy between members whose answers can be held back |
 //! | [`storm`] | thousands of clients, a killed leader, a burst of writes |
 //! | [`fill`] | a great many keys, as fast as a member takes them |
 //! | [`measure`] | how long small requests take, and what a member spends on it |
 //! | [`load`] | steady writes by both protocols, with a record of what was acknowledged |
 //!
-//! The tests know what a user knows: the binary, its output, its ports. Nothing here links a room of the project.
-//! Every wait is for an event; [`PATIENCE`] only says when a wait has failed.
+//! The tests know what a user knows: the binary, its output, its ports. Nothing here links a crate of the product.
+//! Every wait is for an event; [`WAIT_TIMEOUT`] only says when a wait has failed.
 
 pub mod admin;
 pub mod certificates;
@@ -43,7 +43,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// How long anything may take before a test gives up. No test waits that long when all is well.
-pub const PATIENCE: Duration = Duration::from_secs(180);
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// The binary under test: `CONCLAVE_BINARY`, or the one that the tests build.
 #[must_use]

@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use zookeeper_client::{Acls, CreateMode, CreateOptions};
 
-use crate::PATIENCE;
+use crate::WAIT_TIMEOUT;
 
 /// What one writer was promised: keys and their values.
 pub type Acknowledged = BTreeMap<String, String>;
@@ -50,7 +50,7 @@ pub enum Protocol {
 
 /// Everything that was acknowledged.
 #[derive(Debug, Default)]
-pub struct Promised {
+pub struct AcknowledgedWrites {
     /// Keys and values.
     pub etcd: Acknowledged,
     /// Paths and data.
@@ -94,7 +94,7 @@ impl Load {
         for (number, writer) in self.writers.iter_mut().enumerate() {
             let goal = writer.progress.borrow().acknowledged + further;
             let far_enough = writer.progress.wait_for(|progress| progress.acknowledged >= goal);
-            let reached = tokio::time::timeout(PATIENCE, far_enough).await;
+            let reached = tokio::time::timeout(WAIT_TIMEOUT, far_enough).await;
             match reached {
                 Ok(Ok(_)) => {}
                 Ok(Err(_)) => bail!("writer {number} ({:?}) gave up: {:?}", writer.protocol, (&mut writer.task).await),
@@ -117,9 +117,9 @@ impl Load {
     ///
     /// # Errors
     /// Fails if one gave up before.
-    pub async fn stop(self) -> anyhow::Result<Promised> {
+    pub async fn stop(self) -> anyhow::Result<AcknowledgedWrites> {
         self.stop.send_replace(true);
-        let mut promised = Promised::default();
+        let mut promised = AcknowledgedWrites::default();
         for writer in self.writers {
             let acknowledged = writer.task.await??;
             match writer.protocol {
@@ -132,23 +132,23 @@ impl Load {
 }
 
 impl Writer {
-    fn start<F>(protocol: Protocol, stop: &watch::Sender<bool>, work: impl FnOnce(Told) -> F) -> Writer
+    fn start<F>(protocol: Protocol, stop: &watch::Sender<bool>, work: impl FnOnce(WriterState) -> F) -> Writer
     where
         F: Future<Output = anyhow::Result<Acknowledged>> + Send + 'static,
     {
         let (sender, progress) = watch::channel(Progress::default());
-        let task = tokio::spawn(work(Told { stop: stop.subscribe(), progress: sender }));
+        let task = tokio::spawn(work(WriterState { stop: stop.subscribe(), progress: sender }));
         Writer { protocol, progress, task }
     }
 }
 
 /// What a writer is told and tells.
-struct Told {
+struct WriterState {
     stop: watch::Receiver<bool>,
     progress: watch::Sender<Progress>,
 }
 
-impl Told {
+impl WriterState {
     /// Repeats an attempt until it succeeds; `None` once the writer is told to stop.
     async fn until_done<F>(&mut self, mut attempt: impl FnMut() -> F) -> anyhow::Result<Option<()>>
     where
@@ -177,7 +177,7 @@ impl Told {
     }
 }
 
-async fn write_etcd(client: etcd_client::Client, writer: usize, mut told: Told) -> anyhow::Result<Acknowledged> {
+async fn write_etcd(client: etcd_client::Client, writer: usize, mut told: WriterState) -> anyhow::Result<Acknowledged> {
     let mut acknowledged = Acknowledged::new();
     for number in 0_u64.. {
         let (key, value) = (format!("load/{writer}/{number:08}"), format!("{writer} wrote {number}"));
@@ -197,7 +197,7 @@ async fn write_etcd(client: etcd_client::Client, writer: usize, mut told: Told) 
 async fn write_zookeeper(
     client: zookeeper_client::Client,
     folder: String,
-    mut told: Told,
+    mut told: WriterState,
 ) -> anyhow::Result<Acknowledged> {
     let mut acknowledged = Acknowledged::new();
     for number in 0_u64.. {
@@ -242,11 +242,11 @@ pub const SESSION: Duration = Duration::from_secs(30);
 /// Fails if none answers.
 pub async fn connect_zookeeper(servers: &str) -> anyhow::Result<zookeeper_client::Client> {
     let connector = zookeeper_client::Client::connector().with_session_timeout(SESSION);
-    let connected = tokio::time::timeout(PATIENCE, connector.connect(servers)).await;
+    let connected = tokio::time::timeout(WAIT_TIMEOUT, connector.connect(servers)).await;
     connected.context("no session in time")?.with_context(|| format!("no session with {servers}"))
 }
 
-impl Promised {
+impl AcknowledgedWrites {
     /// Checks that one member, asked alone, has everything that was promised.
     ///
     /// # Errors

@@ -1,4 +1,4 @@
-//! How long small requests take: one client that gets and puts at a steady pace, whatever else goes on.
+//! Latency of small requests: one client that gets and puts at a steady pace, whatever else goes on.
 
 use std::fmt;
 use std::time::{Duration, Instant};
@@ -17,17 +17,17 @@ pub const WRITTEN_KEY: &str = "steady/written";
 
 /// Times, in their order.
 #[derive(Clone, Debug, Default)]
-pub struct Took(Vec<Duration>);
+pub struct Latencies(Vec<Duration>);
 
-impl FromIterator<Duration> for Took {
-    fn from_iter<I: IntoIterator<Item = Duration>>(times: I) -> Took {
+impl FromIterator<Duration> for Latencies {
+    fn from_iter<I: IntoIterator<Item = Duration>>(times: I) -> Latencies {
         let mut times: Vec<Duration> = times.into_iter().collect();
         times.sort_unstable();
-        Took(times)
+        Latencies(times)
     }
 }
 
-impl Took {
+impl Latencies {
     /// How many.
     #[must_use]
     pub fn count(&self) -> usize {
@@ -47,7 +47,7 @@ impl Took {
     }
 }
 
-impl fmt::Display for Took {
+impl fmt::Display for Latencies {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let milliseconds = |time: Duration| time.as_secs_f64() * 1e3;
         let [median, p99, most] = [500, 990, 1000].map(|per_mille| milliseconds(self.at(per_mille)));
@@ -56,7 +56,7 @@ impl fmt::Display for Took {
 }
 
 /// A client at work.
-pub struct Steady {
+pub struct SteadyClient {
     stop: watch::Sender<bool>,
     gets: JoinHandle<anyhow::Result<Vec<Duration>>>,
     puts: JoinHandle<anyhow::Result<Vec<Duration>>>,
@@ -64,18 +64,18 @@ pub struct Steady {
 
 /// How long its requests took.
 #[derive(Clone, Debug, Default)]
-pub struct Steadiness {
+pub struct SteadyLatencies {
     /// Linearizable gets of one key.
-    pub gets: Took,
+    pub gets: Latencies,
     /// Puts of one key.
-    pub puts: Took,
+    pub puts: Latencies,
 }
 
-impl Steady {
+impl SteadyClient {
     /// Begins: one get and one put in each `pace`, each kind one after the other, so that a request that takes long delays the
     /// next of its kind. What a failover refuses is tried again, and counts as one request that took as long.
     #[must_use]
-    pub fn start(client: &Client, pace: Duration, epoch: Instant) -> Steady {
+    pub fn start(client: &Client, pace: Duration, epoch: Instant) -> SteadyClient {
         let stop = watch::Sender::new(false);
         let (reader, writer) = (client.clone(), client.clone());
         let get = move || {
@@ -89,16 +89,19 @@ impl Steady {
         };
         let gets = tokio::spawn(go_on(get, pace, stop.subscribe()));
         let puts = tokio::spawn(go_on(put, pace, stop.subscribe()));
-        Steady { stop, gets, puts }
+        SteadyClient { stop, gets, puts }
     }
 
     /// Ends.
     ///
     /// # Errors
     /// Fails if a request was never answered.
-    pub async fn stop(self) -> anyhow::Result<Steadiness> {
+    pub async fn stop(self) -> anyhow::Result<SteadyLatencies> {
         self.stop.send_replace(true);
-        Ok(Steadiness { gets: self.gets.await??.into_iter().collect(), puts: self.puts.await??.into_iter().collect() })
+        Ok(SteadyLatencies {
+            gets: self.gets.await??.into_iter().collect(),
+            puts: self.puts.await??.into_iter().collect(),
+        })
     }
 }
 
@@ -121,7 +124,7 @@ where
         let begin = Instant::now();
         while let Err(error) = request().await {
             let answered = Err::<(), _>(error).context("a steady client was not answered in time");
-            if begin.elapsed() > crate::PATIENCE {
+            if begin.elapsed() > crate::WAIT_TIMEOUT {
                 answered?;
             }
             tokio::time::sleep(PAUSE).await;
@@ -137,9 +140,9 @@ mod tests {
 
     #[test]
     fn parts_of_a_thousand_are_read_from_the_order() {
-        let took: Took = (1..=1000).rev().map(Duration::from_millis).collect();
+        let took: Latencies = (1..=1000).rev().map(Duration::from_millis).collect();
         assert_eq!(took.count(), 1000);
         assert_eq!([500, 990, 1000].map(|part| took.at(part).as_millis()), [500, 990, 1000]);
-        assert_eq!(Took::default().longest(), Duration::ZERO);
+        assert_eq!(Latencies::default().longest(), Duration::ZERO);
     }
 }

@@ -11,7 +11,7 @@ use anyhow::{Context as _, bail};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, PidfdFlags, Resource, Rlimit, Signal, kill_process, pidfd_open, prlimit};
 
-use crate::PATIENCE;
+use crate::WAIT_TIMEOUT;
 
 /// The process of this number, as the system's calls want it.
 ///
@@ -33,9 +33,9 @@ pub fn send(number: u32, signal: Signal) -> anyhow::Result<()> {
 /// Waits until any process, a child or not, is gone.
 ///
 /// # Errors
-/// Fails if it is still there after [`PATIENCE`].
+/// Fails if it is still there after [`WAIT_TIMEOUT`].
 pub fn wait_gone(number: u32) -> anyhow::Result<()> {
-    anyhow::ensure!(is_gone_within(number, PATIENCE)?, "process {number} is still there after {PATIENCE:?}");
+    anyhow::ensure!(is_gone_within(number, WAIT_TIMEOUT)?, "process {number} is still there after {WAIT_TIMEOUT:?}");
     Ok(())
 }
 
@@ -133,7 +133,7 @@ impl Process {
     ///
     /// # Errors
     /// Fails if it no longer reads.
-    pub fn tell(&mut self, line: &str) -> anyhow::Result<()> {
+    pub fn write_line(&mut self, line: &str) -> anyhow::Result<()> {
         let input = self.child.stdin.as_mut().context("its input is piped")?;
         writeln!(input, "{line}")
             .and_then(|()| input.flush())
@@ -143,9 +143,9 @@ impl Process {
     /// Waits for a line of its output that `wanted` accepts, and returns it.
     ///
     /// # Errors
-    /// Fails if its output ends or [`PATIENCE`] does, with all that was heard.
-    pub fn hear(&mut self, what: &str, mut wanted: impl FnMut(&str) -> bool) -> anyhow::Result<String> {
-        let deadline = Instant::now() + PATIENCE;
+    /// Fails if its output ends or [`WAIT_TIMEOUT`] does, with all that was heard.
+    pub fn wait_for_line(&mut self, what: &str, mut wanted: impl FnMut(&str) -> bool) -> anyhow::Result<String> {
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
             match self.lines.recv_timeout(left) {
@@ -156,7 +156,7 @@ impl Process {
                     }
                 }
                 Err(RecvTimeoutError::Timeout) => {
-                    bail!("{}: no {what} within {PATIENCE:?}; heard:\n{}", self.title, self.heard.join("\n"))
+                    bail!("{}: no {what} within {WAIT_TIMEOUT:?}; heard:\n{}", self.title, self.heard.join("\n"))
                 }
                 Err(RecvTimeoutError::Disconnected) => {
                     let status = self.child.wait()?;
@@ -174,15 +174,15 @@ impl Process {
     /// Waits for its end and returns how it ended, with the lines that were not heard yet.
     ///
     /// # Errors
-    /// Fails if it does not end within [`PATIENCE`].
+    /// Fails if it does not end within [`WAIT_TIMEOUT`].
     pub fn ended(&mut self) -> anyhow::Result<(ExitStatus, Vec<String>)> {
         drop(self.child.stdin.take());
-        if !is_gone_within(self.number(), PATIENCE)? {
-            bail!("{} did not end within {PATIENCE:?}; heard:\n{}", self.title, self.heard.join("\n"));
+        if !is_gone_within(self.number(), WAIT_TIMEOUT)? {
+            bail!("{} did not end within {WAIT_TIMEOUT:?}; heard:\n{}", self.title, self.heard.join("\n"));
         }
         let status = self.child.wait()?;
         let mut rest = Vec::new();
-        while let Ok(line) = self.lines.recv_timeout(PATIENCE) {
+        while let Ok(line) = self.lines.recv_timeout(WAIT_TIMEOUT) {
             rest.push(line);
         }
         Ok((status, rest))
@@ -218,7 +218,7 @@ impl Drop for Process {
 
 /// What a program that ran to its end printed.
 #[derive(Debug)]
-pub struct Printed {
+pub struct CommandOutput {
     /// Whether it ended with exit code 0.
     pub success: bool,
     /// Its exit code, if it was not ended by a signal.
@@ -232,8 +232,8 @@ pub struct Printed {
 /// Runs a program to its end, `input` on its standard input.
 ///
 /// # Errors
-/// Fails if it cannot be started or does not end within [`PATIENCE`]; it is killed then.
-pub fn run(command: &mut Command, input: &str) -> anyhow::Result<Printed> {
+/// Fails if it cannot be started or does not end within [`WAIT_TIMEOUT`]; it is killed then.
+pub fn run(command: &mut Command, input: &str) -> anyhow::Result<CommandOutput> {
     let shown = format!("{command:?}");
     let mut child = command
         .stdin(Stdio::piped())
@@ -247,15 +247,15 @@ pub fn run(command: &mut Command, input: &str) -> anyhow::Result<Printed> {
         // A program that ends without reading its input is judged by its end.
         let _ = stdin.write_all(input.as_bytes());
     }
-    let in_time = is_gone_within(child.id(), PATIENCE)?;
+    let in_time = is_gone_within(child.id(), WAIT_TIMEOUT)?;
     if !in_time {
         child.kill()?;
     }
     let status = child.wait()?;
     let [output, errors] = [output, errors].map(|reader| reader.join().unwrap_or_default());
-    anyhow::ensure!(in_time, "{shown} did not end within {PATIENCE:?}\n{output}\n{errors}");
+    anyhow::ensure!(in_time, "{shown} did not end within {WAIT_TIMEOUT:?}\n{output}\n{errors}");
     anyhow::ensure!(status.signal().is_none(), "{shown} was ended by a signal: {status}\n{output}\n{errors}");
-    Ok(Printed { success: status.success(), code: status.code(), output, errors })
+    Ok(CommandOutput { success: status.success(), code: status.code(), output, errors })
 }
 
 fn read_all(stream: Option<impl Read + Send + 'static>) -> JoinHandle<String> {

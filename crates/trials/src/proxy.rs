@@ -1,4 +1,4 @@
-//! A way between two addresses on this machine that breaks once, in the middle of something large.
+//! TCP proxy on this machine that breaks once, in the middle of a large transfer.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -8,18 +8,18 @@ use std::thread::spawn;
 
 /// Passes on what comes to one address to another one. The first connection over which so many bytes came from whoever
 /// dialled is cut; all others are left alone. Ends with the process.
-pub struct CutOnce {
+pub struct CuttingProxy {
     /// Where it listens.
     pub address: String,
     cut: Arc<AtomicBool>,
 }
 
-impl CutOnce {
+impl CuttingProxy {
     /// Begins to listen.
     ///
     /// # Errors
     /// Fails if there is no port to be had.
-    pub fn start(target: String, after_bytes: u64) -> io::Result<CutOnce> {
+    pub fn start(target: String, after_bytes: u64) -> io::Result<CuttingProxy> {
         let listener = TcpListener::bind("127.0.0.1:0")?;
         let address = listener.local_addr()?.to_string();
         let cut = Arc::new(AtomicBool::new(false));
@@ -31,7 +31,7 @@ impl CutOnce {
                 spawn(move || pass(&stream, &target, after_bytes, &told));
             }
         });
-        Ok(CutOnce { address, cut })
+        Ok(CuttingProxy { address, cut })
     }
 
     /// Whether the connection was cut.

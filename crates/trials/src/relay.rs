@@ -1,4 +1,4 @@
-//! A way between two addresses on this machine whose connections can be cut, and whose answers can be held back.
+//! TCP relay on this machine whose connections can be cut, and whose answers can be held back.
 
 use std::io;
 use std::net::{Shutdown, TcpListener, TcpStream};

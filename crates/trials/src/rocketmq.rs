@@ -15,8 +15,8 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::process::{Printed, Process, run};
-use crate::{PATIENCE, free_addresses, rocketmq_jars};
+use crate::process::{CommandOutput, Process, run};
+use crate::{WAIT_TIMEOUT, free_addresses, rocketmq_jars};
 
 /// What Java 17 must open for RocketMQ, and a start that takes two seconds. Without TLS, because a server makes its own RSA keys at each
 /// start: that alone takes 20 seconds on a busy machine.
@@ -68,12 +68,12 @@ impl Broker {
         );
         std::fs::write(folder.join("broker.conf"), settings)?;
         let mut broker = Broker { address, folder: folder.to_owned(), process: None };
-        broker.bring_back()?;
+        broker.restart()?;
         Ok(broker)
     }
 
     /// Starts it again with the same files, or lets it go on if it was stopped.
-    fn bring_back(&mut self) -> anyhow::Result<()> {
+    fn restart(&mut self) -> anyhow::Result<()> {
         if let Some(process) = &self.process
             && !process.is_gone_within(Duration::ZERO)?
         {
@@ -162,8 +162,8 @@ impl BrokerSet {
     ///
     /// # Errors
     /// Fails if it does not come back.
-    pub fn bring_back(&mut self, asked: &str, address: &str) -> anyhow::Result<()> {
-        self.at(address)?.bring_back()?;
+    pub fn restart(&mut self, asked: &str, address: &str) -> anyhow::Result<()> {
+        self.at(address)?.restart()?;
         wait_for(asked, "the former master in sync as a slave", |set| {
             are_both_in_sync(set) && set["masterAddress"] != address
         })?;
@@ -178,7 +178,7 @@ impl BrokerSet {
 /// Waits until both brokers are in sync, and returns what the server `asked` says of the set.
 ///
 /// # Errors
-/// Fails if they are not within [`PATIENCE`].
+/// Fails if they are not within [`WAIT_TIMEOUT`].
 pub fn wait_for_both(asked: &str) -> anyhow::Result<Value> {
     wait_for(asked, "two replicas in sync", are_both_in_sync)
 }
@@ -239,7 +239,7 @@ pub fn proxy(jars: &str, folder: &Path, address: &str, name_servers: &str) -> an
     let mut command = java(jars, folder);
     command.args(["org.apache.rocketmq.proxy.ProxyStartup", "-pm", "cluster", "-pc"]).arg(file);
     let mut proxy = Process::start("proxy", command.stderr(File::create(folder.join("proxy.log"))?))?;
-    proxy.hear("its start", |line| line.contains("startup successfully"))?;
+    proxy.wait_for_line("its start", |line| line.contains("startup successfully"))?;
     Ok(proxy)
 }
 
@@ -309,14 +309,14 @@ fn ask_json(server: &str, frame: &[u8]) -> anyhow::Result<Value> {
 /// Waits until a member says of the set what is wanted.
 ///
 /// # Errors
-/// Fails if it does not within [`PATIENCE`].
+/// Fails if it does not within [`WAIT_TIMEOUT`].
 pub fn wait_for(member: &str, what: &str, wanted: impl Fn(&Value) -> bool) -> anyhow::Result<Value> {
     poll(|| replicas(member), wanted).with_context(|| format!("{member} does not tell {what}"))
 }
 
-/// Asks until the answer is the wanted one, for at most [`PATIENCE`].
+/// Asks until the answer is the wanted one, for at most [`WAIT_TIMEOUT`].
 fn poll(ask: impl Fn() -> anyhow::Result<Value>, wanted: impl Fn(&Value) -> bool) -> anyhow::Result<Value> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         match ask() {
             Ok(answer) if wanted(&answer) => return Ok(answer),
@@ -343,7 +343,7 @@ impl JavaProgram {
         let source = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("scripts/rocketmq/{name}.java"));
         let mut command = Command::new("javac");
         command.args(["-cp", jars, "-d"]).arg(classes.path()).arg(source);
-        let Printed { success, output, errors, .. } = run(&mut command, "")?;
+        let CommandOutput { success, output, errors, .. } = run(&mut command, "")?;
         ensure!(success, "javac:\n{output}{errors}");
         Ok(JavaProgram { name, jars: format!("{}:{jars}", classes.path().display()), classes })
     }
@@ -360,13 +360,13 @@ impl JavaProgram {
 /// Waits until the program `Messages` has got further acknowledgements.
 ///
 /// # Errors
-/// Fails if it does not within [`PATIENCE`].
+/// Fails if it does not within [`WAIT_TIMEOUT`].
 pub fn wait_for_messages(messages: &mut Process) -> anyhow::Result<()> {
     const FURTHER: usize = 50;
     // Earlier acknowledgements do not count.
     messages.rest();
     let mut first = None;
-    messages.hear("more acknowledged messages", |line| {
+    messages.wait_for_line("more acknowledged messages", |line| {
         let count = line.strip_prefix("sent ").and_then(|count| count.parse::<usize>().ok());
         count.is_some_and(|count| count >= *first.get_or_insert(count) + FURTHER)
     })?;
@@ -380,7 +380,7 @@ pub fn wait_for_messages(messages: &mut Process) -> anyhow::Result<()> {
 pub fn mqadmin(home: &Path, arguments: &[&str]) -> anyhow::Result<String> {
     let mut command = java(&rocketmq_jars(), home);
     command.arg("org.apache.rocketmq.tools.command.MQAdminStartup").args(arguments);
-    let Printed { success, output, errors, .. } = run(&mut command, "")?;
+    let CommandOutput { success, output, errors, .. } = run(&mut command, "")?;
     ensure!(success && !errors.contains("Exception"), "mqadmin {arguments:?}:\n{output}{errors}");
     Ok(output)
 }

@@ -57,7 +57,7 @@ fn measure(controllers: &Controllers, processes: &[u32], partitions: usize) -> a
         stall(&mut client)?;
         brokers.kill(id)?;
         stalls.push(stall(&mut client)?);
-        brokers.bring_back(&[id])?;
+        brokers.restart(&[id])?;
         wait_for_replicas(&mut client, "written")?;
     }
     stalls.sort_unstable();

@@ -16,7 +16,7 @@ use conclave_trials::etcd::wire::etcdserverpb as pb;
 use conclave_trials::etcd::wire::etcdserverpb::watch_client::WatchClient;
 use conclave_trials::etcd::wire::etcdserverpb::watch_request::RequestUnion;
 use conclave_trials::fill::{Fill, fill};
-use conclave_trials::measure::{Steadiness, Steady, Took, WRITTEN_KEY};
+use conclave_trials::measure::{Latencies, SteadyClient, SteadyLatencies, WRITTEN_KEY};
 use conclave_trials::process::resident_bytes;
 use etcd_client::Client;
 use prost::bytes::Buf as _;
@@ -47,7 +47,7 @@ async fn main() -> anyhow::Result<()> {
     ])?;
     let fill = Fill { keys: usize::try_from(keys)?, value: usize::try_from(value)? };
     let (pace, lasts) = (Duration::from_millis(pace), Duration::from_secs(seconds));
-    let wanted = Wanted { fill, ranges, pace, lasts };
+    let wanted = Options { fill, ranges, pace, lasts };
     say(&format!("{keys} keys of {value} bytes; one get and one put every {pace:?}, for {lasts:?}"))?;
 
     say(&format!("\nConclave, {members} members"))?;
@@ -64,7 +64,7 @@ async fn main() -> anyhow::Result<()> {
 }
 
 /// What is asked of each server.
-struct Wanted {
+struct Options {
     fill: Fill,
     /// Ranges that are read at a time.
     ranges: u64,
@@ -74,15 +74,15 @@ struct Wanted {
     lasts: Duration,
 }
 
-async fn measure(address: &str, process: u32, wanted: &Wanted) -> anyhow::Result<()> {
-    let Wanted { ranges, pace, lasts, .. } = *wanted;
+async fn measure(address: &str, process: u32, wanted: &Options) -> anyhow::Result<()> {
+    let Options { ranges, pace, lasts, .. } = *wanted;
     fill(address, wanted.fill).await?;
     let client = Client::connect([address], None).await?;
     let epoch = Instant::now();
     let alone = measured(&client, pace, epoch, lasts).await?;
     print("alone", &alone)?;
     let before = resident_bytes(process)?;
-    let scene = Arc::new(Scene { address: format!("http://{address}"), epoch, ..Scene::default() });
+    let scene = Arc::new(Shared { address: format!("http://{address}"), epoch, ..Shared::default() });
     let readers: Vec<_> = (0..ranges).map(|_| scene.clone().read()).collect();
     let memory = tokio::spawn(most_memory(process, scene.clone()));
     let beside = measured(&client, pace, epoch, lasts).await?;
@@ -92,7 +92,7 @@ async fn measure(address: &str, process: u32, wanted: &Wanted) -> anyhow::Result
     let told: Vec<Vec<Duration>> = told.collect::<anyhow::Result<_>>()?;
     let most = memory.await??;
     print(&format!("beside {ranges} ranges at a time"), &beside)?;
-    let told: Took = told.into_iter().flatten().collect();
+    let told: Latencies = told.into_iter().flatten().collect();
     say(&format!("  told by a watch on a range's connection {told}"))?;
     let (count, bytes) = (scene.ranges.load(Ordering::Relaxed), scene.bytes.load(Ordering::Relaxed));
     say(&format!("{count} ranges of {:.0} MB", bytes as f64 / count.max(1) as f64 / 1e6))?;
@@ -100,17 +100,17 @@ async fn measure(address: &str, process: u32, wanted: &Wanted) -> anyhow::Result
     say(&format!("the server's memory: {before:.0} MB before, {most:.0} MB at most meanwhile"))
 }
 
-fn print(when: &str, steadiness: &Steadiness) -> anyhow::Result<()> {
+fn print(when: &str, steadiness: &SteadyLatencies) -> anyhow::Result<()> {
     say(&format!("{when}:\n  gets {}\n  puts {}", steadiness.gets, steadiness.puts))
 }
 
-async fn measured(client: &Client, pace: Duration, epoch: Instant, lasts: Duration) -> anyhow::Result<Steadiness> {
-    let steady = Steady::start(client, pace, epoch);
+async fn measured(client: &Client, pace: Duration, epoch: Instant, lasts: Duration) -> anyhow::Result<SteadyLatencies> {
+    let steady = SteadyClient::start(client, pace, epoch);
     tokio::time::sleep(lasts).await;
     steady.stop().await
 }
 
-async fn most_memory(process: u32, scene: Arc<Scene>) -> anyhow::Result<u64> {
+async fn most_memory(process: u32, scene: Arc<Shared>) -> anyhow::Result<u64> {
     let mut most = 0;
     while !scene.stop.load(Ordering::Relaxed) {
         most = most.max(resident_bytes(process)?);
@@ -120,7 +120,7 @@ async fn most_memory(process: u32, scene: Arc<Scene>) -> anyhow::Result<u64> {
 }
 
 /// What all readers share.
-struct Scene {
+struct Shared {
     address: String,
     epoch: Instant,
     stop: AtomicBool,
@@ -128,16 +128,16 @@ struct Scene {
     bytes: AtomicUsize,
 }
 
-impl Default for Scene {
-    fn default() -> Scene {
+impl Default for Shared {
+    fn default() -> Shared {
         let (stop, ranges, bytes) = Default::default();
-        Scene { address: String::new(), epoch: Instant::now(), stop, ranges, bytes }
+        Shared { address: String::new(), epoch: Instant::now(), stop, ranges, bytes }
     }
 }
 
-impl Scene {
+impl Shared {
     /// Reads all keys again and again, on a thread of its own; how long after its beginning each put was told meanwhile.
-    fn read(self: Arc<Scene>) -> JoinHandle<anyhow::Result<Vec<Duration>>> {
+    fn read(self: Arc<Shared>) -> JoinHandle<anyhow::Result<Vec<Duration>>> {
         std::thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
             runtime.block_on(async {
@@ -160,11 +160,11 @@ async fn range(channel: Channel) -> anyhow::Result<usize> {
     client.ready().await?;
     let all = pb::RangeRequest { key: b"bench/".to_vec(), range_end: b"bench0".to_vec(), ..Default::default() };
     let path = PathAndQuery::from_static("/etcdserverpb.KV/Range");
-    Ok(client.unary(tonic::Request::new(all), path, Weighing).await?.into_inner())
+    Ok(client.unary(tonic::Request::new(all), path, LengthCodec).await?.into_inner())
 }
 
 /// Watches what the steady client puts, until the end.
-async fn listen(channel: Channel, scene: Arc<Scene>) -> anyhow::Result<Vec<Duration>> {
+async fn listen(channel: Channel, scene: Arc<Shared>) -> anyhow::Result<Vec<Duration>> {
     let (requests, stream) = mpsc::channel(1);
     let create = pb::WatchCreateRequest { key: WRITTEN_KEY.as_bytes().to_vec(), ..Default::default() };
     requests.send(pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) }).await?;
@@ -183,24 +183,24 @@ async fn listen(channel: Channel, scene: Arc<Scene>) -> anyhow::Result<Vec<Durat
 
 /// Reads answers for their length only.
 #[derive(Clone, Copy, Default)]
-struct Weighing;
+struct LengthCodec;
 
-impl Codec for Weighing {
+impl Codec for LengthCodec {
     type Encode = pb::RangeRequest;
     type Decode = usize;
     type Encoder = ProstEncoder<pb::RangeRequest>;
-    type Decoder = Weighing;
+    type Decoder = LengthCodec;
 
     fn encoder(&mut self) -> Self::Encoder {
         ProstEncoder::default()
     }
 
-    fn decoder(&mut self) -> Weighing {
-        Weighing
+    fn decoder(&mut self) -> LengthCodec {
+        LengthCodec
     }
 }
 
-impl Decoder for Weighing {
+impl Decoder for LengthCodec {
     type Item = usize;
     type Error = Status;
 

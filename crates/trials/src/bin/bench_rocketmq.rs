@@ -54,7 +54,7 @@ fn main() -> anyhow::Result<()> {
             let mut times = Vec::new();
             for _ in 0..TIMES {
                 let (former, took) = set.lose_master(asked, signal)?;
-                set.bring_back(asked, &former)?;
+                set.restart(asked, &former)?;
                 times.push(took);
             }
             times.sort();
@@ -118,7 +118,7 @@ fn routes(address: &str, process: u32) -> anyhow::Result<(f64, f64)> {
 
 /// A connection to a server that may still start.
 fn connected(address: &str) -> anyhow::Result<TcpStream> {
-    let deadline = Instant::now() + conclave_trials::PATIENCE;
+    let deadline = Instant::now() + conclave_trials::WAIT_TIMEOUT;
     loop {
         match TcpStream::connect(address) {
             Ok(stream) => {

@@ -6,7 +6,7 @@
 use std::time::Instant;
 
 use anyhow::{Context as _, ensure};
-use conclave_trials::PATIENCE;
+use conclave_trials::WAIT_TIMEOUT;
 use conclave_trials::command_line::{numbers, say};
 use conclave_trials::ensemble::Ensemble;
 use conclave_trials::etcd::wire::etcdserverpb as pb;
@@ -84,7 +84,7 @@ async fn main() -> anyhow::Result<()> {
 }
 
 async fn heard(news: &mut mpsc::Receiver<()>) -> anyhow::Result<()> {
-    let heard = tokio::time::timeout(PATIENCE, news.recv()).await;
+    let heard = tokio::time::timeout(WAIT_TIMEOUT, news.recv()).await;
     heard.context("the watches were not told everything in time")?.context("a listener gave up")
 }
 
@@ -112,7 +112,7 @@ async fn listen(
     for _ in 0..rounds {
         let mut told = 0;
         while told < watches * puts {
-            let response = tokio::time::timeout(PATIENCE, responses.message()).await.context("nothing was told")?;
+            let response = tokio::time::timeout(WAIT_TIMEOUT, responses.message()).await.context("nothing was told")?;
             told += response?.context("the stream ended")?.events.len();
         }
         ensure!(told == watches * puts, "told {told} events, {} were written", watches * puts);

@@ -28,7 +28,7 @@ const PACE: Duration = Duration::from_millis(2);
 const CALM: usize = 250;
 
 /// One way for a leader to go.
-struct Way {
+struct LeaderFailure {
     title: &'static str,
     step: Step,
     times: usize,
@@ -44,12 +44,17 @@ enum Step {
     HandOver,
 }
 
-const WAYS: [Way; 5] = [
-    Way { title: "left alone", step: Step::Nothing, times: 20, aim: "the machine's own" },
-    Way { title: "killed (SIGKILL)", step: Step::Signal(Signal::KILL), times: 20, aim: "median 50 ms, worst 200 ms" },
-    Way { title: "hung (SIGSTOP)", step: Step::Signal(Signal::STOP), times: 10, aim: "worst 1000 ms" },
-    Way { title: "shut down (SIGTERM)", step: Step::Signal(Signal::TERM), times: 20, aim: "worst 30 ms" },
-    Way { title: "told to hand over", step: Step::HandOver, times: 20, aim: "worst 30 ms" },
+const LEADER_FAILURES: [LeaderFailure; 5] = [
+    LeaderFailure { title: "left alone", step: Step::Nothing, times: 20, aim: "the machine's own" },
+    LeaderFailure {
+        title: "killed (SIGKILL)",
+        step: Step::Signal(Signal::KILL),
+        times: 20,
+        aim: "median 50 ms, worst 200 ms",
+    },
+    LeaderFailure { title: "hung (SIGSTOP)", step: Step::Signal(Signal::STOP), times: 10, aim: "worst 1000 ms" },
+    LeaderFailure { title: "shut down (SIGTERM)", step: Step::Signal(Signal::TERM), times: 20, aim: "worst 30 ms" },
+    LeaderFailure { title: "told to hand over", step: Step::HandOver, times: 20, aim: "worst 30 ms" },
 ];
 
 #[tokio::main]
@@ -65,7 +70,7 @@ async fn main() -> anyhow::Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let trace = arguments.iter().any(|argument| argument == "--trace");
     let wanted: Vec<&String> = arguments.iter().filter(|argument| *argument != "--trace").collect();
-    for way in WAYS {
+    for way in LEADER_FAILURES {
         if !wanted.is_empty() && !wanted.iter().any(|wanted| way.title.starts_with(wanted.as_str())) {
             continue;
         }
@@ -87,7 +92,7 @@ async fn main() -> anyhow::Result<()> {
 
 /// The gaps of one way, when the leader goes and when it comes back, each on the same ensemble, which is whole again
 /// before the next.
-async fn measure(way: &Way, trace: bool) -> anyhow::Result<Vec<(Duration, Duration)>> {
+async fn measure(way: &LeaderFailure, trace: bool) -> anyhow::Result<Vec<(Duration, Duration)>> {
     let mut ensemble = Ensemble::start_as_shipped(3, &[])?;
     let mut gaps = Vec::new();
     let mut promised = BTreeMap::new();
@@ -111,7 +116,7 @@ async fn measure(way: &Way, trace: bool) -> anyhow::Result<Vec<(Duration, Durati
             Step::Signal(Signal::STOP) => process::send(pid, Signal::CONT)?,
             Step::Signal(_) => {
                 ensemble.forget(&leader)?;
-                ensemble.bring_back(&leader)?;
+                ensemble.restart(&leader)?;
             }
         }
         ensemble.leader_known_by(&leader)?;
@@ -154,7 +159,7 @@ async fn check(ensemble: &Ensemble, promised: &BTreeMap<String, String>) -> anyh
 struct Load {
     stop: watch::Sender<bool>,
     count: watch::Receiver<usize>,
-    book: Arc<Mutex<Book>>,
+    book: Arc<Mutex<WriteLog>>,
     task: tokio::task::JoinHandle<()>,
 }
 
@@ -168,7 +173,7 @@ struct Gap {
 const NO_GAP: Gap = Gap { length: Duration::ZERO, ended: SystemTime::UNIX_EPOCH };
 
 /// What all writes share: when the last acknowledgement came, the longest gap of this span, and what was acknowledged.
-struct Book {
+struct WriteLog {
     last: Instant,
     longest: Gap,
     keys: BTreeMap<String, String>,
@@ -179,7 +184,7 @@ impl Load {
         let client = Client::connect([address], None).await?;
         let stop = watch::Sender::new(false);
         let (told, count) = watch::channel(0);
-        let book = Arc::new(Mutex::new(Book { last: Instant::now(), longest: NO_GAP, keys: BTreeMap::new() }));
+        let book = Arc::new(Mutex::new(WriteLog { last: Instant::now(), longest: NO_GAP, keys: BTreeMap::new() }));
         let task = tokio::spawn(write(client, round, stop.subscribe(), told, book.clone()));
         Ok(Load { stop, count, book, task })
     }
@@ -187,7 +192,7 @@ impl Load {
     async fn advance(&self, further: usize) -> anyhow::Result<()> {
         let mut count = self.count.clone();
         let goal = *count.borrow() + further;
-        tokio::time::timeout(conclave_trials::PATIENCE, count.wait_for(|count| *count >= goal)).await??;
+        tokio::time::timeout(conclave_trials::WAIT_TIMEOUT, count.wait_for(|count| *count >= goal)).await??;
         Ok(())
     }
 
@@ -208,7 +213,7 @@ async fn write(
     round: usize,
     stop: watch::Receiver<bool>,
     told: watch::Sender<usize>,
-    book: Arc<Mutex<Book>>,
+    book: Arc<Mutex<WriteLog>>,
 ) {
     let mut pace = tokio::time::interval(PACE);
     let mut under_way = JoinSet::new();

@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, bail, ensure};
 use conclave_trials::command_line::say;
 use conclave_trials::ensemble::Ensemble;
-use conclave_trials::process::{self, Printed, Process, run};
-use conclave_trials::{PATIENCE, free_addresses};
+use conclave_trials::process::{self, CommandOutput, Process, run};
+use conclave_trials::{WAIT_TIMEOUT, free_addresses};
 use rustix::process::Signal;
 
 /// How often the leader is killed.
@@ -41,7 +41,7 @@ fn main() -> anyhow::Result<()> {
         let leader = ensemble.leader_known_by("m1")?;
         ensemble.kill(&leader)?;
         cluster.write(&mut watch, &format!("after-kill-{kill}"))?;
-        ensemble.bring_back(&leader)?;
+        ensemble.restart(&leader)?;
         ensemble.leader_known_by(&leader)?;
     }
     say(&format!("{KILLS} leaders killed, each write was accepted and seen"))?;
@@ -50,15 +50,15 @@ fn main() -> anyhow::Result<()> {
         process::send(ensemble.member(name).pid, Signal::TERM)?;
         cluster.write(&mut watch, &format!("without-{name}"))?;
         ensemble.forget(name)?;
-        ensemble.bring_back(name)?;
+        ensemble.restart(name)?;
         ensemble.leader_known_by(name)?;
     }
     say("all members restarted, each write was accepted and seen")?;
     names.iter().try_for_each(|name| ensemble.kill(name))?;
     let (first, others) = names.split_first().context("an ensemble has members")?;
-    ensemble.bring_back(first)?;
+    ensemble.restart(first)?;
     std::thread::sleep(ALONE);
-    ensemble.bring_back_together(&others.iter().map(String::as_str).collect::<Vec<_>>())?;
+    ensemble.restart_together(&others.iter().map(String::as_str).collect::<Vec<_>>())?;
     cluster.until("a ready API server", &READY, |answer| answer == "ok")?;
     cluster.write(&mut watch, "after-outage")?;
     say(&format!("{first} was alone for {ALONE:?}, then a write was accepted and seen"))?;
@@ -145,7 +145,7 @@ impl Cluster {
             &["use-context", "trial"],
         ] {
             let mut command = Command::new(self.programs.join("kubectl"));
-            let Printed { success, errors, .. } =
+            let CommandOutput { success, errors, .. } =
                 run(command.args(["--kubeconfig", &file, "config"]).args(arguments), "")?;
             ensure!(success, "kubectl config {arguments:?}: {errors}");
         }
@@ -167,21 +167,21 @@ impl Cluster {
 
     /// Runs kubectl; what it printed.
     fn call(&self, arguments: &[&str]) -> anyhow::Result<String> {
-        let Printed { success, output, errors, .. } = run(&mut self.kubectl(arguments), "")?;
+        let CommandOutput { success, output, errors, .. } = run(&mut self.kubectl(arguments), "")?;
         ensure!(success, "kubectl {arguments:?}: {errors}{}", self.log("kube-apiserver"));
         Ok(output)
     }
 
     /// Runs kubectl until it succeeds and its answer is `wanted`.
     fn until(&self, what: &str, arguments: &[&str], wanted: impl Fn(&str) -> bool) -> anyhow::Result<()> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         loop {
-            let Printed { success, output, errors, .. } = run(&mut self.kubectl(arguments), "")?;
+            let CommandOutput { success, output, errors, .. } = run(&mut self.kubectl(arguments), "")?;
             if success && wanted(&output) {
                 return Ok(());
             }
             if Instant::now() > deadline {
-                bail!("no {what} within {PATIENCE:?}: {output}{errors}{}", self.log("kube-apiserver"));
+                bail!("no {what} within {WAIT_TIMEOUT:?}: {output}{errors}{}", self.log("kube-apiserver"));
             }
             std::thread::sleep(Duration::from_millis(100));
         }
@@ -215,7 +215,7 @@ impl Cluster {
     /// Creates a configuration map at the first attempt, and waits until the watch has seen it.
     fn write(&self, watch: &mut Process, name: &str) -> anyhow::Result<()> {
         self.call(&["create", "configmap", name, "--namespace=trial"])?;
-        watch.hear(name, |line| line == format!("configmap/{name}"))?;
+        watch.wait_for_line(name, |line| line == format!("configmap/{name}"))?;
         Ok(())
     }
 

@@ -8,16 +8,16 @@ use std::time::Instant;
 use anyhow::{Context as _, bail, ensure};
 use conclave_trials::command_line::{numbers, say};
 use conclave_trials::ensemble::Ensemble;
-use conclave_trials::etcd::case::{Account, Deed, Step};
-use conclave_trials::etcd::draw::draw;
-use conclave_trials::etcd::mercy::spare;
+use conclave_trials::etcd::case::{Account, Action, Step};
+use conclave_trials::etcd::crash_filter::spare;
+use conclave_trials::etcd::generate::draw;
 use conclave_trials::etcd::server::RealServer;
 use conclave_trials::etcd::side::Side;
 use conclave_trials::zookeeper::shrink::shrink;
 use tokio::runtime::Runtime;
 
 /// What is asked for on the command line.
-struct Wanted {
+struct Options {
     /// The first seed; each case takes the next.
     seed: u64,
     /// Requests in all.
@@ -143,7 +143,7 @@ fn folder() -> anyhow::Result<tempfile::TempDir> {
 /// What differs on purpose: see `docs/etcd.md`.
 fn deliberate(step: &Step, theirs: &str, ours: &str) -> bool {
     // Whether authentication is on, 3.6 tells root alone; 3.7 and Conclave tell everybody.
-    step.deed == Deed::Account(Account::Status) && !theirs.starts_with("enabled") && ours.starts_with("enabled")
+    step.deed == Action::Account(Account::Status) && !theirs.starts_with("enabled") && ours.starts_with("enabled")
 }
 
 fn report(pair: &mut Pair, seed: u64, steps: Vec<Step>) -> anyhow::Result<()> {
@@ -167,9 +167,9 @@ fn report(pair: &mut Pair, seed: u64, steps: Vec<Step>) -> anyhow::Result<()> {
     }
 }
 
-fn wanted() -> anyhow::Result<Wanted> {
+fn wanted() -> anyhow::Result<Options> {
     let [seed, operations, steps, pairs] =
         numbers([("--seed", 1), ("--operations", 20_000), ("--steps", 400), ("--pairs", 1)])?;
     let [operations, steps, pairs] = [operations, steps, pairs.max(1)].map(usize::try_from);
-    Ok(Wanted { seed, operations: operations?, steps: steps?, pairs: pairs? })
+    Ok(Options { seed, operations: operations?, steps: steps?, pairs: pairs? })
 }

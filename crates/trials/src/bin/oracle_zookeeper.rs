@@ -15,7 +15,7 @@ use conclave_trials::zookeeper::shrink::shrink;
 use conclave_trials::zookeeper::side::play;
 
 /// What is asked for on the command line.
-struct Wanted {
+struct Options {
     /// The first seed; each case takes the next.
     seed: u64,
     /// Requests in all.
@@ -101,9 +101,9 @@ fn show(steps: &[Step]) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn wanted() -> anyhow::Result<Wanted> {
+fn wanted() -> anyhow::Result<Options> {
     let [seed, operations, steps, show] =
         numbers([("--seed", 1), ("--operations", 20_000), ("--steps", 300), ("--show", 0)])?;
     let [operations, steps] = [operations, steps].map(usize::try_from);
-    Ok(Wanted { seed, operations: operations?, steps: steps?, show: show > 0 })
+    Ok(Options { seed, operations: operations?, steps: steps?, show: show > 0 })
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use conclave_trials::command_line::{numbers, say};
 use conclave_trials::ensemble::Ensemble;
-use conclave_trials::storm::etcd::logins::{self, Crowd};
+use conclave_trials::storm::etcd::logins::{self, ClientGroup};
 use conclave_trials::storm::etcd::{Size, run};
 
 #[tokio::main]
@@ -25,7 +25,7 @@ async fn main() -> anyhow::Result<()> {
     ])?;
     let (logins, users) = (usize::try_from(logins)?, usize::try_from(users)?);
     if logins > 0 {
-        return logins::run(Crowd { logins, users }, say).await;
+        return logins::run(ClientGroup { logins, users }, say).await;
     }
     let [leases, watchers, rooms] = [leases, watchers, rooms].map(usize::try_from);
     let [connections, writers] = [connections, writers].map(usize::try_from);

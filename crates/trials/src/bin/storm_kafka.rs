@@ -11,7 +11,7 @@ use std::io::Write as _;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, ensure};
-use conclave_trials::PATIENCE;
+use conclave_trials::WAIT_TIMEOUT;
 use conclave_trials::command_line::{numbers, say};
 use conclave_trials::ensemble::Ensemble;
 use conclave_trials::kafka::{Brokers, Controllers, Setup, ask};
@@ -58,7 +58,7 @@ impl fmt::Display for Node {
 
 /// A node is killed or paused for a while.
 #[derive(Clone, Copy, Debug)]
-struct Harm {
+struct Fault {
     node: Node,
     is_killed: bool,
     since: u64,
@@ -72,8 +72,8 @@ struct Storm {
     ensemble: Ensemble,
     brokers: Brokers,
     client: Process,
-    present: Vec<Harm>,
-    past: Vec<Harm>,
+    present: Vec<Fault>,
+    past: Vec<Fault>,
     events: File,
     findings: usize,
 }
@@ -146,13 +146,13 @@ impl Storm {
     /// Brings all back, and waits until the brokers serve.
     fn calm(&mut self) -> anyhow::Result<()> {
         self.end_harms(u64::MAX)?;
-        let deadline = now() + u64::try_from(PATIENCE.as_millis())?;
+        let deadline = now() + u64::try_from(WAIT_TIMEOUT.as_millis())?;
         loop {
             let waiting = self.brokers.keep_logs()?;
             if waiting.is_empty() {
                 return Ok(());
             }
-            ensure!(now() < deadline, "the brokers {waiting:?} do not serve after {PATIENCE:?}");
+            ensure!(now() < deadline, "the brokers {waiting:?} do not serve after {WAIT_TIMEOUT:?}");
             std::thread::sleep(Duration::from_millis(TICK));
         }
     }
@@ -174,7 +174,7 @@ impl Storm {
             (Node::Broker(id), true) => self.brokers.kill(id)?,
             (_, false) => process::send(self.number(node)?, Signal::STOP)?,
         }
-        self.present.push(Harm { node, is_killed, since, until: now() + lasts });
+        self.present.push(Fault { node, is_killed, since, until: now() + lasts });
         Ok(())
     }
 
@@ -183,12 +183,12 @@ impl Storm {
         while let Some(place) = self.present.iter().position(|harm| harm.until <= time) {
             let harm = self.present.remove(place);
             match (harm.node, harm.is_killed) {
-                (Node::Member(_), true) => self.ensemble.bring_back(&harm.node.to_string())?,
+                (Node::Member(_), true) => self.ensemble.restart(&harm.node.to_string())?,
                 (Node::Broker(id), true) => self.brokers.start_again(id)?,
                 (node, false) => process::send(self.number(node)?, Signal::CONT)?,
             }
             self.note(&format!("{} is back", harm.node))?;
-            self.past.push(Harm { until: now(), ..harm });
+            self.past.push(Fault { until: now(), ..harm });
         }
         Ok(())
     }
@@ -220,7 +220,7 @@ impl Storm {
     }
 }
 
-impl Harm {
+impl Fault {
     /// Whether a broker that was registered at one time could be fenced at another.
     fn explains(&self, registered: u64, fenced: u64) -> bool {
         if self.is_killed {

@@ -8,12 +8,12 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, ensure};
 use conclave_trials::command_line::{numbers, say};
 use conclave_trials::ensemble::Ensemble;
-use conclave_trials::storm::zookeeper::{Crowd, FOLDER, Observer, call, create, encode};
+use conclave_trials::storm::zookeeper::{ClientGroup, FOLDER, Observer, call, create, encode};
 use conclave_trials::zookeeper::connection::{Connection, Session};
 use conclave_trials::zookeeper::request::{Place, Request};
 
 /// What is asked for on the command line.
-struct Wanted {
+struct Options {
     sessions: usize,
     timeout: Duration,
     burst: Duration,
@@ -37,7 +37,7 @@ fn main() -> anyhow::Result<()> {
     observer.create(FOLDER, 0)?;
 
     let begin = Instant::now();
-    let crowd = Crowd::start(&addresses, wanted.sessions, wanted.timeout)?;
+    let crowd = ClientGroup::start(&addresses, wanted.sessions, wanted.timeout)?;
     say(&format!(
         "{} sessions with an ephemeral node each, after {:.1} s",
         wanted.sessions,
@@ -141,9 +141,9 @@ fn write_on(address: &str, writer: usize, begin: Instant, lasts: Duration) -> an
     Ok(written)
 }
 
-fn wanted() -> anyhow::Result<Wanted> {
+fn wanted() -> anyhow::Result<Options> {
     let [sessions, timeout, burst] =
         numbers([("--sessions", 5000), ("--timeout-seconds", 10), ("--burst-seconds", 60)])?;
     let [timeout, burst] = [timeout, burst].map(Duration::from_secs);
-    Ok(Wanted { sessions: usize::try_from(sessions)?, timeout, burst })
+    Ok(Options { sessions: usize::try_from(sessions)?, timeout, burst })
 }

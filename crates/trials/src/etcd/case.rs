@@ -172,7 +172,7 @@ pub enum Account {
 /// What one step does.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(missing_docs, reason = "each variant is the request of that name")]
-pub enum Deed {
+pub enum Action {
     Range(Range),
     Put(Put),
     Delete(Keys, bool),
@@ -201,13 +201,13 @@ pub struct Step {
     /// Whose token is shown.
     pub user: usize,
     /// What is done.
-    pub deed: Deed,
+    pub deed: Action,
 }
 
-impl Deed {
+impl Action {
     /// Whether it changes nothing, so that its neighbours of the same kind may run beside it.
     #[must_use]
     pub fn only_reads(&self) -> bool {
-        matches!(self, Deed::Range(_) | Deed::LeaseRemaining(..) | Deed::Leases)
+        matches!(self, Action::Range(_) | Action::LeaseRemaining(..) | Action::Leases)
     }
 }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::ensure;
 
 use crate::process::Process;
-use crate::{PATIENCE, free_addresses};
+use crate::{WAIT_TIMEOUT, free_addresses};
 
 /// One whose connections are broken is gone, or about to be: the system closes them when it ends.
 const DYING: Duration = Duration::from_millis(200);
@@ -54,7 +54,7 @@ impl RealServer {
         let process = Process::start("the real server", &mut command)?;
         let begin = Instant::now();
         while TcpStream::connect(client).is_err() {
-            ensure!(begin.elapsed() < PATIENCE, "the real server does not serve at {client}");
+            ensure!(begin.elapsed() < WAIT_TIMEOUT, "the real server does not serve at {client}");
             std::thread::sleep(Duration::from_millis(50));
         }
         Ok(RealServer { process, errors, address: client.to_owned() })

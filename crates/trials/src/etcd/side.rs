@@ -10,9 +10,9 @@ use tonic::transport::Channel;
 use tonic::{Request, Status};
 
 use super::case::{
-    Account, Compare, Deed, Keys, Lease, Operation, Permission, Put, Range, Revision, Step, Target, Txn,
+    Account, Action, Compare, Keys, Lease, Operation, Permission, Put, Range, Revision, Step, Target, Txn,
 };
-use super::draw::{ROLES, USERS};
+use super::generate::{ROLES, USERS};
 use super::wire::authpb;
 use super::wire::etcdserverpb as pb;
 use super::wire::etcdserverpb::auth_client::AuthClient;
@@ -146,7 +146,7 @@ impl Side {
     async fn take(&mut self, step: &Step) -> anyhow::Result<Answer> {
         let user = step.user;
         let answer = match &step.deed {
-            Deed::Range(range) => {
+            Action::Range(range) => {
                 let request = self.by(user, self.range(range));
                 self.keys().range(request).await.map(|response| {
                     let mut response = response.into_inner();
@@ -157,7 +157,7 @@ impl Side {
                     format!("{answer} {kvs:?}")
                 })
             }
-            Deed::Put(put) => {
+            Action::Put(put) => {
                 let request = self.by(user, self.put(put));
                 self.keys().put(request).await.map(|response| {
                     let response = response.into_inner();
@@ -165,15 +165,15 @@ impl Side {
                     format!("{revision} {:?}", response.prev_kv.map(|kv| self.kv(&kv)))
                 })
             }
-            Deed::Delete(keys, prev_kv) => {
+            Action::Delete(keys, prev_kv) => {
                 let request = self.by(user, delete(keys, *prev_kv));
                 self.keys().delete_range(request).await.map(|response| self.deleted(&response.into_inner()))
             }
-            Deed::Txn(transaction) => {
+            Action::Txn(transaction) => {
                 let request = self.by(user, self.transaction(transaction));
                 self.keys().txn(request).await.map(|response| self.transacted(response.into_inner()))
             }
-            Deed::Compact(revision) => {
+            Action::Compact(revision) => {
                 let revision = self.number(*revision);
                 let request = self.by(user, pb::CompactionRequest { revision, physical: false });
                 self.keys().compact(request).await.map(|response| {
@@ -181,8 +181,8 @@ impl Side {
                     self.revised(response.into_inner().header.as_ref())
                 })
             }
-            Deed::Account(account) => self.account(user, account).await,
-            Deed::Watches { watches, writes } => {
+            Action::Account(account) => self.account(user, account).await,
+            Action::Watches { watches, writes } => {
                 return super::watching::watch(self, user, watches, writes).await;
             }
             lease => self.lease_step(user, lease).await,
@@ -190,21 +190,21 @@ impl Side {
         Ok(answer.unwrap_or_else(|status| refusal(&status)))
     }
 
-    async fn lease_step(&mut self, user: usize, deed: &Deed) -> Result<Answer, Status> {
+    async fn lease_step(&mut self, user: usize, deed: &Action) -> Result<Answer, Status> {
         match deed {
-            Deed::LeaseGrant { slot, ttl, own_id } => {
+            Action::LeaseGrant { slot, ttl, own_id } => {
                 let id = if *own_id { OWN_LEASES + i64::try_from(*slot).expect("few slots") } else { 0 };
                 let request = self.by(user, pb::LeaseGrantRequest { ttl: *ttl, id });
                 let response = self.leasing().lease_grant(request).await?.into_inner();
                 self.leases.insert(*slot, response.id);
                 Ok(format!("{} ttl {}", self.revised(response.header.as_ref()), response.ttl))
             }
-            Deed::LeaseRevoke(lease) => {
+            Action::LeaseRevoke(lease) => {
                 let request = self.by(user, pb::LeaseRevokeRequest { id: self.lease(*lease) });
                 let response = self.leasing().lease_revoke(request).await?.into_inner();
                 Ok(self.revised(response.header.as_ref()))
             }
-            Deed::LeaseRemaining(lease, keys) => {
+            Action::LeaseRemaining(lease, keys) => {
                 let request = self.by(user, pb::LeaseTimeToLiveRequest { id: self.lease(*lease), keys: *keys });
                 let response = self.leasing().lease_time_to_live(request).await?.into_inner();
                 // The seconds that are left differ by how long the case took so far.
@@ -213,13 +213,13 @@ impl Side {
                 keys.sort();
                 Ok(format!("left {left} of {} {keys:?}", response.granted_ttl))
             }
-            Deed::LeaseKeep(lease) => {
+            Action::LeaseKeep(lease) => {
                 let requests = tokio_stream::iter([pb::LeaseKeepAliveRequest { id: self.lease(*lease) }]);
                 let mut stream = self.leasing().lease_keep_alive(self.by(user, requests)).await?.into_inner();
                 let response = stream.message().await?;
                 Ok(format!("{:?}", response.map(|response| response.ttl)))
             }
-            Deed::Leases => {
+            Action::Leases => {
                 let response =
                     self.leasing().lease_leases(self.by(user, pb::LeaseLeasesRequest {})).await?.into_inner();
                 let mut slots: Vec<String> = response.leases.iter().map(|lease| self.slot(lease.id)).collect();

@@ -17,12 +17,12 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
 use super::case::{Operation, Watch};
-use super::draw::END;
+use super::generate::END;
 use super::side::{Answer, Side, refusal};
 use super::wire::etcdserverpb as pb;
 use super::wire::etcdserverpb::watch_client::WatchClient;
 use super::wire::etcdserverpb::watch_request::RequestUnion;
-use crate::PATIENCE;
+use crate::WAIT_TIMEOUT;
 
 /// The id of the first watch on [`END`]; those that see rounds have the next ones.
 const END_ID: i64 = 9999;
@@ -52,12 +52,12 @@ pub(super) async fn watch(
         Ok(responses) => responses.into_inner(),
         Err(status) => return Ok(refusal(&status)),
     };
-    let mut told = Told::default();
+    let mut told = Events::default();
     while told.created <= watches.len() {
-        match next(&mut responses, PATIENCE).await? {
+        match next(&mut responses, WAIT_TIMEOUT).await? {
             Next::Response(response) => told.take(side, response),
             Next::Ended(reason) => return Ok(reason),
-            Next::Nothing => anyhow::bail!("a watch was not answered within {PATIENCE:?}"),
+            Next::Nothing => anyhow::bail!("a watch was not answered within {WAIT_TIMEOUT:?}"),
         }
     }
     let mut answers = Vec::new();
@@ -84,19 +84,19 @@ async fn hear_the_end(
     user: usize,
     requests: &mpsc::Sender<pb::WatchRequest>,
     responses: &mut Streaming<pb::WatchResponse>,
-    told: &mut Told,
+    told: &mut Events,
 ) -> anyhow::Result<Option<Answer>> {
     let put = pb::PutRequest { key: END.to_vec(), ..pb::PutRequest::default() };
     let is_written = side.keys().put(side.by(user, put)).await.is_ok();
     // Who may write it need not be let see it: a watch that is refused has no id.
     let is_seen = told.watches.contains_key(&END_ID) && !told.cancelled.contains(&END_ID);
-    let patience = if is_written && is_seen { PATIENCE } else { QUIET };
+    let patience = if is_written && is_seen { WAIT_TIMEOUT } else { QUIET };
     while told.cancelled.len() < told.created {
         let response = match next(responses, patience).await? {
             Next::Response(response) => response,
             Next::Ended(reason) => return Ok(Some(reason)),
             Next::Nothing if patience == QUIET => break,
-            Next::Nothing => anyhow::bail!("the end was not told within {PATIENCE:?}"),
+            Next::Nothing => anyhow::bail!("the end was not told within {WAIT_TIMEOUT:?}"),
         };
         let (id, seen) = (response.watch_id, response.events.first().and_then(|event| event.kv.as_ref()));
         if let Some(end) = seen.filter(|_| id >= END_ID) {
@@ -153,7 +153,7 @@ async fn next(responses: &mut Streaming<pb::WatchResponse>, patience: Duration) 
 
 /// What was told so far.
 #[derive(Default)]
-struct Told {
+struct Events {
     created: usize,
     /// Watches that are told nothing any longer.
     cancelled: Vec<i64>,
@@ -163,7 +163,7 @@ struct Told {
     last: BTreeMap<i64, (i64, bool)>,
 }
 
-impl Told {
+impl Events {
     fn take(&mut self, side: &Side, response: pb::WatchResponse) {
         let words = self.watches.entry(response.watch_id).or_default();
         if response.created {

@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use super::{JAVA, SERVES, jars, server};
 use crate::ensemble::Ensemble;
 use crate::free_addresses;
-use crate::process::{Printed, Process, run};
+use crate::process::{CommandOutput, Process, run};
 
 /// The options with which `kafka-server-start.sh` runs a server.
 const AS_SHIPPED: [&str; 8] = [
@@ -59,7 +59,7 @@ pub fn controller_addresses<const N: usize>() -> [String; N] {
 pub(super) fn format_storage(jars: &str, properties: &Path, options: &[&str]) -> anyhow::Result<()> {
     let mut format = Command::new("java");
     format.args(&JAVA[..2]).args(["-cp", jars, "kafka.tools.StorageTool", "format", "-t", CLUSTER_ID]);
-    let Printed { success, output, errors, .. } = run(format.args(options).arg("-c").arg(properties), "")?;
+    let CommandOutput { success, output, errors, .. } = run(format.args(options).arg("-c").arg(properties), "")?;
     ensure!(success, "kafka-storage format:\n{output}{errors}");
     Ok(())
 }
@@ -137,7 +137,7 @@ impl KafkaControllers {
             self.processes.push(server(&format!("controller {id}"), &AS_SHIPPED, &jars, properties)?);
         }
         for process in &mut self.processes {
-            process.hear("its start", |line| line.contains(SERVES))?;
+            process.wait_for_line("its start", |line| line.contains(SERVES))?;
         }
         Ok(())
     }

@@ -9,7 +9,7 @@ use anyhow::ensure;
 
 use super::stand_in::{ControllerClient, StandInBroker};
 use super::{Controllers, KafkaControllers};
-use crate::PATIENCE;
+use crate::WAIT_TIMEOUT;
 use crate::ensemble::Ensemble;
 use crate::process::processor_time;
 
@@ -72,7 +72,7 @@ fn measure(controllers: &Controllers, process: u32, partitions: u32) -> anyhow::
     sleep(SESSION / 2);
     let (begin, before) = (Instant::now(), processor_time(process)?);
     while client.high_watermark()? < end {
-        ensure!(begin.elapsed() < PATIENCE, "the dead broker is not fenced after {PATIENCE:?}");
+        ensure!(begin.elapsed() < WAIT_TIMEOUT, "the dead broker is not fenced after {WAIT_TIMEOUT:?}");
         sleep(POLL);
     }
     let spent = processor_time(process)? - before;

@@ -13,7 +13,7 @@ use tempfile::TempDir;
 use super::controllers::{CLUSTER_ID, controller_addresses, format_storage};
 use super::{JAVA, SERVES, Tools, ask, jars, program, server};
 use crate::ensemble::serve;
-use crate::process::{Printed, Process, run};
+use crate::process::{CommandOutput, Process, run};
 use crate::{binary, free_addresses};
 
 /// Which nodes the cluster has beside broker 2.
@@ -144,7 +144,10 @@ impl Cluster {
             self.nodes.insert(id, server(&format!("node {id}"), &java, &self.jars, &properties)?);
         }
         for id in ids {
-            self.nodes.get_mut(id).context("it was started")?.hear("its start", |line| line.contains(SERVES))?;
+            self.nodes
+                .get_mut(id)
+                .context("it was started")?
+                .wait_for_line("its start", |line| line.contains(SERVES))?;
         }
         Ok(())
     }
@@ -156,12 +159,12 @@ impl Cluster {
     }
 
     /// Runs a command line of the manual.
-    fn try_conclave(&self, line: &str) -> anyhow::Result<Printed> {
+    fn try_conclave(&self, line: &str) -> anyhow::Result<CommandOutput> {
         run(Command::new(binary().canonicalize()?).args(line.split(' ')).current_dir(self.folder.path()), "")
     }
 
     fn conclave(&self, line: &str) -> anyhow::Result<String> {
-        let Printed { success, output, errors, .. } = self.try_conclave(line)?;
+        let CommandOutput { success, output, errors, .. } = self.try_conclave(line)?;
         ensure!(success, "conclave {line}:\n{output}{errors}");
         Ok(output)
     }
@@ -175,7 +178,7 @@ impl Cluster {
         self.conclave("config check --config m1.toml")?;
 
         let import = format!("import kafka data{id}/__cluster_metadata-0 --output kafka.backup");
-        let Printed { success, errors, .. } = self.try_conclave(&import)?;
+        let CommandOutput { success, errors, .. } = self.try_conclave(&import)?;
         ensure!(
             !success && errors.contains("Kafka still runs"),
             "the import from a running controller says {errors:?}"

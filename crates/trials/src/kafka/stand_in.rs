@@ -18,7 +18,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::{Decodable as _, Encodable as _, Request};
 use uuid::Uuid;
 
-use crate::{PATIENCE, free_addresses};
+use crate::{WAIT_TIMEOUT, free_addresses};
 
 /// The time between two heartbeats, and the wait for the answer to one.
 const BEAT: Duration = Duration::from_millis(500);
@@ -37,12 +37,12 @@ impl ControllerClient {
     pub fn connect(address: &str) -> anyhow::Result<ControllerClient> {
         let begin = Instant::now();
         loop {
-            let active = ControllerClient::open(address, PATIENCE).and_then(|mut client| {
+            let active = ControllerClient::open(address, WAIT_TIMEOUT).and_then(|mut client| {
                 // The first fetch begins the metadata log of an ensemble.
                 client.ask(&FetchRequest::default(), 17)?;
                 client.high_watermark().map(|_| client)
             });
-            if active.is_ok() || begin.elapsed() > PATIENCE {
+            if active.is_ok() || begin.elapsed() > WAIT_TIMEOUT {
                 return active;
             }
             sleep(PAUSE);
@@ -141,7 +141,7 @@ impl StandInBroker {
             if answer.error_code == 0 {
                 break answer.broker_epoch;
             }
-            ensure!(begin.elapsed() < PATIENCE, "registration of broker {broker}: error {}", answer.error_code);
+            ensure!(begin.elapsed() < WAIT_TIMEOUT, "registration of broker {broker}: error {}", answer.error_code);
             sleep(PAUSE);
         };
         ensure!(!client.heartbeat(broker, epoch, i64::MAX)?, "broker {broker} stays fenced");

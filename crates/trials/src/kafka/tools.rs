@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::ensure;
 
 use super::{Brokers, program};
-use crate::PATIENCE;
+use crate::WAIT_TIMEOUT;
 use crate::process::Process;
 
 /// The tools in one process, because each would take seconds to start.
@@ -38,9 +38,9 @@ impl Tools {
 
     /// Whether a tool succeeded, and what it printed.
     fn try_run(&mut self, name: &str, arguments: &[&str]) -> anyhow::Result<(bool, String)> {
-        self.0.tell(&[&[name], arguments].concat().join("\t"))?;
+        self.0.write_line(&[&[name], arguments].concat().join("\t"))?;
         let mut output = String::new();
-        let end = self.0.hear("the end of a tool", |line| {
+        let end = self.0.wait_for_line("the end of a tool", |line| {
             let ends = line.starts_with(END);
             if !ends {
                 output += line;
@@ -68,7 +68,7 @@ impl Tools {
 
     /// Repeats a tool until it prints this.
     pub(super) fn comes_to_say(&mut self, wanted: &str, name: &str, arguments: &[&str]) -> anyhow::Result<()> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         loop {
             let said = self.says(wanted, name, arguments);
             if said.is_ok() || Instant::now() > deadline {

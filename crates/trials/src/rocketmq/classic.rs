@@ -36,7 +36,7 @@ fn start(jars: &str, folder: &Path, name_servers: &str, settings: &[String]) -> 
         brokers.insert(format!("127.0.0.1:{port}"), Process::start("broker", &mut command)?);
     }
     for broker in brokers.values_mut() {
-        broker.hear("its start", |line| line.contains("boot success"))?;
+        broker.wait_for_line("its start", |line| line.contains("boot success"))?;
     }
     Ok(brokers)
 }
@@ -81,7 +81,7 @@ pub fn splitting(folder: &Path, name_servers: &str, topics: &[String]) -> anyhow
 /// Waits until a member tells the wanted route of a topic, and returns it.
 ///
 /// # Errors
-/// Fails if it does not within [`crate::PATIENCE`].
+/// Fails if it does not within [`crate::WAIT_TIMEOUT`].
 pub fn wait_for_route(member: &str, topic: &str, wanted: impl Fn(&Value) -> bool) -> anyhow::Result<Value> {
     const GET_ROUTEINFO_BY_TOPIC: u32 = 105;
     poll(|| ask_json(member, &frame(GET_ROUTEINFO_BY_TOPIC, &json!({"topic": topic}), "")), wanted)
@@ -91,7 +91,7 @@ pub fn wait_for_route(member: &str, topic: &str, wanted: impl Fn(&Value) -> bool
 /// Waits until the set has a master and this number of brokers in all. Returns the address of the master.
 ///
 /// # Errors
-/// Fails if the member does not tell that within [`crate::PATIENCE`].
+/// Fails if the member does not tell that within [`crate::WAIT_TIMEOUT`].
 pub fn wait_for_set(member: &str, brokers: usize) -> anyhow::Result<String> {
     // Each broker has this topic, from which it makes new ones.
     let route = wait_for_route(member, "TBW102", |route| {
@@ -104,7 +104,7 @@ pub fn wait_for_set(member: &str, brokers: usize) -> anyhow::Result<String> {
 /// Waits until a member lists all these topics.
 ///
 /// # Errors
-/// Fails with the number of missing ones if it does not within [`crate::PATIENCE`].
+/// Fails with the number of missing ones if it does not within [`crate::WAIT_TIMEOUT`].
 pub fn wait_for_topics(member: &str, topics: &[String]) -> anyhow::Result<()> {
     const GET_ALL_TOPIC_LIST: u32 = 206;
     let missing = || {

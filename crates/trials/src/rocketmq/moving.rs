@@ -1,4 +1,4 @@
-//! What an operator does to the brokers of a set when they move to other servers.
+//! Steps of an operator who moves the brokers of a set to other servers.
 
 use std::path::PathBuf;
 
@@ -6,7 +6,7 @@ use anyhow::{Context as _, ensure};
 use rustix::process::Signal;
 
 use super::{BrokerSet, wait_for_both, wait_until_master_counts_its_slave};
-use crate::PATIENCE;
+use crate::WAIT_TIMEOUT;
 
 impl BrokerSet {
     /// Waits until the server `asked` and the master see both in sync. Returns the addresses of the master and of the slave.
@@ -28,7 +28,7 @@ impl BrokerSet {
     pub fn shut_down(&mut self, address: &str) -> anyhow::Result<()> {
         let process = self.at(address)?.process.take().context("the broker does not run")?;
         process.signal(Signal::TERM)?;
-        ensure!(process.is_gone_within(PATIENCE)?, "broker {address} does not end");
+        ensure!(process.is_gone_within(WAIT_TIMEOUT)?, "broker {address} does not end");
         Ok(())
     }
 
@@ -41,7 +41,7 @@ impl BrokerSet {
         let file = broker.folder.join("broker.conf");
         // The last line of a name counts.
         std::fs::write(&file, format!("{}controllerAddr={controllers}\n", std::fs::read_to_string(&file)?))?;
-        broker.bring_back()
+        broker.restart()
     }
 
     /// The file in which a broker keeps its ID.

@@ -22,19 +22,19 @@ const PING_XID: i32 = -2;
 pub const FOLDER: &str = "/storm";
 
 /// Clients that live.
-pub struct Crowd {
+pub struct ClientGroup {
     stop: Arc<AtomicBool>,
     /// Sessions that were gone when their clients came back.
     lost: Arc<AtomicU64>,
     keepers: Vec<JoinHandle<anyhow::Result<Vec<Client>>>>,
 }
 
-impl Crowd {
+impl ClientGroup {
     /// Opens that many sessions; returns when each has its node.
     ///
     /// # Errors
     /// Fails if a session or a node is refused.
-    pub fn start(addresses: &[String], sessions: usize, timeout: Duration) -> anyhow::Result<Crowd> {
+    pub fn start(addresses: &[String], sessions: usize, timeout: Duration) -> anyhow::Result<ClientGroup> {
         let (stop, lost) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
         let (ready, all_ready) = std::sync::mpsc::channel();
         let mut keepers = Vec::new();
@@ -55,7 +55,7 @@ impl Crowd {
         for _ in 0..KEEPERS {
             all_ready.recv().context("the clients could not begin")?;
         }
-        Ok(Crowd { stop, lost, keepers })
+        Ok(ClientGroup { stop, lost, keepers })
     }
 
     /// Sessions that ended so far while their clients lived.

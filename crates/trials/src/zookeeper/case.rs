@@ -1,7 +1,7 @@
 //! One case: the steps of several sessions, drawn from a seed.
 
 use super::random::Random;
-use super::request::{EXISTS, Line, Place, Request, Since};
+use super::request::{AclEntry, EXISTS, NodePath, Request, Since};
 
 /// Sessions of a case.
 pub const SESSIONS: usize = 4;
@@ -17,12 +17,12 @@ pub struct Step {
     /// Whether it sends this without having read what it asked for before.
     pub pipelined: bool,
     /// What it does.
-    pub deed: Deed,
+    pub deed: Action,
 }
 
 /// See [`Step`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Deed {
+pub enum Action {
     /// It asks.
     Ask(Request),
     /// It loses its connection and comes back with its session, to the next member of the ensemble.
@@ -32,20 +32,20 @@ pub enum Deed {
 /// The steps of a seed.
 #[must_use]
 pub fn draw(seed: u64, steps: usize) -> Vec<Step> {
-    let mut painter = Painter { random: Random::new(seed) };
+    let mut painter = Generator { random: Random::new(seed) };
     let mut drawn: Vec<Step> = Vec::with_capacity(steps);
     // A few nodes to begin with, so that not everything is refused.
     for name in ["", "/a", "/b", "/a/b"] {
         let access = vec![(31, "world", "anyone")];
-        let place = Place::Below(name.to_owned());
+        let place = NodePath::Below(name.to_owned());
         let request = Request::Create { opcode: 1, place, data: Some(b"x".to_vec()), access, flags: 0, ttl: 0 };
-        drawn.push(Step { session: 0, pipelined: true, deed: Deed::Ask(request) });
+        drawn.push(Step { session: 0, pipelined: true, deed: Action::Ask(request) });
     }
     while drawn.len() < steps {
         let session = painter.random.below(SESSIONS);
         for position in 0..=painter.random.below(BURST) {
-            let deed = if painter.random.once_in(150) { Deed::Return } else { Deed::Ask(painter.request()) };
-            let is_last = matches!(&deed, Deed::Return) || matches!(&deed, Deed::Ask(request) if request.may_end());
+            let deed = if painter.random.once_in(150) { Action::Return } else { Action::Ask(painter.request()) };
+            let is_last = matches!(&deed, Action::Return) || matches!(&deed, Action::Ask(request) if request.may_end());
             drawn.push(Step { session, pipelined: position > 0, deed });
             if is_last {
                 break;
@@ -56,14 +56,14 @@ pub fn draw(seed: u64, steps: usize) -> Vec<Step> {
 }
 
 /// Draws requests.
-struct Painter {
+struct Generator {
     random: Random,
 }
 
 const NAMES: [&str; 6] = ["a", "b", "c", "a0000000000", "b0000000001", "c0000000002"];
 const READS: [i32; 4] = [EXISTS, 4, 8, 12];
 
-impl Painter {
+impl Generator {
     fn request(&mut self) -> Request {
         match self.random.below(100) {
             0..=19 => self.create(),
@@ -86,14 +86,14 @@ impl Painter {
         }
     }
 
-    fn place(&mut self) -> Place {
+    fn place(&mut self) -> NodePath {
         if self.random.once_in(60) {
             let odd = ["relative", "/zookeeper/quota", "/zookeeper/none"];
-            return Place::Exactly((*self.random.pick(&odd[..])).to_owned());
+            return NodePath::Exactly((*self.random.pick(&odd[..])).to_owned());
         }
         if self.random.once_in(60) {
             let odd = ["/", "/a/", "//a", "/a//b", "/.", "/a/..", "/a/./b", "/a\u{1}", "/\u{fffd}", "/a\u{0}b"];
-            return Place::Below((*self.random.pick(&odd[..])).to_owned());
+            return NodePath::Below((*self.random.pick(&odd[..])).to_owned());
         }
         let mut path = String::new();
         for _ in 0..self.random.below(4) {
@@ -101,7 +101,7 @@ impl Painter {
             let names = if self.random.once_in(4) { &NAMES[..] } else { &NAMES[..3] };
             path.push_str(names[self.random.below(names.len())]);
         }
-        Place::Below(path)
+        NodePath::Below(path)
     }
 
     fn data(&mut self) -> Option<Vec<u8>> {
@@ -116,8 +116,8 @@ impl Painter {
         *self.random.pick(&[-1, -1, -1, 0, 0, 1, 2, -2])
     }
 
-    fn access(&mut self) -> Vec<Line> {
-        const LINES: [Line; 14] = [
+    fn access(&mut self) -> Vec<AclEntry> {
+        const LINES: [AclEntry; 14] = [
             (31, "world", "anyone"),
             (1, "world", "anyone"),
             (3, "world", "anyone"),
@@ -172,7 +172,7 @@ impl Painter {
 
     fn multi(&mut self) -> Request {
         let count = self.random.below(5);
-        let part = |painter: &mut Painter| match painter.random.below(10) {
+        let part = |painter: &mut Generator| match painter.random.below(10) {
             0..=4 => painter.create(),
             5..=6 => painter.delete(),
             7..=8 => painter.set_data(),
@@ -183,7 +183,7 @@ impl Painter {
 
     fn multi_read(&mut self) -> Request {
         let count = self.random.below(4);
-        let part = |painter: &mut Painter| Request::Read {
+        let part = |painter: &mut Generator| Request::Read {
             opcode: *painter.random.pick(&[4, 8]),
             place: painter.place(),
             watch: false,

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 
 use super::answer::{Token, event_tokens, is_transaction, tokens};
-use super::case::{Deed, SESSIONS, Step};
+use super::case::{Action, SESSIONS, Step};
 use super::request::Request;
-use super::side::{Heard, Record};
+use super::side::{Received, Record};
 
 /// The first thing that differs.
 #[derive(Clone, Debug)]
@@ -63,28 +63,31 @@ pub fn difference(steps: &[Step], theirs: &Record, ours: &Record) -> Option<Diff
 
 /// The events that a session's end causes come in no promised order: those that stand together are sorted, in a case in
 /// which a session ends. That a node's children changed is told once there by us, and for each of them by the real server.
-fn in_order(heard: &[(usize, Heard)], steps: &[Step]) -> Vec<(usize, Heard)> {
+fn in_order(heard: &[(usize, Received)], steps: &[Step]) -> Vec<(usize, Received)> {
     let mut heard = heard.to_vec();
-    if !steps.iter().any(|step| matches!(&step.deed, Deed::Ask(request) if request.may_end())) {
+    if !steps.iter().any(|step| matches!(&step.deed, Action::Ask(request) if request.may_end())) {
         return heard;
     }
-    for run in heard.chunk_by_mut(|(_, one), (_, next)| matches!((one, next), (Heard::Event(_), Heard::Event(_)))) {
+    for run in heard.chunk_by_mut(|(_, one), (_, next)| matches!((one, next), (Received::Event(_), Received::Event(_))))
+    {
         run.sort_by_key(|(_, heard)| match heard {
-            Heard::Event(frame) => frame.body.clone(),
+            Received::Event(frame) => frame.body.clone(),
             _ => Vec::new(),
         });
     }
     heard.dedup_by(|(_, next), (_, one)| match (one, next) {
-        (Heard::Event(one), Heard::Event(next)) => one.body == next.body && one.body.starts_with(&CHILDREN_CHANGED),
+        (Received::Event(one), Received::Event(next)) => {
+            one.body == next.body && one.body.starts_with(&CHILDREN_CHANGED)
+        }
         _ => false,
     });
     heard
 }
 
 impl Correspondence {
-    fn corresponds(&mut self, steps: &[Step], pair: [&Heard; 2], records: [&Record; 2]) -> bool {
+    fn corresponds(&mut self, steps: &[Step], pair: [&Received; 2], records: [&Record; 2]) -> bool {
         match pair {
-            [Heard::Reply(one_step, one), Heard::Reply(other_step, other)] => {
+            [Received::Reply(one_step, one), Received::Reply(other_step, other)] => {
                 let request = request(steps, *one_step);
                 let header = one_step == other_step && one.xid == other.xid && one.code == other.code;
                 let is_decided = one.code == 0 && is_transaction(request);
@@ -94,7 +97,7 @@ impl Correspondence {
                     && (!is_decided || self.same_zxid(one.zxid, other.zxid))
                     && self.all_correspond(&tokens(request, one), &tokens(request, other), records)
             }
-            [Heard::Event(one), Heard::Event(other)] => {
+            [Received::Event(one), Received::Event(other)] => {
                 one.code == other.code
                     && self.same_zxid(one.zxid, other.zxid)
                     && self.all_correspond(&event_tokens(one), &event_tokens(other), records)
@@ -135,16 +138,16 @@ fn is_failed_multi(request: &Request, body: &[u8]) -> bool {
 
 fn request(steps: &[Step], at: usize) -> &Request {
     match &steps[at].deed {
-        Deed::Ask(request) => request,
-        Deed::Return => unreachable!("only requests are replied to"),
+        Action::Ask(request) => request,
+        Action::Return => unreachable!("only requests are replied to"),
     }
 }
 
 /// The zxid of a session's replies never goes back. Some answers name none.
-fn goes_back(session: usize, heard: &[(usize, Heard)]) -> Option<String> {
+fn goes_back(session: usize, heard: &[(usize, Received)]) -> Option<String> {
     let mut newest = 0;
     for (step, heard) in heard {
-        let Heard::Reply(_, frame) = heard else { continue };
+        let Received::Reply(_, frame) = heard else { continue };
         if frame.xid == -4 || frame.zxid == -1 {
             continue;
         }
@@ -159,10 +162,10 @@ fn goes_back(session: usize, heard: &[(usize, Heard)]) -> Option<String> {
     None
 }
 
-fn shown(steps: &[Step], heard: Option<&Heard>) -> String {
+fn shown(steps: &[Step], heard: Option<&Received>) -> String {
     match heard {
         None => "nothing".to_owned(),
-        Some(Heard::Reply(step, frame)) => {
+        Some(Received::Reply(step, frame)) => {
             let request = request(steps, *step);
             let tokens = tokens(request, frame);
             format!(
@@ -170,8 +173,10 @@ fn shown(steps: &[Step], heard: Option<&Heard>) -> String {
                 frame.xid, frame.code, frame.zxid
             )
         }
-        Some(Heard::Event(frame)) => format!("an event {:?}", event_tokens(frame)),
-        Some(Heard::Closed) => "the connection is closed".to_owned(),
-        Some(Heard::Opened { resumed }) => format!("a session, {}", if *resumed { "the old one" } else { "a new one" }),
+        Some(Received::Event(frame)) => format!("an event {:?}", event_tokens(frame)),
+        Some(Received::Closed) => "the connection is closed".to_owned(),
+        Some(Received::Opened { resumed }) => {
+            format!("a session, {}", if *resumed { "the old one" } else { "a new one" })
+        }
     }
 }

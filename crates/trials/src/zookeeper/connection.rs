@@ -9,7 +9,7 @@ use anyhow::Context as _;
 use super::request::Request;
 
 /// How long an answer may take. No side needs that long when all is well.
-const PATIENCE: Duration = Duration::from_secs(20);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The largest frame that anybody here sends or expects.
 const FRAME_BYTES_MAX: usize = 16 * 1024 * 1024;
@@ -51,7 +51,7 @@ impl Connection {
     pub fn open(address: &str, session: Session, timeout_milliseconds: i32) -> anyhow::Result<(Connection, Session)> {
         let writer = TcpStream::connect(address).with_context(|| format!("no connection to {address}"))?;
         writer.set_nodelay(true)?;
-        writer.set_read_timeout(Some(PATIENCE))?;
+        writer.set_read_timeout(Some(WAIT_TIMEOUT))?;
         let mut connection = Connection { reader: BufReader::new(writer.try_clone()?), writer };
         let mut record = Vec::with_capacity(45);
         record.extend_from_slice(&[0; 4 + 8]);
@@ -122,7 +122,7 @@ impl Connection {
         match self.reader.read_exact(&mut length) {
             Ok(()) => {}
             Err(error) if matches!(error.kind(), std::io::ErrorKind::WouldBlock | std::io::ErrorKind::TimedOut) => {
-                anyhow::bail!("no answer within {PATIENCE:?}")
+                anyhow::bail!("no answer within {WAIT_TIMEOUT:?}")
             }
             // Closed in order or not: with unread bytes left, a close is a reset.
             Err(_) => return Ok(None),

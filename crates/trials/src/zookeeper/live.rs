@@ -15,7 +15,7 @@ use super::server::{Purpose, SUPER_DIGEST};
 use super::servers::Servers;
 use crate::ensemble::Ensemble;
 use crate::process::{Process, run};
-use crate::{PATIENCE, admin, binary, free_addresses};
+use crate::{WAIT_TIMEOUT, admin, binary, free_addresses};
 
 /// The pause of the client between two writes, or two attempts to connect.
 const PACE: Duration = Duration::from_millis(5);
@@ -44,7 +44,7 @@ pub fn take_over(classes: &OsStr, is_old: bool, finish: Finish) -> anyhow::Resul
 
     let source = ["--quorum".to_owned(), old.lines.join(",")];
     let mut follower = import(&["follow", "zookeeper"], &source, &new)?;
-    follower.hear("end of the copy", |line| line.starts_with("following "))?;
+    follower.wait_for_line("end of the copy", |line| line.starts_with("following "))?;
     client.fill("/second", is_old)?;
     drop(follower);
     client.fill("/third", is_old)?;
@@ -56,8 +56,8 @@ pub fn take_over(classes: &OsStr, is_old: bool, finish: Finish) -> anyhow::Resul
     let leader = joined(&old, &mut follower)?;
     let member = new.leader_known_by("m1")?;
     new.kill(&member)?;
-    follower.hear("end of the copy", |line| line.starts_with("following "))?;
-    new.bring_back(&member)?;
+    follower.wait_for_line("end of the copy", |line| line.starts_with("following "))?;
+    new.restart(&member)?;
     old.kill(leader);
     joined(&old, &mut follower)?;
     old.start_server(leader)?;
@@ -87,14 +87,14 @@ fn switch(old: &mut Servers, new: &Ensemble, finish: Finish, writer: &mut Writer
         refuses_wrong_ports(old, new, &flags)?;
         flags.extend(["--quorum".to_owned(), old.lines.join(",")]);
         let started = follower.insert(import(&["follow", "zookeeper"], &flags, new)?);
-        started.hear("end of the comparison", |line| line.starts_with("no differences"))?;
+        started.wait_for_line("end of the comparison", |line| line.starts_with("no differences"))?;
     }
     old.kill(2);
     writer.advance()?;
     old.kill(1);
     old.kill(0);
     let mut follower = follower.map_or_else(|| import(&["follow", "zookeeper"], &flags, new), Ok)?;
-    follower.hear("report", |line| line.starts_with("equal at zxid "))?;
+    follower.wait_for_line("report", |line| line.starts_with("equal at zxid "))?;
     for member in new.members() {
         ensure!(TcpStream::connect(&member.zookeeper).is_err(), "{} serves before it is opened", member.name);
     }
@@ -136,7 +136,7 @@ fn import(words: &[&str], flags: &[String], members: &Ensemble) -> anyhow::Resul
 
 /// The server that the follower joins next.
 fn joined(old: &Servers, follower: &mut Process) -> anyhow::Result<usize> {
-    let line = follower.hear("connection", |line| line.starts_with("connected to the leader at "))?;
+    let line = follower.wait_for_line("connection", |line| line.starts_with("connected to the leader at "))?;
     let address = format!("{}:", line.rsplit(' ').next().unwrap_or_default());
     old.lines.iter().position(|line| line.starts_with(&address)).context("an unknown server leads")
 }
@@ -177,7 +177,7 @@ impl Writer {
     fn advance(&mut self) -> anyhow::Result<()> {
         self.written.extend(self.acknowledged.try_iter());
         for _ in 0..20 {
-            self.written.push(self.acknowledged.recv_timeout(PATIENCE).context("the writer does not get on")?);
+            self.written.push(self.acknowledged.recv_timeout(WAIT_TIMEOUT).context("the writer does not get on")?);
         }
         Ok(())
     }

@@ -11,7 +11,7 @@
 //! | [`answer`] | takes replies apart into what must be equal and what must correspond |
 //! | [`compare`] | holds two records against each other |
 //! | [`shrink`] | makes a case that differs as short as it can be |
-//! | [`nodes`] | nodes of every kind, for trials that move data |
+//! | [`nodes`] | nodes of every kind, for tests that move data |
 //! | [`live`] | members take over from running servers |
 //! | [`server`] | the real server, from Debian's package |
 //! | [`servers`] | an ensemble of real servers |

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, ensure};
 
 use super::connection::{Connection, Frame, Session};
-use super::request::{Place, Request};
+use super::request::{NodePath, Request};
 
 /// Long enough that a session outlives every restart.
 const TIMEOUT_MILLISECONDS: i32 = 40_000;
@@ -50,7 +50,7 @@ impl NodeClient {
     pub fn nodes(&mut self) -> anyhow::Result<Nodes> {
         let (mut nodes, mut open) = (Nodes::new(), vec!["/".to_owned()]);
         while let Some(path) = open.pop() {
-            let place = || Place::Exactly(path.clone());
+            let place = || NodePath::Exactly(path.clone());
             let data = self.ask(&Request::Read { opcode: 4, place: place(), watch: false })?.body;
             let access = self.ask(&Request::Plain { opcode: 6, place: place() })?.body;
             let children = self.ask(&Request::Read { opcode: 8, place: place(), watch: false })?.body;
@@ -75,7 +75,7 @@ impl NodeClient {
         for _ in 0..3 {
             self.ask(&create(1, &path("/number-"), Some(b"sequential"), 2, 0))?;
         }
-        let gone = Place::Exactly(path("/number-0000000003"));
+        let gone = NodePath::Exactly(path("/number-0000000003"));
         self.ask(&Request::Versioned { opcode: 2, place: gone, version: -1 })?;
         self.ask(&create(1, &path("/ephemeral-"), Some(b"lock"), 3, 0))?;
         if !is_old {
@@ -88,7 +88,7 @@ impl NodeClient {
         self.ask(&set(root, b"two"))?;
         self.ask(&set(root, b"three"))?;
         let access = vec![(31, "digest", "user:hash"), (1, "ip", "127.0.0.1")];
-        self.ask(&Request::SetAccess { place: Place::Exactly(path("/empty")), access, version: -1 })?;
+        self.ask(&Request::SetAccess { place: NodePath::Exactly(path("/empty")), access, version: -1 })?;
         let parts =
             vec![create(1, &path("/several"), Some(b"1"), 0, 0), set(&path("/several"), b"2"), set("/", b"root")];
         self.ask(&Request::Many { opcode: 14, parts })?;
@@ -119,7 +119,7 @@ impl NodeClient {
             self.ask(&set(&path(number / 2), b"changed"))?;
             self.ask(&set("/load", &number.to_be_bytes()))?;
             if number % 5 == 4 {
-                self.ask(&Request::Versioned { opcode: 2, place: Place::Exactly(path(number)), version: -1 })?;
+                self.ask(&Request::Versioned { opcode: 2, place: NodePath::Exactly(path(number)), version: -1 })?;
                 self.ask(&create(1, &path(number), None, 0, 0))?;
             }
             if snapshots(folder)?.len() >= enough {
@@ -133,12 +133,12 @@ impl NodeClient {
 /// A creation that lets everybody do anything.
 #[must_use]
 pub fn create(opcode: i32, path: &str, data: Option<&[u8]>, flags: i32, ttl: i64) -> Request {
-    let (place, data) = (Place::Exactly(path.to_owned()), data.map(<[u8]>::to_vec));
+    let (place, data) = (NodePath::Exactly(path.to_owned()), data.map(<[u8]>::to_vec));
     Request::Create { opcode, place, data, access: vec![ANYONE], flags, ttl }
 }
 
 fn set(path: &str, data: &[u8]) -> Request {
-    Request::SetData { place: Place::Exactly(path.to_owned()), data: Some(data.to_vec()), version: -1 }
+    Request::SetData { place: NodePath::Exactly(path.to_owned()), data: Some(data.to_vec()), version: -1 }
 }
 
 /// The snapshots in a server's folder, the newest last.

@@ -4,24 +4,24 @@
 
 /// A path: below the root of the case, or exactly as it stands.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum NodePath {
     /// `root` and this; empty for the root itself.
     Below(String),
     /// Literally this, sane or not.
     Exactly(String),
 }
 
-impl Place {
+impl NodePath {
     fn under(&self, root: &str) -> String {
         match self {
-            Place::Below(rest) => format!("{root}{rest}"),
-            Place::Exactly(path) => path.clone(),
+            NodePath::Below(rest) => format!("{root}{rest}"),
+            NodePath::Exactly(path) => path.clone(),
         }
     }
 }
 
 /// One line of an access list: permissions, scheme, id.
-pub type Line = (i32, &'static str, &'static str);
+pub type AclEntry = (i32, &'static str, &'static str);
 
 /// What a client asks. Numbers stand as they go over the wire, allowed or not.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,37 +30,37 @@ pub enum Request {
     /// create (1), create2 (15), createContainer (19), createTTL (21).
     Create {
         opcode: i32,
-        place: Place,
+        place: NodePath,
         data: Option<Vec<u8>>,
-        access: Vec<Line>,
+        access: Vec<AclEntry>,
         flags: i32,
         ttl: i64,
     },
     /// delete (2), and check (13) within a transaction.
     Versioned {
         opcode: i32,
-        place: Place,
+        place: NodePath,
         version: i32,
     },
     /// exists (3), getData (4), getChildren (8), getChildren2 (12).
     Read {
         opcode: i32,
-        place: Place,
+        place: NodePath,
         watch: bool,
     },
     SetData {
-        place: Place,
+        place: NodePath,
         data: Option<Vec<u8>>,
         version: i32,
     },
     /// getACL (6), sync (9), getEphemerals (103), getAllChildrenNumber (104).
     Plain {
         opcode: i32,
-        place: Place,
+        place: NodePath,
     },
     SetAccess {
-        place: Place,
-        access: Vec<Line>,
+        place: NodePath,
+        access: Vec<AclEntry>,
         version: i32,
     },
     /// multi (14), multiRead (22).
@@ -71,14 +71,14 @@ pub enum Request {
     /// checkWatches (17), removeWatches (18), addWatch (106).
     Watch {
         opcode: i32,
-        place: Place,
+        place: NodePath,
         number: i32,
     },
     /// setWatches (101), setWatches2 (105): lists in the order of the record, the moment as a zxid's age.
     SetWatches {
         opcode: i32,
         since: Since,
-        lists: [Vec<Place>; 5],
+        lists: [Vec<NodePath>; 5],
     },
     WhoAmI,
     Authenticate {
@@ -268,7 +268,7 @@ fn put_text(out: &mut Vec<u8>, text: &str) {
     put_buffer(out, Some(text.as_bytes()));
 }
 
-fn put_access(out: &mut Vec<u8>, access: &[Line]) {
+fn put_access(out: &mut Vec<u8>, access: &[AclEntry]) {
     put_int(out, length(access.len()));
     for (permissions, scheme, id) in access {
         put_int(out, *permissions);

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context as _;
 
 use super::connection::{Connection, Session};
-use crate::PATIENCE;
+use crate::WAIT_TIMEOUT;
 use crate::process::Process;
 
 /// Debian's: its code and what it needs.
@@ -116,7 +116,7 @@ impl RealServer {
             // A session, because a port that is open need not be served yet.
             match Connection::open(&self.address, Session::default(), 4000) {
                 Ok(_) => return Ok(()),
-                Err(error) if begin.elapsed() > PATIENCE => return Err(error.context("the real server")),
+                Err(error) if begin.elapsed() > WAIT_TIMEOUT => return Err(error.context("the real server")),
                 Err(_) => std::thread::sleep(Duration::from_millis(50)),
             }
         }

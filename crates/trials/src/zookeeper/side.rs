@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 
 use anyhow::Context as _;
 
-use super::case::{Deed, SESSIONS, Step};
+use super::case::{Action, SESSIONS, Step};
 use super::connection::{Connection, Frame, Session, frame_into};
-use super::request::{Place, Request, Seen};
+use super::request::{NodePath, Request, Seen};
 
 /// Long enough that no session ends by itself.
 const TIMEOUT_MILLISECONDS: i32 = 40_000;
 
 /// What came back.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Heard {
+pub enum Received {
     /// The reply to this step.
     Reply(usize, Frame),
     /// An event, after the reply to which it was told.
@@ -31,7 +31,7 @@ pub enum Heard {
 #[derive(Debug, Default)]
 pub struct Record {
     /// What each session heard, with the step before which it was heard.
-    pub heard: [Vec<(usize, Heard)>; SESSIONS],
+    pub heard: [Vec<(usize, Received)>; SESSIONS],
     /// The numbers of sessions, in the order in which they were opened.
     pub sessions: BTreeMap<i64, usize>,
     /// The newest transaction when the case began.
@@ -97,15 +97,15 @@ fn continues(steps: &[Step], at: usize) -> bool {
     let (before, step) = (&steps[at - 1], &steps[at]);
     // What follows a change of an access list, the real server holds against the new list or still against the old one,
     // as it happens.
-    let is_settled = !matches!(&before.deed, Deed::Ask(Request::SetAccess { .. }));
+    let is_settled = !matches!(&before.deed, Action::Ask(Request::SetAccess { .. }));
     step.pipelined && step.session == before.session && !stands_alone(step) && !stands_alone(before) && is_settled
 }
 
 /// Whether a step is answered at once, whatever was asked before it.
 fn stands_alone(step: &Step) -> bool {
     match &step.deed {
-        Deed::Return | Deed::Ask(Request::Authenticate { .. } | Request::Broken { .. }) => true,
-        Deed::Ask(_) => false,
+        Action::Return | Action::Ask(Request::Authenticate { .. } | Request::Broken { .. }) => true,
+        Action::Ask(_) => false,
     }
 }
 
@@ -125,7 +125,7 @@ impl Player<'_> {
         client.connection = Some(connection);
         let ordinal = self.record.sessions.len();
         self.record.sessions.entry(got.id).or_insert(ordinal);
-        self.record.heard[session].push((at, Heard::Opened { resumed }));
+        self.record.heard[session].push((at, Received::Opened { resumed }));
         Ok(())
     }
 
@@ -140,8 +140,8 @@ impl Player<'_> {
         }
         for at in begin..end {
             match &self.steps[at].deed {
-                Deed::Ask(request) => self.ask(session, at, request),
-                Deed::Return => {
+                Action::Ask(request) => self.ask(session, at, request),
+                Action::Return => {
                     self.exchange(session, at)?;
                     self.flush(at)?;
                     self.clients[session].member += 1;
@@ -150,7 +150,7 @@ impl Player<'_> {
             }
         }
         self.exchange(session, end)?;
-        if matches!(&self.steps[end - 1].deed, Deed::Ask(request) if request.ends()) {
+        if matches!(&self.steps[end - 1].deed, Action::Ask(request) if request.ends()) {
             self.await_end(session, end)?;
         }
         self.flush(end)
@@ -161,9 +161,9 @@ impl Player<'_> {
         let client = &mut self.clients[session];
         let Some(mut connection) = client.connection.take() else { return Ok(()) };
         while let Some(frame) = connection.receive()? {
-            self.record.heard[session].push((at, Heard::Event(frame)));
+            self.record.heard[session].push((at, Received::Event(frame)));
         }
-        self.record.heard[session].push((at, Heard::Closed));
+        self.record.heard[session].push((at, Received::Closed));
         client.session = Session::default();
         Ok(())
     }
@@ -216,19 +216,19 @@ impl Player<'_> {
             };
             client.seen.now = client.seen.now.max(frame.zxid);
             if frame.xid == -1 && xid != -1 {
-                heard.push((step.min(at), Heard::Event(frame)));
+                heard.push((step.min(at), Received::Event(frame)));
                 continue;
             }
             asked.next();
             if step != FLUSH {
-                heard.push((step, Heard::Reply(step, frame)));
+                heard.push((step, Received::Reply(step, frame)));
             } else if frame.xid != xid {
                 anyhow::bail!("request {xid} is answered by {frame:?}");
             }
         }
         drop(asked);
         if is_closed {
-            heard.push((at, Heard::Closed));
+            heard.push((at, Received::Closed));
             client.connection = None;
             client.session = Session::default();
         }
@@ -237,5 +237,5 @@ impl Player<'_> {
 }
 
 fn sync() -> Request {
-    Request::Plain { opcode: 9, place: Place::Exactly("/".to_owned()) }
+    Request::Plain { opcode: 9, place: NodePath::Exactly("/".to_owned()) }
 }

@@ -2,14 +2,14 @@
 
 use std::time::Instant;
 
-use conclave_trials::PATIENCE;
+use conclave_trials::WAIT_TIMEOUT;
 use conclave_trials::admin::{get, wait_until};
 use conclave_trials::ensemble::Ensemble;
 use serde_json::Value;
 
 /// Waits until all is well: health is proved by a read, for which a busy machine may not leave the time at once.
 fn wait_until_well(address: &str) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     while codes(address) != [200; 4] {
         assert!(Instant::now() < deadline, "{address} is not well: {:?}", codes(address));
     }
@@ -37,7 +37,7 @@ fn health_metrics_and_status_tell_a_lost_majority() {
     let health: serde_json::Value = serde_json::from_str(&health).unwrap();
     assert_eq!((&health["alive"], &health["can_commit"]), (&true.into(), &false.into()), "{health}");
 
-    ensemble.bring_back("m2").unwrap();
+    ensemble.restart("m2").unwrap();
     ensemble.leader_known_by("m1").unwrap();
     wait_until_well(&admin);
     ensemble.stop().unwrap();

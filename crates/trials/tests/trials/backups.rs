@@ -11,7 +11,7 @@ use std::process::Command;
 
 use conclave_trials::clients::etcdctl;
 use conclave_trials::ensemble::Ensemble;
-use conclave_trials::process::{Printed, run};
+use conclave_trials::process::{CommandOutput, run};
 use conclave_trials::{admin, binary};
 use rustix::process::{getegid, geteuid};
 use serde_json::json;
@@ -23,7 +23,7 @@ pub(crate) const OF_THE_MACHINE: [&str; 2] = ["--ignore", "room"];
 
 /// The errors of a command that must fail.
 pub(crate) fn refused(arguments: &[&str]) -> String {
-    let Printed { success, output, errors, .. } = conclave(arguments);
+    let CommandOutput { success, output, errors, .. } = conclave(arguments);
     assert!(!success, "conclave {arguments:?} succeeds:\n{output}{errors}");
     errors
 }
@@ -135,7 +135,7 @@ fn service_user() -> (u32, u32) {
 }
 
 /// The check `folder` of preflight, as the user of the member.
-fn preflight(config: &Path) -> Printed {
+fn preflight(config: &Path) -> CommandOutput {
     // That user may not be allowed to enter the folder of the program.
     let program = File::open(binary()).unwrap();
     let mut command = Command::new(format!("/proc/self/fd/{}", program.as_raw_fd()));

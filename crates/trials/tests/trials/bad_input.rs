@@ -1,4 +1,4 @@
-//! What nobody should send, and what nobody should configure: a clear answer, and no harm to anybody else.
+//! Invalid requests and configurations get a clear answer, and harm no other client.
 
 use std::fs;
 use std::io::{ErrorKind, Read as _, Write as _};
@@ -10,7 +10,7 @@ use conclave_trials::clients::script;
 use conclave_trials::ensemble::{Ensemble, Member, serve};
 use conclave_trials::load::{connect_zookeeper, open};
 use conclave_trials::process::run;
-use conclave_trials::{PATIENCE, admin, binary, free_addresses};
+use conclave_trials::{WAIT_TIMEOUT, admin, binary, free_addresses};
 use etcd_client::Client;
 use rustix::process::Signal;
 use zookeeper_client::{CreateMode, EventType};
@@ -70,7 +70,7 @@ fn ports(member: &Member) -> [(&'static str, String); 4] {
 /// can end it.
 fn send_and_be_refused(address: &str, bytes: &[u8], more: bool) {
     let mut stream = TcpStream::connect(address).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     // The other side may close before all is sent, or while.
     let _ = stream.write_all(bytes);
     if !more {
@@ -189,7 +189,7 @@ async fn half_open_connections_harm_nobody_else() {
     }
     // Those that never finish their first request are not kept.
     let mut stream = TcpStream::connect(&member.zookeeper).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     assert_eq!(stream.read(&mut [0]).unwrap(), 0, "the connection is kept without a session");
     ensemble.stop().unwrap();
 }
@@ -199,27 +199,28 @@ async fn a_client_that_hangs_loses_its_session_and_nobody_else_does() {
     let ensemble = Ensemble::start(3).unwrap();
     let mut bystander = Bystander::at(&ensemble.members()[1]).await;
     let mut kazoo = script("session.py", &[&ensemble.members()[0].zookeeper, "/hangs", "6"]).unwrap();
-    kazoo.hear("a session", |line| line.starts_with("session ")).unwrap();
+    kazoo.wait_for_line("a session", |line| line.starts_with("session ")).unwrap();
     bystander.zookeeper.sync("/hangs").await.unwrap();
     let (stat, watcher) = bystander.zookeeper.check_and_watch_stat("/hangs/alive").await.unwrap();
     assert!(stat.is_some());
     kazoo.signal(Signal::STOP).unwrap();
-    let event = tokio::time::timeout(PATIENCE, watcher.changed()).await.expect("the session of a hanging client stays");
+    let event =
+        tokio::time::timeout(WAIT_TIMEOUT, watcher.changed()).await.expect("the session of a hanging client stays");
     assert_eq!(event.event_type, EventType::NodeDeleted);
     bystander.is_well("a client that hangs").await;
     ensemble.stop().unwrap();
 }
 
 /// A member alone, configured by hand.
-struct Solo {
+struct SingleMember {
     folder: tempfile::TempDir,
     /// For peers, clients of etcd and of ZooKeeper, and administrators.
     addresses: [String; 4],
 }
 
-impl Solo {
-    fn new() -> Solo {
-        Solo { folder: tempfile::tempdir().unwrap(), addresses: free_addresses() }
+impl SingleMember {
+    fn new() -> SingleMember {
+        SingleMember { folder: tempfile::tempdir().unwrap(), addresses: free_addresses() }
     }
 
     /// A configuration file of this name, after `change` had its way with it.
@@ -259,7 +260,7 @@ fn refused(config: &Path, words: &[&str]) {
 
 #[test]
 fn an_unknown_key_is_refused_with_the_nearest_one() {
-    let solo = Solo::new();
+    let solo = SingleMember::new();
     let config = solo.config("m1.toml", |text| format!("{text}\n[timing]\nheartbeet = \"50ms\"\n"));
     refused(&config, &["m1.toml:14", "timing.heartbeet", "did you mean \"timing.heartbeat\"?"]);
     assert!(!solo.folder.path().join("data").exists(), "the data folder was touched");
@@ -267,13 +268,13 @@ fn an_unknown_key_is_refused_with_the_nearest_one() {
 
 #[test]
 fn a_missing_configuration_file_is_named() {
-    let solo = Solo::new();
+    let solo = SingleMember::new();
     refused(&solo.folder.path().join("nowhere.toml"), &["nowhere.toml", "cannot read the file"]);
 }
 
 #[test]
 fn the_data_folder_of_another_member_is_refused_and_left_as_it_is() {
-    let solo = Solo::new();
+    let solo = SingleMember::new();
     solo.live_once();
     let second = |text: String| text.replace("\"m1\"", "\"m2\"").replace("id = 1", "id = 2");
     refused(&solo.config("m2.toml", second), &["data", "belongs to", "m1", "m2"]);
@@ -284,11 +285,11 @@ fn the_data_folder_of_another_member_is_refused_and_left_as_it_is() {
 
 #[test]
 fn a_data_folder_in_use_is_refused() {
-    let solo = Solo::new();
+    let solo = SingleMember::new();
     let config = solo.config("m1.toml", |text| text);
     let _running = serve(&config, &solo.folder.path().join("m1.log")).unwrap();
     admin::wait_until(solo.admin(), "a leader", |report| report["can_commit"] == true).unwrap();
-    let elsewhere = Solo::new();
+    let elsewhere = SingleMember::new();
     let data = solo.folder.path().join("data");
     let same_data = elsewhere.config("m1.toml", |text| text.replace("\"data\"", &format!("{data:?}")));
     refused(&same_data, &["data", "is locked by"]);
@@ -298,7 +299,7 @@ fn a_data_folder_in_use_is_refused() {
 #[test]
 fn a_port_in_use_is_named_with_its_key() {
     for (place, name) in ["peer", "etcd", "zookeeper", "admin"].into_iter().enumerate() {
-        let solo = Solo::new();
+        let solo = SingleMember::new();
         let address = &solo.addresses[place];
         let _taken = TcpListener::bind(address).unwrap();
         let config = solo.config("m1.toml", |text| text);
@@ -308,7 +309,7 @@ fn a_port_in_use_is_named_with_its_key() {
 
 #[test]
 fn a_folder_that_cannot_be_written_is_named() {
-    let solo = Solo::new();
+    let solo = SingleMember::new();
     fs::write(solo.folder.path().join("data"), "a file where the folder should be").unwrap();
     refused(&solo.config("m1.toml", |text| text), &["data"]);
     fs::write(solo.folder.path().join("flat"), "").unwrap();

@@ -12,7 +12,7 @@ use serde_json::Value;
 /// Waits for the table and returns everything that was printed up to the line that ends it.
 fn hear_welcome(dev: &mut Process) -> Vec<String> {
     let mut lines = Vec::new();
-    dev.hear("the end of the welcome", |line| {
+    dev.wait_for_line("the end of the welcome", |line| {
         lines.push(line.to_owned());
         line.ends_with("Ctrl-C stops all members.")
     })
@@ -34,7 +34,7 @@ fn a_failover_is_shown_as_it_happens_and_a_dead_member_stays_dead() {
 
     send(pid, Signal::KILL).unwrap();
     let (mut died, mut back, mut leads) = (None, None, None);
-    dev.hear("the whole story", |line| {
+    dev.wait_for_line("the whole story", |line| {
         let target = if line.contains("was killed (signal 9). To restart it") {
             &mut died
         } else if line.contains(" serve --config ") {
@@ -55,10 +55,10 @@ fn a_failover_is_shown_as_it_happens_and_a_dead_member_stays_dead() {
     let command = back.unwrap();
     let config = command.rsplit(' ').next().unwrap();
     let _member = conclave_trials::ensemble::serve(config.as_ref(), &folder.path().join("log")).unwrap();
-    dev.hear("the member's return", |line| line.starts_with(&format!("{leader} is back, pid "))).unwrap();
+    dev.wait_for_line("the member's return", |line| line.starts_with(&format!("{leader} is back, pid "))).unwrap();
 
     dev.signal(Signal::INT).unwrap();
-    dev.hear("a farewell", |line| line.starts_with("All members are stopped.")).unwrap();
+    dev.wait_for_line("a farewell", |line| line.starts_with("All members are stopped.")).unwrap();
     assert!(dev.ended().unwrap().0.success());
 }
 
@@ -68,7 +68,7 @@ fn a_second_start_continues_with_the_same_data_and_ports() {
     let data = folder.path().join("e");
     let start = |options: &[&str]| {
         let mut dev = dev(&data, options).unwrap();
-        let line = dev.hear("line of JSON", |_| true).unwrap_or_else(|error| {
+        let line = dev.wait_for_line("line of JSON", |_| true).unwrap_or_else(|error| {
             let errors = std::fs::read_to_string(data.with_extension("errors")).unwrap_or_default();
             panic!("{error}\n{errors}")
         });

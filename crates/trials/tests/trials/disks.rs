@@ -1,5 +1,4 @@
-//! What goes on in the background of a running ensemble: damage found at rest, and a snapshot's way to a new member over a
-//! connection that breaks.
+//! Background work of a running ensemble: scrubbing, and snapshot transfer to a new member over a connection that breaks.
 
 use std::path::PathBuf;
 
@@ -7,7 +6,7 @@ use conclave_trials::admin;
 use conclave_trials::ensemble::{Ensemble, Member};
 use conclave_trials::free_addresses;
 use conclave_trials::load::Load;
-use conclave_trials::proxy::CutOnce;
+use conclave_trials::proxy::CuttingProxy;
 use etcd_client::{Client, Txn, TxnOp};
 
 use crate::storage::{diary, flip, wait_for_same_state, wait_for_words};
@@ -87,7 +86,7 @@ async fn damage_at_rest_is_found_while_the_member_runs_and_outlived() {
     let promised = load.stop().await.unwrap();
 
     ensemble.kill(&member.name).unwrap();
-    ensemble.bring_back(&member.name).unwrap();
+    ensemble.restart(&member.name).unwrap();
     wait_for_same_state(&member, ensemble.member(&leader));
     promised.check(&member.name, &member.etcd, &member.zookeeper).await.unwrap();
     let after = diary(&member);
@@ -112,10 +111,10 @@ async fn a_snapshot_goes_on_where_its_connection_broke() {
     };
     wait_for_words("the source", ready, &["ready: "]);
     let [listens] = free_addresses();
-    let proxy = CutOnce::start(listens.clone(), CUT_AFTER).unwrap();
+    let proxy = CuttingProxy::start(listens.clone(), CUT_AFTER).unwrap();
     ensemble.start_new_behind("m2", &[], &proxy.address, &listens).unwrap();
 
-    ensemble.wait_for_standing("m2", "voter").unwrap();
+    ensemble.wait_for_role("m2", "voter").unwrap();
     assert!(proxy.has_cut());
     let target = ensemble.member("m2").clone();
     wait_for_same_state(&target, &source);

@@ -3,7 +3,7 @@
 use std::process::Command;
 use std::time::Instant;
 
-use conclave_trials::PATIENCE;
+use conclave_trials::WAIT_TIMEOUT;
 use conclave_trials::certificates::certificates;
 use conclave_trials::clients::{etcdctl, etcdctl_going_on};
 use conclave_trials::ensemble::Ensemble;
@@ -86,7 +86,7 @@ fn listed<T>(endpoints: &str, wanted: impl Fn(&[Value]) -> Option<T>) -> T {
         if let Some(found) = wanted(list["members"].as_array().unwrap()) {
             return found;
         }
-        assert!(begin.elapsed() < PATIENCE, "{told}");
+        assert!(begin.elapsed() < WAIT_TIMEOUT, "{told}");
     }
 }
 
@@ -147,7 +147,7 @@ fn etcdctl_operates_an_ensemble() {
     let begin = Instant::now();
     while let Err(refused) = etcdctl(&all, &["member", "promote", &m4], "") {
         assert!(refused.to_string().contains("in sync with leader"), "{refused}");
-        assert!(begin.elapsed() < PATIENCE, "the learner does not catch up");
+        assert!(begin.elapsed() < WAIT_TIMEOUT, "the learner does not catch up");
     }
     listed(&all, |members| (members.len() == 4 && learner(members).is_none()).then_some(()));
     ensemble.stop().unwrap();
@@ -160,18 +160,18 @@ fn etcdctl_locks_elects_and_mirrors() {
     let printed = etcdctl(&one.etcd, &["lock", "name", "echo", "held"], "").unwrap();
     assert_eq!(printed, "held\n");
     let mut holder = etcdctl_going_on(&one.etcd, &["lock", "name"]).unwrap();
-    let key = holder.hear("its key", |_| true).unwrap();
+    let key = holder.wait_for_line("its key", |_| true).unwrap();
     assert!(key.starts_with("name/"), "{key}");
     let mut waiting = etcdctl_going_on(&two.etcd, &["lock", "name"]).unwrap();
     drop(holder);
     etcdctl(&three.etcd, &["del", &key], "").unwrap();
-    let next = waiting.hear("its key", |_| true).unwrap();
+    let next = waiting.wait_for_line("its key", |_| true).unwrap();
     assert_ne!(next, key);
 
     let mut candidate = etcdctl_going_on(&two.etcd, &["elect", "e", "me"]).unwrap();
-    candidate.hear("the leader", |line| line == "me").unwrap();
+    candidate.wait_for_line("the leader", |line| line == "me").unwrap();
     let mut observer = etcdctl_going_on(&three.etcd, &["elect", "-l", "e"]).unwrap();
-    observer.hear("the leader", |line| line == "me").unwrap();
+    observer.wait_for_line("the leader", |line| line == "me").unwrap();
 
     let other = Ensemble::start(1).unwrap();
     etcdctl(&one.etcd, &["put", "m/1", "before"], "").unwrap();
@@ -179,9 +179,9 @@ fn etcdctl_locks_elects_and_mirrors() {
     let mut changes = etcdctl_going_on(target, &["watch", "m/", "--prefix", "--rev=2"]).unwrap();
     let arguments = ["make-mirror", "--prefix=m/", "--dest-prefix=m/", target.as_str()];
     let _mirror = etcdctl_going_on(&two.etcd, &arguments).unwrap();
-    changes.hear("what was there before", |line| line == "before").unwrap();
+    changes.wait_for_line("what was there before", |line| line == "before").unwrap();
     etcdctl(&three.etcd, &["put", "m/2", "after"], "").unwrap();
-    changes.hear("what came after", |line| line == "after").unwrap();
+    changes.wait_for_line("what came after", |line| line == "after").unwrap();
 }
 
 /// A client's request with the metadata by which it says that it has no use for a member without a leader.
@@ -213,19 +213,19 @@ async fn who_insists_on_a_leader_is_told_when_there_is_none() {
     ensemble.kill("m2").unwrap();
     ensemble.kill("m3").unwrap();
     let told = |status: tonic::Status| assert_eq!((status.code(), status.message()), NO_LEADER);
-    told(tokio::time::timeout(PATIENCE, insists.message()).await.unwrap().unwrap_err());
-    told(tokio::time::timeout(PATIENCE, kept.message()).await.unwrap().unwrap_err());
+    told(tokio::time::timeout(WAIT_TIMEOUT, insists.message()).await.unwrap().unwrap_err());
+    told(tokio::time::timeout(WAIT_TIMEOUT, kept.message()).await.unwrap().unwrap_err());
     let get = pb::RangeRequest { key: b"a".to_vec(), serializable: true, ..Default::default() };
     told(KvClient::new(channel.clone()).range(insisting(get.clone())).await.unwrap_err());
     told(client.watch(insisting(create())).await.unwrap_err());
     KvClient::new(channel.clone()).range(get).await.unwrap();
 
     // Who did not insist is told what happens when there is one again.
-    ensemble.bring_back("m2").unwrap();
+    ensemble.restart("m2").unwrap();
     ensemble.leader_known_by("m1").unwrap();
     let put = pb::PutRequest { key: b"a".to_vec(), ..Default::default() };
     KvClient::new(channel.clone()).put(insisting(put)).await.unwrap();
-    let event = tokio::time::timeout(PATIENCE, content.message()).await.unwrap().unwrap().unwrap();
+    let event = tokio::time::timeout(WAIT_TIMEOUT, content.message()).await.unwrap().unwrap().unwrap();
     assert_eq!(event.events.len(), 1);
     ensemble.stop().unwrap();
 }
@@ -280,7 +280,8 @@ fn curl_speaks_to_the_gateway() {
     let mut watching = Command::new("curl");
     watching.args(["-s", "-N", &format!("{base}/v3/watch"), "-d", &watch.to_string()]);
     let mut watching = Process::start("curl", &mut watching).unwrap();
-    let mut response = || -> Value { serde_json::from_str(&watching.hear("a response", |_| true).unwrap()).unwrap() };
+    let mut response =
+        || -> Value { serde_json::from_str(&watching.wait_for_line("a response", |_| true).unwrap()).unwrap() };
     assert_eq!(response()["result"]["created"], true);
     assert_eq!(response()["result"]["events"].as_array().unwrap().len(), 2);
 

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use conclave_trials::certificates::certificates;
 use conclave_trials::clients::{etcdctl, etcdctl_going_on, go_program, script};
 use conclave_trials::ensemble::Ensemble;
-use conclave_trials::process::{Printed, run, send};
-use conclave_trials::{PATIENCE, binary};
+use conclave_trials::process::{CommandOutput, run, send};
+use conclave_trials::{WAIT_TIMEOUT, binary};
 use etcd_client::{
     AlarmAction, AlarmType, Client, ConnectOptions, LockOptions, Permission, ProclaimOptions, ResignOptions,
 };
@@ -20,7 +20,7 @@ fn the_python_client_works_against_each_member() {
     let addresses = ensemble.etcd();
     let addresses: Vec<&str> = addresses.iter().map(String::as_str).collect();
     let mut python = script("etcd_everyday.py", &addresses).unwrap();
-    python.hear("success", |line| line == "all well").unwrap();
+    python.wait_for_line("success", |line| line == "all well").unwrap();
     ensemble.stop().unwrap();
 }
 
@@ -30,7 +30,7 @@ fn the_python_client_of_the_gateway_works_against_each_member() {
     let addresses = ensemble.etcd();
     let addresses: Vec<&str> = addresses.iter().map(String::as_str).collect();
     let mut python = script("etcd_gateway.py", &addresses).unwrap();
-    python.hear("success", |line| line == "all well").unwrap();
+    python.wait_for_line("success", |line| line == "all well").unwrap();
     ensemble.stop().unwrap();
 }
 
@@ -40,9 +40,9 @@ fn the_go_clients_recipes_wrappers_and_naming_work_across_members() {
     let ensemble = Ensemble::start(3).unwrap();
     let mut recipes = go_program("recipes", &ensemble.etcd()).unwrap();
     for address in ensemble.etcd() {
-        recipes.hear("all of it", |line| line == format!("through {address}")).unwrap();
+        recipes.wait_for_line("all of it", |line| line == format!("through {address}")).unwrap();
     }
-    recipes.hear("success", |line| line == "all well").unwrap();
+    recipes.wait_for_line("success", |line| line == "all well").unwrap();
     ensemble.stop().unwrap();
 }
 
@@ -136,7 +136,7 @@ async fn administer(endpoints: &[String], mut one: Client, mut three: Client) {
     three.get("a", None).await.unwrap();
 }
 
-/// What other trials leave out: ranges in all shapes, interactive transactions and watches, measuring.
+/// What other tests leave out: ranges in all shapes, interactive transactions and watches, measuring.
 #[test]
 fn the_rest_of_etcdctl_works() {
     let ensemble = Ensemble::start(3).unwrap();
@@ -161,18 +161,18 @@ fn the_rest_of_etcdctl_works() {
     assert!(asked.contains("SUCCESS"), "{asked}");
 
     let mut watch = etcdctl_going_on(&all, &["watch", "-i"]).unwrap();
-    watch.tell("watch w --rev=2").unwrap();
-    watch.tell("progress").unwrap();
+    watch.write_line("watch w --rev=2").unwrap();
+    watch.write_line("progress").unwrap();
     call(&["put", "w", "seen"]);
-    watch.hear("the event", |line| line == "seen").unwrap();
+    watch.wait_for_line("the event", |line| line == "seen").unwrap();
     let command = ["watch", "w", "--rev=2", "--", "sh", "-c", "echo ran $ETCD_WATCH_VALUE"];
     let mut executing = etcdctl_going_on(&all, &command).unwrap();
-    executing.hear("the command's output", |line| line == "ran \"seen\"").unwrap();
+    executing.wait_for_line("the command's output", |line| line == "ran \"seen\"").unwrap();
 
     let granted = call(&["lease", "grant", "60"]);
     let lease = granted.split(' ').nth(1).unwrap();
     let mut keeping = etcdctl_going_on(&all, &["lease", "keep-alive", lease]).unwrap();
-    keeping.hear("a renewal", |line| line == format!("lease {lease} keepalived with TTL(60)")).unwrap();
+    keeping.wait_for_line("a renewal", |line| line == format!("lease {lease} keepalived with TTL(60)")).unwrap();
     assert!(call(&["version"]).contains("API version: 3.4"));
     ensemble.stop().unwrap();
 }
@@ -192,7 +192,7 @@ fn etcdctl_measures_the_memory_of_a_member() {
 fn conclave_etcd(arguments: &[&str], variables: &[(&str, &str)]) -> (Option<i32>, String) {
     let mut command = Command::new(binary());
     command.arg("etcd").args(arguments).envs(variables.iter().copied());
-    let Printed { code, output, errors, .. } = run(&mut command, "").unwrap();
+    let CommandOutput { code, output, errors, .. } = run(&mut command, "").unwrap();
     (code, format!("{output}{errors}"))
 }
 
@@ -210,13 +210,13 @@ fn a_write_needs_the_current_lock() {
     };
     // A holder that stalls, and loses its lock meanwhile to one that waits.
     let mut stalled = etcdctl_going_on(&ensemble.members()[0].etcd, &["lock", "name"]).unwrap();
-    let old_key = stalled.hear("its key", |_| true).unwrap();
+    let old_key = stalled.wait_for_line("its key", |_| true).unwrap();
     let old_token = token_of(&old_key);
     assert_eq!(put("first", &old_key, &old_token).0, Some(0));
     let mut waiting = etcdctl_going_on(&ensemble.members()[1].etcd, &["lock", "name"]).unwrap();
     let lease = old_key.strip_prefix("name/").unwrap();
     call(&["lease", "revoke", lease]);
-    let new_key = waiting.hear("its key", |_| true).unwrap();
+    let new_key = waiting.wait_for_line("its key", |_| true).unwrap();
     let (code, said) = put("stale", &old_key, &old_token);
     assert!(code == Some(3) && said.contains("is gone. Nothing was written"), "{code:?} {said}");
     assert_eq!(call(&["get", "guarded", "--print-value-only"]), "first\n");
@@ -339,7 +339,7 @@ fn a_new_leader_gives_a_short_lease_its_full_time() {
     );
     // Nobody keeps it alive: it ends all the same.
     while remaining() >= 0 {
-        assert!(begin.elapsed() < PATIENCE, "the lease does not end");
+        assert!(begin.elapsed() < WAIT_TIMEOUT, "the lease does not end");
         std::thread::sleep(Duration::from_millis(100));
     }
 }
@@ -360,7 +360,7 @@ fn a_member_that_stood_still_revokes_nothing() {
         // Who can reach a leader keeps the lease alive; the owner on a member alone stands still with it.
         let keeper = (members > 1).then(|| {
             let mut keeper = etcdctl_going_on(&other.etcd, &["lease", "keep-alive", lease]).unwrap();
-            keeper.hear("a renewal by another leader", |line| line.contains("keepalived")).unwrap();
+            keeper.wait_for_line("a renewal by another leader", |line| line.contains("keepalived")).unwrap();
             keeper
         });
         // Longer than the lease may be silent: time is what this is about.
@@ -370,7 +370,7 @@ fn a_member_that_stood_still_revokes_nothing() {
             keeper.unwrap_or_else(|| etcdctl_going_on(&leader.etcd, &["lease", "keep-alive", lease]).unwrap());
         let mut renewals = 0;
         keeper
-            .hear("renewals", |line| {
+            .wait_for_line("renewals", |line| {
                 assert!(line.contains(&format!("keepalived with TTL({TTL})")), "{line}");
                 renewals += 1;
                 renewals > 3

@@ -6,7 +6,7 @@ use std::process::Command;
 use conclave_trials::clients::etcdctl;
 use conclave_trials::ensemble::Ensemble;
 use conclave_trials::etcd::server::RealServer;
-use conclave_trials::process::{Printed, run, send, wait_gone};
+use conclave_trials::process::{CommandOutput, run, send, wait_gone};
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -68,13 +68,13 @@ fn revision(server: &str) -> u64 {
     read["header"]["revision"].as_u64().unwrap()
 }
 
-fn import(source: &Path, backup: &Path) -> Printed {
+fn import(source: &Path, backup: &Path) -> CommandOutput {
     conclave(&["import", "etcd", text(source), "--output", text(backup)])
 }
 
 /// Imports the data of a killed server. Its log may have changes that its database lacks. The command says so then, and that the
 /// server must run once more, for a snapshot.
-fn import_killed(folder: &Path, backup: &Path) -> Printed {
+fn import_killed(folder: &Path, backup: &Path) -> CommandOutput {
     let imported = import(&folder.join("data"), backup);
     if imported.success {
         return imported;
@@ -130,7 +130,7 @@ fn data_of_a_real_etcd_become_an_ensemble_and_go_back() {
     new.kill(&member.name).unwrap();
     std::fs::remove_dir_all(&member.data).unwrap();
     well(&["snapshot", "restore", text(&path("killed")), "--config", text(&member.config)]);
-    new.bring_back(&member.name).unwrap();
+    new.restart(&member.name).unwrap();
     new.leader_known_by(&member.name).unwrap();
     assert_eq!(seen(&member.etcd), expected);
 

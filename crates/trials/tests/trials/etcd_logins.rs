@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use conclave_trials::PATIENCE;
+use conclave_trials::WAIT_TIMEOUT;
 use conclave_trials::ensemble::Ensemble;
 use conclave_trials::etcd::wire::etcdserverpb::AuthUserAddRequest;
 use conclave_trials::etcd::wire::etcdserverpb::auth_client::AuthClient;
@@ -56,7 +56,7 @@ async fn many_logins_after_a_failover_cost_few_password_checks() {
     }
     let login = |number: usize| log_in(addresses[number % addresses.len()].clone(), format!("user{}", number % USERS));
     let mut logins: JoinSet<_> = (0..LOGINS).map(login).collect();
-    while let Some(done) = timeout(PATIENCE, logins.join_next()).await.unwrap() {
+    while let Some(done) = timeout(WAIT_TIMEOUT, logins.join_next()).await.unwrap() {
         done.unwrap().unwrap();
     }
     // All threads of a member may check the same user at once.
@@ -83,9 +83,9 @@ async fn writes_go_on_while_logins_wait() {
             sleep(PAUSE).await;
         }
     };
-    timeout(PATIENCE, all_threads_work).await.unwrap();
+    timeout(WAIT_TIMEOUT, all_threads_work).await.unwrap();
     for _ in 0..20 {
-        timeout(PATIENCE, root.put("probe", "", None)).await.unwrap().unwrap();
+        timeout(WAIT_TIMEOUT, root.put("probe", "", None)).await.unwrap().unwrap();
     }
     assert!(logins.try_join_next().is_none(), "all logins still wait");
     assert_eq!(checked(&addresses).unwrap(), before + THREADS);

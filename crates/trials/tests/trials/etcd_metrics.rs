@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use conclave_trials::ensemble::Ensemble;
-use conclave_trials::{PATIENCE, admin};
+use conclave_trials::{WAIT_TIMEOUT, admin};
 use etcd_client::{AlarmAction, AlarmType, Client, GetOptions, WatchOptions};
 
 /// All names of the reference but those that `docs/etcd.md` says there is nothing behind.
@@ -146,7 +146,7 @@ impl Page {
 
 /// Asks for the page until it is as it will be.
 fn page_when(endpoint: &str, what: &str, wanted: impl Fn(&Page) -> bool) -> Page {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         let page = Page::of(endpoint);
         if wanted(&page) {
@@ -228,7 +228,7 @@ async fn the_metrics_of_etcd_count_what_happened() {
             && page.sum("etcd_network_disconnected_peers_total") >= 1.0
             && page.sum("etcd_network_peer_sent_failures_total") >= 2.0
     });
-    ensemble.bring_back(follower).unwrap();
+    ensemble.restart(follower).unwrap();
     ensemble.stop().unwrap();
 }
 

@@ -41,7 +41,7 @@ fn etcdctl_everyday(endpoint: &str, name: &str) {
     call(&["del", &key("w/1")]);
     let mut events = Vec::new();
     watch
-        .hear("two events", |line| {
+        .wait_for_line("two events", |line| {
             events.push(line.to_owned());
             events.len() == 6
         })
@@ -125,7 +125,7 @@ fn zkcli_everyday(server: &str, name: &str) {
 fn kazoo_works_against_each_member() {
     let ensemble = Ensemble::start(3).unwrap();
     let mut kazoo = script("everyday.py", &[&ensemble.zookeeper()]).unwrap();
-    kazoo.hear("success", |line| line == "all well").unwrap();
+    kazoo.wait_for_line("success", |line| line == "all well").unwrap();
     ensemble.stop().unwrap();
 }
 

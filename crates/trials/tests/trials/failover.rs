@@ -2,7 +2,7 @@
 
 use conclave_trials::clients::script;
 use conclave_trials::ensemble::{Ensemble, Member};
-use conclave_trials::load::{Load, Promised, SESSION, connect_zookeeper, open};
+use conclave_trials::load::{AcknowledgedWrites, Load, SESSION, connect_zookeeper, open};
 use conclave_trials::process::Process;
 use etcd_client::{Client, PutOptions};
 use tokio::sync::watch;
@@ -41,7 +41,7 @@ async fn killing_the_leader_loses_nothing_and_nobody() {
         load.advance(WRITES).await.unwrap();
         kazoo.advance(WRITES);
         lease.kept_again().await;
-        ensemble.bring_back(&leader).unwrap();
+        ensemble.restart(&leader).unwrap();
         ensemble.leader_known_by(&leader).unwrap();
     }
 
@@ -63,7 +63,7 @@ async fn killing_all_members_at_once_loses_nothing() {
         for name in &names {
             ensemble.kill(name).unwrap();
         }
-        ensemble.bring_back_together(&names.each_ref().map(String::as_str)).unwrap();
+        ensemble.restart_together(&names.each_ref().map(String::as_str)).unwrap();
         // The writers find the ensemble again by themselves.
         load.advance(WRITES).await.unwrap();
     }
@@ -71,7 +71,7 @@ async fn killing_all_members_at_once_loses_nothing() {
     for name in &names {
         ensemble.kill(name).unwrap();
     }
-    ensemble.bring_back_together(&names.each_ref().map(String::as_str)).unwrap();
+    ensemble.restart_together(&names.each_ref().map(String::as_str)).unwrap();
     for name in &names {
         ensemble.leader_known_by(name).unwrap();
     }
@@ -84,7 +84,7 @@ fn other_than(ensemble: &Ensemble, name: &str) -> String {
     other.expect("there are three members").name.clone()
 }
 
-async fn check_everywhere(promised: &Promised, members: &[Member]) {
+async fn check_everywhere(promised: &AcknowledgedWrites, members: &[Member]) {
     for member in members {
         promised.check(&member.name, &member.etcd, &member.zookeeper).await.unwrap();
     }
@@ -129,7 +129,7 @@ impl Kazoo {
     fn start(ensemble: &Ensemble) -> Kazoo {
         let mut process =
             script("session.py", &[&ensemble.zookeeper(), "/load-kazoo", &SESSION.as_secs().to_string()]).unwrap();
-        let line = process.hear("a session", |line| line.starts_with("session ")).unwrap();
+        let line = process.wait_for_line("a session", |line| line.starts_with("session ")).unwrap();
         Kazoo { process, session: line.replace("session ", ""), acknowledged: Vec::new() }
     }
 
@@ -140,7 +140,7 @@ impl Kazoo {
         }
         let goal = self.acknowledged.len() + usize::try_from(further).unwrap();
         while self.acknowledged.len() < goal {
-            let line = self.process.hear("a further line", |_| true).unwrap();
+            let line = self.process.wait_for_line("a further line", |_| true).unwrap();
             self.heard(&line);
         }
     }
@@ -153,12 +153,12 @@ impl Kazoo {
     }
 
     /// The session is the same; what it was promised joins the rest.
-    fn stop(mut self, promised: &mut Promised) {
-        self.process.tell("stop").unwrap();
+    fn stop(mut self, promised: &mut AcknowledgedWrites) {
+        self.process.write_line("stop").unwrap();
         let still = format!("still {}", self.session);
         let mut lines = Vec::new();
         self.process
-            .hear("the same session", |line| {
+            .wait_for_line("the same session", |line| {
                 lines.push(line.to_owned());
                 line == still
             })

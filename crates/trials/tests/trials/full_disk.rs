@@ -6,7 +6,7 @@ use conclave_trials::clients::etcdctl;
 use conclave_trials::ensemble::{Ensemble, Member};
 use conclave_trials::load::Load;
 use conclave_trials::small_disk::SmallDisk;
-use conclave_trials::{PATIENCE, admin, process};
+use conclave_trials::{WAIT_TIMEOUT, admin, process};
 use etcd_client::{Client, DeleteOptions, GetOptions};
 use serde_json::Value;
 
@@ -49,7 +49,7 @@ impl Writer {
 
     /// Puts the next value. False if there is no space for it; what fails otherwise, while leadership changes, is put again.
     async fn put(&mut self) -> bool {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         loop {
             let Err(problem) = self.client.put(key(self.next), value(self.next), None).await else {
                 self.next += 1;
@@ -66,7 +66,7 @@ impl Writer {
     /// Looks whether all that was put is there. A read that met a member that is gone is tried again: the client takes the
     /// members in turn.
     async fn check(&mut self) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         for number in 0..self.next {
             let found = loop {
                 match self.client.get(key(number), None).await {
@@ -102,8 +102,8 @@ async fn a_leader_on_a_full_disk_hands_over_and_goes_on_by_itself_when_there_is_
     let name = ensemble.leader_known_by("m1").unwrap();
     ensemble.kill(&name).unwrap();
     let disk = SmallDisk::over(&ensemble.member(&name).data, 32 << 20).unwrap();
-    ensemble.bring_back(&name).unwrap();
-    ensemble.wait_for_standing(&name, "voter").unwrap();
+    ensemble.restart(&name).unwrap();
+    ensemble.wait_for_role(&name, "voter").unwrap();
     ensemble.make_leader(&name).unwrap();
     let full = ensemble.member(&name).clone();
     let mut writer = Writer::to(&ensemble.etcd()).await;
@@ -216,7 +216,7 @@ async fn a_write_that_fails_stops_the_member_with_its_file_and_offset_and_nothin
     process::limit_file_size(ensemble.member(&name).pid, 100_000).unwrap();
     let mut writer = Writer::to(&ensemble.etcd()).await;
     let gone = ensemble.member(&name).pid;
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     while process::is_there(gone).unwrap() {
         assert!(Instant::now() < deadline, "{name} goes on beyond the limit");
         assert!(writer.put().await);
@@ -231,7 +231,7 @@ async fn a_write_that_fails_stops_the_member_with_its_file_and_offset_and_nothin
     let promised = load.stop().await.unwrap();
     writer.check().await;
 
-    ensemble.bring_back(&name).unwrap();
+    ensemble.restart(&name).unwrap();
     let member = ensemble.member(&name).clone();
     let other = ensemble.members().iter().find(|other| other.name != name).unwrap().clone();
     wait_for_words("the diary", || diary(&member), &["File too large"]);

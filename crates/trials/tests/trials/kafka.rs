@@ -21,14 +21,14 @@ fn brokers_lose_nothing_when_a_broker_and_the_leading_member_are_killed() {
     ensemble.kill(&leader).unwrap();
     ask(&mut client, WRITES).unwrap();
     // It registers anew, which takes a leader.
-    brokers.bring_back(&[1]).unwrap();
+    brokers.restart(&[1]).unwrap();
     assert_eq!(ask(&mut client, "transactions numbers 6").unwrap(), "done");
     ask(&mut client, WRITES).unwrap();
 
     let wrote = ask(&mut client, "stop").unwrap();
     let count = wrote.strip_prefix("wrote ").unwrap();
     assert_eq!(ask(&mut client, "read numbers").unwrap(), format!("read {count}, missing 0, aborted 0"));
-    ensemble.bring_back(&leader).unwrap();
+    ensemble.restart(&leader).unwrap();
     ensemble.stop().unwrap();
 }
 

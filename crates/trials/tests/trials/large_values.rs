@@ -1,6 +1,6 @@
 //! Values of 17 and 50 MiB on their whole way: through a follower, the log, a watch, a read, snapshots and a restart.
 
-use conclave_trials::PATIENCE;
+use conclave_trials::WAIT_TIMEOUT;
 use conclave_trials::ensemble::Ensemble;
 use etcd_client::{Client, GetOptions, KvClient, PutOptions, WatchOptions};
 
@@ -43,7 +43,7 @@ async fn values_up_to_the_limit_of_requests_are_written_watched_saved_and_read_a
         let put = keys.put("key", value.clone(), Some(PutOptions::new().with_prev_key())).await.unwrap();
         assert!(put.prev_key().map(etcd_client::KeyValue::value) == before, "the value before");
         revisions.push(put.header().unwrap().revision());
-        let told = tokio::time::timeout(PATIENCE, events.message()).await.unwrap().unwrap().unwrap();
+        let told = tokio::time::timeout(WAIT_TIMEOUT, events.message()).await.unwrap().unwrap().unwrap();
         let event = &told.events()[0];
         assert!(event.kv().unwrap().value() == value && event.prev_kv().map(etcd_client::KeyValue::value) == before);
         before = Some(value);
@@ -63,7 +63,7 @@ async fn values_up_to_the_limit_of_requests_are_written_watched_saved_and_read_a
     for name in names {
         ensemble.kill(name).unwrap();
     }
-    ensemble.bring_back_together(&names).unwrap();
+    ensemble.restart_together(&names).unwrap();
     for member in ensemble.members() {
         ensemble.leader_known_by(&member.name).unwrap();
         let mut keys = keys_at(&member.etcd).await;

@@ -12,7 +12,7 @@ use conclave_trials::fill::{Fill, fill as fill_keys};
 use conclave_trials::process::{Process, send, wait_gone};
 use conclave_trials::zookeeper::live::{Finish, take_over};
 use conclave_trials::zookeeper::server::classes;
-use conclave_trials::{PATIENCE, admin, binary};
+use conclave_trials::{WAIT_TIMEOUT, admin, binary};
 use etcd_client::Client as EtcdClient;
 use rustix::process::Signal;
 use serde_json::Value;
@@ -35,7 +35,7 @@ fn stage(member: &Member, protocol: &str) -> String {
 }
 
 fn wait_for_stage(member: &Member, protocol: &str, wanted: &str) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     while stage(member, protocol) != wanted {
         assert!(Instant::now() < deadline, "{} does not say {wanted:?}", member.name);
         std::thread::sleep(Duration::from_millis(20));
@@ -77,7 +77,7 @@ impl Writer {
 
     async fn advance(&mut self, further: u64) {
         let goal = *self.acknowledged.borrow() + further;
-        let reached = timeout(PATIENCE, self.acknowledged.wait_for(|acknowledged| *acknowledged >= goal)).await;
+        let reached = timeout(WAIT_TIMEOUT, self.acknowledged.wait_for(|acknowledged| *acknowledged >= goal)).await;
         assert!(matches!(reached, Ok(Ok(_))), "the writer does not get on");
     }
 
@@ -125,8 +125,8 @@ async fn clients_of_a_running_etcd_go_on_with_an_ensemble() {
     let mut follower = follow(&source, &new);
     let leader = new.leader_known_by(&second.name).unwrap();
     new.kill(&leader).unwrap();
-    follower.hear("end of the copy", |line| line.starts_with("following ")).unwrap();
-    new.bring_back(&leader).unwrap();
+    follower.wait_for_line("end of the copy", |line| line.starts_with("following ")).unwrap();
+    new.restart(&leader).unwrap();
     drop(follower);
 
     let members: Vec<&str> = new.members().iter().flat_map(|member| ["--admin", member.admin.as_str()]).collect();
@@ -144,7 +144,7 @@ async fn clients_of_a_running_etcd_go_on_with_an_ensemble() {
     let last = log_key(written - 1);
     let mut seen = Vec::new();
     watcher
-        .hear("last change", |line| {
+        .wait_for_line("last change", |line| {
             seen.extend(line.starts_with("log/").then(|| line.to_owned()));
             line == last
         })

@@ -13,7 +13,7 @@ use conclave_trials::process::run;
 use conclave_trials::zookeeper::connection::{Connection, Session};
 use conclave_trials::zookeeper::nodes::create;
 use conclave_trials::zookeeper::request::{Place, Request};
-use conclave_trials::{PATIENCE, admin, binary};
+use conclave_trials::{WAIT_TIMEOUT, admin, binary};
 use serde_json::{Value, json};
 
 use crate::backups::refused;
@@ -21,7 +21,7 @@ use crate::storage::{text, well};
 
 /// Waits until an attempt succeeds: a member opens its ports a moment after the load.
 fn once_served<T>(mut attempt: impl FnMut() -> anyhow::Result<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         match attempt() {
             Ok(result) => return result,
@@ -182,7 +182,7 @@ fn a_load_replaces_one_protocol_and_the_others_notice_nothing() {
     let (backup, saved_keys) = (save(&ensemble, "backup"), keys(member));
     client.ask(&create(1, "/later", Some(b""), 0, 0)).unwrap();
     let mut watcher = etcdctl_going_on(&member.etcd, &["watch", "--prefix", "", "--rev", first]).unwrap();
-    watcher.hear("the first key", |line| line == "key").unwrap();
+    watcher.wait_for_line("the first key", |line| line == "key").unwrap();
 
     assert!(refused(&loading(member, &backup, "zookeeper", &["--yes"])).contains("add --replace"));
     assert!(refused(&loading(member, &backup, "kafka", &["--yes"])).contains("has no data of kafka"));
@@ -198,7 +198,7 @@ fn a_load_replaces_one_protocol_and_the_others_notice_nothing() {
     assert_eq!(["/saved", "/saved/lock", "/later"].map(|path| node(&mut client, path).is_ok()), [true, false, false]);
     assert!(!Connection::open(&member.zookeeper, old_session, 40_000).is_ok_and(|(_, new)| new.id == old_session.id));
     etcdctl(&member.etcd, &["put", "second", "value"], "").unwrap();
-    watcher.hear("the second key", |line| line == "second").unwrap();
+    watcher.wait_for_line("the second key", |line| line == "second").unwrap();
     assert!(etcdctl(&member.etcd, &["get", "key", "--rev", first], "").unwrap().contains("key"));
 
     // And the other way round.
@@ -252,7 +252,7 @@ mod slow {
         let mut command = Command::new(binary());
         let mut load =
             Process::start("load", command.args(loading(member, backup, "etcd", &["--replace", "--yes"]))).unwrap();
-        load.hear(words, |line| line.starts_with(words)).unwrap();
+        load.wait_for_line(words, |line| line.starts_with(words)).unwrap();
         // It may have ended by now.
         let _ = load.signal(Signal::KILL);
     }
@@ -286,7 +286,7 @@ mod slow {
         IS_OVER.store(true, Ordering::Relaxed);
         let seen = reader.join().unwrap();
         assert!(seen.is_subset(&[KEYS, KEYS + 1].into()), "{seen:?}");
-        ensemble.bring_back("m1").unwrap();
+        ensemble.restart("m1").unwrap();
         wait_for_new_keys(&members[0]);
     }
 

@@ -7,7 +7,7 @@ use std::process::Command;
 
 use conclave_trials::binary;
 use conclave_trials::ensemble::STEADY;
-use conclave_trials::process::{Printed, Process, run};
+use conclave_trials::process::{CommandOutput, Process, run};
 use tempfile::TempDir;
 
 pub(crate) const HOSTS: [&str; 3] = ["10.0.0.1", "10.0.0.2", "10.0.0.3"];
@@ -73,7 +73,7 @@ impl Machines {
         let mut unshare = Command::new("unshare");
         unshare.args(["--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]);
         let mut holder = Process::start("the machines", unshare.args(["sh", "-c", "echo ready; exec cat"])).unwrap();
-        holder.hear("namespaces, which take the rights of root", |line| line == "ready").unwrap();
+        holder.wait_for_line("namespaces, which take the rights of root", |line| line == "ready").unwrap();
         let machines = Machines { holder, folder };
         machines.succeeds(&format!("{SYSTEM}for host in {}; do{MACHINE}done", HOSTS.join(" ")));
         machines.install("ssh", SSH);
@@ -89,7 +89,7 @@ impl Machines {
     }
 
     /// Runs commands in a shell on the workstation, up to the first that fails.
-    pub(crate) fn shell(&self, commands: &str, input: &str) -> Printed {
+    pub(crate) fn shell(&self, commands: &str, input: &str) -> CommandOutput {
         let (holder, folder) = (self.holder.number(), self.folder.path().display());
         let mut enter = Command::new("nsenter");
         enter.args([
@@ -107,7 +107,7 @@ impl Machines {
 
     /// All that commands print, which must succeed.
     pub(crate) fn succeeds(&self, commands: &str) -> String {
-        let Printed { success, output, errors, .. } = self.shell(commands, "");
+        let CommandOutput { success, output, errors, .. } = self.shell(commands, "");
         assert!(success, "{commands}\n{output}{errors}");
         output + &errors
     }
@@ -125,7 +125,7 @@ impl Drop for Machines {
     }
 }
 
-/// In the place of systemd: the command of the unit, as its user. The member gets the election timeouts of all other trials.
+/// In the place of systemd: the command of the unit, as its user. The member gets the election timeouts of all other tests.
 fn start_of_the_unit() -> String {
     let value = |key: &str| UNIT.lines().find_map(|line| line.strip_prefix(key)).unwrap();
     let (user, command) = (value("User="), value("ExecStart=").replace("/usr/local/bin", "/run/bin"));

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use conclave_trials::PATIENCE;
+use conclave_trials::WAIT_TIMEOUT;
 use conclave_trials::ensemble::Ensemble;
 use conclave_trials::load::Load;
 use serde_json::Value;
@@ -71,7 +71,7 @@ async fn a_dead_member_is_replaced_and_the_leader_itself_removed() {
 fn what_may_not_be_is_refused_and_a_preferred_member_leads() {
     let mut ensemble = Ensemble::start(1).unwrap();
     ensemble.start_new("m2", &["--learner"]).unwrap();
-    ensemble.wait_for_standing("m2", "learner").unwrap();
+    ensemble.wait_for_role("m2", "learner").unwrap();
     let refused = |arguments: &[&str]| ensemble.member_command(arguments).unwrap_err().to_string();
     let address = ensemble.member("m1").admin.clone();
     let same = format!("peer={address}");
@@ -88,7 +88,7 @@ fn what_may_not_be_is_refused_and_a_preferred_member_leads() {
     wait_for_standings(&ensemble, &[("m1", "voter"), ("m2", "learner")]);
 
     // Refused until it has the whole log, which nobody but the leader sees coming.
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     while let Err(refusal) = ensemble.member_command(&["promote", "m2"]) {
         assert!(refusal.to_string().contains("member 2 is not caught up yet"), "{refusal}");
         assert!(Instant::now() < deadline, "{refusal}");
@@ -124,7 +124,7 @@ async fn a_member_that_was_away_while_all_others_were_replaced_comes_back() {
     for name in ["m1", "m2"] {
         ensemble.remove(name).unwrap();
     }
-    ensemble.bring_back("m3").unwrap();
+    ensemble.restart("m3").unwrap();
     let member = ensemble.member("m3");
     before.check("m3", &member.etcd, &member.zookeeper).await.unwrap();
     let leader = ensemble.leader_known_by("m3").unwrap();

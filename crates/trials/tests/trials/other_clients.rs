@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use conclave_trials::clients::{etcdctl, script};
 use conclave_trials::ensemble::Ensemble;
 use conclave_trials::process::Process;
-use conclave_trials::{PATIENCE, free_addresses};
+use conclave_trials::{WAIT_TIMEOUT, free_addresses};
 
 #[test]
 fn a_c_core_client_calls_with_several_addresses_and_compressed() {
@@ -19,7 +19,7 @@ fn a_c_core_client_calls_with_several_addresses_and_compressed() {
     let addresses = ensemble.etcd();
     let addresses: Vec<&str> = addresses.iter().map(String::as_str).collect();
     let mut python = script("etcd_addresses.py", &addresses).unwrap();
-    python.hear("success", |line| line == "all well").unwrap();
+    python.wait_for_line("success", |line| line == "all well").unwrap();
     ensemble.stop().unwrap();
 }
 
@@ -27,7 +27,7 @@ fn a_c_core_client_calls_with_several_addresses_and_compressed() {
 fn kazoo_creates_its_own_nodes_reads_long_lists_and_meets_a_full_server() {
     let ensemble = Ensemble::start_with(3, &["quota.hard_bytes=24MiB"]).unwrap();
     let mut python = script("kazoo_limits.py", &[&ensemble.zookeeper(), "/kazoo"]).unwrap();
-    python.hear("success", |line| line == "all well").unwrap();
+    python.wait_for_line("success", |line| line == "all well").unwrap();
     ensemble.stop().unwrap();
 }
 
@@ -57,7 +57,7 @@ fn haproxy_finds_every_member_healthy_by_its_plain_check() {
 
 /// Waits until so many servers have answered a check with success. One that answers anything else is a failure.
 fn wait_for_checks(socket: &Path, servers: usize) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         let table = statistics(socket).unwrap_or_default();
         assert!(!table.contains(",L7STS,"), "a check was answered with an error:\n{table}");

@@ -133,7 +133,7 @@ fn the_health_check_of_the_image_works_with_the_example() {
     let mut serve = Command::new("sh");
     serve.args(["-c", "exec \"$@\" 2>&1", "sh"]).arg(binary()).args(["serve", "--config"]).arg(&file);
     let mut member = Process::start("m1", serve.args(["--parent", &std::process::id().to_string()])).unwrap();
-    member.hear("its start", |line| line.contains("started") && line.contains("ports")).unwrap();
+    member.wait_for_line("its start", |line| line.contains("started") && line.contains("ports")).unwrap();
     let alive = ask(check);
     assert!(alive.success && alive.output.starts_with("m1 is alive"), "{alive:?}");
     let ready = ask(&["health".to_owned(), "--config".to_owned()]);

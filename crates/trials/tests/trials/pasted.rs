@@ -54,7 +54,7 @@ fn welcome(data: &Path, settings: &[String]) -> Vec<String> {
         lines.push(line.to_owned());
         line.ends_with("Ctrl-C stops all members.")
     };
-    dev.hear("the end of the welcome", is_last).unwrap();
+    dev.wait_for_line("the end of the welcome", is_last).unwrap();
     dev.signal(Signal::TERM).unwrap();
     assert!(dev.ended().unwrap().0.success());
     lines

@@ -1,12 +1,12 @@
-//! What people build on etcd, by the Rust client and by the Go client's own recipes, while leaders are killed: a lock is held
-//! by one, an office too, no update is lost, and whoever watches is told everything.
+//! Recipes on etcd, by the Rust client and by the Go client, while leaders are killed: locks and elections have one holder, no
+//! update is lost, and watches miss nothing.
 
 use std::future::Future;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
-use conclave_trials::PATIENCE;
+use conclave_trials::WAIT_TIMEOUT;
 use conclave_trials::clients::go_program;
 use conclave_trials::ensemble::Ensemble;
 use conclave_trials::process::Process;
@@ -27,7 +27,7 @@ const LEASE: i64 = 15;
 const PAUSE: Duration = Duration::from_millis(10);
 
 /// What the workers of a test share.
-struct Scene {
+struct Shared {
     endpoints: Vec<String>,
     stop: watch::Sender<bool>,
     achieved: watch::Sender<u64>,
@@ -37,7 +37,7 @@ struct Scene {
     token: AtomicI64,
 }
 
-impl Scene {
+impl Shared {
     fn goes_on(&self) -> bool {
         !*self.stop.borrow()
     }
@@ -49,7 +49,7 @@ impl Scene {
     async fn further(&self) {
         let goal = *self.achieved.borrow() + FURTHER;
         let mut achieved = self.achieved.subscribe();
-        let reached = tokio::time::timeout(PATIENCE, achieved.wait_for(|count| *count >= goal)).await;
+        let reached = tokio::time::timeout(WAIT_TIMEOUT, achieved.wait_for(|count| *count >= goal)).await;
         reached.expect("the workers stand still, or one of them met a broken promise").unwrap();
     }
 
@@ -71,19 +71,19 @@ impl Scene {
 }
 
 /// An ensemble, and workers at work.
-struct Trial<T> {
+struct Scenario<T> {
     ensemble: Ensemble,
-    scene: Arc<Scene>,
+    scene: Arc<Shared>,
     tasks: Vec<JoinHandle<T>>,
 }
 
-impl<T: Send + 'static> Trial<T> {
-    fn start<F>(workers: i64, work: impl Fn(Arc<Scene>, i64) -> F) -> Trial<T>
+impl<T: Send + 'static> Scenario<T> {
+    fn start<F>(workers: i64, work: impl Fn(Arc<Shared>, i64) -> F) -> Scenario<T>
     where
         F: Future<Output = T> + Send + 'static,
     {
         let ensemble = Ensemble::start(3).unwrap();
-        let scene = Arc::new(Scene {
+        let scene = Arc::new(Shared {
             endpoints: ensemble.etcd(),
             stop: watch::Sender::new(false),
             achieved: watch::Sender::new(0),
@@ -91,24 +91,24 @@ impl<T: Send + 'static> Trial<T> {
             token: AtomicI64::new(0),
         });
         let tasks = (1..=workers).map(|me| tokio::spawn(work(scene.clone(), me))).collect();
-        Trial { ensemble, scene, tasks }
+        Scenario { ensemble, scene, tasks }
     }
 
     /// Kills leaders while the workers work, then stops these; what each came to.
     async fn kill_leaders(&mut self) -> Vec<T> {
-        let Trial { ensemble, scene, tasks } = self;
+        let Scenario { ensemble, scene, tasks } = self;
         scene.further().await;
         for _ in 0..KILLS {
             let leader = ensemble.leader_known_by("m1").unwrap();
             ensemble.kill(&leader).unwrap();
             scene.further().await;
-            ensemble.bring_back(&leader).unwrap();
+            ensemble.restart(&leader).unwrap();
             ensemble.leader_known_by(&leader).unwrap();
         }
         scene.stop.send_replace(true);
         let mut outcomes = Vec::new();
         for task in tasks.drain(..) {
-            outcomes.push(tokio::time::timeout(PATIENCE, task).await.expect("a worker does not stop").unwrap());
+            outcomes.push(tokio::time::timeout(WAIT_TIMEOUT, task).await.expect("a worker does not stop").unwrap());
         }
         outcomes
     }
@@ -127,7 +127,7 @@ macro_rules! until_done {
 }
 
 /// A lease that is kept alive until the test ends; it must never be found to have ended.
-async fn lease(scene: &Arc<Scene>) -> i64 {
+async fn lease(scene: &Arc<Shared>) -> i64 {
     let client = scene.client().await;
     let id = until_done!(client.lease_client().grant(LEASE, None)).id();
     let scene = scene.clone();
@@ -155,14 +155,14 @@ async fn number(client: &Client, key: &str) -> (u64, i64) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lock_is_never_held_twice_under_leader_kills() {
-    let mut trial = Trial::start(4, take_turns);
-    let held: Vec<u64> = trial.kill_leaders().await;
-    assert_eq!(number(&trial.scene.client().await, "guarded").await.0, held.iter().sum::<u64>(), "{held:?}");
-    trial.ensemble.stop().unwrap();
+    let mut scenario = Scenario::start(4, take_turns);
+    let held: Vec<u64> = scenario.kill_leaders().await;
+    assert_eq!(number(&scenario.scene.client().await, "guarded").await.0, held.iter().sum::<u64>(), "{held:?}");
+    scenario.ensemble.stop().unwrap();
 }
 
 /// Takes the lock again and again. Its holder adds one to a number, by a read and a write that is fenced.
-async fn take_turns(scene: Arc<Scene>, me: i64) -> u64 {
+async fn take_turns(scene: Arc<Shared>, me: i64) -> u64 {
     let client = scene.client().await;
     let lease = lease(&scene).await;
     let options = LockOptions::new().with_lease(lease);
@@ -193,12 +193,12 @@ async fn take_turns(scene: Arc<Scene>, me: i64) -> u64 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nobody_is_elected_beside_another_under_leader_kills() {
-    let mut trial = Trial::start(3, run_for_office);
-    trial.kill_leaders().await;
-    trial.ensemble.stop().unwrap();
+    let mut scenario = Scenario::start(3, run_for_office);
+    scenario.kill_leaders().await;
+    scenario.ensemble.stop().unwrap();
 }
 
-async fn run_for_office(scene: Arc<Scene>, me: i64) {
+async fn run_for_office(scene: Arc<Shared>, me: i64) {
     let client = scene.client().await;
     let lease = lease(&scene).await;
     let name = me.to_string();
@@ -222,10 +222,10 @@ async fn run_for_office(scene: Arc<Scene>, me: i64) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_update_is_lost_and_all_are_told_under_leader_kills() {
-    let mut trial = Trial::start(4, count_up);
-    let told = tokio::spawn(hear_all(trial.scene.clone()));
-    let outcomes = trial.kill_leaders().await;
-    let client = trial.scene.client().await;
+    let mut scenario = Scenario::start(4, count_up);
+    let told = tokio::spawn(hear_all(scenario.scene.clone()));
+    let outcomes = scenario.kill_leaders().await;
+    let client = scenario.scene.client().await;
     let (last, _) = number(&client, "counter").await;
     let unknown: usize = outcomes.iter().map(|outcome| outcome.unknown).sum();
     let mut written: Vec<u64> = outcomes.into_iter().flat_map(|outcome| outcome.written).collect();
@@ -235,9 +235,9 @@ async fn no_update_is_lost_and_all_are_told_under_leader_kills() {
     assert!(range.contains(&usize::try_from(last).unwrap()), "{range:?} updates led to {last}");
     // Not followed by any other: with it the watcher has heard all.
     until_done!(client.kv_client().put("counter", END, None));
-    let told = tokio::time::timeout(PATIENCE, told).await.expect("the watcher was not told the end").unwrap();
+    let told = tokio::time::timeout(WAIT_TIMEOUT, told).await.expect("the watcher was not told the end").unwrap();
     assert_eq!(told, (1..=last).collect::<Vec<u64>>());
-    trial.ensemble.stop().unwrap();
+    scenario.ensemble.stop().unwrap();
 }
 
 /// What is written behind the last number.
@@ -253,7 +253,7 @@ struct Counted {
 }
 
 /// Compare and swap: the number that is there, and one more if it is still there.
-async fn count_up(scene: Arc<Scene>, _: i64) -> Counted {
+async fn count_up(scene: Arc<Shared>, _: i64) -> Counted {
     let client = scene.client().await;
     let mut counted = Counted::default();
     while scene.goes_on() {
@@ -277,7 +277,7 @@ async fn count_up(scene: Arc<Scene>, _: i64) -> Counted {
 
 /// All numbers that were written, in the order in which they were told, until the end; a watch that breaks goes on behind
 /// what was told last.
-async fn hear_all(scene: Arc<Scene>) -> Vec<u64> {
+async fn hear_all(scene: Arc<Shared>) -> Vec<u64> {
     let client = scene.client().await;
     let (mut told, mut next) = (Vec::new(), 1);
     loop {
@@ -301,7 +301,7 @@ async fn hear_all(scene: Arc<Scene>) -> Vec<u64> {
 fn the_go_clients_recipes_keep_their_promises_under_leader_kills() {
     let mut ensemble = Ensemble::start(3).unwrap();
     let mut recipes = go_program("concurrency", &ensemble.etcd()).unwrap();
-    recipes.hear("the recipes in quiet", |line| line == "quiet").unwrap();
+    recipes.wait_for_line("the recipes in quiet", |line| line == "quiet").unwrap();
     let mut counts = [0; 3];
     let mut advance = |recipes: &mut Process| {
         let goals = counts.map(|count| count + EACH);
@@ -313,18 +313,18 @@ fn the_go_clients_recipes_keep_their_promises_under_leader_kills() {
             }
             counts.iter().zip(goals).all(|(count, goal)| *count >= goal)
         };
-        recipes.hear("locks, elections and moves", all).unwrap();
+        recipes.wait_for_line("locks, elections and moves", all).unwrap();
     };
     advance(&mut recipes);
     for _ in 0..KILLS {
         let leader = ensemble.leader_known_by("m1").unwrap();
         ensemble.kill(&leader).unwrap();
         advance(&mut recipes);
-        ensemble.bring_back(&leader).unwrap();
+        ensemble.restart(&leader).unwrap();
         ensemble.leader_known_by(&leader).unwrap();
     }
-    recipes.tell("enough").unwrap();
-    recipes.hear("the end without a broken promise", |line| line == "all well").unwrap();
+    recipes.write_line("enough").unwrap();
+    recipes.wait_for_line("the end without a broken promise", |line| line == "all well").unwrap();
     ensemble.stop().unwrap();
 }
 

@@ -1,4 +1,4 @@
-//! What people build on ZooKeeper, while members are killed; and clients that prove who they are.
+//! Recipes on ZooKeeper while members are killed, and clients that authenticate.
 
 use std::fs;
 
@@ -16,7 +16,7 @@ const FURTHER: usize = 15;
 fn recipes_keep_their_promises_while_leaders_are_killed() {
     let mut ensemble = Ensemble::start(3).unwrap();
     let mut recipes = script("recipes.py", &[&ensemble.zookeeper()]).unwrap();
-    recipes.hear("the recipes in quiet", |line| line == "quiet").unwrap();
+    recipes.wait_for_line("the recipes in quiet", |line| line == "quiet").unwrap();
     while_leaders_are_killed(&mut ensemble, &mut recipes, ["held ", "won ", "taken "]);
     ensemble.stop().unwrap();
 }
@@ -26,7 +26,7 @@ fn go_zookeeper_keeps_its_promises_while_leaders_are_killed() {
     let mut ensemble = Ensemble::start(3).unwrap();
     let servers: Vec<String> = ensemble.members().iter().map(|member| member.zookeeper.clone()).collect();
     let mut locks = go_program("zookeeper", &servers).unwrap();
-    locks.hear("everything in quiet", |line| line == "quiet").unwrap();
+    locks.wait_for_line("everything in quiet", |line| line == "quiet").unwrap();
     while_leaders_are_killed(&mut ensemble, &mut locks, ["held ", "seen "]);
     ensemble.stop().unwrap();
 }
@@ -42,7 +42,7 @@ fn while_leaders_are_killed<const COUNTS: usize>(
     let mut advance = |program: &mut Process| {
         let goals = counts.map(|count| count + FURTHER);
         program
-            .hear("more of everything", |line| {
+            .wait_for_line("more of everything", |line| {
                 for (count, word) in counts.iter_mut().zip(words) {
                     if let Some(number) = line.strip_prefix(word) {
                         *count = number.parse::<usize>().unwrap().max(*count);
@@ -57,11 +57,11 @@ fn while_leaders_are_killed<const COUNTS: usize>(
         let leader = ensemble.leader_known_by("m1").unwrap();
         ensemble.kill(&leader).unwrap();
         advance(program);
-        ensemble.bring_back(&leader).unwrap();
+        ensemble.restart(&leader).unwrap();
         ensemble.leader_known_by(&leader).unwrap();
     }
-    program.tell("enough").unwrap();
-    program.hear("the end without a broken promise", |line| line == "all well").unwrap();
+    program.write_line("enough").unwrap();
+    program.wait_for_line("the end without a broken promise", |line| line == "all well").unwrap();
 }
 
 #[test]
@@ -70,7 +70,7 @@ fn the_c_client_works_against_each_member() {
     for member in ensemble.members() {
         let path = format!("/c-{}", member.name);
         let mut client = c_client(&member.zookeeper).unwrap();
-        client.hear("a session", |line| line.starts_with("Got a new session id: ")).unwrap();
+        client.wait_for_line("a session", |line| line.starts_with("Got a new session id: ")).unwrap();
         let answers = [
             (format!("create {path}"), format!("[{path}]: rc = 0")),
             (format!("set {path} two"), format!("{path}: rc = 0")),
@@ -80,10 +80,10 @@ fn the_c_client_works_against_each_member() {
             (format!("get {path}"), format!("{path}: rc = -101")),
         ];
         for (command, answer) in answers {
-            client.tell(&command).unwrap();
-            client.hear(&answer, |line| line.starts_with(&answer)).unwrap();
+            client.write_line(&command).unwrap();
+            client.wait_for_line(&answer, |line| line.starts_with(&answer)).unwrap();
         }
-        client.tell("quit").unwrap();
+        client.write_line("quit").unwrap();
         assert!(client.ended().unwrap().0.success());
     }
     ensemble.stop().unwrap();

@@ -1,4 +1,4 @@
-//! What is left to do when nothing else helps: a majority that is lost for good, and yesterday's state.
+//! Disaster recovery: a majority that is lost for good, and a restore to an earlier time.
 
 use std::fs::OpenOptions;
 use std::io::Write as _;
@@ -44,7 +44,7 @@ async fn one_survivor_becomes_a_new_ensemble_and_the_lost_are_refused() {
     let done = well(&["member", "recover-majority", "--yes", "--config", text(&survivor.config)]);
     assert!(done.contains("m1 is a cluster of its own now"), "{done}");
 
-    ensemble.bring_back("m1").unwrap();
+    ensemble.restart("m1").unwrap();
     ensemble.leader_known_by("m1").unwrap();
     assert!(revision(&survivor) > before);
     promised.check("m1", &survivor.etcd, &survivor.zookeeper).await.unwrap();
@@ -54,7 +54,7 @@ async fn one_survivor_becomes_a_new_ensemble_and_the_lost_are_refused() {
         &["was made an ensemble of its own", "no longer members are m2, m3"],
     );
     // One that was lost comes back with all that it had: it is nobody here.
-    ensemble.bring_back("m2").unwrap();
+    ensemble.restart("m2").unwrap();
     let log = || std::fs::read_to_string(survivor.config.with_extension("log")).unwrap();
     wait_for_words("the survivor", log, &["peer refused", "ensemble ID mismatch"]);
     assert_eq!(admin::status(&lost.admin).unwrap()["can_commit"], false);
@@ -78,7 +78,7 @@ fn any_moment_comes_back_from_the_continuous_backup() {
     let mut config = OpenOptions::new().append(true).open(&source.config).unwrap();
     let keys = "\n[backup]\nfolder = \"backup\"\nflush_interval = \"100ms\"\nsnapshot_interval = \"1s\"\n";
     config.write_all(keys.as_bytes()).unwrap();
-    old.bring_back("m1").unwrap();
+    old.restart("m1").unwrap();
     old.leader_known_by("m1").unwrap();
     let mut moments = Vec::new();
     for round in 0..4 {
@@ -112,7 +112,7 @@ fn any_moment_comes_back_from_the_continuous_backup() {
                 restored.success && restored.output.contains(&format!("restored revision {revision} to ")),
                 "{restored:?}"
             );
-            new.bring_back("m1").unwrap();
+            new.restart("m1").unwrap();
             new.leader_known_by("m1").unwrap();
             let found = etcdctl(&target.etcd, &["get", "key", "--print-value-only"], "").unwrap();
             assert_eq!(found.trim(), value, "at {at}");
@@ -143,11 +143,11 @@ fn a_backup_folder_that_hangs_keeps_no_member_from_starting_or_ending() {
     let mut config = OpenOptions::new().append(true).open(&member.config).unwrap();
     config.write_all(b"\n[backup]\nfolder = \"backup\"\nflush_interval = \"100ms\"\n").unwrap();
     let mut holder = script("hold.py", &[text(&folder.join("lock"))]).unwrap();
-    holder.hear("hold of the file", |line| line == "held").unwrap();
+    holder.wait_for_line("hold of the file", |line| line == "held").unwrap();
     let process = serve(&member.config, &member.config.with_extension("log")).unwrap();
     let serves = |report: &Value| report["pid"] == process.number() && report["can_commit"] == true;
     admin::wait_until(&member.admin, "a member that commits", serves).unwrap();
-    holder.hear("a member that hangs", |line| line == "somebody waits").unwrap();
+    holder.wait_for_line("a member that hangs", |line| line == "somebody waits").unwrap();
     process.signal(Signal::TERM).unwrap();
     assert!(process.is_gone_within(ENDS_WITHIN).unwrap(), "it waits for the folder of its backup");
 }

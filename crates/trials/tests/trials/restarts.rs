@@ -8,7 +8,7 @@ use conclave_trials::clients::etcdctl;
 use conclave_trials::ensemble::{Ensemble, Member};
 use conclave_trials::process::run;
 use conclave_trials::relay::Relay;
-use conclave_trials::{PATIENCE, admin, free_addresses};
+use conclave_trials::{WAIT_TIMEOUT, admin, free_addresses};
 use serde_json::Value;
 
 use crate::storage::{conclave, text, wait_for_same_state, wait_for_words, well};
@@ -30,7 +30,7 @@ fn make_impatient(member: &Member) {
 /// What a port says to these bytes before it closes the connection.
 fn answer(address: &str, request: &[u8]) -> Vec<u8> {
     let mut stream = TcpStream::connect(address).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     stream.write_all(request).unwrap();
     let mut answer = Vec::new();
     if let Err(error) = stream.read_to_end(&mut answer) {
@@ -53,7 +53,7 @@ fn a_member_that_restarts_without_a_quorum_hands_out_no_old_state() {
 
     ensemble.kill("m1").unwrap();
     make_impatient(&member);
-    ensemble.bring_back("m1").unwrap();
+    ensemble.restart("m1").unwrap();
     let names_the_way_out = |told: &str| assert!(told.contains("`conclave member recover-majority`"), "{told}");
     for path in ["/snapshot", "/snapshot?stale=true", "/import"] {
         let (code, told) = admin::get(&member.admin, path).unwrap();
@@ -76,7 +76,7 @@ fn a_member_that_restarts_without_a_quorum_hands_out_no_old_state() {
     assert_eq!(answer(&member.rocketmq, &route), b"");
     assert_eq!(answer(&member.kafka, &[0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 0, 0]), b"");
 
-    ensemble.bring_back("m2").unwrap();
+    ensemble.restart("m2").unwrap();
     wait_for_words("the key", || admin::post(&member.etcd, "/v3/kv/range", range).unwrap().1, &["dmFsdWU="]);
 }
 
@@ -95,7 +95,7 @@ fn members_with_emptied_disks_start_no_second_cluster_beside_one_with_data() {
         ensemble.kill(&emptied.name).unwrap();
         std::fs::remove_dir_all(&emptied.data).unwrap();
     }
-    ensemble.bring_back_together(&["m2", "m3"]).unwrap();
+    ensemble.restart_together(&["m2", "m3"]).unwrap();
     for emptied in [&m2, &m3] {
         wait_for_words("its log", || log(emptied), &["does not bootstrap a new ensemble: m1 has the data of one"]);
         wait_for_words(
@@ -121,7 +121,7 @@ fn a_restored_member_begins_a_cluster_only_with_others_that_have_its_backup() {
         std::fs::remove_dir_all(&member.data).unwrap();
     }
     restore(&m1);
-    ensemble.bring_back_together(&["m1", "m2", "m3"]).unwrap();
+    ensemble.restart_together(&["m1", "m2", "m3"]).unwrap();
     for empty in [&m2, &m3] {
         wait_for_words("its log", || log(empty), &["does not bootstrap a new ensemble: m1 has the data of one"]);
         wait_for_words("its health", || health(empty), &["need the same restored backup"]);
@@ -130,7 +130,7 @@ fn a_restored_member_begins_a_cluster_only_with_others_that_have_its_backup() {
     ["m2", "m3"].iter().for_each(|name| ensemble.kill(name).unwrap());
     std::fs::remove_dir_all(&m2.data).unwrap();
     restore(&m2);
-    ensemble.bring_back("m2").unwrap();
+    ensemble.restart("m2").unwrap();
     let read = || admin::post(&m2.etcd, "/v3/kv/range", r#"{"key":"a2V5"}"#).unwrap().1;
     wait_for_words("a restored majority, which waits for no third member", read, &["dmFsdWU="]);
 }
@@ -155,7 +155,7 @@ fn a_member_that_joins_learns_its_id_from_the_cluster() {
     std::fs::write(&replaced.config, format!("join = true\n{file}")).unwrap();
     std::fs::remove_dir_all(&replaced.data).unwrap();
     for _ in 0..2 {
-        ensemble.bring_back("m3").unwrap();
+        ensemble.restart("m3").unwrap();
         let votes = |report: &Value| {
             let own = &report["members"][2];
             report["can_commit"] == true && own["name"] == "m3" && own["voter"] == true
@@ -172,7 +172,7 @@ fn a_request_is_answered_that_arrives_before_the_leader_has_its_way_back() {
     let relay = Relay::start(listens.clone()).unwrap();
     // A learner does not campaign when its connections break.
     ensemble.start_new_behind("m2", &["--learner"], &relay.address, &listens).unwrap();
-    ensemble.wait_for_standing("m2", "learner").unwrap();
+    ensemble.wait_for_role("m2", "learner").unwrap();
     let [leader, follower] = ["m1", "m2"].map(|name| ensemble.member(name).clone());
     let forwarded = || {
         let metrics = admin::get(&follower.admin, "/metrics").unwrap().1;

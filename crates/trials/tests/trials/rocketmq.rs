@@ -21,13 +21,13 @@ fn rocketmq_loses_no_message_while_masters_and_members_die() {
     for signal in [Signal::KILL, Signal::STOP] {
         let (former, _) = brokers.lose_master(&member, signal).unwrap();
         wait_for_messages(&mut messages).unwrap();
-        brokers.bring_back(&member, &former).unwrap();
+        brokers.restart(&member, &former).unwrap();
     }
 
     let dead = ensemble.leader_known_by("m1").unwrap();
     ensemble.kill(&dead).unwrap();
     wait_for_messages(&mut messages).unwrap();
-    ensemble.bring_back(&dead).unwrap();
+    ensemble.restart(&dead).unwrap();
 
     let dead = ensemble.leader_known_by("m1").unwrap();
     let survivor = ensemble.members().iter().find(|member| member.name != dead).unwrap().rocketmq.clone();
@@ -35,8 +35,8 @@ fn rocketmq_loses_no_message_while_masters_and_members_die() {
     brokers.lose_master(&survivor, Signal::KILL).unwrap();
     wait_for_messages(&mut messages).unwrap();
 
-    messages.tell("enough").unwrap();
-    messages.hear("the end without a lost message", |line| line == "all well").unwrap();
+    messages.write_line("enough").unwrap();
+    messages.wait_for_line("the end without a lost message", |line| line == "all well").unwrap();
     let told = why(&ensemble.data(), &[]);
     assert!(told.contains("tells the RocketMQ brokers of set bset their new master: replica "), "{told}");
     let clusters = mqadmin(folder.path(), &["clusterList", "-n", &survivor]).unwrap();

@@ -1,7 +1,7 @@
 //! `docs/security.md`, command by command, on three machines. Afterwards each port of each member serves its rightful clients, and
 //! refuses the others.
 
-use conclave_trials::process::Printed;
+use conclave_trials::process::CommandOutput;
 use conclave_trials::{kafka, rocketmq_jars};
 
 use crate::machines::{HOSTS, Machines, TIMED_OUT};
@@ -70,7 +70,7 @@ fn shows(printed: &str, expected: &[&str]) {
 
 #[track_caller]
 fn fails(machines: &Machines, commands: &str, reason: &str) {
-    let Printed { success, output, errors, .. } = machines.shell(commands, "");
+    let CommandOutput { success, output, errors, .. } = machines.shell(commands, "");
     assert!(!success, "{commands}\n{output}{errors}");
     shows(&(output + &errors), &[reason]);
 }
@@ -181,7 +181,7 @@ fn etcd_applies_roles(machines: &Machines) {
 fn zookeeper_applies_access_lists(machines: &Machines) {
     let as_app = ". ./exported; cat app.key app.pem > app-store.pem\n\
                   CLIENT_JVMFLAGS=$(echo \"$CLIENT_JVMFLAGS\" | sed s/root-store/app-store/) zkCli.sh -server 10.0.0.2:2281";
-    let Printed { output, errors, .. } =
+    let CommandOutput { output, errors, .. } =
         machines.shell(as_app, "sync /\ncreate /app/own\ncreate /other\ncreate /zookeeper/quota/app\n");
     let refused = ["Insufficient permission : /other", "Insufficient permission : /zookeeper/quota/app"];
     shows(&(output + &errors), &["Created /app/own", refused[0], refused[1]]);

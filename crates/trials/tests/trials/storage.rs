@@ -1,4 +1,4 @@
-//! What a user does about disks: backups taken and restored, and members whose files were damaged or lost.
+//! Storage operations: backups taken and restored, and members whose files were damaged or lost.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt as _;
@@ -9,21 +9,21 @@ use std::time::{Duration, Instant};
 use conclave_trials::clients::etcdctl;
 use conclave_trials::ensemble::{Ensemble, Member, serve};
 use conclave_trials::load::Load;
-use conclave_trials::process::{Printed, run};
-use conclave_trials::{PATIENCE, admin, binary};
+use conclave_trials::process::{CommandOutput, run};
+use conclave_trials::{WAIT_TIMEOUT, admin, binary};
 use serde_json::Value;
 
 /// Writes of every writer before a log is damaged.
 const WRITES: u64 = 30;
 
 /// Runs the binary with these arguments to its end.
-pub(crate) fn conclave(arguments: &[&str]) -> Printed {
+pub(crate) fn conclave(arguments: &[&str]) -> CommandOutput {
     run(Command::new(binary()).args(arguments), "").unwrap()
 }
 
 /// The same, for what must succeed: what it printed.
 pub(crate) fn well(arguments: &[&str]) -> String {
-    let Printed { success, output, errors, .. } = conclave(arguments);
+    let CommandOutput { success, output, errors, .. } = conclave(arguments);
     assert!(success, "conclave {arguments:?}:\n{output}{errors}");
     output
 }
@@ -47,7 +47,7 @@ fn dump(data: &Path) -> (Vec<Value>, bool) {
 
 /// Waits until what is written there contains all of these words.
 pub(crate) fn wait_for_words(what: &str, read: impl Fn() -> String, words: &[&str]) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         let told = read();
         if words.iter().all(|word| told.contains(word)) {
@@ -61,7 +61,7 @@ pub(crate) fn wait_for_words(what: &str, read: impl Fn() -> String, words: &[&st
 /// Waits until a member has applied all that another has, and compares the hashes there. What is applied is no standing of
 /// which members tell by themselves.
 pub(crate) fn wait_for_same_state(member: &Member, other: &Member) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         let [own, others] = [member, other].map(|one| admin::status(&one.admin).unwrap());
         if own["hash_at"] == others["hash_at"] {
@@ -108,7 +108,7 @@ fn a_backup_becomes_a_new_ensemble_with_a_history_of_its_own() {
     assert!(!conclave(&restore).success, "a folder that holds a member is not written over");
     std::fs::remove_dir_all(&target.data).unwrap();
     well(&restore);
-    new.bring_back(&target.name).unwrap();
+    new.restart(&target.name).unwrap();
     new.leader_known_by(&target.name).unwrap();
     assert_eq!(etcdctl(&target.etcd, &["get", "key/", "--prefix"], "").unwrap(), keys);
     assert!(revision(&target) > before, "revisions never go back: {} after {before}", revision(&target));
@@ -177,7 +177,7 @@ async fn a_byte_flipped_in_the_log_is_named_and_healed_by_the_peers() {
     assert!(!whole && damaged.len() < lines.len(), "what stands before the damage is shown, and no more");
     assert!(damaged.contains(records[records.len() / 2 - 1]), "{damaged:?}");
 
-    ensemble.bring_back(&member.name).unwrap();
+    ensemble.restart(&member.name).unwrap();
     wait_for_words("the diary", || diary(&member), &[file, &place, "cannot become leader until then"]);
     let other = ensemble.member(&leader);
     wait_for_same_state(&member, other);
@@ -195,7 +195,7 @@ fn a_member_takes_small_pages_of_memory_once_it_has_read_its_log() {
     let mut ensemble = Ensemble::start(1).unwrap();
     etcdctl(&ensemble.member("m1").etcd, &["put", "before", "the end"], "").unwrap();
     ensemble.kill("m1").unwrap();
-    ensemble.bring_back("m1").unwrap();
+    ensemble.restart("m1").unwrap();
     let member = ensemble.member("m1");
     assert!(etcdctl(&member.etcd, &["get", "before"], "").unwrap().contains("the end"));
     let status = std::fs::read_to_string(format!("/proc/{}/status", member.pid)).unwrap();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use conclave_trials::PATIENCE;
+use conclave_trials::WAIT_TIMEOUT;
 use conclave_trials::ensemble::Ensemble;
 use conclave_trials::storm::etcd::{Size, run};
 
@@ -11,7 +11,7 @@ async fn no_lease_and_no_event_is_lost_in_a_storm() {
     let size = Size {
         leases: 300,
         ttl: Duration::from_secs(10),
-        silence: PATIENCE,
+        silence: WAIT_TIMEOUT,
         watchers: 600,
         rooms: 60,
         connections: 18,

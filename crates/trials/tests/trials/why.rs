@@ -1,4 +1,5 @@
-//! Why did the leader change? Asked after a kill, of the members and of their files.
+//! `conclave why` after a kill of the leader, answered by the members and from their files. Asked after a kill, of the members and
+//! of their files.
 
 use std::path::Path;
 use std::process::Command;
@@ -7,7 +8,7 @@ use std::time::Instant;
 use conclave_trials::admin::{get, status};
 use conclave_trials::ensemble::Ensemble;
 use conclave_trials::process::Process;
-use conclave_trials::{PATIENCE, binary};
+use conclave_trials::{WAIT_TIMEOUT, binary};
 use serde_json::Value;
 
 use crate::storage::wait_for_words;
@@ -59,7 +60,7 @@ fn a_killed_leader_is_named_as_the_cause_and_restarts_forget_nothing() {
     assert!(answer.contains(&format!("{successor} was elected last")), "{answer}");
     assert!(entries.contains(&election), "{answer}");
     for name in &names {
-        ensemble.bring_back(name).unwrap();
+        ensemble.restart(name).unwrap();
     }
     for name in &names {
         ensemble.leader_known_by(name).unwrap();
@@ -91,7 +92,7 @@ fn a_leader_whose_disk_hangs_hands_over_and_says_so() {
     let tracer = Process::start("strace", tracer.args(["-p", &pid])).unwrap();
     // A change of the membership is a write like any other; the first ones may come before the tracer is there. What
     // becomes of each is not the question here.
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     while status(&other.admin).unwrap()["leader"] == leader.as_str() {
         let _ = ensemble.member_command(&["update", &other.name, "--set", "priority=0"]);
         assert!(Instant::now() < deadline, "{leader} leads on with a disk that hangs");

@@ -1,10 +1,10 @@
-//! What the Java client does beside everyday use: change the membership, encrypt, read from a member that is cut off.
+//! Less common uses of the Java client: membership changes, TLS, and reads from a member that is cut off.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use conclave_trials::PATIENCE;
+use conclave_trials::WAIT_TIMEOUT;
 use conclave_trials::certificates::certificates;
 use conclave_trials::clients::{zkcli, zkcli_read_only, zkcli_with};
 use conclave_trials::ensemble::Ensemble;
@@ -17,7 +17,7 @@ fn the_java_client_adds_a_member_and_removes_one() {
     let mut ensemble = Ensemble::start_with(3, &["zookeeper.reconfig=true", SUPER_DIGEST]).unwrap();
     let server = ensemble.member("m1").zookeeper.clone();
     zkcli(&server, &["create /kept value"]).unwrap();
-    let peer = ensemble.start_uninvited("m4", 4).unwrap();
+    let peer = ensemble.start_without_add("m4", 4).unwrap();
     let port: u16 = peer.rsplit_once(':').unwrap().1.parse().unwrap();
     let client = ensemble.member("m4").zookeeper.clone();
     let line = format!("server.4={peer}:{}:participant;{client}", port + 1);
@@ -27,7 +27,7 @@ fn the_java_client_adds_a_member_and_removes_one() {
     assert!(printed.contains("Insufficient permission"), "{printed}");
     let printed = zkcli(&server, &["addauth digest super:admin", &format!("reconfig -add {line}"), "config"]).unwrap();
     assert!(printed.contains(&line), "{printed}");
-    ensemble.wait_for_standing("m4", "voter").unwrap();
+    ensemble.wait_for_role("m4", "voter").unwrap();
     // Not the leader, and not the member that is asked.
     let leader = ensemble.leader_known_by("m1").unwrap();
     let (id, name) = [("2", "m2"), ("3", "m3")].into_iter().find(|(_, name)| *name != leader).unwrap();
@@ -85,7 +85,7 @@ fn the_java_client_speaks_tls_with_each_member() {
 /// What a member answers to one of the four-letter words.
 fn word(address: &str, word: &str) -> String {
     let mut socket = TcpStream::connect(address).unwrap();
-    socket.set_read_timeout(Some(PATIENCE)).unwrap();
+    socket.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     socket.write_all(word.as_bytes()).unwrap();
     let mut report = String::new();
     socket.read_to_string(&mut report).unwrap();
@@ -93,7 +93,7 @@ fn word(address: &str, word: &str) -> String {
 }
 
 fn wait_for_isro(address: &str, expected: &str) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     while word(address, "isro") != expected {
         assert!(Instant::now() < deadline, "{address} does not answer isro with {expected}");
         std::thread::sleep(Duration::from_millis(20));
@@ -117,7 +117,7 @@ fn the_java_client_reads_from_a_member_that_is_cut_off() {
     }
     assert_eq!(printed.matches("Not a read-only call").count(), 2, "{printed}");
 
-    ensemble.bring_back("m2").unwrap();
+    ensemble.restart("m2").unwrap();
     wait_for_isro(&server, "rw");
     let printed = zkcli_read_only(&server, &["set /n other", "get /n"]).unwrap();
     assert!(printed.contains("other"), "{printed}");

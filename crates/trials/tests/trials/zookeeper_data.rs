@@ -52,7 +52,7 @@ fn restored(backup: &Path) -> (Ensemble, Member) {
     ensemble.kill(&member.name).unwrap();
     fs::remove_dir_all(&member.data).unwrap();
     well(&["snapshot", "restore", text(backup), "--config", text(&member.config)]);
-    ensemble.bring_back(&member.name).unwrap();
+    ensemble.restart(&member.name).unwrap();
     ensemble.leader_known_by(&member.name).unwrap();
     (ensemble, member)
 }

@@ -1,10 +1,11 @@
-//! What one protocol does to a cluster. Each function prepares a load, and returns the part that is measured. Knows no quiet client.
+//! Loads that one protocol puts on a cluster. Each function prepares a load, and returns the part that is measured. Knows no quiet
+//! client.
 
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
-use conclave_trials::{PATIENCE, admin};
+use conclave_trials::{WAIT_TIMEOUT, admin};
 
 use crate::cluster::{BUDGET_BYTES, Cluster, OPEN_FILES, capped, connect};
 use crate::etcd::Etcd;
@@ -97,7 +98,7 @@ pub(crate) fn kafka_fencing(cluster: &Cluster, scale: Scale) -> anyhow::Result<L
                 Ok(count) => last = count,
                 Err(error) => ensure!(cluster.term()? == term, "the controller has changed: {error:#}"),
             }
-            ensure!(start.elapsed() < PATIENCE, "the dead broker still has partitions after {PATIENCE:?}");
+            ensure!(start.elapsed() < WAIT_TIMEOUT, "the dead broker still has partitions after {WAIT_TIMEOUT:?}");
             std::thread::sleep(Duration::from_millis(100));
         }
         Ok(Achieved { text: format!("a dead broker left {partitions} partitions"), sessions: heartbeats })

@@ -1,5 +1,5 @@
-//! How fast the machine is just now, by two things that a restart and a copy are made of. A shared one may be several times
-//! slower than an hour before. It knows nothing of the members.
+//! Present speed of the machine, measured by the two operations that a restart and a copy consist of. A shared one may be several
+//! times slower than an hour before. It knows nothing of the members.
 
 use std::hint::black_box;
 use std::time::Instant;

@@ -1,5 +1,5 @@
-//! What the disk costs a user: restart, replay of the log, puts while a snapshot is written, and the way of a snapshot to
-//! an empty member. Real processes on the real disk, asked by an ordinary client; nothing here links a room of the project.
+//! Benchmark of the storage: restart, replay of the log, puts while a snapshot is written, and snapshot transfer to an empty
+//! member. Real processes on the real disk, asked by an ordinary client; nothing here links a crate of the product.
 //!
 //! Each figure stands beside its limit (issue: durability). `cargo xtask bench storage` runs it together with the group
 //! commit of the log, which is measured beside a bare loop of writes and syncs. Limits in seconds are for a machine of usual
@@ -190,13 +190,13 @@ async fn copy(ensemble: &mut Ensemble, keys: usize) -> anyhow::Result<Figure> {
     let (begin, began) = (Instant::now(), SystemTime::now());
     ensemble.start_new("m2", &[])?;
     let target = ensemble.member("m2").admin.clone();
-    let deadline = begin + conclave_trials::PATIENCE;
+    let deadline = begin + conclave_trials::WAIT_TIMEOUT;
     while applied(&admin::status(&target)?) < goal {
         anyhow::ensure!(Instant::now() < deadline, "the new member did not get the state in time");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     let took = begin.elapsed();
-    ensemble.wait_for_standing("m2", "voter")?;
+    ensemble.wait_for_role("m2", "voter")?;
     story(ensemble.member("m2"), began)?;
     say(&format!("copy: {took:?}"))?;
     Ok(Figure {

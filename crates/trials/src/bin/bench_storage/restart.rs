@@ -1,4 +1,4 @@
-//! How long a member takes from the start of its process until it serves, and what that costs of a processor.
+//! Restart time of a member, from the start of its process until it serves, and its processor time.
 
 use std::path::Path;
 use std::process::Command;
@@ -12,7 +12,7 @@ use etcd_client::Client;
 use serde_json::Value;
 
 /// How long an ensemble that was started again may take until it can be written to.
-const MEMBERS_PATIENCE: Duration = Duration::from_secs(120);
+const MEMBERS_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// What one start took.
 pub(crate) struct Start {
@@ -27,7 +27,7 @@ pub(crate) async fn restart(ensemble: &mut Ensemble, name: &str) -> anyhow::Resu
         ensemble.kill(name)?;
     }
     let begin = Instant::now();
-    ensemble.bring_back(name)?;
+    ensemble.restart(name)?;
     let member = ensemble.member(name);
     admin::wait_until(&member.admin, "a leader", |report| report["can_commit"] == true)?;
     Client::connect([&member.etcd], None).await?.get("bench/000000000000", None).await?;
@@ -41,10 +41,10 @@ pub(crate) async fn restart_all(ensemble: &mut Ensemble) -> anyhow::Result<(Dura
     let names: Vec<String> = ensemble.members().iter().map(|member| member.name.clone()).collect();
     names.iter().try_for_each(|name| ensemble.kill(name))?;
     let (begin, began) = (Instant::now(), SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis());
-    ensemble.bring_back_together(&names.iter().map(String::as_str).collect::<Vec<_>>())?;
+    ensemble.restart_together(&names.iter().map(String::as_str).collect::<Vec<_>>())?;
     let mut client = Client::connect(ensemble.etcd(), None).await?;
     while let Err(refused) = client.put("bench/after", "written", None).await {
-        anyhow::ensure!(begin.elapsed() < MEMBERS_PATIENCE, "nothing was written in time: {refused}");
+        anyhow::ensure!(begin.elapsed() < MEMBERS_TIMEOUT, "nothing was written in time: {refused}");
     }
     let took = begin.elapsed();
     let mut elections = 0;

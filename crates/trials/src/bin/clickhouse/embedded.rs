@@ -19,7 +19,7 @@ pub(crate) fn run(python: &Path) -> anyhow::Result<()> {
     let mut command = Command::new(python);
     command.arg("-u").arg(script).arg(&config).stderr(Stdio::inherit());
     let mut clickhouse = Process::start("ClickHouse", &mut command)?;
-    clickhouse.hear("everything in quiet", |line| line == "quiet")?;
+    clickhouse.wait_for_line("everything in quiet", |line| line == "quiet")?;
     say("tables and counters in Keeper, and replicated tables, work")?;
     let mut kept = 0;
     for _ in 0..KILLS {
@@ -28,11 +28,11 @@ pub(crate) fn run(python: &Path) -> anyhow::Result<()> {
         ensemble.kill(&leader)?;
         say(&format!("{leader} killed after {kept} rows"))?;
         kept = advance(&mut clickhouse, kept)?;
-        ensemble.bring_back(&leader)?;
+        ensemble.restart(&leader)?;
         ensemble.leader_known_by(&leader)?;
     }
-    clickhouse.tell("enough")?;
-    clickhouse.hear("the end, with nothing missing", |line| line == "all well")?;
+    clickhouse.write_line("enough")?;
+    clickhouse.wait_for_line("the end, with nothing missing", |line| line == "all well")?;
     say(&format!("{KILLS} leaders killed, nothing of more than {kept} rows is missing"))?;
     ensemble.stop()
 }
@@ -40,7 +40,7 @@ pub(crate) fn run(python: &Path) -> anyhow::Result<()> {
 /// Waits until so many more rows are kept, and says how many that makes.
 fn advance(clickhouse: &mut Process, kept: usize) -> anyhow::Result<usize> {
     let goal = kept + ROWS;
-    clickhouse.hear("more rows", |line| {
+    clickhouse.wait_for_line("more rows", |line| {
         line.strip_prefix("kept ").and_then(|count| count.parse::<usize>().ok()).is_some_and(|count| count >= goal)
     })?;
     Ok(goal)

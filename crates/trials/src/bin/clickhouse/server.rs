@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 use std::time::Instant;
 
 use anyhow::Context as _;
-use conclave_trials::PATIENCE;
+use conclave_trials::WAIT_TIMEOUT;
 use conclave_trials::admin::post;
 use conclave_trials::free_addresses;
 use conclave_trials::process::Process;
@@ -45,11 +45,11 @@ impl Server {
 
     /// Asks until the answer is as wanted. A server whose session moves to another member refuses for a moment.
     pub(crate) fn until(&self, what: &str, statement: &str, wanted: impl Fn(&str) -> bool) -> anyhow::Result<String> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         loop {
             match self.ask(statement) {
                 Ok(answer) if wanted(&answer) => return Ok(answer),
-                heard => anyhow::ensure!(Instant::now() < deadline, "no {what} within {PATIENCE:?}: {heard:?}"),
+                heard => anyhow::ensure!(Instant::now() < deadline, "no {what} within {WAIT_TIMEOUT:?}: {heard:?}"),
             }
             std::thread::sleep(std::time::Duration::from_millis(50));
         }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
 use anyhow::Context as _;
-use conclave_trials::PATIENCE;
+use conclave_trials::WAIT_TIMEOUT;
 use conclave_trials::ensemble::Ensemble;
 
 use crate::server::Server;
@@ -52,7 +52,7 @@ pub(crate) fn run(program: &Path) -> anyhow::Result<()> {
 fn kill_leaders(ensemble: &mut Ensemble, inserted: &Receiver<u64>) -> anyhow::Result<()> {
     let further = |rows: usize| -> anyhow::Result<()> {
         for _ in 0..rows {
-            inserted.recv_timeout(PATIENCE).context("no row was inserted any more")?;
+            inserted.recv_timeout(WAIT_TIMEOUT).context("no row was inserted any more")?;
         }
         Ok(())
     };
@@ -62,7 +62,7 @@ fn kill_leaders(ensemble: &mut Ensemble, inserted: &Receiver<u64>) -> anyhow::Re
         ensemble.kill(&leader)?;
         say(&format!("{leader} killed"))?;
         further(ROWS)?;
-        ensemble.bring_back(&leader)?;
+        ensemble.restart(&leader)?;
         ensemble.leader_known_by(&leader)?;
     }
     further(ROWS)

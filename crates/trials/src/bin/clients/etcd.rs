@@ -6,7 +6,7 @@ use std::process::Command;
 use anyhow::ensure;
 use conclave_trials::clients::etcdctl_at;
 use conclave_trials::ensemble::Ensemble;
-use conclave_trials::process::{Printed, Process, run};
+use conclave_trials::process::{CommandOutput, Process, run};
 
 use crate::{go_client, told};
 
@@ -20,13 +20,13 @@ const KILLS: usize = 5;
 pub(crate) fn watches_over_killed_leaders(program: &str) -> anyhow::Result<()> {
     let mut ensemble = Ensemble::start_as_shipped(3, &[])?;
     let mut watchers = Process::start(program, Command::new(go_client(program)?).arg(CLIENTS).args(ensemble.etcd()))?;
-    watchers.hear("all watches", |line| line == "watching")?;
+    watchers.wait_for_line("all watches", |line| line == "watching")?;
     for kill in 1..=KILLS {
         let leader = ensemble.leader_known_by("m1")?;
         ensemble.kill(&leader)?;
-        watchers.tell(&format!("after kill {kill}"))?;
-        watchers.hear("the write on all watches", |line| line == format!("all heard after kill {kill}"))?;
-        ensemble.bring_back(&leader)?;
+        watchers.write_line(&format!("after kill {kill}"))?;
+        watchers.wait_for_line("the write on all watches", |line| line == format!("all heard after kill {kill}"))?;
+        ensemble.restart(&leader)?;
         ensemble.leader_known_by(&leader)?;
     }
     drop(watchers);
@@ -66,7 +66,7 @@ pub(crate) fn many_calls_from_node() -> anyhow::Result<()> {
     let folder = told("CONCLAVE_NODE_ETCD")?;
     let mut node = Command::new("node");
     node.arg("many_calls.mjs").arg(&ensemble.members()[0].etcd).current_dir(folder);
-    let Printed { success, output, errors, .. } = run(&mut node, "")?;
+    let CommandOutput { success, output, errors, .. } = run(&mut node, "")?;
     ensure!(success && output == "puts\ngets\nwatch\nlease\n", "many_calls.mjs:\n{output}{errors}");
     ensemble.stop()
 }

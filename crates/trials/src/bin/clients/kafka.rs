@@ -10,7 +10,7 @@ use conclave_trials::ensemble::{Ensemble, serve};
 use conclave_trials::kafka::{
     Brokers, Controllers, KafkaControllers, Setup, Tools, administer, ask, controller_addresses, wait_for_replicas,
 };
-use conclave_trials::process::{Printed, Process, run};
+use conclave_trials::process::{CommandOutput, Process, run};
 
 use crate::{go_client, told};
 
@@ -29,7 +29,7 @@ pub(crate) fn tools_and_clients(jars: &str) -> anyhow::Result<()> {
     let librdkafka = script_by(told("CONCLAVE_LIBRDKAFKA")?.as_ref(), "kafka_user.py", &user)?;
     let franz = Process::start("franz-go", Command::new(go_client("franz")?).args(user))?;
     for mut client in [librdkafka, franz] {
-        let last = client.hear("its end", |line| !line.is_empty())?;
+        let last = client.wait_for_line("its end", |line| !line.is_empty())?;
         ensure!(last == "all well", "{last}");
     }
     drop(brokers);
@@ -76,7 +76,7 @@ pub(crate) fn there_and_back() -> anyhow::Result<()> {
 /// Runs a command of the binary with these arguments, files and further arguments, and a last file. Returns its output.
 fn conclave(command: &[&str], files: &[&Path], arguments: &[&str], last: &Path) -> anyhow::Result<String> {
     let mut conclave = Command::new(binary());
-    let Printed { success, output, errors, .. } =
+    let CommandOutput { success, output, errors, .. } =
         run(conclave.args(command).args(files).args(arguments).arg(last), "")?;
     ensure!(success, "conclave {command:?}:\n{output}{errors}");
     Ok(output)
@@ -100,7 +100,7 @@ fn check(brokers: &mut Brokers, client: &mut Process, tools: &mut Tools, topic: 
     ask(client, &format!("create {topic} 3 3 2"))?;
     for id in 1..=3 {
         brokers.stop(id)?;
-        brokers.bring_back(&[id])?;
+        brokers.restart(&[id])?;
         wait_for_replicas(client, "numbers")?;
     }
     ask(client, "advance 300")?;

@@ -1,6 +1,6 @@
 //! `cargo xtask clients`: real clients of several versions against members that are killed, full, or behind mapped ports; and data of real
 //! servers of several versions.
-//! Each trial has an ensemble of its own. All of them run, or those whose names are given; one that fails stops no other.
+//! Each scenario has an ensemble of its own. All of them run, or those whose names are given; one that fails stops no other.
 
 mod etcd;
 mod kafka;
@@ -19,9 +19,9 @@ use conclave_trials::kafka::{Layout, move_with_guards};
 use conclave_trials::zookeeper::live::{Finish, take_over};
 
 /// A name on the command line, and what it runs.
-type Trial = (&'static str, fn() -> anyhow::Result<()>);
+type Scenario = (&'static str, fn() -> anyhow::Result<()>);
 
-const TRIALS: &[Trial] = &[
+const SCENARIOS: &[Scenario] = &[
     ("watches-3.5.0", || etcd::watches_over_killed_leaders("watchers-3.5.0")),
     ("watches-3.6", || etcd::watches_over_killed_leaders("watchers-3.6")),
     ("etcdctl-3.4", || etcd::administration_by_a_user(&PathBuf::from("etcdctl"))),
@@ -59,16 +59,16 @@ const TRIALS: &[Trial] = &[
 fn main() -> anyhow::Result<ExitCode> {
     let wanted: Vec<String> = std::env::args().skip(1).collect();
     for name in &wanted {
-        let names: Vec<_> = TRIALS.iter().map(|(name, _)| *name).collect();
+        let names: Vec<_> = SCENARIOS.iter().map(|(name, _)| *name).collect();
         ensure!(names.contains(&name.as_str()), "{name} is unknown; there are: {}", names.join(", "));
     }
     let mut failed = 0;
-    for &(name, trial) in TRIALS {
+    for &(name, scenario) in SCENARIOS {
         if !wanted.is_empty() && !wanted.iter().any(|wanted| wanted == name) {
             continue;
         }
         let begin = Instant::now();
-        let outcome = trial();
+        let outcome = scenario();
         let seconds = begin.elapsed().as_secs_f64();
         match outcome {
             Ok(()) => say(&format!("{name:<16} {seconds:>5.1} s  ok"))?,

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use anyhow::ensure;
 use conclave_trials::ensemble::Ensemble;
-use conclave_trials::process::{Printed, Process, run};
+use conclave_trials::process::{CommandOutput, Process, run};
 use conclave_trials::rocketmq::classic::{self, wait_for_route, wait_for_set};
 use conclave_trials::rocketmq::{BrokerSet, JavaProgram, SET, mqadmin, proxy, wait_for_both, wait_for_messages};
 use conclave_trials::{free_addresses, rocketmq_jars};
@@ -49,7 +49,7 @@ impl Cluster {
 }
 
 fn ends_well(mut program: Process) -> anyhow::Result<()> {
-    let last = program.hear("its end", |line| line == "all well" || line.starts_with("failed "))?;
+    let last = program.wait_for_line("its end", |line| line == "all well" || line.starts_with("failed "))?;
     ensure!(last == "all well", "{last}");
     Ok(())
 }
@@ -79,8 +79,8 @@ pub(crate) fn old_client() -> anyhow::Result<()> {
     wait_for_messages(&mut messages)?;
     cluster.brokers.lose_master(&cluster.member, Signal::KILL)?;
     wait_for_messages(&mut messages)?;
-    messages.tell("enough")?;
-    messages.hear("the end without a lost message", |line| line == "all well")?;
+    messages.write_line("enough")?;
+    messages.wait_for_line("the end without a lost message", |line| line == "all well")?;
     Ok(())
 }
 
@@ -97,7 +97,8 @@ pub(crate) fn grpc_proxy() -> anyhow::Result<()> {
 
 /// Sends ten messages with a Go client, each once.
 fn send_by(client: &str, servers: &str) -> anyhow::Result<()> {
-    let Printed { success, output, errors, .. } = run(Command::new(go_client(client)?).args([servers, "numbers"]), "")?;
+    let CommandOutput { success, output, errors, .. } =
+        run(Command::new(go_client(client)?).args([servers, "numbers"]), "")?;
     ensure!(success, "{client}:\n{output}{errors}");
     Ok(())
 }

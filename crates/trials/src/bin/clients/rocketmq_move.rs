@@ -9,7 +9,7 @@ use conclave_trials::process::{Process, run};
 use conclave_trials::rocketmq::{
     BrokerSet, JavaProgram, SET, controller, mqadmin, replicas, wait_for, wait_for_both, wait_for_messages,
 };
-use conclave_trials::{PATIENCE, binary, free_addresses, rocketmq_jars};
+use conclave_trials::{WAIT_TIMEOUT, binary, free_addresses, rocketmq_jars};
 use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -74,7 +74,7 @@ impl Cluster {
 
     /// Waits until `conclave why` tells this, and the set has no master.
     fn waits_with(&self, cause: &str) -> anyhow::Result<()> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         loop {
             let told =
                 run(Command::new(binary()).args(["why", "--last", "1000", "--data"]).arg(self.ensemble.data()), "")?;
@@ -95,8 +95,8 @@ impl Cluster {
         wait_for_messages(&mut self.producer)?;
         self.brokers.lose_master(&self.member, Signal::KILL)?;
         wait_for_messages(&mut self.producer)?;
-        self.producer.tell("enough")?;
-        let last = self.producer.hear("its end", |line| line == "all well" || line.starts_with("lost "))?;
+        self.producer.write_line("enough")?;
+        let last = self.producer.wait_for_line("its end", |line| line == "all well" || line.starts_with("lost "))?;
         ensure!(last == "all well", "{last}");
         Ok(())
     }

@@ -7,7 +7,7 @@ use anyhow::{Context as _, ensure};
 use conclave_trials::clients::script_by;
 use conclave_trials::ensemble::Ensemble;
 use conclave_trials::process::{Process, run};
-use conclave_trials::proxy::CutOnce;
+use conclave_trials::proxy::CuttingProxy;
 
 use crate::told;
 
@@ -21,7 +21,7 @@ pub(crate) fn limits(version: usize) -> anyhow::Result<()> {
         interpreters.split(':').nth(version).context("CONCLAVE_KAZOO names an interpreter for each version")?;
     let ensemble = Ensemble::start_with(3, &["quota.hard_bytes=24MiB"])?;
     let mut script = script_by(Path::new(python), "kazoo_limits.py", &[&ensemble.zookeeper(), "/kazoo"])?;
-    script.hear("success", |line| line == "all well")?;
+    script.wait_for_line("success", |line| line == "all well")?;
     drop(script);
     ensemble.stop()
 }
@@ -32,14 +32,14 @@ pub(crate) fn mapped_ports() -> anyhow::Result<()> {
     let mut ensemble = Ensemble::start_with(3, &[])?;
     let mut mapped = Vec::new();
     for member in ensemble.members() {
-        mapped.push((member.name.clone(), CutOnce::start(member.zookeeper.clone(), u64::MAX)?.address));
+        mapped.push((member.name.clone(), CuttingProxy::start(member.zookeeper.clone(), u64::MAX)?.address));
     }
     let classes = tempfile::tempdir()?;
     let mut curator = curator(classes.path(), &mapped)?;
     for kills in 0..=KILLS {
-        curator.tell(&kills.to_string())?;
+        curator.write_line(&kills.to_string())?;
         let begin = format!("written {kills} through ");
-        let written = curator.hear("a write", |line| line.starts_with(&begin))?;
+        let written = curator.wait_for_line("a write", |line| line.starts_with(&begin))?;
         let (port, known) = written[begin.len()..].split_once(", knows ").context("no addresses")?;
         let stranger = known.split(',').find(|known| !mapped.iter().any(|(_, address)| address == known));
         ensure!(stranger.is_none(), "the client learned the address {stranger:?}, which nobody gave it");
@@ -48,7 +48,7 @@ pub(crate) fn mapped_ports() -> anyhow::Result<()> {
             connected.with_context(|| format!("the client is connected to port {port}, past the proxies"))?;
         if kills < KILLS {
             ensemble.kill(name)?;
-            ensemble.bring_back(name)?;
+            ensemble.restart(name)?;
         }
     }
     drop(curator);

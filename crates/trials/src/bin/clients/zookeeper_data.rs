@@ -51,7 +51,7 @@ fn check(folder: &Path, session: Session, expected: &Nodes, is_old: bool) -> any
     fs::remove_dir_all(&member.data)?;
     conclave(&["snapshot".as_ref(), "restore".as_ref(), &backup, "--config".as_ref(), &member.config])?;
     fs::remove_file(&backup)?;
-    ensemble.bring_back(&member.name)?;
+    ensemble.restart(&member.name)?;
     ensemble.leader_known_by(&member.name)?;
     let mut client = NodeClient::open(&member.zookeeper, session)?;
     ensure!(client.session.id == session.id, "the session is gone");

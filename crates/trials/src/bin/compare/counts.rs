@@ -63,8 +63,8 @@ fn under_callgrind(folder: &Path) -> anyhow::Result<Ensemble> {
     std::os::unix::fs::symlink(binary().canonicalize()?, folder.join("conclave"))?;
     let (mut ensemble, names) = (Ensemble::start_with(3, &SLOW)?, ["m1", "m2", "m3"]);
     names.iter().try_for_each(|name| ensemble.kill(name))?;
-    ensemble.go_on_by(&script);
-    ensemble.bring_back_together(&names)?;
+    ensemble.use_program(&script);
+    ensemble.restart_together(&names)?;
     names.iter().try_for_each(|name| ensemble.leader_known_by(name).map(drop))?;
     Ok(ensemble)
 }

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
-use conclave_trials::PATIENCE;
+use conclave_trials::WAIT_TIMEOUT;
 use conclave_trials::zookeeper::connection::{Connection, Session};
 use conclave_trials::zookeeper::nodes::create;
 use conclave_trials::zookeeper::request::{Place, Request};
@@ -122,7 +122,7 @@ impl Client {
             }
             self.socket.write_all(&frames).await?;
             self.read.reserve(16 * 1024);
-            let read = tokio::time::timeout(PATIENCE, self.socket.read_buf(&mut self.read)).await;
+            let read = tokio::time::timeout(WAIT_TIMEOUT, self.socket.read_buf(&mut self.read)).await;
             ensure!(read.context("a reply does not come")?? > 0, "the server closed the connection");
             while let Some(code) = self.reply() {
                 ensure!(code == 0, "a request failed with error {code}");

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use anyhow::ensure;
-use conclave_trials::PATIENCE;
+use conclave_trials::WAIT_TIMEOUT;
 use conclave_trials::command_line::say;
 use conclave_trials::ensemble::Ensemble;
 use conclave_trials::load::Load;
 use conclave_trials::storm::etcd::{Size, Storm};
-use conclave_trials::storm::zookeeper::{Crowd, FOLDER, Observer};
+use conclave_trials::storm::zookeeper::{ClientGroup, FOLDER, Observer};
 
 use super::watched::Watched;
 
@@ -24,7 +24,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const SIZE: Size = Size {
     leases: 200,
     ttl: Duration::from_secs(10),
-    silence: PATIENCE,
+    silence: WAIT_TIMEOUT,
     watchers: 100,
     rooms: 20,
     connections: 6,
@@ -37,7 +37,7 @@ const SIZE: Size = Size {
 pub(super) struct Clients {
     storm: Storm,
     load: Load,
-    crowd: Crowd,
+    crowd: ClientGroup,
     watched: Watched,
 }
 
@@ -47,7 +47,7 @@ impl Clients {
         let watched = Watched::start(&ensemble.zookeeper()).await?;
         let addresses = zookeeper(ensemble);
         Observer::new(&addresses)?.create(FOLDER, 0)?;
-        let crowd = Crowd::start(&addresses, SESSIONS, TIMEOUT)?;
+        let crowd = ClientGroup::start(&addresses, SESSIONS, TIMEOUT)?;
         let storm = Storm::begin(&ensemble.etcd(), SIZE, say).await?;
         say(&format!("{SESSIONS} sessions with an ephemeral node each"))?;
         Ok(Clients { storm, load, crowd, watched })

@@ -8,7 +8,7 @@ use anyhow::{Context as _, ensure};
 use conclave_trials::command_line::say;
 use conclave_trials::ensemble::{Ensemble, Member, serve_by};
 use conclave_trials::fill::{Fill, fill};
-use conclave_trials::{PATIENCE, admin, process};
+use conclave_trials::{WAIT_TIMEOUT, admin, process};
 use rustix::process::Signal;
 
 /// Members write snapshots as often as they can, so that one that was away needs one. All clients have the same address.
@@ -89,7 +89,7 @@ impl Rolling {
 
     /// `conclave upgrade finish` says what it waits for while a member runs the old version.
     pub(super) fn finish_too_early(&mut self) -> anyhow::Result<()> {
-        self.ensemble.go_on_by(&self.new);
+        self.ensemble.use_program(&self.new);
         let refused = self.ensemble.command("upgrade", &["finish"]).err().context("the upgrade finished too early")?;
         ensure!(refused.to_string().contains("Upgrade all members first"), "{refused:#}");
         say(&refused.to_string())
@@ -129,8 +129,8 @@ impl Rolling {
             Version::Old => &self.old,
             Version::New => &self.new,
         };
-        self.ensemble.go_on_by(program);
-        self.ensemble.bring_back(name)?;
+        self.ensemble.use_program(program);
+        self.ensemble.restart(name)?;
         self.versions.insert(name.to_owned(), version);
         let member = self.ensemble.member(name);
         wait_until(&format!("{name} was ready"), || Ok(admin::get(&member.admin, "/health")?.0 == 200))?;
@@ -139,7 +139,7 @@ impl Rolling {
 
     /// All members have the same rows. Each tells its hash at its newest entry, so they are asked until two told of the same.
     fn compare_states(&self) -> anyhow::Result<()> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         let mut told: BTreeMap<(u64, &str), String> = BTreeMap::new();
         let (first, others) = self.ensemble.members().split_first().context("three members")?;
         let mut missing: Vec<&Member> = others.iter().collect();
@@ -188,9 +188,9 @@ fn newest_snapshot(member: &Member) -> anyhow::Result<u64> {
 }
 
 fn wait_until(what: &str, happened: impl Fn() -> anyhow::Result<bool>) -> anyhow::Result<()> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     while !happened()? {
-        ensure!(Instant::now() < deadline, "waited {PATIENCE:?} until {what}");
+        ensure!(Instant::now() < deadline, "waited {WAIT_TIMEOUT:?} until {what}");
         std::thread::sleep(PAUSE);
     }
     Ok(())

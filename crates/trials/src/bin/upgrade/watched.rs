@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
-use conclave_trials::PATIENCE;
+use conclave_trials::WAIT_TIMEOUT;
 use conclave_trials::load::{connect_zookeeper, is_connection_lost, open};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -42,7 +42,7 @@ impl Watched {
     pub(super) async fn stop(self) -> anyhow::Result<u64> {
         self.stop.send_replace(true);
         self.last.send_replace(Some(self.writer.await??));
-        let told = tokio::time::timeout(PATIENCE, self.watcher).await;
+        let told = tokio::time::timeout(WAIT_TIMEOUT, self.watcher).await;
         told.with_context(|| format!("a watch of {NODE} was lost"))??
     }
 }

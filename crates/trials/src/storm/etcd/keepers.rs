@@ -12,7 +12,7 @@ use tonic::transport::Channel;
 
 use super::Size;
 use super::link::{Link, Members, all};
-use crate::PATIENCE;
+use crate::WAIT_TIMEOUT;
 use crate::etcd::wire::etcdserverpb as pb;
 use crate::etcd::wire::etcdserverpb::kv_client::KvClient;
 use crate::etcd::wire::etcdserverpb::lease_client::LeaseClient;
@@ -131,7 +131,7 @@ async fn granted(channel: Channel, ttl: Duration, key: String) -> anyhow::Result
     let begin = Instant::now();
     loop {
         match grant(&channel, ttl, &key).await {
-            Err(_) if begin.elapsed() < PATIENCE => tokio::time::sleep(Duration::from_millis(50)).await,
+            Err(_) if begin.elapsed() < WAIT_TIMEOUT => tokio::time::sleep(Duration::from_millis(50)).await,
             granted => return granted,
         }
     }

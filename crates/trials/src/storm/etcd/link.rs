@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, bail};
 use tonic::transport::Channel;
 
-use crate::PATIENCE;
+use crate::WAIT_TIMEOUT;
 
 /// The addresses of all members.
 pub(super) type Members = Arc<[String]>;
@@ -35,10 +35,10 @@ impl Link {
         let begin = Instant::now();
         loop {
             let address = format!("http://{}", self.members[self.at]);
-            let endpoint = Channel::from_shared(address)?.tcp_nodelay(true).connect_timeout(PATIENCE);
+            let endpoint = Channel::from_shared(address)?.tcp_nodelay(true).connect_timeout(WAIT_TIMEOUT);
             match endpoint.connect().await {
                 Ok(channel) => return Ok(channel),
-                Err(error) if begin.elapsed() > PATIENCE => bail!("no member can be reached: {error}"),
+                Err(error) if begin.elapsed() > WAIT_TIMEOUT => bail!("no member can be reached: {error}"),
                 Err(_) => self.move_on().await,
             }
         }

@@ -12,16 +12,16 @@ use tokio::task::{JoinHandle, JoinSet};
 use tonic::Code;
 use tonic::transport::Channel;
 
-use crate::PATIENCE;
+use crate::WAIT_TIMEOUT;
 use crate::admin;
 use crate::ensemble::Ensemble;
 use crate::etcd::wire::etcdserverpb::AuthenticateRequest;
 use crate::etcd::wire::etcdserverpb::auth_client::AuthClient;
-use crate::measure::{Steadiness, Steady, Took};
+use crate::measure::{Latencies, SteadyClient, SteadyLatencies};
 
 /// How many clients, and how many users they are.
 #[derive(Clone, Copy, Debug)]
-pub struct Crowd {
+pub struct ClientGroup {
     /// Clients that log in at once.
     pub logins: usize,
     /// Users, each with a password of its own.
@@ -48,13 +48,13 @@ const PASSWORD: &str = "'s password";
 
 /// How long others waited.
 struct Waits {
-    steadiness: Steadiness,
-    renewals: Took,
+    steadiness: SteadyLatencies,
+    renewals: Latencies,
 }
 
 impl fmt::Display for Waits {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Steadiness { gets, puts } = &self.steadiness;
+        let SteadyLatencies { gets, puts } = &self.steadiness;
         write!(formatter, "  gets        {gets}\n  puts        {puts}\n  keep-alives {}", self.renewals)
     }
 }
@@ -63,14 +63,14 @@ impl fmt::Display for Waits {
 ///
 /// # Errors
 /// Fails if somebody cannot log in, or somebody else is not answered.
-pub async fn run(crowd: Crowd, mut say: impl FnMut(&str) -> anyhow::Result<()>) -> anyhow::Result<()> {
+pub async fn run(crowd: ClientGroup, mut say: impl FnMut(&str) -> anyhow::Result<()>) -> anyhow::Result<()> {
     let mut ensemble = Ensemble::start_as_shipped(3, &[])?;
     let leader = ensemble.leader_known_by("m1")?;
     let others = ensemble.members().iter().filter(|member| member.name != leader);
     let others: Vec<String> = others.map(|member| member.etcd.clone()).collect();
     let begin = Instant::now();
     accounts(&others[0], crowd.users).await?;
-    let Crowd { logins, users } = crowd;
+    let ClientGroup { logins, users } = crowd;
     say(&format!("{users} users, in {:.1} s", begin.elapsed().as_secs_f64()))?;
 
     let options = ConnectOptions::new().with_user("root", password("root"));
@@ -84,8 +84,8 @@ pub async fn run(crowd: Crowd, mut say: impl FnMut(&str) -> anyhow::Result<()>) 
     let (alone, killed) = waits(&client, failover).await?;
     killed?;
     say(&format!("{leader} killed:\n{alone}"))?;
-    ensemble.bring_back(&leader)?;
-    ensemble.wait_for_standing(&leader, "voter")?;
+    ensemble.restart(&leader)?;
+    ensemble.wait_for_role(&leader, "voter")?;
     ensemble.member_command(&["lead", &leader])?;
 
     let before = checked(&others)?;
@@ -100,13 +100,13 @@ pub async fn run(crowd: Crowd, mut say: impl FnMut(&str) -> anyhow::Result<()>) 
     say(&format!(
         "all are in: {took}; {refused} times one was told to wait (too many requests); passwords checked the slow way: {checks}"
     ))?;
-    ensemble.bring_back(&leader)?;
+    ensemble.restart(&leader)?;
     ensemble.stop()
 }
 
 /// How long others waited while this went on, and what came of it.
 async fn waits<T>(client: &Client, work: impl Future<Output = T>) -> anyhow::Result<(Waits, T)> {
-    let steady = Steady::start(client, PACE, Instant::now());
+    let steady = SteadyClient::start(client, PACE, Instant::now());
     let keeper = Keeper::start(client).await?;
     let done = work.await;
     Ok((Waits { steadiness: steady.stop().await?, renewals: keeper.stop().await? }, done))
@@ -157,12 +157,12 @@ pub fn checked(members: &[String]) -> anyhow::Result<u64> {
 /// What became of the crowd.
 struct Outcome {
     /// How long each took from its first attempt until it was in.
-    took: Took,
+    took: Latencies,
     /// Attempts that were refused because too many waited.
     refused: usize,
 }
 
-async fn log_in(crowd: Crowd, members: &[String]) -> anyhow::Result<Outcome> {
+async fn log_in(crowd: ClientGroup, members: &[String]) -> anyhow::Result<Outcome> {
     let refused = std::sync::Arc::new(AtomicUsize::new(0));
     let mut clients = JoinSet::new();
     for client in 0..crowd.logins {
@@ -173,7 +173,7 @@ async fn log_in(crowd: Crowd, members: &[String]) -> anyhow::Result<Outcome> {
             loop {
                 let answered = attempt(&member, &name).await;
                 let Err(error) = answered else { return Ok(begin.elapsed()) };
-                ensure!(begin.elapsed() < 2 * PATIENCE, "no log-in in time: {error}");
+                ensure!(begin.elapsed() < 2 * WAIT_TIMEOUT, "no log-in in time: {error}");
                 let limit = error.downcast_ref::<tonic::Status>().map(tonic::Status::code);
                 refused.fetch_add(usize::from(limit == Some(Code::ResourceExhausted)), Ordering::Relaxed);
                 tokio::time::sleep(PAUSE).await;
@@ -189,7 +189,7 @@ async fn log_in(crowd: Crowd, members: &[String]) -> anyhow::Result<Outcome> {
 
 /// Each client has a connection of its own.
 async fn attempt(member: &str, name: &str) -> anyhow::Result<()> {
-    let endpoint = Channel::from_shared(format!("http://{member}"))?.connect_timeout(PATIENCE);
+    let endpoint = Channel::from_shared(format!("http://{member}"))?.connect_timeout(WAIT_TIMEOUT);
     let request = AuthenticateRequest { name: name.to_owned(), password: password(name) };
     AuthClient::new(endpoint.connect().await?).authenticate(request).await?;
     Ok(())
@@ -209,7 +209,7 @@ impl Keeper {
         Ok(Keeper { stop, renewals })
     }
 
-    async fn stop(self) -> anyhow::Result<Took> {
+    async fn stop(self) -> anyhow::Result<Latencies> {
         self.stop.send_replace(true);
         Ok(self.renewals.await??.into_iter().collect())
     }
@@ -220,7 +220,7 @@ async fn keep(client: Client, id: i64, stop: watch::Receiver<bool>) -> anyhow::R
     let mut took = Vec::new();
     let mut begin = Instant::now();
     while !*stop.borrow() {
-        ensure!(begin.elapsed() < PATIENCE, "a lease was not kept alive in time");
+        ensure!(begin.elapsed() < WAIT_TIMEOUT, "a lease was not kept alive in time");
         let Ok((mut keeper, mut answers)) = client.lease_client().keep_alive(id).await else {
             tokio::time::sleep(PACE).await;
             continue;

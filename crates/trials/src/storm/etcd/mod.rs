@@ -24,7 +24,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 
-use crate::PATIENCE;
+use crate::WAIT_TIMEOUT;
 use crate::ensemble::Ensemble;
 use crate::etcd::wire::etcdserverpb as pb;
 use crate::etcd::wire::etcdserverpb::kv_client::KvClient;
@@ -74,7 +74,7 @@ pub async fn run(
     let leader = ensemble.leader_known_by("m1")?;
     ensemble.kill(&leader)?;
     tokio::time::sleep(size.burst / 3).await;
-    ensemble.bring_back(&leader)?;
+    ensemble.restart(&leader)?;
     say(&format!("{leader} killed and brought back"))?;
     tokio::time::sleep(size.burst / 3).await;
     storm.end(say).await?;
@@ -174,10 +174,14 @@ async fn silence(
 }
 
 /// Revisions of changes, by the room that they were made in.
-type Rooms = BTreeMap<usize, BTreeSet<i64>>;
+type RevisionsByPrefix = BTreeMap<usize, BTreeSet<i64>>;
 
 /// What was acknowledged is stored, and each watcher was told all that is stored in its room, in order.
-fn compare(stored: &Rooms, acknowledged: &[(usize, i64)], told: &[(usize, Vec<i64>)]) -> anyhow::Result<()> {
+fn compare(
+    stored: &RevisionsByPrefix,
+    acknowledged: &[(usize, i64)],
+    told: &[(usize, Vec<i64>)],
+) -> anyhow::Result<()> {
     for (room, revision) in acknowledged {
         let there = stored.get(room).is_some_and(|revisions| revisions.contains(revision));
         ensure!(there, "an acknowledged write is gone: room {room}, revision {revision}");
@@ -199,8 +203,8 @@ fn compare(stored: &Rooms, acknowledged: &[(usize, i64)], told: &[(usize, Vec<i6
 }
 
 /// What is stored in the rooms at a revision.
-async fn stored(members: &Members, revision: i64) -> anyhow::Result<Rooms> {
-    let mut rooms = Rooms::new();
+async fn stored(members: &Members, revision: i64) -> anyhow::Result<RevisionsByPrefix> {
+    let mut rooms = RevisionsByPrefix::new();
     for kv in all_below(members, "storm/", revision).await?.0 {
         ensure!(kv.version == 1, "{:?} was written {} times", String::from_utf8_lossy(&kv.key), kv.version);
         let room = writers::room_of(&kv.key).context("a key that no writer wrote")?;
@@ -237,7 +241,7 @@ async fn all_below(members: &Members, prefix: &str, revision: i64) -> anyhow::Re
 
 /// Writes a key that nobody watches, again if that fails while somebody else comes to lead; its revision.
 async fn put(members: &Members, key: &str) -> anyhow::Result<i64> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     let request = pb::PutRequest { key: key.as_bytes().to_vec(), ..Default::default() };
     let mut link = Link::new(members, 0);
     loop {

@@ -14,7 +14,7 @@ use tonic::transport::Channel;
 use super::link::{Link, Members, all};
 use super::writers::prefix;
 use super::{Size, below};
-use crate::PATIENCE;
+use crate::WAIT_TIMEOUT;
 use crate::etcd::wire::etcdserverpb as pb;
 use crate::etcd::wire::etcdserverpb::watch_client::WatchClient;
 use crate::etcd::wire::etcdserverpb::watch_request::RequestUnion;
@@ -25,13 +25,13 @@ use crate::etcd::wire::mvccpb::event::EventType;
 const ALL: i64 = -1;
 
 /// What a watcher was told: its room, and the revisions of all events in their order.
-type Told = (usize, Vec<i64>);
+type Events = (usize, Vec<i64>);
 
 /// All clients that watch.
 pub(super) struct Watchers {
     /// The revision after which they may stop; 0 as long as more will come.
     last: watch::Sender<i64>,
-    tasks: Vec<JoinHandle<anyhow::Result<Vec<Told>>>>,
+    tasks: Vec<JoinHandle<anyhow::Result<Vec<Events>>>>,
 }
 
 impl Watchers {
@@ -57,9 +57,9 @@ impl Watchers {
     }
 
     /// No write comes after the revision `last`: what everybody was told, when everybody was told everything.
-    pub(super) async fn stop(self, last: i64) -> anyhow::Result<Vec<Told>> {
+    pub(super) async fn stop(self, last: i64) -> anyhow::Result<Vec<Events>> {
         self.last.send_replace(last);
-        let told = tokio::time::timeout(PATIENCE, all(self.tasks)).await;
+        let told = tokio::time::timeout(WAIT_TIMEOUT, all(self.tasks)).await;
         Ok(told.context("the watchers were not told everything in time")??.into_iter().flatten().collect())
     }
 }
@@ -93,7 +93,7 @@ struct Listener {
 }
 
 impl Listener {
-    async fn listen(mut self, mut link: Link, mut last: watch::Receiver<i64>) -> anyhow::Result<Vec<Told>> {
+    async fn listen(mut self, mut link: Link, mut last: watch::Receiver<i64>) -> anyhow::Result<Vec<Events>> {
         loop {
             let channel = link.connected().await?;
             if self.listen_on(channel, &mut last).await? {

@@ -9,7 +9,7 @@ use tokio::task::JoinHandle;
 
 use super::Size;
 use super::link::{Link, Members, all};
-use crate::PATIENCE;
+use crate::WAIT_TIMEOUT;
 use crate::etcd::wire::etcdserverpb as pb;
 use crate::etcd::wire::etcdserverpb::kv_client::KvClient;
 
@@ -76,7 +76,7 @@ async fn write(mut link: Link, size: Size, writer: usize, stop: watch::Receiver<
         let key = format!("{}{writer:03}-{number:07}", prefix(room));
         let value = format!("{key:x<VALUE_BYTES$}").into_bytes();
         let request = pb::PutRequest { key: key.into_bytes(), value, ..Default::default() };
-        match tokio::time::timeout(PATIENCE, client.put(request)).await {
+        match tokio::time::timeout(WAIT_TIMEOUT, client.put(request)).await {
             Ok(Ok(answer)) => {
                 let revision = answer.into_inner().header.context("a header")?.revision;
                 written.acknowledged.push((room, revision));

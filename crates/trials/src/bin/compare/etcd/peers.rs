@@ -59,5 +59,7 @@ async fn serves(address: &str) -> anyhow::Result<()> {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    tokio::time::timeout(conclave_trials::PATIENCE, asked).await.with_context(|| format!("{address} does not serve"))
+    tokio::time::timeout(conclave_trials::WAIT_TIMEOUT, asked)
+        .await
+        .with_context(|| format!("{address} does not serve"))
 }

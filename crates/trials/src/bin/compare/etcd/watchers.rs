@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
-use conclave_trials::PATIENCE;
+use conclave_trials::WAIT_TIMEOUT;
 use conclave_trials::etcd::wire::etcdserverpb as pb;
 use conclave_trials::etcd::wire::etcdserverpb::watch_request::RequestUnion;
 use h2::SendStream;
@@ -83,7 +83,7 @@ impl Watchers {
     }
 
     async fn heard(&mut self) -> anyhow::Result<Vec<Duration>> {
-        let heard = tokio::time::timeout(PATIENCE, self.told.recv()).await;
+        let heard = tokio::time::timeout(WAIT_TIMEOUT, self.told.recv()).await;
         heard.context("an event does not come")?.context("the watches ended")
     }
 }

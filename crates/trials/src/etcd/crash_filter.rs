@@ -1,4 +1,4 @@
-//! What the real server does not survive is not sent to it. Knows cases, no server.
+//! Filters out the requests that crash the real server. Knows cases, no server.
 //!
 //! A transaction may delete a range up to the end of all keys (`range_end` of a zero byte) and put one of those keys: the
 //! rule against touching a key twice does not see that. A put that keeps the value or the lease of a key then finds none,
@@ -7,12 +7,12 @@
 //! Where it asks who may do something, a range that ends before it begins breaks its tree of intervals: it ends with
 //! `invalid memory address or nil pointer dereference`, or takes an empty range for a permitted one.
 
-use super::case::{Account, Deed, Keys, Operation, Step, Txn};
+use super::case::{Account, Action, Keys, Operation, Step, Txn};
 
 /// Lets puts keep nothing in transactions that delete a range; and makes one key of each range that holds nothing, if the
 /// case has users. How many steps that changed.
 pub fn spare(steps: &mut [Step]) -> usize {
-    let users = steps.iter().any(|step| step.deed == Deed::Account(Account::Enable));
+    let users = steps.iter().any(|step| step.deed == Action::Account(Account::Enable));
     let mut changed = 0;
     for step in steps {
         let straightened = users && straighten(&mut step.deed);
@@ -21,12 +21,12 @@ pub fn spare(steps: &mut [Step]) -> usize {
     changed
 }
 
-fn let_nothing_be_kept(deed: &mut Deed) -> bool {
+fn let_nothing_be_kept(deed: &mut Action) -> bool {
     let mut changed = false;
     match deed {
-        Deed::Txn(transaction) if deletes_range(transaction) => changed = keep_nothing(transaction),
+        Action::Txn(transaction) if deletes_range(transaction) => changed = keep_nothing(transaction),
         // Each write is a transaction of its own.
-        Deed::Watches { writes, .. } => {
+        Action::Watches { writes, .. } => {
             for write in writes {
                 let Operation::Txn(transaction) = write else { continue };
                 changed |= deletes_range(transaction) && keep_nothing(transaction);
@@ -37,12 +37,12 @@ fn let_nothing_be_kept(deed: &mut Deed) -> bool {
     changed
 }
 
-fn straighten(deed: &mut Deed) -> bool {
+fn straighten(deed: &mut Action) -> bool {
     match deed {
-        Deed::Range(range) => straighten_keys(&mut range.keys),
-        Deed::Delete(keys, _) => straighten_keys(keys),
-        Deed::Txn(transaction) => straighten_transaction(transaction),
-        Deed::Watches { watches, writes } => {
+        Action::Range(range) => straighten_keys(&mut range.keys),
+        Action::Delete(keys, _) => straighten_keys(keys),
+        Action::Txn(transaction) => straighten_transaction(transaction),
+        Action::Watches { watches, writes } => {
             let watched = watches.iter_mut().fold(false, |changed, watch| straighten_keys(&mut watch.keys) | changed);
             writes.iter_mut().fold(watched, |changed, write| straighten_operation(write) | changed)
         }
@@ -109,7 +109,7 @@ mod tests {
     }
 
     fn step(success: Vec<Operation>) -> Step {
-        Step { user: 0, deed: Deed::Txn(Txn { compare: Vec::new(), success, failure: Vec::new() }) }
+        Step { user: 0, deed: Action::Txn(Txn { compare: Vec::new(), success, failure: Vec::new() }) }
     }
 
     #[test]
@@ -126,11 +126,11 @@ mod tests {
 
     #[test]
     fn a_range_that_holds_nothing_becomes_a_key_where_there_are_users() {
-        let delete = Deed::Delete(Keys { key: b"b".to_vec(), end: b"a".to_vec() }, false);
+        let delete = Action::Delete(Keys { key: b"b".to_vec(), end: b"a".to_vec() }, false);
         let mut steps = vec![Step { user: 0, deed: delete.clone() }];
         assert_eq!(spare(&mut steps), 0);
-        steps.push(Step { user: 0, deed: Deed::Account(Account::Enable) });
+        steps.push(Step { user: 0, deed: Action::Account(Account::Enable) });
         assert_eq!(spare(&mut steps), 1);
-        assert_eq!(steps[0].deed, Deed::Delete(Keys { key: b"b".to_vec(), end: Vec::new() }, false));
+        assert_eq!(steps[0].deed, Action::Delete(Keys { key: b"b".to_vec(), end: Vec::new() }, false));
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::case::{
-    Account, Compare, Deed, Keys, Lease, Operation, Permission, Put, Range, Revision, Step, Target, Txn, Watch,
+    Account, Action, Compare, Keys, Lease, Operation, Permission, Put, Range, Revision, Step, Target, Txn, Watch,
 };
 use crate::zookeeper::random::Random;
 
@@ -39,13 +39,13 @@ pub fn draw(seed: u64, steps: usize) -> Vec<Step> {
         // Most changes of accounts are made by root, or nothing would ever change. So are keep-alives and all compaction:
         // the real server 3.6 does not ask there who it is.
         let by_root = match &mut deed {
-            Deed::Account(_) => !random.once_in(5),
-            Deed::Watches { watches, .. } if accounts => {
+            Action::Account(_) => !random.once_in(5),
+            Action::Watches { watches, .. } if accounts => {
                 // The real server looks at the first key of such a range only.
                 watches.iter_mut().filter(|watch| watch.keys.end == [0]).for_each(|watch| watch.keys.end.clear());
                 false
             }
-            deed => matches!(deed, Deed::Compact(_) | Deed::LeaseKeep(_)),
+            deed => matches!(deed, Action::Compact(_) | Action::LeaseKeep(_)),
         };
         let user = if accounts && by_root { 1 } else { user };
         case.push(Step { user, deed });
@@ -58,12 +58,12 @@ type Granted = BTreeMap<Vec<u8>, Vec<u8>>;
 
 /// Whoever grants from the same key on grants the same range: of several ranges from one key on, the real server takes only
 /// the first for granted already. Every other permission that is taken away is one that was granted.
-fn one_range_a_key(deed: &mut Deed, granted: &mut Granted, random: &mut Random) {
+fn one_range_a_key(deed: &mut Action, granted: &mut Granted, random: &mut Random) {
     match deed {
-        Deed::Account(Account::Permit { permission: Some(Permission { keys, .. }), .. }) => {
+        Action::Account(Account::Permit { permission: Some(Permission { keys, .. }), .. }) => {
             keys.end.clone_from(granted.entry(keys.key.clone()).or_insert_with(|| keys.end.clone()));
         }
-        Deed::Account(Account::Forbid { keys, .. }) if random.once_in(2) => {
+        Action::Account(Account::Forbid { keys, .. }) if random.once_in(2) => {
             if let Some((key, end)) = granted.iter().nth(random.below(granted.len().max(1))) {
                 *keys = keys_of(key, end);
             }
@@ -74,7 +74,7 @@ fn one_range_a_key(deed: &mut Deed, granted: &mut Granted, random: &mut Random) 
 
 fn beginning_of_accounts() -> Vec<Step> {
     let mut steps = Vec::new();
-    let mut add = |account| steps.push(Step { user: 0, deed: Deed::Account(account) });
+    let mut add = |account| steps.push(Step { user: 0, deed: Action::Account(account) });
     for user in 1..USERS - 1 {
         add(Account::UserAdd { user, password: 0, no_password: false });
     }
@@ -101,31 +101,31 @@ fn keys_of(key: &[u8], end: &[u8]) -> Keys {
 /// How deep transactions stand in each other.
 const NESTING: usize = 2;
 
-fn deed(random: &mut Random) -> Deed {
+fn deed(random: &mut Random) -> Action {
     match random.below(100) {
-        0..35 => Deed::Range(range(random)),
-        35..58 => Deed::Put(put(random)),
-        58..66 => Deed::Delete(keys(random), random.once_in(2)),
-        66..84 => Deed::Txn(transaction(random, NESTING)),
-        84..86 => Deed::Compact(revision(random)),
-        86..89 => Deed::LeaseGrant { slot: random.below(SLOTS), ttl: ttl(random), own_id: random.once_in(2) },
-        89..91 => Deed::LeaseRevoke(lease(random)),
-        91..93 => Deed::LeaseRemaining(lease(random), random.once_in(2)),
-        93..95 => Deed::LeaseKeep(lease(random)),
-        95 => Deed::Leases,
-        96 => Deed::Account(Account::Status),
-        _ => Deed::Watches {
+        0..35 => Action::Range(range(random)),
+        35..58 => Action::Put(put(random)),
+        58..66 => Action::Delete(keys(random), random.once_in(2)),
+        66..84 => Action::Txn(transaction(random, NESTING)),
+        84..86 => Action::Compact(revision(random)),
+        86..89 => Action::LeaseGrant { slot: random.below(SLOTS), ttl: ttl(random), own_id: random.once_in(2) },
+        89..91 => Action::LeaseRevoke(lease(random)),
+        91..93 => Action::LeaseRemaining(lease(random), random.once_in(2)),
+        93..95 => Action::LeaseKeep(lease(random)),
+        95 => Action::Leases,
+        96 => Action::Account(Account::Status),
+        _ => Action::Watches {
             watches: (0..=random.below(4)).map(|_| watch(random)).collect(),
             writes: (0..random.below(5)).map(|_| write(random)).collect(),
         },
     }
 }
 
-fn account(random: &mut Random) -> Deed {
+fn account(random: &mut Random) -> Action {
     let user = 1 + random.below(USERS);
     let role = 1 + random.below(ROLES);
     let password = usize::from(random.once_in(3));
-    Deed::Account(match random.below(20) {
+    Action::Account(match random.below(20) {
         0 => Account::UserAdd { user, password, no_password: random.once_in(5) },
         1 => Account::UserDelete(user),
         2 => Account::UserPassword { user: user.max(2), password },
