@@ -1,5 +1,5 @@
-//! What is remembered of streams that are over, to judge frames that still name them (RFC 9113, section 5.1). A stream that ends in
-//! the usual way costs nothing here. Knows no frame.
+//! Closed streams, remembered to judge frames that still name them (RFC 9113, section 5.1). A stream that ends in the usual way costs
+//! nothing here. Knows no frame.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
@@ -12,7 +12,7 @@ const GAPS_MAX: usize = 16;
 
 /// Why a stream below the newest one is not open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Closure {
+pub(crate) enum CloseReason {
     /// The client ended or reset it, so it knows.
     Known,
     /// The server reset it, or may have. The client may not have heard of it yet.
@@ -54,15 +54,15 @@ impl Closed {
         self.resets.remove(&stream);
     }
 
-    pub(crate) fn closure(&self, stream: u32) -> Closure {
+    pub(crate) fn closure(&self, stream: u32) -> CloseReason {
         if self.resets.contains(&stream) {
-            Closure::Reset
+            CloseReason::Reset
         } else if self.gaps.iter().any(|gap| gap.contains(&stream)) {
-            Closure::Skipped
+            CloseReason::Skipped
         } else if stream <= self.forgotten {
-            Closure::Reset
+            CloseReason::Reset
         } else {
-            Closure::Known
+            CloseReason::Known
         }
     }
 }

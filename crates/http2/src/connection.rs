@@ -9,9 +9,9 @@
 //! - Parts of one answer leave in order, and never beyond the windows of the client.
 //! - The work for a frame does not grow with the number of open streams.
 
-mod answers;
 mod memory;
 mod requests;
+mod responses;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,8 +19,8 @@ use std::sync::Arc;
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 
 use crate::closed::Closed;
-use crate::fields::{Decoder, Head};
 use crate::frame::{self, ErrorCode, put_head, put_number};
+use crate::hpack::{Decoder, RequestHead};
 use crate::stream::Stream;
 use crate::waiting::Waiting;
 
@@ -43,13 +43,13 @@ pub struct Http2Settings {
     pub streams: u32,
     /// Bytes of one request that may come before [`Http2Connection::admit`]: at least 65535, and less than half of `stream_window` or
     /// all of it.
-    pub first_window: u32,
+    pub initial_window: u32,
     /// Bytes of an admitted request that may wait to be taken.
     pub stream_window: u32,
     /// Bytes of all requests that may be on their way.
     pub connection_window: u32,
     /// Bytes of all requests that may wait to be taken, see [`Http2Connection::shed`].
-    pub untaken_bytes: usize,
+    pub unconsumed_bytes: usize,
     /// Bytes of the fields of one request.
     pub header_bytes: u32,
 }
@@ -62,11 +62,11 @@ pub enum Http2Event {
         /// Its stream.
         stream: u32,
         /// What stands before its body.
-        head: Arc<Head>,
+        head: Arc<RequestHead>,
         /// It has no body.
         is_complete: bool,
     },
-    /// Some of its body came; to be taken by [`Http2Connection::take`].
+    /// Some of its body came; to be taken by [`Http2Connection::consume`].
     Data {
         /// Its stream.
         stream: u32,
@@ -84,7 +84,7 @@ pub enum Http2Event {
 
 /// The connection has to end, because the client breaks the rules. It is told so by what lies in the output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Broken {
+pub struct ConnectionError {
     /// The code for the client.
     pub reason: ErrorCode,
     /// Which rule.
@@ -93,7 +93,7 @@ pub struct Broken {
 
 /// A head that is not complete.
 #[derive(Debug)]
-struct Block {
+struct PartialBlock {
     stream: u32,
     is_complete: bool,
     bytes: Vec<u8>,
@@ -113,7 +113,7 @@ pub struct Http2Connection {
     /// The newest stream that the client opened.
     newest: u32,
     closed: Closed,
-    block: Option<Block>,
+    block: Option<PartialBlock>,
     /// The client said what it allows.
     is_greeted: bool,
     /// No further request is taken.
@@ -144,9 +144,9 @@ impl Http2Connection {
     pub fn new(settings: Http2Settings) -> Http2Connection {
         let mut output = BytesMut::new();
         let told = [
-            (frame::MAX_STREAMS, settings.streams),
-            (frame::INITIAL_WINDOW, settings.first_window),
-            (frame::MAX_HEADER_BYTES, settings.header_bytes),
+            (frame::MAX_CONCURRENT_STREAMS, settings.streams),
+            (frame::INITIAL_WINDOW_SIZE, settings.initial_window),
+            (frame::MAX_HEADER_LIST_SIZE, settings.header_bytes),
         ];
         put_head(&mut output, told.len() * 6, frame::SETTINGS, 0, 0);
         for (setting, value) in told {
@@ -186,16 +186,18 @@ impl Http2Connection {
     ///
     /// # Errors
     /// The client breaks the rules. The output is to be sent, and the connection closed.
-    pub fn read(&mut self, input: &mut BytesMut) -> Result<Option<Http2Event>, Broken> {
-        while let Some(&[high, middle, low, kind, flags, a, b, c, d]) = input.first_chunk::<{ frame::HEAD_BYTES }>() {
+    pub fn read(&mut self, input: &mut BytesMut) -> Result<Option<Http2Event>, ConnectionError> {
+        while let Some(&[high, middle, low, kind, flags, a, b, c, d]) =
+            input.first_chunk::<{ frame::FRAME_HEADER_BYTES }>()
+        {
             let length = usize::from(high) << 16 | usize::from(middle) << 8 | usize::from(low);
-            if length > frame::CONTENT_MAX {
+            if length > frame::PAYLOAD_MAX {
                 return Err(self.broken(ErrorCode::FrameSizeError, "a frame is too long"));
             }
-            if input.len() < frame::HEAD_BYTES + length {
+            if input.len() < frame::FRAME_HEADER_BYTES + length {
                 return Ok(None);
             }
-            input.advance(frame::HEAD_BYTES);
+            input.advance(frame::FRAME_HEADER_BYTES);
             let stream = u32::from_be_bytes([a, b, c, d]) & MAX;
             let frame = Frame { kind, flags, stream };
             let event = if kind == frame::DATA {
@@ -210,14 +212,14 @@ impl Http2Connection {
             match event {
                 Ok(None) => {}
                 Ok(event) => return Ok(event),
-                Err(Broken { reason, rule }) => return Err(self.broken(reason, rule)),
+                Err(ConnectionError { reason, rule }) => return Err(self.broken(reason, rule)),
             }
         }
         Ok(None)
     }
 
     /// The first frame says what the client allows, and nothing stands between the parts of a head.
-    fn check_order(&mut self, frame: Frame) -> Result<(), Broken> {
+    fn check_order(&mut self, frame: Frame) -> Result<(), ConnectionError> {
         if !self.is_greeted && frame.kind != frame::SETTINGS {
             return Err(protocol_error("the first frame is not SETTINGS"));
         }
@@ -232,7 +234,7 @@ impl Http2Connection {
         Ok(())
     }
 
-    fn frame(&mut self, frame: Frame, content: &[u8]) -> Result<Option<Http2Event>, Broken> {
+    fn frame(&mut self, frame: Frame, content: &[u8]) -> Result<Option<Http2Event>, ConnectionError> {
         let Frame { kind, flags, stream } = frame;
         let number =
             || content.try_into().map(u32::from_be_bytes).map_err(|_| size_error("the content is not 4 bytes"));
@@ -241,7 +243,7 @@ impl Http2Connection {
                 let bytes = unpadded(flags, content)?;
                 let bytes = if flags & frame::WITH_PRIORITY == 0 { bytes } else { behind_priority(stream, bytes)? };
                 self.head(
-                    Block { stream, is_complete: flags & frame::END_STREAM != 0, bytes: Vec::new() },
+                    PartialBlock { stream, is_complete: flags & frame::END_STREAM != 0, bytes: Vec::new() },
                     flags,
                     bytes,
                 )
@@ -250,7 +252,7 @@ impl Http2Connection {
                 let block = self.block.take().expect("a continuation is expected only behind the beginning of a head");
                 self.head(block, flags, content)
             }
-            frame::RESET => {
+            frame::RST_STREAM => {
                 number()?;
                 self.check_opened(stream)?;
                 self.closed.note_known(stream);
@@ -275,15 +277,15 @@ impl Http2Connection {
             frame::PRIORITY if content.len() == PRIORITY_BYTES => behind_priority(stream, content).map(|_| None),
             frame::PRIORITY if self.streams.contains_key(&stream) => Ok(self.fail(stream, ErrorCode::FrameSizeError)),
             frame::PRIORITY => Err(size_error("the content of PRIORITY is not 5 bytes")),
-            frame::GO_AWAY if stream != 0 => Err(protocol_error("GOAWAY belongs to a stream")),
-            frame::PUSH => Err(protocol_error("a client sends PUSH_PROMISE")),
+            frame::GOAWAY if stream != 0 => Err(protocol_error("GOAWAY belongs to a stream")),
+            frame::PUSH_PROMISE => Err(protocol_error("a client sends PUSH_PROMISE")),
             // The client will ask nothing more, or says something that is not known.
             _ => Ok(None),
         }
     }
 
     /// The client allows more bytes, on one stream or on all together.
-    fn widen(&mut self, stream: u32, more: u32) -> Result<Option<Http2Event>, Broken> {
+    fn widen(&mut self, stream: u32, more: u32) -> Result<Option<Http2Event>, ConnectionError> {
         if stream == 0 {
             self.window += i64::from(more);
             if more == 0 || self.window > i64::from(MAX) {
@@ -303,7 +305,7 @@ impl Http2Connection {
     }
 
     /// The client says what it allows, or has heard what the server allows.
-    fn settle(&mut self, frame: Frame, content: &[u8]) -> Result<(), Broken> {
+    fn settle(&mut self, frame: Frame, content: &[u8]) -> Result<(), ConnectionError> {
         if frame.stream != 0 {
             return Err(protocol_error("SETTINGS belongs to a stream"));
         }
@@ -314,10 +316,10 @@ impl Http2Connection {
         for mut setting in content.chunks(6) {
             let (name, value) = (setting.get_u16(), setting.get_u32());
             match name {
-                frame::INITIAL_WINDOW if value > MAX => return Err(window_error(value)),
-                frame::INITIAL_WINDOW => self.stream_window = i64::from(value),
-                frame::TABLE_BYTES if value < FIRST_TABLE => self.owes_table_size = true,
-                frame::MAX_CONTENT if !(16_384..1 << 24).contains(&value) => {
+                frame::INITIAL_WINDOW_SIZE if value > MAX => return Err(window_error(value)),
+                frame::INITIAL_WINDOW_SIZE => self.stream_window = i64::from(value),
+                frame::HEADER_TABLE_SIZE if value < FIRST_TABLE => self.owes_table_size = true,
+                frame::MAX_FRAME_SIZE if !(16_384..1 << 24).contains(&value) => {
                     return Err(protocol_error("SETTINGS_MAX_FRAME_SIZE is out of range"));
                 }
                 frame::ENABLE_PUSH if value > 1 => return Err(protocol_error("SETTINGS_ENABLE_PUSH is out of range")),
@@ -347,7 +349,7 @@ impl Http2Connection {
 
     fn put_reset(&mut self, stream: u32, reason: ErrorCode) {
         self.closed.note_reset(stream);
-        put_number(&mut self.output, frame::RESET, stream, reason as u32);
+        put_number(&mut self.output, frame::RST_STREAM, stream, reason as u32);
     }
 
     /// Whether the stream was there.
@@ -359,11 +361,11 @@ impl Http2Connection {
         self.weight -= gone.weight;
         self.kept -= gone.kept;
         self.untaken -= gone.untaken as usize;
-        self.give_back();
+        self.release_connection_window();
         true
     }
 
-    fn check_opened(&self, stream: u32) -> Result<(), Broken> {
+    fn check_opened(&self, stream: u32) -> Result<(), ConnectionError> {
         if stream.is_multiple_of(2) || stream > self.newest && !self.is_closing {
             return Err(protocol_error("a frame belongs to a stream that is not open"));
         }
@@ -385,7 +387,7 @@ impl Http2Connection {
 
     /// Whether the head of a request has begun and not ended.
     #[must_use]
-    pub fn is_within_head(&self) -> bool {
+    pub fn is_within_headers(&self) -> bool {
         self.block.is_some()
     }
 
@@ -401,14 +403,14 @@ impl Http2Connection {
     }
 
     fn go_away(&mut self, reason: ErrorCode) {
-        put_head(&mut self.output, 8, frame::GO_AWAY, 0, 0);
+        put_head(&mut self.output, 8, frame::GOAWAY, 0, 0);
         self.output.put_u32(self.newest);
         self.output.put_u32(reason as u32);
     }
 
-    fn broken(&mut self, reason: ErrorCode, rule: &'static str) -> Broken {
+    fn broken(&mut self, reason: ErrorCode, rule: &'static str) -> ConnectionError {
         self.go_away(reason);
-        Broken { reason, rule }
+        ConnectionError { reason, rule }
     }
 }
 
@@ -421,13 +423,13 @@ struct Frame {
 }
 
 /// What follows a priority. Priorities have no effect, but a stream cannot depend on itself.
-fn behind_priority(stream: u32, content: &[u8]) -> Result<&[u8], Broken> {
+fn behind_priority(stream: u32, content: &[u8]) -> Result<&[u8], ConnectionError> {
     let (mut priority, rest) = content.split_at_checked(PRIORITY_BYTES).ok_or(size_error("a priority is too short"))?;
     if priority.get_u32() & MAX == stream { Err(protocol_error("a stream depends on itself")) } else { Ok(rest) }
 }
 
 /// The content without its padding.
-fn unpadded(flags: u8, content: &[u8]) -> Result<&[u8], Broken> {
+fn unpadded(flags: u8, content: &[u8]) -> Result<&[u8], ConnectionError> {
     if flags & frame::PADDED == 0 {
         return Ok(content);
     }
@@ -438,15 +440,15 @@ fn unpadded(flags: u8, content: &[u8]) -> Result<&[u8], Broken> {
     within.ok_or(protocol_error("the padding is longer than its frame"))
 }
 
-const fn protocol_error(rule: &'static str) -> Broken {
-    Broken { reason: ErrorCode::ProtocolError, rule }
+const fn protocol_error(rule: &'static str) -> ConnectionError {
+    ConnectionError { reason: ErrorCode::ProtocolError, rule }
 }
 
-const fn size_error(rule: &'static str) -> Broken {
-    Broken { reason: ErrorCode::FrameSizeError, rule }
+const fn size_error(rule: &'static str) -> ConnectionError {
+    ConnectionError { reason: ErrorCode::FrameSizeError, rule }
 }
 
-fn window_error(more: u32) -> Broken {
+fn window_error(more: u32) -> ConnectionError {
     let reason = if more == 0 { ErrorCode::ProtocolError } else { ErrorCode::FlowControlError };
-    Broken { reason, rule: "a window is out of range" }
+    ConnectionError { reason, rule: "a window is out of range" }
 }

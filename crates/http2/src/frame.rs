@@ -1,4 +1,4 @@
-//! How frames look (RFC 9113, section 6). Knows no connection.
+//! The frame format (RFC 9113, section 6). Knows no connection.
 
 use bytes::{BufMut, BytesMut};
 
@@ -6,19 +6,19 @@ use bytes::{BufMut, BytesMut};
 pub const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// Bytes before the content of a frame.
-pub(crate) const HEAD_BYTES: usize = 9;
+pub(crate) const FRAME_HEADER_BYTES: usize = 9;
 
 /// The longest content that is taken: what every peer must take, and no more.
-pub(crate) const CONTENT_MAX: usize = 16_384;
+pub(crate) const PAYLOAD_MAX: usize = 16_384;
 
 pub(crate) const DATA: u8 = 0;
 pub(crate) const HEADERS: u8 = 1;
 pub(crate) const PRIORITY: u8 = 2;
-pub(crate) const RESET: u8 = 3;
+pub(crate) const RST_STREAM: u8 = 3;
 pub(crate) const SETTINGS: u8 = 4;
-pub(crate) const PUSH: u8 = 5;
+pub(crate) const PUSH_PROMISE: u8 = 5;
 pub(crate) const PING: u8 = 6;
-pub(crate) const GO_AWAY: u8 = 7;
+pub(crate) const GOAWAY: u8 = 7;
 pub(crate) const WINDOW_UPDATE: u8 = 8;
 pub(crate) const CONTINUATION: u8 = 9;
 
@@ -28,12 +28,12 @@ pub(crate) const END_HEADERS: u8 = 0x04;
 pub(crate) const PADDED: u8 = 0x08;
 pub(crate) const WITH_PRIORITY: u8 = 0x20;
 
-pub(crate) const TABLE_BYTES: u16 = 1;
-pub(crate) const MAX_STREAMS: u16 = 3;
+pub(crate) const HEADER_TABLE_SIZE: u16 = 1;
+pub(crate) const MAX_CONCURRENT_STREAMS: u16 = 3;
 pub(crate) const ENABLE_PUSH: u16 = 2;
-pub(crate) const INITIAL_WINDOW: u16 = 4;
-pub(crate) const MAX_CONTENT: u16 = 5;
-pub(crate) const MAX_HEADER_BYTES: u16 = 6;
+pub(crate) const INITIAL_WINDOW_SIZE: u16 = 4;
+pub(crate) const MAX_FRAME_SIZE: u16 = 5;
+pub(crate) const MAX_HEADER_LIST_SIZE: u16 = 6;
 
 /// Why a stream is reset, or a connection ends. The standard calls it an error code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,7 +69,7 @@ pub(crate) fn put_number(output: &mut BytesMut, kind: u8, stream: u32, number: u
 pub(crate) fn put_block(output: &mut BytesMut, stream: u32, flags: u8, block: &[u8]) {
     let (mut kind, mut flags, mut rest) = (HEADERS, flags, block);
     loop {
-        let (content, behind) = rest.split_at(rest.len().min(CONTENT_MAX));
+        let (content, behind) = rest.split_at(rest.len().min(PAYLOAD_MAX));
         let end = if behind.is_empty() { END_HEADERS } else { 0 };
         put_head(output, content.len(), kind, flags | end, stream);
         output.put_slice(content);

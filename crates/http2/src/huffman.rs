@@ -1,4 +1,4 @@
-//! The code by which HPACK shortens texts (RFC 7541, appendix B). Reads only: answers are not shortened.
+//! The Huffman code of HPACK (RFC 7541, appendix B). It only decodes: responses are not compressed.
 
 /// Codes by their length in bits: the first of them, and the letters that they stand for, one after another. Read from their upper
 /// end, longer codes are larger than all shorter ones.

@@ -15,13 +15,13 @@
 
 mod closed;
 mod connection;
-mod fields;
 mod frame;
+mod hpack;
 mod huffman;
 mod stream;
 mod waiting;
 
-pub use connection::{Broken, Http2Connection, Http2Event, Http2Settings};
-pub use fields::{Head, head_block, trailer_block};
+pub use connection::{ConnectionError, Http2Connection, Http2Event, Http2Settings};
 pub use frame::{ErrorCode, PREFACE};
-pub use stream::Part;
+pub use hpack::{RequestHead, header_block, trailer_block};
+pub use stream::ResponsePart;

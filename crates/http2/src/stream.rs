@@ -15,8 +15,8 @@ const SHORT_BYTES: usize = 2048;
 
 /// A part of an answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Part {
-    /// Its head, see [`crate::head_block`].
+pub enum ResponsePart {
+    /// Its head, see [`crate::header_block`].
     Head(Bytes),
     /// Some of its body.
     Data(Bytes),
@@ -32,7 +32,7 @@ pub(crate) struct Stream {
     /// Bytes that may be sent, less the client's initial window. So a new initial window changes no stream.
     pub(crate) credit: i64,
     /// Parts that wait, in order.
-    pub(crate) backlog: VecDeque<Part>,
+    pub(crate) backlog: VecDeque<ResponsePart>,
     /// What they wait for, if there are any.
     pub(crate) wait: Option<Wait>,
     /// Bytes that the client may still send.
@@ -60,7 +60,7 @@ impl Stream {
 
     /// Bytes of the body that wait.
     pub(crate) fn backlog_bytes(&self) -> usize {
-        self.backlog.iter().map(|part| if let Part::Data(data) = part { data.len() } else { 0 }).sum()
+        self.backlog.iter().map(|part| if let ResponsePart::Data(data) = part { data.len() } else { 0 }).sum()
     }
 
     /// Counts bytes of the body. False if the body is longer than its `content-length`, or is complete and shorter.
@@ -72,23 +72,28 @@ impl Stream {
 }
 
 /// Writes a part, with `allowed` bytes of a body at most. Returns how many it wrote of those, and what is left of the part.
-pub(crate) fn put_part(output: &mut BytesMut, stream: u32, allowed: i64, part: Part) -> (i64, Option<Part>) {
+pub(crate) fn put_part(
+    output: &mut BytesMut,
+    stream: u32,
+    allowed: i64,
+    part: ResponsePart,
+) -> (i64, Option<ResponsePart>) {
     let mut sent = 0;
     match part {
-        Part::Head(block) => put_block(output, stream, 0, &block),
-        Part::Last(block) => put_block(output, stream, frame::END_STREAM, &block),
-        Part::End => put_head(output, 0, frame::DATA, frame::END_STREAM, stream),
-        Part::Data(mut data) => {
-            if data.len() > frame::CONTENT_MAX {
+        ResponsePart::Head(block) => put_block(output, stream, 0, &block),
+        ResponsePart::Last(block) => put_block(output, stream, frame::END_STREAM, &block),
+        ResponsePart::End => put_head(output, 0, frame::DATA, frame::END_STREAM, stream),
+        ResponsePart::Data(mut data) => {
+            if data.len() > frame::PAYLOAD_MAX {
                 // Once, and not for each frame: growing copies all that the output holds.
                 let room = OUTPUT_BYTES.saturating_sub(output.len());
                 let bytes = usize::try_from(allowed).unwrap_or(0).min(data.len()).min(room);
-                output.reserve(bytes + bytes.div_ceil(frame::CONTENT_MAX) * frame::HEAD_BYTES);
+                output.reserve(bytes + bytes.div_ceil(frame::PAYLOAD_MAX) * frame::FRAME_HEADER_BYTES);
             }
             while !data.is_empty() {
-                let length = usize::try_from(allowed - sent).unwrap_or(0).min(frame::CONTENT_MAX).min(data.len());
+                let length = usize::try_from(allowed - sent).unwrap_or(0).min(frame::PAYLOAD_MAX).min(data.len());
                 if length == 0 || output.len() >= OUTPUT_BYTES && data.len() > SHORT_BYTES {
-                    return (sent, Some(Part::Data(data)));
+                    return (sent, Some(ResponsePart::Data(data)));
                 }
                 put_head(output, length, frame::DATA, 0, stream);
                 output.put_slice(&data[..length]);

@@ -5,17 +5,19 @@
 use std::collections::BTreeMap;
 
 use bytes::{Buf as _, Bytes, BytesMut};
-use conclave_http2::{ErrorCode, Http2Connection, Http2Event, Http2Settings, PREFACE, Part, head_block, trailer_block};
+use conclave_http2::{
+    ErrorCode, Http2Connection, Http2Event, Http2Settings, PREFACE, ResponsePart, header_block, trailer_block,
+};
 use http::{HeaderMap, Request, StatusCode};
 use proptest::prelude::*;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
 
 const SETTINGS: Http2Settings = Http2Settings {
     streams: 4,
-    first_window: 70_000,
+    initial_window: 70_000,
     stream_window: 70_000,
     connection_window: 100_000,
-    untaken_bytes: 150_000,
+    unconsumed_bytes: 150_000,
     header_bytes: 16_384,
 };
 
@@ -37,18 +39,18 @@ async fn serve(mut socket: DuplexStream) {
         while is_greeted && let Some(event) = connection.read(&mut input).unwrap() {
             let (stream, is_complete) = match event {
                 Http2Event::Request { stream, head, is_complete } => {
-                    let block = head_block(StatusCode::OK, &HeaderMap::new());
-                    connection.send(stream, [Part::Head(block), Part::Data(head.path.clone())]);
+                    let block = header_block(StatusCode::OK, &HeaderMap::new());
+                    connection.send(stream, [ResponsePart::Head(block), ResponsePart::Data(head.path.clone())]);
                     if head.path == "/early" {
-                        connection.send(stream, [Part::End]);
+                        connection.send(stream, [ResponsePart::End]);
                         continue;
                     }
                     words.insert(stream, head.headers.get("word").cloned());
                     (stream, is_complete)
                 }
                 Http2Event::Data { stream, data, is_complete } => {
-                    connection.take(stream, data.len());
-                    connection.send(stream, [Part::Data(data)]);
+                    connection.consume(stream, data.len());
+                    connection.send(stream, [ResponsePart::Data(data)]);
                     (stream, is_complete)
                 }
                 Http2Event::Reset { stream } => {
@@ -58,7 +60,7 @@ async fn serve(mut socket: DuplexStream) {
             };
             if is_complete {
                 let word = words.remove(&stream).flatten().map(|word| (http::HeaderName::from_static("word"), word));
-                connection.send(stream, [Part::Last(trailer_block(&word.into_iter().collect()))]);
+                connection.send(stream, [ResponsePart::Last(trailer_block(&word.into_iter().collect()))]);
             }
         }
         while !connection.output().is_empty() {
@@ -218,9 +220,9 @@ fn a_client_with_a_smaller_table_is_told_once_that_none_is_used() {
     let mut input = BytesMut::from(&[frame(4, 0, 0, &[0, 1, 0, 0, 0, 0]), request(1), request(3)].concat()[..]);
     while connection.read(&mut input).unwrap().is_some() {}
     connection.output().clear();
-    let block = head_block(StatusCode::OK, &HeaderMap::new());
+    let block = header_block(StatusCode::OK, &HeaderMap::new());
     for stream in [1, 3] {
-        connection.send(stream, [Part::Head(block.clone())]);
+        connection.send(stream, [ResponsePart::Head(block.clone())]);
     }
     let first = [b"\x20", &block[..]].concat();
     assert_eq!(connection.output()[..], [frame(1, 4, 1, &first), frame(1, 4, 3, &block)].concat());
@@ -256,7 +258,7 @@ impl Greeted {
     }
 
     fn answer(&mut self, stream: u32) {
-        self.0.send(stream, [Part::End]);
+        self.0.send(stream, [ResponsePart::End]);
         self.0.output().clear();
     }
 }
@@ -274,7 +276,7 @@ fn the_window_of_the_connection_comes_back_before_any_byte_is_taken() {
     let mut server = Greeted::new();
     let sent = [vec![frame(1, 4, 1, REQUEST)], vec![frame(0, 0, 1, &[0; 16_000]); 4]].concat();
     assert_eq!(server.hear(&sent), frame(8, 0, 0, &64_000_u32.to_be_bytes()));
-    server.0.take(1, 64_000);
+    server.0.consume(1, 64_000);
     assert_eq!(server.hear(&[]), frame(8, 0, 1, &64_000_u32.to_be_bytes()), "that of the stream waits");
 }
 
@@ -292,7 +294,7 @@ fn full() -> Greeted {
 fn beyond_the_limit_the_unread_streams_with_the_most_untaken_bytes_are_reset() {
     let mut server = full();
     for stream in [1, 3, 5] {
-        server.0.send(stream, [Part::Data(Bytes::from("unread"))]);
+        server.0.send(stream, [ResponsePart::Data(Bytes::from("unread"))]);
     }
     assert_eq!(server.0.shed(), []);
     server.hear(&[frame(1, 4, 7, REQUEST), frame(0, 0, 7, b"a")]);
@@ -305,16 +307,16 @@ fn beyond_the_limit_the_unread_streams_with_the_most_untaken_bytes_are_reset() {
 fn beyond_the_limit_calls_that_wait_for_the_server_make_the_client_wait() {
     let beyond = || {
         let mut server = full();
-        server.0.send(3, [Part::Data(Bytes::from("unread"))]);
+        server.0.send(3, [ResponsePart::Data(Bytes::from("unread"))]);
         assert_eq!(server.hear(&[vec![frame(1, 4, 7, REQUEST)], vec![frame(0, 0, 7, &[0; 10_000]); 4]].concat()), []);
         assert_eq!(server.0.shed(), []);
         server
     };
     let window = frame(8, 0, 0, &70_000_u32.to_be_bytes());
     let mut taken = beyond();
-    taken.0.take(1, 20_000);
+    taken.0.consume(1, 20_000);
     assert_eq!(taken.hear(&[]), []);
-    taken.0.take(5, 20_000);
+    taken.0.consume(5, 20_000);
     assert_eq!(taken.hear(&[]), window);
     assert_eq!(beyond().hear(&[reset(5, ErrorCode::Cancel)]), window, "a cancelled call makes room too");
     let too_much = [vec![frame(0, 0, 7, &[0; 10_000]); 3], vec![frame(0, 0, 1, b"a")]].concat();
@@ -390,7 +392,7 @@ fn a_frame_visits_only_the_streams_that_it_lets_go_on() {
     server.hear(&[frame(4, 0, 0, &initial_window(0))]);
     for stream in (1..100_000).step_by(2) {
         server.hear(&[frame(1, 5, stream, REQUEST)]);
-        server.0.send(stream, [Part::Data(Bytes::from("unread"))]);
+        server.0.send(stream, [ResponsePart::Data(Bytes::from("unread"))]);
     }
     let up_and_down = [initial_window(9), initial_window(0)].concat().repeat(1365);
     let more = 1_u32.to_be_bytes();
@@ -408,8 +410,8 @@ fn a_large_answer_enters_the_output_in_pieces_and_a_short_one_passes_it() {
     let mut server = Greeted::new();
     let windows = [frame(4, 0, 0, &initial_window(1 << 30)), frame(8, 0, 0, &(1_u32 << 30).to_be_bytes())];
     server.hear(&[&windows[..], &[frame(1, 5, 1, REQUEST), frame(1, 5, 3, REQUEST)]].concat());
-    server.0.send(1, [Part::Data(vec![0; 1 << 20].into()), Part::End]);
-    server.0.send(3, [Part::Data(Bytes::from("short")), Part::End]);
+    server.0.send(1, [ResponsePart::Data(vec![0; 1 << 20].into()), ResponsePart::End]);
+    server.0.send(3, [ResponsePart::Data(Bytes::from("short")), ResponsePart::End]);
     assert_eq!(server.0.waiting_with(0), [1]);
     let mut pieces = 0;
     while !server.0.output().is_empty() {
@@ -422,19 +424,19 @@ fn a_large_answer_enters_the_output_in_pieces_and_a_short_one_passes_it() {
 
 #[test]
 fn new_requests_get_a_small_window_while_many_bytes_wait() {
-    let wide = Http2Settings { streams: 9, stream_window: 1 << 20, untaken_bytes: 1 << 20, ..SETTINGS };
+    let wide = Http2Settings { streams: 9, stream_window: 1 << 20, unconsumed_bytes: 1 << 20, ..SETTINGS };
     let mut server = Greeted::with(wide);
     for stream in [1, 3, 5, 7] {
         server.hear(&[vec![frame(1, 4, stream, REQUEST)], vec![frame(0, 0, stream, &[0; 10_000]); 7]].concat());
     }
-    server.0.weigh(1, 5);
+    server.0.add_overhead(1, 5);
     assert_eq!(server.0.held_bytes(), 280_005);
-    server.0.regulate();
+    server.0.adjust_initial_window();
     assert_eq!(server.hear(&[]), frame(4, 0, 0, &initial_window(64)));
     server.0.admit(1);
     assert_eq!(server.hear(&[]), frame(8, 0, 1, &((1_u32 << 20) - 70_000).to_be_bytes()));
     server.hear(&[1, 3, 5].map(|stream| reset(stream, ErrorCode::Cancel)));
-    server.0.regulate();
+    server.0.adjust_initial_window();
     assert_eq!((server.hear(&[]), server.0.held_bytes()), (frame(4, 0, 0, &initial_window(70_000)), 70_000));
 }
 

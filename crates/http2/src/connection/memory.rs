@@ -1,6 +1,6 @@
 //! The memory of a connection's requests: how much they hold, and the windows that keep it small. Knows no budget.
 //!
-//! A request may send [`Http2Settings::first_window`](super::Http2Settings::first_window) by itself, and more once the server has
+//! A request may send [`Http2Settings::initial_window`](super::Http2Settings::initial_window) by itself, and more once the server has
 //! admitted it. While many bytes wait, that first window shrinks to a few bytes. So the client holds back its new requests, and the
 //! window of the connection stays open for the admitted ones.
 
@@ -20,7 +20,7 @@ const KEPT_BYTES: usize = 8 * 1024 * 1024;
 impl Http2Connection {
     /// The server reads a request: the client may have a whole window of it on its way.
     pub fn admit(&mut self, stream: u32) {
-        let more = self.settings.stream_window - self.settings.first_window;
+        let more = self.settings.stream_window - self.settings.initial_window;
         let Some(open) = self.streams.get_mut(&stream) else { return };
         if !open.is_asked && more > 0 && !std::mem::replace(&mut open.is_admitted, true) {
             open.allowed += more;
@@ -29,14 +29,14 @@ impl Http2Connection {
     }
 
     /// The server holds `bytes` more for the state of a call, until its stream is over.
-    pub fn weigh(&mut self, stream: u32, bytes: usize) {
+    pub fn add_overhead(&mut self, stream: u32, bytes: usize) {
         let Some(open) = self.streams.get_mut(&stream) else { return };
         open.weight += bytes;
         self.weight += bytes;
     }
 
     /// The same for bytes of a request that the server took without admitting it.
-    pub fn keep(&mut self, stream: u32, bytes: usize) {
+    pub fn retain(&mut self, stream: u32, bytes: usize) {
         let Some(open) = self.streams.get_mut(&stream) else { return };
         open.kept += bytes;
         self.kept += bytes;
@@ -45,14 +45,14 @@ impl Http2Connection {
         }
     }
 
-    /// Bytes of all open streams: untaken ones, and those of [`Http2Connection::weigh`] and [`Http2Connection::keep`].
+    /// Bytes of all open streams: untaken ones, and those of [`Http2Connection::add_overhead`] and [`Http2Connection::retain`].
     #[must_use]
     pub fn held_bytes(&self) -> usize {
         self.untaken + self.weight + self.kept
     }
 
     /// Shrinks the first window if many bytes wait, and restores it if few do. Call it after the calls took their bytes.
-    pub fn regulate(&mut self) {
+    pub fn adjust_initial_window(&mut self) {
         let part = if self.is_narrow { 2 } else { 1 };
         let is_narrow = self.untaken > UNTAKEN_BYTES / part || self.kept > KEPT_BYTES / part;
         if std::mem::replace(&mut self.is_narrow, is_narrow) == is_narrow {
@@ -65,7 +65,7 @@ impl Http2Connection {
             begun.into_iter().for_each(|stream| self.admit(stream));
         }
         put_head(&mut self.output, 6, frame::SETTINGS, 0, 0);
-        self.output.put_u16(frame::INITIAL_WINDOW);
-        self.output.put_u32(if is_narrow { NARROW_WINDOW } else { self.settings.first_window });
+        self.output.put_u16(frame::INITIAL_WINDOW_SIZE);
+        self.output.put_u32(if is_narrow { NARROW_WINDOW } else { self.settings.initial_window });
     }
 }

@@ -5,28 +5,36 @@ use std::cmp::Reverse;
 use bytes::Bytes;
 use http::{HeaderMap, StatusCode};
 
-use super::{Block, Broken, Frame, Http2Connection, Http2Event, protocol_error, unpadded};
-use crate::closed::Closure;
-use crate::fields::{Refused, head_block};
+use super::{ConnectionError, Frame, Http2Connection, Http2Event, PartialBlock, protocol_error, unpadded};
+use crate::closed::CloseReason;
 use crate::frame::{self, ErrorCode, put_number};
-use crate::stream::{Part, Stream};
+use crate::hpack::{RequestError, header_block};
+use crate::stream::{ResponsePart, Stream};
 
-const UNREADABLE: Broken = Broken { reason: ErrorCode::CompressionError, rule: "a head cannot be read" };
-const TOO_MUCH: Broken = Broken { reason: ErrorCode::FlowControlError, rule: "the client sends more than it may" };
-const ENDED: Broken = Broken { reason: ErrorCode::StreamClosed, rule: "a request goes on behind its end" };
+const UNREADABLE: ConnectionError =
+    ConnectionError { reason: ErrorCode::CompressionError, rule: "a head cannot be read" };
+const TOO_MUCH: ConnectionError =
+    ConnectionError { reason: ErrorCode::FlowControlError, rule: "the client sends more than it may" };
+const ENDED: ConnectionError =
+    ConnectionError { reason: ErrorCode::StreamClosed, rule: "a request goes on behind its end" };
 
 impl Http2Connection {
     /// A part of a head came, the last one if the flags say so.
-    pub(super) fn head(&mut self, mut block: Block, flags: u8, bytes: &[u8]) -> Result<Option<Http2Event>, Broken> {
-        if block.bytes.len() + bytes.len() > 2 * self.settings.header_bytes as usize + frame::CONTENT_MAX {
-            return Err(Broken { reason: ErrorCode::EnhanceYourCalm, rule: "a head is too long" });
+    pub(super) fn head(
+        &mut self,
+        mut block: PartialBlock,
+        flags: u8,
+        bytes: &[u8],
+    ) -> Result<Option<Http2Event>, ConnectionError> {
+        if block.bytes.len() + bytes.len() > 2 * self.settings.header_bytes as usize + frame::PAYLOAD_MAX {
+            return Err(ConnectionError { reason: ErrorCode::EnhanceYourCalm, rule: "a head is too long" });
         }
         if flags & frame::END_HEADERS == 0 {
             block.bytes.extend_from_slice(bytes);
             self.block = Some(block);
             return Ok(None);
         }
-        let Block { stream, is_complete, bytes: mut before } = block;
+        let PartialBlock { stream, is_complete, bytes: mut before } = block;
         let bytes = if before.is_empty() {
             bytes
         } else {
@@ -49,31 +57,31 @@ impl Http2Connection {
         }
         match head {
             Ok(head) if !is_complete || head.content_length.is_none_or(|length| length == 0) => {
-                let opened = Stream::new(self.settings.first_window, is_complete);
+                let opened = Stream::new(self.settings.initial_window, is_complete);
                 self.streams.insert(stream, Stream { announced: head.content_length, ..opened });
                 Ok(Some(Http2Event::Request { stream, head, is_complete }))
             }
-            Ok(_) | Err(Refused::Malformed) => {
+            Ok(_) | Err(RequestError::Malformed) => {
                 self.put_reset(stream, ErrorCode::ProtocolError);
                 Ok(None)
             }
-            Err(Refused::TooLarge) => {
+            Err(RequestError::TooLarge) => {
                 let status = StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE;
-                self.streams.insert(stream, Stream::new(self.settings.first_window, is_complete));
-                self.send(stream, [Part::Last(head_block(status, &HeaderMap::new()))]);
+                self.streams.insert(stream, Stream::new(self.settings.initial_window, is_complete));
+                self.send(stream, [ResponsePart::Last(header_block(status, &HeaderMap::new()))]);
                 Ok(None)
             }
         }
     }
 
     /// Fields behind the body of a request: they only end it.
-    fn trailers(&mut self, stream: u32, is_sound: bool) -> Result<Option<Http2Event>, Broken> {
+    fn trailers(&mut self, stream: u32, is_sound: bool) -> Result<Option<Http2Event>, ConnectionError> {
         self.check_opened(stream)?;
         let Some(open) = self.streams.get_mut(&stream) else {
             return match self.closed.closure(stream) {
-                Closure::Reset => Ok(None),
-                Closure::Known => Err(ENDED),
-                Closure::Skipped => Err(protocol_error("a new stream has a lower number than the one before")),
+                CloseReason::Reset => Ok(None),
+                CloseReason::Known => Err(ENDED),
+                CloseReason::Skipped => Err(protocol_error("a new stream has a lower number than the one before")),
             };
         };
         if open.is_asked {
@@ -86,7 +94,7 @@ impl Http2Connection {
         Ok(Some(Http2Event::Data { stream, data: Bytes::new(), is_complete: true }))
     }
 
-    pub(super) fn data(&mut self, frame: Frame, content: Bytes) -> Result<Option<Http2Event>, Broken> {
+    pub(super) fn data(&mut self, frame: Frame, content: Bytes) -> Result<Option<Http2Event>, ConnectionError> {
         let Frame { flags, stream, .. } = frame;
         self.check_opened(stream)?;
         let length = u32::try_from(content.len()).expect("the content of a frame is short");
@@ -94,10 +102,10 @@ impl Http2Connection {
         if self.arrived > self.settings.connection_window {
             return Err(TOO_MUCH);
         }
-        self.give_back();
+        self.release_connection_window();
         let data = if flags & frame::PADDED == 0 { content } else { content.slice_ref(unpadded(flags, &content)?) };
         let Some(open) = self.streams.get_mut(&stream) else {
-            if stream <= self.newest && self.closed.closure(stream) != Closure::Reset {
+            if stream <= self.newest && self.closed.closure(stream) != CloseReason::Reset {
                 self.put_reset(stream, ErrorCode::StreamClosed);
             }
             return Ok(None);
@@ -116,13 +124,13 @@ impl Http2Connection {
         }
         if data.len() < length as usize {
             // Nobody will take the padding.
-            self.take(stream, length as usize - data.len());
+            self.consume(stream, length as usize - data.len());
         }
         Ok(Some(Http2Event::Data { stream, data, is_complete }))
     }
 
     /// So many bytes of a request are not held any more: the client may send others.
-    pub fn take(&mut self, stream: u32, bytes: usize) {
+    pub fn consume(&mut self, stream: u32, bytes: usize) {
         let Some(open) = self.streams.get_mut(&stream) else { return };
         let bytes = open.untaken.min(u32::try_from(bytes).unwrap_or(u32::MAX));
         open.untaken -= bytes;
@@ -133,14 +141,14 @@ impl Http2Connection {
             open.allowed += open.taken;
             open.taken = 0;
         }
-        self.give_back();
+        self.release_connection_window();
     }
 
     /// Resets streams whose answers the client does not read, if the requests behind them take up most of
-    /// [`Http2Settings::untaken_bytes`](super::Http2Settings::untaken_bytes), and returns them. Call it before each wait for the client.
+    /// [`Http2Settings::unconsumed_bytes`](super::Http2Settings::unconsumed_bytes), and returns them. Call it before each wait for the client.
     /// Such streams would hold the window of the connection for good. All others wait only for the server, which frees it by itself.
     pub fn shed(&mut self) -> Vec<u32> {
-        let (limit, mut shed) = (self.settings.untaken_bytes, Vec::new());
+        let (limit, mut shed) = (self.settings.unconsumed_bytes, Vec::new());
         if self.untaken <= limit || !std::mem::take(&mut self.may_shed) {
             return shed;
         }
@@ -161,8 +169,8 @@ impl Http2Connection {
     }
 
     /// Gives the window of the connection back once half of it is used, unless too many bytes wait to be taken.
-    pub(super) fn give_back(&mut self) {
-        if self.arrived > self.settings.connection_window / 2 && self.untaken <= self.settings.untaken_bytes {
+    pub(super) fn release_connection_window(&mut self) {
+        if self.arrived > self.settings.connection_window / 2 && self.untaken <= self.settings.unconsumed_bytes {
             put_number(&mut self.output, frame::WINDOW_UPDATE, 0, std::mem::take(&mut self.arrived));
         }
     }

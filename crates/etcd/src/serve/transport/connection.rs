@@ -16,7 +16,7 @@ use std::task::{Context, Poll, Waker, ready};
 use axum::body::{Body, HttpBody as _};
 use axum::http::Response;
 use bytes::{Buf as _, BytesMut};
-use http2::{ErrorCode, Http2Connection, Http2Settings, Part, head_block, trailer_block};
+use http2::{ErrorCode, Http2Connection, Http2Settings, ResponsePart, header_block, trailer_block};
 use server::wait_for_shutdown;
 use tokio::io::{AsyncReadExt as _, AsyncWrite as _, AsyncWriteExt as _};
 use tokio::sync::watch::Receiver;
@@ -103,10 +103,10 @@ pub(super) async fn serve(
     let options = &service.door.options;
     let settings = Http2Settings {
         streams: options.max_streams_per_connection,
-        first_window: FIRST_WINDOW,
+        initial_window: FIRST_WINDOW,
         stream_window: WINDOW,
         connection_window: WINDOW,
-        untaken_bytes: options.max_waiting_request_bytes,
+        unconsumed_bytes: options.max_waiting_request_bytes,
         header_bytes: HEADER_BYTES,
     };
     let mut task = Task {
@@ -173,7 +173,7 @@ impl Task {
             }
             news.admitted.into_iter().for_each(|stream| self.http2.admit(stream));
             for (stream, bytes) in news.taken {
-                self.http2.take(stream, bytes);
+                self.http2.consume(stream, bytes);
             }
             let mut goes_on = !news.calls.is_empty();
             while self.has_room()
@@ -183,7 +183,7 @@ impl Task {
                 self.go_on(stream);
             }
             news.calls.into_iter().for_each(|stream| self.go_on(stream));
-            self.http2.regulate();
+            self.http2.adjust_initial_window();
             // Answers that fill the output again and again must not keep a sign of life from being read.
             if had_room {
                 match self.read(context) {
@@ -222,7 +222,7 @@ impl Task {
     /// Nothing can be done now. Ready if the connection is overdue.
     fn wait(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.rest();
-        let head_bytes = if self.http2.is_within_head() { 4 * HEADER_BYTES as usize } else { 0 };
+        let head_bytes = if self.http2.is_within_headers() { 4 * HEADER_BYTES as usize } else { 0 };
         if !self.buffers.try_buffers(self.input.capacity() + self.http2.output().capacity() + head_bytes) {
             let error = "no memory for its buffers: limits.client_memory_bytes exceeded";
             return Poll::Ready(Err(io::Error::new(io::ErrorKind::OutOfMemory, error)));
@@ -292,11 +292,11 @@ impl Task {
         }
         // A read that arrives later may follow a write that this barrier has not seen.
         self.barrier = None;
-        let is_within_head = self.http2.is_within_head();
+        let is_within_headers = self.http2.is_within_headers();
         let Deadlines { partial_since, ticks, .. } = &mut self.deadlines;
-        let is_same = !has_event && (is_within_head || self.input.len() == before);
+        let is_same = !has_event && (is_within_headers || self.input.len() == before);
         let since = partial_since.filter(|_| is_same).unwrap_or(*ticks);
-        *partial_since = (is_within_head || !self.input.is_empty()).then_some(since);
+        *partial_since = (is_within_headers || !self.input.is_empty()).then_some(since);
         Poll::Ready(Ok(()))
     }
 
@@ -350,11 +350,11 @@ impl Task {
                     Poll::Ready(frame) => {
                         let part = match frame.map(|frame| frame.map(http_body::Frame::into_data)) {
                             Some(Ok(Ok(data))) => {
-                                self.http2.send(stream, [Part::Data(data)]);
+                                self.http2.send(stream, [ResponsePart::Data(data)]);
                                 continue;
                             }
                             Some(Ok(Err(other))) => match other.into_trailers() {
-                                Ok(trailers) => Part::Last(trailer_block(&trailers)),
+                                Ok(trailers) => ResponsePart::Last(trailer_block(&trailers)),
                                 // Nothing else is known yet.
                                 Err(_) => continue,
                             },
@@ -362,7 +362,7 @@ impl Task {
                                 self.http2.reset(stream, ErrorCode::InternalError);
                                 return self.forget(stream);
                             }
-                            None => Part::End,
+                            None => ResponsePart::End,
                         };
                         self.http2.send(stream, [part]);
                         return self.forget(stream);
@@ -371,12 +371,12 @@ impl Task {
                 },
             };
             let (head, body) = response.into_parts();
-            let block = head_block(head.status, &head.headers);
+            let block = header_block(head.status, &head.headers);
             if body.is_end_stream() {
-                self.http2.send(stream, [Part::Last(block)]);
+                self.http2.send(stream, [ResponsePart::Last(block)]);
                 return self.forget(stream);
             }
-            self.http2.send(stream, [Part::Head(block)]);
+            self.http2.send(stream, [ResponsePart::Head(block)]);
             *call = Call::Body(body);
         }
     }

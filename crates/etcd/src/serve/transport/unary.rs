@@ -7,7 +7,7 @@ use std::sync::{Arc, LazyLock};
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, Response, StatusCode, header};
 use bytes::{Buf as _, BufMut as _, Bytes};
-use http2::{Head, Part, head_block, trailer_block};
+use http2::{RequestHead, ResponsePart, header_block, trailer_block};
 use prost::Message;
 use tokio::time::timeout;
 use tonic::Status;
@@ -43,7 +43,7 @@ pub(super) enum Answer {
 
 /// What the head of a small call says. Clients repeat their heads, so a connection keeps it for the next call.
 pub(super) struct Known {
-    pub(super) head: Arc<Head>,
+    pub(super) head: Arc<RequestHead>,
     pub(super) method: Method,
     counters: Counters,
     credentials: Credentials,
@@ -52,7 +52,7 @@ pub(super) struct Known {
 
 impl Known {
     /// `None` if calls with this head are never served here.
-    pub(super) fn of(head: &Arc<Head>, door: &Door, name: &CertifiedName) -> Option<Known> {
+    pub(super) fn of(head: &Arc<RequestHead>, door: &Door, name: &CertifiedName) -> Option<Known> {
         let path = std::str::from_utf8(&head.path).ok()?;
         let method = match path {
             "/etcdserverpb.KV/Range" => Method::Range,
@@ -181,11 +181,15 @@ static AROUND: LazyLock<[Bytes; 2]> = LazyLock::new(|| {
     let kind = HeaderMap::from_iter([(header::CONTENT_TYPE, HeaderValue::from_static(CONTENT_TYPE))]);
     let status =
         HeaderMap::from_iter([(header::HeaderName::from_static("grpc-status"), HeaderValue::from_static("0"))]);
-    [head_block(StatusCode::OK, &kind), trailer_block(&status)]
+    [header_block(StatusCode::OK, &kind), trailer_block(&status)]
 });
 
 /// All parts of an answer that is one message.
-pub(super) fn parts(message: Bytes) -> [Part; 3] {
+pub(super) fn parts(message: Bytes) -> [ResponsePart; 3] {
     let [head, status] = &*AROUND;
-    [Part::Head(Bytes::from_static(head)), Part::Data(message), Part::Last(Bytes::from_static(status))]
+    [
+        ResponsePart::Head(Bytes::from_static(head)),
+        ResponsePart::Data(message),
+        ResponsePart::Last(Bytes::from_static(status)),
+    ]
 }

@@ -8,7 +8,7 @@ use std::task::{Context, Poll, Waker};
 use axum::body::Body;
 use axum::http::{Method, Request, Uri, Version};
 use bytes::{Buf as _, Bytes};
-use http2::{ErrorCode, Head, Http2Event, Part, head_block};
+use http2::{ErrorCode, Http2Event, RequestHead, ResponsePart, header_block};
 use tokio::task::coop::has_budget_remaining;
 use tonic::Status;
 
@@ -74,16 +74,16 @@ impl Task {
             self.http2.reset(stream, ErrorCode::EnhanceYourCalm);
         } else {
             let response = status.into_http::<Body>();
-            self.http2.send(stream, [Part::Last(head_block(response.status(), response.headers()))]);
+            self.http2.send(stream, [ResponsePart::Last(header_block(response.status(), response.headers()))]);
         }
         self.forget(stream);
     }
 
-    fn take_head(&mut self, stream: u32, head: &Arc<Head>, is_complete: bool) {
+    fn take_head(&mut self, stream: u32, head: &Arc<RequestHead>, is_complete: bool) {
         self.deadlines.has_request = true;
         let fields = head.headers.iter().map(|(name, value)| FIELD_BYTES + name.as_str().len() + value.len());
         let head_bytes = head.path.len() + fields.sum::<usize>();
-        self.http2.weigh(stream, CALL_BYTES + head_bytes);
+        self.http2.add_overhead(stream, CALL_BYTES + head_bytes);
         match self.charge() {
             Ok(()) => self.exempt = 0,
             Err(_) if head.path == KEEP_ALIVE && self.exempt < EXEMPT_STREAMS => self.exempt += 1,
@@ -99,7 +99,7 @@ impl Task {
     }
 
     /// What a head says, if it is that of a small call.
-    fn know(&mut self, head: &Arc<Head>, head_bytes: usize) -> Option<Arc<Known>> {
+    fn know(&mut self, head: &Arc<RequestHead>, head_bytes: usize) -> Option<Arc<Known>> {
         if let Some(known) = self.known.iter().flatten().find(|known| Arc::ptr_eq(&known.head, head)) {
             return Some(Arc::clone(known));
         }
@@ -114,7 +114,7 @@ impl Task {
         if let Some(small) = self.small.remove(&stream) {
             return self.take_small(stream, small, data, is_complete);
         }
-        let Some(pieces) = self.bodies.get(&stream) else { return self.http2.take(stream, data.len()) };
+        let Some(pieces) = self.bodies.get(&stream) else { return self.http2.consume(stream, data.len()) };
         pieces.put(data);
         if is_complete {
             pieces.complete();
@@ -141,8 +141,8 @@ impl Task {
         if is_first {
             let is_transaction = small.known.method == unary::Method::Transaction;
             let elements = if is_transaction { elements::<TxnRequest>(message) } else { 0 };
-            self.http2.take(stream, data.len());
-            self.http2.keep(stream, 2 * data.len() + elements * ELEMENT_BYTES);
+            self.http2.consume(stream, data.len());
+            self.http2.retain(stream, 2 * data.len() + elements * ELEMENT_BYTES);
             if let Err(status) = self.charge() {
                 return self.refuse(stream, status);
             }
@@ -172,7 +172,7 @@ impl Task {
     }
 
     /// Leaves a call to the services behind its path.
-    fn call_service(&mut self, stream: u32, head: &Head, first: Bytes, is_complete: bool) {
+    fn call_service(&mut self, stream: u32, head: &RequestHead, first: Bytes, is_complete: bool) {
         let (pieces, received) = body(stream, &self.ready);
         let Some(request) = request(head, received, &self.name) else {
             return self.http2.reset(stream, ErrorCode::ProtocolError);
@@ -187,7 +187,7 @@ impl Task {
             }
             _ => SERVICE_BYTES,
         };
-        self.http2.weigh(stream, bytes);
+        self.http2.add_overhead(stream, bytes);
         if !first.is_empty() {
             pieces.put(first);
         }
@@ -202,7 +202,7 @@ impl Task {
 }
 
 /// The request as services take it; `None` if its method or path is none.
-fn request(head: &Head, body: Received, name: &CertifiedName) -> Option<Request<Body>> {
+fn request(head: &RequestHead, body: Received, name: &CertifiedName) -> Option<Request<Body>> {
     let mut request = Request::new(Body::new(body));
     *request.method_mut() = Method::from_bytes(&head.method).ok()?;
     *request.uri_mut() = Uri::from_maybe_shared(head.path.clone()).ok()?;

@@ -93,7 +93,7 @@ const OF_CONNECTIONS: [&str; 5] = ["connection", "keep-alive", "proxy-connection
 /// What stands before the body of a request. The authority is left out: servers of one name need none, and clients send
 /// anything there.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Head {
+pub struct RequestHead {
     /// `POST`, for instance.
     pub method: Bytes,
     /// The path with its query.
@@ -106,11 +106,11 @@ pub struct Head {
 
 /// The block cannot be read, so the tables at both ends differ from now on: the connection has to end.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Unreadable;
+pub(crate) struct CompressionError;
 
 /// Why a request is not served, while its connection goes on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Refused {
+pub(crate) enum RequestError {
     /// The fields are against the rules.
     Malformed,
     /// They have more bytes than allowed.
@@ -140,7 +140,7 @@ pub(crate) struct Decoder {
 struct Last {
     block: Vec<u8>,
     version: u64,
-    head: Arc<Head>,
+    head: Arc<RequestHead>,
 }
 
 impl Decoder {
@@ -150,7 +150,7 @@ impl Decoder {
     }
 
     /// Reads the head of a request.
-    pub(crate) fn head(&mut self, block: &[u8]) -> Result<Result<Arc<Head>, Refused>, Unreadable> {
+    pub(crate) fn head(&mut self, block: &[u8]) -> Result<Result<Arc<RequestHead>, RequestError>, CompressionError> {
         let mut known = self.last.iter().chain(&self.earlier);
         if let Some(last) = known.find(|last| last.version == self.version && last.block == block) {
             return Ok(Ok(Arc::clone(&last.head)));
@@ -169,13 +169,13 @@ impl Decoder {
     }
 
     /// Reads fields that nobody wants to know, for the table's sake. Says whether they may stand behind a body.
-    pub(crate) fn trailers(&mut self, block: &[u8]) -> Result<bool, Unreadable> {
-        let Gathered { method, path, scheme, authority, refused, .. } = self.gather(block)?;
-        Ok(refused != Some(Refused::Malformed) && [method, path, scheme, authority].iter().all(Option::is_none))
+    pub(crate) fn trailers(&mut self, block: &[u8]) -> Result<bool, CompressionError> {
+        let HeadBuilder { method, path, scheme, authority, refused, .. } = self.gather(block)?;
+        Ok(refused != Some(RequestError::Malformed) && [method, path, scheme, authority].iter().all(Option::is_none))
     }
 
-    fn gather(&mut self, block: &[u8]) -> Result<Gathered, Unreadable> {
-        let mut gathered = Gathered { left: self.limit, ..Gathered::default() };
+    fn gather(&mut self, block: &[u8]) -> Result<HeadBuilder, CompressionError> {
+        let mut gathered = HeadBuilder { left: self.limit, ..HeadBuilder::default() };
         let mut rest = Reader(block);
         let mut began = false;
         while let Some(&first) = rest.0.first() {
@@ -191,7 +191,7 @@ impl Decoder {
                     let limit = rest.integer(5)?;
                     // The table changes its size at the beginning of a block only.
                     if began || limit > TABLE_BYTES {
-                        return Err(Unreadable);
+                        return Err(CompressionError);
                     }
                     self.table_limit = limit;
                     self.shrink(limit);
@@ -211,12 +211,12 @@ impl Decoder {
     }
 
     /// The field at a place.
-    fn field(&self, place: usize) -> Result<Field, Unreadable> {
-        let place = place.checked_sub(1).ok_or(Unreadable)?;
+    fn field(&self, place: usize) -> Result<Field, CompressionError> {
+        let place = place.checked_sub(1).ok_or(CompressionError)?;
         if let Some((name, value)) = KNOWN.get(place) {
             return Ok((Bytes::from_static(name.as_bytes()), Bytes::from_static(value.as_bytes())));
         }
-        self.table.get(place - KNOWN.len()).cloned().ok_or(Unreadable)
+        self.table.get(place - KNOWN.len()).cloned().ok_or(CompressionError)
     }
 
     fn enter(&mut self, field: Field) {
@@ -246,7 +246,7 @@ fn weight((name, value): &Field) -> usize {
 
 /// The fields of one request as far as they are read.
 #[derive(Default)]
-struct Gathered {
+struct HeadBuilder {
     method: Option<Bytes>,
     path: Option<Bytes>,
     scheme: Option<Bytes>,
@@ -255,10 +255,10 @@ struct Gathered {
     headers: HeaderMap,
     /// Bytes that further fields may have.
     left: usize,
-    refused: Option<Refused>,
+    refused: Option<RequestError>,
 }
 
-impl Gathered {
+impl HeadBuilder {
     fn add(&mut self, field: &Field) {
         if self.refused.is_some() {
             return;
@@ -266,9 +266,9 @@ impl Gathered {
         let added = match self.left.checked_sub(weight(field)) {
             Some(left) => {
                 self.left = left;
-                self.put(field).ok_or(Refused::Malformed)
+                self.put(field).ok_or(RequestError::Malformed)
             }
-            None => Err(Refused::TooLarge),
+            None => Err(RequestError::TooLarge),
         };
         self.refused = added.err();
     }
@@ -303,15 +303,15 @@ impl Gathered {
         Some(())
     }
 
-    fn head(self) -> Result<Head, Refused> {
+    fn head(self) -> Result<RequestHead, RequestError> {
         if let Some(refused) = self.refused {
             return Err(refused);
         }
         match (self.method, self.scheme, self.path) {
             (Some(method), Some(scheme), Some(path)) if !scheme.is_empty() && !path.is_empty() => {
-                Ok(Head { method, path, headers: self.headers, content_length: self.content_length })
+                Ok(RequestHead { method, path, headers: self.headers, content_length: self.content_length })
             }
-            _ => Err(Refused::Malformed),
+            _ => Err(RequestError::Malformed),
         }
     }
 }
@@ -320,14 +320,14 @@ impl Gathered {
 struct Reader<'a>(&'a [u8]);
 
 impl Reader<'_> {
-    fn byte(&mut self) -> Result<u8, Unreadable> {
-        let (first, rest) = self.0.split_first().ok_or(Unreadable)?;
+    fn byte(&mut self) -> Result<u8, CompressionError> {
+        let (first, rest) = self.0.split_first().ok_or(CompressionError)?;
         self.0 = rest;
         Ok(*first)
     }
 
     /// A number that begins in the lower bits of the next byte.
-    fn integer(&mut self, bits: u32) -> Result<usize, Unreadable> {
+    fn integer(&mut self, bits: u32) -> Result<usize, CompressionError> {
         let most = (1_usize << bits) - 1;
         let mut number = usize::from(self.byte()?) & most;
         if number < most {
@@ -340,16 +340,16 @@ impl Reader<'_> {
                 return Ok(number);
             }
         }
-        Err(Unreadable)
+        Err(CompressionError)
     }
 
-    fn text(&mut self) -> Result<Bytes, Unreadable> {
-        let is_coded = self.0.first().ok_or(Unreadable)? & 0x80 != 0;
+    fn text(&mut self) -> Result<Bytes, CompressionError> {
+        let is_coded = self.0.first().ok_or(CompressionError)? & 0x80 != 0;
         let length = self.integer(7)?;
-        let (text, rest) = self.0.split_at_checked(length).ok_or(Unreadable)?;
+        let (text, rest) = self.0.split_at_checked(length).ok_or(CompressionError)?;
         self.0 = rest;
         if is_coded {
-            huffman::decode(text).map(Bytes::from).ok_or(Unreadable)
+            huffman::decode(text).map(Bytes::from).ok_or(CompressionError)
         } else {
             Ok(Bytes::copy_from_slice(text))
         }
@@ -358,7 +358,7 @@ impl Reader<'_> {
 
 /// The head of an answer as it is sent.
 #[must_use]
-pub fn head_block(status: StatusCode, headers: &HeaderMap) -> Bytes {
+pub fn header_block(status: StatusCode, headers: &HeaderMap) -> Bytes {
     let mut block = BytesMut::new();
     if status == StatusCode::OK {
         block.put_u8(0x80 | STATUS);
@@ -447,28 +447,28 @@ mod tests {
     #[test]
     fn requests_against_the_rules_are_refused() {
         let mut decoder = Decoder::new(300);
-        let refused: [(&[u8], Refused); 13] = [
-            (b"\x83\x84", Refused::Malformed),
-            (b"\x83\x84\x86\x87", Refused::Malformed),
-            (b"\x83\x84\x86\x81\x81", Refused::Malformed),
-            (b"\x83\x84\x86\x0f\x0d\x02+1", Refused::Malformed),
-            (b"\x83\x84\x86\x0f\x0d\x00", Refused::Malformed),
-            (b"\x83\x84\x86\x0f\x0d\x011\x0f\x0d\x012", Refused::Malformed),
-            (b"\x83\x86", Refused::Malformed),
-            (b"\x83\x83\x84\x86", Refused::Malformed),
-            (b"\x83\x84\x00\x01a\x01b\x86", Refused::Malformed),
-            (b"\x83\x84\x86\x00\x01A\x01b", Refused::Malformed),
-            (b"\x83\x84\x86\x88", Refused::Malformed),
-            (b"\x83\x84\x86\x00\x02te\x04gzip", Refused::Malformed),
-            (b"\x83\x84\x86\x82", Refused::Malformed),
+        let refused: [(&[u8], RequestError); 13] = [
+            (b"\x83\x84", RequestError::Malformed),
+            (b"\x83\x84\x86\x87", RequestError::Malformed),
+            (b"\x83\x84\x86\x81\x81", RequestError::Malformed),
+            (b"\x83\x84\x86\x0f\x0d\x02+1", RequestError::Malformed),
+            (b"\x83\x84\x86\x0f\x0d\x00", RequestError::Malformed),
+            (b"\x83\x84\x86\x0f\x0d\x011\x0f\x0d\x012", RequestError::Malformed),
+            (b"\x83\x86", RequestError::Malformed),
+            (b"\x83\x83\x84\x86", RequestError::Malformed),
+            (b"\x83\x84\x00\x01a\x01b\x86", RequestError::Malformed),
+            (b"\x83\x84\x86\x00\x01A\x01b", RequestError::Malformed),
+            (b"\x83\x84\x86\x88", RequestError::Malformed),
+            (b"\x83\x84\x86\x00\x02te\x04gzip", RequestError::Malformed),
+            (b"\x83\x84\x86\x82", RequestError::Malformed),
         ];
         for (block, why) in refused {
             assert_eq!(decoder.head(block).unwrap(), Err(why), "{}", block.escape_ascii());
         }
         let large = [&b"\x83\x84\x86\x81\x00\x01a\x78"[..], &[b'b'; 120]].concat();
-        assert_eq!(decoder.head(&large).unwrap(), Err(Refused::TooLarge));
+        assert_eq!(decoder.head(&large).unwrap(), Err(RequestError::TooLarge));
         for block in [&b"\x80"[..], b"\xbe", b"\x40", b"\x83\x20", b"\x3f\xe2\x1f", b"\xff\xff\xff\xff\xff\xff"] {
-            assert_eq!(Decoder::new(100).head(block), Err(Unreadable), "{}", block.escape_ascii());
+            assert_eq!(Decoder::new(100).head(block), Err(CompressionError), "{}", block.escape_ascii());
         }
     }
 

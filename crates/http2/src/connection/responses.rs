@@ -1,22 +1,26 @@
-//! The answers of a connection: their parts wait for windows and for room in the output. Knows no request.
+//! The responses of a connection: their parts wait for flow-control windows and for room in the output. Knows no request.
 //!
 //! A part that waits is the caller's buffer, not a copy. It is dropped when its last byte is in the output.
 
 use super::Http2Connection;
 use crate::frame::ErrorCode;
-use crate::stream::{OUTPUT_BYTES, Part, put_part, without_table};
+use crate::stream::{OUTPUT_BYTES, ResponsePart, put_part, without_table};
 
 impl Http2Connection {
     /// Sends parts of an answer, as far as the client allows; the others wait. Parts of a stream that is over are dropped.
-    pub fn send(&mut self, stream: u32, parts: impl IntoIterator<Item = Part>) {
+    pub fn send(&mut self, stream: u32, parts: impl IntoIterator<Item = ResponsePart>) {
         let Some(open) = self.streams.get_mut(&stream) else { return };
         let mut parts = parts.into_iter();
         if open.backlog.is_empty() {
             for part in parts.by_ref() {
-                let is_end = matches!(part, Part::Last(_) | Part::End);
+                let is_end = matches!(part, ResponsePart::Last(_) | ResponsePart::End);
                 let part = match part {
-                    Part::Head(block) if std::mem::take(&mut self.owes_table_size) => Part::Head(without_table(&block)),
-                    Part::Last(block) if std::mem::take(&mut self.owes_table_size) => Part::Last(without_table(&block)),
+                    ResponsePart::Head(block) if std::mem::take(&mut self.owes_table_size) => {
+                        ResponsePart::Head(without_table(&block))
+                    }
+                    ResponsePart::Last(block) if std::mem::take(&mut self.owes_table_size) => {
+                        ResponsePart::Last(without_table(&block))
+                    }
                     part => part,
                 };
                 let allowed = self.window.min(self.stream_window + open.credit);
