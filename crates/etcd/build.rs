@@ -40,6 +40,9 @@ fn main() -> Result<(), Box<dyn Error>> {
         events.type_name = None;
     }
     // `bytes`: keys and values are slices of the message they arrived in, not copies.
-    tonic_prost_build::configure().bytes(".").codec_path("crate::codec::CountingCodec").compile_fds(descriptions)?;
+    tonic_prost_build::configure()
+        .bytes(".")
+        .codec_path("crate::wire::codec::CountingCodec")
+        .compile_fds(descriptions)?;
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! How the program sees the etcd protocol: its names, its settings and how it is served. Knows no request.
+//! The front end of etcd: its names, ports, settings and commands. Knows no request.
 
 use std::sync::Arc;
 
@@ -10,11 +10,11 @@ use server::{
 use settings::Section;
 use tokio::sync::watch::Receiver;
 
-use crate::options::EtcdOptions;
 use crate::prepare::Etcd;
 use crate::serve::EtcdService;
+use crate::settings::EtcdOptions;
 use crate::settings::{KEYS, contradictions};
-use crate::{fenced, moving, translate};
+use crate::{cli, migration, translate};
 
 /// The etcd protocol, for the program's list of protocols.
 pub static FRONT_END: EtcdFrontEnd = EtcdFrontEnd;
@@ -69,28 +69,28 @@ impl FrontEnd for EtcdFrontEnd {
 
     fn commands(&self) -> Vec<ProtocolCommand> {
         vec![
-            ProtocolCommand::new(fenced::run),
+            ProtocolCommand::new(cli::run),
             ProtocolCommand::translation(translate::translate),
-            ProtocolCommand::import(moving::import),
-            ProtocolCommand::follow(moving::follow),
-            ProtocolCommand::export(moving::export),
+            ProtocolCommand::import(migration::import),
+            ProtocolCommand::follow(migration::follow),
+            ProtocolCommand::export(migration::export),
         ]
     }
 
     fn has_copied_all(&self, position: &[u8]) -> bool {
-        moving::has_copied_all(position)
+        migration::has_copied_all(position)
     }
 
     fn check_source<'a>(&'a self, finished: &'a server::live::ImportStatus) -> BoxFuture<'a, Result<String, String>> {
-        Box::pin(moving::check_source(finished))
+        Box::pin(migration::check_source(finished))
     }
 
     fn load_rules(&self) -> &'static dyn server::live::load::LoadRules {
-        &crate::loading::Loading
+        &crate::migration::load_rules::EtcdLoadRules
     }
 
     fn is_original_data(&self, head: &[u8]) -> bool {
-        moving::is_database(head)
+        migration::is_database(head)
     }
 
     fn files_in_values(&self, settings: &Section) -> Vec<(&'static str, String)> {

@@ -24,39 +24,32 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that finds the impossible should stop"))]
 
-mod alarms;
-mod aside;
 mod auth;
-mod authorize;
 mod budget;
-mod check;
-mod codec;
-mod envelope;
-mod fenced;
+mod cli;
+mod command;
+mod error;
 mod front_end;
 #[cfg(test)]
 mod fuzz;
 mod gate;
-mod identity;
-mod keys;
-mod loading;
-mod moving;
-mod options;
+mod metrics;
+mod migration;
+mod pages;
 mod prepare;
 mod range;
-mod refusal;
 mod sample;
 mod serve;
 mod settings;
-mod table;
+mod tables;
 mod translate;
 mod watch;
 pub mod wire;
 
+pub use crate::settings::EtcdOptions;
 pub use auth::{TokenError, TokenKind};
+pub use error::Refusal;
 pub use front_end::FRONT_END;
-pub use options::EtcdOptions;
 pub use prepare::Etcd;
-pub use refusal::Refusal;
 pub use serve::{EtcdService, ServiceError};
-pub use table::{KEYS, PROTOCOL};
+pub use tables::{KEYS, PROTOCOL};

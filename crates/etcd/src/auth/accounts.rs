@@ -12,7 +12,7 @@ use std::ops::Bound;
 use prost::Message;
 use state::{LeaseId, Row, State, Transaction};
 
-use crate::table::AUTH;
+use crate::tables::AUTH;
 use crate::wire::authpb::Role;
 
 /// The key of the settings.

@@ -1,4 +1,4 @@
-//! Who may do what: users, roles, tokens and passwords.
+//! Authentication and authorization: users, roles, tokens and passwords.
 //!
 //! - [`accounts`]: users, roles and settings as rows of the state, read by everybody and written by the leader.
 //! - [`permit`]: whether a caller may touch a range of keys, as of one state.
@@ -11,6 +11,7 @@
 //! It knows no request and no connection.
 
 pub(crate) mod accounts;
+pub(crate) mod authorize;
 mod jwt;
 pub(crate) mod passwords;
 pub(crate) mod permit;

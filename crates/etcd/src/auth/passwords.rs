@@ -14,8 +14,8 @@ use ring::rand::{SecureRandom as _, SystemRandom};
 use tokio::sync::Semaphore;
 use tonic::Status;
 
-use crate::aside::aside;
-use crate::refusal::{Refusal, limited};
+use crate::error::{Refusal, limited};
+use crate::serve::background::spawn_background;
 
 /// Passwords found right that are remembered.
 const REMEMBERED: usize = 4096;
@@ -33,20 +33,20 @@ struct Shared {
     waiting: usize,
     /// Drawn at the start of the process and never written down.
     key: hmac::Key,
-    right: Mutex<Remembered>,
+    right: Mutex<VerifiedCache>,
     done: AtomicU64,
     refused: AtomicU64,
 }
 
 #[derive(Default)]
-struct Remembered {
+struct VerifiedCache {
     marks: BTreeSet<[u8; 32]>,
     order: VecDeque<[u8; 32]>,
 }
 
 /// What the pool did since it began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Work {
+pub(crate) struct HashCounts {
     /// Times that a password was hashed or checked the slow way.
     pub(crate) done: u64,
     /// Requests that were refused because too many waited.
@@ -72,9 +72,9 @@ impl Passwords {
     }
 
     /// What was done so far.
-    pub(crate) fn work_done(&self) -> Work {
+    pub(crate) fn work_done(&self) -> HashCounts {
         let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        Work { done: count(&self.shared.done), refused: count(&self.shared.refused) }
+        HashCounts { done: count(&self.shared.done), refused: count(&self.shared.refused) }
     }
 
     /// The bcrypt hash of a password, as text.
@@ -124,7 +124,7 @@ impl Passwords {
             return Err(limited(Refusal::TooManyRequests, "etcd.logins_waiting", self.shared.waiting as u64));
         };
         let turn = self.shared.threads.clone().acquire_owned().await.map_err(|_| Refusal::Stopped)?;
-        let done = aside(move || {
+        let done = spawn_background(move || {
             let _held = (place, turn);
             work()
         })?;
@@ -147,12 +147,12 @@ impl Passwords {
         mark
     }
 
-    fn remembered(&self) -> std::sync::MutexGuard<'_, Remembered> {
+    fn remembered(&self) -> std::sync::MutexGuard<'_, VerifiedCache> {
         self.shared.right.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Remembered {
+impl VerifiedCache {
     fn add(&mut self, mark: [u8; 32]) {
         if self.marks.insert(mark) {
             self.order.push_back(mark);
@@ -225,7 +225,7 @@ mod tests {
             assert_eq!(refused.message(), "etcdserver: too many requests");
             assert_eq!(refused.metadata().get("conclave-limit").unwrap(), "etcd.logins_waiting = 100");
         }
-        assert_eq!(passwords.work_done(), Work { done: 0, refused: (CLIENTS - WAITING) as u64 });
+        assert_eq!(passwords.work_done(), HashCounts { done: 0, refused: (CLIENTS - WAITING) as u64 });
         drop(held);
         while let Some(served) = clients.join_next().await {
             served.unwrap().unwrap();
@@ -275,7 +275,7 @@ mod tests {
 
     #[test]
     fn the_memory_for_right_passwords_is_bounded() {
-        let mut remembered = Remembered::default();
+        let mut remembered = VerifiedCache::default();
         for number in 0..2 * REMEMBERED as u64 {
             let mut mark = [0; 32];
             mark[..8].copy_from_slice(&number.to_le_bytes());

@@ -1,12 +1,12 @@
-//! Whether a caller may do something, as of one state. Knows rows and ranges, no request and no token.
+//! Permission checks of a caller against one state. Knows rows and ranges, no request and no token.
 
 use bytes::Bytes;
 use state::{LeaseId, State};
 
 use super::accounts::{self, StoredUser};
-use crate::keys::KeyRange;
-use crate::refusal::Refusal;
-use crate::table::KEYS;
+use crate::error::Refusal;
+use crate::range::key_range::KeyRange;
+use crate::tables::KEYS;
 use crate::wire::authpb::Permission;
 use crate::wire::authpb::permission::Type;
 
@@ -33,12 +33,12 @@ pub(crate) enum Access {
 
 impl Caller {
     /// Nobody in particular: what every client is while authentication is off.
-    pub(crate) fn nobody() -> Caller {
+    pub(crate) fn anonymous() -> Caller {
         Caller::default()
     }
 
     /// Whether anybody said who asks.
-    pub(crate) fn is_nobody(&self) -> bool {
+    pub(crate) fn is_anonymous(&self) -> bool {
         self.user.is_empty()
     }
 }
@@ -47,7 +47,7 @@ impl Caller {
 ///
 /// # Errors
 /// [`Refusal::UserEmpty`], [`Refusal::InvalidAuthToken`].
-pub(crate) fn known(state: &State, caller: &Caller) -> Result<(), Refusal> {
+pub(crate) fn authenticated(state: &State, caller: &Caller) -> Result<(), Refusal> {
     if !accounts::enabled(state) {
         return Ok(());
     }
@@ -59,15 +59,15 @@ pub(crate) fn known(state: &State, caller: &Caller) -> Result<(), Refusal> {
 ///
 /// # Errors
 /// [`Refusal::InvalidAuthToken`].
-pub(crate) fn nobody_or_known(state: &State, caller: &Caller) -> Result<(), Refusal> {
-    if caller.is_nobody() { Ok(()) } else { known(state, caller) }
+pub(crate) fn anonymous_or_authenticated(state: &State, caller: &Caller) -> Result<(), Refusal> {
+    if caller.is_anonymous() { Ok(()) } else { authenticated(state, caller) }
 }
 
 /// Whether the caller may administrate.
 ///
 /// # Errors
 /// As [`known`], and [`Refusal::PermissionDenied`].
-pub(crate) fn administrate(state: &State, caller: &Caller) -> Result<(), Refusal> {
+pub(crate) fn root(state: &State, caller: &Caller) -> Result<(), Refusal> {
     if !accounts::enabled(state) {
         return Ok(());
     }
@@ -132,7 +132,7 @@ pub(crate) fn lease_keys(state: &State, caller: &Caller, lease: i64, access: Acc
 
 /// The user behind a caller; `None` if there is none of that name.
 fn identified(state: &State, caller: &Caller) -> Result<Option<StoredUser>, Refusal> {
-    if caller.is_nobody() {
+    if caller.is_anonymous() {
         return Err(Refusal::UserEmpty);
     }
     let user = accounts::user(state, &caller.user);

@@ -1,4 +1,4 @@
-//! How a client shows who it is: makes tokens, and reads them back.
+//! Authentication tokens: creates them, and verifies them.
 //!
 //! A *simple* token needs no table: it names the user, his generation and the time, sealed with the ensemble's secret,
 //! which is a row. So every member can read the tokens of every other, no log-in writes to the log, and thousands of
@@ -129,7 +129,7 @@ enum Kind {
 
 /// What a simple token says.
 #[derive(Clone, PartialEq, Message)]
-struct Sealed {
+struct SimpleClaims {
     #[prost(string, tag = "1")]
     user: String,
     #[prost(uint64, tag = "2")]
@@ -174,8 +174,12 @@ impl Tokens {
     ) -> Option<String> {
         match &self.kind {
             Kind::Simple { .. } => {
-                let sealed =
-                    Sealed { user: name.to_owned(), generation: user.generation, made_seconds: now_seconds, salt };
+                let sealed = SimpleClaims {
+                    user: name.to_owned(),
+                    generation: user.generation,
+                    made_seconds: now_seconds,
+                    salt,
+                };
                 let body = sealed.encode_to_vec();
                 let seal = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &settings.secret), &body);
                 Some(format!("{}.{}", URL_SAFE_NO_PAD.encode(&body), URL_SAFE_NO_PAD.encode(seal)))
@@ -192,7 +196,7 @@ impl Tokens {
                 let (body, seal) = token.split_once('.')?;
                 let (body, seal) = (URL_SAFE_NO_PAD.decode(body).ok()?, URL_SAFE_NO_PAD.decode(seal).ok()?);
                 hmac::verify(&hmac::Key::new(hmac::HMAC_SHA256, &settings.secret), &body, &seal).ok()?;
-                let sealed = Sealed::decode(body.as_slice()).ok()?;
+                let sealed = SimpleClaims::decode(body.as_slice()).ok()?;
                 let mut used = used.lock().unwrap_or_else(PoisonError::into_inner);
                 let last = used.get(&seal).copied().unwrap_or(0).max(sealed.made_seconds);
                 if now_seconds > last.saturating_add(*ttl_seconds) {

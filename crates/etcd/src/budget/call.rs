@@ -12,8 +12,8 @@ use tokio::sync::OnceCell;
 use tonic::Status;
 
 use super::{Account, Reserved, Resident, SMALL_BYTES, holding};
-use crate::options::EtcdOptions;
-use crate::table::PROTOCOL;
+use crate::settings::EtcdOptions;
+use crate::tables::PROTOCOL;
 
 /// Bytes that the gateway holds for each byte of a message: the message, and its text.
 pub(crate) const JSON_FACTOR: usize = 3;

@@ -1,4 +1,4 @@
-//! How connections use `limits.client_memory_bytes`. Knows no method of the API.
+//! The use of `limits.client_memory_bytes` by connections. Knows no method of the API.
 //!
 //! | memory | for | at the limit |
 //! |---|---|---|
@@ -23,7 +23,7 @@ use tokio::time::Instant;
 
 pub(crate) use resident::Resident;
 
-use crate::table::PROTOCOL;
+use crate::tables::PROTOCOL;
 
 /// A message up to this size needs no reservation. The resident memory of its stream covers it.
 pub(crate) const SMALL_BYTES: usize = 2048;
@@ -147,11 +147,11 @@ struct Waiting<'a>([&'a AtomicUsize; 2]);
 
 impl<'a> Waiting<'a> {
     fn new(account: &'a Account) -> Waiting<'a> {
-        let counts = [&account.waiting, &account.budget.waiting];
-        for count in counts {
+        let metrics = [&account.waiting, &account.budget.waiting];
+        for count in metrics {
             count.fetch_add(1, Ordering::Relaxed);
         }
-        Waiting(counts)
+        Waiting(metrics)
     }
 }
 
@@ -201,11 +201,11 @@ pub(crate) struct Progress(Option<(Instant, u64)>);
 
 impl Progress {
     /// Call it at intervals. `is_unread` says whether answers wait for the client now.
-    pub(crate) fn is_stalled(&mut self, account: &Account, is_unread: bool, patience: Duration) -> bool {
+    pub(crate) fn is_stalled(&mut self, account: &Account, is_unread: bool, time_limit: Duration) -> bool {
         let (now, written) = (Instant::now(), account.written.load(Ordering::Relaxed));
         let since = self.0.filter(|(_, before)| is_unread && written - before < PROGRESS_BYTES);
         self.0 = since.or(is_unread.then_some((now, written)));
-        since.is_some_and(|(since, _)| now - since >= patience) && account.is_contended()
+        since.is_some_and(|(since, _)| now - since >= time_limit) && account.is_contended()
     }
 }
 

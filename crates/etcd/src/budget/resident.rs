@@ -9,7 +9,7 @@ use node::Charge;
 use tonic::Status;
 
 use super::Account;
-use crate::refusal::{Refusal, limited};
+use crate::error::{Refusal, limited};
 
 /// Bytes of each connection that are not charged, so that its first calls are never refused.
 const FREE_BYTES: usize = 24 * 1024;
@@ -109,7 +109,7 @@ mod tests {
 
     use super::*;
     use crate::budget::Budget;
-    use crate::table::PROTOCOL;
+    use crate::tables::PROTOCOL;
 
     #[test]
     fn thousands_of_connections_may_hold_a_little_more_than_is_free() {

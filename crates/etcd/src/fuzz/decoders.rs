@@ -1,4 +1,4 @@
-//! What clients and members send, up to where a decision would begin: messages, gRPC's frames, envelopes, tokens.
+//! Fuzzing of decoders: messages, gRPC frames, commands and tokens.
 
 use std::time::Duration;
 
@@ -13,8 +13,8 @@ use tonic_prost::ProstCodec;
 use super::whatever_comes;
 use crate::auth::accounts::Settings;
 use crate::auth::{TokenKind, Tokens};
-use crate::check;
-use crate::envelope::{Request, decode_reply};
+use crate::command::{Request, decode_reply};
+use crate::prepare::validation;
 use crate::wire::DESCRIPTIONS;
 use crate::wire::etcdserverpb::*;
 use crate::wire::v3electionpb::{CampaignRequest, ProclaimRequest};
@@ -57,7 +57,7 @@ fn whatever_comes_as_a_message_is_read_or_refused_within_bounds() {
             read_as!(body, AuthUserAddRequest AuthRoleGrantPermissionRequest MemberAddRequest AuthenticateRequest);
             read_as!(body, LockRequest CampaignRequest ProclaimRequest);
             if let Ok(transaction) = TxnRequest::decode(body) {
-                let _ = check::transaction(&transaction, 128);
+                let _ = validation::transaction(&transaction, 128);
             }
         });
     }

@@ -10,8 +10,8 @@ use state::{State, Transaction};
 use super::header;
 use crate::auth::accounts::{self, StoredUser};
 use crate::auth::{ROOT, permit};
-use crate::envelope::EnableAuth;
-use crate::refusal::Refusal;
+use crate::command::EnableAuth;
+use crate::error::Refusal;
 use crate::wire::authpb::Role;
 use crate::wire::etcdserverpb as pb;
 

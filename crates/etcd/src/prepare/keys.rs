@@ -3,10 +3,10 @@
 use state::{HistoryError, LeaseId, Row, State, Transaction};
 
 use super::{Etcd, header, reply};
-use crate::keys::KeyRange;
+use crate::error::Refusal;
 use crate::range;
-use crate::refusal::Refusal;
-use crate::table::{KEYS, key_value, lease, signed_count};
+use crate::range::key_range::KeyRange;
+use crate::tables::{KEYS, key_value, lease, signed_count};
 use crate::wire::etcdserverpb::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse,
     RangeRequest,

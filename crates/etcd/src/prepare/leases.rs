@@ -3,8 +3,8 @@
 use state::{LeaseId, State, Transaction};
 
 use super::header;
-use crate::refusal::Refusal;
-use crate::table::{PROTOCOL, lease};
+use crate::error::Refusal;
+use crate::tables::{PROTOCOL, lease};
 use crate::wire::etcdserverpb::{LeaseGrantRequest, LeaseGrantResponse, LeaseRevokeRequest, LeaseRevokeResponse};
 
 /// The longest time to live that can be asked for, in seconds.

@@ -4,26 +4,26 @@
 //! Every decision is made before the first write, so a refusal writes nothing.
 
 mod accounts;
-mod effort;
+pub(crate) mod alarms;
+mod cost;
 mod keys;
 mod leases;
 pub(crate) mod reply;
 mod transaction;
+pub(crate) mod validation;
 
 use bytes::Bytes;
 use node::{Context, Protocol, ProtocolId};
 use state::{LeaseId, State, TableSpec, Transaction};
 
-pub(crate) use effort::Effort;
+pub(crate) use cost::Cost;
 pub(crate) use transaction::{is_read_only, is_serializable, newest_revision, read};
 
-use crate::alarms;
-use crate::authorize;
-use crate::check;
-use crate::envelope::{Request, allowed_reply_bytes, encode_refusal, encode_reply};
-use crate::options::EtcdOptions;
-use crate::refusal::Refusal;
-use crate::table::{KEYS, PROTOCOL, TABLES, signed};
+use crate::auth::authorize;
+use crate::command::{Request, allowed_reply_bytes, encode_refusal, encode_reply};
+use crate::error::Refusal;
+use crate::settings::EtcdOptions;
+use crate::tables::{KEYS, PROTOCOL, TABLES, signed};
 use crate::wire::etcdserverpb::{PutRequest, ResponseHeader};
 
 /// Bytes of keys and values in the reply to a write. The leader sends it to the client's member in one message, of 64 MiB at most.
@@ -92,9 +92,9 @@ impl Etcd {
     /// for what enters the log.
     fn check(&self, request: &Request) -> Result<(), Refusal> {
         match request {
-            Request::Put(request) => check::put(request),
-            Request::DeleteRange(request) => check::delete_range(request),
-            Request::Txn(request) => check::transaction(request, self.max_txn_operations),
+            Request::Put(request) => validation::put(request),
+            Request::DeleteRange(request) => validation::delete_range(request),
+            Request::Txn(request) => validation::transaction(request, self.max_txn_operations),
             _ => Ok(()),
         }
     }
@@ -147,7 +147,7 @@ fn rows_fit(state: &State, request: &Request) -> Result<(), Refusal> {
     };
     let largest = match request {
         Request::Put(request) => row_bytes(request),
-        Request::Txn(request) => check::largest_row(request, &row_bytes),
+        Request::Txn(request) => validation::largest_row(request, &row_bytes),
         _ => 0,
     };
     if largest > state.max_row_bytes() { Err(Refusal::RowNeedsUpgrade) } else { Ok(()) }

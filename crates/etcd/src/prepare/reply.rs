@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use state::State;
 
-use crate::keys::KeyRange;
 use crate::range::KEY_OVERHEAD_BYTES;
-use crate::table::KEYS;
+use crate::range::key_range::KeyRange;
+use crate::tables::KEYS;
 use crate::wire::etcdserverpb::request_op::Request;
 use crate::wire::etcdserverpb::{DeleteRangeRequest, PutRequest, RequestOp, TxnRequest};
 

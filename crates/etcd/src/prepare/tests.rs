@@ -15,9 +15,9 @@ use state::State;
 
 use super::*;
 use crate::auth::Caller;
-use crate::envelope::{EnableAuth, Submission, decode_reply, encode};
-use crate::refusal::Refusal;
-use crate::table::KEYS;
+use crate::command::{Command, EnableAuth, decode_reply, encode};
+use crate::error::Refusal;
+use crate::tables::KEYS;
 use crate::wire::etcdserverpb::request_op::Request as Operation;
 use crate::wire::etcdserverpb::response_op::Response as Outcome;
 use crate::wire::etcdserverpb::*;
@@ -40,7 +40,7 @@ impl Ensemble {
     fn with(options: &EtcdOptions) -> Ensemble {
         let protocol = Etcd::new(options);
         let state = State::new(protocol.tables());
-        Ensemble { protocol, leader: state.clone(), follower: state, random: 7, caller: Caller::nobody() }
+        Ensemble { protocol, leader: state.clone(), follower: state, random: 7, caller: Caller::anonymous() }
     }
 
     /// Decides encoded requests; checks that a refusal writes nothing and that the follower ends equal.
@@ -77,7 +77,7 @@ impl Ensemble {
         &self.leader
     }
 
-    pub(crate) fn decide<S: Submission>(&mut self, request: &S) -> Result<S::Response, Refusal> {
+    pub(crate) fn decide<S: Command>(&mut self, request: &S) -> Result<S::Response, Refusal> {
         decode_reply::<S>(self.decide_bytes(&encode(&self.caller.clone(), request)))
     }
 
@@ -103,7 +103,7 @@ impl Ensemble {
 
     fn get(&self, key: &str) -> Option<crate::wire::mvccpb::KeyValue> {
         let row = self.leader.get(KEYS, key.as_bytes())?;
-        Some(crate::table::key_value(Bytes::copy_from_slice(key.as_bytes()), row))
+        Some(crate::tables::key_value(Bytes::copy_from_slice(key.as_bytes()), row))
     }
 }
 

@@ -10,11 +10,11 @@ use bytes::Bytes;
 use state::{Row, State, Transaction, Work};
 
 use super::reply::{self, OwnPuts};
-use super::{Effort, Etcd, header, keys};
-use crate::keys::KeyRange;
+use super::{Cost, Etcd, header, keys};
+use crate::error::Refusal;
 use crate::range;
-use crate::refusal::Refusal;
-use crate::table::{KEYS, signed};
+use crate::range::key_range::KeyRange;
+use crate::tables::{KEYS, signed};
 use crate::wire::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use crate::wire::etcdserverpb::request_op::Request;
 use crate::wire::etcdserverpb::response_op::Response;
@@ -66,7 +66,7 @@ pub(crate) fn read(
     request: &TxnRequest,
     max_answer_bytes: usize,
 ) -> Option<Result<TxnResponse, Refusal>> {
-    let chosen = Chosen::new(state, request);
+    let chosen = Branch::new(state, request);
     if let Err(refusal) = chosen.verify_size(state, max_answer_bytes) {
         return Some(Err(refusal));
     }
@@ -80,9 +80,9 @@ pub(super) fn write(
     request: &TxnRequest,
     limits: &Etcd,
 ) -> Result<TxnResponse, Refusal> {
-    let effort = Effort::of_transaction(transaction.state(), request);
+    let effort = Cost::of_transaction(transaction.state(), request);
     effort.verify(limits)?;
-    let chosen = Chosen::new(transaction.state(), request);
+    let chosen = Branch::new(transaction.state(), request);
     chosen.verify(transaction.state())?;
     let (state, most) = (transaction.state(), limits.max_answer_bytes);
     let mut own = OwnPuts::default();
@@ -106,7 +106,7 @@ pub(super) fn write(
 }
 
 /// A transaction whose comparisons are made: the operations that will be carried out.
-struct Chosen<'r> {
+struct Branch<'r> {
     succeeded: bool,
     steps: Vec<Step<'r>>,
 }
@@ -115,20 +115,20 @@ enum Step<'r> {
     Range(&'r RangeRequest),
     Put(&'r PutRequest),
     DeleteRange(&'r DeleteRangeRequest),
-    Nested(Chosen<'r>),
+    Nested(Branch<'r>),
 }
 
-impl<'r> Chosen<'r> {
-    fn new(state: &State, request: &'r TxnRequest) -> Chosen<'r> {
+impl<'r> Branch<'r> {
+    fn new(state: &State, request: &'r TxnRequest) -> Branch<'r> {
         let succeeded = request.compare.iter().all(|compare| holds(state, compare));
         let branch = if succeeded { &request.success } else { &request.failure };
         let step = |operation: &'r RequestOp| match operation.request.as_ref()? {
             Request::RequestRange(request) => Some(Step::Range(request)),
             Request::RequestPut(request) => Some(Step::Put(request)),
             Request::RequestDeleteRange(request) => Some(Step::DeleteRange(request)),
-            Request::RequestTxn(request) => Some(Step::Nested(Chosen::new(state, request))),
+            Request::RequestTxn(request) => Some(Step::Nested(Branch::new(state, request))),
         };
-        Chosen { succeeded, steps: branch.iter().filter_map(step).collect() }
+        Branch { succeeded, steps: branch.iter().filter_map(step).collect() }
     }
 
     fn reads_the_past(&self) -> bool {

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use state::LeaseId;
 
 use super::*;
-use crate::table::TABLES;
+use crate::tables::TABLES;
 use crate::wire::mvccpb::KeyValue;
 
 fn state_of(writes: &[(&str, &str)]) -> State {

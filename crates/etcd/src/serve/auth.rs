@@ -7,13 +7,13 @@ use node::View;
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
-use super::Door;
-use super::door::unix_seconds;
+use super::Shared;
+use super::shared::unix_seconds;
 use crate::auth::accounts::{self, StoredUser};
 use crate::auth::{Caller, ROOT, passwords, permit};
-use crate::envelope::EnableAuth;
-use crate::refusal::Refusal;
-use crate::table::signed;
+use crate::command::EnableAuth;
+use crate::error::Refusal;
+use crate::tables::signed;
 use crate::wire::authpb::Permission;
 use crate::wire::etcdserverpb as pb;
 use crate::wire::etcdserverpb::auth_server::Auth;
@@ -22,7 +22,7 @@ use crate::wire::etcdserverpb::auth_server::Auth;
 macro_rules! passed_on {
     ($($method:ident($request:ident) -> $response:ident;)* { $($other:item)* }) => {
         #[tonic::async_trait]
-        impl Auth for Door {
+        impl Auth for Shared {
             $(
                 async fn $method(&self, request: Request<pb::$request>) -> Result<Response<pb::$response>, Status> {
                     self.submit(&self.caller(&request)?, request.get_ref()).await
@@ -97,7 +97,7 @@ passed_on! {
             let mut request = request.into_inner();
             let no_password = request.options.as_ref().is_some_and(|options| options.no_password);
             // Hashing is work: nobody gets it who would be refused anyway.
-            permit::administrate(&self.handle.view(), &caller)?;
+            permit::root(&self.handle.view(), &caller)?;
             if !no_password && (request.hashed_password.is_empty() || !request.password.is_empty()) {
                 request.hashed_password = self.hashed(std::mem::take(&mut request.password)).await?;
             }
@@ -111,7 +111,7 @@ passed_on! {
         ) -> Result<Response<pb::AuthUserChangePasswordResponse>, Status> {
             let caller = self.caller(&request)?;
             let mut request = request.into_inner();
-            permit::administrate(&self.handle.view(), &caller)?;
+            permit::root(&self.handle.view(), &caller)?;
             if !request.password.is_empty() {
                 request.hashed_password = self.hashed(std::mem::take(&mut request.password)).await?;
             }
@@ -126,9 +126,9 @@ passed_on! {
             let caller = self.caller(&request)?;
             let name = request.into_inner().name;
             let view = self.view(false).await?;
-            permit::known(&view, &caller)?;
+            permit::authenticated(&view, &caller)?;
             if name != caller.user {
-                permit::administrate(&view, &caller)?;
+                permit::root(&view, &caller)?;
             }
             let user = |view: &View| {
                 let user = accounts::user(view, &name).ok_or(Refusal::UserNotFound)?;
@@ -154,9 +154,9 @@ passed_on! {
             let caller = self.caller(&request)?;
             let name = request.into_inner().role;
             let view = self.view(false).await?;
-            permit::known(&view, &caller)?;
+            permit::authenticated(&view, &caller)?;
             if !accounts::user(&view, &caller.user).is_some_and(|user| user.has_role(&name)) {
-                permit::administrate(&view, &caller)?;
+                permit::root(&view, &caller)?;
             }
             let role = |view: &View| {
                 let role = accounts::role(view, &name).ok_or(Refusal::RoleNotFound)?;
@@ -177,12 +177,12 @@ passed_on! {
     }
 }
 
-impl Door {
+impl Shared {
     /// A view for a question that only an administrator may ask.
     async fn administration<T>(&self, request: &Request<T>) -> Result<Arc<View>, Status> {
         let caller: Caller = self.caller(request)?;
         let view = self.view(false).await?;
-        permit::administrate(&view, &caller)?;
+        permit::root(&view, &caller)?;
         Ok(view)
     }
 

@@ -2,8 +2,8 @@
 //! the code that stands there. Only the methods of the API are counted, so what is remembered is bounded. Knows no call's
 //! contents.
 
-mod allowed;
 mod frames;
+mod grpc_timeout;
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -23,10 +23,10 @@ use prost_reflect::DescriptorPool;
 use tokio::time::timeout;
 use tonic::{Code, Status};
 
-use super::Door;
+use super::Shared;
 use crate::wire::DESCRIPTIONS;
-use allowed::Allowed;
-pub(super) use frames::Frames;
+pub(super) use frames::MessageCounter;
+use grpc_timeout::GrpcTimeout;
 
 const UNARY: &str = "unary";
 
@@ -34,15 +34,15 @@ const UNARY: &str = "unary";
 #[derive(Debug)]
 pub(crate) struct Method {
     /// As go-grpc-prometheus calls it: `unary`, `server_stream` or `bidi_stream`.
-    pub(super) kind: &'static str,
-    pub(super) started: AtomicU64,
+    pub(crate) kind: &'static str,
+    pub(crate) started: AtomicU64,
     /// Messages that came from clients and went to them.
-    pub(super) received: AtomicU64,
-    pub(super) sent: AtomicU64,
+    pub(crate) received: AtomicU64,
+    pub(crate) sent: AtomicU64,
     /// By the number of the answer's code.
     answered: [AtomicU64; CODES.len()],
     /// How long they took.
-    pub(super) took: SharedHistogram,
+    pub(crate) took: SharedHistogram,
 }
 
 impl Method {
@@ -58,7 +58,7 @@ impl Method {
     }
 
     /// Every code as Go spells it, and how many answers had it.
-    pub(super) fn answered(&self) -> impl Iterator<Item = (&'static str, u64)> {
+    pub(crate) fn answered(&self) -> impl Iterator<Item = (&'static str, u64)> {
         CODES.into_iter().zip(&self.answered).map(|(code, count)| (code, count.load(Ordering::Relaxed)))
     }
 
@@ -81,14 +81,14 @@ pub(crate) struct Calls {
 pub(super) struct Counters {
     method: Arc<Method>,
     version: Arc<[AtomicU64; 2]>,
-    allowed: Option<Allowed>,
+    allowed: Option<GrpcTimeout>,
 }
 
 impl Counters {
     /// `None` if the API has no such method.
-    pub(super) fn of(door: &Door, path: &str, headers: &HeaderMap) -> Option<Counters> {
+    pub(super) fn of(shared: &Shared, path: &str, headers: &HeaderMap) -> Option<Counters> {
         let version = headers.get(VERSION).and_then(|version| version.to_str().ok());
-        door.counts.calls.counters(path, version, Allowed::of(headers))
+        shared.metrics.calls.counters(path, version, GrpcTimeout::of(headers))
     }
 
     /// A call begins.
@@ -131,19 +131,19 @@ impl Default for Calls {
 
 impl Calls {
     /// All methods, by `/service/method`.
-    pub(super) fn methods(&self) -> &BTreeMap<String, Arc<Method>> {
+    pub(crate) fn methods(&self) -> &BTreeMap<String, Arc<Method>> {
         &self.methods
     }
 
     /// Unary calls and streams so far, by the version of their clients.
-    pub(super) fn versions(&self) -> BTreeMap<String, [u64; 2]> {
+    pub(crate) fn versions(&self) -> BTreeMap<String, [u64; 2]> {
         let versions = self.versions.lock().unwrap_or_else(PoisonError::into_inner);
         let read = |counts: &[AtomicU64; 2]| counts.each_ref().map(|count| count.load(Ordering::Relaxed));
         versions.iter().map(|(version, counts)| (version.clone(), read(counts))).collect()
     }
 
     /// `None` if there is no such method.
-    fn counters(&self, path: &str, version: Option<&str>, allowed: Option<Allowed>) -> Option<Counters> {
+    fn counters(&self, path: &str, version: Option<&str>, allowed: Option<GrpcTimeout>) -> Option<Counters> {
         let method = Arc::clone(self.methods.get(path)?);
         let mut versions = self.versions.lock().unwrap_or_else(PoisonError::into_inner);
         let version = version.unwrap_or(UNKNOWN);
@@ -158,28 +158,28 @@ impl Calls {
 }
 
 /// Counts a call from here on, and answers it when the time that its client allows is over.
-pub(super) async fn count(State(door): State<Door>, request: Request, next: Next) -> Response {
-    let Some(call) = Counters::of(&door, request.uri().path(), request.headers()).map(|counters| counters.begin())
+pub(super) async fn count(State(shared): State<Shared>, request: Request, next: Next) -> Response {
+    let Some(call) = Counters::of(&shared, request.uri().path(), request.headers()).map(|counters| counters.begin())
     else {
         return next.run(request).await;
     };
     let method = Arc::clone(&call.method);
-    let request = request.map(|body| Body::new(Received { body, frames: Frames::default(), method }));
+    let request = request.map(|body| Body::new(Received { body, frames: MessageCounter::default(), method }));
     let answer = next.run(request);
-    let response = match call.patience() {
-        Some(patience) => timeout(patience, answer).await.unwrap_or_else(|_| late().into_http()),
+    let response = match call.time_limit() {
+        Some(time_limit) => timeout(time_limit, answer).await.unwrap_or_else(|_| deadline_exceeded().into_http()),
         None => answer.await,
     };
     call.follow(response)
 }
 
 /// The time that a request with these fields allows for its answer.
-pub(super) fn patience(headers: &HeaderMap) -> Option<Duration> {
-    Allowed::of(headers).map(Allowed::patience)
+pub(super) fn time_limit(headers: &HeaderMap) -> Option<Duration> {
+    GrpcTimeout::of(headers).map(GrpcTimeout::time_limit)
 }
 
 /// What a client is told whose time is over, in the words of Go's own server.
-pub(super) fn late() -> Status {
+pub(super) fn deadline_exceeded() -> Status {
     Status::deadline_exceeded("context deadline exceeded")
 }
 
@@ -189,13 +189,13 @@ pub(super) struct Call {
     /// The code of the answer, once it is known.
     answer: Option<Code>,
     began: Instant,
-    allowed: Option<Allowed>,
+    allowed: Option<GrpcTimeout>,
 }
 
 impl Call {
     /// How long the answer may take.
-    pub(super) fn patience(&self) -> Option<Duration> {
-        self.allowed.map(Allowed::patience)
+    pub(super) fn time_limit(&self) -> Option<Duration> {
+        self.allowed.map(GrpcTimeout::time_limit)
     }
 
     /// The message of a unary call came.
@@ -213,7 +213,7 @@ impl Call {
     pub(super) fn follow(mut self, response: Response) -> Response {
         // A refusal says so at once, and an answer behind all else.
         self.answer = Status::from_header_map(response.headers()).map(|status| status.code());
-        response.map(|body| Body::new(Sent { body, frames: Frames::default(), call: self }))
+        response.map(|body| Body::new(Sent { body, frames: MessageCounter::default(), call: self }))
     }
 }
 
@@ -228,7 +228,7 @@ impl Drop for Call {
 /// A request whose messages are counted as they pass.
 struct Received {
     body: Body,
-    frames: Frames,
+    frames: MessageCounter,
     method: Arc<Method>,
 }
 
@@ -260,7 +260,7 @@ impl HttpBody for Received {
 /// An answer that is looked at as it passes.
 struct Sent {
     body: Body,
-    frames: Frames,
+    frames: MessageCounter,
     call: Call,
 }
 
@@ -360,7 +360,7 @@ mod tests {
         let give_up = |began: Instant, allowed: &str, answer: Option<Code>| {
             let headers = [("grpc-timeout".parse().unwrap(), allowed.parse().unwrap())].into_iter().collect();
             let method = Arc::new(Method::new(UNARY));
-            drop(Call { method: Arc::clone(&method), answer, began, allowed: Allowed::of(&headers) });
+            drop(Call { method: Arc::clone(&method), answer, began, allowed: GrpcTimeout::of(&headers) });
             answers(&method)[0].0
         };
         let second_ago = Instant::now().checked_sub(std::time::Duration::from_secs(1)).unwrap();

@@ -7,26 +7,26 @@ use axum::http::Uri;
 use node::{Changed, MemberAddress, MemberEntry, Members, MembershipChange, NodeId, Refused};
 use tonic::{Request, Response, Status};
 
-use super::Door;
-use crate::identity::member_id;
-use crate::refusal::{Refusal, status_of};
+use super::Shared;
+use crate::error::{Refusal, status_of};
 use crate::wire::etcdserverpb::cluster_server::Cluster;
 use crate::wire::etcdserverpb::{
     Member, MemberAddRequest, MemberAddResponse, MemberListRequest, MemberListResponse, MemberPromoteRequest,
     MemberPromoteResponse, MemberRemoveRequest, MemberRemoveResponse, MemberUpdateRequest, MemberUpdateResponse,
     ResponseHeader,
 };
+use crate::wire::identity::member_id;
 
 /// The name under which a member's address for clients of this protocol is known.
 const CLIENT_ADDRESS: &str = "etcd";
 
 #[tonic::async_trait]
-impl Cluster for Door {
+impl Cluster for Shared {
     /// The new member is known by its address until it starts and says its name. It gets its vote by itself, once it
     /// is caught up, unless it is to stay a learner.
     async fn member_add(&self, request: Request<MemberAddRequest>) -> Result<Response<MemberAddResponse>, Status> {
         let peer = peer_address(&request.get_ref().peer_ur_ls)?;
-        self.administrator(&request)?;
+        self.require_root(&request)?;
         let learner = request.get_ref().is_learner;
         let member = MemberAddress { id: NodeId(0), name: peer.clone(), peer, client: BTreeMap::new(), priority: 0 };
         let changed = self.change(MembershipChange::Add { member, learner }).await?;
@@ -39,7 +39,7 @@ impl Cluster for Door {
         &self,
         request: Request<MemberRemoveRequest>,
     ) -> Result<Response<MemberRemoveResponse>, Status> {
-        self.administrator(&request)?;
+        self.require_root(&request)?;
         let id = self.node_id(request.get_ref().id).await?;
         let changed = self.change(MembershipChange::Remove { id }).await?;
         let (header, members) = self.list(&changed.members);
@@ -51,7 +51,7 @@ impl Cluster for Door {
         request: Request<MemberUpdateRequest>,
     ) -> Result<Response<MemberUpdateResponse>, Status> {
         let peer = peer_address(&request.get_ref().peer_ur_ls)?;
-        self.administrator(&request)?;
+        self.require_root(&request)?;
         let id = self.node_id(request.get_ref().id).await?;
         let (peer, client) = (Some(peer), BTreeMap::new());
         let changed = self.change(MembershipChange::Update { id, name: None, peer, client, priority: None }).await?;
@@ -70,17 +70,17 @@ impl Cluster for Door {
         &self,
         request: Request<MemberPromoteRequest>,
     ) -> Result<Response<MemberPromoteResponse>, Status> {
-        self.administrator(&request)?;
+        self.require_root(&request)?;
         let id = self.node_id(request.get_ref().id).await?;
         let changed = self.change(MembershipChange::Promote { id }).await;
-        self.counts.promotions.note(&changed);
+        self.metrics.promotions.note(&changed);
         let changed = changed?;
         let (header, members) = self.list(&changed.members);
         Ok(Response::new(MemberPromoteResponse { header, members }))
     }
 }
 
-impl Door {
+impl Shared {
     async fn change(&self, change: MembershipChange) -> Result<Changed, Status> {
         let outcome = self.handle.change_members(change).await.map_err(|failure| status_of(&failure))?;
         outcome.map_err(|refused| status_of_refused(&refused))

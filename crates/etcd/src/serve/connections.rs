@@ -12,30 +12,30 @@ use http2::PREFACE;
 use server::Connection;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 
-use super::Counts;
 use crate::budget::Account;
+use crate::metrics::Metrics;
 
 /// Who a connection's certificate is for, if it showed one. Stands in the extensions of the requests that come over it.
 #[derive(Clone, Debug)]
-pub(crate) struct CertifiedName(pub(crate) Option<String>);
+pub(crate) struct CommonName(pub(crate) Option<String>);
 
 /// A client's connection.
 pub(super) struct CountedConnection {
     connection: Connection,
-    counts: Arc<Counts>,
+    metrics: Arc<Metrics>,
     account: Arc<Account>,
     /// Bytes that were read to see which protocol it is.
     early: BytesMut,
 }
 
 impl CountedConnection {
-    pub(super) fn new(connection: Connection, counts: &Arc<Counts>, account: Arc<Account>) -> CountedConnection {
-        CountedConnection { connection, counts: Arc::clone(counts), account, early: BytesMut::new() }
+    pub(super) fn new(connection: Connection, metrics: &Arc<Metrics>, account: Arc<Account>) -> CountedConnection {
+        CountedConnection { connection, metrics: Arc::clone(metrics), account, early: BytesMut::new() }
     }
 
     /// The name in the client's certificate.
-    pub(super) fn name(&self) -> CertifiedName {
-        CertifiedName(self.connection.wire.peer().and_then(|peer| peer.common_name))
+    pub(super) fn name(&self) -> CommonName {
+        CommonName(self.connection.wire.peer().and_then(|peer| peer.common_name))
     }
 
     /// The client's address.
@@ -65,7 +65,7 @@ impl CountedConnection {
     fn count_sent(&self, written: &Poll<io::Result<usize>>) {
         match written {
             Poll::Ready(Ok(bytes)) => {
-                self.counts.sent_bytes.fetch_add(*bytes as u64, Ordering::Relaxed);
+                self.metrics.sent_bytes.fetch_add(*bytes as u64, Ordering::Relaxed);
                 self.account.note_written(Some(*bytes));
             }
             Poll::Ready(Err(_)) => {}
@@ -76,7 +76,7 @@ impl CountedConnection {
 
 impl AsyncRead for CountedConnection {
     fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let CountedConnection { connection, counts, early, .. } = self.get_mut();
+        let CountedConnection { connection, metrics, early, .. } = self.get_mut();
         if !early.is_empty() {
             let length = early.len().min(buffer.remaining());
             buffer.put_slice(&early.split_to(length));
@@ -84,7 +84,7 @@ impl AsyncRead for CountedConnection {
         }
         let before = buffer.filled().len();
         ready!(Pin::new(connection).poll_read(context, buffer))?;
-        counts.received_bytes.fetch_add((buffer.filled().len() - before) as u64, Ordering::Relaxed);
+        metrics.received_bytes.fetch_add((buffer.filled().len() - before) as u64, Ordering::Relaxed);
         Poll::Ready(Ok(()))
     }
 }

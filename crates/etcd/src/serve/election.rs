@@ -11,14 +11,14 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
-use super::queue::{Lost, created_at, operation, prefix, undecorated};
-use super::{Door, Guard};
+use super::wait_queue::{WaitError, created_at, operation, prefix, undecorated};
+use super::{Shared, StreamGuard};
 use crate::auth::Caller;
 use crate::auth::permit::{self, Access};
 use crate::budget::{Resident, call};
-use crate::keys::after_prefix;
-use crate::refusal::Refusal;
-use crate::table::{KEYS, key_value, signed};
+use crate::error::Refusal;
+use crate::range::key_range::after_prefix;
+use crate::tables::{KEYS, key_value, signed};
 use crate::wire::etcdserverpb::request_op::Request as Operation;
 use crate::wire::etcdserverpb::{PutRequest, ResponseHeader, TxnRequest};
 use crate::wire::v3electionpb::election_server::Election;
@@ -28,7 +28,7 @@ use crate::wire::v3electionpb::{
 };
 
 #[tonic::async_trait]
-impl Election for Door {
+impl Election for Shared {
     type ObserveStream = ReceiverStream<Result<LeaderResponse, Status>>;
 
     /// Returns when the caller leads.
@@ -44,8 +44,8 @@ impl Election for Door {
             self.proclaim_as(&caller, &leader, value).await?;
         }
         self.turn(&place, guard).await.map_err(|lost| match lost {
-            Lost::Place => not_leader(),
-            Lost::Refused(status) => status,
+            WaitError::Removed => not_leader(),
+            WaitError::Refused(status) => status,
         })?;
         waiting.keep();
         Ok(Response::new(CampaignResponse { header: Some(header), leader: Some(leader) }))
@@ -87,7 +87,7 @@ impl Election for Door {
     }
 }
 
-impl Door {
+impl Shared {
     /// Puts a leader's value, if he still is who he was.
     async fn proclaim_as(&self, caller: &Caller, leader: &LeaderKey, value: Bytes) -> Result<ResponseHeader, Status> {
         let put = PutRequest { key: leader.key.clone(), value, lease: leader.lease, ..PutRequest::default() };
@@ -135,14 +135,14 @@ fn oldest(view: &View, prefix: &[u8]) -> Option<(Bytes, Row)> {
 /// Tells who leads and what he proclaims, now and whenever that changes. Like the real server it may skip what was
 /// true for a moment only.
 async fn observe(
-    door: Door,
+    shared: Shared,
     caller: Caller,
     prefix: Bytes,
     responses: mpsc::Sender<Result<LeaderResponse, Status>>,
-    mut guard: Guard,
+    mut guard: StreamGuard,
     mut resident: Resident,
 ) {
-    let mailbox = door.handle.mailbox();
+    let mailbox = shared.handle.mailbox();
     let mut shown = None;
     let mut token = 0;
     loop {
@@ -151,12 +151,12 @@ async fn observe(
         mailbox.watch(KEYS, Interest::Prefix(prefix.clone()), token);
         mailbox.unwatch(token - 1);
         while mailbox.try_recv().is_some() {}
-        let view = door.handle.view();
+        let view = shared.handle.view();
         if let Err(refusal) = queue_readable(&view, &caller, &prefix) {
             let _ = responses.send(Err(undecorated(refusal.into()))).await;
             return;
         }
-        let leader = door.leader_in(&view, &prefix);
+        let leader = shared.leader_in(&view, &prefix);
         let seen = leader.as_ref().and_then(|leader| leader.kv.as_ref()).map(|kv| (kv.key.clone(), kv.mod_revision));
         if let Some(leader) = leader.filter(|_| seen != shown) {
             shown = seen;

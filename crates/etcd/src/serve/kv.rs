@@ -8,17 +8,18 @@ use prost::Message as _;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Response, Status};
 
-use super::pieces::Pieces;
-use super::{Counts, Credentials, Door, large};
-use crate::alarms;
+use super::chunks::ChunkSender;
+use super::{Credentials, Shared, large};
 use crate::auth::Caller;
-use crate::authorize;
+use crate::auth::authorize;
 use crate::budget::call;
-use crate::check;
-use crate::prepare::{self, Effort, reply};
+use crate::error::{Refusal, status_of_question, unconfirmed};
+use crate::metrics::Metrics;
+use crate::prepare::alarms;
+use crate::prepare::validation;
+use crate::prepare::{self, Cost, reply};
 use crate::range;
-use crate::refusal::{Refusal, status_of_question, unconfirmed};
-use crate::table::signed;
+use crate::tables::signed;
 use crate::wire::etcdserverpb::kv_server::Kv;
 use crate::wire::etcdserverpb::range_request::{SortOrder, SortTarget};
 use crate::wire::etcdserverpb::{
@@ -43,7 +44,7 @@ enum Read<T> {
 }
 
 #[tonic::async_trait]
-impl Kv for Door {
+impl Kv for Shared {
     type RangeStreamStream = ReceiverStream<Result<RangeStreamResponse, Status>>;
 
     async fn range(&self, request: Request<RangeRequest>) -> Result<Response<RangeResponse>, Status> {
@@ -51,8 +52,8 @@ impl Kv for Door {
     }
 
     async fn range_stream(&self, request: Request<RangeRequest>) -> Result<Response<Self::RangeStreamStream>, Status> {
-        Counts::add(&self.counts.ranges);
-        check::range(request.get_ref())?;
+        Metrics::add(&self.metrics.ranges);
+        validation::range(request.get_ref())?;
         streamable(request.get_ref())?;
         let caller = self.caller(&request)?;
         let request = request.into_inner();
@@ -60,8 +61,8 @@ impl Kv for Door {
         let view = self.view_of_keys(request.serializable, request.revision).await?;
         authorize::range(&view, &caller, &request)?;
         let (pieces, taken) = self.pieces(PIECES_AHEAD);
-        let door = self.clone();
-        self.aside(move || door.send_pieces(&view, request, pieces)).await?;
+        let shared = self.clone();
+        self.spawn_background(move || shared.send_pieces(&view, request, pieces)).await?;
         Ok(Response::new(ReceiverStream::new(taken)))
     }
 
@@ -73,14 +74,14 @@ impl Kv for Door {
         &self,
         request: Request<DeleteRangeRequest>,
     ) -> Result<Response<DeleteRangeResponse>, Status> {
-        Counts::add(&self.counts.deletes);
-        check::delete_range(request.get_ref())?;
+        Metrics::add(&self.metrics.deletes);
+        validation::delete_range(request.get_ref())?;
         let (caller, request) = (self.caller(&request)?, request.get_ref());
         if !request.prev_kv {
             return self.submit(&caller, request).await;
         }
         let estimate = reply::of_deletion(&self.handle.view(), request);
-        self.submit_showing(&caller, request, estimate).await
+        self.submit_with_reply_budget(&caller, request, estimate).await
     }
 
     async fn txn(&self, request: Request<TxnRequest>) -> Result<Response<TxnResponse>, Status> {
@@ -92,15 +93,15 @@ impl Kv for Door {
     }
 }
 
-impl Door {
+impl Shared {
     /// Answers a range for a client that shows these credentials.
     pub(super) async fn range_for(
         &self,
         credentials: &Credentials,
         request: RangeRequest,
     ) -> Result<Response<RangeResponse>, Status> {
-        Counts::add(&self.counts.ranges);
-        check::range(&request)?;
+        Metrics::add(&self.metrics.ranges);
+        validation::range(&request)?;
         if !self.handle.has_caught_up() {
             let refusal = |why: Unconfirmed| {
                 if request.serializable { unconfirmed(Code::Unavailable, &why) } else { status_of_question(&why.0) }
@@ -112,7 +113,7 @@ impl Door {
         let view = self.view_of_keys(request.serializable, request.revision).await?;
         let began = Instant::now();
         let answer = self.read_range(view, &caller, request).await;
-        self.counts.range_read(began, answer.is_ok());
+        self.metrics.range_read(began, answer.is_ok());
         answer
     }
 
@@ -122,15 +123,15 @@ impl Door {
         credentials: &Credentials,
         request: &PutRequest,
     ) -> Result<Response<PutResponse>, Status> {
-        self.counts.put(request);
-        check::put(request)?;
+        self.metrics.put(request);
+        validation::put(request)?;
         let caller = self.identify(credentials)?;
         if !request.prev_kv {
             return self.submit(&caller, request).await;
         }
         let estimate = reply::of_put(&self.handle.view(), request);
         // Boxed, so that the future of every other put stays small.
-        Box::pin(self.submit_showing(&caller, request, estimate)).await
+        Box::pin(self.submit_with_reply_budget(&caller, request, estimate)).await
     }
 
     /// Carries out a transaction for such a client.
@@ -139,15 +140,15 @@ impl Door {
         credentials: &Credentials,
         request: TxnRequest,
     ) -> Result<Response<TxnResponse>, Status> {
-        check::transaction(&request, self.options.max_txn_operations)?;
+        validation::transaction(&request, self.options.max_txn_operations)?;
         let caller = self.identify(credentials)?;
         if !prepare::is_read_only(&request) {
             let estimate = reply::of_transaction(&self.handle.view(), &request);
             let response = match estimate {
-                Some(estimate) => self.submit_showing(&caller, &request, estimate).await?,
+                Some(estimate) => self.submit_with_reply_budget(&caller, &request, estimate).await?,
                 None => self.submit(&caller, &request).await?,
             };
-            self.counts.transaction(&request, response.get_ref());
+            self.metrics.transaction(&request, response.get_ref());
             return Ok(response);
         }
         let view = self.view_of_keys(prepare::is_serializable(&request), prepare::newest_revision(&request)).await?;
@@ -207,7 +208,7 @@ impl Door {
         };
         let read = |view: &Arc<View>| {
             authorize::transaction(view, caller, &request)?;
-            if Effort::of_transaction(view, &request).read > self.options.range_inline_keys {
+            if Cost::of_transaction(view, &request).read > self.options.range_inline_keys {
                 return Ok((Read::Large(Arc::clone(view)), most));
             }
             let answer = evaluate(view, &request)?;
@@ -217,19 +218,19 @@ impl Door {
         let ((mut response, term), request) = match self.within_budget(view, read).await? {
             Read::Done(answer) => (answer, request),
             Read::Large(view) => {
-                let (answer, request) = self.done_aside(move || (evaluate(&view, &request), request)).await?;
+                let (answer, request) = self.run_in_background(move || (evaluate(&view, &request), request)).await?;
                 let answer = answer?;
                 call::note_answer(answer.0.encoded_len());
                 (answer, request)
             }
         };
-        self.counts.transaction(&request, &response);
+        self.metrics.transaction(&request, &response);
         self.complete(&mut response, term);
         Ok(Response::new(response))
     }
 
     /// Sends a range piece by piece, all of one view, so that it never lies in memory whole.
-    fn send_pieces(&self, view: &View, mut request: RangeRequest, mut pieces: Pieces<RangeStreamResponse>) {
+    fn send_pieces(&self, view: &View, mut request: RangeRequest, mut pieces: ChunkSender<RangeStreamResponse>) {
         let limit = if request.limit > 0 && !request.count_only { request.limit } else { i64::MAX };
         let mut total = None;
         let mut sent = 0;
@@ -241,11 +242,11 @@ impl Door {
                 Err(refusal) => return pieces.end(refusal.into()),
             };
             let total = *total.get_or_insert(piece.count);
-            sent += crate::table::signed_count(piece.kvs.len());
+            sent += crate::tables::signed_count(piece.kvs.len());
             let next =
                 piece.kvs.last().filter(|_| piece.more && sent < limit).map(|last| [&last.key, &b"\0"[..]].concat());
             piece_keys =
-                next_piece_keys(crate::table::signed_count(piece.kvs.len()).max(1), piece.encoded_len(), PIECE_BYTES);
+                next_piece_keys(crate::tables::signed_count(piece.kvs.len()).max(1), piece.encoded_len(), PIECE_BYTES);
             if next.is_none() {
                 piece.count = total;
                 self.complete(&mut piece, view.term);

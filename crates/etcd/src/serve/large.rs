@@ -23,11 +23,11 @@ use state::State;
 use tokio::sync::oneshot;
 use tonic::{Response, Status};
 
-use super::Door;
-use super::pieces::{Pieces, Taken};
+use super::Shared;
+use super::chunks::{ChunkReceiver, ChunkSender};
 use crate::budget::call;
+use crate::error::Refusal;
 use crate::range::Answer;
-use crate::refusal::Refusal;
 use crate::wire::etcdserverpb::{RangeRequest, RangeResponse, ResponseHeader};
 
 /// Answers up to this are made in one go, and hold no thread while they are sent.
@@ -50,7 +50,7 @@ const FRAME_BYTES: usize = 5;
 
 /// The pieces of a message.
 pub(crate) struct Large {
-    pieces: Taken<Bytes>,
+    pieces: ChunkReceiver<Bytes>,
     /// Bytes that are still to come.
     left: usize,
     ended: bool,
@@ -62,16 +62,16 @@ struct Held(Arc<Mutex<Option<Body>>>);
 
 /// Answers a range piece by piece.
 pub(super) async fn answer(
-    door: &Door,
+    shared: &Shared,
     view: Arc<View>,
     request: RangeRequest,
 ) -> Result<Response<RangeResponse>, Status> {
     let (tell_length, length) = oneshot::channel();
-    let (sender, pieces) = door.pieces(PIECES_AHEAD);
-    let header = door.header_at(crate::table::signed(view.revision()), view.term);
-    door.aside(move || send(&view.state, &request, header, tell_length, sender)).await?;
+    let (sender, pieces) = shared.pieces(PIECES_AHEAD);
+    let header = shared.header_at(crate::tables::signed(view.revision()), view.term);
+    shared.spawn_background(move || send(&view.state, &request, header, tell_length, sender)).await?;
     let left = length.await.map_err(|_| Refusal::Stopped)??;
-    if call::is_json() && left <= door.options.max_gateway_answer_bytes + FRAME_BYTES {
+    if call::is_json() && left <= shared.options.max_gateway_answer_bytes + FRAME_BYTES {
         // The gateway gathers all pieces. It refuses a longer message at its first one.
         call::reserve_answer(left).await?;
     }
@@ -86,7 +86,7 @@ fn send(
     request: &RangeRequest,
     header: ResponseHeader,
     length: oneshot::Sender<Result<usize, Status>>,
-    mut pieces: Pieces<Bytes>,
+    mut pieces: ChunkSender<Bytes>,
 ) {
     let measured = Answer::new(state, request).and_then(|answer| {
         let mut bytes = 0;
@@ -192,13 +192,13 @@ mod tests {
     use tokio::sync::Semaphore;
 
     use super::*;
-    use crate::serve::pieces::pieces;
-    use crate::table::{KEYS, TABLES};
+    use crate::serve::chunks::pieces;
+    use crate::tables::{KEYS, TABLES};
 
     const COUNT: u32 = 100_000;
 
     /// Pieces of an answer whose place nobody else needs.
-    fn unhurried(runtime: &tokio::runtime::Runtime) -> (Pieces<Bytes>, Taken<Bytes>) {
+    fn unhurried(runtime: &tokio::runtime::Runtime) -> (ChunkSender<Bytes>, ChunkReceiver<Bytes>) {
         let _within = runtime.enter();
         pieces(PIECES_AHEAD, &Arc::new(Semaphore::new(1)), 1, Duration::ZERO)
     }

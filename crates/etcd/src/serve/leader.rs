@@ -14,17 +14,17 @@ use tokio::time::{Instant, sleep_until, timeout};
 use tonic::Status;
 use tonic::metadata::MetadataMap;
 
-use super::Door;
-use crate::refusal::{Refusal, status_of_question};
+use super::Shared;
+use crate::error::{Refusal, status_of_question};
 
 /// The metadata by which a client says that it has no use for a member without a leader.
 const REQUIRE_LEADER: &str = "hasleader";
 
 /// Lets a call that insists on a leader wait for one. An election is a matter of milliseconds, and a client that is refused
 /// during one gives up its watches.
-pub(super) async fn required(State(door): State<Door>, request: Request, next: Next) -> Response {
+pub(super) async fn required(State(shared): State<Shared>, request: Request, next: Next) -> Response {
     if requires_leader(request.headers())
-        && let Err(refusal) = door.led().await
+        && let Err(refusal) = shared.led().await
     {
         return Status::from(refusal).into_http::<Body>();
     }
@@ -36,11 +36,11 @@ const UNGUARDED: [&str; 4] =
     ["/grpc.", "/etcdserverpb.Maintenance/Status", "/etcdserverpb.Maintenance/Snapshot", "/etcdserverpb.KV/Range"];
 
 /// Lets a call wait until a member that starts has caught up. Before that, its keys, users and roles are those of the past.
-pub(super) async fn caught_up(State(door): State<Door>, request: Request, next: Next) -> Response {
-    if !door.handle.has_caught_up() && is_guarded(request.uri().path()) {
+pub(super) async fn caught_up(State(shared): State<Shared>, request: Request, next: Next) -> Response {
+    if !shared.handle.has_caught_up() && is_guarded(request.uri().path()) {
         let refused = tokio::select! {
-            caught_up = door.handle.caught_up() => caught_up.err().map(|why| status_of_question(&why.0)),
-            () = server::wait_for_shutdown(door.shutdown.clone()) => Some(Refusal::Stopped.into()),
+            caught_up = shared.handle.caught_up() => caught_up.err().map(|why| status_of_question(&why.0)),
+            () = server::wait_for_shutdown(shared.shutdown.clone()) => Some(Refusal::Stopped.into()),
         };
         if let Some(status) = refused {
             return status.into_http::<Body>();
@@ -57,7 +57,7 @@ pub(super) fn requires_leader(headers: &HeaderMap) -> bool {
     headers.get(REQUIRE_LEADER).is_some_and(|value| value.as_bytes() == b"true")
 }
 
-impl Door {
+impl Shared {
     /// Waits until this member knows a leader: as long as a stream may be without one, and as long as any request may wait if
     /// the member has known none since it started.
     ///
@@ -65,7 +65,7 @@ impl Door {
     /// [`Refusal::NoLeader`] after that time, and [`Refusal::Stopped`] if the member stops.
     pub(super) async fn led(&self) -> Result<(), Refusal> {
         let mut status = self.handle.status_changes();
-        let patience = if is_joining(&status.borrow()) {
+        let time_limit = if is_joining(&status.borrow()) {
             self.handle.limits().request_timeout
         } else {
             self.options.leaderless_grace
@@ -73,7 +73,7 @@ impl Door {
         let mut shutdown = self.shutdown.clone();
         tokio::select! {
             biased;
-            led = timeout(patience, status.wait_for(|status| status.leader.is_some())) => match led {
+            led = timeout(time_limit, status.wait_for(|status| status.leader.is_some())) => match led {
                 Ok(Ok(_)) => Ok(()),
                 Ok(Err(_)) => Err(Refusal::Stopped),
                 Err(_) => Err(Refusal::NoLeader),
@@ -83,8 +83,8 @@ impl Door {
     }
 
     /// What ends a stream of this client before the client does.
-    pub(crate) fn guard(&self, metadata: &MetadataMap) -> Guard {
-        Guard {
+    pub(crate) fn guard(&self, metadata: &MetadataMap) -> StreamGuard {
+        StreamGuard {
             status: self.handle.status_changes(),
             shutdown: self.shutdown.clone(),
             requires_leader: requires_leader(metadata.as_ref()),
@@ -101,7 +101,7 @@ fn is_joining(status: &MemberStatus) -> bool {
 
 /// Watches over a stream: it ends when the member stops or, if its client insists on a leader, when there has been
 /// none for a while.
-pub(crate) struct Guard {
+pub(crate) struct StreamGuard {
     status: Receiver<Arc<MemberStatus>>,
     shutdown: Receiver<bool>,
     requires_leader: bool,
@@ -109,19 +109,19 @@ pub(crate) struct Guard {
     leaderless_since: Option<Instant>,
 }
 
-impl Guard {
+impl StreamGuard {
     /// Resolves with the reason when the stream must end. Cancel safe: a silence of the leader is remembered.
     pub(crate) async fn refusal(&mut self) -> Refusal {
         loop {
             let leaderless = self.requires_leader && self.status.borrow_and_update().leader.is_none();
             self.leaderless_since = leaderless.then(|| self.leaderless_since.unwrap_or_else(Instant::now));
-            let patience_ends = self.leaderless_since.map_or_else(Instant::now, |since| since + self.grace);
+            let deadline = self.leaderless_since.map_or_else(Instant::now, |since| since + self.grace);
             tokio::select! {
                 _ = self.shutdown.wait_for(|stop| *stop) => return Refusal::Stopped,
                 changed = self.status.changed(), if self.requires_leader => if changed.is_err() {
                     return Refusal::Stopped;
                 },
-                () = sleep_until(patience_ends), if self.leaderless_since.is_some() => return Refusal::NoLeader,
+                () = sleep_until(deadline), if self.leaderless_since.is_some() => return Refusal::NoLeader,
             }
         }
     }

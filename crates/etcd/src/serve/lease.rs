@@ -6,11 +6,12 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Response, Status, Streaming};
 
-use super::{Counts, Credentials, Door, Guard};
+use super::{Credentials, Shared, StreamGuard};
 use crate::auth::permit::{self, Access};
 use crate::budget::{Resident, call};
-use crate::refusal::{Refusal, status_of_question};
-use crate::table::{KEYS, PROTOCOL, is_ours, lease, signed};
+use crate::error::{Refusal, status_of_question};
+use crate::metrics::Metrics;
+use crate::tables::{KEYS, PROTOCOL, is_visible, lease, signed};
 use crate::wire::etcdserverpb::lease_server::Lease;
 use crate::wire::etcdserverpb::{
     LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest,
@@ -26,12 +27,12 @@ const RENEWALS_COVERED: usize = 32;
 const RENEWALS_BYTES: usize = 48 * 1024;
 
 #[tonic::async_trait]
-impl Lease for Door {
+impl Lease for Shared {
     type LeaseKeepAliveStream = ReceiverStream<Result<LeaseKeepAliveResponse, Status>>;
 
     async fn lease_grant(&self, request: Request<LeaseGrantRequest>) -> Result<Response<LeaseGrantResponse>, Status> {
-        Counts::add(&self.counts.leases_granted);
-        self.counts.lifetimes.note(request.get_ref().ttl);
+        Metrics::add(&self.metrics.leases_granted);
+        self.metrics.lease_ttls.note(request.get_ref().ttl);
         self.submit(&self.caller(&request)?, request.get_ref()).await
     }
 
@@ -39,7 +40,7 @@ impl Lease for Door {
         &self,
         request: Request<LeaseRevokeRequest>,
     ) -> Result<Response<LeaseRevokeResponse>, Status> {
-        Counts::add(&self.counts.leases_revoked);
+        Metrics::add(&self.metrics.leases_revoked);
         self.submit(&self.caller(&request)?, request.get_ref()).await
     }
 
@@ -52,9 +53,15 @@ impl Lease for Door {
         let (renewals, answers) = mpsc::channel(RENEWALS_AHEAD);
         let (sender, responses) = mpsc::channel(1);
         let client = call::client()?;
-        let mut door = self.clone();
-        door.handle = client.handle.clone();
-        tokio::spawn(read_renewals(door, credentials, request.into_inner(), renewals, Resident::new(&client.account)));
+        let mut shared = self.clone();
+        shared.handle = client.handle.clone();
+        tokio::spawn(read_renewals(
+            shared,
+            credentials,
+            request.into_inner(),
+            renewals,
+            Resident::new(&client.account),
+        ));
         tokio::spawn(answer_renewals(answers, sender, guard));
         Ok(Response::new(ReceiverStream::new(responses)))
     }
@@ -66,7 +73,7 @@ impl Lease for Door {
         let caller = self.caller(&request)?;
         let LeaseTimeToLiveRequest { id, keys } = request.into_inner();
         let view = self.view(false).await?;
-        permit::known(&view, &caller)?;
+        permit::authenticated(&view, &caller)?;
         if keys {
             permit::lease_keys(&view, &caller, id, Access::Read)?;
         }
@@ -99,10 +106,10 @@ impl Lease for Door {
     ) -> Result<Response<LeaseLeasesResponse>, Status> {
         let caller = self.caller(&request)?;
         let view = self.view(false).await?;
-        permit::known(&view, &caller)?;
+        permit::authenticated(&view, &caller)?;
         let list = |view: &View| {
             let mut leases = Vec::new();
-            for (id, _) in view.leases().filter(|(_, lease)| is_ours(lease)) {
+            for (id, _) in view.leases().filter(|(_, lease)| is_visible(lease)) {
                 permit::lease_keys(view, &caller, id.0, Access::Read)?;
                 leases.push(LeaseStatus { id: id.0 });
             }
@@ -129,7 +136,7 @@ struct Renewal {
 /// Passes renewals on as they arrive; the answers are awaited elsewhere, so a stream of many leases is not slowed
 /// down to one round trip each.
 async fn read_renewals(
-    door: Door,
+    shared: Shared,
     credentials: Credentials,
     mut requests: Streaming<LeaseKeepAliveRequest>,
     renewals: mpsc::Sender<Renewal>,
@@ -148,19 +155,19 @@ async fn read_renewals(
             Ok(None) => return,
             Err(unreadable) => {
                 if unreadable.code() != Code::Cancelled {
-                    Counts::add(&door.counts.renewals_broken);
+                    Metrics::add(&shared.metrics.keep_alive_stream_failures);
                 }
                 return;
             }
         };
-        Counts::add(&door.counts.leases_renewed);
-        let view = door.handle.view();
-        let allowed = door.identify(&credentials).and_then(|caller| {
-            permit::known(&view, &caller)?;
+        Metrics::add(&shared.metrics.leases_renewed);
+        let view = shared.handle.view();
+        let allowed = shared.identify(&credentials).and_then(|caller| {
+            permit::authenticated(&view, &caller)?;
             permit::lease_keys(&view, &caller, id, Access::Write)
         });
-        let pending = if allowed.is_ok() { renew(&door, id) } else { None };
-        let renewal = Renewal { id, header: door.header(), pending, refusal: allowed.err() };
+        let pending = if allowed.is_ok() { renew(&shared, id) } else { None };
+        let renewal = Renewal { id, header: shared.header(), pending, refusal: allowed.err() };
         if renewals.send(renewal).await.is_err() {
             return;
         }
@@ -169,16 +176,16 @@ async fn read_renewals(
 
 /// A lease of another protocol must not be kept alive by its number. One that this member does not know yet may
 /// well be known to the leader.
-fn renew(door: &Door, id: i64) -> Option<Pending<Option<Renewed>>> {
-    let view = door.handle.view();
+fn renew(shared: &Shared, id: i64) -> Option<Pending<Option<Renewed>>> {
+    let view = shared.handle.view();
     let foreign = view.lease(LeaseId(id)).is_some_and(|lease| lease.owner != PROTOCOL.0);
-    (!foreign).then(|| door.handle.renew(LeaseId(id)))
+    (!foreign).then(|| shared.handle.renew(LeaseId(id)))
 }
 
 async fn answer_renewals(
     mut renewals: mpsc::Receiver<Renewal>,
     responses: mpsc::Sender<Result<LeaseKeepAliveResponse, Status>>,
-    mut guard: Guard,
+    mut guard: StreamGuard,
 ) {
     loop {
         let renewal = tokio::select! {

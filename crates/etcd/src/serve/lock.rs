@@ -5,14 +5,14 @@
 
 use tonic::{Request, Response, Status};
 
-use super::Door;
-use super::queue::{Lost, undecorated};
+use super::Shared;
+use super::wait_queue::{WaitError, undecorated};
 use crate::wire::etcdserverpb::DeleteRangeRequest;
 use crate::wire::v3lockpb::lock_server::Lock;
 use crate::wire::v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockResponse};
 
 #[tonic::async_trait]
-impl Lock for Door {
+impl Lock for Shared {
     /// Returns when the lock is held. A caller without a lease gets one of a minute, which he must keep alive by
     /// himself from then on.
     async fn lock(&self, request: Request<LockRequest>) -> Result<Response<LockResponse>, Status> {
@@ -23,8 +23,8 @@ impl Lock for Door {
         let (place, header, _) = self.enqueue(&caller, &name, lease, bytes::Bytes::new()).await?;
         let waiting = self.waiting(&place);
         let waited = self.turn(&place, guard).await.map_err(|lost| match lost {
-            Lost::Place => Status::unknown("mutex: session is expired"),
-            Lost::Refused(status) => status,
+            WaitError::Removed => Status::unknown("mutex: session is expired"),
+            WaitError::Refused(status) => status,
         })?;
         waiting.keep();
         let header = if waited { self.header() } else { header };
@@ -34,7 +34,7 @@ impl Lock for Door {
     async fn unlock(&self, request: Request<UnlockRequest>) -> Result<Response<UnlockResponse>, Status> {
         let caller = self.caller(&request)?;
         let delete = DeleteRangeRequest { key: request.into_inner().key, ..DeleteRangeRequest::default() };
-        crate::check::delete_range(&delete).map_err(|refusal| undecorated(refusal.into()))?;
+        crate::prepare::validation::delete_range(&delete).map_err(|refusal| undecorated(refusal.into()))?;
         let response = self.submit(&caller, &delete).await.map_err(undecorated)?.into_inner();
         Ok(Response::new(UnlockResponse { header: response.header }))
     }

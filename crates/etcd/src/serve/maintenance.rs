@@ -5,11 +5,10 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Response, Status};
 
 use super::cluster::status_of_refused;
-use super::{Door, large, snapshot};
-use crate::alarms;
-use crate::identity::member_id;
-use crate::refusal::{Refusal, status_of, unconfirmed};
-use crate::table::{KEYS, signed};
+use super::{Shared, large, snapshot};
+use crate::error::{Refusal, status_of, unconfirmed};
+use crate::prepare::alarms;
+use crate::tables::{KEYS, signed};
 use crate::wire::etcdserverpb::alarm_request::AlarmAction;
 use crate::wire::etcdserverpb::downgrade_request::DowngradeAction;
 use crate::wire::etcdserverpb::maintenance_server::Maintenance;
@@ -18,6 +17,7 @@ use crate::wire::etcdserverpb::{
     DowngradeRequest, DowngradeResponse, HashKvRequest, HashKvResponse, HashRequest, HashResponse, MoveLeaderRequest,
     MoveLeaderResponse, SnapshotRequest, SnapshotResponse, StatusRequest, StatusResponse,
 };
+use crate::wire::identity::member_id;
 
 /// The version of the API that is spoken here. Clients decide by it which requests they may send.
 pub(crate) const API_VERSION: &str = "3.6.0";
@@ -26,15 +26,15 @@ pub(crate) const API_VERSION: &str = "3.6.0";
 const SNAPSHOT_BLOCKS_AHEAD: usize = 4;
 
 #[tonic::async_trait]
-impl Maintenance for Door {
+impl Maintenance for Shared {
     type SnapshotStream = ReceiverStream<Result<SnapshotResponse, Status>>;
 
     /// The alarm of the quota stands for the leader, that of a full disk for the member that has it, and both only as long
     /// as space is short: clearing them changes nothing.
     async fn alarm(&self, request: Request<AlarmRequest>) -> Result<Response<AlarmResponse>, Status> {
         match request.get_ref().action() {
-            AlarmAction::Get => self.somebody(&request)?,
-            AlarmAction::Activate | AlarmAction::Deactivate => self.administrator(&request)?,
+            AlarmAction::Get => self.require_user(&request)?,
+            AlarmAction::Activate | AlarmAction::Deactivate => self.require_root(&request)?,
         }
         match request.get_ref().action() {
             AlarmAction::Get => {
@@ -49,7 +49,7 @@ impl Maintenance for Door {
     }
 
     async fn status(&self, request: Request<StatusRequest>) -> Result<Response<StatusResponse>, Status> {
-        self.somebody(&request)?;
+        self.require_user(&request)?;
         let standing = self.handle.status();
         let bytes = signed(self.handle.view().bytes());
         let no_leader = standing.leader.is_none().then(|| Refusal::NoLeader.text().to_owned());
@@ -76,19 +76,19 @@ impl Maintenance for Door {
 
     /// Memory needs no defragmentation: this succeeds, as clients expect, and does nothing.
     async fn defragment(&self, request: Request<DefragmentRequest>) -> Result<Response<DefragmentResponse>, Status> {
-        self.administrator(&request)?;
+        self.require_root(&request)?;
         Ok(Response::new(DefragmentResponse { header: None }))
     }
 
     /// The running hash over everything this member holds, folded to 32 bits.
     async fn hash(&self, request: Request<HashRequest>) -> Result<Response<HashResponse>, Status> {
-        self.administrator(&request)?;
+        self.require_root(&request)?;
         let hash = folded(self.handle.view().hash());
         Ok(Response::new(HashResponse { header: Some(self.header()), hash }))
     }
 
     async fn hash_kv(&self, request: Request<HashKvRequest>) -> Result<Response<HashKvResponse>, Status> {
-        self.administrator(&request)?;
+        self.require_root(&request)?;
         let wanted = request.into_inner().revision;
         let view = self.handle.view();
         let header = self.header_at(signed(view.revision()), view.term);
@@ -99,7 +99,7 @@ impl Maintenance for Door {
             Ok(revision) => revision,
         };
         let compact_revision = signed(view.compacted_of(KEYS));
-        let hash = self.done_aside(move || hash_of_keys(&view, revision)).await??;
+        let hash = self.run_in_background(move || hash_of_keys(&view, revision)).await??;
         let hash_revision = signed(revision);
         Ok(Response::new(HashKvResponse { header: Some(header), hash, compact_revision, hash_revision }))
     }
@@ -108,16 +108,16 @@ impl Maintenance for Door {
         crate::budget::call::reserve_answer(large::HELD_BYTES).await?;
         // etcdctl repeats the call without end after `Unavailable`, and a backup job would never fail.
         let view = self.handle.confirmed_view().await.map_err(|why| unconfirmed(Code::FailedPrecondition, &why))?;
-        self.administrator(&request)?;
+        self.require_root(&request)?;
         let header = self.header_at(signed(view.revision()), view.term);
         let (pieces, responses) = self.pieces(SNAPSHOT_BLOCKS_AHEAD);
-        self.aside(move || snapshot::send(&view, header, pieces)).await?;
+        self.spawn_background(move || snapshot::send(&view, header, pieces)).await?;
         Ok(Response::new(ReceiverStream::new(responses)))
     }
 
     /// Only the leader is asked, as in the real server: clients find it by the status of the members.
     async fn move_leader(&self, request: Request<MoveLeaderRequest>) -> Result<Response<MoveLeaderResponse>, Status> {
-        self.administrator(&request)?;
+        self.require_root(&request)?;
         let standing = self.handle.status();
         if standing.role != MemberRole::Leader {
             return Err(Refusal::NotLeader.into());
@@ -135,7 +135,7 @@ impl Maintenance for Door {
 
     /// There is no older version to go back to.
     async fn downgrade(&self, request: Request<DowngradeRequest>) -> Result<Response<DowngradeResponse>, Status> {
-        self.administrator(&request)?;
+        self.require_root(&request)?;
         match request.get_ref().action() {
             DowngradeAction::Validate | DowngradeAction::Enable => Err(Refusal::InvalidDowngradeVersion.into()),
             DowngradeAction::Cancel => Err(Refusal::NoDowngrade.into()),
@@ -143,9 +143,9 @@ impl Maintenance for Door {
     }
 }
 
-impl Door {
+impl Shared {
     /// The alarms that stand, of one kind or (`NONE`) of all.
-    pub(super) fn alarms(&self, kind: AlarmType) -> Vec<AlarmMember> {
+    pub(crate) fn alarms(&self, kind: AlarmType) -> Vec<AlarmMember> {
         let view = self.handle.view();
         let mut alarms = alarms::raised(&view, kind);
         if kind == AlarmType::Corrupt {

@@ -14,11 +14,11 @@ use tokio::time::{Instant, Sleep, sleep};
 use tonic::Status;
 
 use super::MESSAGE_OVERHEAD_BYTES;
-use super::calls::Frames;
+use super::calls::MessageCounter;
 use crate::budget::call::{self, Client};
 use crate::budget::{Account, Reserved, Resident, SMALL_BYTES, holding};
-use crate::codec::request_bytes;
-use crate::refusal::{Refusal, limited, naming_limit};
+use crate::error::{Refusal, limited, naming_limit};
+use crate::wire::codec::request_bytes;
 
 pub(super) const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
 const WATCH: &str = "/etcdserverpb.Watch/Watch";
@@ -71,7 +71,7 @@ pub(super) async fn admit(request: Request) -> Result<Request, Response> {
     } else {
         Kind::Single { is_transaction: path == TRANSACTION, has_begun: false }
     };
-    let frames = Frames::default();
+    let frames = MessageCounter::default();
     Ok(request.map(|body| {
         Body::new(Messages { body, client, kind, frames, admission: None, is_admitted: false, deadline: None })
     }))
@@ -91,7 +91,7 @@ struct Messages {
     body: Body,
     client: Arc<Client>,
     kind: Kind,
-    frames: Frames,
+    frames: MessageCounter,
     /// The wait for memory, and the piece that says how much is needed.
     admission: Option<(Admission, Bytes)>,
     is_admitted: bool,

@@ -2,10 +2,11 @@
 //! Async and thin. Knows nothing of how requests are decided.
 
 mod auth;
-mod calls;
+pub(crate) mod background;
+pub(crate) mod calls;
+mod chunks;
 mod cluster;
 mod connections;
-mod door;
 mod election;
 mod gateway;
 mod health;
@@ -14,14 +15,12 @@ mod large;
 mod leader;
 mod lease;
 mod lock;
-mod maintenance;
+pub(crate) mod maintenance;
 mod metering;
-mod metrics;
-mod pieces;
-mod queue;
-mod serving;
+pub(crate) mod shared;
 mod snapshot;
 mod transport;
+mod wait_queue;
 mod watch;
 
 use std::path::Path;
@@ -43,15 +42,15 @@ use tonic::Status;
 use tonic::codec::CompressionEncoding;
 use tonic::service::Routes;
 
-pub(crate) use door::{Credentials, Door};
-pub(crate) use leader::Guard;
-pub(crate) use metrics::{Counts, Present};
+pub(crate) use leader::StreamGuard;
+pub(crate) use shared::{Credentials, Shared};
 
 use transport::Offer;
 
 use crate::auth::{TokenError, TokenKind, Tokens};
-use crate::options::EtcdOptions;
-use crate::refusal::too_long;
+use crate::error::too_long;
+use crate::metrics;
+use crate::settings::EtcdOptions;
 use crate::wire::DESCRIPTIONS;
 use crate::wire::etcdserverpb::auth_server::AuthServer;
 use crate::wire::etcdserverpb::cluster_server::ClusterServer;
@@ -116,42 +115,43 @@ impl EtcdService {
     /// connections; calls that are under way have a second to end.
     pub async fn serve(self, listeners: Vec<TcpListener>, handle: Handle, shutdown: Receiver<bool>) {
         let (noticed, account_changes) = tokio::sync::watch::channel(0);
-        let door = Door::new(handle.clone(), &self, account_changes, shutdown.clone());
+        let shared = Shared::new(handle.clone(), &self, account_changes, shutdown.clone());
         // Dropped with this future, they end with it.
         let mut probed = JoinSet::new();
         for listener in self.pages {
-            let routes = (Offer::Pages, Routes::from(pages(&door).fallback(nowhere)));
-            probed.spawn(transport::serve(vec![listener], None, door.clone(), routes, shutdown.clone()));
+            let routes = (Offer::Pages, Routes::from(pages(&shared).fallback(not_found)));
+            probed.spawn(transport::serve(vec![listener], None, shared.clone(), routes, shutdown.clone()));
         }
-        let served = transport::serve(listeners, self.acceptor, door.clone(), (Offer::All, routes(&door)), shutdown);
+        let served =
+            transport::serve(listeners, self.acceptor, shared.clone(), (Offer::All, routes(&shared)), shutdown);
         tokio::select! {
             () = served => {}
-            () = door::notice_account_changes(handle, noticed) => {}
-            () = metrics::look_on(&door) => {}
+            () = shared::notice_account_changes(handle, noticed) => {}
+            () = metrics::sample_periodically(&shared) => {}
         }
     }
 }
 
 /// Everything behind the port: the gRPC services, the same services as JSON, and a few pages.
-fn routes(door: &Door) -> Routes {
-    let limit = door.options.max_request_bytes + MESSAGE_OVERHEAD_BYTES;
-    let services = services(door, limit)
+fn routes(shared: &Shared) -> Routes {
+    let limit = shared.options.max_request_bytes + MESSAGE_OVERHEAD_BYTES;
+    let services = services(shared, limit)
         .into_axum_router()
         .layer(axum::middleware::from_fn(large::unfold))
-        .layer(axum::middleware::from_fn_with_state(door.options.max_request_bytes, speak))
-        .layer(axum::middleware::from_fn_with_state(door.clone(), leader::caught_up))
-        .layer(axum::middleware::from_fn_with_state(door.clone(), leader::required));
-    let gateway = gateway::router(&Routes::from(services.clone()), limit, &door.options);
+        .layer(axum::middleware::from_fn_with_state(shared.options.max_request_bytes, match_etcd_responses))
+        .layer(axum::middleware::from_fn_with_state(shared.clone(), leader::caught_up))
+        .layer(axum::middleware::from_fn_with_state(shared.clone(), leader::required));
+    let gateway = gateway::router(&Routes::from(services.clone()), limit, &shared.options);
     let counted = services
         .layer(axum::middleware::map_request(metering::admit))
-        .layer(axum::middleware::from_fn_with_state(door.clone(), calls::count));
-    Routes::from(counted.merge(gateway).merge(pages(door)).fallback(nowhere))
+        .layer(axum::middleware::from_fn_with_state(shared.clone(), calls::count));
+    Routes::from(counted.merge(gateway).merge(pages(shared)).fallback(not_found))
 }
 
 /// The plain pages.
-fn pages(door: &Door) -> Router {
-    let metrics = get(metrics::page).with_state(door.clone());
-    let pages = health::router(door.clone()).route("/metrics", metrics);
+fn pages(shared: &Shared) -> Router {
+    let metrics = get(metrics::page).with_state(shared.clone());
+    let pages = crate::pages::router(shared.clone()).route("/metrics", metrics);
     pages.layer(axum::middleware::from_fn(allow_options))
 }
 
@@ -162,24 +162,24 @@ async fn allow_options(request: Request, next: Next) -> Response {
 
 /// A service that takes messages up to a limit, compressed or not. The limit holds for what comes out as well.
 macro_rules! service {
-    ($server:ident, $door:expr, $limit:expr) => {
-        $server::new($door.clone())
+    ($server:ident, $shared:expr, $limit:expr) => {
+        $server::new($shared.clone())
             .max_decoding_message_size($limit)
             .accept_compressed(CompressionEncoding::Gzip)
             .send_compressed(CompressionEncoding::Gzip)
     };
 }
 
-fn services(door: &Door, limit: usize) -> Routes {
-    Routes::new(service!(KvServer, door, limit))
-        .add_service(service!(WatchServer, door, limit))
-        .add_service(service!(LeaseServer, door, limit))
-        .add_service(service!(ClusterServer, door, limit))
-        .add_service(service!(MaintenanceServer, door, limit))
-        .add_service(service!(AuthServer, door, limit))
-        .add_service(service!(LockServer, door, limit))
-        .add_service(service!(ElectionServer, door, limit))
-        .add_service(service!(HealthServer, door, limit))
+fn services(shared: &Shared, limit: usize) -> Routes {
+    Routes::new(service!(KvServer, shared, limit))
+        .add_service(service!(WatchServer, shared, limit))
+        .add_service(service!(LeaseServer, shared, limit))
+        .add_service(service!(ClusterServer, shared, limit))
+        .add_service(service!(MaintenanceServer, shared, limit))
+        .add_service(service!(AuthServer, shared, limit))
+        .add_service(service!(LockServer, shared, limit))
+        .add_service(service!(ElectionServer, shared, limit))
+        .add_service(service!(HealthServer, shared, limit))
         .add_service(reflection().build_v1().expect(COMPILED))
         // What older tools ask for.
         .add_service(reflection().build_v1alpha().expect(COMPILED))
@@ -187,7 +187,7 @@ fn services(door: &Door, limit: usize) -> Routes {
 
 /// Speaks as etcd does where our gRPC library speaks otherwise: a client that does not compress its requests gets answers that
 /// are not compressed, and a message that is too long is refused in gRPC's own words.
-async fn speak(State(max_request_bytes): State<usize>, mut request: Request, next: Next) -> Response {
+async fn match_etcd_responses(State(max_request_bytes): State<usize>, mut request: Request, next: Next) -> Response {
     let encoding = request.headers().get(ENCODING);
     if encoding.is_none_or(|encoding| encoding == "identity") {
         request.headers_mut().remove(ACCEPTED_ENCODINGS);
@@ -211,7 +211,7 @@ fn reflection() -> tonic_reflection::server::Builder<'static> {
 const COMPILED: &str = "the descriptions were compiled with the program";
 
 /// A path that nobody serves: gRPC clients are told so in their way, others in theirs.
-async fn nowhere(method: Method, headers: HeaderMap) -> Response {
+async fn not_found(method: Method, headers: HeaderMap) -> Response {
     if method == Method::OPTIONS {
         return StatusCode::OK.into_response();
     }

@@ -5,16 +5,16 @@ use std::mem;
 
 use node::View;
 
+use super::chunks::ChunkSender;
 use super::maintenance::API_VERSION;
-use super::pieces::Pieces;
-use crate::moving::database;
+use crate::migration::database;
 use crate::wire::etcdserverpb::{ResponseHeader, SnapshotResponse};
 
 /// The bytes of a piece, unless a page of the database is larger.
 const PIECE_BYTES: usize = 64 << 10;
 
 /// Sends all of it, unless the client goes away. Takes a thread for as long as the client reads.
-pub(super) fn send(view: &View, header: ResponseHeader, responses: Pieces<SnapshotResponse>) {
+pub(super) fn send(view: &View, header: ResponseHeader, responses: ChunkSender<SnapshotResponse>) {
     let begin = |remaining_bytes| Ok(Stream { header, responses, piece: Vec::new(), remaining_bytes });
     // Only the client can end it early, and nobody misses what a client that left would have been sent.
     let _ = database::write(view, begin);
@@ -23,7 +23,7 @@ pub(super) fn send(view: &View, header: ResponseHeader, responses: Pieces<Snapsh
 /// Gathers pieces, and sends them.
 struct Stream {
     header: ResponseHeader,
-    responses: Pieces<SnapshotResponse>,
+    responses: ChunkSender<SnapshotResponse>,
     piece: Vec<u8>,
     /// What is left to send, the piece included.
     remaining_bytes: u64,

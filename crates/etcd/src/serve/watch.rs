@@ -6,14 +6,14 @@ use axum::body::Body;
 use tokio_stream::Empty;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::{Credentials, Door, large};
+use super::{Credentials, Shared, large};
 use crate::budget::call;
-use crate::watch::{Asker, Events, serve_stream};
+use crate::watch::{Events, StreamClient, serve_stream};
 use crate::wire::etcdserverpb::watch_server::Watch;
 use crate::wire::etcdserverpb::{WatchRequest, WatchResponse};
 
 #[tonic::async_trait]
-impl Watch for Door {
+impl Watch for Shared {
     /// Its responses come as the body of the answer, see [`Events`].
     type WatchStream = Empty<Result<WatchResponse, Status>>;
 
@@ -21,11 +21,11 @@ impl Watch for Door {
         // A token that is not valid refuses each watch, not the stream: it may become valid, as far as we know.
         let credentials = Credentials::of(&request);
         let guard = self.guard(request.metadata());
-        let (door, requests) = (self.clone(), request.into_inner());
+        let (shared, requests) = (self.clone(), request.into_inner());
         let (client, is_json) = (call::client()?, call::is_json());
         let account = Arc::clone(&client.account);
-        let asker = Asker { credentials, account: Arc::clone(&account), is_json };
-        let events = Events::new(account, |responses| serve_stream(door, asker, requests, responses, guard));
+        let asker = StreamClient { credentials, account: Arc::clone(&account), is_json };
+        let events = Events::new(account, |responses| serve_stream(shared, asker, requests, responses, guard));
         let mut response = Response::new(tokio_stream::empty());
         large::hold(response.extensions_mut(), Body::new(events));
         Ok(response)

@@ -1,4 +1,4 @@
-//! Where an etcd member listens, where others reach it, and who the members are. Every interface stays as open as it was.
+//! Translates the listen, advertised and peer URLs of an etcd member. Every interface stays as open as it was.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What etcd encrypts, and from whom it demands certificates. Nothing that was encrypted or guarded becomes open.
+//! Translates etcd's TLS settings. A port that needed TLS or a client certificate still needs it.
 
 use settings::translation::{
     Document, SYSTEM_AUTHORITIES, SourceSetting, SourceSettings, system_authorities, yes_or_no,

@@ -3,13 +3,13 @@
 //! none. It starts nothing and connects to nothing.
 
 mod addresses;
+mod command_line;
 mod encryption;
 mod flags;
 mod sources;
 #[cfg(test)]
 mod tests;
 mod variables;
-mod words;
 mod yaml;
 
 use flags::FLAGS;

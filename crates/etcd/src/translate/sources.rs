@@ -1,5 +1,4 @@
-//! Where an etcd member's settings come from, and which of them counts: its configuration file alone, or flags before variables.
-//! Knows no value.
+//! Sources of an etcd member's settings, and their precedence: the configuration file alone, or flags before variables. Knows no value.
 
 use std::path::Path;
 
@@ -17,7 +16,7 @@ pub(super) fn gather(environment: Option<&str>, flags: &[String]) -> Result<Sour
     for setting in environment.map_or_else(|| Ok(Vec::new()), of_environment)? {
         if let Some(name) = setting.name.to_uppercase().strip_prefix(PREFIX) {
             let name = name.to_lowercase().replace('_', "-");
-            settings.insert(words::plain(&name), setting);
+            settings.insert(command_line::plain(&name), setting);
         }
     }
     if let Some(source) = environment
@@ -29,8 +28,8 @@ pub(super) fn gather(environment: Option<&str>, flags: &[String]) -> Result<Sour
              -- --config-file=FILE"
         ));
     }
-    for (name, setting) in words::read(flags)? {
-        settings.insert(words::plain(&name), setting);
+    for (name, setting) in command_line::read(flags)? {
+        settings.insert(command_line::plain(&name), setting);
     }
     match settings.get("config-file").cloned() {
         Some(file) => of_file(&file, &settings),
@@ -55,7 +54,7 @@ fn of_file(file: &SourceSetting, others: &SourceSettings) -> Result<SourceSettin
     let mut settings = SourceSettings::default();
     let mut is_known = false;
     for (name, setting) in yaml::read(path, &text)? {
-        let name = words::plain(&name).to_owned();
+        let name = command_line::plain(&name).to_owned();
         is_known |= FLAGS.iter().any(|(known, _)| *known == name);
         settings.insert(&name, setting);
     }

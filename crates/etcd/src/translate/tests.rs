@@ -1,4 +1,4 @@
-//! What becomes of etcd's settings. Every translation is read by the keys of this protocol; tests of the program read them by all.
+//! Translations of etcd's settings. Each is read by the keys of this protocol; tests of the program read them by all.
 
 use server::FrontEnd as _;
 use settings::translation::ClientPort;

@@ -6,7 +6,7 @@ use node::Notice;
 use prost::Message;
 use state::{Change, ChangeKind, HistoryError, State};
 
-use crate::table::{KEYS, key_value, signed};
+use crate::tables::{KEYS, key_value, signed};
 use crate::wire::etcdserverpb::WatchResponse;
 use crate::wire::etcdserverpb::watch_create_request::FilterType;
 use crate::wire::mvccpb::event::EventType;
@@ -24,17 +24,17 @@ pub(super) fn compacted(state: &State) -> u64 {
 
 /// What a watch wants to see of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Lens {
+pub(super) struct EventFilter {
     pub(super) puts: bool,
     pub(super) deletes: bool,
     pub(super) previous: bool,
 }
 
-impl Lens {
+impl EventFilter {
     /// Reads the filters of a request; those that nobody knows filter nothing.
-    pub(super) fn new(filters: &[i32], previous: bool) -> Lens {
+    pub(super) fn new(filters: &[i32], previous: bool) -> EventFilter {
         let has = |filter: FilterType| filters.contains(&i32::from(filter));
-        Lens { puts: !has(FilterType::Noput), deletes: !has(FilterType::Nodelete), previous }
+        EventFilter { puts: !has(FilterType::Noput), deletes: !has(FilterType::Nodelete), previous }
     }
 
     pub(super) fn keeps(self, change: &Change) -> bool {

@@ -5,8 +5,8 @@ use prost::Message as _;
 use prost::encoding::message as field;
 use tokio::task::yield_now;
 
-use super::ahead::Ahead;
-use super::due::Due;
+use super::pending::PendingEvents;
+use super::send_buffer::SendBuffer;
 use crate::budget::call::JSON_FACTOR;
 use crate::wire::etcdserverpb::WatchResponse;
 
@@ -40,25 +40,25 @@ pub(super) struct TooLarge(pub(super) usize);
 
 /// Counts work, and lets other tasks run in between.
 #[derive(Default)]
-struct Turn {
+struct YieldBudget {
     changes: usize,
     bytes: usize,
 }
 
-impl Turn {
+impl YieldBudget {
     async fn count(&mut self, bytes: usize) {
         self.changes += 1;
         self.bytes += bytes;
         if self.changes >= TURN_CHANGES || self.bytes >= TURN_BYTES {
-            *self = Turn::default();
+            *self = YieldBudget::default();
             yield_now().await;
         }
     }
 }
 
 /// The bytes of the events of each message, and those of the largest event.
-async fn measure(due: &Due, cut_at: usize) -> (Vec<usize>, usize) {
-    let (mut messages, mut largest, mut turn) = (Vec::new(), 0, Turn::default());
+async fn measure(due: &PendingEvents, cut_at: usize) -> (Vec<usize>, usize) {
+    let (mut messages, mut largest, mut turn) = (Vec::new(), 0, YieldBudget::default());
     for event in due.events() {
         let bytes = event.map_or(0, |event| field::encoded_len(EVENTS, &event));
         largest = largest.max(bytes);
@@ -76,12 +76,17 @@ async fn measure(due: &Due, cut_at: usize) -> (Vec<usize>, usize) {
 ///
 /// # Errors
 /// [`TooLarge`].
-pub(super) async fn send(due: &Due, mut frame: WatchResponse, sizes: Sizes, ahead: &Ahead) -> Result<usize, TooLarge> {
+pub(super) async fn send(
+    due: &PendingEvents,
+    mut frame: WatchResponse,
+    sizes: Sizes,
+    send_buffer: &SendBuffer,
+) -> Result<usize, TooLarge> {
     frame.fragment = due.fragment;
     let frame_bytes = frame.encoded_len();
     let cut_at = if due.fragment { sizes.fragment_bytes.saturating_sub(frame_bytes) } else { usize::MAX };
     let (messages, largest_event) = measure(due, cut_at).await;
-    let (mut events, mut count, mut turn) = (due.events(), 0, Turn::default());
+    let (mut events, mut count, mut turn) = (due.events(), 0, YieldBudget::default());
     let longest = frame_bytes + messages.iter().max().unwrap_or(&0);
     if longest > sizes.message_bytes || u32::try_from(longest).is_err() {
         return Err(TooLarge(longest));
@@ -89,14 +94,18 @@ pub(super) async fn send(due: &Due, mut frame: WatchResponse, sizes: Sizes, ahea
     for (number, &bytes) in (1..).zip(&messages) {
         frame.fragment = number < messages.len();
         let mut length = u32::try_from(frame.encoded_len() + bytes).ok();
-        ahead.emptied().await;
-        let gathered = if sizes.is_gathered { Some(ahead.account().reserve(bytes * JSON_FACTOR).await) } else { None };
+        send_buffer.emptied().await;
+        let gathered =
+            if sizes.is_gathered { Some(send_buffer.account().reserve(bytes * JSON_FACTOR).await) } else { None };
         let mut left = bytes;
         while left > 0 {
-            ahead.emptied().await;
+            send_buffer.emptied().await;
             let most = FRAME_BYTES + left.min(PIECE_BYTES + largest_event);
-            let reserved =
-                if gathered.is_some() { ahead.account().charge(most) } else { ahead.account().reserve(most).await };
+            let reserved = if gathered.is_some() {
+                send_buffer.account().charge(most)
+            } else {
+                send_buffer.account().reserve(most).await
+            };
             let mut piece = BytesMut::with_capacity(most.min(2 * PIECE_BYTES));
             if let Some(length) = length.take() {
                 piece.put_u8(0);
@@ -114,7 +123,7 @@ pub(super) async fn send(due: &Due, mut frame: WatchResponse, sizes: Sizes, ahea
                 left -= bytes;
                 turn.count(bytes).await;
             }
-            ahead.put(piece, reserved);
+            send_buffer.put(piece, reserved);
         }
     }
     Ok(count)

@@ -1,15 +1,15 @@
 //! Watch streams. What a stream owes its client is a plain value ([`Stream`]); the task that moves the messages is
 //! thin ([`serve_stream`]).
 
-mod ahead;
-mod behind;
-mod due;
 mod events;
 mod large;
+mod pending;
 mod permission;
+mod send_buffer;
 mod stream;
 mod task;
+mod unsynced;
 
-pub(crate) use ahead::Events;
-pub(crate) use stream::{Opening, Stream, StreamLimits};
-pub(crate) use task::{Asker, serve_stream};
+pub(crate) use send_buffer::Events;
+pub(crate) use stream::{NewWatch, Stream, StreamLimits};
+pub(crate) use task::{StreamClient, serve_stream};

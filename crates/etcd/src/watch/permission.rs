@@ -1,4 +1,4 @@
-//! Who opened each watch of a stream, and whether he may still see what it watches. Knows no mailbox and no response.
+//! Permissions of a stream's watches: the user of each, and whether that user may still read its range. Knows no mailbox and no response.
 
 use std::collections::BTreeMap;
 
@@ -9,15 +9,16 @@ use tonic::Status;
 use super::Stream;
 use crate::auth::permit::{self, Access};
 use crate::auth::{Caller, accounts};
-use crate::refusal::Refusal;
-use crate::serve::{Credentials, Door, Present};
+use crate::error::Refusal;
+use crate::metrics::GaugeGuard;
+use crate::serve::{Credentials, Shared};
 use crate::wire::etcdserverpb::WatchCreateRequest;
 
 /// The permissions of one stream.
 pub(super) struct Permissions {
     credentials: Credentials,
     /// By the token of the watch: who opened it, and that it counts as open.
-    callers: BTreeMap<u64, (Caller, Present)>,
+    callers: BTreeMap<u64, (Caller, GaugeGuard)>,
     /// The accounts as they were when all watches were found to be allowed.
     checked: Option<Row>,
 }
@@ -28,17 +29,17 @@ impl Permissions {
     }
 
     /// Who wants to watch this, if he may.
-    pub(super) fn admit(&self, door: &Door, request: &WatchCreateRequest) -> Result<Caller, Refusal> {
-        let caller = door.identify(&self.credentials)?;
+    pub(super) fn admit(&self, shared: &Shared, request: &WatchCreateRequest) -> Result<Caller, Refusal> {
+        let caller = shared.identify(&self.credentials)?;
         let key = if request.key.is_empty() { Bytes::from_static(b"\0") } else { request.key.clone() };
-        permit::keys(&door.handle.view(), &caller, &key, &request.range_end, Access::Read)?;
+        permit::keys(&shared.handle.view(), &caller, &key, &request.range_end, Access::Read)?;
         // A signed token is of a revision. It was good when the watch was opened, and the permissions of its user are
         // what counts from then on.
         Ok(Caller { revision: 0, ..caller })
     }
 
-    pub(super) fn opened(&mut self, door: &Door, token: u64, caller: Caller) {
-        self.callers.insert(token, (caller, Present::new(&door.counts, 1, |counts| &counts.watches)));
+    pub(super) fn opened(&mut self, shared: &Shared, token: u64, caller: Caller) {
+        self.callers.insert(token, (caller, GaugeGuard::new(&shared.metrics, 1, |metrics| &metrics.watches)));
         // Permissions may have changed since the watch was admitted.
         self.checked = None;
     }
@@ -49,8 +50,8 @@ impl Permissions {
 
     /// The watches whose callers may not see any more what they watch, each with the reason. Costs a comparison of
     /// pointers unless accounts changed.
-    pub(super) fn lost(&mut self, door: &Door, stream: &Stream) -> Vec<(u64, String)> {
-        let view = door.handle.view();
+    pub(super) fn lost(&mut self, shared: &Shared, stream: &Stream) -> Vec<(u64, String)> {
+        let view = shared.handle.view();
         let Some(now) = accounts::settings_row(&view) else { return Vec::new() };
         if self.checked.as_ref().is_some_and(|checked| checked.is_same(now)) {
             return Vec::new();
@@ -60,9 +61,9 @@ impl Permissions {
         for (token, range) in stream.ranges() {
             let (key, range_end) = range.spelt();
             let caller = match self.callers.get(&token) {
-                Some((caller, _)) if !caller.is_nobody() => caller.clone(),
+                Some((caller, _)) if !caller.is_anonymous() => caller.clone(),
                 // Opened while authentication was off: who it is matters only now.
-                _ => door.identify(&self.credentials).unwrap_or_default(),
+                _ => shared.identify(&self.credentials).unwrap_or_default(),
             };
             if let Err(refusal) = permit::keys(&view, &caller, &key, &range_end, Access::Read) {
                 lost.push((token, reason(refusal)));

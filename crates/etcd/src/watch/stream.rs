@@ -1,10 +1,10 @@
-//! What one watch stream owes its client: which watch is at which revision, and what to send next. A plain value: it
-//! is told of requests, changes and time, and yields responses. It knows no mailbox, no socket, no task and no clock.
+//! The state of one watch stream: the revision of each watch, and the next response. A plain value: requests, changes and time go in,
+//! responses come out. Knows no mailbox, socket, task or clock.
 //!
 //! Invariants of each watch:
 //! - `next` is the first revision it has not been shown. It only grows, and whatever lies below it was sent, or
 //!   filtered, or put into the outbox, exactly once and in order.
-//! - A watch is *behind* while `next < live_from`, and stands in [`Behind`] just then: history shows it the revisions in
+//! - A watch is *behind* while `next < live_from`, and stands in [`UnsyncedWatches`] just then: history shows it the revisions in
 //!   between, and what arrives live in the meantime is left to history as well (`live_from` moves up). So nothing is
 //!   buffered for it.
 //! - A response holds whole revisions; what is cut for its size is marked as fragments of one response.
@@ -17,11 +17,11 @@ use bytes::Bytes;
 use node::Notice;
 use state::State;
 
-use super::behind::Behind;
-use super::due::{Due, Source};
-use super::events::{Lens, compacted, fragments, history};
-use crate::keys::KeyRange;
-use crate::table::signed;
+use super::events::{EventFilter, compacted, fragments, history};
+use super::pending::{PendingEvents, Source};
+use super::unsynced::UnsyncedWatches;
+use crate::range::key_range::KeyRange;
+use crate::tables::signed;
 use crate::wire::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse};
 
 /// The id in responses that concern no watch, or all.
@@ -58,7 +58,7 @@ pub(crate) struct StreamLimits {
 
 /// A watch that is to be announced to the change feed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Opening {
+pub(crate) struct NewWatch {
     /// By which name its changes arrive.
     pub(crate) token: u64,
     /// What it watches.
@@ -70,7 +70,7 @@ pub(crate) struct Opening {
 struct Watch {
     id: i64,
     range: KeyRange,
-    lens: Lens,
+    event_filter: EventFilter,
     /// The first revision it asked for; 0: from its creation on.
     start: u64,
     /// The first revision it has not been shown.
@@ -91,22 +91,30 @@ impl Watch {
     }
 
     /// The response that shows these changes; `None` if there is nothing to show.
-    fn owed(&mut self, token: u64, revision: u64, compacted: u64, source: Source) -> Option<Owed> {
-        if let Source::Notices(notices, own) = &source
-            && !notices[own.clone()].iter().any(|(_, change)| self.lens.keeps(change))
+    fn owed(&mut self, token: u64, revision: u64, compacted: u64, source: Source) -> Option<QueuedResponse> {
+        if let Source::ChangeBatch(notices, own) = &source
+            && !notices[own.clone()].iter().any(|(_, change)| self.event_filter.keeps(change))
         {
             return None;
         }
         self.heard = true;
-        let due = Due { token, id: self.id, revision, lens: self.lens, compacted, fragment: self.fragment, source };
-        Some(Owed::Events { bytes: due.bytes(), due })
+        let due = PendingEvents {
+            token,
+            id: self.id,
+            revision,
+            event_filter: self.event_filter,
+            compacted,
+            fragment: self.fragment,
+            source,
+        };
+        Some(QueuedResponse::Events { bytes: due.bytes(), due })
     }
 }
 
 /// What waits to be sent. Events are encoded only when it is their turn, one watch after the other.
-enum Owed {
+enum QueuedResponse {
     Response(WatchResponse),
-    Events { due: Due, bytes: usize },
+    Events { due: PendingEvents, bytes: usize },
 }
 
 /// The state of a watch stream.
@@ -118,10 +126,10 @@ pub(crate) struct Stream {
     key_bytes: usize,
     /// Id to token.
     tokens: BTreeMap<i64, u64>,
-    behind: Behind,
+    behind: UnsyncedWatches,
     next_token: u64,
     next_id: i64,
-    outbox: VecDeque<Owed>,
+    outbox: VecDeque<QueuedResponse>,
     progress_asked: bool,
 }
 
@@ -132,7 +140,7 @@ impl Stream {
             watches: BTreeMap::new(),
             key_bytes: 0,
             tokens: BTreeMap::new(),
-            behind: Behind::default(),
+            behind: UnsyncedWatches::default(),
             next_token: 0,
             next_id: 0,
             outbox: VecDeque::new(),
@@ -142,12 +150,12 @@ impl Stream {
 
     /// A client wants to watch. `now` is the newest revision. A watch that cannot be is refused into the outbox; any
     /// other is to be announced to the change feed, and then [`Stream::opened`].
-    pub(crate) fn open(&mut self, request: WatchCreateRequest, now: u64) -> Option<Opening> {
+    pub(crate) fn open(&mut self, request: WatchCreateRequest, now: u64) -> Option<NewWatch> {
         match self.admit(request) {
             Ok(watch) => {
                 self.next_token += 1;
                 let token = self.next_token;
-                let opening = Opening { token, range: watch.range.clone() };
+                let opening = NewWatch { token, range: watch.range.clone() };
                 self.tokens.insert(watch.id, token);
                 self.key_bytes += watch.range.bytes();
                 self.watches.insert(token, watch);
@@ -163,13 +171,17 @@ impl Stream {
     /// A client wants to watch what it may not.
     pub(crate) fn refuse(&mut self, cancel_reason: String, now: u64) {
         let response = WatchResponse { created: true, canceled: true, cancel_reason, ..response(NO_WATCH, now) };
-        self.outbox.push_back(Owed::Response(response));
+        self.outbox.push_back(QueuedResponse::Response(response));
     }
 
     /// The client may not watch this any more. Nothing that is not in the outbox yet is sent to it.
     pub(crate) fn withdraw(&mut self, token: u64, cancel_reason: String, now: u64) {
         if let Some(id) = self.forget(token) {
-            self.outbox.push_back(Owed::Response(WatchResponse { canceled: true, cancel_reason, ..response(id, now) }));
+            self.outbox.push_back(QueuedResponse::Response(WatchResponse {
+                canceled: true,
+                cancel_reason,
+                ..response(id, now)
+            }));
         }
     }
 
@@ -210,7 +222,7 @@ impl Stream {
         Ok(Watch {
             id,
             range: range.apart(),
-            lens: Lens::new(&request.filters, request.prev_kv),
+            event_filter: EventFilter::new(&request.filters, request.prev_kv),
             start,
             next: start,
             live_from: u64::MAX,
@@ -245,18 +257,18 @@ impl Stream {
             watch.next = now + 1;
         }
         let created = WatchResponse { created: true, ..response(watch.id, now) };
-        self.outbox.push_back(Owed::Response(created));
+        self.outbox.push_back(QueuedResponse::Response(created));
         self.announced(token, live_from);
     }
 
     /// The feed lost the watch's place; `from_revision` is the first revision it did not deliver. If the watch still
     /// matters it is to be announced again, and then [`Stream::reopened`].
-    pub(crate) fn lost(&mut self, token: u64, from_revision: u64) -> Option<Opening> {
+    pub(crate) fn lost(&mut self, token: u64, from_revision: u64) -> Option<NewWatch> {
         let watch = self.watches.get_mut(&token)?;
         if !watch.is_behind() {
             watch.next = watch.next.max(from_revision);
         }
-        Some(Opening { token, range: watch.range.clone() })
+        Some(NewWatch { token, range: watch.range.clone() })
     }
 
     /// A lost watch is announced again: changes from `live_from` on will arrive.
@@ -284,7 +296,7 @@ impl Stream {
     pub(crate) fn cancel(&mut self, id: i64, now: u64) -> Option<u64> {
         let token = *self.tokens.get(&id)?;
         self.forget(token);
-        self.outbox.push_back(Owed::Response(WatchResponse { canceled: true, ..response(id, now) }));
+        self.outbox.push_back(QueuedResponse::Response(WatchResponse { canceled: true, ..response(id, now) }));
         Some(token)
     }
 
@@ -305,7 +317,7 @@ impl Stream {
                 continue;
             }
             watch.next = revision + 1;
-            self.outbox.extend(watch.owed(token, revision, 0, Source::Notices(Arc::clone(&changes), start..end)));
+            self.outbox.extend(watch.owed(token, revision, 0, Source::ChangeBatch(Arc::clone(&changes), start..end)));
         }
     }
 
@@ -328,7 +340,7 @@ impl Stream {
         let live_from = behind.iter().filter_map(|token| Some(self.watches.get(token)?.live_from)).max().unwrap_or(0);
         let wants = |token: u64, revision: u64| {
             let watch = self.watches.get(&token)?;
-            (watch.next..watch.live_from).contains(&revision).then_some((watch.lens, &watch.range))
+            (watch.next..watch.live_from).contains(&revision).then_some((watch.event_filter, &watch.range))
         };
         let few = StreamLimits { gathered_changes: FRUGAL_CHANGES, batch_bytes: FRUGAL_BYTES, ..self.limits };
         let limits = if frugal { few } else { self.limits };
@@ -343,7 +355,7 @@ impl Stream {
             let large = walk.large.get(&token).copied();
             if let Some(notices) = walk.notices.remove(&token) {
                 let (all, revision) = (0..notices.len(), large.unwrap_or(watch.next) - 1);
-                self.outbox.extend(watch.owed(token, revision, compacted, Source::Notices(Arc::new(notices), all)));
+                self.outbox.extend(watch.owed(token, revision, compacted, Source::ChangeBatch(Arc::new(notices), all)));
             }
             if let Some(revision) = large {
                 let state = Arc::clone(shared.get_or_insert_with(|| Arc::new(state.clone())));
@@ -372,7 +384,7 @@ impl Stream {
         {
             let id = self.forget(token).expect("a watch that is gone is not behind");
             let compact_revision = signed(compacted(state));
-            self.outbox.push_back(Owed::Response(WatchResponse {
+            self.outbox.push_back(QueuedResponse::Response(WatchResponse {
                 canceled: true,
                 compact_revision,
                 ..response(id, 0)
@@ -400,7 +412,7 @@ impl Stream {
         }
         self.progress_asked = false;
         if !self.watches.is_empty() && self.watches.values().all(|watch| watch.start <= now) {
-            self.outbox.push_back(Owed::Response(response(NO_WATCH, now)));
+            self.outbox.push_back(QueuedResponse::Response(response(NO_WATCH, now)));
         }
     }
 
@@ -409,7 +421,7 @@ impl Stream {
     pub(crate) fn tick(&mut self, now: u64) {
         for watch in self.watches.values_mut() {
             if watch.notify && !watch.heard && !watch.is_behind() && watch.start <= now {
-                self.outbox.push_back(Owed::Response(response(watch.id, now)));
+                self.outbox.push_back(QueuedResponse::Response(response(watch.id, now)));
             }
             watch.heard = false;
         }
@@ -423,15 +435,15 @@ impl Stream {
     /// About the bytes of the events of the next response.
     pub(crate) fn next_bytes(&self) -> usize {
         match self.outbox.front() {
-            Some(Owed::Response(response)) => response.events.iter().map(Bytes::len).sum(),
-            Some(Owed::Events { bytes, .. }) => *bytes,
+            Some(QueuedResponse::Response(response)) => response.events.iter().map(Bytes::len).sum(),
+            Some(QueuedResponse::Events { bytes, .. }) => *bytes,
             None => 0,
         }
     }
 
     /// Whether the next response is too large to be made in one go.
     pub(crate) fn is_next_large(&self) -> bool {
-        matches!(self.outbox.front(), Some(Owed::Events { bytes, .. }) if *bytes > self.limits.whole_bytes)
+        matches!(self.outbox.front(), Some(QueuedResponse::Events { bytes, .. }) if *bytes > self.limits.whole_bytes)
     }
 
     /// The next response, unless it is large. Its header says only the revision.
@@ -440,8 +452,8 @@ impl Stream {
             return None;
         }
         let due = match self.outbox.pop_front()? {
-            Owed::Response(response) => return Some(response),
-            Owed::Events { due, .. } => due,
+            QueuedResponse::Response(response) => return Some(response),
+            QueuedResponse::Events { due, .. } => due,
         };
         let response =
             WatchResponse { events: due.shared_events().cloned().collect(), ..response(due.id, due.revision) };
@@ -449,31 +461,33 @@ impl Stream {
             return Some(response);
         }
         for fragment in fragments(response, self.limits.response_bytes).into_iter().rev() {
-            self.outbox.push_front(Owed::Response(fragment));
+            self.outbox.push_front(QueuedResponse::Response(fragment));
         }
         self.pop()
     }
 
     /// Offers the next response and about its bytes to `send`, if it is one message of events. It is sent if `send` says so.
-    pub(crate) fn send_events(&mut self, send: impl FnOnce(&Due, usize) -> bool) -> bool {
-        let Some(Owed::Events { due, bytes }) = self.outbox.front() else { return false };
+    pub(crate) fn send_events(&mut self, send: impl FnOnce(&PendingEvents, usize) -> bool) -> bool {
+        let Some(QueuedResponse::Events { due, bytes }) = self.outbox.front() else { return false };
         !due.fragment && *bytes <= self.limits.whole_bytes && send(due, *bytes) && self.outbox.pop_front().is_some()
     }
 
     /// The events of the next response if it is large, and the response without them.
-    pub(crate) fn pop_large(&mut self) -> Option<(Due, WatchResponse)> {
-        let Owed::Events { due, .. } = self.is_next_large().then(|| self.outbox.pop_front())?? else { return None };
+    pub(crate) fn pop_large(&mut self) -> Option<(PendingEvents, WatchResponse)> {
+        let QueuedResponse::Events { due, .. } = self.is_next_large().then(|| self.outbox.pop_front())?? else {
+            return None;
+        };
         let frame = response(due.id, due.revision);
         Some((due, frame))
     }
 
     /// A response cannot be sent. Its watch ends, and none of its later events is sent either.
-    pub(crate) fn give_up(&mut self, failed: &Due, cancel_reason: String, now: u64) {
-        self.outbox.retain(|owed| !matches!(owed, Owed::Events { due, .. } if due.token == failed.token));
+    pub(crate) fn give_up(&mut self, failed: &PendingEvents, cancel_reason: String, now: u64) {
+        self.outbox.retain(|owed| !matches!(owed, QueuedResponse::Events { due, .. } if due.token == failed.token));
         self.forget(failed.token);
         // First, so that no progress is told beyond the events that are missing.
         let cancelled = WatchResponse { canceled: true, cancel_reason, ..response(failed.id, now) };
-        self.outbox.push_front(Owed::Response(cancelled));
+        self.outbox.push_front(QueuedResponse::Response(cancelled));
     }
 }
 

@@ -12,16 +12,17 @@ use tokio::sync::watch::Receiver;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 use tonic::{Code, Status, Streaming};
 
-use super::ahead::{Ahead, ROOM_BYTES};
-use super::behind::interest;
 use super::large::{self, Sizes, TooLarge};
 use super::permission::{self, Permissions};
-use super::{Opening, Stream, StreamLimits};
+use super::send_buffer::{ROOM_BYTES, SendBuffer};
+use super::unsynced::interest;
+use super::{NewWatch, Stream, StreamLimits};
 use crate::budget::{Account, Resident};
+use crate::error::{Refusal, too_long};
 use crate::gate::Gate;
-use crate::refusal::{Refusal, too_long};
-use crate::serve::{Counts, Credentials, Door, Guard, Present};
-use crate::table::{KEYS, signed};
+use crate::metrics::{GaugeGuard, Metrics};
+use crate::serve::{Credentials, Shared, StreamGuard};
+use crate::tables::{KEYS, signed};
 use crate::wire::etcdserverpb::watch_request::RequestUnion;
 use crate::wire::etcdserverpb::{WatchRequest, WatchResponse};
 
@@ -39,7 +40,7 @@ const NO_MEMORY: &str =
     "etcdserver: too many watches: limits.client_memory_bytes exceeded; cancel watches, or raise it";
 
 /// The client of a stream.
-pub(crate) struct Asker {
+pub(crate) struct StreamClient {
     pub(crate) credentials: Credentials,
     pub(crate) account: Arc<Account>,
     /// It came through the gateway.
@@ -48,18 +49,18 @@ pub(crate) struct Asker {
 
 /// Serves one stream until the client ends it, or the guard does.
 pub(crate) async fn serve_stream(
-    door: Door,
-    asker: Asker,
+    shared: Shared,
+    asker: StreamClient,
     mut requests: Streaming<WatchRequest>,
-    responses: Ahead,
-    mut guard: Guard,
+    responses: SendBuffer,
+    mut guard: StreamGuard,
 ) {
-    let mut session = Session::new(&door, asker);
-    let _counted = Present::new(&door.counts, 1, |counts| &counts.watch_streams);
-    let mut behind = Present::new(&door.counts, 0, |counts| &counts.watches_behind);
-    let mut notices = notices(door.options.watch_progress_interval);
+    let mut session = Session::new(&shared, asker);
+    let _counted = GaugeGuard::new(&shared.metrics, 1, |metrics| &metrics.watch_streams);
+    let mut behind = GaugeGuard::new(&shared.metrics, 0, |metrics| &metrics.unsynced_watches);
+    let mut notices = notices(shared.options.watch_progress_interval);
     // What rarely happens waits in futures that are made once, not in new ones for each event.
-    let mut account_change = pin!(next_change(door.account_changes.clone()));
+    let mut account_change = pin!(next_change(shared.account_changes.clone()));
     let mut refusal = pin!(guard.refusal());
     // A client may end its side of the stream and still listen.
     let mut asking = true;
@@ -87,10 +88,10 @@ pub(crate) async fn serve_stream(
         // Each source keeps its waker when this future is dropped.
         let rare = async {
             tokio::select! {
-                request = requests.message(), if hears_requests => Rare::Request(request),
-                _ = notices.tick(), if hears_ticks => Rare::Tick,
-                changes = &mut account_change => Rare::Accounts(changes),
-                refusal = &mut refusal => Rare::Refusal(refusal),
+                request = requests.message(), if hears_requests => ControlEvent::Request(request),
+                _ = notices.tick(), if hears_ticks => ControlEvent::Tick,
+                changes = &mut account_change => ControlEvent::Accounts(changes),
+                refusal = &mut refusal => ControlEvent::Refusal(refusal),
             }
         };
         tokio::select! {
@@ -101,27 +102,27 @@ pub(crate) async fn serve_stream(
                 tokio::task::yield_now().await;
             }
             rare = gate.before(rare) => match rare {
-                Rare::Request(Ok(Some(request))) => session.request(request).await,
-                Rare::Request(Ok(None)) => asking = false,
-                Rare::Request(Err(unreadable)) => {
+                ControlEvent::Request(Ok(Some(request))) => session.request(request).await,
+                ControlEvent::Request(Ok(None)) => asking = false,
+                ControlEvent::Request(Err(unreadable)) => {
                     if unreadable.code() != Code::Cancelled {
-                        Counts::add(&door.counts.watches_broken);
+                        Metrics::add(&shared.metrics.watch_stream_failures);
                     }
-                    return responses.end(too_long(&unreadable, door.options.max_request_bytes).unwrap_or(unreadable));
+                    return responses.end(too_long(&unreadable, shared.options.max_request_bytes).unwrap_or(unreadable));
                 }
-                Rare::Tick => session.tick().await,
-                Rare::Accounts(changes) => {
+                ControlEvent::Tick => session.tick().await,
+                ControlEvent::Accounts(changes) => {
                     session.check_permissions();
                     account_change.set(next_change(changes));
                 }
-                Rare::Refusal(refusal) => return responses.end(refusal.into()),
+                ControlEvent::Refusal(refusal) => return responses.end(refusal.into()),
             },
         }
     }
 }
 
 /// News for a stream, other than changes of keys.
-enum Rare {
+enum ControlEvent {
     Request(Result<Option<WatchRequest>, Status>),
     Tick,
     Accounts(Receiver<u64>),
@@ -139,7 +140,7 @@ async fn next_change(mut changes: Receiver<u64>) -> Receiver<u64> {
 
 /// One stream's parts that work together.
 struct Session<'d> {
-    door: &'d Door,
+    shared: &'d Shared,
     mailbox: Mailbox,
     stream: Stream,
     permissions: Permissions,
@@ -150,8 +151,8 @@ struct Session<'d> {
 }
 
 impl<'d> Session<'d> {
-    fn new(door: &'d Door, Asker { credentials, account, is_json }: Asker) -> Session<'d> {
-        let options = &door.options;
+    fn new(shared: &'d Shared, StreamClient { credentials, account, is_json }: StreamClient) -> Session<'d> {
+        let options = &shared.options;
         let stream = Stream::new(StreamLimits {
             watches: options.max_watches_per_stream,
             key_bytes: options.max_watched_key_bytes,
@@ -163,8 +164,8 @@ impl<'d> Session<'d> {
             response_bytes: options.max_request_bytes,
         });
         Session {
-            door,
-            mailbox: door.handle.mailbox(),
+            shared,
+            mailbox: shared.handle.mailbox(),
             stream,
             permissions: Permissions::new(credentials),
             watches: Resident::new(&account),
@@ -179,10 +180,10 @@ impl<'d> Session<'d> {
     }
 
     /// Sends the next response piece by piece, or cancels its watch if no message holds it.
-    async fn send_large(&mut self, responses: &Ahead) {
+    async fn send_large(&mut self, responses: &SendBuffer) {
         let Some((due, mut frame)) = self.stream.pop_large() else { return };
-        self.door.complete(&mut frame, self.door.handle.view().term);
-        let options = &self.door.options;
+        self.shared.complete(&mut frame, self.shared.handle.view().term);
+        let options = &self.shared.options;
         let (message_bytes, limit) = if self.is_json {
             (options.max_gateway_answer_bytes, "etcd.max_gateway_answer_bytes")
         } else {
@@ -190,7 +191,7 @@ impl<'d> Session<'d> {
         };
         let sizes = Sizes { fragment_bytes: options.max_request_bytes, message_bytes, is_gathered: self.is_json };
         match large::send(&due, frame, sizes, responses).await {
-            Ok(events) => drop(self.door.counts.events.fetch_add(events as u64, Ordering::Relaxed)),
+            Ok(events) => drop(self.shared.metrics.events.fetch_add(events as u64, Ordering::Relaxed)),
             Err(TooLarge(bytes)) => {
                 let reason = format!(
                     "etcdserver: response too large: {bytes} bytes exceed {limit} = {message_bytes}; watch with `fragment`, or fewer keys"
@@ -209,18 +210,18 @@ impl<'d> Session<'d> {
     }
 
     /// Sends what has room now.
-    fn send_all(&mut self, responses: &Ahead) {
+    fn send_all(&mut self, responses: &SendBuffer) {
         if self.stream.outgoing() == 0 {
             return;
         }
-        let (term, mut events) = (self.door.handle.view().term, 0);
+        let (term, mut events) = (self.shared.handle.view().term, 0);
         // Most responses differ only in their watch, so their header is encoded once for each revision.
         let (mut header, mut header_revision) = (Vec::new(), None);
         while self.stream.outgoing() > 0 {
             let waiting = self.stream.outgoing();
             let is_sent = self.stream.send_events(|due, bytes| {
                 if header_revision.replace(due.revision) != Some(due.revision) {
-                    let fields = Some(self.door.header_at(signed(due.revision), term));
+                    let fields = Some(self.shared.header_at(signed(due.revision), term));
                     header = WatchResponse { header: fields, ..WatchResponse::default() }.encode_to_vec();
                 }
                 responses.try_encode(bytes, waiting, |output| {
@@ -234,17 +235,17 @@ impl<'d> Session<'d> {
             let has_room = !self.stream.is_next_large() && responses.has_room(self.stream.next_bytes());
             let Some(mut response) = has_room.then(|| self.stream.pop()).flatten() else { break };
             events += response.events.len();
-            self.door.complete(&mut response, term);
+            self.shared.complete(&mut response, term);
             responses.send(&response);
         }
-        self.door.counts.events.fetch_add(events as u64, Ordering::Relaxed);
+        self.shared.metrics.events.fetch_add(events as u64, Ordering::Relaxed);
     }
 
     async fn request(&mut self, request: WatchRequest) {
         match request.request_union {
             Some(RequestUnion::CreateRequest(request)) => {
                 let now = self.now();
-                let caller = match self.permissions.admit(self.door, &request) {
+                let caller = match self.permissions.admit(self.shared, &request) {
                     Ok(caller) => caller,
                     Err(refusal) => return self.stream.refuse(permission::reason(refusal), now),
                 };
@@ -254,7 +255,7 @@ impl<'d> Session<'d> {
                 let opening = self.stream.open(request, now);
                 self.watches.resize(self.stream.resident_bytes(None));
                 if let Some(opening) = opening {
-                    self.permissions.opened(self.door, opening.token, caller);
+                    self.permissions.opened(self.shared, opening.token, caller);
                     let live_from = self.announce(&opening);
                     // Not older than the announcement, so what it shows as the present is all behind the watch.
                     let now = self.now();
@@ -278,7 +279,7 @@ impl<'d> Session<'d> {
     /// What is about to be sent is of the present view or older, and so are the permissions that are looked at here: no
     /// event leaves that was written after its reader lost the right to it.
     fn check_permissions(&mut self) {
-        for (token, reason) in self.permissions.lost(self.door, &self.stream) {
+        for (token, reason) in self.permissions.lost(self.shared, &self.stream) {
             let now = self.now();
             self.stream.withdraw(token, reason, now);
             self.mailbox.unwatch(token);
@@ -300,7 +301,7 @@ impl<'d> Session<'d> {
 
     async fn catch_up(&mut self) {
         self.check_permissions();
-        let view = self.door.handle.view();
+        let view = self.shared.handle.view();
         let is_frugal = !self.gathered.try_spare(self.stream.step_bytes());
         let (cancelled, bytes) = self.stream.catch_up(&view, is_frugal);
         self.gathered.resize(bytes);
@@ -332,12 +333,12 @@ impl<'d> Session<'d> {
     }
 
     /// Returns the first revision that will arrive live.
-    fn announce(&self, opening: &Opening) -> u64 {
+    fn announce(&self, opening: &NewWatch) -> u64 {
         self.mailbox.watch(KEYS, interest(&opening.range), opening.token).live_from
     }
 
     fn now(&self) -> u64 {
-        self.door.handle.view().revision()
+        self.shared.handle.view().revision()
     }
 }
 

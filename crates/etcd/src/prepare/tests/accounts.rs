@@ -49,12 +49,12 @@ fn accounts_are_administered_as_in_the_real_server() {
     ensemble.decide(&role_delete("reader")).unwrap();
     assert!(crate::auth::accounts::user(&ensemble.leader, "alice").unwrap().roles.is_empty());
     ensemble.decide(&AuthDisableRequest {}).unwrap();
-    ensemble.caller = Caller::nobody();
+    ensemble.caller = Caller::anonymous();
     ensemble.decide(&delete("root")).unwrap();
 }
 
 fn known(user: &str) -> Caller {
-    Caller { user: user.to_owned(), ..Caller::nobody() }
+    Caller { user: user.to_owned(), ..Caller::anonymous() }
 }
 
 fn accounts_revision(ensemble: &Ensemble) -> u64 {
@@ -140,7 +140,7 @@ fn tokens_of_another_time_are_worth_nothing() {
     // So is what takes no permission, though nobody in particular may do it.
     assert_eq!(ensemble.decide(&TxnRequest::default()).unwrap_err(), Refusal::InvalidAuthToken);
     assert_eq!(ensemble.decide(&CompactionRequest::default()).unwrap_err(), Refusal::InvalidAuthToken);
-    ensemble.caller = Caller::nobody();
+    ensemble.caller = Caller::anonymous();
     assert!(ensemble.decide(&TxnRequest::default()).unwrap().succeeded);
     ensemble.caller = Caller { revision: accounts_revision(&ensemble) - 1, ..known("alice") };
     assert_eq!(ensemble.decide(&put_request("a", "")).unwrap_err(), Refusal::AuthOldRevision);

@@ -3,7 +3,7 @@
 use state::Work;
 
 use super::*;
-use crate::envelope::encode_allowing;
+use crate::command::encode_allowing;
 
 const KEY_COUNT: u64 = 20_000;
 
@@ -22,8 +22,8 @@ fn large_state() -> Ensemble {
 }
 
 /// The rows that the leader reads and writes before it answers. It deletes large ranges afterwards.
-fn rows<S: Submission>(ensemble: &Ensemble, request: &S) -> u64 {
-    let (mut state, request) = (ensemble.leader.clone(), encode(&Caller::nobody(), request));
+fn rows<S: Command>(ensemble: &Ensemble, request: &S) -> u64 {
+    let (mut state, request) = (ensemble.leader.clone(), encode(&Caller::anonymous(), request));
     let mut transaction = state.begin(0);
     transaction.postpone_above(1000);
     let context = Context { random: 7, origin: NodeId(1), term: 1 };
@@ -93,10 +93,10 @@ fn a_transaction_that_reads_its_own_put_again_and_again_is_refused() {
 
 #[test]
 fn a_reply_beyond_the_reserved_memory_is_refused_before_anything_is_written() {
-    fn refusal<S: Submission>(request: &S, allowed: usize) -> Option<Refusal> {
+    fn refusal<S: Command>(request: &S, allowed: usize) -> Option<Refusal> {
         let mut ensemble = Ensemble::new();
         ensemble.put("k1", &"v".repeat(5000));
-        decode_reply::<S>(ensemble.decide_bytes(&encode_allowing(&Caller::nobody(), request, allowed))).err()
+        decode_reply::<S>(ensemble.decide_bytes(&encode_allowing(&Caller::anonymous(), request, allowed))).err()
     }
     let put = PutRequest { prev_kv: true, ..put_request("k1", "") };
     let deletion = DeleteRangeRequest { key: bytes("k1"), range_end: Bytes::new(), prev_kv: true };

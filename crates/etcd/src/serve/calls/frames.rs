@@ -5,7 +5,7 @@ const PREFIX: usize = 5;
 
 /// Where the bytes stand that passed so far.
 #[derive(Debug, Default)]
-pub(crate) struct Frames {
+pub(crate) struct MessageCounter {
     /// Bytes of the prefix that were seen.
     prefix: usize,
     /// Bytes that the message still has, once its prefix is complete.
@@ -13,7 +13,7 @@ pub(crate) struct Frames {
     is_compressed: bool,
 }
 
-impl Frames {
+impl MessageCounter {
     /// These bytes pass. Returns how many messages end in them.
     pub(super) fn pass(&mut self, bytes: &[u8]) -> u64 {
         self.pass_with(bytes, |_, _| {})
@@ -24,7 +24,7 @@ impl Frames {
         self.prefix > 0
     }
 
-    /// As [`Frames::pass`], and tells `begun` of each prefix that ends: whether the message is compressed, and its length.
+    /// As [`MessageCounter::pass`], and tells `begun` of each prefix that ends: whether the message is compressed, and its length.
     pub(crate) fn pass_with(&mut self, mut bytes: &[u8], mut begun: impl FnMut(bool, usize)) -> u64 {
         let mut ended = 0;
         while let Some((byte, rest)) = bytes.split_first() {
@@ -58,12 +58,12 @@ mod tests {
     #[test]
     fn a_message_counts_when_its_last_byte_passed_however_it_is_cut() {
         let bytes = [&[0, 0, 0, 0, 3][..], b"abc", &[0, 0, 0, 0, 0], &[1, 0, 0, 1, 0], &[7; 256], &[0, 0, 0]].concat();
-        assert_eq!(Frames::default().pass(&bytes), 3);
+        assert_eq!(MessageCounter::default().pass(&bytes), 3);
         for size in [1, 2, 5, 7, 100] {
-            let mut frames = Frames::default();
+            let mut frames = MessageCounter::default();
             assert_eq!(bytes.chunks(size).map(|piece| frames.pass(piece)).sum::<u64>(), 3, "pieces of {size}");
         }
-        let mut cut = Frames::default();
+        let mut cut = MessageCounter::default();
         assert_eq!((cut.pass(&bytes[..7]), cut.pass(&bytes[7..8])), (0, 1));
     }
 }

@@ -32,10 +32,10 @@ use paths::{PATHS, PREFIXES};
 use requests::{content_length, read_body, read_requests};
 
 use super::calls;
-use crate::aside::aside;
 use crate::budget::call;
-use crate::options::EtcdOptions;
-use crate::refusal::{LIMIT, Refusal, naming_limit};
+use crate::error::{LIMIT, Refusal, naming_limit};
+use crate::serve::background::spawn_background;
+use crate::settings::EtcdOptions;
 use crate::wire::DESCRIPTIONS;
 
 /// Headers with this prefix become metadata of the call.
@@ -113,8 +113,8 @@ async fn answer(
             gateway.ask(method, metadata, body, content_length(&headers)).await
         }
     };
-    let answered = match calls::patience(&headers) {
-        Some(patience) => timeout(patience, answer).await.unwrap_or_else(|_| Err(calls::late())),
+    let answered = match calls::time_limit(&headers) {
+        Some(time_limit) => timeout(time_limit, answer).await.unwrap_or_else(|_| Err(calls::deadline_exceeded())),
         None => answer.await,
     };
     answered.unwrap_or_else(|status| error_response(&status))
@@ -207,7 +207,7 @@ async fn convert<T: Send + 'static>(
     bytes: usize,
     work: impl FnOnce() -> Result<T, Status> + Send + 'static,
 ) -> Result<T, Status> {
-    if bytes <= INLINE_BYTES { work() } else { aside(work)?.await.map_err(|_| Refusal::Stopped)? }
+    if bytes <= INLINE_BYTES { work() } else { spawn_background(work)?.await.map_err(|_| Refusal::Stopped)? }
 }
 
 /// An answer that is too long is found to be by its first bytes, and refused in words that name no limit of ours.

@@ -14,7 +14,7 @@ use tonic::Status;
 use super::json::{self, Splitter};
 use crate::budget::call::{self, Client, JSON_FACTOR};
 use crate::budget::{Resident, SMALL_BYTES};
-use crate::refusal::naming_limit;
+use crate::error::naming_limit;
 use crate::serve::metering::incomplete;
 
 /// Copies of the largest request that a stream holds: its text, and its message on the way to the service and there.

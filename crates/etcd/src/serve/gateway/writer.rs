@@ -10,7 +10,7 @@ use base64::write::EncoderWriter;
 use prost::encoding::{WireType, decode_key, decode_varint};
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
-use crate::codec::delimited;
+use crate::wire::codec::delimited;
 
 /// Appends the text of a message. `None` if the bytes are not such a message.
 pub(super) fn object(description: &MessageDescriptor, mut message: &[u8], text: &mut Vec<u8>) -> Option<()> {

@@ -30,7 +30,7 @@ use super::unary::{self, Answer, Known};
 use crate::budget::Resident;
 use crate::budget::call::{Barrier, Client};
 use crate::gate::Gate;
-use crate::serve::connections::{CertifiedName, CountedConnection};
+use crate::serve::connections::{CommonName, CountedConnection};
 use deadlines::Deadlines;
 use requests::Small;
 
@@ -62,7 +62,7 @@ enum Call {
 struct Task {
     socket: CountedConnection,
     service: Arc<Service>,
-    name: CertifiedName,
+    name: CommonName,
     http2: Http2Connection,
     input: BytesMut,
     /// Most wake-ups are for answers and events. They need no room for input.
@@ -100,7 +100,7 @@ pub(super) async fn serve(
     client: Arc<Client>,
     shutdown: Receiver<bool>,
 ) {
-    let options = &service.door.options;
+    let options = &service.shared.options;
     let settings = Http2Settings {
         streams: options.max_streams_per_connection,
         initial_window: FIRST_WINDOW,
@@ -306,7 +306,7 @@ impl Task {
         if streams.is_empty() {
             return;
         }
-        let (client, limit) = (self.socket.client(), self.service.door.options.max_waiting_request_bytes);
+        let (client, limit) = (self.socket.client(), self.service.shared.options.max_waiting_request_bytes);
         tracing::warn!(
             %client,
             calls = streams.len(),
@@ -391,7 +391,7 @@ impl Task {
     /// Asks a silent client whether it is there. Ready if it does not say so in time.
     fn keep_alive(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         while self.silence.as_mut().poll(context).is_ready() {
-            let options = &self.service.door.options;
+            let options = &self.service.shared.options;
             if self.is_asked {
                 return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
             }

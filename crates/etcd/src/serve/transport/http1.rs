@@ -73,8 +73,8 @@ pub(super) async fn serve(
 
 /// Resolves when the client does not read while others wait for memory.
 async fn stalled(client: &Client) {
-    let (mut progress, patience) = (Progress::default(), client.options.unread_patience);
-    while !progress.is_stalled(&client.account, client.account.is_blocked(), patience) {
-        sleep(patience).await;
+    let (mut progress, time_limit) = (Progress::default(), client.options.unread_patience);
+    while !progress.is_stalled(&client.account, client.account.is_blocked(), time_limit) {
+        sleep(time_limit).await;
     }
 }

@@ -28,7 +28,7 @@ use tonic::codegen::Service as _;
 use tonic::service::Routes;
 
 use super::connections::CountedConnection;
-use super::{Door, metering};
+use super::{Shared, metering};
 use crate::budget::call::Client;
 
 /// What a port serves.
@@ -42,7 +42,7 @@ pub(super) enum Offer {
 
 /// What all connections of a port serve.
 struct Service {
-    door: Door,
+    shared: Shared,
     router: Router,
     offer: Offer,
     /// Places for connections of HTTP/1.1.
@@ -60,10 +60,10 @@ impl Service {
     }
 }
 
-fn log_stalled(client: SocketAddr, patience: Duration) {
+fn log_stalled(client: SocketAddr, time_limit: Duration) {
     tracing::warn!(
         %client,
-        "responses cancelled: unread for etcd.unread_patience = {patience:?} while other clients wait for limits.client_memory_bytes"
+        "responses cancelled: unread for etcd.unread_patience = {time_limit:?} while other clients wait for limits.client_memory_bytes"
     );
 }
 
@@ -71,20 +71,20 @@ fn log_stalled(client: SocketAddr, patience: Duration) {
 pub(super) async fn serve(
     listeners: Vec<TcpListener>,
     acceptor: Option<Arc<Acceptor>>,
-    door: Door,
+    shared: Shared,
     (offer, routes): (Offer, Routes),
     shutdown: Receiver<bool>,
 ) {
-    let counts = if offer == Offer::All { Arc::clone(&door.counts) } else { Arc::default() };
-    let http1 = Semaphore::new(door.handle.limits().client_memory_bytes / http1::CONNECTION_BYTES);
-    let service = Arc::new(Service { door, http1, router: routes.prepare().into_axum_router(), offer });
+    let metrics = if offer == Offer::All { Arc::clone(&shared.metrics) } else { Arc::default() };
+    let http1 = Semaphore::new(shared.handle.limits().client_memory_bytes / http1::CONNECTION_BYTES);
+    let service = Arc::new(Service { shared, http1, router: routes.prepare().into_axum_router(), offer });
     let tls = acceptor.map_or(TlsMode::Off, TlsMode::Required);
     let accepted = Incoming::new(listeners, AcceptOptions { tls, ..AcceptOptions::default() });
     let stopped = shutdown.clone();
     let serve_one = move |connection: Connection| {
         let (service, shutdown) = (Arc::clone(&service), stopped.clone());
-        let client = service.door.client();
-        let mut connection = CountedConnection::new(connection, &counts, Arc::clone(&client.account));
+        let client = service.shared.client();
+        let mut connection = CountedConnection::new(connection, &metrics, Arc::clone(&client.account));
         async move {
             match timeout(client.options.receive_timeout, connection.speaks_http2()).await {
                 Ok(Ok(true)) => connection::serve(connection, service, client, shutdown).await,

@@ -15,9 +15,9 @@ use tonic::Status;
 use super::Service;
 use crate::budget::call::{self, Barrier, Client};
 use crate::budget::holding;
-use crate::serve::calls::{Call, Counters, late};
-use crate::serve::connections::CertifiedName;
-use crate::serve::{Credentials, Door, ENCODING, large, leader, metering};
+use crate::serve::calls::{Call, Counters, deadline_exceeded};
+use crate::serve::connections::CommonName;
+use crate::serve::{Credentials, ENCODING, Shared, large, leader, metering};
 use crate::wire::etcdserverpb::RangeRequest;
 
 /// What stands before a message of gRPC: whether it is compressed, and its length.
@@ -52,7 +52,7 @@ pub(super) struct Known {
 
 impl Known {
     /// `None` if calls with this head are never served here.
-    pub(super) fn of(head: &Arc<RequestHead>, door: &Door, name: &CertifiedName) -> Option<Known> {
+    pub(super) fn of(head: &Arc<RequestHead>, shared: &Shared, name: &CommonName) -> Option<Known> {
         let path = std::str::from_utf8(&head.path).ok()?;
         let method = match path {
             "/etcdserverpb.KV/Range" => Method::Range,
@@ -70,15 +70,15 @@ impl Known {
         Some(Known {
             head: Arc::clone(head),
             method,
-            counters: Counters::of(door, path, headers)?,
+            counters: Counters::of(shared, path, headers)?,
             credentials: Credentials::shown(headers, Some(name)),
             requires_leader: leader::requires_leader(headers),
         })
     }
 
     /// Whether such a call is served here at present.
-    pub(super) fn is_served(&self, door: &Door) -> bool {
-        (!self.requires_leader || door.handle.status().leader.is_some()) && door.handle.has_caught_up()
+    pub(super) fn is_served(&self, shared: &Shared) -> bool {
+        (!self.requires_leader || shared.handle.status().leader.is_some()) && shared.handle.has_caught_up()
     }
 }
 
@@ -112,22 +112,22 @@ pub(super) fn begin(
             let is_prompt = request.as_ref().is_ok_and(|request| request.serializable);
             let barrier = (!is_prompt).then(|| Arc::clone(barrier.get_or_insert_default()));
             let work = async move {
-                let work = pin!(async { encode(service.door.range_for(&known.credentials, request?).await?) });
+                let work = pin!(async { encode(service.shared.range_for(&known.credentials, request?).await?) });
                 answer(counted, work).await
             };
             Begun { work: Box::pin(call::scope_sharing(client, barrier, work)), is_prompt }
         }
         Method::Put => {
             let work = async move {
-                let work = pin!(async { encode(service.door.put_for(&known.credentials, &decode(message)?).await?) });
+                let work = pin!(async { encode(service.shared.put_for(&known.credentials, &decode(message)?).await?) });
                 answer(counted, work).await
             };
             Begun { work: Box::pin(call::scope(client, work)), is_prompt: false }
         }
         Method::Transaction => {
             let work = async move {
-                let (door, credentials) = (&service.door, &known.credentials);
-                let work = pin!(async { encode(door.transaction_for(credentials, decode(message)?).await?) });
+                let (shared, credentials) = (&service.shared, &known.credentials);
+                let work = pin!(async { encode(shared.transaction_for(credentials, decode(message)?).await?) });
                 answer(counted, work).await
             };
             Begun { work: Box::pin(call::scope(client, work)), is_prompt: false }
@@ -138,8 +138,8 @@ pub(super) fn begin(
 /// Answers a call within the time that its client allows. `work` is borrowed, or this future would hold it twice.
 async fn answer(call: Call, work: Pin<&mut impl Future<Output = Result<Answer, Status>>>) -> Answer {
     call.note_received();
-    let answer = match call.patience() {
-        Some(patience) => timeout(patience, work).await.unwrap_or_else(|_| Err(late())),
+    let answer = match call.time_limit() {
+        Some(time_limit) => timeout(time_limit, work).await.unwrap_or_else(|_| Err(deadline_exceeded())),
         None => work.await,
     };
     match answer {

@@ -11,7 +11,7 @@ use prost::Message as _;
 use state::LeaseId;
 
 use super::*;
-use crate::table::{KEYS, TABLES};
+use crate::tables::{KEYS, TABLES};
 use crate::wire::etcdserverpb::watch_create_request::FilterType;
 use crate::wire::mvccpb::Event;
 use crate::wire::mvccpb::event::EventType;

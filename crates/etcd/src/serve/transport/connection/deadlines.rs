@@ -12,9 +12,9 @@ use tokio::time::{Instant, Sleep, sleep};
 
 use super::Task;
 use crate::budget::{Progress, SMALL_BYTES};
-use crate::options::EtcdOptions;
 use crate::serve::metering::incomplete;
 use crate::serve::transport::log_stalled;
+use crate::settings::EtcdOptions;
 
 pub(super) struct Deadlines {
     timer: Pin<Box<Sleep>>,
@@ -78,7 +78,7 @@ impl Task {
     }
 
     fn tick(&mut self) -> io::Result<()> {
-        let (timeout, patience) = (self.client.options.receive_timeout, self.client.options.unread_patience);
+        let (timeout, time_limit) = (self.client.options.receive_timeout, self.client.options.unread_patience);
         self.deadlines.ticks += 1;
         let Deadlines { ticks, period, has_request, partial_since, .. } = self.deadlines;
         // The first tick may come at once.
@@ -94,12 +94,12 @@ impl Task {
             overdue.collect::<Vec<_>>().into_iter().for_each(|stream| self.refuse(stream, incomplete(timeout)));
         }
         let is_unread = self.is_unread();
-        if !self.deadlines.progress.is_stalled(&self.client.account, is_unread, patience) {
+        if !self.deadlines.progress.is_stalled(&self.client.account, is_unread, time_limit) {
             return Ok(());
         }
         let (is_blocked, unread) = (self.client.account.is_blocked(), self.http2.waiting_with(SMALL_BYTES));
         if is_blocked || !unread.is_empty() {
-            log_stalled(self.socket.client(), patience);
+            log_stalled(self.socket.client(), time_limit);
         }
         for stream in unread {
             self.http2.reset(stream, ErrorCode::EnhanceYourCalm);

@@ -13,12 +13,12 @@ use tokio::task::coop::has_budget_remaining;
 use tonic::Status;
 
 use super::{Call, Task};
-use crate::codec::{ELEMENT_BYTES, elements};
-use crate::serve::connections::CertifiedName;
+use crate::serve::connections::CommonName;
 use crate::serve::metering::KEEP_ALIVE;
 use crate::serve::transport::Offer;
 use crate::serve::transport::body::{Received, body};
 use crate::serve::transport::unary::{self, Answer, Begun, Known};
+use crate::wire::codec::{ELEMENT_BYTES, elements};
 use crate::wire::etcdserverpb::TxnRequest;
 
 /// Memory of each call, and what a call of the services, a stream of keep-alives, or a call of the gateway has beyond that.
@@ -91,7 +91,7 @@ impl Task {
         }
         let may_be_small = !is_complete && self.service.offer == Offer::All;
         match may_be_small.then(|| self.know(head, head_bytes)).flatten() {
-            Some(known) if known.is_served(&self.service.door) => {
+            Some(known) if known.is_served(&self.service.shared) => {
                 self.small.insert(stream, Small { known, data: Bytes::new(), tick: self.deadlines.ticks });
             }
             _ => self.call_service(stream, head, Bytes::new(), is_complete),
@@ -103,7 +103,7 @@ impl Task {
         if let Some(known) = self.known.iter().flatten().find(|known| Arc::ptr_eq(&known.head, head)) {
             return Some(Arc::clone(known));
         }
-        let known = Arc::new(Known::of(head, &self.service.door, &self.name)?);
+        let known = Arc::new(Known::of(head, &self.service.shared, &self.name)?);
         if head_bytes <= KNOWN_BYTES {
             self.known[known.method as usize] = Some(Arc::clone(&known));
         }
@@ -202,7 +202,7 @@ impl Task {
 }
 
 /// The request as services take it; `None` if its method or path is none.
-fn request(head: &RequestHead, body: Received, name: &CertifiedName) -> Option<Request<Body>> {
+fn request(head: &RequestHead, body: Received, name: &CommonName) -> Option<Request<Body>> {
     let mut request = Request::new(Body::new(body));
     *request.method_mut() = Method::from_bytes(&head.method).ok()?;
     *request.uri_mut() = Uri::from_maybe_shared(head.path.clone()).ok()?;

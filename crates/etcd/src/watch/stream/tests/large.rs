@@ -14,14 +14,14 @@ const SIZES: Sizes = Sizes { fragment_bytes: 300, message_bytes: usize::MAX, is_
 
 /// Gives all that the stream owes to `read`, as the pieces that its connection takes.
 fn drain(mut stream: Stream, sizes: Sizes, mut read: impl FnMut(Bytes)) {
-    let mut events = Events::new(Account::alone(64 << 20).0, |ahead| async move {
+    let mut events = Events::new(Account::alone(64 << 20).0, |send_buffer| async move {
         while stream.outgoing() > 0 {
-            ahead.emptied().await;
+            send_buffer.emptied().await;
             let Some((due, frame)) = stream.pop_large() else {
-                ahead.send(&stream.pop().unwrap());
+                send_buffer.send(&stream.pop().unwrap());
                 continue;
             };
-            if send(&due, frame, sizes, &ahead).await.is_err() {
+            if send(&due, frame, sizes, &send_buffer).await.is_err() {
                 stream.give_up(&due, "too large".to_owned(), 0);
             }
         }

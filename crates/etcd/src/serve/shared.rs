@@ -1,0 +1,329 @@
+//! State that all services share: the handle of the member, the settings and the IDs. Knows no single service.
+
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use axum::http::{HeaderMap, HeaderValue};
+use bytes::Bytes;
+use node::{Failure, Handle, Reason, View};
+use tokio::sync::watch::{Receiver, Sender};
+use tokio::sync::{Semaphore, oneshot};
+use tonic::{Request, Response, Status};
+
+use super::EtcdService;
+use super::connections::CommonName;
+use crate::auth::passwords::Passwords;
+use crate::auth::{Caller, Tokens, accounts, permit};
+use crate::budget::call::{self, Client};
+use crate::budget::{Budget, SMALL_BYTES};
+use crate::command::{Command, HasHeader, decode_reply, encode, encode_allowing};
+use crate::error::{Refusal, limited, status_of, status_of_question};
+use crate::metrics::Metrics;
+use crate::serve::background::spawn_background;
+use crate::settings::EtcdOptions;
+use crate::tables::{PROTOCOL, signed};
+use crate::wire::etcdserverpb::ResponseHeader;
+use crate::wire::identity::{cluster_id, member_id};
+
+/// The metadata in which a client shows its token, and the name under which some clients send it.
+const TOKEN: [&str; 2] = ["token", "authorization"];
+
+/// What may stand before a token in that metadata.
+const TOKEN_PREFIX: &str = "Bearer ";
+
+/// The factor by which the memory for a reply grows when it was too little.
+const REPLY_GROWTH: usize = 8;
+
+/// How often a member looks whether accounts changed.
+const ACCOUNTS_POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// What a client shows of itself with a request. A stream keeps it: what it is worth may change while the stream lives.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Credentials {
+    token: Option<HeaderValue>,
+    certified: Option<String>,
+}
+
+impl Credentials {
+    pub(crate) fn of<T>(request: &Request<T>) -> Credentials {
+        Credentials::shown(request.metadata().as_ref(), request.extensions().get())
+    }
+
+    /// Those of a request with these fields.
+    pub(super) fn shown(headers: &HeaderMap, certified: Option<&CommonName>) -> Credentials {
+        Credentials {
+            token: TOKEN.iter().find_map(|name| headers.get(*name)).cloned(),
+            certified: certified.and_then(|name| name.0.clone()),
+        }
+    }
+}
+
+/// The way into the member. Every service and every stream has a clone.
+#[derive(Clone)]
+pub(crate) struct Shared {
+    pub(crate) handle: Handle,
+    pub(crate) options: Arc<EtcdOptions>,
+    pub(crate) tokens: Arc<Tokens>,
+    pub(crate) passwords: Passwords,
+    pub(crate) metrics: Arc<Metrics>,
+    budget: Arc<Budget>,
+    /// Places for what is done on a thread of its own: large ranges, snapshots, hashes of all keys.
+    pub(crate) large_ranges: Arc<Semaphore>,
+    /// Counts the changes of users, roles and permissions that this member noticed.
+    pub(crate) account_changes: Receiver<u64>,
+    cluster_id: u64,
+    member_id: u64,
+    pub(super) shutdown: Receiver<bool>,
+}
+
+impl Shared {
+    pub(crate) fn new(
+        handle: Handle,
+        service: &EtcdService,
+        account_changes: Receiver<u64>,
+        shutdown: Receiver<bool>,
+    ) -> Shared {
+        let status = handle.status();
+        let options = Arc::clone(&service.options);
+        let passwords = Passwords::new(options.bcrypt_cost, options.login_threads, options.logins_waiting);
+        Shared {
+            tokens: Arc::clone(&service.tokens),
+            passwords,
+            metrics: Arc::default(),
+            budget: Budget::new(handle.memory(), handle.limits().client_memory_bytes),
+            large_ranges: Arc::new(Semaphore::new(options.max_large_ranges)),
+            account_changes,
+            cluster_id: cluster_id(&status.ensemble),
+            member_id: member_id(&status.ensemble, status.id),
+            handle,
+            options,
+            shutdown,
+        }
+    }
+
+    /// A new connection.
+    pub(super) fn client(&self) -> Arc<Client> {
+        let handle = self.handle.connection(PROTOCOL);
+        let account = self.budget.account(handle.share().clone());
+        Arc::new(Client { handle, options: Arc::clone(&self.options), account })
+    }
+
+    /// A header of this member, with its newest revision.
+    pub(crate) fn header(&self) -> ResponseHeader {
+        let view = self.handle.view();
+        self.header_at(signed(view.revision()), view.term)
+    }
+
+    pub(crate) fn header_at(&self, revision: i64, term: u64) -> ResponseHeader {
+        ResponseHeader { cluster_id: self.cluster_id, member_id: self.member_id, revision, raft_term: term }
+    }
+
+    /// How clients reach this ensemble: the same way at every member.
+    pub(crate) fn scheme(&self) -> &'static str {
+        if self.options.tls.certificate.is_some() { "https" } else { "http" }
+    }
+
+    /// How members reach each other.
+    pub(crate) fn peer_scheme(&self) -> &'static str {
+        if self.options.encrypted_peers { "https" } else { "http" }
+    }
+
+    /// Adds to a header that says only the revision who answers.
+    pub(crate) fn complete<R: HasHeader>(&self, response: &mut R, term: u64) {
+        let header = response.header_mut();
+        let revision = header.as_ref().map_or(0, |header| header.revision);
+        *header = Some(self.header_at(revision, term));
+    }
+
+    /// Sends a request to the leader and completes its decision.
+    pub(crate) async fn submit<S: Command>(
+        &self,
+        caller: &Caller,
+        request: &S,
+    ) -> Result<Response<S::Response>, Status> {
+        let encoded = encode(caller, request);
+        self.refuse_large(encoded.len())?;
+        Ok(self.decide::<S>(encoded).await??)
+    }
+
+    /// The same for a request whose reply shows keys, about `estimate` bytes of them.
+    ///
+    /// The memory for the reply is reserved first, and the leader is told how much that is. It applies nothing if the reply would be
+    /// larger. Then the request goes again, with more memory.
+    pub(crate) async fn submit_with_reply_budget<S: Command>(
+        &self,
+        caller: &Caller,
+        request: &S,
+        estimate: usize,
+    ) -> Result<Response<S::Response>, Status> {
+        self.refuse_large(crate::command::encoded_len(caller, request))?;
+        let most = self.options.max_txn_answer_bytes.max(self.options.max_request_bytes);
+        let mut allowed = estimate.saturating_add(estimate / 2).max(SMALL_BYTES);
+        loop {
+            call::reserve_answer(allowed.min(most)).await?;
+            let encoded =
+                if allowed < most { encode_allowing(caller, request, allowed) } else { encode(caller, request) };
+            match self.decide::<S>(encoded).await? {
+                Err(Refusal::ReplyNotAllowed) if allowed < most => allowed *= REPLY_GROWTH,
+                decided => return Ok(decided?),
+            }
+        }
+    }
+
+    /// The leader's decision, or why there is none.
+    async fn decide<S: Command>(&self, encoded: Bytes) -> Result<Result<Response<S::Response>, Refusal>, Status> {
+        let reply = call::submit(&self.handle, encoded).await.map_err(|failure| status_of(&failure))?;
+        call::note_answer(reply.bytes.len());
+        Ok(decode_reply::<S>(reply.bytes).map(|mut response| {
+            self.complete(&mut response, reply.view.term);
+            Response::new(response)
+        }))
+    }
+
+    /// Makes an answer once there is memory for it. `make` gives the answer and its bytes. A call that must wait holds neither its
+    /// answer nor a view: it makes the answer again, from the newest view.
+    pub(super) async fn within_budget<T>(
+        &self,
+        mut view: Arc<View>,
+        make: impl Fn(&Arc<View>) -> Result<(T, usize), Status>,
+    ) -> Result<T, Status> {
+        loop {
+            let bytes = match make(&view)? {
+                (answer, bytes) if call::try_answer(bytes) => return Ok(answer),
+                (_, bytes) => bytes,
+            };
+            drop(view);
+            call::reserve_answer(bytes).await?;
+            view = self.handle.view();
+        }
+    }
+
+    /// The same for an answer that is one message.
+    pub(super) async fn respond<M: prost::Message>(
+        &self,
+        view: Arc<View>,
+        make: impl Fn(&View) -> Result<M, Status>,
+    ) -> Result<Response<M>, Status> {
+        let measured = |view: &Arc<View>| {
+            let message = make(view)?;
+            let bytes = message.encoded_len();
+            Ok((Response::new(message), bytes))
+        };
+        self.within_budget(view, measured).await
+    }
+
+    /// Does what takes long on a thread of its own, once one of the places for such work is free.
+    ///
+    /// # Errors
+    /// `too many requests`, if none is for as long as any request may take.
+    pub(crate) async fn spawn_background<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<oneshot::Receiver<T>, Status> {
+        let time_limit = self.handle.limits().request_timeout;
+        let limit = self.options.max_large_ranges as u64;
+        let place = tokio::time::timeout(time_limit, self.large_ranges.clone().acquire_owned()).await;
+        let place = place.map_err(|_| limited(Refusal::TooManyRequests, "etcd.max_large_ranges", limit))?;
+        let done = spawn_background(move || {
+            let _place = place;
+            work()
+        });
+        Ok(done?)
+    }
+
+    /// The same, for who waits until it is done.
+    pub(crate) async fn run_in_background<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Status> {
+        // The thread fails only if the process is on its way out.
+        self.spawn_background(work).await?.await.map_err(|_| Refusal::Stopped.into())
+    }
+
+    fn refuse_large(&self, bytes: usize) -> Result<(), Status> {
+        let limit = self.options.max_request_bytes;
+        if bytes <= limit {
+            return Ok(());
+        }
+        Err(limited(Refusal::RequestTooLarge, "etcd.max_request_bytes", limit as u64))
+    }
+
+    /// The state to read: not older than this call, or whatever this member has.
+    pub(crate) async fn view(&self, serializable: bool) -> Result<Arc<View>, Status> {
+        if serializable {
+            if self.handle.status().diverged {
+                return Err(status_of(&Failure::NotApplied(Reason::Diverged)));
+            }
+            return Ok(self.handle.view());
+        }
+        self.view_of_leader().await.map_err(|failure| status_of_question(&failure))
+    }
+
+    /// The state to read, not older than this call.
+    pub(crate) async fn view_of_leader(&self) -> Result<Arc<View>, Failure> {
+        let began = std::time::Instant::now();
+        let view = match call::take_barrier() {
+            Some(shared) => shared.get_or_init(|| self.handle.barrier()).await.clone(),
+            None => self.handle.barrier().await,
+        };
+        self.metrics.barrier(began, view.is_ok());
+        view
+    }
+
+    /// Who makes this request.
+    ///
+    /// # Errors
+    /// [`Refusal::InvalidAuthToken`].
+    pub(crate) fn caller<T>(&self, request: &Request<T>) -> Result<Caller, Refusal> {
+        self.identify(&Credentials::of(request))
+    }
+
+    /// Who shows these credentials. Nobody in particular while authentication is off, and for a client that shows
+    /// nothing.
+    ///
+    /// # Errors
+    /// [`Refusal::InvalidAuthToken`].
+    pub(crate) fn identify(&self, credentials: &Credentials) -> Result<Caller, Refusal> {
+        let view = self.handle.view();
+        if !accounts::enabled(&view) {
+            return Ok(Caller::anonymous());
+        }
+        if let Some(token) = &credentials.token {
+            let token = token.to_str().map_err(|_| Refusal::InvalidAuthToken)?;
+            let token = token.strip_prefix(TOKEN_PREFIX).unwrap_or(token);
+            let read = self.tokens.read(&accounts::settings(&view), token, unix_seconds());
+            return read.ok_or(Refusal::InvalidAuthToken);
+        }
+        Ok(Caller { user: credentials.certified.clone().unwrap_or_default(), ..Caller::anonymous() })
+    }
+
+    /// Refuses a client that does not say who it is, if that matters.
+    pub(crate) fn require_user<T>(&self, request: &Request<T>) -> Result<(), Refusal> {
+        permit::authenticated(&self.handle.view(), &self.caller(request)?)
+    }
+
+    /// Refuses a client that may not administrate.
+    pub(crate) fn require_root<T>(&self, request: &Request<T>) -> Result<(), Refusal> {
+        permit::root(&self.handle.view(), &self.caller(request)?)
+    }
+}
+
+/// Counts changes of users, roles and permissions into `noticed`, for streams that wait for nothing else. Whatever is
+/// about to be sent is checked anyway; this only ends idle streams soon.
+pub(super) async fn notice_account_changes(handle: Handle, noticed: Sender<u64>) {
+    let mut last = accounts::settings_row(&handle.view()).cloned();
+    let mut ticks = tokio::time::interval(ACCOUNTS_POLL_INTERVAL);
+    loop {
+        ticks.tick().await;
+        let now = accounts::settings_row(&handle.view()).cloned();
+        if now != last {
+            last = now;
+            noticed.send_modify(|count| *count += 1);
+        }
+    }
+}
+
+/// The present, for the life of tokens.
+pub(crate) fn unix_seconds() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
+}
