@@ -1,4 +1,4 @@
-//! What a member asks the leader to decide, and what it gets back. Both travel between members of different releases, so their
+//! Commands that a member sends to the leader, and their replies. Both travel between members of different releases, so their
 //! encodings never change: new commands take new numbers, new fields become tagged ones.
 
 use bytes::Bytes;
@@ -19,7 +19,7 @@ structure! {
 }
 
 structure! {
-    Asked {
+    RequestFields {
         /// As in `User:alice`.
         principal: String;
         host: String;
@@ -28,12 +28,12 @@ structure! {
     }
     tagged {
         0 read_offset: i64 = i64::MIN;
-        1 terms: Terms = Terms::default();
+        1 options: RequestOptions = RequestOptions::default();
     }
 }
 
 structure! {
-    Begun { leader: i32; voters: Vec<Voter>; cluster_id: String; }
+    BeginFields { leader: i32; voters: Vec<Voter>; cluster_id: String; }
     tagged {
         0 first_users: Vec<UserScramCredentialRecord> = Vec::new();
     }
@@ -41,7 +41,7 @@ structure! {
 
 structure! {
     /// How a request is decided and answered. A leader of a release without this field ignores it.
-    Terms {
+    RequestOptions {
         /// The reply is [`Reply::Reported`].
         wants_report: bool;
         /// The client's `controller_mutation_rate`, in partitions per second. 0: it has no quota.
@@ -90,7 +90,7 @@ pub(crate) enum Command {
         /// The offset below which all living brokers have read the metadata log, by their heartbeats. `i64::MIN`: unknown. A
         /// broker that stops waits until the others know its partitions' new leaders.
         read_offset: i64,
-        terms: Terms,
+        options: RequestOptions,
     },
     /// This member leads now, or the members or their addresses changed. The first one begins the metadata log; each one in a new
     /// term begins an epoch. The same again changes nothing. A cluster without SCRAM users and topics gets `first_users`.
@@ -124,23 +124,23 @@ impl Command {
     pub(crate) fn encode(&self) -> Bytes {
         let mut out = Vec::new();
         match self {
-            Command::Request { principal, host, key, version, body, read_offset, terms } => {
+            Command::Request { principal, host, key, version, body, read_offset, options } => {
                 out.push(0);
                 let (principal, host) = (principal.clone(), host.clone());
-                let asked = Asked {
+                let asked = RequestFields {
                     principal,
                     host,
                     key: *key,
                     version: *version,
                     read_offset: *read_offset,
-                    terms: terms.clone(),
+                    options: options.clone(),
                 };
                 asked.write(&mut out, 0);
                 out.extend_from_slice(body);
             }
             Command::Begin { leader, voters, cluster_id, first_users } => {
                 out.push(1);
-                let begun = Begun {
+                let begun = BeginFields {
                     leader: *leader,
                     voters: voters.clone(),
                     cluster_id: cluster_id.clone(),
@@ -169,20 +169,20 @@ impl Command {
 
     /// The key of an encoded [`Command::Request`], without a copy of its body.
     pub(crate) fn request_key(input: &[u8]) -> Option<i16> {
-        Asked::read(&mut input.strip_prefix(&[0])?, 0).ok().map(|asked| asked.key)
+        RequestFields::read(&mut input.strip_prefix(&[0])?, 0).ok().map(|asked| asked.key)
     }
 
     pub(crate) fn decode(mut input: &[u8]) -> Result<Command, Malformed> {
         let input = &mut input;
         let command = match u8::read(input, 0)? {
             0 => {
-                let asked = Asked::read(input, 0)?;
+                let asked = RequestFields::read(input, 0)?;
                 let body = Bytes::copy_from_slice(std::mem::take(input));
-                let Asked { principal, host, key, version, read_offset, terms } = asked;
-                Command::Request { principal, host, key, version, body, read_offset, terms }
+                let RequestFields { principal, host, key, version, read_offset, options } = asked;
+                Command::Request { principal, host, key, version, body, read_offset, options }
             }
             1 => {
-                let Begun { leader, voters, cluster_id, first_users } = Begun::read(input, 0)?;
+                let BeginFields { leader, voters, cluster_id, first_users } = BeginFields::read(input, 0)?;
                 Command::Begin { leader, voters, cluster_id, first_users }
             }
             2 => {
@@ -253,7 +253,7 @@ mod tests {
                 version: 4,
                 body: Bytes::from_static(b"body"),
                 read_offset: 12,
-                terms: Terms { wants_report: true, rate: 1.5, tokens: -2.0, is_strict: true },
+                options: RequestOptions { wants_report: true, rate: 1.5, tokens: -2.0, is_strict: true },
             },
             Command::Begin {
                 leader: 3001,

@@ -1,4 +1,4 @@
-//! Why a partition is as it is: its leader, the replicas out of sync, and what would bring it back. Reads the tables and the metadata
+//! The explanation of a partition: its leader, the replicas out of sync, and the remedy if it is offline. Reads the tables and the metadata
 //! log, and decides nothing.
 
 use server::{Explanation, ProtocolEvent};

@@ -1,4 +1,4 @@
-//! What the program knows of this protocol: its names, its settings, and how it is started. Knows no request.
+//! The description of this protocol for the program: its names, its settings, and its start. Knows no request.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -8,12 +8,12 @@ use server::{BoxFuture, Ensemble, FrontEnd, FrontEndError, OpenContext, OpenedFr
 use settings::Section;
 use tls::Acceptor;
 
-use crate::access::Access;
-use crate::cluster;
-use crate::moving;
+use crate::auth::AuthConfig;
+use crate::auth::principal::PrincipalRules;
+use crate::auth::sasl::MECHANISM_NAMES;
+use crate::ids;
+use crate::migration;
 use crate::prepare::{GroupLimits, Kafka};
-use crate::principal::PrincipalRules;
-use crate::sasl::MECHANISM_NAMES;
 use crate::serve::{PROTOCOL_NAME, Service};
 use crate::settings::{KEYS, Settings};
 use crate::translate::translate;
@@ -49,7 +49,7 @@ impl FrontEnd for KafkaFrontEnd {
     fn check(&self, settings: &Section) -> Vec<String> {
         let settings: &Settings = settings.values();
         let mut found = settings.tls.check(self.name());
-        found.extend(settings.cluster_id.as_deref().and_then(|id| cluster::check(id).err()));
+        found.extend(settings.cluster_id.as_deref().and_then(|id| ids::check(id).err()));
         found.extend(PrincipalRules::parse(settings.tls_principal_rules.as_deref()).err());
         found.extend(GroupLimits::parse(settings.rules.group_limits.as_deref()).err());
         if settings.sasl_mechanisms.contains("PLAIN") && settings.sasl_users.is_none() {
@@ -59,7 +59,7 @@ impl FrontEnd for KafkaFrontEnd {
     }
 
     fn check_files(&self, settings: &Section, base: &Path) -> Vec<String> {
-        Access::read(settings.values(), base).err().into_iter().collect()
+        AuthConfig::read(settings.values(), base).err().into_iter().collect()
     }
 
     fn largest_request(&self, settings: &Section) -> Option<(&'static str, usize)> {
@@ -80,8 +80,8 @@ impl FrontEnd for KafkaFrontEnd {
                 }
                 None => TlsMode::Off,
             };
-            let access = Access::read(&settings, opening.base)?;
-            Ok(Box::new(Service::new(opening.ports, tls, settings, access)) as Box<dyn OpenedFrontEnd>)
+            let auth = AuthConfig::read(&settings, opening.base)?;
+            Ok(Box::new(Service::new(opening.ports, tls, settings, auth)) as Box<dyn OpenedFrontEnd>)
         })
     }
 
@@ -95,7 +95,7 @@ impl FrontEnd for KafkaFrontEnd {
             (false, true) => ("SASL_PLAINTEXT", authentication(settings)),
             (true, true) => ("SASL_SSL", authentication(settings)),
         };
-        let id = cluster::cluster_id(settings, ensemble.name);
+        let id = ids::cluster_id(settings, ensemble.name);
         format!(
             "process.roles=broker\n\
              controller.quorum.bootstrap.servers={addresses}\n\
@@ -107,17 +107,17 @@ impl FrontEnd for KafkaFrontEnd {
     }
 
     fn commands(&self) -> Vec<ProtocolCommand> {
-        let mut commands = moving::commands();
+        let mut commands = migration::commands();
         commands.push(ProtocolCommand::translation(translate));
         commands
     }
 
     fn load_rules(&self) -> &'static dyn server::live::load::LoadRules {
-        &crate::prepare::loading::Loading
+        &crate::prepare::load_rules::KafkaLoadRules
     }
 
     fn facts(&self, ensemble: &Ensemble<'_>) -> Vec<(&'static str, String)> {
-        vec![("cluster_id", cluster::cluster_id(ensemble.settings.values(), ensemble.name))]
+        vec![("cluster_id", ids::cluster_id(ensemble.settings.values(), ensemble.name))]
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use server::TlsFiles;
 use settings::{GIB, KIB, Keys, Kind, MIB, Number, Presence, SettingKey, key, milliseconds, seconds};
 
-use crate::sasl::MECHANISM_NAMES;
+use crate::auth::sasl::MECHANISM_NAMES;
 
 /// The section `[kafka]` of a member's configuration.
 #[derive(Clone, Debug)]

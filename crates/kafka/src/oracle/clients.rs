@@ -3,7 +3,7 @@
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::StrBytes;
 
-use super::Sent;
+use super::OracleResult;
 use super::case::{Step, topic_name};
 use super::side::{Side, ask};
 use super::steps::{create_acl, delete_topic};
@@ -14,7 +14,12 @@ use crate::testing::requests;
 const DEFAULT: i8 = 5;
 
 /// Has a user send the request of a step. The answer is its errors, and values that clients rely on.
-pub(super) fn answer_to_client(side: &mut impl Side, tables: Tables<'_>, user: &str, step: &Step) -> Sent<String> {
+pub(super) fn answer_to_client(
+    side: &mut impl Side,
+    tables: Tables<'_>,
+    user: &str,
+    step: &Step,
+) -> OracleResult<String> {
     match step {
         Step::CreateTopic { .. } | Step::PlanTopic { .. } => create_topic(side, user, step),
         Step::CreatePartitions { .. } | Step::PlanPartitions { .. } => create_partitions(side, tables, user, step),
@@ -70,7 +75,7 @@ fn codes(error: i16, items: impl Iterator<Item = impl ToString>) -> String {
     items.iter().map(|item| format!("error {item} ")).collect()
 }
 
-fn create_topic(side: &mut impl Side, user: &str, step: &Step) -> Sent<String> {
+fn create_topic(side: &mut impl Side, user: &str, step: &Step) -> OracleResult<String> {
     let request = match step {
         Step::CreateTopic { topic, partitions, settings } => {
             requests::create_topic(&topic_name(*topic), partitions, settings)
@@ -98,7 +103,7 @@ fn create_topic(side: &mut impl Side, user: &str, step: &Step) -> Sent<String> {
     ))
 }
 
-fn create_partitions(side: &mut impl Side, tables: Tables<'_>, user: &str, step: &Step) -> Sent<String> {
+fn create_partitions(side: &mut impl Side, tables: Tables<'_>, user: &str, step: &Step) -> OracleResult<String> {
     let (Step::CreatePartitions { topic, .. } | Step::PlanPartitions { topic, .. }) = step else {
         return Err(format!("{step:?} creates no partition"));
     };
@@ -117,7 +122,7 @@ fn create_partitions(side: &mut impl Side, tables: Tables<'_>, user: &str, step:
     Ok(codes(0, answer.results.iter().map(|topic| topic.error_code)))
 }
 
-fn move_partitions(side: &mut impl Side, user: &str, step: &Step) -> Sent<String> {
+fn move_partitions(side: &mut impl Side, user: &str, step: &Step) -> OracleResult<String> {
     match step {
         Step::Reassign { topic, partition, replicas, resize } => {
             let request = requests::reassign(&topic_name(*topic), *partition, replicas.as_deref());

@@ -1,11 +1,11 @@
-//! What must be the same on both sides: records without what each side draws by itself.
+//! Normalized records for the comparison: without the IDs that each side draws by itself.
 
 use std::fmt;
 
 use bytes::Bytes;
 use uuid::Uuid;
 
-use super::Sent;
+use super::OracleResult;
 use crate::records::{Record, decode_batch};
 use crate::tables::Tables;
 
@@ -26,7 +26,7 @@ impl fmt::Display for Effect {
 }
 
 /// The metadata records of some batches.
-pub(super) fn records_of(batches: impl Iterator<Item = Bytes>) -> Sent<Vec<Record>> {
+pub(super) fn records_of(batches: impl Iterator<Item = Bytes>) -> OracleResult<Vec<Record>> {
     let mut records = Vec::new();
     for bytes in batches {
         let mut input = &bytes[..];

@@ -23,7 +23,7 @@ pub use self::run::run;
 const CLUSTER: &str = "hYv6ErMhQUC93bEqWBO0Sw";
 
 /// For the start of a controller, and for what it does by itself.
-const PATIENCE: Duration = Duration::from_secs(120);
+const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL: Duration = Duration::from_millis(10);
 
 /// The error code with which Kafka's controller says that it failed by itself.
@@ -36,7 +36,7 @@ const RESIGNED: &str = "Kafka's own controller fails";
 const KEEPS_REMOVED: &str = "a removed replica stays eligible as leader";
 
 /// Errors on the way to a side end the comparison.
-type Sent<T> = Result<T, String>;
+type OracleResult<T> = Result<T, String>;
 
 #[cfg(test)]
 mod tests {

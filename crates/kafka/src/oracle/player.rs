@@ -14,13 +14,13 @@ use super::clients::answer_to_client;
 use super::compare::{Effect, text};
 use super::side::{ANONYMOUS, Side, ask};
 use super::steps::{alter_partition, assign_directory, directories, registration_of};
-use super::{KEEPS_REMOVED, PATIENCE, POLL, RESIGNED, Sent, UNEXPECTED};
+use super::{CONTROLLER_TIMEOUT, KEEPS_REMOVED, OracleResult, POLL, RESIGNED, UNEXPECTED};
 use crate::prepare::replay;
 use crate::tables::{ELIGIBLE_REPLICAS, SPECS, Tables};
 use crate::testing::{heartbeat, invariants};
 
 /// Steps before a broker that went can start again. Its session ends meanwhile.
-const REST: usize = 150;
+const RESTART_DELAY_STEPS: usize = 150;
 
 pub(super) struct Player<S> {
     pub(super) side: S,
@@ -46,7 +46,7 @@ impl<S: Side> Player<S> {
     }
 
     /// The effect of a step, once its records can be read.
-    pub(super) fn play(&mut self, number: usize, step: &Step) -> Sent<Effect> {
+    pub(super) fn play(&mut self, number: usize, step: &Step) -> OracleResult<Effect> {
         let answer = self.answer(number, step)?;
         if answer.contains(&format!("error {UNEXPECTED} ")) {
             return Err(RESIGNED.to_owned());
@@ -98,11 +98,11 @@ impl<S: Side> Player<S> {
         self.tables().broker(broker).map_or(-1, |broker| broker.broker_epoch)
     }
 
-    fn ask<M: kafka_protocol::protocol::Request>(&mut self, message: &M) -> Sent<M::Response> {
+    fn ask<M: kafka_protocol::protocol::Request>(&mut self, message: &M) -> OracleResult<M::Response> {
         ask(&mut self.side, ANONYMOUS, message)
     }
 
-    fn answer(&mut self, number: usize, step: &Step) -> Sent<String> {
+    fn answer(&mut self, number: usize, step: &Step) -> OracleResult<String> {
         match step {
             Step::Start { broker, clean } => self.start(number, *broker, *clean),
             Step::Register { broker, mistake } => self.register_again(*broker, *mistake),
@@ -147,11 +147,11 @@ impl<S: Side> Player<S> {
     }
 
     /// A broker starts and serves. If its last incarnation lives, nothing happens.
-    fn start(&mut self, number: usize, broker: i32, clean: bool) -> Sent<String> {
+    fn start(&mut self, number: usize, broker: i32, clean: bool) -> OracleResult<String> {
         if self.living.contains_key(&broker) {
             return Ok("alive".to_owned());
         }
-        if self.gone.get(&broker).is_some_and(|gone| number < gone + REST) {
+        if self.gone.get(&broker).is_some_and(|gone| number < gone + RESTART_DELAY_STEPS) {
             return Ok("at rest".to_owned());
         }
         let previous = if clean { self.epoch(broker) } else { -1 };
@@ -160,7 +160,9 @@ impl<S: Side> Player<S> {
         let registered = loop {
             let answer = self.ask(&request)?;
             // Kafka makes a broker wait for the end of its last session.
-            if answer.error_code != ResponseError::DuplicateBrokerRegistration.code() || begin.elapsed() > PATIENCE {
+            if answer.error_code != ResponseError::DuplicateBrokerRegistration.code()
+                || begin.elapsed() > CONTROLLER_TIMEOUT
+            {
                 break answer;
             }
             sleep(POLL);
@@ -174,7 +176,7 @@ impl<S: Side> Player<S> {
         Ok(format!("error {} {}", answer.error_code, answer.is_fenced))
     }
 
-    fn register_again(&mut self, broker: i32, mistake: Option<usize>) -> Sent<String> {
+    fn register_again(&mut self, broker: i32, mistake: Option<usize>) -> OracleResult<String> {
         let known = self.tables().broker(broker).filter(|_| self.living.contains_key(&broker));
         let Some(known) = known else { return Ok("dead".to_owned()) };
         let incarnation = known.incarnation_id.as_u128();
@@ -182,7 +184,7 @@ impl<S: Side> Player<S> {
         Ok(format!("error {} {}", registered.error_code, registered.broker_epoch == known.broker_epoch))
     }
 
-    fn beat(&mut self, broker: i32, want_fence: bool) -> Sent<String> {
+    fn beat(&mut self, broker: i32, want_fence: bool) -> OracleResult<String> {
         let Some(&(epoch, _)) = self.living.get(&broker) else { return Ok("dead".to_owned()) };
         self.live(broker, None);
         let answer = self.ask(&heartbeat(broker, epoch, want_fence, false))?;
@@ -191,7 +193,7 @@ impl<S: Side> Player<S> {
     }
 
     /// An orderly stop. A broker whose partitions no other can lead goes without the controller's consent.
-    fn stop(&mut self, number: usize, broker: i32, want_fence: bool) -> Sent<String> {
+    fn stop(&mut self, number: usize, broker: i32, want_fence: bool) -> OracleResult<String> {
         let Some(&(epoch, _)) = self.living.get(&broker) else { return Ok("dead".to_owned()) };
         self.live(broker, None);
         // The controller waits for the others to read on. They have, but it may not have heard of it.
@@ -206,7 +208,7 @@ impl<S: Side> Player<S> {
         Ok(format!("error {} {} {}", answer.error_code, answer.is_fenced, answer.should_shut_down))
     }
 
-    fn die(&mut self, number: usize, broker: i32) -> Sent<String> {
+    fn die(&mut self, number: usize, broker: i32) -> OracleResult<String> {
         let Some(&(epoch, _)) = self.living.get(&broker) else { return Ok("dead".to_owned()) };
         self.live(broker, None);
         let is_fenced = !number.is_multiple_of(8);
@@ -219,7 +221,7 @@ impl<S: Side> Player<S> {
 
     /// The end of a fenced broker's session changes partitions only if the last in-sync replica stays in its set. That must not happen
     /// at any moment.
-    fn end_session(&mut self, number: usize, broker: i32, is_fenced: bool) -> Sent<()> {
+    fn end_session(&mut self, number: usize, broker: i32, is_fenced: bool) -> OracleResult<()> {
         self.gone.insert(broker, number);
         let tables = self.tables();
         // It was fenced before the feature was switched on.
@@ -231,7 +233,7 @@ impl<S: Side> Player<S> {
         self.side.end_session(broker, waits)
     }
 
-    fn lose_directory(&mut self, broker: i32, directory: usize) -> Sent<String> {
+    fn lose_directory(&mut self, broker: i32, directory: usize) -> OracleResult<String> {
         let Some(&(epoch, want_fence)) = self.living.get(&broker).filter(|_| !self.has_stale_directories) else {
             return Ok("dead".to_owned());
         };

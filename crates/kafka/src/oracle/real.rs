@@ -21,7 +21,7 @@ use uuid::Uuid;
 
 use super::compare::records_of;
 use super::side::{ANONYMOUS, Side, ask};
-use super::{CLUSTER, PATIENCE, POLL, RESIGNED, Sent};
+use super::{CLUSTER, CONTROLLER_TIMEOUT, OracleResult, POLL, RESIGNED};
 use crate::records::Record;
 use crate::testing::{encoded, heartbeat};
 
@@ -30,7 +30,7 @@ const JARS: &str = "CONCLAVE_KAFKA";
 
 /// The end of a broker's session, and how often living ones beat. No busy machine is silent for so long.
 const SESSION_MILLISECONDS: u64 = 6000;
-const BEAT: Duration = Duration::from_millis(400);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(400);
 
 /// In a filter of ACLs: all.
 const ANY: i8 = 1;
@@ -38,7 +38,7 @@ const ANY: i8 = 1;
 /// The topic ID of the metadata log.
 const METADATA: Uuid = Uuid::from_u128(1);
 
-type Lives = Arc<Mutex<BTreeMap<i32, (i64, bool)>>>;
+type LiveBrokers = Arc<Mutex<BTreeMap<i32, (i64, bool)>>>;
 
 pub(super) struct RealController {
     _process: Process,
@@ -49,12 +49,12 @@ pub(super) struct RealController {
     /// Records that were read and not asked for yet.
     pending: Vec<Record>,
     /// Brokers that give signs of life: epoch, and whether they want to be fenced.
-    lives: Lives,
+    lives: LiveBrokers,
     _folder: TempDir,
 }
 
 impl RealController {
-    pub(super) fn start() -> Sent<RealController> {
+    pub(super) fn start() -> OracleResult<RealController> {
         let jars = std::env::var(JARS).map_err(|_| format!("{JARS} is not set: use cargo xtask oracle kafka"))?;
         let folder = tempfile::tempdir().map_err(|error| format!("no folder for the controller: {error}"))?;
         let address = ports::free_address();
@@ -82,11 +82,13 @@ impl RealController {
         let connection = loop {
             match Connection::open(&address) {
                 Ok(connection) => break connection,
-                Err(error) if begin.elapsed() > PATIENCE => return Err(format!("Kafka's controller: {error}")),
+                Err(error) if begin.elapsed() > CONTROLLER_TIMEOUT => {
+                    return Err(format!("Kafka's controller: {error}"));
+                }
                 Err(_) => sleep(Duration::from_millis(50)),
             }
         };
-        let lives = Lives::default();
+        let lives = LiveBrokers::default();
         let (lives_of_beats, pending) = (Arc::clone(&lives), Vec::new());
         let mut controller =
             RealController { _process, connection, next: 0, epoch: 0, pending, lives, _folder: folder };
@@ -94,15 +96,15 @@ impl RealController {
         let mut beats = Connection::open(&address)?;
         spawn(move || {
             while beat(&mut beats, &lives_of_beats).is_ok() {
-                sleep(BEAT);
+                sleep(HEARTBEAT_INTERVAL);
             }
         });
         Ok(controller)
     }
 
     /// Waits until the controller leads and has written its first records.
-    fn find_epoch(&mut self, begin: Instant) -> Sent<()> {
-        while begin.elapsed() < PATIENCE {
+    fn find_epoch(&mut self, begin: Instant) -> OracleResult<()> {
+        while begin.elapsed() < CONTROLLER_TIMEOUT {
             let answer = self.fetch()?;
             let partition = &answer.responses.first().and_then(|topic| topic.partitions.first());
             let leader = partition.map_or(-1, |partition| partition.current_leader.leader_id.0);
@@ -117,7 +119,7 @@ impl RealController {
         Err("Kafka's controller does not lead".to_owned())
     }
 
-    fn fetch(&mut self) -> Sent<FetchResponse> {
+    fn fetch(&mut self) -> OracleResult<FetchResponse> {
         let partition = FetchPartition::default()
             .with_current_leader_epoch(self.epoch)
             .with_fetch_offset(self.next)
@@ -135,7 +137,7 @@ impl RealController {
     }
 
     /// Reads the log to its end.
-    fn read(&mut self) -> Sent<()> {
+    fn read(&mut self) -> OracleResult<()> {
         loop {
             let answer = self.fetch()?;
             let partition = answer.responses.first().and_then(|topic| topic.partitions.first());
@@ -156,7 +158,7 @@ impl RealController {
     }
 
     /// Sends the request of another user, as brokers do for their clients.
-    fn forward(&mut self, user: &str, key: i16, version: i16, body: &[u8]) -> Sent<Bytes> {
+    fn forward(&mut self, user: &str, key: i16, version: i16, body: &[u8]) -> OracleResult<Bytes> {
         let (header, request) = (RequestHeader::default(), ApiKey::try_from(key));
         let api = request.map_err(|()| format!("there is no request {key}"))?;
         let header = header.with_request_api_key(key).with_request_api_version(version);
@@ -192,7 +194,7 @@ impl Drop for Process {
 }
 
 impl Side for RealController {
-    fn send(&mut self, user: &str, key: i16, version: i16, body: Bytes) -> Sent<Bytes> {
+    fn send(&mut self, user: &str, key: i16, version: i16, body: Bytes) -> OracleResult<Bytes> {
         if user == ANONYMOUS {
             self.connection.send(key, version, &body)
         } else {
@@ -200,7 +202,7 @@ impl Side for RealController {
         }
     }
 
-    fn records(&mut self) -> Sent<Vec<Record>> {
+    fn records(&mut self) -> OracleResult<Vec<Record>> {
         self.read()?;
         Ok(std::mem::take(&mut self.pending))
     }
@@ -213,13 +215,13 @@ impl Side for RealController {
         };
     }
 
-    fn end_session(&mut self, broker: i32, waits: bool) -> Sent<()> {
+    fn end_session(&mut self, broker: i32, waits: bool) -> OracleResult<()> {
         if !waits {
             return Ok(());
         }
         self.read()?;
         let begin = Instant::now();
-        while begin.elapsed() < PATIENCE {
+        while begin.elapsed() < CONTROLLER_TIMEOUT {
             let known = self.pending.len();
             self.read()?;
             let is_end = |record: &Record| match record {
@@ -234,7 +236,7 @@ impl Side for RealController {
         Err(format!("the session of broker {broker} never ends"))
     }
 
-    fn apply_acls(&mut self, count: usize) -> Sent<()> {
+    fn apply_acls(&mut self, count: usize) -> OracleResult<()> {
         let all = DescribeAclsRequest::default()
             .with_resource_type_filter(ANY)
             .with_resource_name_filter(None)
@@ -244,7 +246,7 @@ impl Side for RealController {
             .with_operation(ANY)
             .with_permission_type(ANY);
         let begin = Instant::now();
-        while begin.elapsed() < PATIENCE {
+        while begin.elapsed() < CONTROLLER_TIMEOUT {
             let answer = ask(self, ANONYMOUS, &all)?;
             if answer.resources.iter().map(|resource| resource.acls.len()).sum::<usize>() == count {
                 return Ok(());
@@ -265,7 +267,7 @@ fn end_offset(mut bytes: &[u8]) -> i64 {
 }
 
 /// Sends a heartbeat for each living broker. Steps that change a broker's life wait for the end.
-fn beat(connection: &mut Connection, lives: &Lives) -> Sent<()> {
+fn beat(connection: &mut Connection, lives: &LiveBrokers) -> OracleResult<()> {
     let lives = lives.lock().unwrap_or_else(PoisonError::into_inner);
     for (&broker, &(epoch, want_fence)) in lives.iter() {
         let body = encoded(&heartbeat(broker, epoch, want_fence, false));
@@ -301,13 +303,13 @@ struct Connection {
 }
 
 impl Connection {
-    fn open(address: &str) -> Sent<Connection> {
+    fn open(address: &str) -> OracleResult<Connection> {
         let stream = TcpStream::connect(address).map_err(|error| error.to_string())?;
         stream.set_nodelay(true).map_err(|error| error.to_string())?;
         Ok(Connection { stream, correlation: 0 })
     }
 
-    fn send(&mut self, key: i16, version: i16, body: &[u8]) -> Sent<Bytes> {
+    fn send(&mut self, key: i16, version: i16, body: &[u8]) -> OracleResult<Bytes> {
         let told = |error: std::io::Error| format!("request {key} to Kafka's controller: {error}");
         let api = ApiKey::try_from(key).map_err(|()| format!("there is no request {key}"))?;
         self.correlation += 1;

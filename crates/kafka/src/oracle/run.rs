@@ -11,7 +11,7 @@ use super::side::OurController;
 use super::{KEEPS_REMOVED, RESIGNED};
 
 /// What is asked for on the command line.
-struct Wanted {
+struct Arguments {
     /// The first seed. Each case takes the next.
     seed: u64,
     /// Requests in all.
@@ -40,8 +40,8 @@ fn say(line: &str) {
     let _ = writeln!(io::stdout(), "{line}");
 }
 
-fn wanted() -> Result<Wanted, String> {
-    let mut wanted = Wanted { seed: 1, operations: 10_000, steps: 400 };
+fn wanted() -> Result<Arguments, String> {
+    let mut wanted = Arguments { seed: 1, operations: 10_000, steps: 400 };
     let mut arguments = std::env::args().skip(1);
     while let Some(name) = arguments.next() {
         let value = arguments.next().ok_or_else(|| format!("{name} has no value"))?;
@@ -56,7 +56,7 @@ fn wanted() -> Result<Wanted, String> {
     Ok(wanted)
 }
 
-fn compare_all(wanted: &Wanted) -> Result<String, String> {
+fn compare_all(wanted: &Arguments) -> Result<String, String> {
     let begin = Instant::now();
     let (mut done, mut seed) = (0, wanted.seed);
     while done < wanted.operations {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use kafka_protocol::protocol::Request as Message;
 
-use super::{CLUSTER, Sent};
+use super::{CLUSTER, OracleResult};
 use crate::command::Reply;
 use crate::records::Record;
 use crate::settings::Rules;
@@ -15,22 +15,22 @@ pub(super) const ANONYMOUS: &str = "ANONYMOUS";
 /// What both controllers can do.
 pub(super) trait Side {
     /// Sends a request of a user behind its header, and gives the answer behind its header.
-    fn send(&mut self, user: &str, key: i16, version: i16, body: Bytes) -> Sent<Bytes>;
+    fn send(&mut self, user: &str, key: i16, version: i16, body: Bytes) -> OracleResult<Bytes>;
 
     /// The records since the last call.
-    fn records(&mut self) -> Sent<Vec<Record>>;
+    fn records(&mut self) -> OracleResult<Vec<Record>>;
 
     /// What a broker does from now on: it gives signs of life in this epoch and wants to be fenced or not, or it is silent.
     fn live(&mut self, broker: i32, life: Option<(i64, bool)>);
 
     /// A silent broker's session ends. The controller fences the broker then, also if it is fenced. That can be waited for.
-    fn end_session(&mut self, broker: i32, waits: bool) -> Sent<()>;
+    fn end_session(&mut self, broker: i32, waits: bool) -> OracleResult<()>;
 
     /// Waits until so many ACLs apply.
-    fn apply_acls(&mut self, count: usize) -> Sent<()>;
+    fn apply_acls(&mut self, count: usize) -> OracleResult<()>;
 }
 
-pub(super) fn ask<M: Message>(side: &mut impl Side, user: &str, message: &M) -> Sent<M::Response> {
+pub(super) fn ask<M: Message>(side: &mut impl Side, user: &str, message: &M) -> OracleResult<M::Response> {
     side.send(user, M::KEY, M::VERSIONS.max, encoded(message)).map(decoded::<M>)
 }
 
@@ -50,14 +50,14 @@ impl OurController {
 }
 
 impl Side for OurController {
-    fn send(&mut self, user: &str, key: i16, version: i16, body: Bytes) -> Sent<Bytes> {
+    fn send(&mut self, user: &str, key: i16, version: i16, body: Bytes) -> OracleResult<Bytes> {
         match self.leader.request(&format!("User:{user}"), key, version, body, CAUGHT_UP) {
             Reply::Answer(answer) => Ok(answer),
             reply => Err(format!("request {key} is not answered: {reply:?}")),
         }
     }
 
-    fn records(&mut self) -> Sent<Vec<Record>> {
+    fn records(&mut self) -> OracleResult<Vec<Record>> {
         let next = self.next;
         self.next = self.leader.tables().quorum().expect("the log has begun").end_offset;
         let batches = self.leader.tables().log_from(next).filter(|batch| batch.base_offset >= next);
@@ -66,7 +66,7 @@ impl Side for OurController {
 
     fn live(&mut self, _: i32, _: Option<(i64, bool)>) {}
 
-    fn end_session(&mut self, broker: i32, _: bool) -> Sent<()> {
+    fn end_session(&mut self, broker: i32, _: bool) -> OracleResult<()> {
         let Some(known) = self.leader.tables().broker(broker) else { return Ok(()) };
         if known.fenced {
             // This fences once more, as Kafka does here.
@@ -77,7 +77,7 @@ impl Side for OurController {
         Ok(())
     }
 
-    fn apply_acls(&mut self, _: usize) -> Sent<()> {
+    fn apply_acls(&mut self, _: usize) -> OracleResult<()> {
         Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! Access control entries: made and deleted here, and applied by brokers and by [`authorize`](super::authorize).
+//! Access control entries (KIP-140, KIP-290): made and deleted here, and applied by brokers and by [`authorize`](super::authorize).
 
 mod describe;
 pub(super) mod index;
@@ -16,7 +16,7 @@ use uuid::Uuid;
 
 use super::Decision;
 use super::authorize::{CLUSTER, CLUSTER_NAME};
-use super::refusal::{Refusal, outcome};
+use crate::error::{ApiError, outcome};
 use crate::records::{AccessControlEntryRecord, RemoveAccessControlEntryRecord};
 use crate::tables::row_value;
 
@@ -31,7 +31,7 @@ const PREFIXED: i8 = 4;
 const MATCHED_BYTES: usize = 32 << 20;
 
 impl Decision<'_, '_> {
-    pub(super) fn create_acls(&mut self, request: &CreateAclsRequest) -> Result<CreateAclsResponse, Refusal> {
+    pub(super) fn create_acls(&mut self, request: &CreateAclsRequest) -> Result<CreateAclsResponse, ApiError> {
         self.check_authorizer()?;
         let mut created = BTreeSet::new();
         let results = self.each(request.creations.iter(), |decision, wanted| {
@@ -58,7 +58,7 @@ impl Decision<'_, '_> {
         })
     }
 
-    pub(super) fn delete_acls(&mut self, request: &DeleteAclsRequest) -> Result<DeleteAclsResponse, Refusal> {
+    pub(super) fn delete_acls(&mut self, request: &DeleteAclsRequest) -> Result<DeleteAclsResponse, ApiError> {
         self.check_authorizer()?;
         let (mut results, mut removed, mut room) = (Vec::new(), BTreeSet::new(), MATCHED_BYTES);
         for filter in &request.filters {
@@ -72,7 +72,7 @@ impl Decision<'_, '_> {
                     + entry.host.len();
                 room = room.checked_sub(bytes).ok_or_else(|| {
                     let message = format!("The answer has more than {MATCHED_BYTES} bytes: name fewer filters.");
-                    Refusal::new(ResponseError::PolicyViolation, message)
+                    ApiError::new(ResponseError::PolicyViolation, message)
                 })?;
                 deleted.push(describe(&entry));
                 if removed.insert(entry.id) {
@@ -110,16 +110,16 @@ impl Decision<'_, '_> {
 
 impl Decision<'_, '_> {
     /// Entries that nobody applies would be a false comfort. And without the key, deleting the last entry would end all checks.
-    fn check_authorizer(&self) -> Result<(), Refusal> {
+    fn check_authorizer(&self) -> Result<(), ApiError> {
         let message = "No Authorizer is configured: set kafka.authorization = true";
-        let refusal = || Refusal::new(ResponseError::SecurityDisabled, message);
+        let refusal = || ApiError::new(ResponseError::SecurityDisabled, message);
         (self.cluster.rules.authorization == Some(true)).then_some(()).ok_or_else(refusal)
     }
 }
 
-fn check(wanted: &AclCreation) -> Result<AccessControlEntryRecord, Refusal> {
+fn check(wanted: &AclCreation) -> Result<AccessControlEntryRecord, ApiError> {
     let refused =
-        |what: &str, value: i8| Refusal::new(ResponseError::InvalidRequest, format!("Invalid {what} {value}"));
+        |what: &str, value: i8| ApiError::new(ResponseError::InvalidRequest, format!("Invalid {what} {value}"));
     if !(2..=7).contains(&wanted.resource_type) {
         return Err(refused("resourceType", wanted.resource_type));
     }
@@ -132,7 +132,7 @@ fn check(wanted: &AclCreation) -> Result<AccessControlEntryRecord, Refusal> {
     if !matches!(wanted.permission_type, 2 | 3) {
         return Err(refused("permissionType", wanted.permission_type));
     }
-    let invalid = |message: String| Err(Refusal::new(ResponseError::InvalidRequest, message));
+    let invalid = |message: String| Err(ApiError::new(ResponseError::InvalidRequest, message));
     if wanted.resource_name.is_empty() {
         return invalid("Resource name should not be empty".to_owned());
     }
@@ -147,7 +147,7 @@ fn check(wanted: &AclCreation) -> Result<AccessControlEntryRecord, Refusal> {
     }
     if wanted.host.contains('/') {
         let message = "CIDR-based ACL host patterns are not supported: create an entry for each address.";
-        return Err(Refusal::new(ResponseError::UnsupportedVersion, message));
+        return Err(ApiError::new(ResponseError::UnsupportedVersion, message));
     }
     Ok(AccessControlEntryRecord {
         id: Uuid::nil(),
@@ -161,7 +161,7 @@ fn check(wanted: &AclCreation) -> Result<AccessControlEntryRecord, Refusal> {
     })
 }
 
-fn check_filter(filter: &DeleteAclsFilter) -> Result<(), Refusal> {
+fn check_filter(filter: &DeleteAclsFilter) -> Result<(), ApiError> {
     let is_known = (ANY..=7).contains(&filter.resource_type_filter)
         && (ANY..=PREFIXED).contains(&filter.pattern_type_filter)
         && (ANY..=15).contains(&filter.operation)
@@ -169,7 +169,7 @@ fn check_filter(filter: &DeleteAclsFilter) -> Result<(), Refusal> {
     if is_known {
         return Ok(());
     }
-    Err(Refusal::new(
+    Err(ApiError::new(
         ResponseError::InvalidRequest,
         "The filter has an unknown resource, pattern, operation or permission.",
     ))

@@ -1,4 +1,4 @@
-//! The leader of a partition tells which replicas are in sync.
+//! AlterPartition (KIP-497, KIP-903): the leader of a partition changes its in-sync replicas (ISR).
 
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::alter_partition_request::PartitionData;
@@ -7,7 +7,7 @@ use kafka_protocol::messages::{AlterPartitionRequest, AlterPartitionResponse};
 
 use super::Decision;
 use super::partition::{Change, RECOVERING, apply_change, contains};
-use super::refusal::Refusal;
+use crate::error::ApiError;
 use crate::records::{PartitionRecord, SAME_LEADER};
 
 /// From this version on, members of an in-sync set come with the epochs of their brokers.
@@ -20,7 +20,7 @@ impl Decision<'_, '_> {
     pub(super) fn alter_partition(
         &mut self,
         request: &AlterPartitionRequest,
-    ) -> Result<AlterPartitionResponse, Refusal> {
+    ) -> Result<AlterPartitionResponse, ApiError> {
         let broker = request.broker_id.0;
         self.broker_in_epoch(broker, request.broker_epoch)?;
         let wanted =

@@ -1,4 +1,4 @@
-//! Rights of principals by ACLs, as Kafka's `StandardAuthorizer` grants them.
+//! Authorization by ACLs, as in Kafka's `StandardAuthorizer` (KIP-801).
 
 use std::net::IpAddr;
 

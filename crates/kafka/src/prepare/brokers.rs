@@ -1,4 +1,4 @@
-//! The life of a broker: registration, heartbeats, orderly stop.
+//! The broker lifecycle (KIP-631): registration, heartbeats and controlled shutdown. Also blocks of producer IDs (KIP-730).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,9 +12,9 @@ use uuid::Uuid;
 use super::Decision;
 use super::cluster::is_reserved;
 use super::features::{KRAFT_LEVEL, KRAFT_VERSION};
-use super::refusal::Refusal;
 use super::sessions::SessionChange;
 use super::steps::Walk;
+use crate::error::ApiError;
 use crate::records::{
     BrokerRegistrationChangeRecord, Endpoint, FeatureRange, ProducerIdsRecord, RegisterBrokerRecord,
     UnregisterBrokerRecord,
@@ -65,7 +65,7 @@ impl Decision<'_, '_> {
     pub(super) fn register(
         &mut self,
         request: &BrokerRegistrationRequest,
-    ) -> Result<BrokerRegistrationResponse, Refusal> {
+    ) -> Result<BrokerRegistrationResponse, ApiError> {
         let id = request.broker_id.0;
         let quorum = self.cluster.tables.quorum().expect("the log has begun");
         if *request.cluster_id != *quorum.cluster_id {
@@ -136,7 +136,7 @@ impl Decision<'_, '_> {
         if finalized.is_empty() { Ok(()) } else { Err(ResponseError::UnsupportedVersion) }
     }
 
-    pub(super) fn heartbeat(&mut self, request: &BrokerHeartbeatRequest) -> Result<BrokerHeartbeatResponse, Refusal> {
+    pub(super) fn heartbeat(&mut self, request: &BrokerHeartbeatRequest) -> Result<BrokerHeartbeatResponse, ApiError> {
         let id = request.broker_id.0;
         let broker = self.broker_in_epoch(id, request.broker_epoch)?;
         let is_caught_up = request.current_metadata_offset >= broker.broker_epoch;
@@ -158,7 +158,7 @@ impl Decision<'_, '_> {
         broker: &RegisterBrokerRecord,
         request: &BrokerHeartbeatRequest,
         is_caught_up: bool,
-    ) -> Result<Next, Refusal> {
+    ) -> Result<Next, ApiError> {
         let id = broker.broker_id;
         let session = self.cluster.tables.session_state(id);
         let next = self.next_state(broker, session.as_ref(), request, is_caught_up)?;
@@ -190,7 +190,7 @@ impl Decision<'_, '_> {
         session: Option<&Session>,
         request: &BrokerHeartbeatRequest,
         is_caught_up: bool,
-    ) -> Result<Next, Refusal> {
+    ) -> Result<Next, ApiError> {
         let id = broker.broker_id;
         if broker.fenced {
             return Ok(match (request.want_shut_down, request.want_fence) {
@@ -217,7 +217,7 @@ impl Decision<'_, '_> {
     }
 
     /// An orderly stop begins: the broker leaves the in-sync sets, and others lead its partitions.
-    fn stop(&mut self, broker: &RegisterBrokerRecord) -> Result<(), Refusal> {
+    fn stop(&mut self, broker: &RegisterBrokerRecord) -> Result<(), ApiError> {
         let id = broker.broker_id;
         if !broker.in_controlled_shutdown {
             let change = BrokerRegistrationChangeRecord {
@@ -239,7 +239,7 @@ impl Decision<'_, '_> {
         &mut self,
         broker: &RegisterBrokerRecord,
         request: &BrokerHeartbeatRequest,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ApiError> {
         if !self.progress.is_at(Walk::LeaveDirectoriesAgain) {
             let lost = lost_directories(broker, request);
             if lost.is_empty() || !self.cluster.has_directories() {
@@ -262,7 +262,7 @@ impl Decision<'_, '_> {
     pub(super) fn allocate_producer_ids(
         &mut self,
         request: &AllocateProducerIdsRequest,
-    ) -> Result<AllocateProducerIdsResponse, Refusal> {
+    ) -> Result<AllocateProducerIdsResponse, ApiError> {
         let (broker_id, broker_epoch) = (request.broker_id.0, request.broker_epoch);
         self.broker_in_epoch(broker_id, broker_epoch)?;
         let start = self.cluster.tables.producer_ids().map_or(0, |block| block.next_producer_id);
@@ -277,11 +277,11 @@ impl Decision<'_, '_> {
     pub(super) fn unregister(
         &mut self,
         request: &UnregisterBrokerRequest,
-    ) -> Result<UnregisterBrokerResponse, Refusal> {
+    ) -> Result<UnregisterBrokerResponse, ApiError> {
         let id = request.broker_id.0;
         let Some(broker_epoch) = self.cluster.brokers().get(&id).map(|broker| broker.broker_epoch) else {
             let message = format!("Broker ID {id} is not currently registered");
-            return Err(Refusal::new(ResponseError::BrokerIdNotRegistered, message));
+            return Err(ApiError::new(ResponseError::BrokerIdNotRegistered, message));
         };
         self.leave_for_good(id)?;
         self.records.push(UnregisterBrokerRecord { broker_id: id, broker_epoch }.into());
@@ -290,7 +290,7 @@ impl Decision<'_, '_> {
     }
 
     /// A registered broker, if it is the incarnation that asks.
-    pub(super) fn broker_in_epoch(&self, id: i32, epoch: i64) -> Result<RegisterBrokerRecord, Refusal> {
+    pub(super) fn broker_in_epoch(&self, id: i32, epoch: i64) -> Result<RegisterBrokerRecord, ApiError> {
         let broker = self.cluster.tables.broker(id).filter(|broker| broker.broker_epoch == epoch);
         broker.ok_or_else(|| ResponseError::StaleBrokerEpoch.into())
     }

@@ -1,4 +1,4 @@
-//! Brokers with several log directories tell in which one they placed a replica.
+//! AssignReplicasToDirs (JBOD, KIP-858): brokers with several log directories tell in which one they placed a replica.
 
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::assign_replicas_to_dirs_response::{DirectoryData, PartitionData, TopicData};
@@ -8,13 +8,13 @@ use uuid::Uuid;
 use super::Decision;
 use super::fencing::leaving;
 use super::partition::Change;
-use super::refusal::Refusal;
+use crate::error::ApiError;
 
 impl Decision<'_, '_> {
     pub(super) fn assign_directories(
         &mut self,
         request: &AssignReplicasToDirsRequest,
-    ) -> Result<AssignReplicasToDirsResponse, Refusal> {
+    ) -> Result<AssignReplicasToDirsResponse, ApiError> {
         if !self.cluster.has_directories() {
             return Err(ResponseError::UnsupportedVersion.into());
         }

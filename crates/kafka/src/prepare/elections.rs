@@ -1,4 +1,4 @@
-//! Elections of leaders on request and on their own.
+//! Preferred and unclean leader elections: by ElectLeaders (KIP-460), and as periodic work.
 
 use std::collections::BTreeMap;
 
@@ -9,20 +9,20 @@ use uuid::Uuid;
 
 use super::Decision;
 use super::partition::{Change, Election};
-use super::refusal::{Refusal, outcome, shown};
 use super::steps::Walk;
+use crate::error::{ApiError, outcome, shown};
 use crate::records::{NO_LEADER, PartitionRecord};
 
 /// Elections of one round of periodic work under a leader of an older release. The others wait for the next round.
 pub(crate) const ELECTIONS: usize = 1000;
 
 impl Decision<'_, '_> {
-    pub(super) fn elect_leaders(&mut self, request: &ElectLeadersRequest) -> Result<ElectLeadersResponse, Refusal> {
+    pub(super) fn elect_leaders(&mut self, request: &ElectLeadersRequest) -> Result<ElectLeadersResponse, ApiError> {
         let election = match request.election_type {
             0 => Election::Preferred,
             1 => Election::Unclean,
             kind => {
-                return Err(Refusal::new(ResponseError::InvalidRequest, format!("Unknown election type {kind}")));
+                return Err(ApiError::new(ResponseError::InvalidRequest, format!("Unknown election type {kind}")));
             }
         };
         let Some(topics) = &request.topic_partitions else { return self.elect_all(election) };
@@ -31,7 +31,7 @@ impl Decision<'_, '_> {
             let tables = decision.cluster.tables;
             let found = tables.topic_id(topic).and_then(|id| tables.partition(id, index)).ok_or_else(|| {
                 let message = format!("No such partition as {}-{index}", shown(topic));
-                Refusal::new(ResponseError::UnknownTopicOrPartition, message)
+                ApiError::new(ResponseError::UnknownTopicOrPartition, message)
             });
             Some(result(index, &found.and_then(|found| decision.elect(&found, election))))
         })?;
@@ -44,7 +44,7 @@ impl Decision<'_, '_> {
     }
 
     /// Asked about all partitions, Kafka names all topics, and leaves out the partitions that need no election.
-    fn elect_all(&mut self, election: Election) -> Result<ElectLeadersResponse, Refusal> {
+    fn elect_all(&mut self, election: Election) -> Result<ElectLeadersResponse, ApiError> {
         let mut open: Option<(Uuid, ReplicaElectionResult)> = None;
         let walked = self.walk(Walk::Elect, |decision, partition| {
             if let Some((_, done)) = open.take_if(|(topic, _)| *topic != partition.topic_id) {
@@ -71,7 +71,7 @@ impl Decision<'_, '_> {
         Ok(ElectLeadersResponse::default().with_replica_election_results(topics.into_iter().map(answer).collect()))
     }
 
-    fn elect(&mut self, found: &PartitionRecord, election: Election) -> Result<(), Refusal> {
+    fn elect(&mut self, found: &PartitionRecord, election: Election) -> Result<(), ApiError> {
         let is_needed = if election == Election::Preferred { !is_balanced(found) } else { found.leader == NO_LEADER };
         if !is_needed {
             return Err(ResponseError::ElectionNotNeeded.into());
@@ -87,7 +87,7 @@ impl Decision<'_, '_> {
     }
 
     /// Periodic work: preferred leaders lead again, and partitions without a leader get one if their topic's rules allow one.
-    pub(super) fn tick(&mut self) -> Result<(), Refusal> {
+    pub(super) fn tick(&mut self) -> Result<(), ApiError> {
         self.repair_access_index()?;
         self.walk(Walk::Elect, |decision, partition| {
             let is_offline = partition.leader == NO_LEADER;
@@ -105,7 +105,7 @@ impl Decision<'_, '_> {
     }
 }
 
-fn result(partition: i32, elected: &Result<(), Refusal>) -> PartitionResult {
+fn result(partition: i32, elected: &Result<(), ApiError>) -> PartitionResult {
     let (code, message) = outcome(elected);
     PartitionResult::default().with_partition_id(partition).with_error_code(code).with_error_message(message)
 }

@@ -1,13 +1,15 @@
-//! A change of `min.insync.replicas` clears eligible replicas. One record does that for all partitions at once, which is too much for
+//! Clearing of eligible leader replicas (ELR, KIP-966).
+//!
+//! A change of `min.insync.replicas` clears them. One record does that for all partitions at once, which is too much for
 //! one step. So many partitions are cleared one by one before it, and the record then finds nothing left.
 //!
 //! The setting must change last: with a lower value, writes are acknowledged that the eligible replicas do not have.
 
 use uuid::Uuid;
 
-use super::refusal::Refusal;
 use super::steps::Walk;
 use super::{Decision, RECORDS};
+use crate::error::ApiError;
 use crate::records::{PartitionChangeRecord, PartitionRecord, Record};
 use crate::tables::PARTITIONS;
 
@@ -19,7 +21,7 @@ const ROUNDS: u8 = 3;
 
 impl Decision<'_, '_> {
     /// Decides a change of settings by `decide`, and clears the eligible replicas that its records name before they are written.
-    pub(super) fn clearing_eligible<T>(&mut self, decide: impl Fn(&mut Self) -> T) -> Result<T, Refusal> {
+    pub(super) fn clearing_eligible<T>(&mut self, decide: impl Fn(&mut Self) -> T) -> Result<T, ApiError> {
         if self.progress.clearing.is_empty() {
             let decided = decide(self);
             let (prefixes, partitions) = self.to_clear();
@@ -42,14 +44,14 @@ impl Decision<'_, '_> {
         let (prefixes, _) = self.to_clear();
         let was_walked = |prefix| self.progress.clearing.binary_search(prefix).is_ok();
         let is_cleared = self.progress.clearing_rounds < ROUNDS && prefixes.iter().all(was_walked);
-        if let Some(journal) = &mut self.journal {
-            journal.is_cleared = is_cleared;
+        if let Some(writer) = &mut self.writer {
+            writer.is_cleared = is_cleared;
         }
         Ok(decided)
     }
 
     fn has_no_new_eligible(&self) -> bool {
-        self.journal.as_ref().is_some_and(|journal| journal.quorum.eligible_until <= self.progress.clearing_since)
+        self.writer.as_ref().is_some_and(|writer| writer.quorum.eligible_until <= self.progress.clearing_since)
     }
 
     /// The sorted prefixes of the partitions that the records clear, and the number of these partitions.
@@ -70,7 +72,7 @@ impl Decision<'_, '_> {
         (topics.iter().map(|topic| topic.as_bytes().to_vec()).collect(), partitions)
     }
 
-    fn clear_eligible(&mut self, key: &mut Vec<u8>) -> Result<(), Refusal> {
+    fn clear_eligible(&mut self, key: &mut Vec<u8>) -> Result<(), ApiError> {
         let first = self.progress.clearing.partition_point(|prefix| **prefix < key[..prefix.len().min(key.len())]);
         for place in first..self.progress.clearing.len() {
             let prefix = self.progress.clearing[place].clone();

@@ -4,7 +4,7 @@ use node::Context;
 use state::{LeaseId, Transaction};
 
 use super::cluster::{BROKER, MIN_IN_SYNC};
-use super::journal::{Journal, append_epoch, append_voters};
+use super::log_writer::{LogWriter, append_epoch, append_voters};
 use crate::command::Voter;
 use crate::records::{ConfigRecord, FeatureLevelRecord, ProducerIdsRecord, Record};
 use crate::settings::Rules;
@@ -28,7 +28,7 @@ const FIRST_FEATURES: [(&str, i16); 4] =
     [(METADATA_VERSION, 25), ("group.version", 1), ("transaction.version", 2), (ELIGIBLE_REPLICAS, 1)];
 
 /// So many revisions without a record are the mark of a restored backup ([`backup`](../backup) skips twice as many). A quiet cluster
-/// never comes so far: [`stay`] notes the revision before.
+/// never comes so far: [`note_revision`] notes the revision before.
 const RESTORED: u64 = 500_000_000;
 const QUIET: u64 = RESTORED / 10;
 
@@ -44,7 +44,7 @@ const EPOCHS_AHEAD: i32 = 100_000;
 const PRODUCERS_AHEAD: i64 = 1_000_000_000;
 
 /// Why nothing but [`begin`] can be decided yet.
-pub(super) fn obstacle(tables: Tables<'_>) -> Option<&'static str> {
+pub(super) fn not_ready_reason(tables: Tables<'_>) -> Option<&'static str> {
     match tables.quorum() {
         None => Some("the metadata log has not begun"),
         Some(quorum) if !quorum.raised_to.is_empty() => Some(IS_RAISING),
@@ -73,9 +73,9 @@ pub(super) fn begin(
         let mut quorum = Quorum { cluster_id, leader, voters, epoch: 1, term: context.term, ..Quorum::default() };
         quorum.has_access_index = true;
         append_epoch(transaction, &mut quorum);
-        let mut journal = Journal::new(transaction, quorum);
-        first_records(rules).iter().for_each(|record| journal.append(record));
-        journal.close_batch();
+        let mut writer = LogWriter::new(transaction, quorum);
+        first_records(rules).iter().for_each(|record| writer.append(record));
+        writer.close_batch();
         return true;
     };
     let is_restored = transaction.state().revision() - quorum.revision >= RESTORED;
@@ -167,7 +167,7 @@ fn skip_log(transaction: &mut Transaction<'_>, quorum: &mut Quorum) {
 }
 
 /// Notes the revision of a cluster without records, so that it is never taken for a restored backup.
-pub(super) fn stay(transaction: &mut Transaction<'_>) {
+pub(super) fn note_revision(transaction: &mut Transaction<'_>) {
     let revision = transaction.state().revision();
     if let Some(quorum) = Tables(transaction.state()).quorum()
         && revision - quorum.revision >= QUIET

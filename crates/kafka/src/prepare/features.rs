@@ -1,4 +1,4 @@
-//! Finalized features: the levels that all brokers can work with.
+//! Finalized features (KIP-584, KIP-778): the levels that all brokers can work with.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use kafka_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 use super::Decision;
 use super::cluster::{BROKER, ELIGIBLE_REPLICAS_LEVEL, MIN_IN_SYNC};
 use super::epoch::SUPPORTED_FEATURES;
-use super::refusal::{Refusal, outcome};
+use crate::error::{ApiError, outcome};
 use crate::records::{ConfigRecord, FeatureLevelRecord, Record};
 use crate::tables::{ELIGIBLE_REPLICAS, METADATA_VERSION};
 
@@ -34,7 +34,7 @@ impl Decision<'_, '_> {
     pub(super) fn update_features(
         &mut self,
         request: &UpdateFeaturesRequest,
-    ) -> Result<UpdateFeaturesResponse, Refusal> {
+    ) -> Result<UpdateFeaturesResponse, ApiError> {
         let mut levels: BTreeMap<String, i16> = self.cluster.tables.features().into_iter().collect();
         let updates = request.feature_updates.iter();
         levels.extend(updates.map(|update| (update.feature.to_string(), update.max_version_level)));
@@ -66,11 +66,11 @@ impl Decision<'_, '_> {
         &self,
         update: &FeatureUpdateKey,
         levels: &BTreeMap<String, i16>,
-    ) -> Result<Option<Record>, Refusal> {
+    ) -> Result<Option<Record>, ApiError> {
         let (name, level) = (&*update.feature, update.max_version_level);
         let refused = |cause: String| {
             let message = format!("Invalid update version {level} for feature {name}. {cause}");
-            Refusal::new(ResponseError::InvalidUpdateVersion, message)
+            ApiError::new(ResponseError::InvalidUpdateVersion, message)
         };
         let is_upgrade = match (self.request.version, update.upgrade_type) {
             (0, _) => !update.allow_downgrade,

@@ -1,4 +1,4 @@
-//! Brokers that come and go: their partitions get other in-sync sets and other leaders, in steps.
+//! Fencing and unfencing of brokers (KIP-631): their partitions get other in-sync sets and other leaders, in steps.
 //!
 //! The record that fences a broker comes last, so a leader of any release finds a broker that is half fenced by its expired session.
 //! Until then the session's row says how far the fencing is. No decision takes such a broker as a leader or into an in-sync set.
@@ -9,16 +9,16 @@ use uuid::Uuid;
 
 use super::Decision;
 use super::cluster::directory_of;
-use super::partition::{Change, Moving};
-use super::refusal::Refusal;
+use super::partition::{BrokerTransition, Change};
 use super::sessions::SessionChange;
 use super::steps::Walk;
+use crate::error::ApiError;
 use crate::records::{BrokerRegistrationChangeRecord, NO_LEADER, PartitionRecord};
 use crate::tables::{Fencing, Session};
 
 impl Decision<'_, '_> {
     /// Ends the session of a broker, and fences the broker unless it is fenced.
-    pub(super) fn end_session(&mut self, broker: i32) -> Result<(), Refusal> {
+    pub(super) fn end_session(&mut self, broker: i32) -> Result<(), ApiError> {
         if self.cluster.tables.broker(broker).is_some_and(|known| !known.fenced) {
             self.write_fence(broker)?;
         }
@@ -27,7 +27,7 @@ impl Decision<'_, '_> {
     }
 
     /// Writes the record also for a broker that is fenced, as Kafka does for one that stops.
-    pub(super) fn write_fence(&mut self, broker: i32) -> Result<(), Refusal> {
+    pub(super) fn write_fence(&mut self, broker: i32) -> Result<(), ApiError> {
         self.leave_partitions(broker)?;
         let broker_epoch = self.cluster.brokers()[&broker].broker_epoch;
         let change =
@@ -38,7 +38,7 @@ impl Decision<'_, '_> {
 
     /// Lets a broker lead again. Partitions without a leader may get one. If the leader changes meanwhile, the periodic work of the
     /// next one elects the rest.
-    pub(super) fn unfence(&mut self, broker: i32) -> Result<(), Refusal> {
+    pub(super) fn unfence(&mut self, broker: i32) -> Result<(), ApiError> {
         let known = &self.cluster.brokers()[&broker];
         if known.fenced {
             let broker_epoch = known.broker_epoch;
@@ -46,13 +46,13 @@ impl Decision<'_, '_> {
                 BrokerRegistrationChangeRecord { broker_id: broker, broker_epoch, fenced: -1, ..Default::default() };
             self.records.push(change.into());
         }
-        let moving = Moving { coming: Some(broker), ..Moving::default() };
-        self.move_partitions(Walk::Unfence, moving, |partition| partition.leader == NO_LEADER)
+        let transition = BrokerTransition { coming: Some(broker), ..BrokerTransition::default() };
+        self.move_partitions(Walk::Unfence, transition, |partition| partition.leader == NO_LEADER)
     }
 
     /// Takes a broker out of the in-sync sets before it is fenced or replaced. It stays eligible as a leader where too few others
     /// are in sync.
-    pub(super) fn leave_partitions(&mut self, broker: i32) -> Result<(), Refusal> {
+    pub(super) fn leave_partitions(&mut self, broker: i32) -> Result<(), ApiError> {
         if self.cluster.brokers().get(&broker).is_none_or(|known| known.fenced) {
             return self
                 .move_partitions(Walk::LeaveInSync, leaving(broker), |partition| partition.isr.contains(&broker));
@@ -70,7 +70,7 @@ impl Decision<'_, '_> {
     }
 
     /// Leaders move first: until then, their partitions take no writes.
-    fn go_on_fencing(&mut self, broker: i32, fencing: &mut Fencing) -> Result<(), Refusal> {
+    fn go_on_fencing(&mut self, broker: i32, fencing: &mut Fencing) -> Result<(), ApiError> {
         if !fencing.has_moved_leaders {
             self.walk_from(&[], &mut fencing.key, mover(leaving(broker), |partition| partition.leader == broker))?;
             (fencing.has_moved_leaders, fencing.key) = (true, Vec::new());
@@ -79,26 +79,26 @@ impl Decision<'_, '_> {
     }
 
     /// Takes a broker in controlled shutdown out of the in-sync sets.
-    pub(super) fn hand_over_partitions(&mut self, broker: i32) -> Result<(), Refusal> {
+    pub(super) fn hand_over_partitions(&mut self, broker: i32) -> Result<(), ApiError> {
         self.move_partitions(Walk::MoveLeaders, leaving(broker), |partition| partition.leader == broker)?;
         self.move_partitions(Walk::LeaveInSync, leaving(broker), |partition| partition.isr.contains(&broker))
     }
 
     /// Takes a broker out of all sets: it may have lost records that it acknowledged.
-    pub(super) fn leave_uncleanly(&mut self, broker: i32) -> Result<(), Refusal> {
-        let moving = Moving { unclean: Some(broker), ..Moving::default() };
+    pub(super) fn leave_uncleanly(&mut self, broker: i32) -> Result<(), ApiError> {
+        let transition = BrokerTransition { unclean: Some(broker), ..BrokerTransition::default() };
         let affected = |partition: &PartitionRecord| partition.isr.contains(&broker) || is_eligible(partition, broker);
-        self.move_partitions(Walk::LeaveUncleanly, moving, affected)
+        self.move_partitions(Walk::LeaveUncleanly, transition, affected)
     }
 
     /// Takes a broker out of the eligible sets as well.
-    pub(super) fn leave_for_good(&mut self, broker: i32) -> Result<(), Refusal> {
+    pub(super) fn leave_for_good(&mut self, broker: i32) -> Result<(), ApiError> {
         self.move_partitions(Walk::LeaveEligible, leaving(broker), |partition| is_eligible(partition, broker))?;
         self.leave_partitions(broker)
     }
 
     /// Takes a broker out of the in-sync sets of partitions in some of its directories.
-    pub(super) fn leave_directories(&mut self, broker: i32, directories: &BTreeSet<Uuid>) -> Result<(), Refusal> {
+    pub(super) fn leave_directories(&mut self, broker: i32, directories: &BTreeSet<Uuid>) -> Result<(), ApiError> {
         let is_lost = |partition: &PartitionRecord| {
             partition.replicas.contains(&broker) && directories.contains(&directory_of(partition, broker))
         };
@@ -108,14 +108,18 @@ impl Decision<'_, '_> {
     }
 
     /// Until the record about failed directories, other requests can elect replicas in them. This comes behind that record.
-    pub(super) fn leave_directories_again(&mut self, broker: i32, directories: &BTreeSet<Uuid>) -> Result<(), Refusal> {
+    pub(super) fn leave_directories_again(
+        &mut self,
+        broker: i32,
+        directories: &BTreeSet<Uuid>,
+    ) -> Result<(), ApiError> {
         self.move_partitions(Walk::LeaveDirectoriesAgain, leaving(broker), |partition| {
             partition.isr.contains(&broker) && directories.contains(&directory_of(partition, broker))
         })
     }
 
     /// Whether a broker leads a partition.
-    pub(super) fn leads(&mut self, broker: i32) -> Result<bool, Refusal> {
+    pub(super) fn leads(&mut self, broker: i32) -> Result<bool, ApiError> {
         self.walk(Walk::FindLeader, |decision, partition| {
             decision.progress.leads = partition.leader == broker;
             !decision.progress.leads
@@ -126,33 +130,33 @@ impl Decision<'_, '_> {
     fn move_partitions(
         &mut self,
         walk: Walk,
-        moving: Moving,
+        transition: BrokerTransition,
         affected: impl Fn(&PartitionRecord) -> bool,
-    ) -> Result<(), Refusal> {
-        self.walk(walk, mover(moving, affected))
+    ) -> Result<(), ApiError> {
+        self.walk(walk, mover(transition, affected))
     }
 
-    pub(super) fn move_partition(&mut self, moving: Moving, partition: &PartitionRecord) {
-        let change = Change::new(&self.cluster, partition).by_topic_rules().with_moving(moving).build();
+    pub(super) fn move_partition(&mut self, transition: BrokerTransition, partition: &PartitionRecord) {
+        let change = Change::new(&self.cluster, partition).by_topic_rules().with_transition(transition).build();
         self.records.extend(change.map(Into::into));
     }
 }
 
 /// The visitor of a walk that changes the affected partitions.
 fn mover(
-    moving: Moving,
+    transition: BrokerTransition,
     affected: impl Fn(&PartitionRecord) -> bool,
 ) -> impl FnMut(&mut Decision<'_, '_>, PartitionRecord) -> bool {
     move |decision, partition| {
         if affected(&partition) {
-            decision.move_partition(moving, &partition);
+            decision.move_partition(transition, &partition);
         }
         true
     }
 }
 
-pub(super) fn leaving(broker: i32) -> Moving {
-    Moving { leaving: Some(broker), ..Moving::default() }
+pub(super) fn leaving(broker: i32) -> BrokerTransition {
+    BrokerTransition { leaving: Some(broker), ..BrokerTransition::default() }
 }
 
 fn is_eligible(partition: &PartitionRecord, broker: i32) -> bool {

@@ -1,4 +1,4 @@
-//! Requests that each member answers by its own tables, as each of Kafka's controllers does. They change nothing.
+//! Requests that each member answers by its own tables, as each of Kafka's controllers does (KIP-919). They change nothing.
 
 use bytes::Bytes;
 use kafka_protocol::messages::ApiKey;

@@ -1,6 +1,6 @@
-//! What the leader decides: requests become metadata records, and records change the tables.
+//! Decisions of the leader, the quorum controller of KIP-631: requests become metadata records, and records change the tables.
 //!
-//! A decision reads the tables and the request, and makes records. [`journal`] appends them to the log and replays them, so the log and
+//! A decision reads the tables and the request, and makes records. [`log_writer`] appends them to the log and replays them, so the log and
 //! the tables always agree. Large decisions go in [`steps`]. Kafka's own controller is the specification: `cargo xtask oracle kafka` compares.
 
 mod acls;
@@ -15,18 +15,17 @@ mod eligible;
 mod epoch;
 mod features;
 mod fencing;
-mod journal;
-pub(crate) mod loading;
+pub(crate) mod load_rules;
+mod log_writer;
 mod lookup;
 mod mutations;
-pub(crate) mod no_room;
+pub(crate) mod no_space;
 mod partition;
+mod permissions;
 mod placement;
 mod quotas;
 mod reassignment;
-mod refusal;
 mod replay;
-mod rights;
 mod scram;
 mod sessions;
 mod steps;
@@ -48,22 +47,22 @@ pub(crate) use self::authorize::Operation;
 pub(crate) use self::brokers::heartbeat_answer;
 pub(crate) use self::cluster::cluster_min_in_sync;
 pub(crate) use self::configs::GroupLimits;
-pub(crate) use self::configs::imported::{Unfit, unfit};
+pub(crate) use self::configs::imported::{InvalidSetting, invalid_setting};
 pub(crate) use self::elections::ELECTIONS;
 pub(crate) use self::epoch::{SUPPORTED_FEATURES, skip_ahead};
-pub(crate) use self::journal::{control, kraft_version, voters};
+pub(crate) use self::log_writer::{control, kraft_version, voters};
 pub(crate) use self::lookup::{Controller, look_up};
 pub(crate) use self::replay::replay;
 
-pub(crate) use self::rights::{is_allowed_on_cluster, may_forward};
+pub(crate) use self::permissions::{is_allowed_on_cluster, may_forward};
 
 use self::cluster::Cluster;
-use self::journal::Journal;
+use self::log_writer::LogWriter;
 use self::mutations::Mutations;
-use self::refusal::{Refusal, Refused};
 use self::sessions::SessionChange;
 use self::steps::Progress;
-use crate::command::{Command, Reply, Report, Terms};
+use crate::command::{Command, Reply, Report, RequestOptions};
+use crate::error::{ApiError, ErrorResponse};
 use crate::records::{NoOpRecord, Record};
 use crate::settings::Rules;
 use crate::tables::{PROTOCOL, SPECS, Tables};
@@ -126,7 +125,7 @@ impl Protocol for Kafka {
     /// A broker gave no sign of life for the whole session timeout, or its fencing is under way.
     fn expire(&self, context: &Context, transaction: &mut Transaction<'_>, lease: LeaseId) {
         let tables = Tables(transaction.state());
-        if epoch::obstacle(tables).is_some() || epoch::is_restored(tables) {
+        if epoch::not_ready_reason(tables).is_some() || epoch::is_restored(tables) {
             // Sessions count from the beginning of the epoch.
             return transaction.grant(lease, sessions::milliseconds(self.rules.session_timeout), PROTOCOL.0);
         }
@@ -173,7 +172,7 @@ impl Kafka {
         command: Command,
         cursor: &[u8],
     ) -> Result<Reply, Unfinished> {
-        let obstacle = epoch::obstacle(Tables(transaction.state()));
+        let not_ready_reason = epoch::not_ready_reason(Tables(transaction.state()));
         match command {
             Command::Begin { leader, voters, cluster_id, first_users } => {
                 Unfinished::unless(epoch::begin(context, transaction, &self.rules, leader, voters, cluster_id))?;
@@ -183,10 +182,10 @@ impl Kafka {
                     self.write(context, transaction, first_users.into_iter().map(Record::from))?;
                 }
             }
-            _ if let Some(cause) = obstacle => return Ok(Reply::Refused(cause.to_owned())),
-            Command::Request { principal, host, key, version, body, read_offset, terms } => {
-                let wants_report = terms.wants_report;
-                let request = Request { principal, host, version, read_offset, terms };
+            _ if let Some(cause) = not_ready_reason => return Ok(Reply::Refused(cause.to_owned())),
+            Command::Request { principal, host, key, version, body, read_offset, options } => {
+                let wants_report = options.wants_report;
+                let request = Request { principal, host, version, read_offset, options };
                 return self.change(context, transaction, request, cursor, |decision| {
                     match decision.answer(key, &body) {
                         None => Reply::Malformed,
@@ -211,7 +210,7 @@ impl Kafka {
             Command::Trim { before } => Unfinished::unless(epoch::trim(transaction, before))?,
             Command::Tick => {
                 self.change(context, transaction, Request::default(), cursor, |decision| drop(decision.tick()))?;
-                epoch::stay(transaction);
+                epoch::note_revision(transaction);
             }
             Command::Idle => self.write(context, transaction, [NoOpRecord::default().into()])?,
         }
@@ -255,16 +254,16 @@ impl Kafka {
         let quorum = Tables(&before).quorum().expect("the log has begun before anything else is decided");
         let mut decision = Decision::resume(Tables(&before), &self.rules, request, progress);
         (decision.term, decision.results) = (context.term, results);
-        decision.journal = Some(Journal::new(transaction, quorum));
+        decision.writer = Some(LogWriter::new(transaction, quorum));
         let decided = decide(&mut decision);
         let cursor = decision.is_paused.then(|| decision.cursor());
-        let Decision { records, session, journal, .. } = decision;
-        let mut journal = journal.expect("the decision keeps its journal");
-        records.iter().for_each(|record| journal.append(record));
-        journal.close_batch();
+        let Decision { records, session, writer, .. } = decision;
+        let mut writer = writer.expect("the decision keeps its writer");
+        records.iter().for_each(|record| writer.append(record));
+        writer.close_batch();
         if let Some(change) = session {
-            let last_offset = journal.next_offset() - 1;
-            sessions::change(context, journal.transaction, change, self.rules.session_timeout, last_offset);
+            let last_offset = writer.next_offset() - 1;
+            sessions::change(context, writer.transaction, change, self.rules.session_timeout, last_offset);
         }
         cursor.map_or(Ok(decided), |cursor| Err(Unfinished(cursor)))
     }
@@ -279,7 +278,7 @@ struct Request {
     version: i16,
     /// The offset below which all other living brokers know the log.
     read_offset: i64,
-    terms: Terms,
+    options: RequestOptions,
 }
 
 /// One step of a decision in the making.
@@ -290,8 +289,8 @@ struct Decision<'s, 't> {
     term: u64,
     random: Random,
     /// `None` for a decision that writes nothing.
-    journal: Option<Journal<'s, 't>>,
-    /// The records that are not in the journal yet.
+    writer: Option<LogWriter<'s, 't>>,
+    /// The records that are not in the writer yet.
     records: Vec<Record>,
     session: Option<SessionChange>,
     mutations: Mutations,
@@ -315,11 +314,11 @@ impl<'s, 't> Decision<'s, 't> {
     fn resume(tables: Tables<'s>, rules: &'s Rules, request: Request, progress: Progress) -> Decision<'s, 't> {
         Decision {
             cluster: Cluster::new(tables, rules),
-            mutations: Mutations::new(&request.terms, &progress),
+            mutations: Mutations::new(&request.options, &progress),
             request,
             term: 0,
             random: Random::new(progress.random),
-            journal: None,
+            writer: None,
             records: Vec::new(),
             session: None,
             denied: RefCell::new(Some(progress.report.denied.clone()).filter(|denied| !denied.is_empty())),
@@ -332,7 +331,7 @@ impl<'s, 't> Decision<'s, 't> {
 
     /// The offset of the next record.
     fn next_offset(&self) -> i64 {
-        self.journal.as_ref().map_or(0, Journal::next_offset) + self.records.len() as i64
+        self.writer.as_ref().map_or(0, LogWriter::next_offset) + self.records.len() as i64
     }
 
     fn report(&mut self) -> Report {
@@ -375,24 +374,24 @@ impl<'s, 't> Decision<'s, 't> {
     }
 
     /// Decides a request whose principal needs a right on the cluster. A refused step changes nothing.
-    fn reply<M: Decodable + HeaderVersion, A: Encodable + Refused<M>>(
+    fn reply<M: Decodable + HeaderVersion, A: Encodable + ErrorResponse<M>>(
         &mut self,
         body: &Bytes,
         right: Option<Operation>,
-        decide: impl FnOnce(&mut Self, &M) -> Result<A, Refusal>,
+        decide: impl FnOnce(&mut Self, &M) -> Result<A, ApiError>,
     ) -> Option<Bytes> {
         let version = self.request.version;
         let message: M = decode_request(body, version).ok()?;
         if A::items(&message) > RECORDS {
             let text = format!("The request names too many items: the limit is {RECORDS}.");
-            return encode(&A::refused(&message, &Refusal::new(ResponseError::PolicyViolation, text)), version);
+            return encode(&A::refused(&message, &ApiError::new(ResponseError::PolicyViolation, text)), version);
         }
         let is_allowed = self.progress.is_allowed || right.is_none_or(|operation| self.demand_on_cluster(operation));
         self.progress.is_allowed = is_allowed;
         let decided = if is_allowed {
             decide(self, &message)
         } else {
-            Err(Refusal::new(ResponseError::ClusterAuthorizationFailed, "Cluster authorization failed."))
+            Err(ApiError::new(ResponseError::ClusterAuthorizationFailed, "Cluster authorization failed."))
         };
         if self.is_paused {
             return None;
@@ -400,7 +399,7 @@ impl<'s, 't> Decision<'s, 't> {
         let is_whole = self.records.len() <= RECORDS;
         let decided = decided.and_then(|answer| {
             let message = format!("The request changes too much at once: the limit is {RECORDS} records.");
-            is_whole.then_some(answer).ok_or_else(|| Refusal::new(ResponseError::PolicyViolation, message))
+            is_whole.then_some(answer).ok_or_else(|| ApiError::new(ResponseError::PolicyViolation, message))
         });
         let answer = decided.unwrap_or_else(|refusal| {
             self.records.clear();

@@ -1,23 +1,23 @@
-//! The quota `controller_mutation_rate` within one request: each partition that is created or deleted costs a token. The member
+//! The quota `controller_mutation_rate` (KIP-599) within one request: each partition that is created or deleted costs a token. The member
 //! that asks keeps the tokens between requests.
 
 use kafka_protocol::error::ResponseError;
 
-use super::refusal::Refusal;
 use super::steps::Progress;
-use crate::command::Terms;
+use crate::command::RequestOptions;
+use crate::error::ApiError;
 
 /// What a request has spent.
 pub(super) struct Mutations {
-    terms: Terms,
+    options: RequestOptions,
     count: u64,
     is_throttled: bool,
 }
 
 impl Mutations {
     /// With what the earlier steps have spent.
-    pub(super) fn new(terms: &Terms, progress: &Progress) -> Mutations {
-        Mutations { terms: terms.clone(), count: progress.report.mutations, is_throttled: progress.is_throttled }
+    pub(super) fn new(options: &RequestOptions, progress: &Progress) -> Mutations {
+        Mutations { options: options.clone(), count: progress.report.mutations, is_throttled: progress.is_throttled }
     }
 
     pub(super) fn save(&self, progress: &mut Progress) {
@@ -25,27 +25,27 @@ impl Mutations {
     }
 
     /// Pays for the partitions of one topic. As in Kafka, a client without debt can pay for any number.
-    pub(super) fn spend(&mut self, partitions: usize) -> Result<(), Refusal> {
-        if self.terms.rate <= 0.0 {
+    pub(super) fn spend(&mut self, partitions: usize) -> Result<(), ApiError> {
+        if self.options.rate <= 0.0 {
             return Ok(());
         }
-        if self.terms.is_strict && self.debt() > 0.0 {
+        if self.options.is_strict && self.debt() > 0.0 {
             self.is_throttled = true;
             let message = "The throttling quota has been exceeded.";
-            return Err(Refusal::new(ResponseError::ThrottlingQuotaExceeded, message));
+            return Err(ApiError::new(ResponseError::ThrottlingQuotaExceeded, message));
         }
         self.count += partitions as u64;
-        self.is_throttled = !self.terms.is_strict && self.debt() > 0.0;
+        self.is_throttled = !self.options.is_strict && self.debt() > 0.0;
         Ok(())
     }
 
     /// How long the client must wait until its debt is paid.
     #[allow(clippy::cast_possible_truncation, reason = "the cast saturates, and answers have no longer times")]
     pub(super) fn throttle_milliseconds(&self) -> i32 {
-        if self.is_throttled { (self.debt() / self.terms.rate * 1000.0).round() as i32 } else { 0 }
+        if self.is_throttled { (self.debt() / self.options.rate * 1000.0).round() as i32 } else { 0 }
     }
 
     fn debt(&self) -> f64 {
-        self.count as f64 - self.terms.tokens
+        self.count as f64 - self.options.tokens
     }
 }

@@ -1,4 +1,4 @@
-//! How a partition changes: its in-sync set, its eligible replicas, and the election of its leader.
+//! Changes of a partition: its in-sync replicas (ISR), its eligible leader replicas (ELR, KIP-966), and the election of its leader.
 //!
 //! Invariants, asserted in the tests of this crate and in the simulator: a leader is in the in-sync set after each change; a leader
 //! from outside both sets is elected only where unclean elections are allowed, or if it is the last known leader; epochs only rise.
@@ -29,7 +29,7 @@ pub(super) enum Election {
 
 /// Brokers whose state changes in the same step, which the tables don't show yet.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Moving {
+pub(super) struct BrokerTransition {
     /// It leaves: it can lead no partition.
     pub(super) leaving: Option<i32>,
     /// It leaves and may have lost records: it is not eligible as a leader either.
@@ -44,7 +44,7 @@ pub(super) struct Change<'c> {
     partition: &'c PartitionRecord,
     rules: TopicRules,
     pub(super) election: Election,
-    pub(super) moving: Moving,
+    pub(super) transition: BrokerTransition,
     pub(super) isr: Vec<i32>,
     pub(super) replicas: Vec<i32>,
     pub(super) removing: Vec<i32>,
@@ -63,7 +63,7 @@ impl<'c> Change<'c> {
             partition,
             rules: cluster.topic_rules(partition.topic_id),
             election: Election::Online,
-            moving: Moving::default(),
+            transition: BrokerTransition::default(),
             isr: partition.isr.clone(),
             replicas: partition.replicas.clone(),
             removing: partition.removing_replicas.clone(),
@@ -82,10 +82,10 @@ impl<'c> Change<'c> {
         self
     }
 
-    /// Takes the moving brokers out of the in-sync set.
-    pub(super) fn with_moving(mut self, moving: Moving) -> Change<'c> {
-        self.isr.retain(|&broker| Some(broker) != moving.leaving && Some(broker) != moving.unclean);
-        self.moving = moving;
+    /// Takes the leaving brokers out of the in-sync set.
+    pub(super) fn with_transition(mut self, transition: BrokerTransition) -> Change<'c> {
+        self.isr.retain(|&broker| Some(broker) != transition.leaving && Some(broker) != transition.unclean);
+        self.transition = transition;
         self
     }
 
@@ -159,7 +159,7 @@ impl<'c> Change<'c> {
         self.eligible.sort_unstable();
         self.eligible.dedup();
         // A replica that was removed has lost its records if it is added again.
-        let may_stay = |broker: &i32| self.replicas.contains(broker) && Some(*broker) != self.moving.unclean;
+        let may_stay = |broker: &i32| self.replicas.contains(broker) && Some(*broker) != self.transition.unclean;
         self.eligible.retain(|broker| !self.isr.contains(broker) && may_stay(broker));
     }
 
@@ -216,7 +216,7 @@ impl<'c> Change<'c> {
     }
 
     fn is_alive(&self, broker: i32) -> bool {
-        let Moving { leaving, unclean, coming } = self.moving;
+        let BrokerTransition { leaving, unclean, coming } = self.transition;
         Some(broker) != leaving
             && Some(broker) != unclean
             && (Some(broker) == coming || self.cluster.is_active(broker))

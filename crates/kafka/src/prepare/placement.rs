@@ -1,4 +1,4 @@
-//! Where the replicas of new partitions go: spread over racks and brokers, living brokers first.
+//! Rack-aware replica placement (KIP-36) for new partitions.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use state::Work;
 
 use super::Random;
 use super::cluster::Cluster;
-use super::refusal::Refusal;
+use crate::error::ApiError;
 
 /// Brokers that are sorted or placed in the time of reading a row.
 const BROKERS_PER_COST: u64 = 4;
@@ -56,7 +56,7 @@ pub(super) fn place(
     random: &mut Random,
     partitions: usize,
     replicas: usize,
-) -> Result<Vec<Vec<i32>>, Refusal> {
+) -> Result<Vec<Vec<i32>>, ApiError> {
     Work::add((cluster.brokers().len() + partitions * replicas.min(cluster.brokers().len())) as u64 / BROKERS_PER_COST);
     let mut racks: BTreeMap<Option<&str>, Rack> = BTreeMap::new();
     // A broker that stops gets nothing new. Once it has stopped, it is one of the fenced.
@@ -70,7 +70,7 @@ pub(super) fn place(
     let all = living + racks.iter().map(|rack| rack.fenced.brokers.len()).sum::<usize>();
     let refused = |cause: String| {
         let message = format!("Unable to replicate the partition {replicas} time(s): {cause}");
-        Err(Refusal::new(ResponseError::InvalidReplicationFactor, message))
+        Err(ApiError::new(ResponseError::InvalidReplicationFactor, message))
     };
     if living == 0 {
         return refused("All brokers are currently fenced.".to_owned());

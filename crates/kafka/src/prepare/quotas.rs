@@ -1,4 +1,4 @@
-//! Quotas of users, clients and addresses.
+//! Quotas of users, clients and addresses (KIP-546).
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -8,30 +8,30 @@ use kafka_protocol::messages::alter_client_quotas_request::EntryData as Wanted;
 use kafka_protocol::messages::alter_client_quotas_response::{EntityData, EntryData};
 use kafka_protocol::messages::{AlterClientQuotasRequest, AlterClientQuotasResponse};
 
-use super::refusal::{Refusal, outcome};
 use super::{Decision, NAME_BYTES_IN_RECORDS};
+use crate::error::{ApiError, outcome};
 use crate::records::{ClientQuotaRecord, QuotaEntity, Record};
 use crate::tables::quota_key;
 
 /// A quota, and the highest value if it has no fractions.
-type Known = (&'static str, Option<f64>);
+type QuotaSpec = (&'static str, Option<f64>);
 
 const LONG: Option<f64> = Some(i64::MAX as f64);
 const INT: Option<f64> = Some(i32::MAX as f64);
 
-const OF_CLIENTS: [Known; 4] = [
+const OF_CLIENTS: [QuotaSpec; 4] = [
     ("producer_byte_rate", LONG),
     ("consumer_byte_rate", LONG),
     ("request_percentage", None),
     ("controller_mutation_rate", None),
 ];
-const OF_ADDRESSES: [Known; 1] = [("connection_creation_rate", INT)];
+const OF_ADDRESSES: [QuotaSpec; 1] = [("connection_creation_rate", INT)];
 
 impl Decision<'_, '_> {
     pub(super) fn alter_quotas(
         &mut self,
         request: &AlterClientQuotasRequest,
-    ) -> Result<AlterClientQuotasResponse, Refusal> {
+    ) -> Result<AlterClientQuotasResponse, ApiError> {
         let mut answers = Vec::new();
         let mut seen = BTreeSet::new();
         for entry in &request.entries {
@@ -55,7 +55,7 @@ impl Decision<'_, '_> {
         Ok(AlterClientQuotasResponse::default().with_entries(answers))
     }
 
-    fn alter_quota(&self, wanted: &Wanted) -> Result<Vec<Record>, Refusal> {
+    fn alter_quota(&self, wanted: &Wanted) -> Result<Vec<Record>, ApiError> {
         let entity = entity(wanted);
         let known = known_keys(&entity)?;
         let name_bytes: usize = entity.iter().filter_map(|part| part.entity_name.as_ref()).map(String::len).sum();
@@ -89,8 +89,8 @@ impl Decision<'_, '_> {
     }
 }
 
-fn invalid(message: impl Into<String>) -> Refusal {
-    Refusal::new(ResponseError::InvalidRequest, message)
+fn invalid(message: impl Into<String>) -> ApiError {
+    ApiError::new(ResponseError::InvalidRequest, message)
 }
 
 fn entity(wanted: &Wanted) -> Vec<QuotaEntity> {
@@ -102,7 +102,7 @@ fn entity(wanted: &Wanted) -> Vec<QuotaEntity> {
 }
 
 /// The quotas that an entity can have.
-fn known_keys(entity: &[QuotaEntity]) -> Result<&'static [Known], Refusal> {
+fn known_keys(entity: &[QuotaEntity]) -> Result<&'static [QuotaSpec], ApiError> {
     for (place, part) in entity.iter().enumerate() {
         let kind = &*part.entity_type;
         if !matches!(kind, "user" | "client-id" | "ip") {
@@ -129,7 +129,7 @@ fn known_keys(entity: &[QuotaEntity]) -> Result<&'static [Known], Refusal> {
     }
 }
 
-fn check_value(known: &[Known], key: &str, value: f64) -> Result<(), Refusal> {
+fn check_value(known: &[QuotaSpec], key: &str, value: f64) -> Result<(), ApiError> {
     let Some((_, highest)) = known.iter().find(|(known, _)| *known == key) else {
         return Err(invalid(format!("Invalid configuration key {key}")));
     };

@@ -1,4 +1,4 @@
-//! Partitions move to other brokers: new replicas are added, and the old ones go once the new ones are in sync.
+//! Partition reassignment (KIP-455): new replicas are added, and the old ones go once the new ones are in sync.
 
 use std::collections::BTreeSet;
 
@@ -16,16 +16,16 @@ use kafka_protocol::messages::{
 };
 
 use super::partition::Change;
-use super::refusal::{Refusal, outcome, shown};
 use super::steps::Walk;
 use super::{Decision, RECORDS};
+use crate::error::{ApiError, outcome, shown};
 use crate::records::{PartitionChangeRecord, PartitionRecord};
 
 impl Decision<'_, '_> {
     pub(super) fn reassign(
         &mut self,
         request: &AlterPartitionReassignmentsRequest,
-    ) -> Result<AlterPartitionReassignmentsResponse, Refusal> {
+    ) -> Result<AlterPartitionReassignmentsResponse, ApiError> {
         let can_resize = request.allow_replication_factor_change;
         let wanted =
             request.topics.iter().flat_map(|topic| topic.partitions.iter().map(|wanted| (&topic.name, wanted)));
@@ -52,13 +52,13 @@ impl Decision<'_, '_> {
         topic: &str,
         wanted: &ReassignablePartition,
         can_resize: bool,
-    ) -> Result<Option<PartitionChangeRecord>, Refusal> {
+    ) -> Result<Option<PartitionChangeRecord>, ApiError> {
         let tables = self.cluster.tables;
         let index = wanted.partition_index;
         let partition = tables.topic_id(topic).and_then(|id| tables.partition(id, index));
         let partition = partition.ok_or_else(|| {
             let message = format!("Unable to find partition {}:{index}.", shown(topic));
-            Refusal::new(ResponseError::UnknownTopicOrPartition, message)
+            ApiError::new(ResponseError::UnknownTopicOrPartition, message)
         })?;
         match &wanted.replicas {
             None => self.cancel(&partition),
@@ -72,7 +72,7 @@ impl Decision<'_, '_> {
                         "The replication factor is changed from {present} to {}, which the request does not allow.",
                         replicas.len()
                     );
-                    return Err(Refusal::new(ResponseError::InvalidReplicationFactor, message));
+                    return Err(ApiError::new(ResponseError::InvalidReplicationFactor, message));
                 }
                 Ok(self.move_to(&partition, replicas))
             }
@@ -100,7 +100,7 @@ impl Decision<'_, '_> {
     }
 
     /// Back to the replicas from before.
-    fn cancel(&self, partition: &PartitionRecord) -> Result<Option<PartitionChangeRecord>, Refusal> {
+    fn cancel(&self, partition: &PartitionRecord) -> Result<Option<PartitionChangeRecord>, ApiError> {
         if !is_moving(partition) {
             return Err(ResponseError::NoReassignmentInProgress.into());
         }
@@ -114,7 +114,7 @@ impl Decision<'_, '_> {
             let first = first.filter(|_| self.cluster.topic_rules(partition.topic_id).unclean_elections);
             change.isr.push(first.ok_or_else(|| {
                 let message = "Unable to revert the assignment because it would require an unclean leader election.";
-                Refusal::new(ResponseError::InvalidReplicaAssignment, message)
+                ApiError::new(ResponseError::InvalidReplicaAssignment, message)
             })?);
         }
         Ok(change.build())
@@ -123,7 +123,7 @@ impl Decision<'_, '_> {
     pub(super) fn list_reassignments(
         &mut self,
         request: &ListPartitionReassignmentsRequest,
-    ) -> Result<ListPartitionReassignmentsResponse, Refusal> {
+    ) -> Result<ListPartitionReassignmentsResponse, ApiError> {
         let tables = self.cluster.tables;
         let ongoing = |partition: PartitionRecord| {
             let name = TopicName(tables.topic_name(partition.topic_id).unwrap_or_default().into());

@@ -1,4 +1,4 @@
-//! What a metadata record does to the tables. Brokers do the same with their own image of the cluster, so both always agree.
+//! Replay of metadata records onto the tables. Brokers do the same with their own image of the cluster, so both always agree.
 
 use std::ops::Bound;
 

@@ -1,4 +1,4 @@
-//! Passwords of users for SASL/SCRAM. Records hold keys that follow from a salted password, never the password.
+//! SCRAM credentials of users (KIP-554). Records hold keys that follow from a salted password, never the password.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use kafka_protocol::protocol::StrBytes;
 use ring::{digest, hmac};
 
 use super::Decision;
-use super::refusal::{Refusal, outcome};
+use crate::error::{ApiError, outcome};
 use crate::records::{Record, RemoveUserScramCredentialRecord, UserScramCredentialRecord};
 use crate::tables::{SCRAM, scram_key};
 
@@ -23,14 +23,14 @@ impl Decision<'_, '_> {
     pub(super) fn alter_credentials(
         &mut self,
         request: &AlterUserScramCredentialsRequest,
-    ) -> Result<AlterUserScramCredentialsResponse, Refusal> {
-        let mut altered: BTreeMap<StrBytes, Result<Record, Refusal>> = BTreeMap::new();
+    ) -> Result<AlterUserScramCredentialsResponse, ApiError> {
+        let mut altered: BTreeMap<StrBytes, Result<Record, ApiError>> = BTreeMap::new();
         let deletions =
             request.deletions.iter().map(|deletion| (&deletion.name, self.delete(&deletion.name, deletion.mechanism)));
         let upsertions = request.upsertions.iter().map(|wanted| (&wanted.name, upsert(wanted)));
         for (name, change) in deletions.chain(upsertions) {
             let message = "A user credential cannot be altered twice in the same request";
-            let twice = || Err(Refusal::new(ResponseError::DuplicateResource, message));
+            let twice = || Err(ApiError::new(ResponseError::DuplicateResource, message));
             altered.entry(name.clone()).and_modify(|change| *change = twice()).or_insert(change);
         }
         let mut results = Vec::new();
@@ -43,19 +43,19 @@ impl Decision<'_, '_> {
         Ok(AlterUserScramCredentialsResponse::default().with_results(results))
     }
 
-    fn delete(&self, name: &str, mechanism: i8) -> Result<Record, Refusal> {
+    fn delete(&self, name: &str, mechanism: i8) -> Result<Record, ApiError> {
         algorithms(name, mechanism)?;
         if self.cluster.tables.0.get(SCRAM, &scram_key(name, mechanism)).is_none() {
             let message = "Attempt to delete a user credential that does not exist";
-            return Err(Refusal::new(ResponseError::ResourceNotFound, message));
+            return Err(ApiError::new(ResponseError::ResourceNotFound, message));
         }
         Ok(RemoveUserScramCredentialRecord { name: name.to_owned(), mechanism }.into())
     }
 }
 
-fn upsert(wanted: &ScramCredentialUpsertion) -> Result<Record, Refusal> {
+fn upsert(wanted: &ScramCredentialUpsertion) -> Result<Record, ApiError> {
     let (digest, mac) = algorithms(&wanted.name, wanted.mechanism)?;
-    let refused = |message: &str| Err(Refusal::new(ResponseError::UnacceptableCredential, message));
+    let refused = |message: &str| Err(ApiError::new(ResponseError::UnacceptableCredential, message));
     if wanted.iterations < *ITERATIONS.start() {
         return refused("Too few iterations");
     }
@@ -75,13 +75,13 @@ fn upsert(wanted: &ScramCredentialUpsertion) -> Result<Record, Refusal> {
     Ok(credential.into())
 }
 
-fn algorithms(name: &str, mechanism: i8) -> Result<(&'static digest::Algorithm, hmac::Algorithm), Refusal> {
+fn algorithms(name: &str, mechanism: i8) -> Result<(&'static digest::Algorithm, hmac::Algorithm), ApiError> {
     if name.is_empty() {
-        return Err(Refusal::new(ResponseError::UnacceptableCredential, "Username must not be empty"));
+        return Err(ApiError::new(ResponseError::UnacceptableCredential, "Username must not be empty"));
     }
     match mechanism {
         SHA_256 => Ok((&digest::SHA256, hmac::HMAC_SHA256)),
         SHA_512 => Ok((&digest::SHA512, hmac::HMAC_SHA512)),
-        _ => Err(Refusal::new(ResponseError::UnsupportedSaslMechanism, "Unknown SCRAM mechanism")),
+        _ => Err(ApiError::new(ResponseError::UnsupportedSaslMechanism, "Unknown SCRAM mechanism")),
     }
 }

@@ -11,8 +11,8 @@ use kafka_protocol::protocol::{Decodable, Encodable};
 use state::Work;
 
 use super::Decision;
-use super::refusal::Refusal;
 use crate::command::Report;
+use crate::error::ApiError;
 use crate::records::fields::structure;
 use crate::records::{Field as _, Malformed, PartitionRecord};
 use crate::tables::{Tables, partition_key};
@@ -99,28 +99,28 @@ pub(super) fn distinct<'i, I, K: Ord>(items: &'i [I], key: impl Fn(&'i I) -> K) 
 impl Decision<'_, '_> {
     /// Writes the records so far, and tells whether the step is over. An atomic decision writes nothing before its end.
     pub(super) fn is_spent(&mut self) -> bool {
-        let Some(journal) = self.journal.as_mut().filter(|_| !self.is_atomic) else { return false };
-        self.records.drain(..).for_each(|record| journal.append(&record));
-        journal.is_spent()
+        let Some(writer) = self.writer.as_mut().filter(|_| !self.is_atomic) else { return false };
+        self.records.drain(..).for_each(|record| writer.append(&record));
+        writer.is_spent()
     }
 
     /// Ends the step. The error only leaves the decision: no client sees it.
-    pub(super) fn pause(&mut self) -> Refusal {
+    pub(super) fn pause(&mut self) -> ApiError {
         self.is_paused = true;
         ResponseError::RequestTimedOut.into()
     }
 
     /// The tables with the writes of this step. `cluster.tables` are those at its beginning.
     pub(super) fn written(&self) -> Tables<'_> {
-        self.journal.as_ref().map_or(self.cluster.tables, |journal| Tables(journal.transaction.state()))
+        self.writer.as_ref().map_or(self.cluster.tables, |writer| Tables(writer.transaction.state()))
     }
 
     /// Runs `work` with the key at which its last step ended, unless it is done.
     pub(super) fn once(
         &mut self,
         walk: Walk,
-        work: impl FnOnce(&mut Self, &mut Vec<u8>) -> Result<(), Refusal>,
-    ) -> Result<(), Refusal> {
+        work: impl FnOnce(&mut Self, &mut Vec<u8>) -> Result<(), ApiError>,
+    ) -> Result<(), ApiError> {
         if self.progress.done.contains(&(walk as u8)) {
             return Ok(());
         }
@@ -140,7 +140,7 @@ impl Decision<'_, '_> {
         &mut self,
         walk: Walk,
         visit: impl FnMut(&mut Self, PartitionRecord) -> bool,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ApiError> {
         self.once(walk, |decision, key| decision.walk_from(&[], key, visit))
     }
 
@@ -150,7 +150,7 @@ impl Decision<'_, '_> {
         prefix: &[u8],
         key: &mut Vec<u8>,
         mut visit: impl FnMut(&mut Self, PartitionRecord) -> bool,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ApiError> {
         loop {
             let chunk = self.written().partitions_behind(prefix, key, CHUNK);
             let is_last = chunk.len() < CHUNK;
@@ -175,7 +175,7 @@ impl Decision<'_, '_> {
         &mut self,
         items: impl Iterator<Item = I>,
         mut decide: impl FnMut(&mut Self, I) -> Option<R>,
-    ) -> Result<Vec<R>, Refusal> {
+    ) -> Result<Vec<R>, ApiError> {
         let mut items = items.skip(usize::try_from(self.progress.items).unwrap_or(usize::MAX)).peekable();
         while let Some(item) = items.next() {
             self.progress.items += 1;
@@ -187,7 +187,7 @@ impl Decision<'_, '_> {
                     "The answer has more than {RESULT_BYTES} bytes: name fewer items. The first {} may have taken effect.",
                     self.progress.items
                 );
-                return Err(Refusal::new(ResponseError::PolicyViolation, message));
+                return Err(ApiError::new(ResponseError::PolicyViolation, message));
             }
             if items.peek().is_some() && self.is_spent() {
                 return Err(self.pause());

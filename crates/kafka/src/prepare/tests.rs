@@ -17,8 +17,8 @@ use uuid::Uuid;
 
 use super::*;
 use crate::records::{NO_LEADER, PartitionRecord, decode_batch};
-use crate::snapshot::{for_each_record, snapshot};
 use crate::tables::SETTINGS;
+use crate::tables::snapshot::{for_each_record, snapshot};
 use crate::testing::requests::create_topic;
 use crate::testing::{Leader, decoded, directory, encoded, heartbeat, registration};
 

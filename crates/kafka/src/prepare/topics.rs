@@ -1,4 +1,4 @@
-//! Topics come, grow and go.
+//! CreateTopics, CreatePartitions (KIP-195) and DeleteTopics, with topic IDs (KIP-516).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,9 +17,9 @@ use uuid::Uuid;
 use super::authorize::{Operation, TOPIC};
 use super::configs::{Resource, Setting};
 use super::placement::place;
-use super::refusal::{Refusal, outcome};
 use super::steps::distinct;
 use super::{Decision, RECORDS, cluster};
+use crate::error::{ApiError, outcome};
 use crate::records::{PartitionRecord, Record, RemoveTopicRecord, TopicRecord};
 
 /// The metadata log itself. Nobody creates it.
@@ -34,7 +34,7 @@ const BY_DEFAULT: i32 = -1;
 const KNOWS_DISABLED_DELETION: i16 = 3;
 
 impl Decision<'_, '_> {
-    pub(super) fn create_topics(&mut self, request: &CreateTopicsRequest) -> Result<CreateTopicsResponse, Refusal> {
+    pub(super) fn create_topics(&mut self, request: &CreateTopicsRequest) -> Result<CreateTopicsResponse, ApiError> {
         let partitions = self.check_partitions(request.topics.iter().map(|topic| match topic.num_partitions {
             _ if !topic.assignments.is_empty() => topic.assignments.len() as i64,
             BY_DEFAULT => self.cluster.rules.partitions.into(),
@@ -49,12 +49,12 @@ impl Decision<'_, '_> {
         let answers = self.each(topics, |decision, (topic, is_repeated)| {
             let allowed = may_create_all || decision.demand(Operation::Create, TOPIC, &topic.name);
             let created = match () {
-                () if is_repeated => Err(Refusal::new(ResponseError::InvalidRequest, "Duplicate topic name.")),
+                () if is_repeated => Err(ApiError::new(ResponseError::InvalidRequest, "Duplicate topic name.")),
                 () if *topic.name.0 == *METADATA_TOPIC => {
                     let message = format!("Creation of internal topic {METADATA_TOPIC} is prohibited.");
-                    Err(Refusal::new(ResponseError::InvalidRequest, message))
+                    Err(ApiError::new(ResponseError::InvalidRequest, message))
                 }
-                () if !allowed => Err(Refusal::new(ResponseError::TopicAuthorizationFailed, "Authorization failed.")),
+                () if !allowed => Err(ApiError::new(ResponseError::TopicAuthorizationFailed, "Authorization failed.")),
                 () => decision.check_new_name(&topic.name).and_then(|()| decision.create_topic(topic)),
             };
             if request.validate_only {
@@ -69,19 +69,19 @@ impl Decision<'_, '_> {
             .with_throttle_time_ms(self.mutations.throttle_milliseconds()))
     }
 
-    fn check_new_name(&self, name: &str) -> Result<(), Refusal> {
+    fn check_new_name(&self, name: &str) -> Result<(), ApiError> {
         if self.cluster.tables.topic_id(name).is_some() {
-            return Err(Refusal::new(ResponseError::TopicAlreadyExists, format!("Topic '{name}' already exists.")));
+            return Err(ApiError::new(ResponseError::TopicAlreadyExists, format!("Topic '{name}' already exists.")));
         }
         check_name(name)?;
         // Metrics could not tell such names apart: dots and underscores are one character there.
         self.cluster.tables.topic_alike(name).map_or(Ok(()), |other| {
             let message = format!("Topic '{name}' collides with existing topic: {other}");
-            Err(Refusal::new(ResponseError::InvalidTopicException, message))
+            Err(ApiError::new(ResponseError::InvalidTopicException, message))
         })
     }
 
-    fn create_topic(&mut self, topic: &CreatableTopic) -> Result<CreatableTopicResult, Refusal> {
+    fn create_topic(&mut self, topic: &CreatableTopic) -> Result<CreatableTopicResult, ApiError> {
         let settings = topic.configs.iter().map(|setting| Setting {
             name: setting.name.to_string(),
             value: setting.value.as_ref().map(ToString::to_string),
@@ -108,18 +108,18 @@ impl Decision<'_, '_> {
         Ok(answer)
     }
 
-    fn new_partitions(&mut self, topic: &CreatableTopic) -> Result<Vec<PartitionRecord>, Refusal> {
+    fn new_partitions(&mut self, topic: &CreatableTopic) -> Result<Vec<PartitionRecord>, ApiError> {
         if !topic.assignments.is_empty() {
             return self.assigned_partitions(topic);
         }
         let (partitions, replicas) = (topic.num_partitions, topic.replication_factor);
         if replicas == 0 || i32::from(replicas) < BY_DEFAULT {
             let message = "Replication factor must be larger than 0, or -1 to use the default value.";
-            return Err(Refusal::new(ResponseError::InvalidReplicationFactor, message));
+            return Err(ApiError::new(ResponseError::InvalidReplicationFactor, message));
         }
         if partitions == 0 || partitions < BY_DEFAULT {
             let message = "Number of partitions was set to an invalid non-positive value.";
-            return Err(Refusal::new(ResponseError::InvalidPartitions, message));
+            return Err(ApiError::new(ResponseError::InvalidPartitions, message));
         }
         let rules = self.cluster.rules;
         let partitions = usize::try_from(partitions).unwrap_or(rules.partitions as usize);
@@ -129,10 +129,10 @@ impl Decision<'_, '_> {
     }
 
     /// Partitions whose replicas the client chose.
-    fn assigned_partitions(&self, topic: &CreatableTopic) -> Result<Vec<PartitionRecord>, Refusal> {
+    fn assigned_partitions(&self, topic: &CreatableTopic) -> Result<Vec<PartitionRecord>, ApiError> {
         if i32::from(topic.replication_factor) != BY_DEFAULT || topic.num_partitions != BY_DEFAULT {
             let message = "With a manual partition assignment, numPartitions and replication factor must be -1.";
-            return Err(Refusal::new(ResponseError::InvalidRequest, message));
+            return Err(ApiError::new(ResponseError::InvalidRequest, message));
         }
         let mut assigned = BTreeMap::new();
         let mut replicas = None;
@@ -142,12 +142,12 @@ impl Decision<'_, '_> {
             replicas = Some(brokers.len());
             if assigned.insert(index, brokers).is_some() {
                 let message = format!("Found multiple manual partition assignments for partition {index}");
-                return Err(Refusal::new(ResponseError::InvalidReplicaAssignment, message));
+                return Err(ApiError::new(ResponseError::InvalidReplicaAssignment, message));
             }
         }
         if !assigned.keys().copied().eq(0..i32::try_from(assigned.len()).unwrap_or(i32::MAX)) {
             let message = "partitions should be a consecutive 0-based integer sequence";
-            return Err(Refusal::new(ResponseError::InvalidReplicaAssignment, message));
+            return Err(ApiError::new(ResponseError::InvalidReplicaAssignment, message));
         }
         self.partitions_on(0, assigned.into_values().collect(), ResponseError::InvalidReplicaAssignment)
     }
@@ -158,13 +158,13 @@ impl Decision<'_, '_> {
         first: i32,
         placed: Vec<Vec<i32>>,
         error: ResponseError,
-    ) -> Result<Vec<PartitionRecord>, Refusal> {
+    ) -> Result<Vec<PartitionRecord>, ApiError> {
         let partitions = (first..).zip(placed).map(|(partition_id, replicas)| {
             let isr: Vec<i32> = replicas.iter().copied().filter(|&broker| self.cluster.is_active(broker)).collect();
             let leader = *isr.first().ok_or_else(|| {
                 let message =
                     format!("All brokers of partition {partition_id} are currently fenced or in controlled shutdown.");
-                Refusal::new(error, message)
+                ApiError::new(error, message)
             })?;
             let directories = self.cluster.default_directories(&replicas);
             Ok(PartitionRecord { partition_id, replicas, isr, leader, directories, ..PartitionRecord::default() })
@@ -173,9 +173,9 @@ impl Decision<'_, '_> {
     }
 
     /// The brokers that a client chose for a partition: registered, each once, and as many as for the other partitions.
-    pub(super) fn check_assignment(&self, brokers: &[BrokerId], replicas: Option<usize>) -> Result<Vec<i32>, Refusal> {
+    pub(super) fn check_assignment(&self, brokers: &[BrokerId], replicas: Option<usize>) -> Result<Vec<i32>, ApiError> {
         let brokers: Vec<i32> = brokers.iter().map(|broker| broker.0).collect();
-        let refused = |message: String| Err(Refusal::new(ResponseError::InvalidReplicaAssignment, message));
+        let refused = |message: String| Err(ApiError::new(ResponseError::InvalidReplicaAssignment, message));
         if brokers.is_empty() {
             return refused("The manual partition assignment includes an empty replica list.".to_owned());
         }
@@ -204,7 +204,7 @@ impl Decision<'_, '_> {
     pub(super) fn create_partitions(
         &mut self,
         request: &CreatePartitionsRequest,
-    ) -> Result<CreatePartitionsResponse, Refusal> {
+    ) -> Result<CreatePartitionsResponse, ApiError> {
         // Later steps would count without the partitions of the earlier ones, and read all topics again.
         if self.progress.items == 0 {
             self.check_partitions(request.topics.iter().map(|topic| {
@@ -215,7 +215,7 @@ impl Decision<'_, '_> {
         }
         let answers = self.each(distinct(&request.topics, |topic| &topic.name), |decision, (topic, is_repeated)| {
             let created = if is_repeated {
-                Err(Refusal::new(ResponseError::InvalidRequest, "Duplicate topic name."))
+                Err(ApiError::new(ResponseError::InvalidRequest, "Duplicate topic name."))
             } else if decision.demand(Operation::Alter, TOPIC, &topic.name) {
                 decision.add_partitions(topic)
             } else {
@@ -233,7 +233,7 @@ impl Decision<'_, '_> {
             .with_throttle_time_ms(self.mutations.throttle_milliseconds()))
     }
 
-    fn add_partitions(&mut self, topic: &CreatePartitionsTopic) -> Result<Vec<PartitionRecord>, Refusal> {
+    fn add_partitions(&mut self, topic: &CreatePartitionsTopic) -> Result<Vec<PartitionRecord>, ApiError> {
         let tables = self.cluster.tables;
         let topic_id = tables.topic_id(&topic.name).ok_or(ResponseError::UnknownTopicOrPartition)?;
         let present = i32::try_from(tables.partition_count(topic_id)).unwrap_or(i32::MAX);
@@ -243,7 +243,7 @@ impl Decision<'_, '_> {
                 "The topic {} currently has {present} partition(s); {} would not be an increase.",
                 *topic.name, topic.count
             );
-            Refusal::new(ResponseError::InvalidPartitions, message)
+            ApiError::new(ResponseError::InvalidPartitions, message)
         })?;
         // The topic may have been created or replaced since the first step.
         self.check_partitions([additional as i64].into_iter())?;
@@ -258,7 +258,7 @@ impl Decision<'_, '_> {
                     "Attempted to add {additional} additional partition(s), but only {} assignment(s) were specified.",
                     assignments.len()
                 );
-                return Err(Refusal::new(ResponseError::InvalidReplicaAssignment, message));
+                return Err(ApiError::new(ResponseError::InvalidReplicaAssignment, message));
             }
             Some(assignments) => {
                 let assigned =
@@ -271,20 +271,20 @@ impl Decision<'_, '_> {
         Ok(partitions.into_iter().map(|partition| PartitionRecord { topic_id, ..partition }).collect())
     }
 
-    fn check_partitions(&self, counts: impl Iterator<Item = i64>) -> Result<usize, Refusal> {
+    fn check_partitions(&self, counts: impl Iterator<Item = i64>) -> Result<usize, ApiError> {
         let partitions: i64 = counts.sum();
         if let Ok(partitions @ ..=RECORDS) = usize::try_from(partitions) {
             return Ok(partitions);
         }
         let message = format!("The request creates {partitions} partitions: the limit is {RECORDS} at a time.");
-        Err(Refusal::new(ResponseError::PolicyViolation, message))
+        Err(ApiError::new(ResponseError::PolicyViolation, message))
     }
 
-    pub(super) fn delete_topics(&mut self, request: &DeleteTopicsRequest) -> Result<DeleteTopicsResponse, Refusal> {
+    pub(super) fn delete_topics(&mut self, request: &DeleteTopicsRequest) -> Result<DeleteTopicsResponse, ApiError> {
         if !self.cluster.rules.delete_topics {
             let is_known = self.request.version >= KNOWS_DISABLED_DELETION;
             let error = if is_known { ResponseError::TopicDeletionDisabled } else { ResponseError::InvalidRequest };
-            return Err(Refusal::new(error, "Topic deletion is disabled."));
+            return Err(ApiError::new(error, "Topic deletion is disabled."));
         }
         // Old clients send names alone.
         let by_name = request.topic_names.iter().map(|name| (Some(name.clone()), Uuid::nil()));
@@ -299,7 +299,7 @@ impl Decision<'_, '_> {
         let distinct = wanted.iter().filter(|wanted| answered.insert(*wanted));
         let answers = self.each(distinct, |decision, (name, id)| {
             let text = name.as_ref().map(|name| &*name.0);
-            let refused = |message: &str| Err(Refusal::new(ResponseError::InvalidRequest, message));
+            let refused = |message: &str| Err(ApiError::new(ResponseError::InvalidRequest, message));
             let found = match (name, id.is_nil()) {
                 (None, true) => refused("Neither topic name nor id were specified."),
                 (Some(_), false) => refused("You may not specify both topic name and topic id."),
@@ -335,7 +335,7 @@ impl Decision<'_, '_> {
             .with_throttle_time_ms(self.mutations.throttle_milliseconds()))
     }
 
-    fn deletable_by_name(&self, name: &TopicName) -> Result<(TopicName, Uuid), Refusal> {
+    fn deletable_by_name(&self, name: &TopicName) -> Result<(TopicName, Uuid), ApiError> {
         let may_delete = self.may_delete(name);
         if !may_delete && !self.is_allowed(Operation::Describe, TOPIC, name) {
             return Err(ResponseError::TopicAuthorizationFailed.into());
@@ -344,7 +344,7 @@ impl Decision<'_, '_> {
         if may_delete { Ok((name.clone(), id)) } else { Err(ResponseError::TopicAuthorizationFailed.into()) }
     }
 
-    fn deletable_by_id(&self, id: Uuid) -> Result<(TopicName, Uuid), Refusal> {
+    fn deletable_by_id(&self, id: Uuid) -> Result<(TopicName, Uuid), ApiError> {
         let name = self.cluster.tables.topic_name(id).ok_or(ResponseError::UnknownTopicId)?;
         if !self.may_delete(&name) {
             return Err(ResponseError::TopicAuthorizationFailed.into());
@@ -357,14 +357,14 @@ impl Decision<'_, '_> {
     }
 
     /// The settings of a new topic as records.
-    fn configs_of_new_topic(&self, name: &str, settings: Vec<Setting>) -> Result<Vec<Record>, Refusal> {
+    fn configs_of_new_topic(&self, name: &str, settings: Vec<Setting>) -> Result<Vec<Record>, ApiError> {
         let resource = Resource { kind: cluster::TOPIC, name: name.to_owned() };
         self.set_configs(&resource, settings, true)
     }
 }
 
 /// Whether a topic can have this name.
-pub(super) fn check_name(name: &str) -> Result<(), Refusal> {
+pub(super) fn check_name(name: &str) -> Result<(), ApiError> {
     let cause = match name {
         "" => "the empty string is not allowed".to_owned(),
         "." | ".." => "'.' or '..' is not allowed".to_owned(),
@@ -376,5 +376,5 @@ pub(super) fn check_name(name: &str) -> Result<(), Refusal> {
         }
         _ => return Ok(()),
     };
-    Err(Refusal::new(ResponseError::InvalidTopicException, format!("Topic name is invalid: {cause}")))
+    Err(ApiError::new(ResponseError::InvalidTopicException, format!("Topic name is invalid: {cause}")))
 }

@@ -1,4 +1,4 @@
-//! Batches of records with magic number 2, uncompressed: the form in which brokers read the metadata log.
+//! Batches of records with magic number 2 (KIP-98), uncompressed: the form in which brokers read the metadata log.
 
 use bytes::Bytes;
 

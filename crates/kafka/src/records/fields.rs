@@ -1,4 +1,4 @@
-//! How Kafka lays fields out in flexible messages: compact lengths, and tagged fields at the end of each structure.
+//! The encoding of fields in flexible versions (KIP-482): compact lengths, and tagged fields at the end of each structure.
 //!
 //! Input may be any bytes. No length in it takes memory beyond the input's own size.
 

@@ -1,4 +1,4 @@
-//! Metadata records: what brokers read in the metadata log, and what the tables are made of.
+//! Metadata records (KIP-631): the content of the metadata log, and of the tables.
 //!
 //! `kafka-protocol` has the control records and all requests, but not these.
 

@@ -10,37 +10,37 @@ use server::{Connection, wait_for_shutdown};
 use tokio::sync::watch::Receiver;
 use tracing::{debug, warn};
 
-use super::epoch::found;
-use super::front::Front;
+use super::epoch::bootstrap_log;
 use super::login::log_in;
 use super::quorum::api_versions;
-use super::requests::{Caller, answer, read_frame};
+use super::requests::{ClientInfo, answer, read_frame};
+use super::shared::Shared;
 use super::transport::{Limit, Received, Transport};
 use crate::settings::Settings;
 use crate::wire::{Frame, FrameError, answer_too_new};
 
 /// Serves a client until it leaves, sends bytes that are no request, or the member stops.
-pub(super) async fn serve(front: Arc<Front>, connection: Connection, shutdown: Receiver<bool>) {
+pub(super) async fn serve(shared: Arc<Shared>, connection: Connection, shutdown: Receiver<bool>) {
     let client = connection.client;
-    if !server::wait_until_caught_up(client, &front.member, &shutdown).await {
+    if !server::wait_until_caught_up(client, &shared.member, &shutdown).await {
         return;
     }
-    if let Err(error) = serve_until_closed(&front, connection, shutdown).await {
+    if let Err(error) = serve_until_closed(&shared, connection, shutdown).await {
         debug!(%client, %error, "connection lost");
     }
 }
 
-async fn serve_until_closed(front: &Arc<Front>, connection: Connection, shutdown: Receiver<bool>) -> io::Result<()> {
+async fn serve_until_closed(shared: &Arc<Shared>, connection: Connection, shutdown: Receiver<bool>) -> io::Result<()> {
     let client = connection.client;
-    let Some(mut caller) = Caller::new(front, &connection) else { return Ok(()) };
-    let mut transport = Transport::new(connection, caller.member.share().clone(), front.settings.transfer_timeout);
-    if let Some(users) = &front.access.users {
+    let Some(mut caller) = ClientInfo::new(shared, &connection) else { return Ok(()) };
+    let mut transport = Transport::new(connection, caller.member.share().clone(), shared.settings.transfer_timeout);
+    if let Some(users) = &shared.auth.users {
         // The first broker may be one of the first users, which come with the log.
-        if !front.access.first_users.is_empty() && front.quorum().is_none() {
-            found(front).await;
+        if !shared.auth.first_users.is_empty() && shared.quorum().is_none() {
+            bootstrap_log(shared).await;
         }
         let user = tokio::select! {
-            user = log_in(front, users, &mut transport) => user?,
+            user = log_in(shared, users, &mut transport) => user?,
             () = wait_for_shutdown(shutdown.clone()) => None,
         };
         let Some(user) = user else { return Ok(()) };
@@ -48,16 +48,16 @@ async fn serve_until_closed(front: &Arc<Front>, connection: Connection, shutdown
     }
     loop {
         let received = tokio::select! {
-            received = transport.receive(|key| limit(&front.settings, key)) => received?,
+            received = transport.receive(|key| limit(&shared.settings, key)) => received?,
             () = wait_for_shutdown(shutdown.clone()) => None,
         };
         let Some(Received { key, bytes, mut held }) = received else { return Ok(()) };
         let answered = {
             let answered = async {
-                held.take_place(&front.places, key, bytes.len()).await;
-                match understand(front, bytes, client).await? {
+                held.acquire_permit(&shared.pools, key, bytes.len()).await;
+                match parse_request(shared, bytes, client).await? {
                     Ok(frame) => {
-                        answer(front, &mut caller, &frame, &mut held).await.map(|body| (frame.answer(&[]), body))
+                        answer(shared, &mut caller, &frame, &mut held).await.map(|body| (frame.answer(&[]), body))
                     }
                     Err(answer) => Some((answer, Bytes::new())),
                 }
@@ -89,10 +89,10 @@ fn limit(settings: &Settings, key: Option<ApiKey>) -> Limit {
 }
 
 /// The request in these bytes, or the answer for a client that is too new. `None`: they are none, and the connection closes.
-pub(super) async fn understand(front: &Front, bytes: Bytes, client: SocketAddr) -> Option<Result<Frame, Bytes>> {
+pub(super) async fn parse_request(shared: &Shared, bytes: Bytes, client: SocketAddr) -> Option<Result<Frame, Bytes>> {
     match read_frame(bytes).await {
         Ok(frame) => Some(Ok(frame)),
-        Err(FrameError::TooNew { correlation_id }) => answer_too_new(correlation_id, api_versions(front)).map(Err),
+        Err(FrameError::TooNew { correlation_id }) => answer_too_new(correlation_id, api_versions(shared)).map(Err),
         Err(error) => {
             warn!(%client, "connection closed: {error}");
             None

@@ -1,4 +1,4 @@
-//! The metadata log as brokers read it: whole batches of committed records, or a snapshot where the log begins later.
+//! Fetch of the metadata log by brokers, the observers of KIP-595: whole batches of committed records, or a snapshot where the log begins later.
 
 use std::time::{Duration, Instant};
 
@@ -13,9 +13,9 @@ use tokio::time::sleep_until;
 use tracing::error;
 use uuid::Uuid;
 
-use super::epoch::found;
-use super::front::{Front, Observer, endpoint};
-use super::memory::Held;
+use super::epoch::bootstrap_log;
+use super::memory::RequestMemory;
+use super::shared::{Observer, Shared, endpoint};
 use crate::tables::{LOG, Quorum, Tables};
 
 /// The only topic of a controller.
@@ -40,12 +40,12 @@ enum Position {
 }
 
 /// Answers a fetch, once there are records or its time is over.
-pub(super) async fn fetch(front: &Front, request: &FetchRequest, held: &mut Held) -> FetchResponse {
+pub(super) async fn fetch(shared: &Shared, request: &FetchRequest, held: &mut RequestMemory) -> FetchResponse {
     let refused = |error: ResponseError| FetchResponse::default().with_error_code(error.code());
-    if front.quorum().is_none() {
-        found(front).await;
+    if shared.quorum().is_none() {
+        bootstrap_log(shared).await;
     }
-    let quorum = front.quorum();
+    let quorum = shared.quorum();
     if let (Some(named), Some(quorum)) = (&request.cluster_id, &quorum)
         && **named != *quorum.cluster_id
     {
@@ -54,13 +54,13 @@ pub(super) async fn fetch(front: &Front, request: &FetchRequest, held: &mut Held
     let [topic] = &request.topics[..] else { return refused(ResponseError::InvalidRequest) };
     let [partition] = &topic.partitions[..] else { return refused(ResponseError::InvalidRequest) };
     let (data, quorum) = if topic.topic_id == METADATA_TOPIC_ID && partition.partition == 0 {
-        read(front, request, partition, held).await
+        read(shared, request, partition, held).await
     } else {
         let unknown = PartitionData::default().with_error_code(ResponseError::UnknownTopicId.code());
         (unknown.with_high_watermark(-1), quorum)
     };
     let data = data.with_partition_index(partition.partition);
-    let leader = quorum.as_ref().and_then(|quorum| front.leader_of(quorum));
+    let leader = quorum.as_ref().and_then(|quorum| shared.leader_of(quorum));
     let topic = FetchableTopicResponse::default().with_topic_id(topic.topic_id).with_partitions(vec![data]);
     let endpoints = leader.and_then(endpoint);
     FetchResponse::default().with_responses(vec![topic]).with_node_endpoints(endpoints.into_iter().collect())
@@ -72,26 +72,26 @@ pub(super) fn broker_of(request: &FetchRequest) -> i32 {
 }
 
 async fn read(
-    front: &Front,
+    shared: &Shared,
     request: &FetchRequest,
     partition: &FetchPartition,
-    held: &mut Held,
+    held: &mut RequestMemory,
 ) -> (PartitionData, Option<Quorum>) {
     let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)).min(LONGEST_WAIT);
     let deadline = tokio::time::Instant::now() + wait;
-    let mut active = front.active.subscribe();
-    let mailbox = front.member.mailbox().without_large_values();
+    let mut active = shared.active.subscribe();
+    let mailbox = shared.member.mailbox().without_large_values();
     loop {
         // Set before each look, because the watch may have lost its place.
         mailbox.watch(LOG, Interest::Prefix(Bytes::new()), 0);
-        let view = front.member.view();
+        let view = shared.member.view();
         let tables = Tables(&view);
         let Some(quorum) = tables.quorum() else {
             return (refusal(ResponseError::NotLeaderOrFollower, -1, 0), None);
         };
-        let leader = front.leader_of(&quorum).map_or(-1, |leader| leader.id);
+        let leader = shared.leader_of(&quorum).map_or(-1, |leader| leader.id);
         let error = match partition.current_leader_epoch {
-            _ if !front.is_active() => Some(ResponseError::NotLeaderOrFollower),
+            _ if !shared.is_active() => Some(ResponseError::NotLeaderOrFollower),
             epoch if epoch < quorum.epoch => Some(ResponseError::FencedLeaderEpoch),
             epoch if epoch > quorum.epoch => Some(ResponseError::UnknownLeaderEpoch),
             _ => None,
@@ -106,14 +106,14 @@ async fn read(
             .with_records(Some(Bytes::new()));
         let answer = match position(tables, &quorum, partition.fetch_offset, partition.last_fetched_epoch) {
             Position::Agrees => {
-                note(front, request, partition, &quorum);
+                note(shared, request, partition, &quorum);
                 let batches = batches(tables, partition.fetch_offset, request.max_bytes);
                 // A waiting fetch keeps no old state in memory.
                 drop(view);
                 if batches.is_empty() && tokio::time::Instant::now() < deadline {
                     tokio::select! {
                         _ = mailbox.recv() => {}
-                        // The sender lives in `front`.
+                        // The sender lives in `shared`.
                         _ = active.wait_for(|active| !active) => {}
                         () = sleep_until(deadline) => {}
                     }
@@ -123,7 +123,7 @@ async fn read(
                 held.make_room(2 * batches.iter().map(Bytes::len).sum::<usize>()).await;
                 answer.with_records(Some(batches.concat().into()))
             }
-            Position::Behind => match front.snapshots.newest(&front.member, quorum.start_offset).await {
+            Position::Behind => match shared.snapshots.newest(&shared.member, quorum.start_offset).await {
                 Some(id) => {
                     answer.with_snapshot_id(SnapshotId::default().with_end_offset(id.end_offset).with_epoch(id.epoch))
                 }
@@ -189,13 +189,13 @@ fn batches(tables: Tables<'_>, offset: i64, most_bytes: i32) -> Vec<Bytes> {
 }
 
 /// Remembers what a registered broker has, for DescribeQuorum.
-fn note(front: &Front, request: &FetchRequest, partition: &FetchPartition, quorum: &Quorum) {
+fn note(shared: &Shared, request: &FetchRequest, partition: &FetchPartition, quorum: &Quorum) {
     let broker = broker_of(request);
-    if Tables(&front.member.view()).broker(broker).is_none() {
+    if Tables(&shared.member.view()).broker(broker).is_none() {
         return;
     }
     let now = Instant::now();
-    let mut observers = front.observers();
+    let mut observers = shared.observers();
     let before = observers.get(&broker);
     let last_caught_up =
         before.and_then(|before| before.last_caught_up).filter(|_| partition.fetch_offset < quorum.end_offset);

@@ -1,4 +1,4 @@
-//! The beginning of a connection on a port with SASL: the client learns the versions, chooses a mechanism, and proves
+//! The SASL handshake (KIP-43, KIP-152): the client learns the versions, chooses a mechanism, and proves
 //! its password. Anything else closes the connection.
 
 use std::io;
@@ -16,13 +16,13 @@ use ring::rand::{SecureRandom as _, SystemRandom};
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
-use super::connection::understand;
-use super::front::Front;
+use super::connection::parse_request;
 use super::quorum::api_versions;
 use super::requests::body;
+use super::shared::Shared;
 use super::transport::{Limit, Transport};
+use crate::auth::sasl::{Exchange, Hash, MECHANISMS, Step, Users};
 use crate::records::UserScramCredentialRecord;
-use crate::sasl::{Exchange, Hash, MECHANISMS, Step, Users};
 use crate::tables::{SCRAM, read_row, scram_key};
 use crate::wire::{Frame, encode};
 
@@ -30,7 +30,7 @@ use crate::wire::{Frame, encode};
 const LIMIT: Limit = ("the limit before authentication", 64 << 10);
 
 /// How long a login may take, as long as a TLS handshake.
-const PATIENCE: Duration = Duration::from_secs(10);
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The pause before the end of a connection whose login failed (`connection.failed.authentication.delay.ms`). Clients try again at once.
 const FAILURE_PAUSE: Duration = Duration::from_millis(100);
@@ -46,19 +46,19 @@ enum Next {
 
 /// The login of one client.
 struct Login<'f> {
-    front: &'f Front,
+    shared: &'f Shared,
     users: &'f Users,
     /// The mechanism and how far it is, once the client has chosen it.
     exchange: Option<(&'static str, Exchange)>,
 }
 
 /// The user at the other end. `None`: the connection closes.
-pub(super) async fn log_in(front: &Front, users: &Users, transport: &mut Transport) -> io::Result<Option<String>> {
+pub(super) async fn log_in(shared: &Shared, users: &Users, transport: &mut Transport) -> io::Result<Option<String>> {
     let client = transport.client;
-    let mut login = Login { front, users, exchange: None };
-    let proven = timeout(PATIENCE, login.run(transport)).await;
+    let mut login = Login { shared, users, exchange: None };
+    let proven = timeout(LOGIN_TIMEOUT, login.run(transport)).await;
     proven.unwrap_or_else(|_| {
-        info!(%client, "connection closed: authentication timed out after {PATIENCE:?}");
+        info!(%client, "connection closed: authentication timed out after {LOGIN_TIMEOUT:?}");
         Ok(None)
     })
 }
@@ -69,8 +69,8 @@ impl Login<'_> {
         loop {
             let Some(mut request) = transport.receive(|_| LIMIT).await? else { return Ok(None) };
             // The request is read as a broker's: a tool's request ends the connection here.
-            request.held.take_place(&self.front.places, None, request.bytes.len()).await;
-            let next = match understand(self.front, request.bytes, client).await {
+            request.held.acquire_permit(&self.shared.pools, None, request.bytes.len()).await;
+            let next = match parse_request(self.shared, request.bytes, client).await {
                 Some(Ok(frame)) => self.take(&frame),
                 Some(Err(answer)) => Some(Next::Answer(answer)),
                 None => None,
@@ -100,7 +100,7 @@ impl Login<'_> {
         match (frame.key, self.exchange.take()) {
             (ApiKey::ApiVersions, exchange) => {
                 self.exchange = exchange;
-                encode(&api_versions(self.front), frame.version).map(|answer| Next::Answer(frame.answer(&answer)))
+                encode(&api_versions(self.shared), frame.version).map(|answer| Next::Answer(frame.answer(&answer)))
             }
             (ApiKey::SaslHandshake, None) => self.choose(frame),
             (ApiKey::SaslAuthenticate, Some((mechanism, exchange))) => self.advance(frame, mechanism, exchange),
@@ -119,7 +119,7 @@ impl Login<'_> {
 
     fn choose(&mut self, frame: &Frame) -> Option<Next> {
         let request: SaslHandshakeRequest = body(frame);
-        let enabled = MECHANISMS.iter().filter(|(name, _)| self.front.settings.has_mechanism(name));
+        let enabled = MECHANISMS.iter().filter(|(name, _)| self.shared.settings.has_mechanism(name));
         let chosen = enabled.clone().find(|(name, _)| *name == &*request.mechanism);
         self.exchange = chosen.map(|&(name, mechanism)| (name, Exchange::Begun(mechanism)));
         let error = if chosen.is_some() { 0 } else { ResponseError::UnsupportedSaslMechanism.code() };
@@ -138,7 +138,7 @@ impl Login<'_> {
 
     fn advance(&mut self, frame: &Frame, mechanism: &'static str, exchange: Exchange) -> Option<Next> {
         let request: SaslAuthenticateRequest = body(frame);
-        let recorded = |user: &str, hash| credential(self.front, user, hash);
+        let recorded = |user: &str, hash| credential(self.shared, user, hash);
         let step = nonce().and_then(|nonce| exchange.step(&request.auth_bytes, &nonce, self.users, recorded));
         let response = SaslAuthenticateResponse::default();
         let answer = |response: SaslAuthenticateResponse| Some(frame.answer(&encode(&response, frame.version)?));
@@ -161,8 +161,8 @@ impl Login<'_> {
 }
 
 /// The credential of a user of the cluster, as `kafka-configs` makes them.
-fn credential(front: &Front, user: &str, hash: Hash) -> Option<UserScramCredentialRecord> {
-    front.member.view().get(SCRAM, &scram_key(user, hash as i8)).map(|row| read_row(row.value()))
+fn credential(shared: &Shared, user: &str, hash: Hash) -> Option<UserScramCredentialRecord> {
+    shared.member.view().get(SCRAM, &scram_key(user, hash as i8)).map(|row| read_row(row.value()))
 }
 
 /// A text that nobody can foretell.

@@ -1,8 +1,8 @@
-//! What the requests and answers of a connection hold of `limits.client_memory_bytes`.
+//! Memory accounting of requests and answers, within `limits.client_memory_bytes`.
 //!
 //! A request is charged before it is read. Its decoding and its answer are charged without waiting, because requests that wait for more
-//! memory while they hold some could all wait for each other. So large requests, and those with large answers, first wait for a place.
-//! A request with a place never waits for memory.
+//! memory while they hold some could all wait for each other. So large requests, and those with large answers, first wait for a permit.
+//! A request with a permit never waits for memory.
 
 use std::sync::Arc;
 
@@ -12,46 +12,46 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::wire::{PART_BYTES, decoded_bytes};
 
-/// The largest request of a broker that needs no place: heartbeats and fetches.
+/// The largest request of a broker that needs no permit: heartbeats and fetches.
 pub(super) const SMALL_REQUEST_BYTES: usize = 1 << 10;
 /// What such a request takes for each of its bytes, decoded and with its answer.
 const SMALL_REQUEST_FACTOR: usize = 16;
 /// The copies of a request: its frame, the command, and the leader's.
 const COPIES: usize = 3;
-/// The places of brokers, and those of tools, are each this part of the budget.
+/// The pools of brokers, and those of tools, are each this part of the budget.
 const PARTS: usize = 6;
 /// The most requests of tools at a time. The answer to a small one can name all topics.
 const TOOL_REQUESTS: usize = 16;
 
 /// Bytes for requests that are being decoded, decided or answered. Tools take none from brokers.
-pub(super) struct Places {
+pub(super) struct MemoryPools {
     brokers: Arc<Semaphore>,
     tools: Arc<Semaphore>,
     bytes: usize,
 }
 
-impl Places {
-    pub(super) fn new(client_memory_bytes: usize) -> Places {
+impl MemoryPools {
+    pub(super) fn new(client_memory_bytes: usize) -> MemoryPools {
         let bytes = (client_memory_bytes / PARTS).clamp(TOOL_REQUESTS, u32::MAX as usize);
-        Places { brokers: Arc::new(Semaphore::new(bytes)), tools: Arc::new(Semaphore::new(bytes)), bytes }
+        MemoryPools { brokers: Arc::new(Semaphore::new(bytes)), tools: Arc::new(Semaphore::new(bytes)), bytes }
     }
 }
 
 /// The memory of one request, until its answer is sent.
-pub(super) struct Held {
+pub(super) struct RequestMemory {
     share: Share,
     charge: Option<Charge>,
-    place: Option<OwnedSemaphorePermit>,
+    permit: Option<OwnedSemaphorePermit>,
 }
 
-impl Held {
+impl RequestMemory {
     /// Waits until a request of this length may be read.
-    pub(super) async fn reserve(share: &Share, length: usize) -> Held {
-        Held { share: share.clone(), charge: Some(share.reserve(length).await), place: None }
+    pub(super) async fn reserve(share: &Share, length: usize) -> RequestMemory {
+        RequestMemory { share: share.clone(), charge: Some(share.reserve(length).await), permit: None }
     }
 
     /// Waits until the request may be decoded.
-    pub(super) async fn take_place(&mut self, places: &Places, key: Option<ApiKey>, length: usize) {
+    pub(super) async fn acquire_permit(&mut self, pools: &MemoryPools, key: Option<ApiKey>, length: usize) {
         use ApiKey::*;
         let bytes =
             COPIES * length + decoded_bytes(if key == Some(AlterPartition) { length.min(PART_BYTES) } else { length });
@@ -64,19 +64,19 @@ impl Held {
                 if length <= SMALL_REQUEST_BYTES {
                     return self.resize(length * SMALL_REQUEST_FACTOR);
                 }
-                (&places.brokers, bytes)
+                (&pools.brokers, bytes)
             }
-            Some(DescribeAcls | DescribeConfigs) => (&places.tools, places.bytes),
-            Some(_) => (&places.tools, bytes.max(places.bytes / TOOL_REQUESTS)),
+            Some(DescribeAcls | DescribeConfigs) => (&pools.tools, pools.bytes),
+            Some(_) => (&pools.tools, bytes.max(pools.bytes / TOOL_REQUESTS)),
         };
-        let wanted = u32::try_from(wanted.min(places.bytes)).expect("the places have at most 4 GiB");
-        self.place = Some(Arc::clone(pool).acquire_many_owned(wanted).await.expect("the places are never closed"));
+        let wanted = u32::try_from(wanted.min(pools.bytes)).expect("the pools have at most 4 GiB");
+        self.permit = Some(Arc::clone(pool).acquire_many_owned(wanted).await.expect("the pools are never closed"));
         self.resize(bytes);
     }
 
     /// Waits until an answer of this size may be made.
     pub(super) async fn make_room(&mut self, bytes: usize) {
-        if self.place.is_some() {
+        if self.permit.is_some() {
             return self.resize(bytes.max(self.bytes()));
         }
         if bytes > self.bytes() {
@@ -85,13 +85,13 @@ impl Held {
         }
     }
 
-    /// Only the answer is left. It keeps the place only if it does not fit into the budget, so unread answers within the budget delay
+    /// Only the answer is left. It keeps the permit only if it does not fit into the budget, so unread answers within the budget delay
     /// no other request.
     pub(super) fn keep_answer(&mut self, bytes: usize) {
-        if self.place.is_some() {
+        if self.permit.is_some() {
             self.charge = None;
             self.charge = self.share.try_reserve(bytes).ok();
-            self.place.take_if(|_| self.charge.is_some());
+            self.permit.take_if(|_| self.charge.is_some());
         }
         self.resize(bytes);
     }

@@ -1,11 +1,10 @@
 //! Connections of brokers and tools, and the work of the active controller. Decides nothing: the leader decides.
 
-mod advice;
 mod connection;
 mod epoch;
-mod fenced;
+mod fast_fencing;
+mod fencing_log;
 mod fetch;
-mod front;
 mod heartbeat;
 mod login;
 mod memory;
@@ -13,10 +12,11 @@ mod presence;
 mod quorum;
 mod registration;
 mod requests;
-mod signs;
+mod shared;
 mod snapshots;
 mod throttle;
 mod transport;
+mod warnings;
 
 use std::sync::Arc;
 
@@ -27,12 +27,12 @@ use server::{
 };
 use tokio::sync::watch::Receiver;
 
-use crate::access::Access;
-use crate::cluster::cluster_id;
+use crate::auth::AuthConfig;
+use crate::ids::cluster_id;
 use crate::pages::{Reports, Served, pages};
 use crate::settings::Settings;
 use crate::tables::PROTOCOL;
-use front::Front;
+use shared::Shared;
 
 /// The protocol's name in the configuration and in the list of members.
 pub(crate) const PROTOCOL_NAME: &str = "kafka";
@@ -42,13 +42,13 @@ pub(crate) struct Service {
     ports: Vec<Port>,
     tls: TlsMode,
     settings: Settings,
-    access: Access,
+    auth: AuthConfig,
     served: Served,
 }
 
 impl Service {
-    pub(crate) fn new(ports: Vec<Port>, tls: TlsMode, settings: Settings, access: Access) -> Service {
-        Service { ports, tls, settings, access, served: Served::default() }
+    pub(crate) fn new(ports: Vec<Port>, tls: TlsMode, settings: Settings, auth: AuthConfig) -> Service {
+        Service { ports, tls, settings, auth, served: Served::default() }
     }
 }
 
@@ -58,7 +58,7 @@ impl OpenedFrontEnd for Service {
     }
 
     fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<BoxFuture<'static, ()>, ListenError> {
-        let Service { ports, tls, settings, access, served } = *self;
+        let Service { ports, tls, settings, auth, served } = *self;
         let listeners = listen_on(ports)?;
         let limits = ConnectionLimits {
             connections: settings.connections,
@@ -66,20 +66,20 @@ impl OpenedFrontEnd for Service {
         };
         let options = AcceptOptions { tls, limiter: ConnectionLimiter::new(limits), ..AcceptOptions::default() };
         let cluster_id = cluster_id(&settings, &member.status().ensemble);
-        let front = Arc::new(Front::new(member.connection(PROTOCOL), settings, access));
-        let reports = Reports { member, cluster_id, active: front.active.subscribe() };
+        let shared = Arc::new(Shared::new(member.connection(PROTOCOL), settings, auth));
+        let reports = Reports { member, cluster_id, active: shared.active.subscribe() };
         assert!(served.set(reports).is_ok(), "a front end is started once");
-        let (connected, stopping) = (Arc::clone(&front), shutdown.clone());
+        let (connected, stopping) = (Arc::clone(&shared), shutdown.clone());
         let served = serve_connections(Incoming::new(listeners, options), shutdown, move |connection| {
             connection::serve(Arc::clone(&connected), connection, stopping.clone())
         });
         Ok(Box::pin(async move {
-            let leading = while_leading(&front.member, PROTOCOL_NAME, || async {
+            let leading = while_leading(&shared.member, PROTOCOL_NAME, || async {
                 tokio::join!(
-                    epoch::lead(&front),
-                    epoch::fill_silence(&front),
-                    signs::fence_the_dead(&front),
-                    fenced::log_fencing(&front)
+                    epoch::lead(&shared),
+                    epoch::append_no_ops(&shared),
+                    fast_fencing::fence_the_dead(&shared),
+                    fencing_log::log_fencing(&shared)
                 );
             });
             tokio::select! {

@@ -1,4 +1,4 @@
-//! Which brokers are connected with this member, and which of them have just lost their last connection.
+//! Connections of brokers to this member, and the brokers that have just lost their last one.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

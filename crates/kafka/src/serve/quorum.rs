@@ -1,4 +1,4 @@
-//! What brokers and tools ask of the controllers themselves: versions, members, and how far each has read the metadata log.
+//! ApiVersions, DescribeCluster (KIP-919) and DescribeQuorum (KIP-595): versions, members, and the offset of each in the metadata log.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -15,7 +15,7 @@ use kafka_protocol::protocol::StrBytes;
 use node::MemberStatus;
 
 use super::fetch::METADATA_TOPIC;
-use super::front::{Front, endpoint};
+use super::shared::{Shared, endpoint};
 use crate::prepare::SUPPORTED_FEATURES;
 use crate::tables::{Quorum, Tables};
 use crate::wire::APIS;
@@ -27,7 +27,7 @@ const KRAFT_VERSION: &str = "kraft.version";
 const CONTROLLERS: i8 = 2;
 
 /// What is served here, and the features of the cluster.
-pub(super) fn api_versions(front: &Front) -> ApiVersionsResponse {
+pub(super) fn api_versions(shared: &Shared) -> ApiVersionsResponse {
     let keys = APIS.iter().map(|api| {
         let (min, max) = api.versions;
         ApiVersion::default().with_api_key(api.key as i16).with_min_version(min).with_max_version(max)
@@ -36,7 +36,7 @@ pub(super) fn api_versions(front: &Front) -> ApiVersionsResponse {
         let name = StrBytes::from_static_str(name);
         SupportedFeatureKey::default().with_name(name).with_min_version(*min).with_max_version(*max)
     });
-    let view = front.member.view();
+    let view = shared.member.view();
     let finalized = Tables(&view).features().into_iter().chain([(KRAFT_VERSION.to_owned(), 1)]).map(|(name, level)| {
         let name = StrBytes::from_string(name);
         FinalizedFeatureKey::default().with_name(name).with_min_version_level(level).with_max_version_level(level)
@@ -50,7 +50,7 @@ pub(super) fn api_versions(front: &Front) -> ApiVersionsResponse {
 }
 
 /// The members as controllers.
-pub(super) fn describe_cluster(front: &Front, request: &DescribeClusterRequest) -> DescribeClusterResponse {
+pub(super) fn describe_cluster(shared: &Shared, request: &DescribeClusterRequest) -> DescribeClusterResponse {
     let response = DescribeClusterResponse::default().with_endpoint_type(request.endpoint_type);
     if request.endpoint_type != CONTROLLERS {
         let message = "this is a controller: use the endpoint type of controllers";
@@ -58,7 +58,7 @@ pub(super) fn describe_cluster(front: &Front, request: &DescribeClusterRequest) 
             .with_error_code(ResponseError::MismatchedEndpointType.code())
             .with_error_message(Some(StrBytes::from_static_str(message)));
     }
-    let Some(quorum) = front.quorum() else {
+    let Some(quorum) = shared.quorum() else {
         return response.with_error_code(ResponseError::NotController.code());
     };
     let controllers = quorum.voters.iter().filter_map(endpoint).map(|endpoint| {
@@ -67,7 +67,7 @@ pub(super) fn describe_cluster(front: &Front, request: &DescribeClusterRequest) 
             .with_host(endpoint.host)
             .with_port(endpoint.port)
     });
-    let leader = front.leader_of(&quorum).map_or(-1, |leader| leader.id);
+    let leader = shared.leader_of(&quorum).map_or(-1, |leader| leader.id);
     response
         .with_controller_id(BrokerId(leader))
         .with_brokers(controllers.collect())
@@ -75,15 +75,19 @@ pub(super) fn describe_cluster(front: &Front, request: &DescribeClusterRequest) 
 }
 
 /// How far members and brokers have read the metadata log.
-pub(super) fn describe_quorum(front: &Front, request: &DescribeQuorumRequest, version: i16) -> DescribeQuorumResponse {
+pub(super) fn describe_quorum(
+    shared: &Shared,
+    request: &DescribeQuorumRequest,
+    version: i16,
+) -> DescribeQuorumResponse {
     let failed = |error: ResponseError| DescribeQuorumResponse::default().with_error_code(error.code());
-    let Some(quorum) = front.quorum().filter(|_| front.is_active()) else {
+    let Some(quorum) = shared.quorum().filter(|_| shared.is_active()) else {
         return failed(ResponseError::NotController);
     };
     let topics = request.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|partition| {
             let data = if **topic.topic_name == *METADATA_TOPIC && partition.partition_index == 0 {
-                replicas(front, &quorum, version)
+                replicas(shared, &quorum, version)
             } else {
                 PartitionData::default().with_error_code(ResponseError::UnknownTopicOrPartition.code())
             };
@@ -107,15 +111,15 @@ pub(super) fn describe_quorum(front: &Front, request: &DescribeQuorumRequest, ve
     response.with_nodes(nodes.collect())
 }
 
-fn replicas(front: &Front, quorum: &Quorum, version: i16) -> PartitionData {
+fn replicas(shared: &Shared, quorum: &Quorum, version: i16) -> PartitionData {
     let now = SystemTime::now();
     let unix = |time: SystemTime| {
         let elapsed = time.duration_since(UNIX_EPOCH).unwrap_or_default();
         i64::try_from(elapsed.as_millis()).unwrap_or(i64::MAX)
     };
-    let status = front.member.status();
+    let status = shared.member.status();
     let voters = quorum.voters.iter().map(|voter| {
-        let is_member = |member: &&MemberStatus| front.controller_id(member.id) == voter.id;
+        let is_member = |member: &&MemberStatus| shared.controller_id(member.id) == voter.id;
         let member = status.members.iter().find(is_member);
         let has_all = voter.id == quorum.leader
             || member.is_some_and(|member| member.connected && member.matched >= Some(status.commit));
@@ -131,7 +135,7 @@ fn replicas(front: &Front, quorum: &Quorum, version: i16) -> PartitionData {
             state.with_log_end_offset(-1)
         }
     });
-    let observers = front.observers();
+    let observers = shared.observers();
     let observers = observers.iter().map(|(&broker, observer)| {
         let ago = |time: std::time::Instant| unix(now.checked_sub(time.elapsed()).unwrap_or(now));
         let state = ReplicaState::default()

@@ -1,4 +1,4 @@
-//! Tells people why a broker was refused. The protocol has a number for it, and the broker's log little more.
+//! Log lines with the cause of a refused registration. The protocol has a number for it, and the broker's log little more.
 
 use bytes::Bytes;
 use kafka_protocol::error::ResponseError;
@@ -6,12 +6,12 @@ use kafka_protocol::messages::{BrokerRegistrationRequest, BrokerRegistrationResp
 use kafka_protocol::protocol::Decodable as _;
 use tracing::{info, warn};
 
-use super::front::Front;
+use super::shared::Shared;
 use crate::tables::Tables;
 
 /// Logs the outcome of a registration.
 pub(super) fn explain_refusal(
-    front: &Front,
+    shared: &Shared,
     host: &str,
     request: &BrokerRegistrationRequest,
     answer: &Bytes,
@@ -22,7 +22,7 @@ pub(super) fn explain_refusal(
     match ResponseError::try_from_code(response.error_code) {
         None => info!(broker, host, epoch = response.broker_epoch, "broker registered"),
         Some(error) => {
-            let cause = cause(Tables(&front.member.view()), request, error);
+            let cause = cause(Tables(&shared.member.view()), request, error);
             warn!(broker, host, code = response.error_code, "broker refused: {cause}");
         }
     }

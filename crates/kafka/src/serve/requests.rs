@@ -1,4 +1,4 @@
-//! From a request to its answer: by this member, or by the leader's decision. Knows no connection.
+//! Dispatch of requests, also of those in an Envelope (KIP-590): this member answers, or the leader decides. Knows no connection.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -19,20 +19,20 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::{debug, info, warn};
 
-use super::advice;
 use super::fetch::{broker_of, fetch};
-use super::front::{Front, Undecided, submit};
 use super::heartbeat::heartbeat;
-use super::memory::{Held, SMALL_REQUEST_BYTES};
+use super::memory::{RequestMemory, SMALL_REQUEST_BYTES};
 use super::presence::Presence;
 use super::quorum::{api_versions, describe_cluster, describe_quorum};
 use super::registration::explain_refusal;
+use super::shared::{Shared, SubmitError, submit};
 use super::snapshots::fetch_snapshot;
 use super::throttle::{Quota, strict_since};
-use crate::command::{Command, Report, Terms};
+use super::warnings;
+use crate::command::{Command, Report, RequestOptions};
 use crate::prepare::{Controller, Operation, cluster_min_in_sync, is_allowed_on_cluster, look_up, may_forward};
 use crate::tables::{PROTOCOL, Tables};
-use crate::wire::{Frame, FrameError, Joined, PART_BYTES, decode, encode, split};
+use crate::wire::{Frame, FrameError, JoinedResponse, PART_BYTES, decode, encode, split};
 
 /// The pause before a broker of another cluster is refused again.
 const REFUSAL_PAUSE: Duration = Duration::from_millis(500);
@@ -42,7 +42,7 @@ const INLINE_BYTES: usize = 32 << 10;
 
 /// The sender of a request: the connection's own user, or the client that a broker forwards for.
 #[derive(Clone)]
-pub(super) struct Sender {
+pub(super) struct RequestContext {
     /// The handle of the connection.
     pub(super) member: Handle,
     pub(super) principal: String,
@@ -50,7 +50,7 @@ pub(super) struct Sender {
 }
 
 /// A connection's other end.
-pub(super) struct Caller {
+pub(super) struct ClientInfo {
     /// The handle of this connection.
     pub(super) member: Handle,
     pub(super) principal: String,
@@ -58,93 +58,102 @@ pub(super) struct Caller {
     /// The broker, once it has said which one it is.
     presence: Option<Presence>,
     /// Whether it was told that it belongs to another cluster.
-    is_stranger: bool,
+    has_wrong_cluster_id: bool,
     /// Whether the log has a denial for this connection. A broker without rights asks again without a pause.
     was_denied: bool,
 }
 
-impl Caller {
+impl ClientInfo {
     /// The principal follows from the subject of the client's certificate, as in Kafka, unless SASL names it later. `None`: no rule
     /// has a user for the subject.
-    pub(super) fn new(front: &Front, connection: &Connection) -> Option<Caller> {
-        let user = match connection.wire.peer().filter(|_| !front.settings.has_sasl()) {
+    pub(super) fn new(shared: &Shared, connection: &Connection) -> Option<ClientInfo> {
+        let user = match connection.wire.peer().filter(|_| !shared.settings.has_sasl()) {
             None => "ANONYMOUS".to_owned(),
-            Some(peer) => front.access.principals.user(&peer.subject).or_else(|| {
+            Some(peer) => shared.auth.principals.user(&peer.subject).or_else(|| {
                 let (client, subject) = (connection.client, &peer.subject);
                 warn!(%client, subject, "authentication failed: no rule of kafka.tls_principal_rules matches the subject");
                 None
             })?,
         };
-        Some(Caller {
-            member: front.member.connection(PROTOCOL),
+        Some(ClientInfo {
+            member: shared.member.connection(PROTOCOL),
             principal: format!("User:{user}"),
             address: connection.client.ip(),
             presence: None,
-            is_stranger: false,
+            has_wrong_cluster_id: false,
             was_denied: false,
         })
     }
 
-    fn sender(&self) -> Sender {
-        Sender { member: self.member.clone(), principal: self.principal.clone(), host: self.address.to_string() }
+    fn sender(&self) -> RequestContext {
+        RequestContext {
+            member: self.member.clone(),
+            principal: self.principal.clone(),
+            host: self.address.to_string(),
+        }
     }
 
     /// The broker belongs to another cluster. It asks again without a pause, so all answers but the first one come late.
-    async fn turn_away(&mut self, front: &Front, request: &FetchRequest) {
-        if self.is_stranger {
+    async fn reject_cluster_id(&mut self, shared: &Shared, request: &FetchRequest) {
+        if self.has_wrong_cluster_id {
             return sleep(REFUSAL_PAUSE).await;
         }
-        self.is_stranger = true;
-        let own = front.quorum().map_or_else(String::new, |quorum| quorum.cluster_id);
+        self.has_wrong_cluster_id = true;
+        let own = shared.quorum().map_or_else(String::new, |quorum| quorum.cluster_id);
         let named = request.cluster_id.as_deref().unwrap_or_default();
         let (broker, host) = (broker_of(request), self.address);
         warn!(broker, %host, "broker refused: its cluster ID is {named}, not {own}");
     }
 
     /// Remembers that this connection is one of a registered broker.
-    fn is_broker(&mut self, front: &Front, broker: i32) {
-        if self.presence.is_none() && Tables(&front.member.view()).broker(broker).is_some() {
-            self.presence = Some(front.presences.connect(broker, self.address));
+    fn is_broker(&mut self, shared: &Shared, broker: i32) {
+        if self.presence.is_none() && Tables(&shared.member.view()).broker(broker).is_some() {
+            self.presence = Some(shared.presences.connect(broker, self.address));
         }
     }
 }
 
 /// The answer behind its header. `None`: the connection closes, and the client looks for the leader again.
-pub(super) async fn answer(front: &Arc<Front>, caller: &mut Caller, frame: &Frame, held: &mut Held) -> Option<Bytes> {
+pub(super) async fn answer(
+    shared: &Arc<Shared>,
+    caller: &mut ClientInfo,
+    frame: &Frame,
+    held: &mut RequestMemory,
+) -> Option<Bytes> {
     let version = frame.version;
-    if !may_ask(front, caller, frame.key) {
+    if !may_ask(shared, caller, frame.key) {
         return refusal(frame, ResponseError::ClusterAuthorizationFailed);
     }
     match frame.key {
-        ApiKey::ApiVersions => encode(&api_versions(front), version),
+        ApiKey::ApiVersions => encode(&api_versions(shared), version),
         ApiKey::Fetch => {
             let mut request: FetchRequest = body(frame);
             if frame.body.len() > SMALL_REQUEST_BYTES {
-                // No broker sends such a fetch. It must not keep its place while it waits for records.
+                // No broker sends such a fetch. It must not keep its permit while it waits for records.
                 request.max_wait_ms = 0;
             }
-            caller.is_broker(front, broker_of(&request));
-            let answer = fetch(front, &request, held).await;
+            caller.is_broker(shared, broker_of(&request));
+            let answer = fetch(shared, &request, held).await;
             if answer.error_code == ResponseError::InconsistentClusterId.code() {
-                caller.turn_away(front, &request).await;
+                caller.reject_cluster_id(shared, &request).await;
             }
             encode(&answer, version)
         }
         ApiKey::FetchSnapshot => {
-            let answer = fetch_snapshot(front, &body(frame), version);
+            let answer = fetch_snapshot(shared, &body(frame), version);
             let pieces = answer.topics.iter().flat_map(|topic| &topic.partitions);
             held.make_room(pieces.map(|piece| piece.unaligned_records.len()).sum()).await;
             encode(&answer, version)
         }
-        ApiKey::DescribeCluster => encode(&describe_cluster(front, &body(frame)), version),
-        ApiKey::Envelope => encode(&forwarded(front, &caller.member, &body(frame)).await, version),
+        ApiKey::DescribeCluster => encode(&describe_cluster(shared, &body(frame)), version),
+        ApiKey::Envelope => encode(&forwarded(shared, &caller.member, &body(frame)).await, version),
         ApiKey::DescribeAcls | ApiKey::DescribeConfigs => {
-            let (front, sender, frame) = (Arc::clone(front), caller.sender(), frame.clone());
-            spawn_blocking(move || describe(&front, &sender, &frame)).await.ok()?
+            let (shared, sender, frame) = (Arc::clone(shared), caller.sender(), frame.clone());
+            spawn_blocking(move || describe(&shared, &sender, &frame)).await.ok()?
         }
         // Authentication is over, or there is none.
         ApiKey::SaslHandshake | ApiKey::SaslAuthenticate => {
-            if !front.settings.has_sasl() {
+            if !shared.settings.has_sasl() {
                 warn!(host = %caller.address, "authentication refused: neither kafka.sasl_users nor kafka.sasl_mechanisms is set");
             }
             refusal(frame, ResponseError::IllegalSaslState)
@@ -154,11 +163,11 @@ pub(super) async fn answer(front: &Arc<Front>, caller: &mut Caller, frame: &Fram
             let answered = match frame.key {
                 ApiKey::BrokerHeartbeat => {
                     let request: BrokerHeartbeatRequest = body(frame);
-                    caller.is_broker(front, request.broker_id.0);
-                    heartbeat(front, &sender, frame, &request).await
+                    caller.is_broker(shared, request.broker_id.0);
+                    heartbeat(shared, &sender, frame, &request).await
                 }
-                ApiKey::AlterPartition => decide_in_parts(front, &sender, frame).await,
-                _ => decide_within_quota(front, sender, frame, false).await,
+                ApiKey::AlterPartition => decide_in_parts(shared, &sender, frame).await,
+                _ => decide_within_quota(shared, sender, frame, false).await,
             };
             answered.map_or_else(|error| refusal(frame, error), Some)
         }
@@ -166,54 +175,54 @@ pub(super) async fn answer(front: &Arc<Front>, caller: &mut Caller, frame: &Fram
 }
 
 /// Whether ACLs allow this caller the requests that are answered here. The leader checks the others.
-fn may_ask(front: &Front, caller: &mut Caller, key: ApiKey) -> bool {
+fn may_ask(shared: &Shared, caller: &mut ClientInfo, key: ApiKey) -> bool {
     let operation = match key {
         ApiKey::Fetch | ApiKey::FetchSnapshot | ApiKey::Envelope => Operation::ClusterAction,
         // Kafka's controllers ask for more than its brokers do.
         ApiKey::DescribeCluster => Operation::Alter,
         _ => return true,
     };
-    let (settings, host) = (&front.settings, caller.address.to_string());
+    let (settings, host) = (&shared.settings, caller.address.to_string());
     let is_allowed = if key == ApiKey::Envelope && (settings.has_sasl() || settings.tls.client_authorities.is_some()) {
-        may_forward(Tables(&front.member.view()), &settings.rules, &caller.principal, &host)
+        may_forward(Tables(&shared.member.view()), &settings.rules, &caller.principal, &host)
     } else {
-        has_right(front, &caller.principal, &host, operation)
+        has_right(shared, &caller.principal, &host, operation)
     };
     if !is_allowed && !std::mem::replace(&mut caller.was_denied, true) {
-        log_denial(front, &caller.principal, &host, key, &format!("{operation:?} on the cluster"));
+        log_denial(shared, &caller.principal, &host, key, &format!("{operation:?} on the cluster"));
     }
     is_allowed
 }
 
 /// `right` is the operation with its resource.
-fn log_denial(front: &Front, principal: &str, host: &str, key: ApiKey, right: &str) {
-    let hint = match front.settings.rules.authorization {
+fn log_denial(shared: &Shared, principal: &str, host: &str, key: ApiKey, right: &str) {
+    let hint = match shared.settings.rules.authorization {
         None => ". kafka.authorization is not set, and the cluster has ACLs: set it, and kafka.super_users",
         Some(_) => "",
     };
     info!(principal, host, request = ?key, "request denied by ACLs: {right}{hint}");
 }
 
-fn log_report(front: &Front, principal: &str, host: &str, key: ApiKey, report: &Report) {
+fn log_report(shared: &Shared, principal: &str, host: &str, key: ApiKey, report: &Report) {
     if !report.denied.is_empty() {
-        log_denial(front, principal, host, key, &report.denied);
+        log_denial(shared, principal, host, key, &report.denied);
     }
     for topic in &report.deleted {
         info!(topic, principal, host, "topic deleted");
     }
 }
 
-pub(super) fn has_right(front: &Front, principal: &str, host: &str, operation: Operation) -> bool {
-    is_allowed_on_cluster(Tables(&front.member.view()), &front.settings.rules, principal, host, operation)
+pub(super) fn has_right(shared: &Shared, principal: &str, host: &str, operation: Operation) -> bool {
+    is_allowed_on_cluster(Tables(&shared.member.view()), &shared.settings.rules, principal, host, operation)
 }
 
 /// Tells tools of ACLs and settings.
-fn describe(front: &Front, Sender { principal, host, .. }: &Sender, frame: &Frame) -> Option<Bytes> {
-    let id = front.controller_id(front.member.status().id);
-    let controller = Controller { id, settings: front.settings.of_controller(id) };
-    let view = front.member.view();
-    let (answer, report) = look_up(Tables(&view), &front.settings.rules, &controller, (principal, host), frame)?;
-    log_report(front, principal, host, frame.key, &report);
+fn describe(shared: &Shared, RequestContext { principal, host, .. }: &RequestContext, frame: &Frame) -> Option<Bytes> {
+    let id = shared.controller_id(shared.member.status().id);
+    let controller = Controller { id, settings: shared.settings.of_controller(id) };
+    let view = shared.member.view();
+    let (answer, report) = look_up(Tables(&view), &shared.settings.rules, &controller, (principal, host), frame)?;
+    log_report(shared, principal, host, frame.key, &report);
     Some(answer)
 }
 
@@ -226,8 +235,8 @@ pub(super) async fn read_frame(bytes: Bytes) -> Result<Frame, FrameError> {
 }
 
 /// Has the leader decide the changes of in-sync sets, one part after the other.
-async fn decide_in_parts(front: &Front, sender: &Sender, frame: &Frame) -> Result<Bytes, ResponseError> {
-    let part_bytes = PART_BYTES.min(front.member.limits().request_bytes / 2);
+async fn decide_in_parts(shared: &Shared, sender: &RequestContext, frame: &Frame) -> Result<Bytes, ResponseError> {
+    let part_bytes = PART_BYTES.min(shared.member.limits().request_bytes / 2);
     let (body, version) = (frame.body.clone(), frame.version);
     let parts = if body.len() <= part_bytes {
         vec![body]
@@ -235,9 +244,10 @@ async fn decide_in_parts(front: &Front, sender: &Sender, frame: &Frame) -> Resul
         let parts = spawn_blocking(move || split(&body, version, part_bytes)).await;
         parts.ok().and_then(Result::ok).ok_or(ResponseError::InvalidRequest)?
     };
-    let mut joined = Joined::default();
+    let mut joined = JoinedResponse::default();
     for body in parts {
-        let (answer, _) = decide(front, sender, &Frame { body, ..frame.clone() }, i64::MIN, Terms::default()).await?;
+        let (answer, _) =
+            decide(shared, sender, &Frame { body, ..frame.clone() }, i64::MIN, RequestOptions::default()).await?;
         if !joined.add(&answer) {
             return Ok(answer);
         }
@@ -252,30 +262,35 @@ pub(super) fn body<T: Decodable>(frame: &Frame) -> T {
 
 /// Has the leader decide a request, and takes the partitions that it creates or deletes from the client's quota.
 async fn decide_within_quota(
-    front: &Arc<Front>,
-    sender: Sender,
+    shared: &Arc<Shared>,
+    sender: RequestContext,
     frame: &Frame,
     is_forwarded: bool,
 ) -> Result<Bytes, ResponseError> {
     let Some(strict_since) = strict_since(frame.key) else {
-        return Ok(decide(front, &sender, frame, i64::MIN, Terms::default()).await?.0);
+        return Ok(decide(shared, &sender, frame, i64::MIN, RequestOptions::default()).await?.0);
     };
     // A broker makes an old client wait for the throttle time. Nothing does that for a client of this port.
     let is_strict = frame.version >= strict_since || !is_forwarded;
-    let quota = Quota::find(Tables(&front.member.view()), &front.settings, &sender.principal, &frame.client_id);
+    let quota = Quota::find(Tables(&shared.member.view()), &shared.settings, &sender.principal, &frame.client_id);
     let limited = match quota {
-        Some(quota) => Some((quota, Arc::clone(&front.buckets).lock_owned().await)),
+        Some(quota) => Some((quota, Arc::clone(&shared.buckets).lock_owned().await)),
         None => None,
     };
-    let (front, frame) = (Arc::clone(front), frame.clone());
+    let (shared, frame) = (Arc::clone(shared), frame.clone());
     // A task of its own: a client that leaves before the answer still pays, and its deletions are logged.
     let decided = tokio::spawn(async move {
         let Some((quota, mut buckets)) = limited else {
-            return decide(&front, &sender, &frame, i64::MIN, Terms::default()).await;
+            return decide(&shared, &sender, &frame, i64::MIN, RequestOptions::default()).await;
         };
         let now = Instant::now();
-        let terms = Terms { rate: quota.rate, tokens: buckets.tokens(&quota, now), is_strict, ..Terms::default() };
-        let (answer, report) = decide(&front, &sender, &frame, i64::MIN, terms).await?;
+        let options = RequestOptions {
+            rate: quota.rate,
+            tokens: buckets.tokens(&quota, now),
+            is_strict,
+            ..RequestOptions::default()
+        };
+        let (answer, report) = decide(&shared, &sender, &frame, i64::MIN, options).await?;
         buckets.spend(&quota, report.mutations, now);
         Ok((answer, report))
     });
@@ -284,20 +299,20 @@ async fn decide_within_quota(
 
 /// Has the leader decide a request.
 pub(super) async fn decide(
-    front: &Front,
-    Sender { member, principal, host }: &Sender,
+    shared: &Shared,
+    RequestContext { member, principal, host }: &RequestContext,
     frame: &Frame,
     read_offset: i64,
-    terms: Terms,
+    options: RequestOptions,
 ) -> Result<(Bytes, Report), ResponseError> {
-    if !front.is_active() {
+    if !shared.is_active() {
         return Err(ResponseError::NotController);
     }
     if frame.key == ApiKey::DescribeQuorum {
-        let answer = if has_right(front, principal, host, Operation::Describe) {
-            describe_quorum(front, &body(frame), frame.version)
+        let answer = if has_right(shared, principal, host, Operation::Describe) {
+            describe_quorum(shared, &body(frame), frame.version)
         } else {
-            log_denial(front, principal, host, frame.key, "Describe on the cluster");
+            log_denial(shared, principal, host, frame.key, "Describe on the cluster");
             DescribeQuorumResponse::default().with_error_code(ResponseError::ClusterAuthorizationFailed.code())
         };
         return Ok((encode(&answer, frame.version).ok_or(ResponseError::UnsupportedVersion)?, Report::default()));
@@ -309,14 +324,14 @@ pub(super) async fn decide(
         version: frame.version,
         body: frame.body.clone(),
         read_offset,
-        terms: Terms { wants_report: true, ..terms },
+        options: RequestOptions { wants_report: true, ..options },
     };
-    let min_in_sync = cluster_min_in_sync(Tables(&front.member.view()));
+    let min_in_sync = cluster_min_in_sync(Tables(&shared.member.view()));
     let decided = submit(member, &command).await;
-    if let Err(Undecided::Failed(Failure::NotApplied(reason @ (Reason::OverQuota { .. } | Reason::NoSpace { .. })))) =
+    if let Err(SubmitError::Failed(Failure::NotApplied(reason @ (Reason::OverQuota { .. } | Reason::NoSpace { .. })))) =
         &decided
         && let Some(answer) =
-            crate::prepare::no_room::no_room(frame.key, frame.version, &frame.body, reason.to_string())
+            crate::prepare::no_space::no_space(frame.key, frame.version, &frame.body, reason.to_string())
     {
         warn!(key = ?frame.key, principal, host, "request refused: {reason}");
         return Ok((answer, Report::default()));
@@ -330,27 +345,27 @@ pub(super) async fn decide(
         }
         code
     })?;
-    log_report(front, principal, host, frame.key, &report);
+    log_report(shared, principal, host, frame.key, &report);
     match frame.key {
-        ApiKey::BrokerRegistration => explain_refusal(front, host, &body(frame), &answer, frame.version),
-        ApiKey::UpdateFeatures => advice::log_for_features(front, min_in_sync),
+        ApiKey::BrokerRegistration => explain_refusal(shared, host, &body(frame), &answer, frame.version),
+        ApiKey::UpdateFeatures => warnings::log_for_features(shared, min_in_sync),
         _ => {}
     }
     Ok((answer, report))
 }
 
 /// NotController has the broker repeat the request. That does no harm, also if the first one was decided.
-fn code_of(error: &Undecided) -> ResponseError {
+fn code_of(error: &SubmitError) -> ResponseError {
     match error {
-        Undecided::Failed(Failure::NotApplied(reason) | Failure::Unknown(reason)) => match reason {
+        SubmitError::Failed(Failure::NotApplied(reason) | Failure::Unknown(reason)) => match reason {
             Reason::TooLarge { .. }
             | Reason::ChangesTooMuch { .. }
             | Reason::OverQuota { .. }
             | Reason::NoSpace { .. } => ResponseError::UnknownServerError,
             _ => ResponseError::NotController,
         },
-        Undecided::Refused(_) => ResponseError::UnknownServerError,
-        Undecided::Malformed => ResponseError::InvalidRequest,
+        SubmitError::Refused(_) => ResponseError::UnknownServerError,
+        SubmitError::Malformed => ResponseError::InvalidRequest,
     }
 }
 
@@ -376,7 +391,7 @@ fn refusal(frame: &Frame, error: ResponseError) -> Option<Bytes> {
 }
 
 /// Answers a request that a broker forwards for a client.
-async fn forwarded(front: &Arc<Front>, member: &Handle, envelope: &EnvelopeRequest) -> EnvelopeResponse {
+async fn forwarded(shared: &Arc<Shared>, member: &Handle, envelope: &EnvelopeRequest) -> EnvelopeResponse {
     let refused = |error: ResponseError| EnvelopeResponse::default().with_error_code(error.code());
     let frame = match read_frame(envelope.request_data.clone()).await {
         Ok(frame) => frame,
@@ -394,7 +409,7 @@ async fn forwarded(front: &Arc<Front>, member: &Handle, envelope: &EnvelopeReque
         );
         return refused(ResponseError::PrincipalDeserializationFailure);
     };
-    match decide_within_quota(front, Sender { member: member.clone(), principal, host }, &frame, true).await {
+    match decide_within_quota(shared, RequestContext { member: member.clone(), principal, host }, &frame, true).await {
         Ok(answer) => EnvelopeResponse::default().with_response_data(Some(frame.answer(&answer))),
         Err(error) => refused(error),
     }

@@ -1,4 +1,4 @@
-//! Snapshots of the metadata log for brokers that are behind its start. A snapshot is made when a broker needs one, and its bytes stay
+//! FetchSnapshot (KIP-630) for brokers that are behind its start. A snapshot is made when a broker needs one, and its bytes stay
 //! the same while brokers read them.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -13,9 +13,9 @@ use node::Handle;
 use tracing::info;
 
 use super::fetch::{ANSWER_BYTES, METADATA_TOPIC};
-use super::front::{Front, endpoint};
-use crate::snapshot::snapshot;
+use super::shared::{Shared, endpoint};
 use crate::tables::Tables;
+use crate::tables::snapshot::snapshot;
 
 /// The most snapshots that are kept: the newest one, and the one before it for brokers that still read it.
 const KEPT: usize = 2;
@@ -31,7 +31,7 @@ pub(super) struct SnapshotId {
 #[derive(Default)]
 pub(super) struct Snapshots {
     kept: Mutex<Vec<(SnapshotId, Bytes)>>,
-    /// Held while one is made, so that brokers that come together share it.
+    /// RequestMemory while one is made, so that brokers that come together share it.
     making: tokio::sync::Mutex<()>,
 }
 
@@ -67,26 +67,26 @@ impl Snapshots {
 }
 
 /// Answers with a piece of a snapshot.
-pub(super) fn fetch_snapshot(front: &Front, request: &FetchSnapshotRequest, version: i16) -> FetchSnapshotResponse {
+pub(super) fn fetch_snapshot(shared: &Shared, request: &FetchSnapshotRequest, version: i16) -> FetchSnapshotResponse {
     let refused = |error: ResponseError| FetchSnapshotResponse::default().with_error_code(error.code());
-    let Some(quorum) = front.quorum() else { return refused(ResponseError::NotLeaderOrFollower) };
+    let Some(quorum) = shared.quorum() else { return refused(ResponseError::NotLeaderOrFollower) };
     if request.cluster_id.as_ref().is_some_and(|named| **named != *quorum.cluster_id) {
         return refused(ResponseError::InconsistentClusterId);
     }
     let [topic] = &request.topics[..] else { return refused(ResponseError::InvalidRequest) };
     let [asked] = &topic.partitions[..] else { return refused(ResponseError::InvalidRequest) };
-    let leader = front.leader_of(&quorum);
+    let leader = shared.leader_of(&quorum);
     let most_bytes = usize::try_from(request.max_bytes).unwrap_or(0).min(ANSWER_BYTES);
     let answer = if **topic.name != *METADATA_TOPIC || asked.partition != 0 {
         Err(ResponseError::UnknownTopicOrPartition)
-    } else if !front.is_active() {
+    } else if !shared.is_active() {
         Err(ResponseError::NotLeaderOrFollower)
     } else if asked.current_leader_epoch < quorum.epoch {
         Err(ResponseError::FencedLeaderEpoch)
     } else if asked.current_leader_epoch > quorum.epoch {
         Err(ResponseError::UnknownLeaderEpoch)
     } else {
-        piece(&front.snapshots, asked, most_bytes)
+        piece(&shared.snapshots, asked, most_bytes)
     };
     let current = LeaderIdAndEpoch::default()
         .with_leader_id(leader.map_or(-1, |leader| leader.id).into())

@@ -1,4 +1,4 @@
-//! The quota `controller_mutation_rate` between requests: which one holds for a client, and its token bucket. As in Kafka, buckets
+//! The quota `controller_mutation_rate` (KIP-599) between requests: which one holds for a client, and its token bucket. As in Kafka, buckets
 //! are in the memory of the active controller, so a new one begins with full ones.
 
 use std::collections::BTreeMap;

@@ -12,7 +12,7 @@ use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, Buf
 use tokio::time::timeout;
 use tracing::{info, warn};
 
-use super::memory::Held;
+use super::memory::RequestMemory;
 
 /// A limit on the size of requests: its name for the log, and its bytes.
 pub(super) type Limit = (&'static str, usize);
@@ -21,7 +21,7 @@ pub(super) type Limit = (&'static str, usize);
 pub(super) struct Received {
     pub(super) key: Option<ApiKey>,
     pub(super) bytes: Bytes,
-    pub(super) held: Held,
+    pub(super) held: RequestMemory,
 }
 
 /// One connection.
@@ -63,7 +63,7 @@ impl Transport {
             warn!(%client, "connection closed: request of {length} bytes, {limit} = {most}{hint}");
             return Ok(None);
         }
-        let held = Held::reserve(&self.share, length).await;
+        let held = RequestMemory::reserve(&self.share, length).await;
         let mut bytes = Vec::with_capacity(length);
         bytes.extend(number.iter().flat_map(|number| number.to_be_bytes()));
         let rest = async {

@@ -1,4 +1,4 @@
-//! What must hold for all partitions after each decision.
+//! Invariants of all partitions after each decision.
 
 use std::collections::BTreeMap;
 

@@ -13,7 +13,7 @@ use node::{Context, NodeId, Protocol as _, Step};
 use state::{State, Transaction, Work};
 use uuid::Uuid;
 
-use crate::command::{Command, FenceReason, Reply, Terms, Voter};
+use crate::command::{Command, FenceReason, Reply, RequestOptions, Voter};
 use crate::prepare::{Kafka, SUPPORTED_FEATURES};
 use crate::settings::Rules;
 use crate::tables::{SPECS, Tables};
@@ -91,7 +91,15 @@ impl Leader {
 
     pub(crate) fn request(&mut self, principal: &str, key: i16, version: i16, body: Bytes, read_offset: i64) -> Reply {
         let (principal, host) = (principal.into(), "127.0.0.1".into());
-        self.command(&Command::Request { principal, host, key, version, body, read_offset, terms: Terms::default() })
+        self.command(&Command::Request {
+            principal,
+            host,
+            key,
+            version,
+            body,
+            read_offset,
+            options: RequestOptions::default(),
+        })
     }
 
     /// Fences a broker by signs of its death.

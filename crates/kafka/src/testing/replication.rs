@@ -62,7 +62,7 @@ pub struct ReplicationOutcome {
     pub moved: usize,
 }
 
-struct World {
+struct Simulation {
     controller: Leader,
     topic: Uuid,
     brokers: BTreeMap<i32, Broker>,
@@ -81,7 +81,7 @@ struct World {
 /// # Errors
 /// The first rule that is broken, and what happened to the partitions before.
 pub fn run(seed: u64, steps: usize) -> Result<ReplicationOutcome, String> {
-    let mut world = World::of_seed(seed);
+    let mut world = Simulation::of_seed(seed);
     for step in 0..steps {
         let before = world.controller.state.clone();
         let stepped = world.step();
@@ -94,7 +94,7 @@ pub fn run(seed: u64, steps: usize) -> Result<ReplicationOutcome, String> {
 
 /// How the partitions changed in the last steps up to this one. The same seed does the same again.
 fn history(seed: u64, end: usize) -> String {
-    let mut world = World::of_seed(seed);
+    let mut world = Simulation::of_seed(seed);
     let (mut last, mut lines) = (BTreeMap::new(), Vec::new());
     for step in 0..=end {
         // The last step breaks a rule. The caller reports it.
@@ -116,15 +116,15 @@ fn ask<M: Message>(controller: &mut Leader, message: &M) -> M::Response {
     decoded::<M>(answer)
 }
 
-impl World {
-    fn of_seed(seed: u64) -> World {
+impl Simulation {
+    fn of_seed(seed: u64) -> Simulation {
         let mut random = Random::new(seed);
         let min_in_sync = 1 + random.below(2);
         let allows_unclean = random.below(5) == 0;
-        World::new(random, min_in_sync, allows_unclean)
+        Simulation::new(random, min_in_sync, allows_unclean)
     }
 
-    fn new(random: Random, min_in_sync: usize, allows_unclean: bool) -> World {
+    fn new(random: Random, min_in_sync: usize, allows_unclean: bool) -> Simulation {
         let mut controller = Leader::new(Rules::default(), CLUSTER);
         let mut brokers = BTreeMap::new();
         for id in 1..=BROKERS {
@@ -143,7 +143,7 @@ impl World {
         let wanted: CreateTopicsRequest = create_topic(TOPIC, &placed, &settings);
         let topic = ask(&mut controller, &wanted).topics[0].topic_id;
         let acknowledged = (0..PARTITIONS).map(|partition| (partition, BTreeSet::new())).collect();
-        World {
+        Simulation {
             controller,
             topic,
             brokers,
@@ -431,7 +431,7 @@ mod tests {
 
     #[test]
     fn a_leader_that_missed_an_unclean_election_acknowledges_nothing_that_must_last() {
-        let mut world = World::new(Random::new(0), 1, true);
+        let mut world = Simulation::new(Random::new(0), 1, true);
         // Brokers 2 and 3 leave the in-sync set and return, so broker 1 alone has the record.
         for id in [2, 3] {
             world.pause(id);

@@ -8,7 +8,7 @@ use settings::translation::{Address, Document, ListedMember, SourceSetting, Sour
 use super::Arguments;
 use super::listener::Listener;
 use super::source::items;
-use crate::moving::{Identity, METADATA_FOLDER, voters_in};
+use crate::migration::{Identity, METADATA_FOLDER, voters_in};
 use crate::serve::PROTOCOL_NAME;
 
 /// The port for other members. Kafka's controllers have one port for brokers and for each other.

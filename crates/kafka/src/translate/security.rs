@@ -1,4 +1,4 @@
-//! Who may connect to a controller, and who may do what. Nothing that was encrypted or guarded becomes open.
+//! Encryption, authentication and authorization of a controller. Nothing that was encrypted or guarded becomes open.
 
 use std::path::Path;
 
@@ -6,7 +6,7 @@ use settings::translation::{Document, SYSTEM_AUTHORITIES, SourceSettings, system
 
 use super::listener::Listener;
 use super::source::{LISTENER, items};
-use crate::sasl::MECHANISM_NAMES;
+use crate::auth::sasl::MECHANISM_NAMES;
 
 const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 

@@ -1,4 +1,4 @@
-//! What becomes of controllers' files. Every translation is read by the keys of this protocol.
+//! Translations of controllers' files. Every translation is read by the keys of this protocol.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -11,7 +11,7 @@ use super::keys::{KEYS, Translation, find};
 use super::{Arguments, translate};
 use crate::FRONT_END;
 use crate::settings::{Rules, Settings};
-use crate::snapshot::snapshot;
+use crate::tables::snapshot::snapshot;
 use crate::testing::Leader;
 
 const CLUSTER_ID: &str = "hYv6ErMhQUC93bEqWBO0Sw";

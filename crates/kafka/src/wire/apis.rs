@@ -12,8 +12,8 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::Request;
 
-use super::careful::{check_without_arrays, decode_request};
-use super::parts::{PART_BYTES, split};
+use super::alter_partition::{PART_BYTES, split};
+use super::bounded_decode::{check_without_arrays, decode_request};
 
 /// A kind of request that is served.
 pub(crate) struct Api {

@@ -1,8 +1,8 @@
 //! Frames of Kafka's protocol: requests with their headers, and answers. Knows nothing of what requests do.
 
+mod alter_partition;
 mod apis;
-mod careful;
-mod parts;
+mod bounded_decode;
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use kafka_protocol::error::ResponseError;
@@ -10,9 +10,9 @@ use kafka_protocol::messages::{ApiKey, ApiVersionsResponse, RequestHeader};
 use kafka_protocol::protocol::{Encodable, StrBytes};
 use tracing::error;
 
+pub(crate) use alter_partition::{JoinedResponse, PART_BYTES, split};
 pub(crate) use apis::{APIS, Api};
-pub(crate) use careful::{decode, decode_request, decoded_bytes};
-pub(crate) use parts::{Joined, PART_BYTES, split};
+pub(crate) use bounded_decode::{decode, decode_request, decoded_bytes};
 
 /// A request behind its length.
 #[derive(Clone, Debug)]
@@ -54,8 +54,8 @@ impl Frame {
                 None => FrameError::Unsupported { key, version },
             });
         };
-        let header: RequestHeader =
-            careful::decode_front(&mut bytes, api.key.request_header_version(version)).map_err(FrameError::Invalid)?;
+        let header: RequestHeader = bounded_decode::decode_front(&mut bytes, api.key.request_header_version(version))
+            .map_err(FrameError::Invalid)?;
         api.check(&bytes, version).map_err(FrameError::Invalid)?;
         Ok(Frame {
             key: api.key,

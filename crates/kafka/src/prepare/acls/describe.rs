@@ -8,14 +8,14 @@ use kafka_protocol::messages::{DescribeAclsRequest, DescribeAclsResponse};
 use kafka_protocol::protocol::StrBytes;
 
 use super::super::Decision;
-use super::super::refusal::{Refusal, Refused, outcome};
 use super::check_filter;
+use crate::error::{ApiError, ErrorResponse, outcome};
 
 impl Decision<'_, '_> {
     pub(in crate::prepare) fn describe_acls(
         &mut self,
         request: &DescribeAclsRequest,
-    ) -> Result<DescribeAclsResponse, Refusal> {
+    ) -> Result<DescribeAclsResponse, ApiError> {
         self.check_authorizer()?;
         let filter = DeleteAclsFilter::default()
             .with_resource_type_filter(request.resource_type_filter)
@@ -49,8 +49,8 @@ impl Decision<'_, '_> {
     }
 }
 
-impl Refused<DescribeAclsRequest> for DescribeAclsResponse {
-    fn refused(_: &DescribeAclsRequest, refusal: &Refusal) -> DescribeAclsResponse {
+impl ErrorResponse<DescribeAclsRequest> for DescribeAclsResponse {
+    fn refused(_: &DescribeAclsRequest, refusal: &ApiError) -> DescribeAclsResponse {
         let (code, message) = outcome::<()>(&Err(refusal.clone()));
         DescribeAclsResponse::default().with_error_code(code).with_error_message(message)
     }

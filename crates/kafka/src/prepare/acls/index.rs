@@ -13,9 +13,9 @@ use state::{LeaseId, State, TableId, Transaction, Work};
 use uuid::Uuid;
 
 use super::super::Decision;
-use super::super::refusal::Refusal;
 use super::super::steps::Walk;
 use super::{LITERAL, PREFIXED};
+use crate::error::ApiError;
 use crate::records::{AccessControlEntryRecord as Entry, Record};
 use crate::tables::{ACCESS, QUORUM, Tables, read_row};
 
@@ -131,7 +131,7 @@ pub(in crate::prepare) fn follow(transaction: &mut Transaction<'_>, record: &Rec
 
 impl Decision<'_, '_> {
     /// Makes the index agree with the entries, if it may not.
-    pub(in crate::prepare) fn repair_access_index(&mut self) -> Result<(), Refusal> {
+    pub(in crate::prepare) fn repair_access_index(&mut self) -> Result<(), ApiError> {
         if self.cluster.acls.is_indexed() {
             return Ok(());
         }
@@ -146,9 +146,9 @@ impl Decision<'_, '_> {
                 transaction.put(QUORUM, &missing, &[], LeaseId::NONE);
             }
         })?;
-        if let Some(journal) = &mut self.journal {
-            journal.quorum.has_access_index = true;
-            journal.write_quorum();
+        if let Some(writer) = &mut self.writer {
+            writer.quorum.has_access_index = true;
+            writer.write_quorum();
         }
         Ok(())
     }
@@ -159,11 +159,11 @@ impl Decision<'_, '_> {
         walk: Walk,
         table: TableId,
         repair: impl Fn(&mut Transaction<'_>, &[u8]),
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ApiError> {
         self.once(walk, |decision, last| {
             let mut rows = decision.cluster.tables.0.range(table, Bound::Excluded(last), Bound::Unbounded);
-            while let (Some((key, _)), Some(journal)) = (rows.next(), &mut decision.journal) {
-                repair(journal.transaction, key);
+            while let (Some((key, _)), Some(writer)) = (rows.next(), &mut decision.writer) {
+                repair(writer.transaction, key);
                 if decision.is_spent() {
                     *last = key.to_vec();
                     return Err(decision.pause());

@@ -12,10 +12,10 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::super::authorize::{self, Operation};
 use super::super::cluster::{BROKER, MIN_IN_SYNC, TOPIC, UNCLEAN_ELECTIONS};
-use super::super::refusal::{Refusal, Refused, outcome};
 use super::super::{Controller, Decision};
-use super::schema::{GROUP_SETTINGS, Known, TOPIC_SETTINGS, Values};
+use super::schema::{GROUP_SETTINGS, SettingSpec, TOPIC_SETTINGS, Values};
 use super::{CLIENT_METRICS, CONFIGURED, DEFAULT, GROUP, SET_ON_TOPIC, check_name};
+use crate::error::{ApiError, ErrorResponse, outcome};
 
 /// Where a value comes from, by the numbers in answers. `DEFAULT` and `SET_ON_TOPIC` are others of them.
 const SET_ON_BROKER: i8 = 2;
@@ -56,10 +56,10 @@ impl Decision<'_, '_> {
         &mut self,
         request: &DescribeConfigsRequest,
         controller: &Controller,
-    ) -> Result<DescribeConfigsResponse, Refusal> {
+    ) -> Result<DescribeConfigsResponse, ApiError> {
         if request.resources.len() > RESOURCES {
             let message = format!("The request names {} resources: the limit is {RESOURCES}.", request.resources.len());
-            return Err(Refusal::new(ResponseError::PolicyViolation, message));
+            return Err(ApiError::new(ResponseError::PolicyViolation, message));
         }
         let mut room = ANSWER_BYTES;
         let results = request.resources.iter().map(|resource| {
@@ -75,21 +75,21 @@ impl Decision<'_, '_> {
             }
             room = room.checked_sub(settings.iter().map(weight).sum()).ok_or_else(|| {
                 let message = format!("The answer has more than {ANSWER_BYTES} bytes: name fewer resources.");
-                Refusal::new(ResponseError::PolicyViolation, message)
+                ApiError::new(ResponseError::PolicyViolation, message)
             })?;
             Ok(result(resource).with_error_code(code).with_error_message(message).with_configs(settings))
         });
-        Ok(DescribeConfigsResponse::default().with_results(results.collect::<Result<_, Refusal>>()?))
+        Ok(DescribeConfigsResponse::default().with_results(results.collect::<Result<_, ApiError>>()?))
     }
 
     fn describe(
         &self,
         resource: &DescribeConfigsResource,
         controller: &Controller,
-    ) -> Result<Vec<DescribeConfigsResourceResult>, Refusal> {
+    ) -> Result<Vec<DescribeConfigsResourceResult>, ApiError> {
         let (kind, name) = (resource.resource_type, &*resource.resource_name);
         self.may_describe(kind, name)?;
-        let invalid = |message: String| Err(Refusal::new(ResponseError::InvalidRequest, message));
+        let invalid = |message: String| Err(ApiError::new(ResponseError::InvalidRequest, message));
         match kind {
             TOPIC => {
                 check_name(name)?;
@@ -121,7 +121,7 @@ impl Decision<'_, '_> {
         &self,
         (kind, source): (i8, i8),
         name: &str,
-        known: &[Known],
+        known: &[SettingSpec],
         controller: &Controller,
     ) -> Vec<DescribeConfigsResourceResult> {
         let settings = known.iter().map(|&(setting, values, default)| {
@@ -190,7 +190,7 @@ impl Decision<'_, '_> {
         values.into_iter().flatten().collect()
     }
 
-    fn may_describe(&self, kind: i8, name: &str) -> Result<(), Refusal> {
+    fn may_describe(&self, kind: i8, name: &str) -> Result<(), ApiError> {
         let right = Operation::DescribeConfigs;
         let (is_allowed, error) = match kind {
             TOPIC => (self.demand(right, authorize::TOPIC, name), ResponseError::TopicAuthorizationFailed),
@@ -281,12 +281,12 @@ fn number_of(values: Values) -> i8 {
     }
 }
 
-impl Refused<DescribeConfigsRequest> for DescribeConfigsResponse {
+impl ErrorResponse<DescribeConfigsRequest> for DescribeConfigsResponse {
     fn items(request: &DescribeConfigsRequest) -> usize {
         request.resources.len()
     }
 
-    fn refused(request: &DescribeConfigsRequest, refusal: &Refusal) -> DescribeConfigsResponse {
+    fn refused(request: &DescribeConfigsRequest, refusal: &ApiError) -> DescribeConfigsResponse {
         let (code, message) = outcome::<()>(&Err(refusal.clone()));
         let results = request
             .resources

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use super::schema::{TOPIC_SETTINGS, Values};
 use super::{CLIENT_METRICS, GROUP, GroupLimits, Resource, check_settings};
+use crate::error::outcome;
 use crate::prepare::cluster::TOPIC;
-use crate::prepare::refusal::outcome;
 use crate::records::ConfigRecord;
 
 /// Settings of topics that Kafka 4.0 removed. Its brokers ignore them.
@@ -16,7 +16,7 @@ const REMOVED: [&str; 3] =
 const RAISED: [&str; 1] = ["segment.bytes"];
 
 /// Why a stored setting would be refused.
-pub(crate) enum Unfit {
+pub(crate) enum InvalidSetting {
     /// Kafka no longer has it.
     Removed,
     /// It is below this minimum.
@@ -28,7 +28,7 @@ pub(crate) enum Unfit {
 }
 
 /// What is wrong with a setting, if anything, and its kind of resource in the plural.
-pub(crate) fn unfit(setting: &ConfigRecord) -> Option<(&'static str, Unfit)> {
+pub(crate) fn invalid_setting(setting: &ConfigRecord) -> Option<(&'static str, InvalidSetting)> {
     let kind = match setting.resource_type {
         TOPIC => "topics",
         GROUP => "groups",
@@ -40,15 +40,15 @@ pub(crate) fn unfit(setting: &ConfigRecord) -> Option<(&'static str, Unfit)> {
     let resource = Resource { kind: setting.resource_type, name: setting.resource_name.clone() };
     let alone = BTreeMap::from([(name.to_owned(), value)]);
     let (_, why) = outcome(&check_settings(&resource, &alone, &GroupLimits::default()));
-    let refused = Unfit::Refused(why?.to_string());
-    let unfit = match TOPIC_SETTINGS.iter().find(|(known, ..)| *known == name) {
-        _ if resource.kind == GROUP && number.is_some() => Unfit::Bounded,
+    let refused = InvalidSetting::Refused(why?.to_string());
+    let invalid_setting = match TOPIC_SETTINGS.iter().find(|(known, ..)| *known == name) {
+        _ if resource.kind == GROUP && number.is_some() => InvalidSetting::Bounded,
         _ if resource.kind != TOPIC => refused,
-        None if REMOVED.contains(&name) => Unfit::Removed,
+        None if REMOVED.contains(&name) => InvalidSetting::Removed,
         Some(&(_, Values::Whole(lowest, _), _)) if RAISED.contains(&name) && number.is_some_and(|n| n < lowest) => {
-            Unfit::Below(lowest)
+            InvalidSetting::Below(lowest)
         }
         _ => refused,
     };
-    Some((kind, unfit))
+    Some((kind, invalid_setting))
 }

@@ -1,4 +1,4 @@
-//! Settings of topics, brokers, groups and subscriptions of client metrics.
+//! Dynamic settings (KIP-339) of topics, brokers, groups and subscriptions of client metrics (KIP-714).
 
 mod describe;
 pub(super) mod imported;
@@ -20,14 +20,14 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 pub(crate) use self::limits::GroupLimits;
-use self::schema::{GROUP_SETTINGS, Known, METRICS_SETTINGS, TOPIC_SETTINGS, list_default};
+use self::schema::{GROUP_SETTINGS, METRICS_SETTINGS, SettingSpec, TOPIC_SETTINGS, list_default};
 use self::synonyms::from_node;
 use super::authorize::{self, Operation};
 use super::cluster::{BROKER, MIN_IN_SYNC, TOPIC, UNCLEAN_ELECTIONS};
-use super::refusal::{Outcome, Refusal, outcome};
 use super::steps::distinct;
 use super::topics::check_name;
 use super::{Decision, NAME_BYTES_IN_RECORDS, RECORDS};
+use crate::error::{ApiError, Outcome, outcome};
 use crate::records::{ClearElrRecord, ConfigRecord, Record};
 
 const BROKER_LOGGER: i8 = 8;
@@ -65,7 +65,7 @@ impl Decision<'_, '_> {
     pub(super) fn alter_configs(
         &mut self,
         request: &IncrementalAlterConfigsRequest,
-    ) -> Result<IncrementalAlterConfigsResponse, Refusal> {
+    ) -> Result<IncrementalAlterConfigsResponse, ApiError> {
         let resources = request.resources.iter().map(|resource| {
             (Resource { kind: resource.resource_type, name: resource.resource_name.to_string() }, &resource.configs)
         });
@@ -92,7 +92,7 @@ impl Decision<'_, '_> {
     }
 
     /// Sets these settings, and takes all others away.
-    pub(super) fn replace_configs(&mut self, request: &AlterConfigsRequest) -> Result<AlterConfigsResponse, Refusal> {
+    pub(super) fn replace_configs(&mut self, request: &AlterConfigsRequest) -> Result<AlterConfigsResponse, ApiError> {
         let resources = request.resources.iter().map(|resource| {
             (Resource { kind: resource.resource_type, name: resource.resource_name.to_string() }, &resource.configs)
         });
@@ -125,13 +125,13 @@ impl Decision<'_, '_> {
         &mut self,
         resources: &[(Resource, &C)],
         validate_only: bool,
-        alter: impl Fn(&Self, &Resource, &C) -> Result<Vec<Record>, Refusal>,
-    ) -> Result<Vec<(Resource, Outcome)>, Refusal> {
+        alter: impl Fn(&Self, &Resource, &C) -> Result<Vec<Record>, ApiError>,
+    ) -> Result<Vec<(Resource, Outcome)>, ApiError> {
         self.clearing_eligible(|decision| {
             let mut answers = Vec::new();
             for ((resource, changes), is_repeated) in distinct(resources, |(resource, _)| resource) {
                 let altered = if is_repeated {
-                    Err(Refusal::new(ResponseError::InvalidRequest, "Duplicate resource."))
+                    Err(ApiError::new(ResponseError::InvalidRequest, "Duplicate resource."))
                 } else {
                     decision.may_alter(resource).and_then(|()| alter(decision, resource, changes))
                 };
@@ -145,7 +145,7 @@ impl Decision<'_, '_> {
         })
     }
 
-    fn may_alter(&self, resource: &Resource) -> Result<(), Refusal> {
+    fn may_alter(&self, resource: &Resource) -> Result<(), ApiError> {
         let right = Operation::AlterConfigs;
         let (is_allowed, error) = match resource.kind {
             TOPIC => {
@@ -159,18 +159,18 @@ impl Decision<'_, '_> {
             BROKER | CLIENT_METRICS => (self.demand_on_cluster(right), ResponseError::ClusterAuthorizationFailed),
             BROKER_LOGGER => {
                 let message = "The controllers have no loggers that clients can change.";
-                return Err(Refusal::new(ResponseError::InvalidRequest, message));
+                return Err(ApiError::new(ResponseError::InvalidRequest, message));
             }
             kind => {
                 let message = format!("Unknown resource type {kind}.");
-                return Err(Refusal::new(ResponseError::UnsupportedVersion, message));
+                return Err(ApiError::new(ResponseError::UnsupportedVersion, message));
             }
         };
         if is_allowed { Ok(()) } else { Err(error.into()) }
     }
 
     /// What an operation makes of the present value.
-    fn new_value(&self, resource: &Resource, change: &AlterableConfig) -> Result<Setting, Refusal> {
+    fn new_value(&self, resource: &Resource, change: &AlterableConfig) -> Result<Setting, ApiError> {
         let name = change.name.to_string();
         let given = || change.value.as_ref().map(ToString::to_string);
         let value = match change.config_operation {
@@ -180,7 +180,7 @@ impl Decision<'_, '_> {
                 let Some(default) = list_default(resource.kind, &name) else {
                     let operation = if operation == 2 { "APPEND" } else { "SUBTRACT" };
                     let message = format!("Can't {operation} to key {name} because its type is not LIST.");
-                    return Err(Refusal::new(ResponseError::InvalidConfig, message));
+                    return Err(ApiError::new(ResponseError::InvalidConfig, message));
                 };
                 let present = self.cluster.tables.setting(resource.kind, &resource.name, &name);
                 let present = present.unwrap_or_else(|| default.to_owned());
@@ -203,7 +203,7 @@ impl Decision<'_, '_> {
             }
             operation => {
                 let message = format!("Unknown operation type {operation}.");
-                return Err(Refusal::new(ResponseError::InvalidRequest, message));
+                return Err(ApiError::new(ResponseError::InvalidRequest, message));
             }
         };
         Ok(Setting { name, value })
@@ -215,7 +215,7 @@ impl Decision<'_, '_> {
         resource: &Resource,
         settings: Vec<Setting>,
         is_new: bool,
-    ) -> Result<Vec<Record>, Refusal> {
+    ) -> Result<Vec<Record>, ApiError> {
         let tables = self.cluster.tables;
         let present = if is_new { Vec::new() } else { tables.settings(resource.kind, &resource.name) };
         let present: BTreeMap<String, String> = present.into_iter().collect();
@@ -228,7 +228,7 @@ impl Decision<'_, '_> {
         for (name, value) in settings {
             if is_new && value.is_none() {
                 let message = format!("Null value not supported for topic configs: {name}");
-                return Err(Refusal::new(ResponseError::InvalidConfig, message));
+                return Err(ApiError::new(ResponseError::InvalidConfig, message));
             }
             // Brokers look at their own settings again when they are set again, to read a renewed key store for instance.
             if present.get(&name) == value.as_ref() && resource.kind != BROKER {
@@ -241,7 +241,7 @@ impl Decision<'_, '_> {
             match &value {
                 Some(value) if value.len() > VALUE_BYTES => {
                     let message = format!("The value of {name} has {} bytes: the limit is {VALUE_BYTES}.", value.len());
-                    return Err(Refusal::new(ResponseError::InvalidConfig, message));
+                    return Err(ApiError::new(ResponseError::InvalidConfig, message));
                 }
                 Some(value) => all.insert(name.clone(), value.clone()),
                 None => all.remove(&name),
@@ -254,7 +254,7 @@ impl Decision<'_, '_> {
                 let message = format!(
                     "The records of the resource have more than {NAME_BYTES_IN_RECORDS} bytes: name fewer settings."
                 );
-                return Err(Refusal::new(ResponseError::PolicyViolation, message));
+                return Err(ApiError::new(ResponseError::PolicyViolation, message));
             }
             let (resource_type, resource_name) = (resource.kind, resource.name.clone());
             records.push(ConfigRecord { resource_type, resource_name, name, value }.into());
@@ -270,7 +270,7 @@ impl Decision<'_, '_> {
     }
 
     /// Which replicas stay eligible depends on this setting, so all brokers must have the same.
-    fn check_min_in_sync(&self, resource: &Resource, name: &str, value: Option<&str>) -> Result<(), Refusal> {
+    fn check_min_in_sync(&self, resource: &Resource, name: &str, value: Option<&str>) -> Result<(), ApiError> {
         if name != MIN_IN_SYNC || resource.kind != BROKER || !self.cluster.has_eligible_replicas {
             return Ok(());
         }
@@ -279,26 +279,26 @@ impl Decision<'_, '_> {
             ("", None) => "Cluster-level min.insync.replicas cannot be removed while ELR is enabled.",
             _ => "Broker-level min.insync.replicas cannot be altered while ELR is enabled.",
         };
-        Err(Refusal::new(ResponseError::InvalidConfig, message))
+        Err(ApiError::new(ResponseError::InvalidConfig, message))
     }
 
-    fn check_exists(&self, resource: &Resource) -> Result<(), Refusal> {
+    fn check_exists(&self, resource: &Resource) -> Result<(), ApiError> {
         let name = &resource.name;
         match resource.kind {
             TOPIC if self.cluster.tables.topic_id(name).is_none() => {
                 let message = format!("The topic '{name}' does not exist.");
-                Err(Refusal::new(ResponseError::UnknownTopicOrPartition, message))
+                Err(ApiError::new(ResponseError::UnknownTopicOrPartition, message))
             }
             BROKER if !name.is_empty() => {
                 let id = name.parse().ok().filter(|id| *id >= 0).ok_or_else(|| {
-                    Refusal::new(ResponseError::InvalidRequest, format!("{name} is no ID of a broker."))
+                    ApiError::new(ResponseError::InvalidRequest, format!("{name} is no ID of a broker."))
                 })?;
                 let quorum = self.cluster.tables.quorum();
                 let is_controller = quorum.is_some_and(|quorum| quorum.voters.iter().any(|voter| voter.id == id));
                 if is_controller || self.cluster.brokers().contains_key(&id) {
                     return Ok(());
                 }
-                Err(Refusal::new(ResponseError::BrokerIdNotRegistered, format!("No node with id {id} found.")))
+                Err(ApiError::new(ResponseError::BrokerIdNotRegistered, format!("No node with id {id} found.")))
             }
             _ => Ok(()),
         }
@@ -339,7 +339,7 @@ impl Decision<'_, '_> {
 }
 
 /// The settings that resources of this kind can have. Brokers check their own.
-fn known(kind: i8) -> &'static [Known] {
+fn known(kind: i8) -> &'static [SettingSpec] {
     match kind {
         TOPIC => TOPIC_SETTINGS,
         GROUP => GROUP_SETTINGS,
@@ -349,8 +349,8 @@ fn known(kind: i8) -> &'static [Known] {
 }
 
 /// Brokers check their own settings, but never see those of `--bootstrap-controller`. The defaults of topics are known here.
-fn check_broker_setting(name: &str, value: Option<&str>) -> Result<(), Refusal> {
-    let invalid = |message: String| Refusal::new(ResponseError::InvalidConfig, message);
+fn check_broker_setting(name: &str, value: Option<&str>) -> Result<(), ApiError> {
+    let invalid = |message: String| ApiError::new(ResponseError::InvalidConfig, message);
     if name == CORDONED_DIRECTORIES {
         return Err(invalid(format!("{name} needs metadata.version 4.3-IV0.")));
     }
@@ -364,11 +364,11 @@ fn check_settings(
     resource: &Resource,
     settings: &BTreeMap<String, String>,
     limits: &GroupLimits,
-) -> Result<(), Refusal> {
-    let invalid = |message: String| Refusal::new(ResponseError::InvalidConfig, message);
+) -> Result<(), ApiError> {
+    let invalid = |message: String| ApiError::new(ResponseError::InvalidConfig, message);
     match resource.kind {
         TOPIC | GROUP | CLIENT_METRICS if resource.name.is_empty() => {
-            return Err(Refusal::new(ResponseError::InvalidRequest, "The name of the resource can't be empty."));
+            return Err(ApiError::new(ResponseError::InvalidRequest, "The name of the resource can't be empty."));
         }
         TOPIC => check_name(&resource.name)?,
         BROKER => return Ok(()),
@@ -381,13 +381,13 @@ fn check_settings(
             } else {
                 ResponseError::InvalidConfig
             };
-            Refusal::new(error, format!("Unknown config name: {name}"))
+            ApiError::new(error, format!("Unknown config name: {name}"))
         })?;
         schema::check(limits.apply(name, *values), value).map_err(|cause| {
             // Kafka checks this limit by itself, and not as one of the setting.
             let is_limit = name == "interval.ms" && value.trim().parse::<i32>().is_ok();
             let error = if is_limit { ResponseError::InvalidRequest } else { ResponseError::InvalidConfig };
-            Refusal::new(error, format!("Invalid value {value} for configuration {name}: {cause}"))
+            ApiError::new(error, format!("Invalid value {value} for configuration {name}: {cause}"))
         })?;
     }
     let number =

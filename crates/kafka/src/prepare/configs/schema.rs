@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::period::is_period;
-use crate::pattern;
+use crate::java_regex;
 use crate::prepare::cluster::{BROKER, TOPIC};
 
 /// What a value can be.
@@ -41,12 +41,12 @@ impl Values {
 }
 
 /// A setting: its name, its values, and the default.
-pub(super) type Known = (&'static str, Values, &'static str);
+pub(super) type SettingSpec = (&'static str, Values, &'static str);
 
 const INT: i64 = i32::MAX as i64;
 const LONG: i64 = i64::MAX;
 
-pub(super) const TOPIC_SETTINGS: &[Known] = &[
+pub(super) const TOPIC_SETTINGS: &[SettingSpec] = &[
     ("cleanup.policy", Values::Words(&["compact", "delete"]), "delete"),
     ("compression.gzip.level", Values::WholeOr(1, 9, -1), "-1"),
     ("compression.lz4.level", Values::Whole(1, 17), "9"),
@@ -87,7 +87,7 @@ pub(super) const TOPIC_SETTINGS: &[Known] = &[
 ];
 
 /// The limits are those that brokers have by default. `kafka.group_limits` has others.
-pub(super) const GROUP_SETTINGS: &[Known] = &[
+pub(super) const GROUP_SETTINGS: &[SettingSpec] = &[
     ("consumer.assignment.interval.ms", Values::Whole(0, 15_000), "1000"),
     ("consumer.assignor.offload.enable", Values::Boolean, "true"),
     ("consumer.heartbeat.interval.ms", Values::Whole(5_000, 15_000), "5000"),
@@ -117,7 +117,7 @@ pub(super) const GROUP_SETTINGS: &[Known] = &[
     ("streams.task.offset.interval.ms", Values::Whole(15_000, INT), "60000"),
 ];
 
-pub(super) const METRICS_SETTINGS: &[Known] = &[
+pub(super) const METRICS_SETTINGS: &[SettingSpec] = &[
     ("interval.ms", Values::Whole(100, 3_600_000), "300000"),
     ("match", Values::Patterns, ""),
     ("metrics", Values::List, ""),
@@ -212,7 +212,7 @@ fn check_pattern(part: &str) -> Result<(), String> {
     let illegal = format!("Illegal client matching pattern: {part}");
     match part.split_once('=').map(|(name, text)| (trimmed(name), trimmed(text))) {
         Some((name, text)) if PATTERNS.contains(&name) && !text.is_empty() && !text.contains('=') => {
-            pattern::check(text).map_err(|cause| format!("{illegal} ({cause})"))
+            java_regex::check(text).map_err(|cause| format!("{illegal} ({cause})"))
         }
         _ => Err(illegal),
     }

@@ -8,12 +8,18 @@ const ALLOW: i8 = 3;
 const DENY: i8 = 2;
 
 impl Leader {
-    /// A request in this version, from this host and on these terms.
-    fn ask_on<M: Message>(&mut self, message: &M, version: i16, host: &str, mut terms: Terms) -> (M::Response, Report) {
+    /// A request in this version, from this host and with these options.
+    fn ask_on<M: Message>(
+        &mut self,
+        message: &M,
+        version: i16,
+        host: &str,
+        mut options: RequestOptions,
+    ) -> (M::Response, Report) {
         let body = encode(message, version).unwrap();
-        terms.wants_report = true;
+        options.wants_report = true;
         let (principal, host) = ("User:eve".into(), host.into());
-        match self.command(&Command::Request { principal, host, key: M::KEY, version, body, read_offset: 0, terms }) {
+        match self.command(&Command::Request { principal, host, key: M::KEY, version, body, read_offset: 0, options }) {
             Reply::Reported(answer, report) => (crate::wire::decode(&answer, version).unwrap(), report),
             reply => panic!("{reply:?}"),
         }
@@ -76,8 +82,8 @@ fn no_topic_is_deleted_while_deletion_is_off() {
     leader.create("orders", &[1], &[]);
     assert_eq!(leader.ask(&deletion("orders")).responses[0].error_code, 73);
     let old = DeleteTopicsRequest::default().with_topic_names(vec![TopicName(text("orders"))]);
-    let codes =
-        [2, 3, 5].map(|version| leader.ask_on(&old, version, "::1", Terms::default()).0.responses[0].error_code);
+    let codes = [2, 3, 5]
+        .map(|version| leader.ask_on(&old, version, "::1", RequestOptions::default()).0.responses[0].error_code);
     assert_eq!(codes, [ResponseError::InvalidRequest.code(), 73, 73]);
     assert!(leader.tables().topic_id("orders").is_some());
 }
@@ -85,21 +91,21 @@ fn no_topic_is_deleted_while_deletion_is_off() {
 #[test]
 fn a_client_in_debt_neither_creates_nor_deletes_partitions() {
     let mut leader = one_broker(Rules::default());
-    let terms = |tokens: f64, is_strict: bool| Terms { rate: 2.0, tokens, is_strict, wants_report: true };
+    let options = |tokens: f64, is_strict: bool| RequestOptions { rate: 2.0, tokens, is_strict, wants_report: true };
     let mut both = create_topic("first", &vec![vec![1]; 30], &[]);
     both.topics.extend(creation("second", &[1], &[]).topics);
-    let (answer, report) = leader.ask_on(&both, 7, "::1", terms(22.0, true));
+    let (answer, report) = leader.ask_on(&both, 7, "::1", options(22.0, true));
     assert_eq!((answer.topics[0].error_code, answer.topics[1].error_code), (0, 89));
     assert_eq!((answer.throttle_time_ms, report.mutations), (4000, 30));
-    let (answer, _) = leader.ask_on(&create_partitions("first", 30, &[vec![1]]), 3, "::1", terms(-1.0, true));
+    let (answer, _) = leader.ask_on(&create_partitions("first", 30, &[vec![1]]), 3, "::1", options(-1.0, true));
     assert_eq!((answer.results[0].error_code, answer.throttle_time_ms), (89, 500));
-    let (answer, report) = leader.ask_on(&deletion("first"), 6, "::1", terms(-1.0, true));
+    let (answer, report) = leader.ask_on(&deletion("first"), 6, "::1", options(-1.0, true));
     assert_eq!((answer.responses[0].error_code, answer.throttle_time_ms, report.mutations), (89, 500, 0));
     assert_eq!(leader.tables().partitions_under(&[]).count(), 30);
     // An old client is only told to wait.
-    let (answer, _) = leader.ask_on(&creation("second", &[1], &[]), 5, "::1", terms(-1.0, false));
+    let (answer, _) = leader.ask_on(&creation("second", &[1], &[]), 5, "::1", options(-1.0, false));
     assert_eq!((answer.topics[0].error_code, answer.throttle_time_ms), (0, 1000));
-    let (answer, report) = leader.ask_on(&deletion("first"), 6, "::1", terms(0.0, true));
+    let (answer, report) = leader.ask_on(&deletion("first"), 6, "::1", options(0.0, true));
     assert_eq!((answer.throttle_time_ms, report.mutations, report.deleted), (0, 30, vec!["first".to_owned()]));
 }
 
@@ -112,11 +118,11 @@ fn hosts_of_acls_are_compared_as_brokers_write_them() {
         leader.add_acl("orders", "User:*", host, DENY);
     }
     for host in ["::1", "2001:db8::a", "::ffff:192.0.2.1", "192.0.2.1"] {
-        let (answer, report) = leader.ask_on(&deletion("orders"), 6, host, Terms::default());
+        let (answer, report) = leader.ask_on(&deletion("orders"), 6, host, RequestOptions::default());
         assert_eq!((answer.responses[0].error_code, &*report.denied), (29, "Delete on topic \"orders\""), "{host}");
     }
     // No broker writes an address in the short form, so that entry is for nobody.
-    let (answer, report) = leader.ask_on(&deletion("orders"), 6, "2001:db8::b", Terms::default());
+    let (answer, report) = leader.ask_on(&deletion("orders"), 6, "2001:db8::b", RequestOptions::default());
     assert_eq!((answer.responses[0].error_code, &*report.denied), (0, ""));
 }
 

@@ -4,7 +4,7 @@ use server::live::load::LoadRules as _;
 use state::LeaseId;
 
 use super::*;
-use crate::prepare::loading::Loading;
+use crate::prepare::load_rules::KafkaLoadRules;
 use crate::tables::{PARTITIONS, QUORUM};
 
 const SKIPPED: u64 = 1_000_000_000;
@@ -12,13 +12,13 @@ const SKIPPED: u64 = 1_000_000_000;
 /// The leader goes on with the rows of a backup.
 fn load(leader: &mut Leader, backup: &State) {
     let mut loaded = backup.clone();
-    Loading.adapt(&mut loaded);
+    KafkaLoadRules.adapt(&mut loaded);
     let mut transaction = loaded.begin(0);
     for table in [QUORUM, PARTITIONS] {
         let mut rows = leader.state.prefix(table, &[]);
         while let Some((key, present)) = rows.next() {
             let value = transaction.state().get(table, key).map(state::Row::value);
-            if let Some(merged) = Loading.merge(table, key, present.value(), value) {
+            if let Some(merged) = KafkaLoadRules.merge(table, key, present.value(), value) {
                 transaction.put(table, key, &merged, LeaseId::NONE);
             }
         }
@@ -55,7 +55,7 @@ fn revisions_that_another_protocol_skips_are_no_restored_backup() {
     let revision = leader.state.revision();
     let mut transaction = leader.state.begin(0);
     transaction.advance(revision + SKIPPED).unwrap();
-    Loading.note_skipped_revisions(&mut transaction, SKIPPED);
+    KafkaLoadRules.note_skipped_revisions(&mut transaction, SKIPPED);
     transaction.finish();
     leader.term += 1;
     leader.begin(3002, CLUSTER);
@@ -65,7 +65,7 @@ fn revisions_that_another_protocol_skips_are_no_restored_backup() {
 #[test]
 fn a_log_that_has_only_begun_is_no_data() {
     let mut leader = Leader::new(Rules::default(), CLUSTER);
-    assert!(!Loading.holds_data(&leader.state, &SPECS));
+    assert!(!KafkaLoadRules.holds_data(&leader.state, &SPECS));
     leader.start(1);
-    assert!(Loading.holds_data(&leader.state, &SPECS));
+    assert!(KafkaLoadRules.holds_data(&leader.state, &SPECS));
 }

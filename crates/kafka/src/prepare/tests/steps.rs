@@ -17,9 +17,9 @@ struct Pending<M> {
 
 impl<M: Message> Pending<M> {
     fn new(message: &M) -> Pending<M> {
-        let (principal, host, terms) = ("User:admin".into(), "::1".into(), Terms::default());
+        let (principal, host, options) = ("User:admin".into(), "::1".into(), RequestOptions::default());
         let (key, version, body) = (M::KEY, M::VERSIONS.max, encoded(message));
-        let command = Command::Request { principal, host, key, version, body, read_offset: i64::MAX, terms };
+        let command = Command::Request { principal, host, key, version, body, read_offset: i64::MAX, options };
         Pending { command: command.encode(), cursor: Bytes::new(), request: std::marker::PhantomData }
     }
 

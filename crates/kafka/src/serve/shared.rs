@@ -1,0 +1,141 @@
+//! The state that the connections of one member share: its role in the quorum, and the brokers' fetch offsets.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
+use kafka_protocol::messages::BrokerId;
+use kafka_protocol::messages::fetch_response::NodeEndpoint;
+use kafka_protocol::protocol::StrBytes;
+use node::{Failure, Handle, NodeId, StreamId};
+use tokio::sync::{Notify, watch};
+use uuid::Uuid;
+
+use super::fencing_log::Causes;
+use super::memory::MemoryPools;
+use super::presence::Presences;
+use super::snapshots::Snapshots;
+use super::throttle::Buckets;
+use crate::auth::AuthConfig;
+use crate::command::{Command, Reply, Report, Voter};
+use crate::settings::Settings;
+use crate::tables::{PROTOCOL, Quorum, Tables};
+
+/// Shared by all connections.
+pub(super) struct Shared {
+    pub(super) member: Handle,
+    pub(super) settings: Settings,
+    pub(super) auth: AuthConfig,
+    /// Whether this member is the active controller: its epoch has begun and another one has not.
+    pub(super) active: watch::Sender<bool>,
+    pub(super) presences: Arc<Presences>,
+    pub(super) snapshots: Snapshots,
+    pub(super) pools: MemoryPools,
+    /// Told when a decision left elections for periodic work.
+    pub(super) unfinished: Notify,
+    /// Locked from before a request with a quota is decided until it is paid for.
+    pub(super) buckets: Arc<tokio::sync::Mutex<Buckets>>,
+    pub(super) fence_causes: Causes,
+    observers: Mutex<BTreeMap<i32, Observer>>,
+}
+
+/// A broker as a reader of the metadata log.
+#[derive(Clone, Debug)]
+pub(super) struct Observer {
+    pub(super) directory: Uuid,
+    /// The offset that it asks for: it has everything below.
+    pub(super) end_offset: i64,
+    pub(super) last_fetch: Instant,
+    /// The last fetch that found nothing new.
+    pub(super) last_caught_up: Option<Instant>,
+    /// The offset below which it applied everything, by its heartbeats.
+    pub(super) applied_offset: Option<i64>,
+}
+
+/// Why a command was not decided.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum SubmitError {
+    #[error(transparent)]
+    Failed(#[from] Failure),
+    #[error("{0}")]
+    Refused(String),
+    #[error("the leader cannot read the request")]
+    Malformed,
+}
+
+impl Shared {
+    pub(super) fn new(member: Handle, settings: Settings, auth: AuthConfig) -> Shared {
+        Shared {
+            pools: MemoryPools::new(member.limits().client_memory_bytes),
+            member,
+            settings,
+            auth,
+            active: watch::Sender::new(false),
+            presences: Arc::default(),
+            snapshots: Snapshots::default(),
+            unfinished: Notify::new(),
+            buckets: Arc::default(),
+            fence_causes: Causes::default(),
+            observers: Mutex::default(),
+        }
+    }
+
+    /// The `node.id` of a member.
+    pub(super) fn controller_id(&self, member: NodeId) -> i32 {
+        let id = u64::from(self.settings.first_controller_id) + member.0;
+        i32::try_from(id).unwrap_or(i32::MAX)
+    }
+
+    /// Whether this member answers as the active controller. A leader that no majority has lately confirmed may have been replaced.
+    /// A follower takes the place of a leader that does not serve brokers.
+    pub(super) fn is_active(&self) -> bool {
+        let follows = || {
+            let status = self.member.status();
+            status.leader.is_some_and(|leader| leader != status.id)
+        };
+        let has_epoch = *self.active.borrow();
+        has_epoch && (self.member.is_confirmed_leader() || follows())
+    }
+
+    /// The log's place and its leader. `None`: it has not begun.
+    pub(super) fn quorum(&self) -> Option<Quorum> {
+        Tables(&self.member.view()).quorum()
+    }
+
+    /// The active controller as this member knows it. After it lost its leader, none is known until the next one begins an epoch.
+    pub(super) fn leader_of<'q>(&self, quorum: &'q Quorum) -> Option<&'q Voter> {
+        let status = self.member.status();
+        if quorum.leader == self.controller_id(status.id) && !self.is_active() {
+            return None;
+        }
+        quorum.voters.iter().find(|voter| voter.id == quorum.leader)
+    }
+
+    /// Has the leader decide a command of this member's own.
+    pub(super) async fn submit(&self, command: &Command) -> Result<(bytes::Bytes, Report), SubmitError> {
+        submit(&self.member, command).await
+    }
+
+    pub(super) fn observers(&self) -> MutexGuard<'_, BTreeMap<i32, Observer>> {
+        self.observers.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Has the leader decide a request in the turn of this connection; the answer is the one behind its header.
+pub(super) async fn submit(connection: &Handle, command: &Command) -> Result<(bytes::Bytes, Report), SubmitError> {
+    let reply = connection.submit(PROTOCOL, StreamId::NONE, command.encode()).await?;
+    match Reply::decode(&reply.bytes) {
+        Ok(Reply::Answer(answer)) => Ok((answer, Report::default())),
+        Ok(Reply::Reported(answer, report)) => Ok((answer, report)),
+        Ok(Reply::Done) => Ok(Default::default()),
+        Ok(Reply::Refused(reason)) => Err(SubmitError::Refused(reason)),
+        Ok(Reply::Malformed) | Err(_) => Err(SubmitError::Malformed),
+    }
+}
+
+/// A voter's address as answers to Fetch have it.
+pub(super) fn endpoint(voter: &Voter) -> Option<NodeEndpoint> {
+    let endpoint = voter.endpoints.first()?;
+    let host = StrBytes::from_string(endpoint.host.clone());
+    Some(NodeEndpoint::default().with_node_id(BrokerId(voter.id)).with_host(host).with_port(endpoint.port.into()))
+}
