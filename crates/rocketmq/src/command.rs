@@ -26,33 +26,33 @@ pub(crate) enum Kind {
     #[prost(message, tag = "4")]
     DeleteTopic(DeleteTopic),
     #[prost(message, tag = "5")]
-    Permit(Permit),
+    SetWritePermission(SetWritePermission),
     #[prost(message, tag = "6")]
-    Configure(Configure),
+    UpdateKvConfig(UpdateKvConfig),
     #[prost(message, tag = "7")]
-    Lost(Lost),
+    BrokerDown(BrokerDown),
     #[prost(message, tag = "8")]
     Suspect(Suspect),
     #[prost(message, tag = "9")]
-    Trust(Trust),
+    Refute(Refute),
     #[prost(message, tag = "20")]
     ApplyId(ApplyId),
     #[prost(message, tag = "21")]
-    Join(Join),
+    RegisterReplica(RegisterReplica),
     #[prost(message, tag = "22")]
-    Elect(Elect),
+    ElectMaster(ElectMaster),
     #[prost(message, tag = "23")]
     AlterInSync(AlterInSync),
     #[prost(message, tag = "24")]
-    Clean(Clean),
+    CleanMetadata(CleanMetadata),
     #[prost(message, tag = "25")]
-    Revive(Revive),
+    ReplicaUp(ReplicaUp),
     #[prost(message, tag = "34")]
     Import(Import),
     #[prost(message, tag = "35")]
-    Adopt(Adopt),
+    AdoptReplica(AdoptReplica),
     #[prost(message, tag = "36")]
-    Report(Report),
+    ReportPosition(ReportPosition),
 }
 
 impl Kind {
@@ -67,10 +67,10 @@ pub(crate) fn tag(mut request: &[u8]) -> Option<u32> {
     prost::encoding::decode_key(&mut request).ok().map(|(tag, _)| tag)
 }
 
-/// The tags of [`Kind::Trust`], [`Kind::Revive`] and [`Kind::Report`].
-pub(crate) const SIGNS_OF_LIFE: [u32; 3] = [9, 25, 36];
-/// The tags of [`Kind::RegisterTopic`], [`Kind::Configure`], [`Kind::ApplyId`] and [`Kind::Adopt`].
-pub(crate) const WITHIN_QUOTA: [u32; 4] = [3, 6, 20, 35];
+/// The tags of [`Kind::Refute`], [`Kind::ReplicaUp`] and [`Kind::ReportPosition`].
+pub(crate) const HEARTBEAT_TAGS: [u32; 3] = [9, 25, 36];
+/// The tags of [`Kind::RegisterTopic`], [`Kind::UpdateKvConfig`], [`Kind::ApplyId`] and [`Kind::AdoptReplica`].
+pub(crate) const QUOTA_TAGS: [u32; 4] = [3, 6, 20, 35];
 
 /// A broker says what it is and has: code 103.
 #[derive(Clone, PartialEq, Message)]
@@ -110,7 +110,7 @@ pub(crate) struct Suspect {
 
 /// A member has a connection of a suspected broker.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Trust {
+pub(crate) struct Refute {
     #[prost(string, tag = "1")]
     pub(crate) address: String,
 }
@@ -146,7 +146,7 @@ pub(crate) struct DeleteTopic {
 
 /// A tool gives or takes the write permission of a broker set: codes 327 and 205.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Permit {
+pub(crate) struct SetWritePermission {
     #[prost(string, tag = "1")]
     pub(crate) set: String,
     #[prost(bool, tag = "2")]
@@ -155,7 +155,7 @@ pub(crate) struct Permit {
 
 /// A tool puts or deletes a setting: codes 100 and 102.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Configure {
+pub(crate) struct UpdateKvConfig {
     #[prost(string, tag = "1")]
     pub(crate) namespace: String,
     #[prost(string, tag = "2")]
@@ -167,7 +167,7 @@ pub(crate) struct Configure {
 
 /// A broker is dead, as a member found out.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Lost {
+pub(crate) struct BrokerDown {
     #[prost(string, tag = "1")]
     pub(crate) address: String,
     /// How the member found out, for people.
@@ -212,7 +212,7 @@ pub(crate) struct ApplyId {
 
 /// A broker with an ID starts: code 1003.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Join {
+pub(crate) struct RegisterReplica {
     #[prost(string, tag = "1")]
     pub(crate) set: String,
     #[prost(uint64, tag = "2")]
@@ -223,7 +223,7 @@ pub(crate) struct Join {
 
 /// A set needs a master: code 1002, or a member noticed it.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Elect {
+pub(crate) struct ElectMaster {
     #[prost(string, tag = "1")]
     pub(crate) set: String,
     /// The replica that asks. A member asks without one.
@@ -257,7 +257,7 @@ pub(crate) struct AlterInSync {
 
 /// A tool deletes replicas, or a set without any: code 1011.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Clean {
+pub(crate) struct CleanMetadata {
     #[prost(string, tag = "1")]
     pub(crate) set: String,
     /// None means the whole set.
@@ -270,7 +270,7 @@ pub(crate) struct Clean {
 
 /// A replica that was not alive is heard: code 904.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Revive {
+pub(crate) struct ReplicaUp {
     #[prost(string, tag = "1")]
     pub(crate) set: String,
     #[prost(uint64, tag = "2")]
@@ -304,16 +304,16 @@ pub(crate) struct Import {
 
 /// A broker starts with an ID that the asked member does not know: code 1003.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Adopt {
+pub(crate) struct AdoptReplica {
     #[prost(string, tag = "1")]
     pub(crate) cluster: String,
     #[prost(message, required, tag = "2")]
-    pub(crate) join: Join,
+    pub(crate) join: RegisterReplica,
 }
 
 /// A heartbeat whose content the log needs, from a new replica or in a set that waits: code 904.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Report {
+pub(crate) struct ReportPosition {
     #[prost(string, tag = "1")]
     pub(crate) cluster: String,
     #[prost(string, tag = "2")]

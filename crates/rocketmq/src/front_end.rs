@@ -67,7 +67,7 @@ impl FrontEnd for RocketMqFrontEnd {
     }
 
     fn load_rules(&self) -> &'static dyn server::live::load::LoadRules {
-        &crate::prepare::loading::Loading
+        &crate::prepare::load_rules::RocketMqLoadRules
     }
 
     fn protocol(&self, settings: &Section) -> Arc<dyn Protocol> {

@@ -9,10 +9,10 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use server::Pages;
 
-use crate::serve::Front;
+use crate::serve::Shared;
 
 /// Empty until clients are served.
-pub(crate) type Served = Arc<OnceLock<Arc<Front>>>;
+pub(crate) type Served = Arc<OnceLock<Arc<Shared>>>;
 
 /// The pages of a front end.
 pub(crate) fn pages(served: &Served) -> Pages {
@@ -22,8 +22,8 @@ pub(crate) fn pages(served: &Served) -> Pages {
 
 async fn metrics(State(served): State<Served>) -> Response {
     match served.get() {
-        Some(front) => {
-            ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], front.metrics()).into_response()
+        Some(shared) => {
+            ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], shared.metrics()).into_response()
         }
         None => (StatusCode::SERVICE_UNAVAILABLE, "starting: RocketMQ clients are not served yet\n").into_response(),
     }

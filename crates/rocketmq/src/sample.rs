@@ -4,7 +4,7 @@ use bytes::BufMut as _;
 use serde::Deserialize;
 use server::sample::{Sample, SampleAnswer, SampleClient, put_with_length, sample_value, take_with_length};
 
-use crate::answer::code;
+use crate::error::code;
 
 const PUT_KV_CONFIG: i32 = 100;
 const GET_KV_CONFIG: i32 = 101;

@@ -132,7 +132,7 @@ pub(crate) struct ReplicaSet {
     pub(crate) cause: String,
     /// The set waits for its replicas. Meanwhile it has no master and no replicas in sync.
     #[prost(message, optional, tag = "9")]
-    pub(crate) takeover: Option<crate::takeover::Takeover>,
+    pub(crate) takeover: Option<crate::migration::Takeover>,
 }
 
 /// A replica of a set.
@@ -147,7 +147,7 @@ pub(crate) struct Replica {
     #[prost(bool, tag = "3")]
     pub(crate) is_new: bool,
     #[prost(message, optional, tag = "4")]
-    pub(crate) arrival: Option<crate::takeover::Arrival>,
+    pub(crate) reported: Option<crate::migration::ReportedState>,
 }
 
 impl ReplicaSet {
@@ -175,17 +175,17 @@ pub(crate) fn replica_sets(state: &State) -> Vec<(String, ReplicaSet)> {
 }
 
 /// The lease of a replica, if it is alive.
-pub(crate) fn life(state: &State, set: &str, id: u64) -> Option<LeaseId> {
-    life_at(state, set, id).map(|(lease, _)| lease)
+pub(crate) fn replica_lease(state: &State, set: &str, id: u64) -> Option<LeaseId> {
+    live_replica(state, set, id).map(|(lease, _)| lease)
 }
 
 /// The lease and the address of a replica, if it is alive.
-pub(crate) fn life_at<'a>(state: &'a State, set: &str, id: u64) -> Option<(LeaseId, &'a str)> {
+pub(crate) fn live_replica<'a>(state: &'a State, set: &str, id: u64) -> Option<(LeaseId, &'a str)> {
     state.get(ALIVE, &key(set, &id.to_be_bytes())).map(|row| (row.lease(), text(row.value())))
 }
 
 /// All living replicas: set, ID, address and lease.
-pub(crate) fn living(state: &State) -> Vec<(String, u64, String, LeaseId)> {
+pub(crate) fn live_replicas(state: &State) -> Vec<(String, u64, String, LeaseId)> {
     let mut rows = state.prefix(ALIVE, &[]);
     let replica = |(key, row): (&[u8], &Row)| {
         let (set, part) = parts(key);

@@ -6,13 +6,15 @@ use state::Work;
 use super::harness::{BUDGET, Ensemble};
 use super::tests::register;
 use super::{IS_PARTLY_TAKEN, Limits};
-use crate::answer::{Answer, code};
 use crate::command::{
-    ApplyId, Configure, DeleteTopic, Kind, Lost, Permit, Register, RegisterTopic, Suspect, Unregister,
+    ApplyId, BrokerDown, DeleteTopic, Kind, Register, RegisterTopic, SetWritePermission, Suspect, Unregister,
+    UpdateKvConfig,
 };
-use crate::json::TooLarge;
-use crate::routes::{self, Listed, Routes};
+use crate::error::code;
+use crate::query::routes::{self, Listed, Routes};
 use crate::tables::{self, BROKERS, Queues, TOPICS};
+use crate::wire::Response;
+use crate::wire::json::TooLarge;
 
 /// The most topics of one command.
 const MANY: usize = 4096;
@@ -29,7 +31,7 @@ fn unregister(set: &str) -> Kind {
 }
 
 impl Ensemble {
-    fn add(&mut self, set: &str, count: usize) -> Answer {
+    fn add(&mut self, set: &str, count: usize) -> Response {
         self.decide(Kind::Register(master(set, count))).0
     }
 
@@ -50,7 +52,8 @@ fn work_over_all_topics_of_a_set_goes_in_steps_and_is_linear() {
     assert_eq!(tables::brokers(&ensemble.state, "b")[0].1.version, master("b", 0).broker.version);
     ensemble.add("c", 2);
     for (may_write, field, expected) in [(false, "wipeTopicCount", 4), (true, "addTopicCount", 6)] {
-        let (answer, _) = ensemble.decide(Kind::Permit(Permit { set: "b".to_owned(), may_write }));
+        let (answer, _) =
+            ensemble.decide(Kind::SetWritePermission(SetWritePermission { set: "b".to_owned(), may_write }));
         assert_eq!(answer.fields[field], MANY.to_string());
         ensemble.assert_cost(6 * MANY);
         assert!(tables::topics(&ensemble.state, "b", "").all(|(_, queues)| queues.permissions == expected));
@@ -68,7 +71,7 @@ fn a_set_leaves_with_all_its_topics_in_one_small_decision() {
     ensemble.add("b", MANY);
     ensemble.add("c", 2);
     let full = ensemble.state.clone();
-    let lost = Kind::Lost(Lost { address: "b".to_owned(), ..Lost::default() });
+    let lost = Kind::BrokerDown(BrokerDown { address: "b".to_owned(), ..BrokerDown::default() });
     for request in [Some(unregister("b")), Some(lost), None] {
         ensemble.state = full.clone();
         match request {
@@ -106,7 +109,7 @@ fn a_topic_of_many_sets_comes_and_goes_in_steps() {
     assert_eq!(ensemble.state.len(TOPICS), 2 * SETS);
     ensemble.decide(Kind::Suspect(Suspect { address: "s7".to_owned(), timeout_milliseconds: 10 }));
     ensemble.assert_cost(2 * SETS);
-    ensemble.decide(Kind::Lost(Lost { address: "s7".to_owned(), ..Lost::default() }));
+    ensemble.decide(Kind::BrokerDown(BrokerDown { address: "s7".to_owned(), ..BrokerDown::default() }));
     ensemble.assert_cost(2 * SETS);
     assert_eq!(ensemble.state.len(BROKERS), SETS - 1);
 }
@@ -117,7 +120,7 @@ fn a_route_and_a_setting_read_one_setting_of_many() {
     ensemble.add("b", 2);
     for n in 0..1000 {
         let (namespace, value) = (routes::ORDER.to_owned(), Some("b:4".to_owned()));
-        ensemble.decide(Kind::Configure(Configure { namespace, key: n.to_string(), value }));
+        ensemble.decide(Kind::UpdateKvConfig(UpdateKvConfig { namespace, key: n.to_string(), value }));
     }
     let routes = Routes::new(&crate::settings::RocketMqSettings { order_messages: true, ..Default::default() });
     let (answers, work) = Work::of(|| {

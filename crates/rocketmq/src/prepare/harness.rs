@@ -6,9 +6,9 @@ use prost::Message as _;
 use state::{IncrementalApply, State, Transaction, Work};
 
 use super::{Limits, RocketMq};
-use crate::answer::Answer;
 use crate::command::Kind;
 use crate::tables::{self, SPECS};
+use crate::wire::Response;
 
 /// The budget of a step. A member's is 16 times as large.
 pub(crate) const BUDGET: u64 = 512;
@@ -27,19 +27,19 @@ impl Ensemble {
     }
 
     /// Decides, and tells whether the log gets an entry.
-    pub(crate) fn decide(&mut self, kind: Kind) -> (Answer, bool) {
+    pub(crate) fn decide(&mut self, kind: Kind) -> (Response, bool) {
         self.submit(&kind.into_request())
     }
 
     /// The same for an encoded command.
-    pub(crate) fn submit(&mut self, request: &[u8]) -> (Answer, bool) {
+    pub(crate) fn submit(&mut self, request: &[u8]) -> (Response, bool) {
         self.steps.clear();
         let (mut cursor, mut is_written) = (Bytes::new(), false);
         loop {
             let (step, wrote) = self.step(request, &cursor);
             is_written |= wrote;
             match step {
-                Step::Done(reply) => return (Answer::decode(reply).unwrap(), is_written),
+                Step::Done(reply) => return (Response::decode(reply).unwrap(), is_written),
                 Step::More(next) => cursor = next,
             }
             assert!(!cursor.is_empty());

@@ -1,13 +1,14 @@
-//! How many brokers and topics the tables take. Registrations pass the quota, so these limits bound them.
+//! Limits on the brokers and topics in the tables. Registrations pass the quota, so these limits bound them.
 //!
 //! A set that leaves the routes is remembered with its number of topics. It may bring as many back although other sets have reached
 //! the limits meanwhile. All sets together never pass twice the limits.
 
 use state::{LeaseId, State, Transaction};
 
-use super::replicas::REPLICAS_MAX;
-use crate::answer::{Answer, code};
+use super::controller::REPLICAS_MAX;
+use crate::error::code;
 use crate::tables::{self, BROKERS, CHANGES, MAPPINGS, SETS, TOPICS, key};
+use crate::wire::Response;
 
 /// The first part of the keys of former sets in [`CHANGES`]. The value is the number of topics as eight bytes.
 const FORMER: &str = "former";
@@ -27,7 +28,7 @@ impl Default for Limits {
 }
 
 /// Whether one set may add topics. It is asked before each new row.
-pub(super) struct Room {
+pub(super) struct TopicBudget {
     limits: Limits,
     /// How many more rows the set had when it left.
     returning: usize,
@@ -35,10 +36,10 @@ pub(super) struct Room {
     refused: usize,
 }
 
-impl Room {
-    pub(super) fn of(limits: Limits, state: &State, set: &str) -> Room {
+impl TopicBudget {
+    pub(super) fn of(limits: Limits, state: &State, set: &str) -> TopicBudget {
         let returning = former_rows(state, set).map_or(0, |rows| rows.saturating_sub(rows_of(state, set)));
-        Room { limits, returning, refused: 0 }
+        TopicBudget { limits, returning, refused: 0 }
     }
 
     /// Whether a topic or a mapping may be added. The last one may pass the limit in bytes. So after a mapping without room, its topic
@@ -59,27 +60,27 @@ impl Room {
 
 impl Limits {
     /// The answer to a request whose new topics were left out. All else of it is written.
-    pub(super) fn too_many_topics(self) -> Answer {
+    pub(super) fn too_many_topics(self) -> Response {
         let Limits { topics, route_bytes, .. } = self;
         let remark = format!(
             "too many topics: new topics get no route, the limits are rocketmq.topics = {topics} and rocketmq.route_bytes = \
              {route_bytes}. Delete topics, or raise the limits"
         );
-        Answer::refused(code::SYSTEM_ERROR, remark).with(super::IS_PARTLY_TAKEN, true)
+        Response::refused(code::SYSTEM_ERROR, remark).with(super::IS_PARTLY_TAKEN, true)
     }
 
     /// Refuses a further broker of a set that has `known` ones, if there is no room for it.
-    pub(super) fn admit_broker(self, state: &State, set: &str, known: usize) -> Result<(), Answer> {
+    pub(super) fn admit_broker(self, state: &State, set: &str, known: usize) -> Result<(), Response> {
         if known >= REPLICAS_MAX {
             let remark = format!("too many brokers in set {set}: the limit is {REPLICAS_MAX}");
-            return Err(Answer::refused(code::SYSTEM_ERROR, remark));
+            return Err(Response::refused(code::SYSTEM_ERROR, remark));
         }
         let factor = if known > 0 || former_rows(state, set).is_some() { 2 } else { 1 };
         if state.len(BROKERS) < factor * self.brokers { Ok(()) } else { Err(self.too_many_brokers()) }
     }
 
     /// Refuses a replica that the controller does not know, if there is no room for it.
-    pub(super) fn admit_replica(self, state: &State, set: &str, id: u64) -> Result<(), Answer> {
+    pub(super) fn admit_replica(self, state: &State, set: &str, id: u64) -> Result<(), Response> {
         if state.len(SETS) >= self.brokers && state.get(SETS, set.as_bytes()).is_none() {
             return Err(self.too_many_brokers());
         }
@@ -89,9 +90,9 @@ impl Limits {
         if state.table_bytes(SETS) < limit || is_known() { Ok(()) } else { Err(self.too_many_brokers()) }
     }
 
-    fn too_many_brokers(self) -> Answer {
+    fn too_many_brokers(self) -> Response {
         let remark = format!("too many brokers: the limit is rocketmq.brokers = {}. Raise it", self.brokers);
-        Answer::refused(code::SYSTEM_ERROR, remark)
+        Response::refused(code::SYSTEM_ERROR, remark)
     }
 
     /// Remembers a set that loses its topics. Beyond `rocketmq.brokers` such sets, one of them is forgotten.

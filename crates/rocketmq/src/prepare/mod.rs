@@ -1,13 +1,13 @@
-//! What the leader decides. Knows no connection, clock or file.
+//! Decisions of the leader, as functions of state and command. Knows no connection, clock or file.
 
 #[cfg(test)]
 mod bounds_tests;
+mod controller;
 #[cfg(test)]
 pub(crate) mod harness;
 mod limits;
-pub(crate) mod loading;
-mod names;
-mod replicas;
+pub(crate) mod load_rules;
+mod name_server;
 mod takeover;
 #[cfg(test)]
 mod takeover_tests;
@@ -19,12 +19,13 @@ use node::{Context, Protocol, ProtocolId, Step};
 use prost::Message as _;
 use state::{LeaseId, MAX_ROW_BYTES, TableSpec, Transaction, Work};
 
-use crate::answer::{Answer, code};
-use crate::command::{self, Command, Kind, SIGNS_OF_LIFE, WITHIN_QUOTA};
+use crate::command::{self, Command, HEARTBEAT_TAGS, Kind, QUOTA_TAGS};
+use crate::error::code;
 use crate::tables::SPECS;
+use crate::wire::Response;
+pub(crate) use controller::REPLICAS_MAX;
 pub(crate) use limits::Limits;
-pub(crate) use names::{is_new, speaks_for_set};
-pub(crate) use replicas::REPLICAS_MAX;
+pub(crate) use name_server::{defines_topics, is_new};
 
 /// The protocol's number. The log holds it, so it never changes, and no other protocol gets it.
 pub(crate) const PROTOCOL: ProtocolId = ProtocolId(9);
@@ -66,7 +67,7 @@ impl Cursor {
 
 /// How far a step came.
 enum Outcome {
-    Done(Answer),
+    Done(Response),
     More(Cursor),
 }
 
@@ -79,7 +80,7 @@ impl Protocol for RocketMq {
         &SPECS
     }
 
-    /// The reply is an [`Answer`].
+    /// The reply is an [`Response`].
     fn prepare(&self, context: &Context, transaction: &mut Transaction<'_>, request: &[u8]) -> Bytes {
         let mut cursor = Bytes::new();
         loop {
@@ -91,7 +92,7 @@ impl Protocol for RocketMq {
     }
 
     fn step(&self, context: &Context, transaction: &mut Transaction<'_>, request: &[u8], cursor: &[u8]) -> Step {
-        let refused = |remark: String| Outcome::Done(Answer::refused(code::SYSTEM_ERROR, remark));
+        let refused = |remark: String| Outcome::Done(Response::refused(code::SYSTEM_ERROR, remark));
         Work::add((request.len() / DECODED_BYTES_PER_COST) as u64);
         let outcome = match Command::decode(request).map(|command| command.kind) {
             // All of a request may become one row.
@@ -108,12 +109,12 @@ impl Protocol for RocketMq {
     }
 
     fn is_urgent(&self, request: &[u8]) -> bool {
-        request.len() <= URGENT_BYTES_MAX && command::tag(request).is_some_and(|tag| SIGNS_OF_LIFE.contains(&tag))
+        request.len() <= URGENT_BYTES_MAX && command::tag(request).is_some_and(|tag| HEARTBEAT_TAGS.contains(&tag))
     }
 
     /// Brokers must come back and get masters when the quota is used up. [`Limits`] bounds their rows, and routes end with them.
     fn is_essential(&self, request: &[u8]) -> bool {
-        command::tag(request).is_some_and(|tag| !WITHIN_QUOTA.contains(&tag))
+        command::tag(request).is_some_and(|tag| !QUOTA_TAGS.contains(&tag))
     }
 
     fn expire(&self, _: &Context, transaction: &mut Transaction<'_>, lease: LeaseId) {
@@ -121,43 +122,45 @@ impl Protocol for RocketMq {
         // offsets, which are in no log.
         let brokers = crate::tables::brokers_of(transaction.state(), lease);
         transaction.revoke(lease);
-        names::remove(self.limits, transaction, &brokers);
+        name_server::remove(self.limits, transaction, &brokers);
     }
 }
 
 fn decide(limits: Limits, context: &Context, transaction: &mut Transaction<'_>, kind: Kind, cursor: Cursor) -> Outcome {
     let replica = match &kind {
         Kind::ApplyId(apply) => Some((&apply.set, apply.id)),
-        Kind::Adopt(adopt) => Some((&adopt.join.set, adopt.join.id)),
-        Kind::Report(report) => Some((&report.heard.set, report.heard.id)),
+        Kind::AdoptReplica(adopt) => Some((&adopt.join.set, adopt.join.id)),
+        Kind::ReportPosition(report) => Some((&report.heard.set, report.heard.id)),
         _ => None,
     };
     if let Some(Err(refusal)) = replica.map(|(set, id)| limits.admit_replica(transaction.state(), set, id)) {
         return Outcome::Done(refusal);
     }
     Outcome::Done(match kind {
-        Kind::Register(register) => return names::register(limits, context, transaction, register, cursor),
-        Kind::RegisterTopic(topic) => return names::register_topic(limits, transaction, &topic, cursor),
-        Kind::DeleteTopic(topic) => return names::delete_topic(transaction, &topic, cursor),
-        Kind::Permit(permit) => return names::permit(transaction, &permit, cursor),
-        Kind::Unregister(unregister) => names::unregister(limits, transaction, &unregister),
-        Kind::Configure(setting) => names::configure(transaction, &setting),
-        Kind::Suspect(suspect) => names::suspect(transaction, &suspect.address, Some(suspect.timeout_milliseconds)),
-        Kind::Trust(trust) => names::suspect(transaction, &trust.address, None),
-        Kind::Lost(lost) => {
-            replicas::lose(transaction, &lost);
-            names::lose(limits, transaction, &lost.address);
-            Answer::default()
+        Kind::Register(register) => return name_server::register(limits, context, transaction, register, cursor),
+        Kind::RegisterTopic(topic) => return name_server::register_topic(limits, transaction, &topic, cursor),
+        Kind::DeleteTopic(topic) => return name_server::delete_topic(transaction, &topic, cursor),
+        Kind::SetWritePermission(permit) => return name_server::permit(transaction, &permit, cursor),
+        Kind::Unregister(unregister) => name_server::unregister(limits, transaction, &unregister),
+        Kind::UpdateKvConfig(setting) => name_server::configure(transaction, &setting),
+        Kind::Suspect(suspect) => {
+            name_server::suspect(transaction, &suspect.address, Some(suspect.timeout_milliseconds))
         }
-        Kind::ApplyId(apply) => replicas::apply_id(transaction, apply),
-        Kind::Join(join) => replicas::join(context, transaction, join),
-        Kind::Elect(elect) => replicas::elect(transaction, &elect),
-        Kind::AlterInSync(alter) => replicas::alter_in_sync(transaction, alter),
-        Kind::Clean(clean) => replicas::clean(transaction, &clean),
-        Kind::Revive(revive) => replicas::revive(context, transaction, &revive),
+        Kind::Refute(trust) => name_server::suspect(transaction, &trust.address, None),
+        Kind::BrokerDown(lost) => {
+            controller::broker_down(transaction, &lost);
+            name_server::broker_down(limits, transaction, &lost.address);
+            Response::default()
+        }
+        Kind::ApplyId(apply) => controller::apply_id(transaction, apply),
+        Kind::RegisterReplica(join) => controller::join(context, transaction, join),
+        Kind::ElectMaster(elect) => controller::elect(transaction, &elect),
+        Kind::AlterInSync(alter) => controller::alter_in_sync(transaction, alter),
+        Kind::CleanMetadata(clean) => controller::clean(transaction, &clean),
+        Kind::ReplicaUp(replica_up) => controller::replica_up(context, transaction, &replica_up),
         Kind::Import(import) => takeover::import(transaction, &import),
-        Kind::Adopt(adopt) => takeover::adopt(context, transaction, adopt),
-        Kind::Report(report) => takeover::report(context, transaction, &report),
+        Kind::AdoptReplica(adopt) => takeover::adopt(context, transaction, adopt),
+        Kind::ReportPosition(report) => takeover::report(context, transaction, &report),
     })
 }
 

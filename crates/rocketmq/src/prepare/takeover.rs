@@ -1,14 +1,15 @@
-//! The decisions that take over a broker set with messages: its replicas, and what they tell of their logs. [`crate::takeover`] has the
+//! The decisions that take over a broker set with messages: its replicas, and what they tell of their logs. [`crate::migration`] has the
 //! invariant, and chooses the master.
 
 use node::Context;
 use state::{State, Transaction};
 
-use super::replicas::{self, REPLICAS_MAX, live, put};
-use crate::answer::{Answer, code};
-use crate::command::{Adopt, Candidate, Import, Report};
-use crate::tables::{self, Replica, ReplicaSet, life, life_at};
-use crate::takeover::{Position, Takeover};
+use super::controller::{self, REPLICAS_MAX, mark_alive, put};
+use crate::command::{AdoptReplica, Candidate, Import, ReportPosition};
+use crate::error::code;
+use crate::migration::{Position, Takeover};
+use crate::tables::{self, Replica, ReplicaSet, live_replica, replica_lease};
+use crate::wire::Response;
 
 /// From now on the set waits for its replicas. A running master stays one, but gets no change of its replicas in sync.
 pub(super) fn begin(set: &mut ReplicaSet, is_complete: bool, cause: &str) {
@@ -36,8 +37,8 @@ fn add(set: &mut ReplicaSet, id: u64, address: &str) -> bool {
 }
 
 /// What the previous controllers know of a set. A repetition writes nothing, and a set that had a master here ignores it.
-pub(super) fn import(transaction: &mut Transaction<'_>, import: &Import) -> Answer {
-    let Some(mut set) = open_set(transaction.state(), &import.set) else { return Answer::default() };
+pub(super) fn import(transaction: &mut Transaction<'_>, import: &Import) -> Response {
+    let Some(mut set) = open_set(transaction.state(), &import.set) else { return Response::default() };
     let before = set.clone();
     begin(&mut set, true, "the set comes from the previous controllers");
     let mut takeover = set.takeover.take().expect("the set waits");
@@ -63,7 +64,7 @@ pub(super) fn import(transaction: &mut Transaction<'_>, import: &Import) -> Answ
         if takeover.imported.len() > REPLICAS_MAX || !add(&mut set, free, address) {
             let remark =
                 format!("set {} has more than {REPLICAS_MAX} replicas: delete those that are gone", import.set);
-            return Answer::refused(code::SYSTEM_ERROR, remark);
+            return Response::refused(code::SYSTEM_ERROR, remark);
         }
     }
     takeover.is_complete = true;
@@ -75,12 +76,12 @@ pub(super) fn import(transaction: &mut Transaction<'_>, import: &Import) -> Answ
     if set != before {
         put(transaction, &import.set, &set);
     }
-    Answer::default()
+    Response::default()
 }
 
 /// A broker starts with an ID that the ensemble did not give. A set that has not had a master here takes it.
-pub(super) fn adopt(context: &Context, transaction: &mut Transaction<'_>, adopt: Adopt) -> Answer {
-    let Adopt { cluster, join } = adopt;
+pub(super) fn adopt(context: &Context, transaction: &mut Transaction<'_>, adopt: AdoptReplica) -> Response {
+    let AdoptReplica { cluster, join } = adopt;
     if let Some(mut set) = open_set(transaction.state(), &join.set)
         && !set.replicas.contains_key(&join.id)
         && add(&mut set, join.id, &join.address)
@@ -89,42 +90,42 @@ pub(super) fn adopt(context: &Context, transaction: &mut Transaction<'_>, adopt:
         set.cluster = cluster;
         put(transaction, &join.set, &set);
     }
-    replicas::join(context, transaction, join)
+    controller::join(context, transaction, join)
 }
 
 /// A heartbeat of a new replica, or in a set that waits.
-pub(super) fn report(context: &Context, transaction: &mut Transaction<'_>, report: &Report) -> Answer {
-    let Report { cluster, address, timeout_milliseconds, heard, is_settled, candidates } = report;
+pub(super) fn report(context: &Context, transaction: &mut Transaction<'_>, report: &ReportPosition) -> Response {
+    let ReportPosition { cluster, address, timeout_milliseconds, heard, is_settled, candidates } = report;
     let (name, id) = (&heard.set, heard.id);
-    let Some(mut set) = tables::replica_set(transaction.state(), name) else { return Answer::default() };
+    let Some(mut set) = tables::replica_set(transaction.state(), name) else { return Response::default() };
     let before = set.clone();
-    let living_at = life_at(transaction.state(), name, id).map(|(_, address)| address.to_owned());
+    let living_at = live_replica(transaction.state(), name, id).map(|(_, address)| address.to_owned());
     let is_known = set.replicas.contains_key(&id) || set.takeover.is_some() && add(&mut set, id, address);
     if !is_known || living_at.as_ref().is_some_and(|known| known != address) {
-        return Answer::default();
+        return Response::default();
     }
     let replica = set.replicas.get_mut(&id).expect("the set has this replica");
     replica.address.clone_from(address);
     if living_at.is_none() {
         // It may have had other controllers meanwhile.
-        replica.arrival = None;
+        replica.reported = None;
     }
     if set.takeover.is_some() {
-        replica.arrival.get_or_insert_default().is_settled |= is_settled;
+        replica.reported.get_or_insert_default().is_settled |= is_settled;
     }
     if set.cluster.is_empty() {
         set.cluster.clone_from(cluster);
     }
-    hear(&mut set, heard, candidates);
-    live(context, transaction, name, id, address, *timeout_milliseconds);
+    note_position(&mut set, heard, candidates);
+    mark_alive(context, transaction, name, id, address, *timeout_milliseconds);
     if set != before {
         put(transaction, name, &set);
     }
-    Answer::default()
+    Response::default()
 }
 
 /// Notes the end of a replica's log. A new replica may follow the master only if that has all its messages.
-pub(super) fn hear(set: &mut ReplicaSet, heard: &Candidate, candidates: &[Candidate]) {
+pub(super) fn note_position(set: &mut ReplicaSet, heard: &Candidate, candidates: &[Candidate]) {
     let (id, position) = (heard.id, Position::of(heard));
     let Some(is_new) = set.replicas.get(&id).map(|replica| replica.is_new) else { return };
     let of_master = candidates.iter().find(|other| Some(other.id) == set.master).map(Position::of);
@@ -140,15 +141,15 @@ pub(super) fn hear(set: &mut ReplicaSet, heard: &Candidate, candidates: &[Candid
     let replica = set.replicas.get_mut(&id).expect("the set has this replica");
     replica.is_new &= !is_checked;
     if set.takeover.is_some() || replica.is_new {
-        replica.arrival.get_or_insert_default().position = Some(position);
+        replica.reported.get_or_insert_default().position = Some(position);
     } else {
-        replica.arrival = None;
+        replica.reported = None;
     }
 }
 
 /// A broker without an ID takes the place of the replica that had its address: its file `brokerIdentity` was deleted.
 pub(super) fn forget_former_id(state: &State, name: &str, set: &mut ReplicaSet, address: &str) {
-    let is_former = |id: &u64| set.replicas[id].address == address && life(state, name, *id).is_none();
+    let is_former = |id: &u64| set.replicas[id].address == address && replica_lease(state, name, *id).is_none();
     if let Some(former) = set.replicas.keys().copied().find(is_former).filter(|_| set.takeover.is_some()) {
         set.replicas.remove(&former);
     }

@@ -3,10 +3,14 @@
 use node::{Context, NodeId, Protocol as _};
 use state::State;
 
-use crate::answer::{Answer, code};
-use crate::command::{Adopt, AlterInSync, ApplyId, Candidate, Clean, Elect, Import, Join, Kind, Lost, Report};
+use crate::command::{
+    AdoptReplica, AlterInSync, ApplyId, BrokerDown, Candidate, CleanMetadata, ElectMaster, Import, Kind,
+    RegisterReplica, ReportPosition,
+};
+use crate::error::code;
+use crate::migration::EPOCH_GAP;
 use crate::tables::{self, BROKERS, DataVersion, ReplicaSet, SPECS};
-use crate::takeover::EPOCH_GAP;
+use crate::wire::Response;
 
 /// A broker as the previous controllers left it: its ID there, its last epoch, and the end of its log.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -38,7 +42,7 @@ impl Ensemble {
         Ensemble { state: State::new(&SPECS), random: 0, running: Vec::new() }
     }
 
-    fn decide(&mut self, kind: Kind) -> Answer {
+    fn decide(&mut self, kind: Kind) -> Response {
         self.random += 1;
         let mut transaction = self.state.begin(0);
         let answer = super::RocketMq::default().prepare(
@@ -80,7 +84,7 @@ impl Ensemble {
         self.running.push((id, broker));
         let (heard, candidates) = (Ensemble::heard((id, broker)), self.candidates());
         let (cluster, address) = ("C".to_owned(), broker.address());
-        self.decide(Kind::Report(Report {
+        self.decide(Kind::ReportPosition(ReportPosition {
             cluster,
             address,
             timeout_milliseconds: 10_000,
@@ -90,9 +94,9 @@ impl Ensemble {
         }));
     }
 
-    fn elect(&mut self, id: Option<u64>, is_designated: bool) -> Answer {
+    fn elect(&mut self, id: Option<u64>, is_designated: bool) -> Response {
         let candidates = self.candidates();
-        self.decide(Kind::Elect(Elect {
+        self.decide(Kind::ElectMaster(ElectMaster {
             set: "b".to_owned(),
             id,
             is_designated,
@@ -102,14 +106,15 @@ impl Ensemble {
     }
 
     /// What a broker asks when it starts. Returns the last answer.
-    fn start(&mut self, broker: Broker, has_identity: bool) -> Answer {
+    fn start(&mut self, broker: Broker, has_identity: bool) -> Response {
         let (cluster, set, address) = ("C".to_owned(), "b".to_owned(), broker.address());
         let id = if has_identity { broker.0 } else { self.set().next_id.max(1) };
         if !has_identity {
             let apply = ApplyId { cluster: cluster.clone(), set: set.clone(), id, check_code: format!("{address};1") };
             assert_eq!(self.decide(Kind::ApplyId(apply)).code, code::SUCCESS);
         }
-        let joined = self.decide(Kind::Adopt(Adopt { cluster, join: Join { set, id, address } }));
+        let joined =
+            self.decide(Kind::AdoptReplica(AdoptReplica { cluster, join: RegisterReplica { set, id, address } }));
         if joined.code != code::SUCCESS || joined.fields.contains_key("masterBrokerId") {
             return joined;
         }
@@ -197,7 +202,11 @@ fn a_running_master_keeps_its_office_once_all_have_left_the_previous_controllers
     assert!(ensemble.elect(None, false).remark.unwrap().contains("has just arrived"));
     let alone = AlterInSync { set: "b".to_owned(), master: 2, master_epoch: 6, in_sync: vec![2], in_sync_epoch: 9 };
     assert_eq!(ensemble.decide(Kind::AlterInSync(alone)).code, code::CONTROLLER_INVALID_MASTER);
-    assert_eq!(crate::replicas::of_set(&ensemble.state, "b").fields["masterEpoch"], "0", "running brokers ask nothing");
+    assert_eq!(
+        crate::query::replicas::of_set(&ensemble.state, "b").fields["masterEpoch"],
+        "0",
+        "running brokers ask nothing"
+    );
     ensemble.heartbeat(2, master, true);
     // Neither a missing route nor one of an earlier epoch tells the master.
     for _ in 0..2 {
@@ -221,7 +230,7 @@ fn a_set_waits_for_a_broker_that_left_again_or_that_the_import_missed() {
     let mut ensemble = Ensemble::new();
     ensemble.import(&[one, two]);
     ensemble.start(two, true);
-    ensemble.decide(Kind::Lost(Lost { address: two.address(), ..Lost::default() }));
+    ensemble.decide(Kind::BrokerDown(BrokerDown { address: two.address(), ..BrokerDown::default() }));
     assert!(ensemble.start(one, true).remark.unwrap().contains("replica 2 (broker-2, last seen in sync)"));
     ensemble.route(0, three, 5);
     assert!(ensemble.start(two, true).remark.unwrap().contains("broker broker-3 has a route"));
@@ -267,9 +276,9 @@ fn a_broker_that_starts_without_its_messages_gives_none_up() {
         assert!(remark.contains(cause), "{remark}");
         let without_store = ensemble.state.clone();
 
-        ensemble.decide(Kind::Lost(Lost { address: master.address(), ..Lost::default() }));
+        ensemble.decide(Kind::BrokerDown(BrokerDown { address: master.address(), ..BrokerDown::default() }));
         // The ID that it took without its store.
-        ensemble.decide(Kind::Clean(Clean { set: "b".to_owned(), ids: vec![3], with_living: false }));
+        ensemble.decide(Kind::CleanMetadata(CleanMetadata { set: "b".to_owned(), ids: vec![3], with_living: false }));
         ensemble.start(master, true);
         assert_eq!(ensemble.master().unwrap(), "broker-1", "{emptied:?}");
 

@@ -5,12 +5,12 @@ use serde_json::{Value, json};
 
 use super::RocketMq;
 use super::harness::Ensemble;
-use crate::answer::code;
 use crate::command::{
-    AlterInSync, ApplyId, Candidate, Clean, Configure, DeleteTopic, Elect, Join, Kind, Lost, Permit, Register, Revive,
-    Suspect, Trust, Unregister,
+    AlterInSync, ApplyId, BrokerDown, Candidate, CleanMetadata, DeleteTopic, ElectMaster, Kind, Refute, Register,
+    RegisterReplica, ReplicaUp, SetWritePermission, Suspect, Unregister, UpdateKvConfig,
 };
-use crate::routes::{self, Routes};
+use crate::error::code;
+use crate::query::routes::{self, Routes};
 use crate::tables::{self, Broker, DataVersion, Queues, SPECS};
 
 impl Ensemble {
@@ -66,11 +66,11 @@ fn apply(id: u64, check_code: &str) -> Kind {
 }
 
 fn join(id: u64, address: &str) -> Kind {
-    Kind::Join(Join { set: "b".to_owned(), id, address: address.to_owned() })
+    Kind::RegisterReplica(RegisterReplica { set: "b".to_owned(), id, address: address.to_owned() })
 }
 
 fn elect(id: Option<u64>, is_designated: bool, candidates: Vec<Candidate>) -> Kind {
-    Kind::Elect(Elect { set: "b".to_owned(), id, is_designated, candidates, cause: "a test".to_owned() })
+    Kind::ElectMaster(ElectMaster { set: "b".to_owned(), id, is_designated, candidates, cause: "a test".to_owned() })
 }
 
 fn alter(master: u64, master_epoch: i32, in_sync: &[u64], in_sync_epoch: i32) -> Kind {
@@ -82,13 +82,13 @@ fn heard(id: u64, epoch: i32, max_offset: i64) -> Candidate {
     Candidate { set: "b".to_owned(), id, epoch, max_offset, priority: 0 }
 }
 
-fn lose(address: &str, candidates: Vec<Candidate>) -> Kind {
-    Kind::Lost(Lost { address: address.to_owned(), cause: "a test".to_owned(), candidates })
+fn broker_down(address: &str, candidates: Vec<Candidate>) -> Kind {
+    Kind::BrokerDown(BrokerDown { address: address.to_owned(), cause: "a test".to_owned(), candidates })
 }
 
-fn revive(id: u64, address: &str) -> Kind {
+fn replica_up(id: u64, address: &str) -> Kind {
     let (set, address) = ("b".to_owned(), address.to_owned());
-    Kind::Revive(Revive { set, id, address, timeout_milliseconds: 10_000, candidates: Vec::new() })
+    Kind::ReplicaUp(ReplicaUp { set, id, address, timeout_milliseconds: 10_000, candidates: Vec::new() })
 }
 
 #[test]
@@ -120,7 +120,7 @@ fn a_suspicion_shortens_the_lease_until_a_member_objects_or_the_broker_registers
     let mut ensemble = Ensemble::new();
     let registration = Kind::Register(register(0, "one", 1, &["T", "U"]));
     let suspicion = Kind::Suspect(Suspect { address: "one".to_owned(), timeout_milliseconds: 300 });
-    let objection = Kind::Trust(Trust { address: "one".to_owned() });
+    let objection = Kind::Refute(Refute { address: "one".to_owned() });
     let steps =
         [&registration, &suspicion, &suspicion, &objection, &objection, &suspicion, &registration].map(|kind| {
             let is_written = ensemble.decide(kind.clone()).1;
@@ -172,7 +172,7 @@ fn topics_end_with_the_last_broker_of_their_set() {
 fn a_deleted_topic_comes_back_if_the_broker_still_has_it() {
     let mut ensemble = Ensemble::new();
     ensemble.decide(Kind::Register(register(0, "one", 1, &["T", "U"])));
-    ensemble.decide(Kind::Permit(Permit { set: "b".to_owned(), may_write: false }));
+    ensemble.decide(Kind::SetWritePermission(SetWritePermission { set: "b".to_owned(), may_write: false }));
     let delete = |cluster: Option<&str>| {
         Kind::DeleteTopic(DeleteTopic { topic: "T".to_owned(), cluster: cluster.map(str::to_owned) })
     };
@@ -190,7 +190,7 @@ fn settings_are_written_once_however_many_members_are_told() {
     let mut ensemble = Ensemble::new();
     let put = |value: Option<&str>| {
         let (namespace, key) = (routes::ORDER.to_owned(), "T".to_owned());
-        Kind::Configure(Configure { namespace, key, value: value.map(str::to_owned) })
+        Kind::UpdateKvConfig(UpdateKvConfig { namespace, key, value: value.map(str::to_owned) })
     };
     let written: Vec<bool> = [Some("b:4"), Some("b:4"), None, None].map(|value| ensemble.decide(put(value)).1).into();
     assert_eq!(written, [true, false, true, false]);
@@ -203,7 +203,7 @@ fn an_id_is_for_life_and_for_one_broker() {
     assert_eq!(ensemble.code(apply(1, "one;1")), code::SUCCESS);
     assert_eq!(ensemble.code(apply(1, "one;1")), code::SUCCESS, "the answer was lost");
     assert_eq!(ensemble.code(apply(1, "two;1")), code::CONTROLLER_BROKER_ID_INVALID);
-    let next = crate::replicas::next_id(&ensemble.state, "C", "b");
+    let next = crate::query::replicas::next_id(&ensemble.state, "C", "b");
     assert_eq!(next.fields["nextBrokerId"], "2");
     assert_eq!(ensemble.code(join(2, "two")), code::CONTROLLER_BROKER_NEED_TO_BE_REGISTERED);
 }
@@ -217,7 +217,7 @@ fn a_dead_master_is_followed_by_the_best_replica_in_sync() {
     }
     assert_eq!(ensemble.code(alter(1, 1, &[1, 2, 3], 2)), code::SUCCESS);
     // The replica with the most messages is not in sync.
-    ensemble.decide(lose("one", vec![heard(2, 1, 50), heard(3, 1, 60), heard(4, 1, 70)]));
+    ensemble.decide(broker_down("one", vec![heard(2, 1, 50), heard(3, 1, 60), heard(4, 1, 70)]));
     assert_eq!(ensemble.master(), (Some(3), 2, vec![3]));
     let (answer, _) = ensemble.decide(elect(Some(2), false, vec![]));
     assert_eq!(answer.code, code::CONTROLLER_MASTER_STILL_EXIST);
@@ -228,12 +228,12 @@ fn a_dead_master_is_followed_by_the_best_replica_in_sync() {
 fn a_set_waits_for_a_replica_in_sync() {
     let mut ensemble = Ensemble::with_replicas();
     assert_eq!(ensemble.code(alter(1, 1, &[1], 2)), code::SUCCESS);
-    ensemble.decide(lose("one", vec![heard(2, 1, 50)]));
+    ensemble.decide(broker_down("one", vec![heard(2, 1, 50)]));
     assert_eq!(ensemble.master(), (None, 2, vec![1]));
     assert_eq!(ensemble.code(elect(Some(2), false, vec![])), code::CONTROLLER_ELECT_MASTER_FAILED);
     assert_eq!(ensemble.code(elect(None, false, vec![])), code::CONTROLLER_MASTER_NOT_AVAILABLE);
     assert_eq!(ensemble.master().1, 2, "a set without master loses none");
-    ensemble.decide(revive(1, "one"));
+    ensemble.decide(replica_up(1, "one"));
     assert_eq!(ensemble.master(), (Some(1), 3, vec![1]));
 }
 
@@ -277,7 +277,9 @@ fn epochs_rise_above_those_of_the_brokers() {
     let (answer, _) = ensemble.decide(elect(None, false, vec![heard(1, 6, 90), heard(2, 7, 80)]));
     assert_eq!(answer.code, code::SUCCESS);
     assert_eq!(ensemble.master(), (Some(2), 8, vec![2]));
-    let clean = |ids: &[u64], with_living| Kind::Clean(Clean { set: "b".to_owned(), ids: ids.to_vec(), with_living });
+    let clean = |ids: &[u64], with_living| {
+        Kind::CleanMetadata(CleanMetadata { set: "b".to_owned(), ids: ids.to_vec(), with_living })
+    };
     assert_eq!(ensemble.code(clean(&[2], false)), code::CONTROLLER_INVALID_CLEAN_BROKER_METADATA);
     assert_eq!(ensemble.code(clean(&[], true)), code::SUCCESS);
     ensemble.decide(apply(1, "one;0"));
@@ -285,7 +287,7 @@ fn epochs_rise_above_those_of_the_brokers() {
     ensemble.decide(elect(Some(1), false, vec![heard(1, 8, 90)]));
     assert_eq!(ensemble.master().0, None, "another broker may have newer messages");
     ensemble.decide(elect(Some(1), true, vec![heard(1, 8, 90)]));
-    assert_eq!(ensemble.master(), (Some(1), 8 + crate::takeover::EPOCH_GAP, vec![1]));
+    assert_eq!(ensemble.master(), (Some(1), 8 + crate::migration::EPOCH_GAP, vec![1]));
 }
 
 #[test]
@@ -296,22 +298,33 @@ fn a_row_has_a_limit() {
     }
     assert_eq!(ensemble.code(apply(1025, "10.0.0.1:10911;1")), code::CONTROLLER_BROKER_ID_INVALID);
     let value = "x".repeat(state::MAX_ROW_BYTES);
-    let large = Configure { namespace: "n".to_owned(), key: "k".to_owned(), value: Some(value) };
-    assert_eq!(ensemble.code(Kind::Configure(large)), code::SYSTEM_ERROR);
+    let large = UpdateKvConfig { namespace: "n".to_owned(), key: "k".to_owned(), value: Some(value) };
+    assert_eq!(ensemble.code(Kind::UpdateKvConfig(large)), code::SYSTEM_ERROR);
 }
 
 #[test]
 fn brokers_come_back_when_the_quota_is_used_up() {
     let is_essential = |kind| RocketMq::default().is_essential(&Kind::into_request(kind));
-    assert!(is_essential(Kind::Elect(Elect::default())) && is_essential(Kind::Revive(Revive::default())));
-    assert!(!is_essential(apply(1, "a")) && !is_essential(Kind::Configure(Configure::default())));
-    assert!(!is_essential(Kind::Adopt(Default::default())) && !is_essential(Kind::RegisterTopic(Default::default())));
+    assert!(
+        is_essential(Kind::ElectMaster(ElectMaster::default())) && is_essential(Kind::ReplicaUp(ReplicaUp::default()))
+    );
+    assert!(!is_essential(apply(1, "a")) && !is_essential(Kind::UpdateKvConfig(UpdateKvConfig::default())));
+    assert!(
+        !is_essential(Kind::AdoptReplica(Default::default())) && !is_essential(Kind::RegisterTopic(Default::default()))
+    );
 }
 
 #[test]
 fn signs_of_life_are_urgent_and_data_are_not() {
     let is_urgent = |kind: Kind| RocketMq::default().is_urgent(&kind.into_request());
-    let signs = [revive(1, "one"), Kind::Trust(Trust::default()), Kind::Report(crate::command::Report::default())];
+    let signs = [
+        replica_up(1, "one"),
+        Kind::Refute(Refute::default()),
+        Kind::ReportPosition(crate::command::ReportPosition::default()),
+    ];
     assert!(signs.into_iter().all(is_urgent));
-    assert!(!is_urgent(Kind::Register(register(0, "one", 1, &["T"]))) && !is_urgent(Kind::Permit(Permit::default())));
+    assert!(
+        !is_urgent(Kind::Register(register(0, "one", 1, &["T"])))
+            && !is_urgent(Kind::SetWritePermission(SetWritePermission::default()))
+    );
 }

@@ -9,8 +9,8 @@ use serde::de::{DeserializeSeed, Error as _, IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
-use crate::json::{self, Text};
 use crate::tables::{DataVersion, Queues};
+use crate::wire::json::{self, Text};
 
 /// The largest body after decompression.
 const INFLATED_BYTES_MAX: u64 = 64 << 20;

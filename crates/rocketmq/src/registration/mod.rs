@@ -1,4 +1,4 @@
-//! What a broker says of itself and its topics (code 103), from its frame to commands. Changes nothing.
+//! The registration of a broker and its topics (code 103), from its frame to commands. Changes nothing.
 //!
 //! The topics are never in memory together. A first pass over the body checks it and compares it with the state. Only a registration
 //! with news is read again, into one command after the other.
@@ -19,10 +19,9 @@ use prost::Message as _;
 use state::State;
 
 use crate::command::{Kind, Register};
-use crate::json;
-use crate::prepare::{is_new, speaks_for_set};
+use crate::prepare::{defines_topics, is_new};
 use crate::tables::{self, Broker, MAPPINGS, NAME_BYTES, TOPICS, is_name};
-use crate::wire::Frame;
+use crate::wire::{Frame, json};
 use body::{Body, Item};
 
 /// The field with the zone of a broker or a client.
@@ -118,7 +117,7 @@ impl Registration {
         }
         let body = if is_compressed { Body::Compressed(body) } else { Body::Plain(strict(body)?) };
         let known = tables::brokers(state, &head.set);
-        let speaks = speaks_for_set(&known, head.id, &head.broker);
+        let speaks = defines_topics(&known, head.id, &head.broker);
         let prefix = tables::key(&head.set, &[]);
         let mut is_kept = vec![false; if deletes && speaks { tables::topic_count(state, &head.set) } else { 0 }];
         let (mut key, mut has_news, mut topics, mut mappings) = (prefix.clone(), false, 0, 0);

@@ -13,30 +13,29 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tracing::{debug, info};
 
-use super::Front;
-use crate::json;
-use crate::replicas::{in_sync, master_fields};
+use super::Shared;
+use crate::query::replicas::{in_sync, master_fields};
 use crate::tables::{self, ReplicaSet, SETS};
-use crate::wire::Frame;
+use crate::wire::{Frame, json};
 
 /// The codes of requests to brokers.
 const GET_BROKER_RUNTIME_INFO: i32 = 28;
 const NOTIFY_BROKER_ROLE_CHANGED: i32 = 1008;
 
 /// How long a message may take. A broker that misses it asks for the master within five seconds.
-const PATIENCE: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// The most messages under way. Further ones wait.
 const MESSAGES_MAX: usize = 256;
 
 /// Whether a broker answers a cheap request within this time.
-pub(super) async fn works(address: &str, patience: Duration) -> bool {
+pub(super) async fn responds(address: &str, limit: Duration) -> bool {
     let answer = async {
         let mut stream = TcpStream::connect(address).await?;
         send(&mut stream, &Frame::request(GET_BROKER_RUNTIME_INFO)).await?;
         // Any answer will do, a refusal too.
         stream.read_u8().await
     };
-    matches!(timeout(patience, answer).await, Ok(Ok(_)))
+    matches!(timeout(limit, answer).await, Ok(Ok(_)))
 }
 
 async fn send(stream: &mut TcpStream, frame: &Frame) -> io::Result<()> {
@@ -47,13 +46,13 @@ async fn send(stream: &mut TcpStream, frame: &Frame) -> io::Result<()> {
 
 /// Tells the living replicas and the former master of each new master. Every member does so: brokers ignore an epoch that they know, and the death of a
 /// member loses no message.
-pub(super) async fn tell_of_masters(front: &Arc<Front>) {
-    let mailbox = front.member.mailbox();
+pub(super) async fn notify_of_masters(shared: &Arc<Shared>) {
+    let mailbox = shared.member.mailbox();
     let mut messages = JoinSet::new();
     mailbox.watch(SETS, Interest::Prefix(Bytes::new()), 0);
     let mut told: BTreeMap<String, i32> = BTreeMap::new();
     let mut masters: BTreeMap<String, Master> = BTreeMap::new();
-    for (name, set) in tables::replica_sets(&front.member.view()) {
+    for (name, set) in tables::replica_sets(&shared.member.view()) {
         masters.extend(Master::of(&set).map(|master| (name.clone(), master)));
         told.insert(name, set.master_epoch);
     }
@@ -68,7 +67,7 @@ pub(super) async fn tell_of_masters(front: &Arc<Front>) {
             }
             Delivery::Lost { token, .. } => {
                 mailbox.watch(SETS, Interest::Prefix(Bytes::new()), token);
-                tables::replica_sets(&front.member.view())
+                tables::replica_sets(&shared.member.view())
             }
         };
         for (name, set) in sets {
@@ -76,14 +75,14 @@ pub(super) async fn tell_of_masters(front: &Arc<Front>) {
                 continue;
             }
             let former = Master::of(&set).and_then(|master| masters.insert(name.clone(), master));
-            let former = former.filter(|former| former.may_hang(front, &name, &set)).map(|former| former.address);
+            let former = former.filter(|former| former.may_hang(shared, &name, &set)).map(|former| former.address);
             // The epochs of a set that was deleted and made again begin anew.
             if told.insert(name.clone(), set.master_epoch) == Some(set.master_epoch) || set.master_epoch == 0 {
                 continue;
             }
-            describe(front, &name, &set);
+            describe(shared, &name, &set);
             let message = message(&set);
-            for address in recipients(&front.member.view(), &name, &set, former) {
+            for address in recipients(&shared.member.view(), &name, &set, former) {
                 while messages.len() >= MESSAGES_MAX {
                     messages.join_next().await;
                 }
@@ -108,8 +107,8 @@ impl Master {
 
     /// Whether this member heard it, and it lost its office only now. Otherwise it may be starting again, and a broker that is told of a
     /// master before it has read its own ID never connects to that master.
-    fn may_hang(&self, front: &Front, name: &str, set: &ReplicaSet) -> bool {
-        self.epoch.saturating_add(1) == set.master_epoch && front.heard.is_recent(name, self.id, Duration::MAX)
+    fn may_hang(&self, shared: &Shared, name: &str, set: &ReplicaSet) -> bool {
+        self.epoch.saturating_add(1) == set.master_epoch && shared.heartbeats.is_recent(name, self.id, Duration::MAX)
     }
 }
 
@@ -118,17 +117,17 @@ impl Master {
 fn recipients(state: &state::State, name: &str, set: &ReplicaSet, former: Option<String>) -> Vec<String> {
     // A new replica asks for the master itself. Told before its first heartbeat, it would drop the messages that it brings.
     let is_new = |id: &u64| set.replicas.get(id).is_some_and(|replica| replica.is_new);
-    let living = tables::living(state).into_iter().filter(|(of, id, ..)| of == name && !is_new(id));
+    let living = tables::live_replicas(state).into_iter().filter(|(of, id, ..)| of == name && !is_new(id));
     let is_taken = |address: &String| {
         let has_route = |other: &String| other != name && tables::broker_at(state, other, address).is_some();
-        tables::living(state).iter().any(|(_, _, known, _)| known == address)
+        tables::live_replicas(state).iter().any(|(_, _, known, _)| known == address)
             || tables::sets(state).iter().any(has_route)
     };
     living.map(|(_, _, address, _)| address).chain(former.filter(|former| !is_taken(former))).collect()
 }
 
 /// Tells people of the change: in the log of the program, and in the diary.
-fn describe(front: &Front, name: &str, set: &ReplicaSet) {
+fn describe(shared: &Shared, name: &str, set: &ReplicaSet) {
     let (epoch, cause) = (set.master_epoch, &set.cause);
     let text = match set.master_address() {
         Some((id, address)) => {
@@ -139,7 +138,7 @@ fn describe(front: &Front, name: &str, set: &ReplicaSet) {
         None => format!("sees the RocketMQ brokers of set {name} without a master since epoch {epoch}. Cause: {cause}"),
     };
     info!("{text}");
-    front.member.tell(text);
+    shared.member.tell(text);
 }
 
 /// None without a master: replicas then ask for an election by themselves.
@@ -157,7 +156,7 @@ async fn tell(address: String, message: Option<Frame>) {
         let _ = stream.read_u8().await;
         Ok(())
     };
-    let told: Result<io::Result<()>, _> = timeout(PATIENCE, told).await;
+    let told: Result<io::Result<()>, _> = timeout(REQUEST_TIMEOUT, told).await;
     if let Ok(Err(error)) = told {
         debug!(broker = address, %error, "cannot tell a broker of its master");
     }

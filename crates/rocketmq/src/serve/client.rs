@@ -1,5 +1,5 @@
-//! What the requests of one connection share: its handle to the member, its leases, and its turn on the blocking threads. Knows no
-//! request by its code.
+//! State that the requests of one connection share: its handle to the member, its leases, and its turn on the blocking threads.
+//! Knows no request by its code.
 
 use std::collections::BTreeSet;
 use std::pin::Pin;
@@ -10,10 +10,11 @@ use state::{LeaseId, State};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-use super::Front;
-use crate::answer::{Answer, code};
-use crate::json::TooLarge;
+use super::Shared;
+use crate::error::code;
 use crate::prepare::PROTOCOL;
+use crate::wire::Response;
+use crate::wire::json::TooLarge;
 
 /// The largest body that a connection's own task decodes or encodes.
 pub(super) const INLINE_BYTES: usize = 64 << 10;
@@ -27,24 +28,24 @@ pub(super) const WAITING_BYTES: usize = 1 << 10;
 const LEASES_MAX: usize = 128;
 
 /// An answer that waits for the leader, for memory or for a thread. The charge covers it until it is sent.
-pub(super) type Work = Pin<Box<dyn Future<Output = (Answer, Option<Charge>)> + Send>>;
+pub(super) type PendingResponse = Pin<Box<dyn Future<Output = (Response, Option<Charge>)> + Send>>;
 
 /// An answer, at once or later.
 pub(super) enum Reply {
-    Now(Answer),
-    Later(Work),
+    Now(Response),
+    Later(PendingResponse),
     /// The request's body is dealt with first. The reply that follows holds little of it.
     Behind(Pin<Box<dyn Future<Output = Reply> + Send>>),
 }
 
 impl Reply {
     /// A small answer that comes later.
-    pub(super) fn later(answer: impl Future<Output = Answer> + Send + 'static) -> Reply {
+    pub(super) fn later(answer: impl Future<Output = Response> + Send + 'static) -> Reply {
         Reply::Later(Box::pin(async move { (answer.await, None) }))
     }
 
     /// Waits for the answer. `request` is the request's charge, and covers an answer that has none of its own.
-    pub(super) async fn answer(mut self, mut request: Charge) -> (Answer, Charge) {
+    pub(super) async fn answer(mut self, mut request: Charge) -> (Response, Charge) {
         let (answer, charge) = loop {
             match self {
                 Reply::Now(answer) => break (answer, None),
@@ -64,7 +65,7 @@ impl Reply {
 
 /// A broker, client or tool on one connection.
 pub(super) struct Client {
-    pub(super) front: Arc<Front>,
+    pub(super) shared: Arc<Shared>,
     /// Has the connection's share of the memory.
     pub(super) member: Handle,
     /// One request of a connection at a time waits for a thread, so connections take turns.
@@ -74,9 +75,9 @@ pub(super) struct Client {
 }
 
 impl Client {
-    pub(super) fn new(front: Arc<Front>) -> Arc<Client> {
-        let member = front.member.connection(PROTOCOL);
-        Arc::new(Client { front, member, turn: Semaphore::new(1), leases: Mutex::default() })
+    pub(super) fn new(shared: Arc<Shared>) -> Arc<Client> {
+        let member = shared.member.connection(PROTOCOL);
+        Arc::new(Client { shared, member, turn: Semaphore::new(1), leases: Mutex::default() })
     }
 
     /// A sign of life of a broker on this connection.
@@ -119,7 +120,7 @@ impl Client {
         self: &Arc<Self>,
         view: &View,
         row_bytes: u64,
-        query: impl Fn(&State, usize) -> Result<Answer, TooLarge> + Send + Sync + 'static,
+        query: impl Fn(&State, usize) -> Result<Response, TooLarge> + Send + Sync + 'static,
     ) -> Reply {
         let mut needed = 0;
         if row_bytes <= INLINE_ROW_BYTES {
@@ -133,12 +134,12 @@ impl Client {
             loop {
                 // The state may grow until the answer is encoded.
                 let reserved = client.member.share().reserve((needed + needed / 16).max(SMALL_BYTES));
-                let Ok(charge) = timeout(client.front.settings.frame_timeout, reserved).await else {
+                let Ok(charge) = timeout(client.shared.settings.frame_timeout, reserved).await else {
                     return (client.out_of_memory(), None);
                 };
                 let (query, member) = (Arc::clone(&query), client.member.clone());
                 let encode = move || query(&member.view(), charge.bytes()).map(|answer| (answer, Some(charge)));
-                match client.on_thread(&client.front.readers, encode).await {
+                match client.on_thread(&client.shared.readers, encode).await {
                     Ok(answered) => return answered,
                     Err(TooLarge(bytes)) => needed = bytes,
                 }
@@ -153,10 +154,10 @@ impl Client {
     }
 
     /// The refusal of a request for which the budget has no room.
-    pub(super) fn out_of_memory(&self) -> Answer {
+    pub(super) fn out_of_memory(&self) -> Response {
         let limit = self.member.limits().client_memory_bytes;
         let remark = format!("too many requests: limits.client_memory_bytes = {limit} reached. Try again later");
-        Answer::refused(code::SYSTEM_BUSY, remark)
+        Response::refused(code::SYSTEM_BUSY, remark)
     }
 }
 

@@ -19,13 +19,12 @@ use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, sleep_until, timeout};
 use tracing::info;
 
-use super::Front;
+use super::Shared;
 use super::client::{Client, INLINE_BYTES, Reply, WAITING_BYTES, blocking};
 use super::input::{Input, Progress, Received};
-use super::presence::{self, Sign};
+use super::liveness::{self, ConnectedBrokers};
 use super::requests::reply;
-use crate::answer::Answer;
-use crate::wire::{Frame, FrameError, put_head};
+use crate::wire::{Frame, FrameError, Response, put_head};
 
 /// The most requests of one connection that wait. Further ones wait in the client.
 const WAITING_MAX: usize = 64;
@@ -52,20 +51,20 @@ enum End {
 }
 
 /// The answer to a request that waited, with the request's number. A one-way request has none.
-type Answered = Option<(i32, Answer, Charge)>;
+type Answered = Option<(i32, Response, Charge)>;
 
 /// Serves a connection to its end. If it was a broker's last one, finds out whether the broker is dead.
-pub(super) async fn serve(front: Arc<Front>, connection: Connection) {
+pub(super) async fn serve(shared: Arc<Shared>, connection: Connection) {
     let address = connection.client;
-    if !server::wait_until_caught_up(address, &front.member, &front.stopping).await {
+    if !server::wait_until_caught_up(address, &shared.member, &shared.stopping).await {
         return;
     }
-    let client = Client::new(Arc::clone(&front));
+    let client = Client::new(Arc::clone(&shared));
     let mut served = Served { client, connection, sign: None, output: BytesMut::new(), waiting: JoinSet::new() };
     match served.run().await {
         Ok(()) | Err(End::Lost(_)) => {}
         Err(end) => {
-            front.counters.garbage.fetch_add(u64::from(matches!(end, End::Garbage(_))), Ordering::Relaxed);
+            shared.counters.garbage.fetch_add(u64::from(matches!(end, End::Garbage(_))), Ordering::Relaxed);
             info!(client = %address, "connection closed: {end}");
         }
     }
@@ -73,9 +72,9 @@ pub(super) async fn serve(front: Arc<Front>, connection: Connection) {
     // The port closes, and the place is free, before the broker is looked for.
     drop(served);
     let mut examinations = JoinSet::new();
-    for address in sign.filter(|_| !is_stopping(&front.stopping)).map(Sign::end).unwrap_or_default() {
-        let front = Arc::clone(&front);
-        examinations.spawn(async move { presence::examine(&front, &address).await });
+    for address in sign.filter(|_| !is_stopping(&shared.stopping)).map(ConnectedBrokers::end).unwrap_or_default() {
+        let shared = Arc::clone(&shared);
+        examinations.spawn(async move { liveness::examine(&shared, &address).await });
     }
     examinations.join_all().await;
 }
@@ -84,7 +83,7 @@ struct Served {
     client: Arc<Client>,
     connection: Connection,
     /// The broker on the other side, if it is one.
-    sign: Option<Sign>,
+    sign: Option<ConnectedBrokers>,
     output: BytesMut,
     waiting: JoinSet<Answered>,
 }
@@ -92,7 +91,7 @@ struct Served {
 impl Served {
     async fn run(&mut self) -> Result<(), End> {
         let client = Arc::clone(&self.client);
-        let (settings, mut input) = (&client.front.settings, Input::default());
+        let (settings, mut input) = (&client.shared.settings, Input::default());
         let mut idle_at = Instant::now() + settings.idle_timeout;
         // When the frame that has begun must be whole.
         let mut whole_at = None;
@@ -130,7 +129,7 @@ impl Served {
                     Some(at) if at == deadline => return Err(End::Late("the client did not send its whole request")),
                     _ => return Ok(()),
                 },
-                () = wait_for_shutdown(client.front.stopping.clone()) => break,
+                () = wait_for_shutdown(client.shared.stopping.clone()) => break,
             }
         }
         // A frame that is half read may hold memory that an answer waits for.
@@ -175,7 +174,7 @@ impl Served {
         self.put(opaque, answer, true).await
     }
 
-    async fn put(&mut self, opaque: i32, answer: Answer, is_charged: bool) -> Result<(), End> {
+    async fn put(&mut self, opaque: i32, answer: Response, is_charged: bool) -> Result<(), End> {
         put_head(&mut self.output, opaque, &answer);
         if self.output.len() + answer.body.len() >= WRITE_BYTES {
             return self.write(answer.body, is_charged).await;
@@ -203,7 +202,7 @@ impl Served {
                 result?;
             } else {
                 let _charges = self.client.charge_unread(if is_charged { 0 } else { length }).map_err(End::Unread)?;
-                let written = timeout(self.client.front.settings.frame_timeout, written).await;
+                let written = timeout(self.client.shared.settings.frame_timeout, written).await;
                 written.map_err(|_| End::Late("the client did not read its answer"))??;
             }
         }

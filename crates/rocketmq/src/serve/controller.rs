@@ -11,15 +11,19 @@ use tokio::time::timeout;
 use tracing::warn;
 
 use super::client::{Client, Reply};
-use super::requests::{decide, name, sought, with_leader};
-use super::{Front, PROTOCOL_NAME, previous};
-use crate::answer::{Answer, code};
-use crate::command::{Adopt, AlterInSync, ApplyId, Candidate, Clean, Elect, Join, Kind, Report, Revive};
-use crate::json::List;
+use super::requests::{decide, lookup_name, name, with_leader};
+use super::{PROTOCOL_NAME, Shared, previous_controllers};
+use crate::command::{
+    AdoptReplica, AlterInSync, ApplyId, Candidate, CleanMetadata, ElectMaster, Kind, RegisterReplica, ReplicaUp,
+    ReportPosition,
+};
+use crate::error::code;
+use crate::migration::Position;
 use crate::prepare::REPLICAS_MAX;
-use crate::takeover::Position;
-use crate::wire::Frame;
-use crate::{json, replicas, tables};
+use crate::query::replicas;
+use crate::tables;
+use crate::wire::json::List;
+use crate::wire::{Frame, Response, json};
 
 /// The codes of requests, by the names of the real server.
 pub(super) mod request {
@@ -44,22 +48,22 @@ const DEFAULT_TIMEOUT_MILLISECONDS: u64 = 10_000;
 /// The priority of a broker that does not tell one: the lowest.
 const DEFAULT_PRIORITY: i32 = i32::MAX;
 /// How long the last order of the previous controllers may take to reach a broker, and that broker to register its role.
-const LAST_ORDER: Duration = Duration::from_secs(3);
+const LAST_NOTIFICATION_DELAY: Duration = Duration::from_secs(3);
 /// How long an election waits for the first heartbeat of its replica. Brokers wait three seconds.
-const HEARTBEAT_PATIENCE: Duration = Duration::from_secs(2);
+const FIRST_HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Answers a request to a controller; none if it is another one.
 pub(super) fn reply(client: &Arc<Client>, view: &View, frame: &Frame) -> Option<Reply> {
-    let (front, field) = (&client.front, |name: &str| sought(frame, name));
+    let (shared, field) = (&client.shared, |name: &str| lookup_name(frame, name));
     let kind = match frame.code {
         request::BROKER_HEARTBEAT => {
             return heartbeat(client, view, frame).unwrap_or_else(|refusal| Some(Reply::Now(refusal)));
         }
-        request::CONTROLLER_GET_METADATA_INFO => return Some(Reply::Now(metadata(front))),
+        request::CONTROLLER_GET_METADATA_INFO => return Some(Reply::Now(metadata(shared))),
         request::CONTROLLER_GET_REPLICA_INFO => return Some(Reply::Now(replicas::of_set(view, field("brokerName")))),
-        request::CONTROLLER_GET_NEXT_BROKER_ID => return Some(next_id(front, view, frame).unwrap_or_else(Reply::Now)),
+        request::CONTROLLER_GET_NEXT_BROKER_ID => return Some(next_id(shared, view, frame).unwrap_or_else(Reply::Now)),
         request::CONTROLLER_GET_SYNC_STATE_DATA => return Some(sets(client, view, frame).unwrap_or_else(Reply::Now)),
-        request::GET_CONTROLLER_CONFIG => return Some(Reply::Now(super::requests::configuration(front))),
+        request::GET_CONTROLLER_CONFIG => return Some(Reply::Now(super::requests::configuration(shared))),
         request::UPDATE_CONTROLLER_CONFIG => return Some(Reply::Now(super::requests::no_configuration())),
         request::CONTROLLER_APPLY_BROKER_ID => apply_id(frame),
         request::CONTROLLER_REGISTER_BROKER => return Some(join(client, view, frame).unwrap_or_else(Reply::Now)),
@@ -71,32 +75,32 @@ pub(super) fn reply(client: &Arc<Client>, view: &View, frame: &Frame) -> Option<
     Some(with_leader(client, kind))
 }
 
-fn invalid(what: &str) -> Answer {
-    Answer::refused(code::CONTROLLER_INVALID_REQUEST, format!("invalid request: {what}"))
+fn invalid(what: &str) -> Response {
+    Response::refused(code::CONTROLLER_INVALID_REQUEST, format!("invalid request: {what}"))
 }
 
 /// A number that may be missing. `T` is its type in Java.
-fn optional<T: FromStr>(frame: &Frame, field: &str) -> Result<Option<T>, Answer> {
+fn optional<T: FromStr>(frame: &Frame, field: &str) -> Result<Option<T>, Response> {
     frame.optional_number(field).map_err(|remark| invalid(&remark))
 }
 
-fn number<T: FromStr>(frame: &Frame, field: &str) -> Result<T, Answer> {
+fn number<T: FromStr>(frame: &Frame, field: &str) -> Result<T, Response> {
     frame.number(field).map_err(|remark| invalid(&remark))
 }
 
 /// A number as the ID of a replica. Those start at 1, so a lower one is refused with the code for an unknown replica.
-fn replica_id(id: i64, unknown: i32) -> Result<u64, Answer> {
+fn replica_id(id: i64, unknown: i32) -> Result<u64, Response> {
     let known = u64::try_from(id).ok().filter(|id| *id > 0);
-    known.ok_or_else(|| Answer::refused(unknown, format!("no replica has the ID {id}: IDs start at 1")))
+    known.ok_or_else(|| Response::refused(unknown, format!("no replica has the ID {id}: IDs start at 1")))
 }
 
 /// A heartbeat of a replica. None if it is left to the name server, which gets heartbeats without an ID.
-fn heartbeat(client: &Client, view: &View, frame: &Frame) -> Result<Option<Reply>, Answer> {
-    let front = &client.front;
+fn heartbeat(client: &Client, view: &View, frame: &Frame) -> Result<Option<Reply>, Response> {
+    let shared = &client.shared;
     let (name, address) = (name(frame, "brokerName")?, name(frame, "brokerAddr")?);
     let Some(id) = optional::<i64>(frame, "brokerId")? else {
         let has_route = tables::broker_at(view, &name, &address).is_some();
-        let refusal = || Answer::refused(code::CONTROLLER_INVALID_REQUEST, "Heart beat with empty brokerId");
+        let refusal = || Response::refused(code::CONTROLLER_INVALID_REQUEST, "Heart beat with empty brokerId");
         return if has_route { Ok(None) } else { Err(refusal()) };
     };
     let epoch: Option<i32> = optional(frame, "epoch")?;
@@ -111,18 +115,19 @@ fn heartbeat(client: &Client, view: &View, frame: &Frame) -> Result<Option<Reply
         return Ok(None);
     }
     let heard = Candidate { set: name.clone(), id, epoch: epoch.unwrap_or(-1), max_offset, priority };
-    let is_settled = front.heard.note(view, heard.clone()) >= Duration::from_millis(own_timeout) + LAST_ORDER;
+    let is_settled =
+        shared.heartbeats.note(view, heard.clone()) >= Duration::from_millis(own_timeout) + LAST_NOTIFICATION_DELAY;
     let lowest = if waits { DEFAULT_TIMEOUT_MILLISECONDS } else { *TIMEOUT_MILLISECONDS.start() };
     let timeout_milliseconds = own_timeout.clamp(lowest, *TIMEOUT_MILLISECONDS.end());
-    let lease = tables::life_at(view, &name, id).filter(|(lease, known)| {
+    let lease = tables::live_replica(view, &name, id).filter(|(lease, known)| {
         *known == address && view.lease(*lease).is_some_and(|lease| lease.ttl_milliseconds == timeout_milliseconds)
     });
     if let Some((lease, _)) = lease {
         client.touch(lease);
     }
     let is_reported = match replica {
-        Some(replica) if waits => replica.arrival.is_some_and(|arrival| {
-            arrival.position == Some(Position::of(&heard)) && (arrival.is_settled || !is_settled) && lease.is_some()
+        Some(replica) if waits => replica.reported.is_some_and(|reported| {
+            reported.position == Some(Position::of(&heard)) && (reported.is_settled || !is_settled) && lease.is_some()
         }),
         Some(replica) => !replica.is_new,
         None => false,
@@ -130,42 +135,42 @@ fn heartbeat(client: &Client, view: &View, frame: &Frame) -> Result<Option<Reply
     if is_reported && lease.is_some() {
         return Ok(None);
     }
-    let candidates = front.heard.candidates(view, &name);
+    let candidates = shared.heartbeats.candidates(view, &name);
     // A leader of an earlier version knows no report, so the life of a replica never depends on one.
     let kind = if !waits && lease.is_none() {
-        Kind::Revive(Revive { set: name, id, address, timeout_milliseconds, candidates })
+        Kind::ReplicaUp(ReplicaUp { set: name, id, address, timeout_milliseconds, candidates })
     } else {
         let cluster = self::name(frame, "clusterName")?;
-        Kind::Report(Report { cluster, address, timeout_milliseconds, heard, is_settled, candidates })
+        Kind::ReportPosition(ReportPosition { cluster, address, timeout_milliseconds, heard, is_settled, candidates })
     };
     Ok(Some(with_leader(client, Ok(kind))))
 }
 
 /// The next free ID. The previous controllers are asked first: they may have given IDs of this set.
-fn next_id(front: &Arc<Front>, view: &View, frame: &Frame) -> Result<Reply, Answer> {
+fn next_id(shared: &Arc<Shared>, view: &View, frame: &Frame) -> Result<Reply, Response> {
     let (cluster, set) = (name(frame, "clusterName")?, name(frame, "brokerName")?);
-    if tables::replica_set(view, &set).is_some() || front.settings.previous_controllers().next().is_none() {
+    if tables::replica_set(view, &set).is_some() || shared.settings.previous_controllers().next().is_none() {
         return Ok(Reply::Now(replicas::next_id(view, &cluster, &set)));
     }
-    let front = Arc::clone(front);
+    let shared = Arc::clone(shared);
     Ok(Reply::later(async move {
-        match previous::import(&front, std::slice::from_ref(&set)).await {
-            Ok(()) => replicas::next_id(&front.member.view(), &cluster, &set),
-            Err(problem) => logged(&front, &format!("of set {set}"), Answer::refused(code::SYSTEM_ERROR, problem)),
+        match previous_controllers::import(&shared, std::slice::from_ref(&set)).await {
+            Ok(()) => replicas::next_id(&shared.member.view(), &cluster, &set),
+            Err(problem) => logged(&shared, &format!("of set {set}"), Response::refused(code::SYSTEM_ERROR, problem)),
         }
     }))
 }
 
 /// Logs a refusal that keeps a broker from starting.
-fn logged(front: &Front, broker: &str, answer: Answer) -> Answer {
-    if let Some(remark) = answer.remark.as_ref().filter(|_| front.heard.is_refusal_news(broker)) {
+fn logged(shared: &Shared, broker: &str, answer: Response) -> Response {
+    if let Some(remark) = answer.remark.as_ref().filter(|_| shared.heartbeats.should_log_refusal(broker)) {
         warn!(code = answer.code, "refuses RocketMQ broker {broker}: {remark}");
     }
     answer
 }
 
-fn sets(client: &Arc<Client>, view: &View, frame: &Frame) -> Result<Reply, Answer> {
-    if frame.field(previous::ASKED_BY_MEMBER).is_some() {
+fn sets(client: &Arc<Client>, view: &View, frame: &Frame) -> Result<Reply, Response> {
+    if frame.field(previous_controllers::ASKED_BY_MEMBER).is_some() {
         return Err(invalid("rocketmq.previous_controllers names a member of Conclave"));
     }
     let mut names = match json::read::<List<String>>(&frame.body) {
@@ -179,27 +184,27 @@ fn sets(client: &Arc<Client>, view: &View, frame: &Frame) -> Result<Reply, Answe
 }
 
 /// The ensemble as a group of controllers. A broker asks the leader's address alone, until it asks for the group again.
-fn metadata(front: &Front) -> Answer {
-    let status = front.member.status();
+fn metadata(shared: &Shared) -> Response {
+    let status = shared.member.status();
     let address = |member: &node::MemberStatus| member.client.get(PROTOCOL_NAME).cloned();
     let peers = status.members.iter().filter_map(|member| Some(format!("{}:{};", member.name, address(member)?)));
     let peers: String = peers.collect();
     // Without a majority, another member may lead already. A broker that is told of no leader asks the next member.
-    let leader = status.leader.filter(|leader| *leader != status.id || front.member.is_confirmed_leader());
+    let leader = status.leader.filter(|leader| *leader != status.id || shared.member.is_confirmed_leader());
     let leader = leader.and_then(|leader| status.member(leader));
     // A leader that serves no brokers is stood in for by this member.
     let leader = leader.filter(|leader| address(leader).is_some()).or_else(|| leader.and(status.member(status.id)));
-    let answer = Answer::default().with("group", &status.ensemble).with("peers", peers);
+    let answer = Response::default().with("group", &status.ensemble).with("peers", peers);
     match leader {
         Some(leader) => answer
             .with("controllerLeaderId", &leader.name)
-            .with("controllerLeaderAddress", address(leader).unwrap_or_else(|| front.address.to_string()))
+            .with("controllerLeaderAddress", address(leader).unwrap_or_else(|| shared.address.to_string()))
             .with("isLeader", leader.id == status.id),
         None => answer.with("isLeader", false),
     }
 }
 
-fn apply_id(frame: &Frame) -> Result<Kind, Answer> {
+fn apply_id(frame: &Frame) -> Result<Kind, Response> {
     Ok(Kind::ApplyId(ApplyId {
         cluster: name(frame, "clusterName")?,
         set: name(frame, "brokerName")?,
@@ -208,19 +213,22 @@ fn apply_id(frame: &Frame) -> Result<Kind, Answer> {
     }))
 }
 
-fn join(client: &Arc<Client>, view: &View, frame: &Frame) -> Result<Reply, Answer> {
+fn join(client: &Arc<Client>, view: &View, frame: &Frame) -> Result<Reply, Response> {
     let (set, address) = (name(frame, "brokerName")?, name(frame, "brokerAddress")?);
     let id = replica_id(number(frame, "brokerId")?, code::CONTROLLER_BROKER_NEED_TO_BE_REGISTERED)?;
-    client.front.heard.forget(&set, id);
+    client.shared.heartbeats.forget(&set, id);
     let is_known = tables::replica_set(view, &set).is_some_and(|set| set.replicas.contains_key(&id));
-    let join = Join { set, id, address: address.clone() };
-    let kind =
-        if is_known { Kind::Join(join) } else { Kind::Adopt(Adopt { cluster: name(frame, "clusterName")?, join }) };
+    let join = RegisterReplica { set, id, address: address.clone() };
+    let kind = if is_known {
+        Kind::RegisterReplica(join)
+    } else {
+        Kind::AdoptReplica(AdoptReplica { cluster: name(frame, "clusterName")?, join })
+    };
     let client = Arc::clone(client);
-    Ok(Reply::later(async move { logged(&client.front, &address, decide(&client.member, kind).await.0) }))
+    Ok(Reply::later(async move { logged(&client.shared, &address, decide(&client.member, kind).await.0) }))
 }
 
-fn elect(client: &Arc<Client>, frame: &Frame) -> Result<Reply, Answer> {
+fn elect(client: &Arc<Client>, frame: &Frame) -> Result<Reply, Response> {
     let set = name(frame, "brokerName")?;
     // Tools leave the ID out, or send -1, if any replica may be the master.
     let id = optional::<i64>(frame, "brokerId")?.filter(|id| *id != -1);
@@ -233,34 +241,34 @@ fn elect(client: &Arc<Client>, frame: &Frame) -> Result<Reply, Answer> {
     };
     let client = Arc::clone(client);
     Ok(Reply::later(async move {
-        let front = &client.front;
+        let shared = &client.shared;
         if let Some(id) = id
-            && !first_heartbeat(front, &set, id).await
+            && !first_heartbeat(shared, &set, id).await
         {
             let remark = "no heartbeat tells whether the broker has messages. Its controllerAddr must name the members";
-            let refusal = Answer::refused(code::CONTROLLER_ELECT_MASTER_FAILED, remark);
-            return logged(front, &format!("{id} of set {set}"), refusal);
+            let refusal = Response::refused(code::CONTROLLER_ELECT_MASTER_FAILED, remark);
+            return logged(shared, &format!("{id} of set {set}"), refusal);
         }
-        let candidates = front.heard.candidates(&front.member.view(), &set);
-        decide(&client.member, Kind::Elect(Elect { set, id, is_designated, candidates, cause })).await.0
+        let candidates = shared.heartbeats.candidates(&shared.member.view(), &set);
+        decide(&client.member, Kind::ElectMaster(ElectMaster { set, id, is_designated, candidates, cause })).await.0
     }))
 }
 
 /// Waits until a new replica has told the end of its log. A broker sends that heartbeat and its election at the same time.
 /// Returns false if none comes.
-async fn first_heartbeat(front: &Front, name: &str, id: u64) -> bool {
+async fn first_heartbeat(shared: &Shared, name: &str, id: u64) -> bool {
     let is_unheard = || {
-        let view = front.member.view();
+        let view = shared.member.view();
         let replica = tables::replica_set(&view, name).and_then(|mut set| set.replicas.remove(&id));
         replica.is_some_and(|replica| replica.is_new && replica.position().is_none())
-            && front.heard.candidates(&view, name).iter().all(|heard| heard.id != id)
+            && shared.heartbeats.candidates(&view, name).iter().all(|heard| heard.id != id)
     };
     // A heartbeat to another member changes the row of the set.
-    let changes = front.member.mailbox();
+    let changes = shared.member.mailbox();
     changes.watch(tables::SETS, Interest::Exact(name.to_owned().into()), 0);
     let heard = async {
         loop {
-            let heartbeat = front.heard.noted.notified();
+            let heartbeat = shared.heartbeats.noted.notified();
             if !is_unheard() {
                 return;
             }
@@ -270,7 +278,7 @@ async fn first_heartbeat(front: &Front, name: &str, id: u64) -> bool {
             }
         }
     };
-    timeout(HEARTBEAT_PATIENCE, heard).await.is_ok() || !is_unheard()
+    timeout(FIRST_HEARTBEAT_TIMEOUT, heard).await.is_ok() || !is_unheard()
 }
 
 #[derive(Deserialize)]
@@ -280,9 +288,10 @@ struct InSync {
     sync_state_set_epoch: i32,
 }
 
-fn alter_in_sync(frame: &Frame) -> Result<Kind, Answer> {
-    let body: InSync = json::read(&frame.body)
-        .map_err(|error| Answer::refused(code::CONTROLLER_INVALID_REQUEST, format!("invalid syncStateSet: {error}")))?;
+fn alter_in_sync(frame: &Frame) -> Result<Kind, Response> {
+    let body: InSync = json::read(&frame.body).map_err(|error| {
+        Response::refused(code::CONTROLLER_INVALID_REQUEST, format!("invalid syncStateSet: {error}"))
+    })?;
     let in_sync = body.sync_state_set.0.iter().map(|id| replica_id(*id, code::CONTROLLER_INVALID_REPLICAS));
     Ok(Kind::AlterInSync(AlterInSync {
         set: name(frame, "brokerName")?,
@@ -293,20 +302,20 @@ fn alter_in_sync(frame: &Frame) -> Result<Kind, Answer> {
     }))
 }
 
-fn clean(frame: &Frame) -> Result<Kind, Answer> {
+fn clean(frame: &Frame) -> Result<Kind, Response> {
     let ids = frame.field("brokerControllerIdsToClean").unwrap_or_default();
     let ids = ids.split(';').map(str::trim).filter(|id| !id.is_empty()).map(|id| {
         id.parse::<i64>().ok().and_then(|id| u64::try_from(id).ok()).ok_or_else(|| {
             let start = format!("{id:.40}");
             let remark = format!("invalid broker ID {start:?}: use numbers, separated by semicolons");
-            Answer::refused(code::CONTROLLER_INVALID_CLEAN_BROKER_METADATA, remark)
+            Response::refused(code::CONTROLLER_INVALID_CLEAN_BROKER_METADATA, remark)
         })
     });
-    let ids = ids.take(REPLICAS_MAX + 1).collect::<Result<Vec<u64>, Answer>>()?;
+    let ids = ids.take(REPLICAS_MAX + 1).collect::<Result<Vec<u64>, Response>>()?;
     if ids.len() > REPLICAS_MAX {
         let remark = format!("too many broker IDs: a set has at most {REPLICAS_MAX}");
-        return Err(Answer::refused(code::CONTROLLER_INVALID_CLEAN_BROKER_METADATA, remark));
+        return Err(Response::refused(code::CONTROLLER_INVALID_CLEAN_BROKER_METADATA, remark));
     }
     let with_living = frame.is_true("isCleanLivingBroker");
-    Ok(Kind::Clean(Clean { set: name(frame, "brokerName")?, ids, with_living }))
+    Ok(Kind::CleanMetadata(CleanMetadata { set: name(frame, "brokerName")?, ids, with_living }))
 }

@@ -1,11 +1,11 @@
-//! What a member tells of RocketMQ to monitoring systems. Changes nothing.
+//! Metrics of RocketMQ. Changes nothing.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use server::MetricsPage;
 use server::metrics::label;
 
-use super::Front;
+use super::Shared;
 use crate::tables;
 
 /// Counts since the start.
@@ -18,7 +18,7 @@ pub(super) struct Counters {
     pub(super) garbage: AtomicU64,
 }
 
-impl Front {
+impl Shared {
     /// All metrics, in the text format of Prometheus.
     pub(crate) fn metrics(&self) -> String {
         let view = self.member.view();

@@ -4,14 +4,14 @@ mod brokers;
 mod client;
 mod connection;
 mod controller;
-mod heard;
+mod heartbeats;
 mod input;
+mod liveness;
+mod master_check;
 mod metrics;
-mod presence;
-mod previous;
+mod previous_controllers;
 mod register;
 mod requests;
-mod warden;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -24,12 +24,12 @@ use tokio::sync::watch::Receiver;
 
 use crate::pages::Served;
 use crate::prepare::PROTOCOL;
+use crate::query::routes::Routes;
 use crate::registration::Repetitions;
-use crate::routes::Routes;
 use crate::settings::RocketMqSettings;
-use heard::Heard;
+use heartbeats::HeartbeatTable;
+use liveness::Presence;
 use metrics::Counters;
-use presence::Presence;
 
 /// The key under which the addresses of members for this protocol stand.
 pub(crate) const PROTOCOL_NAME: &str = "rocketmq";
@@ -40,7 +40,7 @@ const READERS: usize = 2;
 const ENCODERS: usize = 4;
 
 /// What all connections share.
-pub(crate) struct Front {
+pub(crate) struct Shared {
     member: Handle,
     settings: RocketMqSettings,
     routes: Routes,
@@ -48,7 +48,7 @@ pub(crate) struct Front {
     readers: Arc<Semaphore>,
     encoders: Arc<Semaphore>,
     presence: Presence,
-    heard: Heard,
+    heartbeats: HeartbeatTable,
     counters: Counters,
     places: Arc<ConnectionLimiter>,
     /// The first port.
@@ -57,7 +57,7 @@ pub(crate) struct Front {
     stopping: Receiver<bool>,
 }
 
-impl Front {
+impl Shared {
     /// Whether this member takes itself for the leader, although no majority has confirmed that lately.
     fn is_unconfirmed_leader(&self) -> bool {
         self.member.status().role == MemberRole::Leader && !self.member.is_confirmed_leader()
@@ -81,7 +81,7 @@ pub(crate) async fn serve(
     let routes = Routes::new(&settings);
     // The member's own requests, such as elections, take turns with those of connections.
     let member = member.connection(PROTOCOL);
-    let front = Arc::new(Front {
+    let shared = Arc::new(Shared {
         member,
         settings,
         routes,
@@ -89,24 +89,24 @@ pub(crate) async fn serve(
         readers: Arc::new(Semaphore::new(READERS)),
         encoders: Arc::new(Semaphore::new(ENCODERS)),
         presence: Presence::default(),
-        heard: Heard::default(),
+        heartbeats: HeartbeatTable::default(),
         counters: Counters::default(),
         places,
         address,
         stopping: shutdown.clone(),
     });
-    assert!(served.set(Arc::clone(&front)).is_ok(), "a front end is started once");
+    assert!(served.set(Arc::clone(&shared)).is_ok(), "a front end is started once");
     let served = serve_connections(Incoming::new(listeners, options), shutdown, |connection| {
-        connection::serve(Arc::clone(&front), connection)
+        connection::serve(Arc::clone(&shared), connection)
     });
     let chores = async {
-        front.member.clone().until_caught_up().await;
+        shared.member.clone().until_caught_up().await;
         tokio::join!(
-            while_leading(&front.member, PROTOCOL_NAME, || warden::watch(Arc::clone(&front))),
-            while_leading(&front.member, PROTOCOL_NAME, || previous::follow(Arc::clone(&front))),
-            brokers::tell_of_masters(&front),
-            presence::trust_connected(&front),
-            previous::tell_of_waiting(&front),
+            while_leading(&shared.member, PROTOCOL_NAME, || master_check::watch(Arc::clone(&shared))),
+            while_leading(&shared.member, PROTOCOL_NAME, || previous_controllers::follow(Arc::clone(&shared))),
+            brokers::notify_of_masters(&shared),
+            liveness::refute_suspicions(&shared),
+            previous_controllers::log_blocked_sets(&shared),
         )
     };
     tokio::select! {

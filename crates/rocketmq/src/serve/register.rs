@@ -1,4 +1,4 @@
-//! The way of a registration: compared with the state, sent to the leader if it has news, and answered. Knows no form of its body.
+//! Handling of a registration: it is compared with the state, sent to the leader if it differs, and answered. Knows no form of its body.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,15 +12,15 @@ use tracing::warn;
 
 use super::client::{Client, INLINE_BYTES, Reply};
 use super::requests::{renew, submit};
-use crate::answer::{Answer, code};
+use crate::error::code;
 use crate::prepare::IS_PARTLY_TAKEN;
+use crate::query::routes;
 use crate::registration::{Checked, PASS_BYTES, Registration};
-use crate::routes;
 use crate::tables::{self, SETTINGS};
-use crate::wire::Frame;
+use crate::wire::{Frame, Response};
 
 /// How long the registration of a slave may wait for that of its new master, and how often the member looks.
-const MASTER_PATIENCE: Duration = Duration::from_secs(10);
+const MASTER_TIMEOUT: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// The most bytes of topics in one command.
@@ -47,7 +47,7 @@ pub(super) fn reply(client: &Arc<Client>, view: &View, frame: &Frame) -> Reply {
     let head = &registration.head;
     let (set, address) = (head.set.clone(), head.broker.address.clone());
     let registering = Registering { client: Arc::clone(client), set, id: head.id, address };
-    let deletes = client.front.settings.delete_topics_with_registration;
+    let deletes = client.shared.settings.delete_topics_with_registration;
     // A small body may delete many topics.
     let deletes_many = deletes && tables::topic_count(view, &head.set) > INLINE_DELETIONS_MAX;
     if deletes_many || registration.plain_bytes().is_none_or(|bytes| bytes > INLINE_BYTES) {
@@ -80,9 +80,9 @@ pub(super) fn reply(client: &Arc<Client>, view: &View, frame: &Frame) -> Reply {
 }
 
 /// Brokers log little of the answer, so the member logs what it does not take.
-fn refused(broker: &str, remark: String) -> Answer {
+fn refused(broker: &str, remark: String) -> Response {
     warn!(broker = ?format!("{broker:.127}"), "registration refused: {remark:.300}");
-    Answer::refused(code::SYSTEM_ERROR, remark)
+    Response::refused(code::SYSTEM_ERROR, remark)
 }
 
 impl Registering {
@@ -98,18 +98,18 @@ impl Registering {
     }
 
     /// Reads the body on blocking threads. Their number bounds what all connections decode at once, so their charges need not wait.
-    async fn take_large(&self, registration: Registration) -> Result<(), Answer> {
-        let (client, front) = (Arc::clone(&self.client), &self.client.front);
+    async fn take_large(&self, registration: Registration) -> Result<(), Response> {
+        let (client, shared) = (Arc::clone(&self.client), &self.client.shared);
         let check = move || {
             let _pass = client.member.share().charge(PASS_BYTES);
-            let (view, deletes) = (client.member.view(), client.front.settings.delete_topics_with_registration);
-            let checked = client.front.repetitions.check(registration, &view, deletes)?;
+            let (view, deletes) = (client.member.view(), client.shared.settings.delete_topics_with_registration);
+            let checked = client.shared.repetitions.check(registration, &view, deletes)?;
             // The frame's charge covers its body, but not the list of topics to delete.
             Ok(checked.map(|checked| (client.member.share().charge(checked.list_bytes()), checked, view)))
         };
-        let checked = self.client.on_thread(&front.readers, check).await;
+        let checked = self.client.on_thread(&shared.readers, check).await;
         let Some((list, checked, view)) =
-            checked.map_err(|remark: String| Answer::refused(code::SYSTEM_ERROR, remark))?
+            checked.map_err(|remark: String| Response::refused(code::SYSTEM_ERROR, remark))?
         else {
             return Ok(());
         };
@@ -131,11 +131,11 @@ impl Registering {
             {}
             outcome
         };
-        tokio::join!(self.client.on_thread(&front.encoders, encode), send).1
+        tokio::join!(self.client.on_thread(&shared.encoders, encode), send).1
     }
 
     /// Has the leader decide one command, and notes a refusal in `outcome`. Returns whether the next command may follow.
-    async fn send(&self, command: Bytes, outcome: &mut Result<(), Answer>) -> bool {
+    async fn send(&self, command: Bytes, outcome: &mut Result<(), Response>) -> bool {
         let (mut answer, _) = submit(&self.client.member, command).await;
         let goes_on = answer.code == code::SUCCESS || answer.fields.remove(IS_PARTLY_TAKEN).is_some();
         if answer.code != code::SUCCESS {
@@ -146,7 +146,7 @@ impl Registering {
 
     /// The answer says where a slave gets messages, and the slave asks again only after 30 seconds. So it waits for a new master that
     /// is about to register.
-    async fn finish(self, outcome: Result<(), Answer>) -> Reply {
+    async fn finish(self, outcome: Result<(), Response>) -> Reply {
         if let Err(refusal) = outcome {
             let remark = refusal.remark.as_deref().unwrap_or_default();
             warn!(broker = ?self.address, "registration refused: {remark:.300}");
@@ -160,15 +160,15 @@ impl Registering {
         };
         tokio::select! {
             // Without the master, the answer says nothing of it.
-            _ = timeout(MASTER_PATIENCE, master) => {}
-            () = wait_for_shutdown(self.client.front.stopping.clone()) => {}
+            _ = timeout(MASTER_TIMEOUT, master) => {}
+            () = wait_for_shutdown(self.client.shared.stopping.clone()) => {}
         }
         self.answer(&member.view())
     }
 
     fn answer(self, view: &View) -> Reply {
         let Registering { client, set, id, .. } = self;
-        let tells_order = client.front.settings.order_to_brokers;
+        let tells_order = client.shared.settings.order_to_brokers;
         let row_bytes = if tells_order { view.table_bytes(SETTINGS) } else { 0 };
         client.read(view, row_bytes, move |state, limit| routes::of_broker(state, tells_order, &set, id, limit))
     }

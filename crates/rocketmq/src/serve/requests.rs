@@ -1,4 +1,4 @@
-//! What each request is answered with: from the member's state at once, or by the leader. Knows no connection.
+//! Dispatch of requests: the member's state answers at once, or the leader does. Knows no connection.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -9,17 +9,17 @@ use prost::Message as _;
 use serde::Deserialize;
 
 use super::client::{Client, INLINE_BYTES, Reply};
-use super::presence::Sign;
-use super::{Front, controller, register};
-use crate::answer::{Answer, code};
-use crate::command::{Configure, DeleteTopic, Kind, Permit, RegisterTopic, Unregister};
-use crate::json::{self, List};
+use super::liveness::ConnectedBrokers;
+use super::{Shared, controller, register};
+use crate::command::{DeleteTopic, Kind, RegisterTopic, SetWritePermission, Unregister, UpdateKvConfig};
+use crate::error::code;
 use crate::prepare::PROTOCOL;
+use crate::query::routes::{self, Form, Listed};
 use crate::registration::ZONE_NAME;
-use crate::routes::{self, Form, Listed};
 use crate::settings::RocketMqSettings;
 use crate::tables::{self, BROKERS, DataVersion, NAME_BYTES, Queues, SETTINGS, TOPICS, is_name};
-use crate::wire::Frame;
+use crate::wire::json::{self, List};
+use crate::wire::{Frame, Response};
 
 /// The codes of requests, by the names of the real server.
 mod request {
@@ -52,15 +52,15 @@ mod request {
 const STRICT_JSON_VERSION: i32 = 401;
 
 /// Answers a request. `sign` is the broker on the connection, if it is known to be one.
-pub(super) fn reply(client: &Arc<Client>, frame: Frame, sign: &mut Option<Sign>) -> Reply {
-    let front = &client.front;
-    front.counters.requests.fetch_add(1, Ordering::Relaxed);
+pub(super) fn reply(client: &Arc<Client>, frame: Frame, sign: &mut Option<ConnectedBrokers>) -> Reply {
+    let shared = &client.shared;
+    shared.counters.requests.fetch_add(1, Ordering::Relaxed);
     if frame.code == request::GET_ROUTEINFO_BY_TOPIC {
-        front.counters.routes.fetch_add(1, Ordering::Relaxed);
+        shared.counters.routes.fetch_add(1, Ordering::Relaxed);
         return route(client, &frame);
     }
-    if let Some(address) = frame.field("brokerAddr").filter(|_| is_sign_of_life(frame.code)) {
-        front.presence.note(sign, address);
+    if let Some(address) = frame.field("brokerAddr").filter(|_| is_heartbeat(frame.code)) {
+        shared.presence.note(sign, address);
     }
     if frame.body.len() <= INLINE_BYTES || frame.code == request::REGISTER_BROKER {
         return decode(client, &frame);
@@ -68,26 +68,27 @@ pub(super) fn reply(client: &Arc<Client>, frame: Frame, sign: &mut Option<Sign>)
     let client = Arc::clone(client);
     Reply::Behind(Box::pin(async move {
         let decoder = Arc::clone(&client);
-        client.on_thread(&client.front.readers, move || decode(&decoder, &frame)).await
+        client.on_thread(&client.shared.readers, move || decode(&decoder, &frame)).await
     }))
 }
 
 /// A field that names something to look for. One that is too long for a name is cut, and still too long.
-pub(super) fn sought<'a>(frame: &'a Frame, field: &str) -> &'a str {
+pub(super) fn lookup_name<'a>(frame: &'a Frame, field: &str) -> &'a str {
     let text = frame.field(field).unwrap_or_default();
     (NAME_BYTES + 1..text.len()).find_map(|end| text.get(..end)).unwrap_or(text)
 }
 
 fn route(client: &Arc<Client>, frame: &Frame) -> Reply {
-    let (view, topic) = (client.member.view(), sought(frame, "topic"));
+    let (view, topic) = (client.member.view(), lookup_name(frame, "topic"));
     let has_bare_ids = frame.version < STRICT_JSON_VERSION && !frame.is_true("acceptStandardJsonOnly");
-    let zone = Some(sought(frame, ZONE_NAME)).filter(|zone| !zone.trim().is_empty() && frame.is_true("__ZONE_MODE"));
-    if let Some(answer) = client.front.routes.kept(&view, topic, Form { has_bare_ids, zone }) {
+    let zone =
+        Some(lookup_name(frame, ZONE_NAME)).filter(|zone| !zone.trim().is_empty() && frame.is_true("__ZONE_MODE"));
+    if let Some(answer) = client.shared.routes.cached(&view, topic, Form { has_bare_ids, zone }) {
         return Reply::Now(answer);
     }
-    let (front, topic, zone) = (Arc::clone(&client.front), topic.to_owned(), zone.map(str::to_owned));
+    let (shared, topic, zone) = (Arc::clone(&client.shared), topic.to_owned(), zone.map(str::to_owned));
     client.read(&view, view.table_bytes(BROKERS), move |state, limit| {
-        front.routes.of_topic(state, &topic, Form { has_bare_ids, zone: zone.as_deref() }, limit)
+        shared.routes.of_topic(state, &topic, Form { has_bare_ids, zone: zone.as_deref() }, limit)
     })
 }
 
@@ -99,11 +100,11 @@ fn decode(client: &Arc<Client>, frame: &Frame) -> Reply {
     }
     let kind = match frame.code {
         request::REGISTER_BROKER => return register::reply(client, &view, frame),
-        request::GET_NAMESRV_CONFIG => return Reply::Now(configuration(&client.front)),
+        request::GET_NAMESRV_CONFIG => return Reply::Now(configuration(&client.shared)),
         request::UPDATE_NAMESRV_CONFIG => Err(no_configuration()),
         request::BROKER_HEARTBEAT => {
             renew(client, &view, frame);
-            return Reply::Now(Answer { remark: Some("Heart beat success".to_owned()), ..Answer::default() });
+            return Reply::Now(Response { remark: Some("Heart beat success".to_owned()), ..Response::default() });
         }
         request::QUERY_DATA_VERSION => return Reply::Now(data_version(client, &view, frame)),
         request::UNREGISTER_BROKER => unregistration(frame),
@@ -114,20 +115,20 @@ fn decode(client: &Arc<Client>, frame: &Frame) -> Reply {
         }
         request::WIPE_WRITE_PERM_OF_BROKER | request::ADD_WRITE_PERM_OF_BROKER => {
             let may_write = frame.code == request::ADD_WRITE_PERM_OF_BROKER;
-            name(frame, "brokerName").map(|set| Kind::Permit(Permit { set, may_write }))
+            name(frame, "brokerName").map(|set| Kind::SetWritePermission(SetWritePermission { set, may_write }))
         }
         request::PUT_KV_CONFIG => setting(frame, Some(frame.field("value").unwrap_or_default().to_owned())),
         request::DELETE_KV_CONFIG => setting(frame, None),
         unknown => {
             let remark = format!(" request type {unknown} not supported");
-            Err(Answer::refused(code::REQUEST_CODE_NOT_SUPPORTED, remark))
+            Err(Response::refused(code::REQUEST_CODE_NOT_SUPPORTED, remark))
         }
     };
     with_leader(client, kind)
 }
 
 /// The leader's answer, or the refusal of a request that cannot be sent to it.
-pub(super) fn with_leader(client: &Client, kind: Result<Kind, Answer>) -> Reply {
+pub(super) fn with_leader(client: &Client, kind: Result<Kind, Response>) -> Reply {
     match kind {
         Ok(kind) => {
             let (member, request) = (client.member.clone(), kind.into_request());
@@ -137,18 +138,18 @@ pub(super) fn with_leader(client: &Client, kind: Result<Kind, Answer>) -> Reply 
     }
 }
 
-fn is_sign_of_life(code: i32) -> bool {
+fn is_heartbeat(code: i32) -> bool {
     matches!(code, request::REGISTER_BROKER | request::BROKER_HEARTBEAT | request::QUERY_DATA_VERSION)
 }
 
 /// What the member reads from its own state; none if the request is another one.
 fn read(client: &Arc<Client>, view: &View, frame: &Frame) -> Option<Reply> {
-    let field = |name: &str| sought(frame, name).to_owned();
+    let field = |name: &str| lookup_name(frame, name).to_owned();
     let list = |listed: Listed| {
-        let RocketMqSettings { list_all_topics, list_topics, .. } = client.front.settings;
+        let RocketMqSettings { list_all_topics, list_topics, .. } = client.shared.settings;
         if !(if matches!(listed, Listed::All) { list_all_topics } else { list_topics }) {
             // The remark is the real server's.
-            return Reply::Now(Answer::refused(code::SYSTEM_ERROR, "disable"));
+            return Reply::Now(Response::refused(code::SYSTEM_ERROR, "disable"));
         }
         let row_bytes = view.table_bytes(BROKERS) + view.table_bytes(TOPICS);
         client.read(view, row_bytes, move |state, limit| routes::topics(state, &listed, limit))
@@ -179,13 +180,13 @@ fn read(client: &Arc<Client>, view: &View, frame: &Frame) -> Option<Reply> {
 }
 
 /// Whether the routes have another version of a broker's topics.
-fn data_version(client: &Client, view: &View, frame: &Frame) -> Answer {
+fn data_version(client: &Client, view: &View, frame: &Frame) -> Response {
     let known = renew(client, view, frame);
     let asked: DataVersion = match json::read(&frame.body) {
         Ok(asked) => asked,
-        Err(error) => return Answer::refused(code::SYSTEM_ERROR, format!("invalid dataVersion: {error}")),
+        Err(error) => return Response::refused(code::SYSTEM_ERROR, format!("invalid dataVersion: {error}")),
     };
-    let answer = Answer::default().with("changed", known != Some(asked));
+    let answer = Response::default().with("changed", known != Some(asked));
     match known {
         Some(known) => answer.with_body(&known),
         None => answer,
@@ -193,16 +194,16 @@ fn data_version(client: &Client, view: &View, frame: &Frame) -> Answer {
 }
 
 /// The refusal to change settings.
-pub(super) fn no_configuration() -> Answer {
+pub(super) fn no_configuration() -> Response {
     let remark =
         "settings cannot be changed by RocketMQ's tools: change the section [rocketmq] of the configuration file";
-    Answer::refused(code::NO_PERMISSION, remark)
+    Response::refused(code::NO_PERMISSION, remark)
 }
 
 /// The settings that the tools know, as lines of a properties file.
-pub(super) fn configuration(front: &Front) -> Answer {
-    let port = front.address.port();
-    let settings = &front.settings;
+pub(super) fn configuration(shared: &Shared) -> Response {
+    let port = shared.address.port();
+    let settings = &shared.settings;
     let flags = [
         ("orderMessageEnable", settings.order_messages),
         ("returnOrderTopicConfigToBroker", settings.order_to_brokers),
@@ -213,20 +214,21 @@ pub(super) fn configuration(front: &Front) -> Answer {
     ];
     let flags = flags.map(|(name, value)| format!("{name}={value}\n")).concat();
     let body = format!("listenPort={port}\n{flags}");
-    Answer { body: body.into(), ..Answer::default() }
+    Response { body: body.into(), ..Response::default() }
 }
 
 /// A sign of life of a broker. Returns the version of its topics, if it is in a route.
 pub(super) fn renew(client: &Client, view: &View, frame: &Frame) -> Option<DataVersion> {
-    let (_, lease, broker) = tables::broker_at(view, sought(frame, "brokerName"), sought(frame, "brokerAddr"))?;
+    let (_, lease, broker) =
+        tables::broker_at(view, lookup_name(frame, "brokerName"), lookup_name(frame, "brokerAddr"))?;
     client.touch(lease);
     Some(broker.version)
 }
 
-fn unregistration(frame: &Frame) -> Result<Kind, Answer> {
+fn unregistration(frame: &Frame) -> Result<Kind, Response> {
     // The address alone says which broker leaves.
     let id = frame.optional_number::<i64>("brokerId");
-    id.map_err(|cause| Answer::refused(code::SYSTEM_ERROR, format!("invalid request: {cause}")))?;
+    id.map_err(|cause| Response::refused(code::SYSTEM_ERROR, format!("invalid request: {cause}")))?;
     Ok(Kind::Unregister(Unregister { set: name(frame, "brokerName")?, address: name(frame, "brokerAddr")? }))
 }
 
@@ -247,9 +249,9 @@ struct TopicQueues {
     topic_sys_flag: i32,
 }
 
-fn topic(frame: &Frame) -> Result<Kind, Answer> {
+fn topic(frame: &Frame) -> Result<Kind, Response> {
     let invalid =
-        |error: &dyn std::fmt::Display| Answer::refused(code::SYSTEM_ERROR, format!("invalid topic: {error}"));
+        |error: &dyn std::fmt::Display| Response::refused(code::SYSTEM_ERROR, format!("invalid topic: {error}"));
     let route: TopicRoute = json::read(&frame.body).map_err(|error| invalid(&error))?;
     let mut queues = std::collections::BTreeMap::new();
     for TopicQueues { broker_name, perm, read_queue_nums, write_queue_nums, topic_sys_flag } in route.queue_datas.0 {
@@ -263,30 +265,30 @@ fn topic(frame: &Frame) -> Result<Kind, Answer> {
     Ok(Kind::RegisterTopic(RegisterTopic { topic: name(frame, "topic")?, queues }))
 }
 
-fn setting(frame: &Frame, value: Option<String>) -> Result<Kind, Answer> {
-    Ok(Kind::Configure(Configure { namespace: name(frame, "namespace")?, key: name(frame, "key")?, value }))
+fn setting(frame: &Frame, value: Option<String>) -> Result<Kind, Response> {
+    Ok(Kind::UpdateKvConfig(UpdateKvConfig { namespace: name(frame, "namespace")?, key: name(frame, "key")?, value }))
 }
 
 /// A field that names something.
-pub(super) fn name(frame: &Frame, field: &str) -> Result<String, Answer> {
+pub(super) fn name(frame: &Frame, field: &str) -> Result<String, Response> {
     frame.field(field).filter(|name| is_name(name)).map(str::to_owned).ok_or_else(|| {
         let remark = format!("invalid request: the field {field} is missing or longer than 1024 bytes");
-        Answer::refused(code::SYSTEM_ERROR, remark)
+        Response::refused(code::SYSTEM_ERROR, remark)
     })
 }
 
 /// Has the leader decide. The view has what was decided; there is none if the leader could not be asked.
-pub(super) async fn decide(member: &Handle, kind: Kind) -> (Answer, Option<Arc<View>>) {
+pub(super) async fn decide(member: &Handle, kind: Kind) -> (Response, Option<Arc<View>>) {
     submit(member, kind.into_request()).await
 }
 
 /// The same for an encoded command.
-pub(super) async fn submit(member: &Handle, request: Bytes) -> (Answer, Option<Arc<View>>) {
+pub(super) async fn submit(member: &Handle, request: Bytes) -> (Response, Option<Arc<View>>) {
     match member.submit(PROTOCOL, StreamId::NONE, request).await {
-        Ok(reply) => match Answer::decode(reply.bytes) {
+        Ok(reply) => match Response::decode(reply.bytes) {
             Ok(answer) => (answer, Some(reply.view)),
-            Err(_) => (Answer::refused(code::SYSTEM_ERROR, "invalid reply of the leader"), None),
+            Err(_) => (Response::refused(code::SYSTEM_ERROR, "invalid reply of the leader"), None),
         },
-        Err(failure) => (Answer::refused(code::SYSTEM_BUSY, failure.to_string()), None),
+        Err(failure) => (Response::refused(code::SYSTEM_BUSY, failure.to_string()), None),
     }
 }

@@ -1,4 +1,4 @@
-//! What RocketMQ encrypts, and from which clients it demands certificates. Nothing that was encrypted or guarded becomes open.
+//! Translation of RocketMQ's TLS settings. No connection that was encrypted or authenticated becomes open.
 
 use settings::translation::{Document, SourceSettings};
 

@@ -1,4 +1,4 @@
-//! What becomes of RocketMQ's files. Every translation is read by the keys of this protocol.
+//! Translations of RocketMQ's files. The keys of this protocol read each of them.
 
 use clap::Parser as _;
 use server::FrontEnd as _;

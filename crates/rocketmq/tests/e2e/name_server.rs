@@ -7,8 +7,8 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 use tokio::time::{interval, timeout};
 
-use super::ensemble::{Ensemble, PATIENCE};
-use super::{Answer, Client};
+use super::ensemble::{Ensemble, TEST_TIMEOUT};
+use super::{Client, Response};
 
 /// A broker of these tests is an address and the fields of its requests. Its port accepts connections and answers nothing.
 struct Broker {
@@ -33,13 +33,13 @@ impl Broker {
     }
 
     /// Registers these topics, always under the same version.
-    async fn tell(&self, client: &mut Client, topics: Value) -> Answer {
+    async fn tell(&self, client: &mut Client, topics: Value) -> Response {
         let wrapper = json!({"dataVersion": {"counter": 3, "timestamp": 1}, "topicConfigTable": topics});
         client.ask(103, self.fields.clone(), json!({"topicConfigSerializeWrapper": wrapper})).await
     }
 
     /// Registers the topics `a` and `b`.
-    async fn register(&self, client: &mut Client) -> Answer {
+    async fn register(&self, client: &mut Client) -> Response {
         let answer = self.tell(client, json!({"a": {}, "b": {}})).await;
         assert_eq!(answer.code, 0, "{answer:?}");
         answer
@@ -68,7 +68,7 @@ pub(crate) async fn wait_until(mut holds: impl AsyncFnMut() -> bool) {
             beat.tick().await;
         }
     };
-    timeout(PATIENCE, held).await.unwrap();
+    timeout(TEST_TIMEOUT, held).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -107,7 +107,7 @@ async fn raw(client: &mut Client, encoding: u8, header: &[u8]) -> String {
         client.stream.read_exact(&mut answer).await.unwrap();
         String::from_utf8(answer.split_off(header)).unwrap()
     };
-    timeout(PATIENCE, answer).await.unwrap()
+    timeout(TEST_TIMEOUT, answer).await.unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -2,7 +2,7 @@
 //!
 //! A new master has every message that the old one acknowledged: it is one of the replicas in sync, and a set whose replicas in sync
 //! are all dead waits for one of them. Epochs only rise, also above those that brokers know and the state does not, as after a
-//! restored backup. A set whose brokers know more than the state waits for all of them: see [`crate::takeover`].
+//! restored backup. A set whose brokers know more than the state waits for all of them: see [`crate::migration`].
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -12,13 +12,16 @@ use prost::Message as _;
 use serde_json::json;
 use state::{LeaseId, State, Transaction};
 
-use super::takeover::{begin, forget_former_id, hear};
+use super::takeover::{begin, forget_former_id, note_position};
 use super::{PROTOCOL, unused_lease};
-use crate::answer::{Answer, code};
-use crate::command::{AlterInSync, ApplyId, Candidate, Clean, Elect, Join, Lost, Revive};
-use crate::replicas::{in_sync, master_fields};
-use crate::tables::{self, ALIVE, Replica, ReplicaSet, SETS, key, life, life_at};
-use crate::takeover::{self, EPOCH_GAP};
+use crate::command::{
+    AlterInSync, ApplyId, BrokerDown, Candidate, CleanMetadata, ElectMaster, RegisterReplica, ReplicaUp,
+};
+use crate::error::code;
+use crate::migration::{self, EPOCH_GAP};
+use crate::query::replicas::{in_sync, master_fields};
+use crate::tables::{self, ALIVE, Replica, ReplicaSet, SETS, key, live_replica, replica_lease};
+use crate::wire::Response;
 
 /// How long a replica may be silent before its first heartbeat tells its own time.
 const FIRST_TIMEOUT_MILLISECONDS: u64 = 10_000;
@@ -31,9 +34,9 @@ pub(super) fn put(transaction: &mut Transaction<'_>, name: &str, set: &ReplicaSe
 }
 
 /// A broker takes an ID. The repetition of the same broker is granted again.
-pub(super) fn apply_id(transaction: &mut Transaction<'_>, apply: ApplyId) -> Answer {
+pub(super) fn apply_id(transaction: &mut Transaction<'_>, apply: ApplyId) -> Response {
     let ApplyId { cluster, set: name, id, check_code } = apply;
-    let answer = Answer::default().with("clusterName", &cluster).with("brokerName", &name);
+    let answer = Response::default().with("clusterName", &cluster).with("brokerName", &name);
     let known = tables::replica_set(transaction.state(), &name);
     let is_first = known.is_none();
     let mut set = known.unwrap_or_else(|| ReplicaSet { cluster, next_id: 1, ..ReplicaSet::default() });
@@ -45,11 +48,11 @@ pub(super) fn apply_id(transaction: &mut Transaction<'_>, apply: ApplyId) -> Ans
     };
     if refused {
         let remark = format!("Fail to apply brokerId: {id} in broker-set: {name}");
-        return Answer::refused(code::CONTROLLER_BROKER_ID_INVALID, remark);
+        return Response::refused(code::CONTROLLER_BROKER_ID_INVALID, remark);
     }
     let address = check_code.split(';').next().unwrap_or_default().to_owned();
     forget_former_id(transaction.state(), &name, &mut set, &address);
-    set.replicas.insert(id, Replica { address, check_code, is_new: true, arrival: None });
+    set.replicas.insert(id, Replica { address, check_code, is_new: true, reported: None });
     set.next_id = set.next_id.max(id.saturating_add(1));
     put(transaction, &name, &set);
     answer
@@ -57,40 +60,40 @@ pub(super) fn apply_id(transaction: &mut Transaction<'_>, apply: ApplyId) -> Ans
 
 /// A broker starts, perhaps at a new address. It learns the master, if there is a living one. A new replica asks for it after its
 /// first heartbeat: a slave drops the messages that its master lacks.
-pub(super) fn join(context: &Context, transaction: &mut Transaction<'_>, join: Join) -> Answer {
-    let Join { set: name, id, address } = join;
+pub(super) fn join(context: &Context, transaction: &mut Transaction<'_>, join: RegisterReplica) -> Response {
+    let RegisterReplica { set: name, id, address } = join;
     let known = tables::replica_set(transaction.state(), &name);
     let Some(mut set) = known.filter(|set| set.replicas.contains_key(&id)) else {
         let remark = format!(
             "BrokerId: {id} hasn't been registered in broker-set: {name}. The set got its master without this broker. Delete the \
              broker's file brokerIdentity to add it as a new replica"
         );
-        return Answer::refused(code::CONTROLLER_BROKER_NEED_TO_BE_REGISTERED, remark);
+        return Response::refused(code::CONTROLLER_BROKER_NEED_TO_BE_REGISTERED, remark);
     };
-    if let Some((_, other)) = life_at(transaction.state(), &name, id).filter(|(_, other)| *other != address) {
+    if let Some((_, other)) = live_replica(transaction.state(), &name, id).filter(|(_, other)| *other != address) {
         let remark = format!(
             "BrokerId: {id} of broker-set: {name} belongs to the living broker {other}. If both brokers run, delete the file \
              brokerIdentity of this one"
         );
-        return Answer::refused(code::CONTROLLER_BROKER_ID_INVALID, remark);
+        return Response::refused(code::CONTROLLER_BROKER_ID_INVALID, remark);
     }
     let replica = set.replicas.get_mut(&id).expect("the set has this replica");
     let is_new = replica.is_new;
-    if replica.address != address || replica.arrival.is_some() {
+    if replica.address != address || replica.reported.is_some() {
         replica.address.clone_from(&address);
-        replica.arrival = None;
+        replica.reported = None;
         put(transaction, &name, &set);
     }
-    let mut answer = Answer::body(&in_sync(&set)).with("clusterName", &set.cluster).with("brokerName", &name);
-    if !is_new && set.master.is_some_and(|master| life(transaction.state(), &name, master).is_some()) {
+    let mut answer = Response::body(&in_sync(&set)).with("clusterName", &set.cluster).with("brokerName", &name);
+    if !is_new && set.master.is_some_and(|master| replica_lease(transaction.state(), &name, master).is_some()) {
         answer.fields.extend(master_fields(&set));
     }
-    live(context, transaction, &name, id, &address, FIRST_TIMEOUT_MILLISECONDS);
+    mark_alive(context, transaction, &name, id, &address, FIRST_TIMEOUT_MILLISECONDS);
     answer
 }
 
 /// Notes that a replica lives, as long as it is heard.
-pub(super) fn live(
+pub(super) fn mark_alive(
     context: &Context,
     transaction: &mut Transaction<'_>,
     set: &str,
@@ -111,33 +114,33 @@ pub(super) fn live(
 }
 
 /// A replica is heard that was not alive. A set that waits for it gets its master back.
-pub(super) fn revive(context: &Context, transaction: &mut Transaction<'_>, revive: &Revive) -> Answer {
-    let Revive { set: name, id, address, timeout_milliseconds, candidates } = revive;
+pub(super) fn replica_up(context: &Context, transaction: &mut Transaction<'_>, replica_up: &ReplicaUp) -> Response {
+    let ReplicaUp { set: name, id, address, timeout_milliseconds, candidates } = replica_up;
     let Some(set) = tables::replica_set(transaction.state(), name).filter(|set| set.replicas.contains_key(id)) else {
-        return Answer::default();
+        return Response::default();
     };
-    live(context, transaction, name, *id, address, *timeout_milliseconds);
+    mark_alive(context, transaction, name, *id, address, *timeout_milliseconds);
     if set.master.is_none() && set.in_sync.contains(id) {
         let cause = format!("replica {id} is back");
-        choose(transaction, name, set, Asker::Member, candidates, &cause);
+        choose(transaction, name, set, Requester::Member, candidates, &cause);
     }
-    Answer::default()
+    Response::default()
 }
 
 /// A broker is dead. Sets that had it as master get another one.
-pub(super) fn lose(transaction: &mut Transaction<'_>, lost: &Lost) {
-    let living = tables::living(transaction.state());
+pub(super) fn broker_down(transaction: &mut Transaction<'_>, lost: &BrokerDown) {
+    let living = tables::live_replicas(transaction.state());
     for (name, id, _, lease) in living.into_iter().filter(|(_, _, address, _)| *address == lost.address) {
         transaction.revoke(lease);
         if let Some(set) = tables::replica_set(transaction.state(), &name).filter(|set| set.master == Some(id)) {
-            choose(transaction, &name, set, Asker::Member, &lost.candidates, &lost.cause);
+            choose(transaction, &name, set, Requester::Member, &lost.candidates, &lost.cause);
         }
     }
 }
 
 /// For whom a master is chosen.
 #[derive(Clone, Copy)]
-enum Asker {
+enum Requester {
     /// A member noticed that there is none.
     Member,
     Replica(u64),
@@ -150,7 +153,7 @@ enum Elected {
     New(ReplicaSet),
     /// The master lives, and nothing changed.
     Same(ReplicaSet),
-    Nobody,
+    NoCandidate,
     /// The set waits for its replicas, for this reason.
     Later(String),
 }
@@ -160,14 +163,14 @@ fn choose(
     transaction: &mut Transaction<'_>,
     name: &str,
     mut set: ReplicaSet,
-    asker: Asker,
+    requester: Requester,
     candidates: &[Candidate],
     cause: &str,
 ) -> Elected {
     let candidates: Vec<&Candidate> = candidates.iter().filter(|candidate| candidate.set == name).collect();
     let newest = candidates.iter().map(|candidate| candidate.epoch).max().unwrap_or(0);
-    if matches!(asker, Asker::Designated(id) if !set.replicas.contains_key(&id)) {
-        return Elected::Nobody;
+    if matches!(requester, Requester::Designated(id) if !set.replicas.contains_key(&id)) {
+        return Elected::NoCandidate;
     }
     if set.takeover.is_none() && newest > set.master_epoch {
         let is_heard = |id: &u64| candidates.iter().any(|heard| heard.id == *id);
@@ -181,37 +184,37 @@ fn choose(
         }
     }
     if set.takeover.is_some() {
-        return take_over(transaction, name, set, asker);
+        return take_over(transaction, name, set, requester);
     }
-    match preferred(transaction.state(), name, &set, asker, &candidates) {
+    match preferred(transaction.state(), name, &set, requester, &candidates) {
         Some(master) if set.master == Some(master) && newest <= set.master_epoch => Elected::Same(set),
         Some(master) => {
             set.master_epoch = set.master_epoch.max(newest);
             appoint(transaction, name, set, master, 1, cause)
         }
         None => {
-            if set.master.is_some_and(|master| life(transaction.state(), name, master).is_none()) {
+            if set.master.is_some_and(|master| replica_lease(transaction.state(), name, master).is_none()) {
                 set.master = None;
                 set.master_epoch = set.master_epoch.saturating_add(1);
                 set.cause = format!("{cause}; no replica in sync is alive");
                 put(transaction, name, &set);
             }
-            Elected::Nobody
+            Elected::NoCandidate
         }
     }
 }
 
 /// Ends the wait of a set, if a replica may be its master.
-fn take_over(transaction: &mut Transaction<'_>, name: &str, mut set: ReplicaSet, asker: Asker) -> Elected {
-    let designated = if let Asker::Designated(id) = asker { Some(id) } else { None };
-    let master = match takeover::master(transaction.state(), name, &set, designated) {
+fn take_over(transaction: &mut Transaction<'_>, name: &str, mut set: ReplicaSet, requester: Requester) -> Elected {
+    let designated = if let Requester::Designated(id) = requester { Some(id) } else { None };
+    let master = match migration::choose_master(transaction.state(), name, &set, designated) {
         Ok(master) => master,
         Err(cause) => return Elected::Later(cause),
     };
     set.takeover = None;
     for replica in set.replicas.values_mut() {
         set.master_epoch = set.master_epoch.max(replica.position().map_or(0, |position| position.epoch));
-        (replica.is_new, replica.arrival) = (false, None);
+        (replica.is_new, replica.reported) = (false, None);
     }
     let cause = format!("{}; all replicas are there, and this one has the newest messages", set.cause);
     appoint(transaction, name, set, master, EPOCH_GAP, &cause)
@@ -238,89 +241,95 @@ fn appoint(
 /// Replicas in sync have the messages of this set and no others.
 fn set_in_sync(set: &mut ReplicaSet, in_sync: Vec<u64>) {
     for (_, replica) in set.replicas.iter_mut().filter(|(id, _)| in_sync.contains(id)) {
-        (replica.is_new, replica.arrival) = (false, None);
+        (replica.is_new, replica.reported) = (false, None);
     }
     set.in_sync = in_sync;
 }
 
 /// The replica that is to be the master.
-fn preferred(state: &State, name: &str, set: &ReplicaSet, asker: Asker, candidates: &[&Candidate]) -> Option<u64> {
+fn preferred(
+    state: &State,
+    name: &str,
+    set: &ReplicaSet,
+    requester: Requester,
+    candidates: &[&Candidate],
+) -> Option<u64> {
     let rank = |id: u64| {
         let heard = candidates.iter().find(|candidate| candidate.id == id);
         let heard = heard.map(|heard| (heard.epoch, heard.max_offset, Reverse(heard.priority)));
         (heard, Reverse(id))
     };
-    let is_alive = |id: &u64| life(state, name, *id).is_some();
+    let is_alive = |id: &u64| replica_lease(state, name, *id).is_some();
     // The state is older than the brokers, or has no master yet: the replicas in sync are unknown. The newest one is chosen.
     let is_unknown = set.master_epoch == 0 || candidates.iter().any(|heard| heard.epoch > set.master_epoch);
     if is_unknown {
-        let asker = match asker {
-            Asker::Member if set.master_epoch == 0 => return None,
-            Asker::Member => None,
-            Asker::Replica(id) | Asker::Designated(id) => set.replicas.contains_key(&id).then_some(id),
+        let requester = match requester {
+            Requester::Member if set.master_epoch == 0 => return None,
+            Requester::Member => None,
+            Requester::Replica(id) | Requester::Designated(id) => set.replicas.contains_key(&id).then_some(id),
         };
         let messages = |id: &u64| {
             let heard = candidates.iter().find(|heard| heard.id == *id);
-            (heard.map_or((-1, 0), |heard| (heard.epoch, heard.max_offset)), Some(*id) == asker, rank(*id))
+            (heard.map_or((-1, 0), |heard| (heard.epoch, heard.max_offset)), Some(*id) == requester, rank(*id))
         };
-        return set.replicas.keys().copied().filter(|id| Some(*id) == asker || is_alive(id)).max_by_key(messages);
+        return set.replicas.keys().copied().filter(|id| Some(*id) == requester || is_alive(id)).max_by_key(messages);
     }
     let living: Vec<u64> = set.in_sync.iter().copied().filter(is_alive).collect();
     let master = set.master.filter(|master| living.contains(master));
-    match asker {
-        Asker::Designated(id) => Some(id).filter(|id| living.contains(id)),
-        Asker::Member | Asker::Replica(_) => master.or_else(|| living.into_iter().max_by_key(|id| rank(*id))),
+    match requester {
+        Requester::Designated(id) => Some(id).filter(|id| living.contains(id)),
+        Requester::Member | Requester::Replica(_) => master.or_else(|| living.into_iter().max_by_key(|id| rank(*id))),
     }
 }
 
 /// A broker, a tool or a member asks for a master.
-pub(super) fn elect(transaction: &mut Transaction<'_>, elect: &Elect) -> Answer {
-    let Elect { set: name, id, is_designated, candidates, cause } = elect;
+pub(super) fn elect(transaction: &mut Transaction<'_>, elect: &ElectMaster) -> Response {
+    let ElectMaster { set: name, id, is_designated, candidates, cause } = elect;
     let known = tables::replica_set(transaction.state(), name);
     let Some(mut set) = known.filter(|set| *is_designated || id.is_none_or(|id| set.replicas.contains_key(&id))) else {
-        return Answer::refused(code::CONTROLLER_BROKER_NEED_TO_BE_REGISTERED, "Broker hasn't been registered");
+        return Response::refused(code::CONTROLLER_BROKER_NEED_TO_BE_REGISTERED, "Broker hasn't been registered");
     };
-    let asker = match *id {
-        Some(id) if *is_designated => Asker::Designated(id),
-        Some(id) => Asker::Replica(id),
-        None => Asker::Member,
+    let requester = match *id {
+        Some(id) if *is_designated => Requester::Designated(id),
+        Some(id) => Requester::Replica(id),
+        None => Requester::Member,
     };
-    if let Asker::Replica(id) = asker {
-        note_question(transaction, name, &mut set, id, candidates);
+    if let Requester::Replica(id) = requester {
+        note_election_request(transaction, name, &mut set, id, candidates);
         if set.takeover.is_none() && set.replicas[&id].is_held_back() {
             let remark =
                 format!("the new replica {id} has messages, and waits until the heartbeats of a master arrive");
-            return Answer::refused(code::CONTROLLER_ELECT_MASTER_FAILED, remark);
+            return Response::refused(code::CONTROLLER_ELECT_MASTER_FAILED, remark);
         }
     }
     let described = |set: &ReplicaSet| {
         let addresses: std::collections::BTreeMap<_, _> =
             set.replicas.iter().map(|(id, replica)| (id, &replica.address)).collect();
         let group = json!({"brokerAddrs": addresses, "brokerName": name, "cluster": set.cluster});
-        let answer = Answer::body(&json!({"brokerMemberGroup": group, "syncStateSet": set.in_sync}));
-        Answer { fields: master_fields(set), ..answer }
+        let answer = Response::body(&json!({"brokerMemberGroup": group, "syncStateSet": set.in_sync}));
+        Response { fields: master_fields(set), ..answer }
     };
-    match (choose(transaction, name, set, asker, candidates, cause), id) {
+    match (choose(transaction, name, set, requester, candidates, cause), id) {
         (Elected::New(set), _) => described(&set),
         (Elected::Same(set), _) => {
             let master = set.master.unwrap_or_default();
             let remark =
                 format!("The old master {master} is still alive, not need to elect new master for broker {name}");
-            Answer { code: code::CONTROLLER_MASTER_STILL_EXIST, remark: Some(remark), ..described(&set) }
+            Response { code: code::CONTROLLER_MASTER_STILL_EXIST, remark: Some(remark), ..described(&set) }
         }
-        (Elected::Later(cause), _) => Answer::refused(code::CONTROLLER_ELECT_MASTER_FAILED, cause),
-        (Elected::Nobody, Some(_)) => {
-            Answer::refused(code::CONTROLLER_ELECT_MASTER_FAILED, "Failed to elect a new master")
+        (Elected::Later(cause), _) => Response::refused(code::CONTROLLER_ELECT_MASTER_FAILED, cause),
+        (Elected::NoCandidate, Some(_)) => {
+            Response::refused(code::CONTROLLER_ELECT_MASTER_FAILED, "Failed to elect a new master")
         }
-        (Elected::Nobody, None) => {
+        (Elected::NoCandidate, None) => {
             let remark = "Old master has down and failed to elect a new broker master";
-            Answer::refused(code::CONTROLLER_MASTER_NOT_AVAILABLE, remark)
+            Response::refused(code::CONTROLLER_MASTER_NOT_AVAILABLE, remark)
         }
     }
 }
 
 /// A replica asks for a master. In a set that waits, only a broker without a role does so.
-fn note_question(
+fn note_election_request(
     transaction: &mut Transaction<'_>,
     name: &str,
     set: &mut ReplicaSet,
@@ -330,10 +339,10 @@ fn note_question(
     let before = set.clone();
     // Members of an earlier version report no heartbeats.
     if let Some(heard) = candidates.iter().find(|heard| heard.id == id && set.replicas[&id].is_new) {
-        hear(set, heard, candidates);
+        note_position(set, heard, candidates);
     }
     if let Some(replica) = set.replicas.get_mut(&id).filter(|_| set.takeover.is_some()) {
-        replica.arrival.get_or_insert_default().has_asked = true;
+        replica.reported.get_or_insert_default().has_asked = true;
     }
     if *set != before {
         put(transaction, name, set);
@@ -341,9 +350,9 @@ fn note_question(
 }
 
 /// The master tells which replicas are in sync.
-pub(super) fn alter_in_sync(transaction: &mut Transaction<'_>, alter: AlterInSync) -> Answer {
+pub(super) fn alter_in_sync(transaction: &mut Transaction<'_>, alter: AlterInSync) -> Response {
     let AlterInSync { set: name, master, master_epoch, in_sync: wanted, in_sync_epoch } = alter;
-    let failed = |remark: &str| Answer::refused(code::CONTROLLER_ALTER_SYNC_STATE_SET_FAILED, remark);
+    let failed = |remark: &str| Response::refused(code::CONTROLLER_ALTER_SYNC_STATE_SET_FAILED, remark);
     let Some(mut set) = tables::replica_set(transaction.state(), &name) else {
         return failed("Broker metadata is not existed");
     };
@@ -355,7 +364,7 @@ pub(super) fn alter_in_sync(transaction: &mut Transaction<'_>, alter: AlterInSyn
         let remark = format!(
             "Rejecting alter syncStateSet request because the current {what} is:{{{present}}}, not {{{given}}}"
         );
-        Answer::refused(code, remark)
+        Response::refused(code, remark)
     };
     if set.master != Some(master) {
         let present = set.master.map_or_else(|| "null".to_owned(), |master| master.to_string());
@@ -372,10 +381,10 @@ pub(super) fn alter_in_sync(transaction: &mut Transaction<'_>, alter: AlterInSyn
         let because =
             |why: &str| format!("Rejecting alter syncStateSet request because the replicas {{{id}}} don't {why}");
         if !set.replicas.contains_key(id) {
-            return Answer::refused(code::CONTROLLER_INVALID_REPLICAS, because("exist"));
+            return Response::refused(code::CONTROLLER_INVALID_REPLICAS, because("exist"));
         }
-        if life(transaction.state(), &name, *id).is_none() {
-            return Answer::refused(code::CONTROLLER_BROKER_NOT_ALIVE, because("alive"));
+        if replica_lease(transaction.state(), &name, *id).is_none() {
+            return Response::refused(code::CONTROLLER_BROKER_NOT_ALIVE, because("alive"));
         }
     }
     if !wanted.contains(&master) {
@@ -386,23 +395,23 @@ pub(super) fn alter_in_sync(transaction: &mut Transaction<'_>, alter: AlterInSyn
     set_in_sync(&mut set, wanted.into_iter().collect());
     set.in_sync_epoch = set.in_sync_epoch.saturating_add(1);
     put(transaction, &name, &set);
-    Answer::body(&in_sync(&set)).with("newSyncStateSetEpoch", set.in_sync_epoch)
+    Response::body(&in_sync(&set)).with("newSyncStateSetEpoch", set.in_sync_epoch)
 }
 
 /// A tool deletes replicas, or the whole set.
-pub(super) fn clean(transaction: &mut Transaction<'_>, clean: &Clean) -> Answer {
-    let Clean { set: name, ids, with_living } = clean;
-    let refused = |remark| Answer::refused(code::CONTROLLER_INVALID_CLEAN_BROKER_METADATA, remark);
+pub(super) fn clean(transaction: &mut Transaction<'_>, clean: &CleanMetadata) -> Response {
+    let CleanMetadata { set: name, ids, with_living } = clean;
+    let refused = |remark| Response::refused(code::CONTROLLER_INVALID_CLEAN_BROKER_METADATA, remark);
     let Some(mut set) = tables::replica_set(transaction.state(), name) else {
         return refused(format!("Broker {name} is not existed,clean broker data failure."));
     };
     let ids: Vec<u64> = if ids.is_empty() { set.replicas.keys().copied().collect() } else { ids.clone() };
-    let living = ids.iter().find(|id| life(transaction.state(), name, **id).is_some());
+    let living = ids.iter().find(|id| replica_lease(transaction.state(), name, **id).is_some());
     if let Some(id) = living.filter(|_| !with_living) {
         return refused(format!("Broker [{name},  {id}] is still alive, clean up failure"));
     }
     for id in ids {
-        if let Some(lease) = life(transaction.state(), name, id) {
+        if let Some(lease) = replica_lease(transaction.state(), name, id) {
             transaction.revoke(lease);
         }
         set.replicas.remove(&id);
@@ -410,7 +419,7 @@ pub(super) fn clean(transaction: &mut Transaction<'_>, clean: &Clean) -> Answer 
     }
     if set.replicas.is_empty() {
         transaction.delete(SETS, name.as_bytes());
-        return Answer::default();
+        return Response::default();
     }
     if set.master.is_some_and(|master| !set.replicas.contains_key(&master)) {
         set.master = None;
@@ -419,5 +428,5 @@ pub(super) fn clean(transaction: &mut Transaction<'_>, clean: &Clean) -> Answer 
     }
     set.in_sync_epoch = set.in_sync_epoch.saturating_add(1);
     put(transaction, name, &set);
-    Answer::default()
+    Response::default()
 }

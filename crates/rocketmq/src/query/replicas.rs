@@ -1,13 +1,14 @@
-//! What controllers answer, read from a state: masters, replicas and sets in sync. Changes nothing.
+//! Responses of a controller, read from a state: masters, replicas and sets in sync. Changes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 use state::State;
 
-use crate::answer::{Answer, code};
-use crate::json::{self, Entries, TooLarge};
+use crate::error::code;
 use crate::tables::{self, ReplicaSet};
+use crate::wire::Response;
+use crate::wire::json::{self, Entries, TooLarge};
 
 /// The replicas in sync, as a body.
 pub(crate) fn in_sync(set: &ReplicaSet) -> Value {
@@ -27,32 +28,32 @@ pub(crate) fn master_fields(set: &ReplicaSet) -> BTreeMap<String, String> {
 }
 
 /// The next free ID of a set: code 1012.
-pub(crate) fn next_id(state: &State, cluster: &str, set: &str) -> Answer {
+pub(crate) fn next_id(state: &State, cluster: &str, set: &str) -> Response {
     let next = tables::replica_set(state, set).map_or(1, |set| set.next_id);
-    Answer::default().with("clusterName", cluster).with("brokerName", set).with("nextBrokerId", next)
+    Response::default().with("clusterName", cluster).with("brokerName", set).with("nextBrokerId", next)
 }
 
 /// The master of a set and the replicas in sync: code 1004.
-pub(crate) fn of_set(state: &State, name: &str) -> Answer {
+pub(crate) fn of_set(state: &State, name: &str) -> Response {
     let Some(set) = tables::replica_set(state, name) else {
-        return Answer::refused(code::CONTROLLER_BROKER_METADATA_NOT_EXIST, "Broker metadata is not existed");
+        return Response::refused(code::CONTROLLER_BROKER_METADATA_NOT_EXIST, "Broker metadata is not existed");
     };
     // A running broker that saw a newer epoch would ask for a master, and pass for one without a role.
     let epoch = if set.takeover.is_some() { 0 } else { set.master_epoch };
-    let mut answer = Answer::body(&in_sync(&set)).with("masterEpoch", epoch);
+    let mut answer = Response::body(&in_sync(&set)).with("masterEpoch", epoch);
     answer.fields.extend(master_fields(&set));
     answer.fields.remove("syncStateSetEpoch");
     answer
 }
 
 /// Everything of some sets, for tools: code 1006. Unknown sets are left out.
-pub(crate) fn of_sets(state: &State, names: &BTreeSet<String>, limit: usize) -> Result<Answer, TooLarge> {
+pub(crate) fn of_sets(state: &State, names: &BTreeSet<String>, limit: usize) -> Result<Response, TooLarge> {
     let described = |name: &String| {
         let set = tables::replica_set(state, name)?;
         let (in_sync, others): (Vec<_>, Vec<_>) = set.replicas.iter().partition(|(id, _)| set.in_sync.contains(id));
         let list = |replicas: Vec<(&u64, &tables::Replica)>| {
             let replica = |(id, replica): (&u64, &tables::Replica)| {
-                let alive = tables::life(state, name, *id).is_some();
+                let alive = tables::replica_lease(state, name, *id).is_some();
                 json!({"brokerName": name, "brokerId": id, "brokerAddress": replica.address, "alive": alive})
             };
             replicas.into_iter().map(replica).collect::<Vec<_>>()
@@ -69,5 +70,5 @@ pub(crate) fn of_sets(state: &State, names: &BTreeSet<String>, limit: usize) -> 
         Some((name.clone(), replicas))
     };
     let table = Entries(|| names.iter().filter_map(described));
-    Answer::body_within(&json::object("replicasInfoTable", &table), limit)
+    Response::body_within(&json::object("replicasInfoTable", &table), limit)
 }

@@ -14,14 +14,14 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
-use super::Front;
+use super::Shared;
 use super::controller::request::CONTROLLER_GET_SYNC_STATE_DATA;
 use super::requests::decide;
-use crate::answer::code;
 use crate::command::{Import, Kind};
+use crate::error::code;
+use crate::migration;
 use crate::tables::{self, is_name};
-use crate::wire::Frame;
-use crate::{json, takeover};
+use crate::wire::{Frame, json};
 
 /// The field by which a member knows the question of a member. Its own list of replicas must not pass for a complete one.
 pub(super) const ASKED_BY_MEMBER: &str = "askedByConclave";
@@ -29,7 +29,7 @@ pub(super) const ASKED_BY_MEMBER: &str = "askedByConclave";
 /// How often the controllers are asked, and the sets looked at.
 const PAUSE: Duration = Duration::from_secs(1);
 /// How long a controller may take. A broker waits three seconds for its ID.
-const PATIENCE: Duration = Duration::from_secs(2);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -55,11 +55,11 @@ struct Replica {
 }
 
 /// Keeps the sets that have a route or wait up to date with the previous controllers. Runs on the leader.
-pub(super) async fn follow(front: Arc<Front>) {
+pub(super) async fn follow(shared: Arc<Shared>) {
     let mut told = Ok(());
     loop {
-        let names = unfinished(&front.member.view());
-        let outcome = if names.is_empty() { Ok(()) } else { import(&front, &names).await };
+        let names = unfinished(&shared.member.view());
+        let outcome = if names.is_empty() { Ok(()) } else { import(&shared, &names).await };
         if let Err(problem) = &outcome
             && told.is_ok()
         {
@@ -87,8 +87,8 @@ fn unfinished(state: &State) -> Vec<String> {
 ///
 /// # Errors
 /// No controller answers, or the leader does not take a set.
-pub(super) async fn import(front: &Front, names: &[String]) -> Result<(), String> {
-    let Some(sets) = ask_all(front, names).await? else { return Ok(()) };
+pub(super) async fn import(shared: &Shared, names: &[String]) -> Result<(), String> {
+    let Some(sets) = ask_all(shared, names).await? else { return Ok(()) };
     let mut outcome = Ok(());
     for (name, set) in sets.replicas_info_table.into_iter().filter(|(name, _)| names.contains(name)) {
         let in_sync: BTreeSet<u64> = set.in_sync_replicas.iter().map(|replica| replica.broker_id).collect();
@@ -102,7 +102,7 @@ pub(super) async fn import(front: &Front, names: &[String]) -> Result<(), String
             in_sync_epoch: set.sync_state_set_epoch,
         };
         let refusal = if import.replicas.values().all(|address| is_name(address)) {
-            decide(&front.member, Kind::Import(import)).await.0.remark
+            decide(&shared.member, Kind::Import(import)).await.0.remark
         } else {
             Some("the address of a replica is empty or too long".to_owned())
         };
@@ -114,15 +114,15 @@ pub(super) async fn import(front: &Front, names: &[String]) -> Result<(), String
 }
 
 /// The answer of the controller that leads. The others refuse.
-async fn ask_all(front: &Front, names: &[String]) -> Result<Option<Sets>, String> {
+async fn ask_all(shared: &Shared, names: &[String]) -> Result<Option<Sets>, String> {
     let mut request = Frame::request(CONTROLLER_GET_SYNC_STATE_DATA);
     request.fields.insert(ASKED_BY_MEMBER.to_owned(), true.to_string());
     request.body = json::write(&names);
     let mut questions = JoinSet::new();
-    for address in front.settings.previous_controllers() {
-        let (address, request, limit) = (address.to_owned(), request.clone(), front.settings.frame_bytes);
+    for address in shared.settings.previous_controllers() {
+        let (address, request, limit) = (address.to_owned(), request.clone(), shared.settings.frame_bytes);
         questions.spawn(async move {
-            let answer = timeout(PATIENCE, ask(&address, &request, limit)).await;
+            let answer = timeout(REQUEST_TIMEOUT, ask(&address, &request, limit)).await;
             let answer = answer.unwrap_or_else(|_| Err("the request timed out".into()));
             answer.map_err(|problem| format!("{address}: {problem}"))
         });
@@ -160,19 +160,19 @@ async fn ask(address: &str, request: &Frame, limit: usize) -> Result<Sets, Box<d
 }
 
 /// Tells why each set waits and what to do, whenever that changes: in the log of the program, and in the diary.
-pub(super) async fn tell_of_waiting(front: &Front) {
+pub(super) async fn log_blocked_sets(shared: &Shared) {
     let mut told: BTreeMap<String, String> = BTreeMap::new();
     loop {
         sleep(PAUSE).await;
-        let view = front.member.view();
+        let view = shared.member.view();
         let waiting = tables::replica_sets(&view).into_iter().filter(|(_, set)| set.takeover.is_some());
-        let causes =
-            waiting.filter_map(|(name, set)| Some((name.clone(), takeover::master(&view, &name, &set, None).err()?)));
+        let causes = waiting
+            .filter_map(|(name, set)| Some((name.clone(), migration::choose_master(&view, &name, &set, None).err()?)));
         let causes: BTreeMap<String, String> = causes.collect();
         for (name, cause) in causes.iter().filter(|(name, cause)| told.get(*name) != Some(cause)) {
             let text = format!("elects no master for the RocketMQ brokers of set {name} yet: {cause}");
             warn!("{text}");
-            front.member.tell(text);
+            shared.member.tell(text);
         }
         told = causes;
     }

@@ -11,14 +11,14 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::{interval, timeout};
 
-use super::ensemble::{Ensemble, PATIENCE};
-use super::{Answer, Client, frame, read};
+use super::ensemble::{Ensemble, TEST_TIMEOUT};
+use super::{Client, Response, frame, read};
 
 /// The codes of requests to brokers.
 const GET_BROKER_RUNTIME_INFO: i64 = 28;
 const NOTIFY_BROKER_ROLE_CHANGED: i64 = 1008;
 
-/// The timeout of heartbeats. It is longer than [`PATIENCE`], so no test passes because a lease ends.
+/// The timeout of heartbeats. It is longer than [`TEST_TIMEOUT`], so no test passes because a lease ends.
 const LEASE_MILLISECONDS: u64 = 110_000;
 
 pub(crate) struct Broker {
@@ -29,7 +29,7 @@ pub(crate) struct Broker {
     heartbeats: Vec<JoinHandle<()>>,
     port: JoinHandle<()>,
     hangs: Arc<AtomicBool>,
-    messages: mpsc::UnboundedReceiver<Answer>,
+    messages: mpsc::UnboundedReceiver<Response>,
     /// Connections without any request: a member looked whether the port is open.
     examinations: mpsc::UnboundedReceiver<()>,
 }
@@ -98,7 +98,7 @@ impl Broker {
         fields
     }
 
-    pub(crate) async fn ask(&mut self, code: i32, fields: Value, body: Value) -> Answer {
+    pub(crate) async fn ask(&mut self, code: i32, fields: Value, body: Value) -> Response {
         let fields = self.fields(fields);
         self.client.as_mut().unwrap().ask(code, fields, body).await
     }
@@ -123,17 +123,17 @@ impl Broker {
     /// The next new master that a member tells: its ID and its epoch. Every member tells it, and a broker heeds the first.
     pub(crate) async fn is_told_of_master(&mut self) -> (String, String) {
         let text = |value: &Value| value.as_str().unwrap().to_owned();
-        let told = |message: &Answer| (text(&message.fields["masterBrokerId"]), text(&message.fields["masterEpoch"]));
-        let first = told(&timeout(PATIENCE, self.messages.recv()).await.unwrap().unwrap());
+        let told = |message: &Response| (text(&message.fields["masterBrokerId"]), text(&message.fields["masterEpoch"]));
+        let first = told(&timeout(TEST_TIMEOUT, self.messages.recv()).await.unwrap().unwrap());
         for _ in 1..3 {
-            assert_eq!(told(&timeout(PATIENCE, self.messages.recv()).await.unwrap().unwrap()), first);
+            assert_eq!(told(&timeout(TEST_TIMEOUT, self.messages.recv()).await.unwrap().unwrap()), first);
         }
         first
     }
 
     /// A member looked whether the port is open.
     pub(crate) async fn is_examined(&mut self) {
-        timeout(PATIENCE, self.examinations.recv()).await.unwrap().unwrap();
+        timeout(TEST_TIMEOUT, self.examinations.recv()).await.unwrap().unwrap();
     }
 
     /// Its connections break. The port stays open.
@@ -167,7 +167,7 @@ impl Broker {
 async fn listen(
     listener: TcpListener,
     hangs: Arc<AtomicBool>,
-    told: mpsc::UnboundedSender<Answer>,
+    told: mpsc::UnboundedSender<Response>,
     examined: mpsc::UnboundedSender<()>,
 ) {
     loop {
@@ -189,7 +189,7 @@ async fn listen(
 }
 
 /// The only request of a connection.
-async fn request(stream: &mut TcpStream) -> Option<Answer> {
+async fn request(stream: &mut TcpStream) -> Option<Response> {
     let length = stream.read_u32().await.ok()?;
     let mut bytes = length.to_be_bytes().to_vec();
     bytes.resize(4 + length as usize, 0);

@@ -1,15 +1,15 @@
-//! What `conclave snapshot load` must know of RocketMQ's rows. Knows no step of a load.
+//! Rules for RocketMQ's rows in `conclave snapshot load`. Knows no step of a load.
 
 use prost::Message as _;
-use server::live::load::LoadRules;
+use server::mark_alive::load::LoadRules;
 use state::{State, TableId, TableSpec};
 
 use crate::tables::{BROKERS, MAPPINGS, ReplicaSet, SETS, SETTINGS, TOPICS};
 
 /// The rules for RocketMQ.
-pub(crate) struct Loading;
+pub(crate) struct RocketMqLoadRules;
 
-impl LoadRules for Loading {
+impl LoadRules for RocketMqLoadRules {
     fn holds_data(&self, state: &State, _: &[TableSpec]) -> bool {
         [BROKERS, TOPICS, MAPPINGS, SETTINGS, SETS].iter().any(|table| !state.is_empty(*table))
     }
@@ -38,10 +38,11 @@ mod tests {
         let set = |master_epoch, in_sync_epoch| {
             ReplicaSet { master_epoch, in_sync_epoch, next_id: 3, ..ReplicaSet::default() }.encode_to_vec()
         };
-        let stays =
-            |loaded: Option<Vec<u8>>| Loading.merge(SETS, b"set", &set(5, 7), loaded.as_deref()) == Some(set(5, 7));
+        let stays = |loaded: Option<Vec<u8>>| {
+            RocketMqLoadRules.merge(SETS, b"set", &set(5, 7), loaded.as_deref()) == Some(set(5, 7))
+        };
         assert!(stays(Some(set(4, 6))) && stays(Some(set(5, 6))) && stays(None));
         assert!(!stays(Some(set(5, 7))) && !stays(Some(set(6, 8))));
-        assert_eq!(Loading.merge(SETS, b"set", &set(0, 0), None), None, "the set never had a master");
+        assert_eq!(RocketMqLoadRules.merge(SETS, b"set", &set(0, 0), None), None, "the set never had a master");
     }
 }

@@ -1,5 +1,5 @@
-//! Which brokers are connected, and whether a broker is dead once its connection breaks. A connection that breaks is no proof: the
-//! network may have reset it. A port that refuses connections is one, and every member finds that out by itself.
+//! Liveness of brokers after their connections close. A closed connection is no proof: the network may have reset it. A port that
+//! refuses connections is one, and every member finds that out by itself.
 //!
 //! A port that answers nothing may be cut off from this member alone. So the member only suspects the broker, which shortens the lease
 //! of its route. A member that has a connection of the broker objects, and the lease has its full time again.
@@ -15,12 +15,12 @@ use tokio::time::{sleep, timeout};
 use tracing::info;
 
 use super::requests::decide;
-use super::{Front, brokers};
-use crate::command::{Kind, Lost, Suspect, Trust};
+use super::{Shared, brokers};
+use crate::command::{BrokerDown, Kind, Refute, Suspect};
 use crate::tables;
 
 /// How long a broker may take to accept a connection, and again to answer.
-const CONNECT_PATIENCE: Duration = Duration::from_secs(1);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How often the leader is told of a dead broker, and the time between. Afterwards, missing heartbeats tell it.
 const ATTEMPTS: usize = 20;
@@ -39,16 +39,16 @@ pub(super) struct Presence {
 }
 
 /// A connection that brokers use.
-pub(super) struct Sign {
+pub(super) struct ConnectedBrokers {
     presence: Presence,
     addresses: BTreeSet<String>,
 }
 
 impl Presence {
     /// The connection that has `sign` so far is one of the broker with this address.
-    pub(super) fn note(&self, sign: &mut Option<Sign>, address: &str) {
-        let Sign { addresses, .. } =
-            sign.get_or_insert_with(|| Sign { presence: self.clone(), addresses: BTreeSet::new() });
+    pub(super) fn note(&self, sign: &mut Option<ConnectedBrokers>, address: &str) {
+        let ConnectedBrokers { addresses, .. } =
+            sign.get_or_insert_with(|| ConnectedBrokers { presence: self.clone(), addresses: BTreeSet::new() });
         if !addresses.contains(address) && addresses.len() < BROKERS_MAX && tables::is_name(address) {
             addresses.insert(address.to_owned());
             *self.connected().entry(address.to_owned()).or_default() += 1;
@@ -64,7 +64,7 @@ impl Presence {
     }
 }
 
-impl Sign {
+impl ConnectedBrokers {
     /// The connection ended. Returns the addresses of the brokers without any other.
     pub(super) fn end(self) -> BTreeSet<String> {
         let (presence, mut addresses) = (self.presence.clone(), self.addresses.clone());
@@ -74,7 +74,7 @@ impl Sign {
     }
 }
 
-impl Drop for Sign {
+impl Drop for ConnectedBrokers {
     fn drop(&mut self) {
         let mut connected = self.presence.connected();
         for address in std::mem::take(&mut self.addresses) {
@@ -89,46 +89,46 @@ impl Drop for Sign {
 }
 
 /// A broker's last connection ended. If its port refuses connections, the broker is dead. If it does not answer, it is suspected.
-pub(super) async fn examine(front: &Front, address: &str) {
-    if !tables::is_known(&front.member.view(), address) {
+pub(super) async fn examine(shared: &Shared, address: &str) {
+    if !tables::is_known(&shared.member.view(), address) {
         return;
     }
     // The connection closes at once: a broker with few threads must be free for the question.
-    let connected = timeout(CONNECT_PATIENCE, async { TcpStream::connect(address).await.map(drop) }).await;
+    let connected = timeout(CONNECT_TIMEOUT, async { TcpStream::connect(address).await.map(drop) }).await;
     match connected {
-        Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => lose(front, address).await,
-        Ok(Ok(())) if brokers::works(address, CONNECT_PATIENCE).await => {}
-        _ => suspect(front, address).await,
+        Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => lose(shared, address).await,
+        Ok(Ok(())) if brokers::responds(address, CONNECT_TIMEOUT).await => {}
+        _ => suspect(shared, address).await,
     }
 }
 
-async fn lose(front: &Front, address: &str) {
-    if front.presence.is_connected(address) {
+async fn lose(shared: &Shared, address: &str) {
+    if shared.presence.is_connected(address) {
         return;
     }
     let cause = format!("the connection of broker {address} broke, and its port refuses connections");
     info!("broker is dead: {cause}");
-    let view = front.member.view();
-    let living = tables::living(&view);
+    let view = shared.member.view();
+    let living = tables::live_replicas(&view);
     let sets = living.iter().filter(|(_, _, known, _)| known == address).map(|(set, ..)| set);
-    let candidates = sets.flat_map(|set| front.heard.candidates(&view, set)).collect();
-    report(front, address, Kind::Lost(Lost { address: address.to_owned(), cause, candidates })).await;
+    let candidates = sets.flat_map(|set| shared.heartbeats.candidates(&view, set)).collect();
+    report(shared, address, Kind::BrokerDown(BrokerDown { address: address.to_owned(), cause, candidates })).await;
 }
 
-async fn suspect(front: &Front, address: &str) {
-    let time = front.settings.disconnect_timeout;
+async fn suspect(shared: &Shared, address: &str) {
+    let time = shared.settings.disconnect_timeout;
     info!(
         "the connection of broker {address} broke, and it does not answer: its route ends in {time:?} unless a member has another"
     );
     let timeout_milliseconds = u64::try_from(time.as_millis()).expect("the key has a limit");
-    let _turn = front.presence.telling.read().await;
-    report(front, address, Kind::Suspect(Suspect { address: address.to_owned(), timeout_milliseconds })).await;
+    let _turn = shared.presence.telling.read().await;
+    report(shared, address, Kind::Suspect(Suspect { address: address.to_owned(), timeout_milliseconds })).await;
 }
 
 /// Tells the leader. It may have died with the broker: then the next one hears of it, unless the broker comes back first.
-async fn report(front: &Front, address: &str, kind: Kind) {
+async fn report(shared: &Shared, address: &str, kind: Kind) {
     for _ in 0..ATTEMPTS {
-        if front.presence.is_connected(address) || decide(&front.member, kind.clone()).await.1.is_some() {
+        if shared.presence.is_connected(address) || decide(&shared.member, kind.clone()).await.1.is_some() {
             return;
         }
         sleep(PAUSE).await;
@@ -136,29 +136,29 @@ async fn report(front: &Front, address: &str, kind: Kind) {
 }
 
 /// Objects whenever a suspected broker has a connection to this member. Runs on every member.
-pub(super) async fn trust_connected(front: &Front) {
+pub(super) async fn refute_suspicions(shared: &Shared) {
     let (mut changes, mut suspected) = (0, Vec::<String>::new());
     loop {
         sleep(PAUSE).await;
-        let view = front.member.view();
+        let view = shared.member.view();
         if changes != tables::changes(&view) {
             changes = tables::changes(&view);
             let brokers = tables::all_brokers(&view).into_iter().map(|(_, _, broker)| broker);
             suspected = brokers.filter(|broker| broker.is_suspected).map(|broker| broker.address).collect();
         }
         drop(view);
-        if suspected.iter().any(|address| front.presence.is_connected(address)) {
-            object(front, &suspected).await;
+        if suspected.iter().any(|address| shared.presence.is_connected(address)) {
+            object(shared, &suspected).await;
         }
     }
 }
 
 /// All objections go at once. One after the other, the last of many would come after the end of its lease.
-async fn object(front: &Front, suspected: &[String]) {
-    let _turn = front.presence.telling.write().await;
+async fn object(shared: &Shared, suspected: &[String]) {
+    let _turn = shared.presence.telling.write().await;
     let mut objections = JoinSet::new();
-    for address in suspected.iter().filter(|address| front.presence.is_connected(address)) {
-        let (member, objection) = (front.member.clone(), Kind::Trust(Trust { address: address.clone() }));
+    for address in suspected.iter().filter(|address| shared.presence.is_connected(address)) {
+        let (member, objection) = (shared.member.clone(), Kind::Refute(Refute { address: address.clone() }));
         objections.spawn(async move { decide(&member, objection).await.0 });
     }
     objections.join_all().await;

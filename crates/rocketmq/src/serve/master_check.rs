@@ -11,41 +11,41 @@ use tokio::time::sleep;
 use tracing::info;
 
 use super::requests::decide;
-use super::{Front, brokers};
-use crate::command::{Candidate, Elect, Kind, Lost};
-use crate::tables::{self, ReplicaSet, life};
-use crate::takeover;
+use super::{Shared, brokers};
+use crate::command::{BrokerDown, Candidate, ElectMaster, Kind};
+use crate::migration;
+use crate::tables::{self, ReplicaSet, replica_lease};
 
 /// How often the state is looked at.
 const PAUSE: Duration = Duration::from_millis(250);
 /// How long a working broker may take to answer.
-const PATIENCE: Duration = Duration::from_secs(1);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Watches over all replicas. Runs on the leader.
-pub(super) async fn watch(front: Arc<Front>) {
+pub(super) async fn watch(shared: Arc<Shared>) {
     let mut examined: BTreeMap<LeaseId, Instant> = BTreeMap::new();
     let mut examinations = JoinSet::new();
-    let silence = front.settings.probe_after;
+    let silence = shared.settings.probe_after;
     loop {
         sleep(PAUSE).await;
-        if front.is_unconfirmed_leader() {
+        if shared.is_unconfirmed_leader() {
             continue;
         }
-        let view = front.member.view();
-        examined.retain(|_, since| since.elapsed() < silence.max(PATIENCE));
+        let view = shared.member.view();
+        examined.retain(|_, since| since.elapsed() < silence.max(REQUEST_TIMEOUT));
         while examinations.try_join_next().is_some() {}
-        for (set, id, address, lease) in tables::living(&view) {
-            if !silence.is_zero() && !front.heard.is_recent(&set, id, silence) && !examined.contains_key(&lease) {
+        for (set, id, address, lease) in tables::live_replicas(&view) {
+            if !silence.is_zero() && !shared.heartbeats.is_recent(&set, id, silence) && !examined.contains_key(&lease) {
                 examined.insert(lease, Instant::now());
-                examinations.spawn(examine(Arc::clone(&front), set, address, lease));
+                examinations.spawn(examine(Arc::clone(&shared), set, address, lease));
             }
         }
         for (name, set) in tables::replica_sets(&view) {
-            let candidates = front.heard.candidates(&view, &name);
+            let candidates = shared.heartbeats.candidates(&view, &name);
             if let Some(cause) = reason(&view, &name, &set, &candidates) {
                 decide(
-                    &front.member,
-                    Kind::Elect(Elect { set: name, id: None, is_designated: false, candidates, cause }),
+                    &shared.member,
+                    Kind::ElectMaster(ElectMaster { set: name, id: None, is_designated: false, candidates, cause }),
                 )
                 .await;
             }
@@ -56,9 +56,9 @@ pub(super) async fn watch(front: Arc<Front>) {
 /// Why a set needs an election; none if it needs none.
 fn reason(state: &State, name: &str, set: &ReplicaSet, candidates: &[Candidate]) -> Option<String> {
     if set.takeover.is_some() {
-        return takeover::master(state, name, set, None).ok().map(|_| "all replicas are there".to_owned());
+        return migration::choose_master(state, name, set, None).ok().map(|_| "all replicas are there".to_owned());
     }
-    let is_alive = |id: &u64| life(state, name, *id).is_some();
+    let is_alive = |id: &u64| replica_lease(state, name, *id).is_some();
     if let Some(newer) = candidates.iter().find(|heard| heard.epoch > set.master_epoch && set.master_epoch > 0) {
         return Some(format!("replica {} knows epoch {}, which is newer than the ensemble's", newer.id, newer.epoch));
     }
@@ -69,20 +69,23 @@ fn reason(state: &State, name: &str, set: &ReplicaSet, candidates: &[Candidate])
 }
 
 /// Whether no member hears a broker. The leader knows when any of them did last.
-async fn is_silent(front: &Front, lease: LeaseId) -> bool {
-    let Ok(Some(left)) = front.member.remaining(lease).await else { return false };
+async fn is_silent(shared: &Shared, lease: LeaseId) -> bool {
+    let Ok(Some(left)) = shared.member.remaining(lease).await else { return false };
     let silence = left.granted_milliseconds.saturating_sub(left.ttl_milliseconds);
-    Duration::from_millis(silence) >= front.settings.probe_after
+    Duration::from_millis(silence) >= shared.settings.probe_after
 }
 
 /// This member does not hear a broker. Others may.
-async fn examine(front: Arc<Front>, set: String, address: String, lease: LeaseId) {
-    if !is_silent(&front, lease).await || brokers::works(&address, PATIENCE).await || !is_silent(&front, lease).await {
+async fn examine(shared: Arc<Shared>, set: String, address: String, lease: LeaseId) {
+    if !is_silent(&shared, lease).await
+        || brokers::responds(&address, REQUEST_TIMEOUT).await
+        || !is_silent(&shared, lease).await
+    {
         return;
     }
-    let seconds = front.settings.probe_after.as_secs_f64();
+    let seconds = shared.settings.probe_after.as_secs_f64();
     let cause = format!("broker {address} sent no heartbeat for {seconds} seconds and does not answer");
     info!(set, "broker is dead: {cause}");
-    let candidates = front.heard.candidates(&front.member.view(), &set);
-    decide(&front.member, Kind::Lost(Lost { address, cause, candidates })).await;
+    let candidates = shared.heartbeats.candidates(&shared.member.view(), &set);
+    decide(&shared.member, Kind::BrokerDown(BrokerDown { address, cause, candidates })).await;
 }

@@ -16,7 +16,7 @@ use tokio::time::timeout;
 use super::Client;
 
 /// How long anything may take before the test fails.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// No stall of a busy machine makes another member the leader, so no outcome is unknown.
 const STEADY: Timing = Timing {
@@ -81,7 +81,7 @@ impl Ensemble {
                 status.can_commit
                     && status.members.iter().filter(|m| m.connected && m.id != status.id).count() == others
             });
-            assert!(timeout(PATIENCE, ready).await.is_ok(), "{:?}", member.running.handle().status());
+            assert!(timeout(TEST_TIMEOUT, ready).await.is_ok(), "{:?}", member.running.handle().status());
         }
     }
 
@@ -170,6 +170,6 @@ async fn member(
 
 async fn end(member: Member) {
     member.shutdown.send_replace(true);
-    timeout(PATIENCE, member.served).await.unwrap().unwrap();
+    timeout(TEST_TIMEOUT, member.served).await.unwrap().unwrap();
     member.running.stop().await;
 }

@@ -1,5 +1,8 @@
 //! Frames: a length, a header in one of two encodings, and a body. Knows no request by its code.
 
+pub(crate) mod json;
+mod response;
+
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
@@ -8,7 +11,7 @@ use serde::de::{Error as _, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
 
-use crate::answer::Answer;
+pub(crate) use self::response::Response;
 
 /// The bits of a header's flag.
 const IS_ANSWER: i32 = 1;
@@ -244,7 +247,7 @@ fn text(bytes: &mut Bytes, length: usize) -> Option<String> {
 }
 
 /// Appends the answer to the request with this number, up to its body.
-pub(crate) fn put_head(output: &mut BytesMut, opaque: i32, answer: &Answer) {
+pub(crate) fn put_head(output: &mut BytesMut, opaque: i32, answer: &Response) {
     put_header(output, answer.code, IS_ANSWER, opaque, answer.remark.as_deref(), &answer.fields, answer.body.len());
 }
 

@@ -9,13 +9,14 @@ use node::Context;
 use prost::Message as _;
 use state::{LeaseId, Transaction};
 
-use super::limits::Room;
+use super::limits::TopicBudget;
 use super::{Cursor, Limits, Outcome, PROTOCOL, unused_lease};
-use crate::answer::{Answer, code};
-use crate::command::{Configure, DeleteTopic, Permit, Register, RegisterTopic, Unregister};
+use crate::command::{DeleteTopic, Register, RegisterTopic, SetWritePermission, Unregister, UpdateKvConfig};
+use crate::error::code;
 use crate::tables::{
     self, BROKERS, Broker, DataVersion, MAPPINGS, MASTER, Queues, READ, SETTINGS, TOPICS, WRITE, key, note_change,
 };
+use crate::wire::Response;
 
 /// A version that no broker has: its next registration brings its topics.
 const INCOMPLETE: i64 = -1;
@@ -39,13 +40,13 @@ pub(super) fn register(
         if let Some((former, _)) = of_address {
             remove(limits, transaction, &[(set, *former)]);
         }
-        return Outcome::Done(Answer::default());
+        return Outcome::Done(Response::default());
     }
     let is_first = of_id.is_none();
     let is_single = register.topics.len() == 1 && !register.is_partial && !register.has_unreadable;
     // Behind the first step, the broker has left meanwhile.
     if is_first && (is_single || cursor.done > 0) {
-        return Outcome::Done(Answer::refused(code::SYSTEM_ERROR, "register broker failed"));
+        return Outcome::Done(Response::refused(code::SYSTEM_ERROR, "register broker failed"));
     }
     if is_first
         && of_address.is_none()
@@ -59,7 +60,7 @@ pub(super) fn register(
         delete_broker(transaction, &set, *former);
     }
     let is_done =
-        !speaks_for_set(&known, id, &broker) || put_topics(limits, transaction, &register, is_changed, &mut cursor);
+        !defines_topics(&known, id, &broker) || put_topics(limits, transaction, &register, is_changed, &mut cursor);
     // The same registration may have come whole by another member already: then the version stays.
     if is_changed && (register.is_partial || !is_done) {
         broker.version = DataVersion { counter: INCOMPLETE, ..broker.version };
@@ -72,11 +73,11 @@ pub(super) fn register(
 
 /// The end of a request that adds topics.
 fn finished(limits: Limits, cursor: &Cursor) -> Outcome {
-    Outcome::Done(if cursor.has_refused { limits.too_many_topics() } else { Answer::default() })
+    Outcome::Done(if cursor.has_refused { limits.too_many_topics() } else { Response::default() })
 }
 
 /// What a registration says of one topic.
-enum Told<'a> {
+enum TopicChange<'a> {
     Mapping(&'a str),
     Queues(Queues),
     Deleted,
@@ -92,32 +93,33 @@ fn put_topics(
 ) -> bool {
     let Register { set, id, topics, mappings, deleted, .. } = register;
     // Mappings come first, so that no static topic has a route without its mapping.
-    let items = mappings.iter().map(|(topic, mapping)| (topic, Told::Mapping(mapping)));
-    let items = items.chain(topics.iter().map(|(topic, queues)| (topic, Told::Queues(*queues))));
-    let mut items = items.chain(deleted.iter().map(|topic| (topic, Told::Deleted))).skip(cursor.skipped()).peekable();
-    let mut room = Room::of(limits, transaction.state(), set);
+    let items = mappings.iter().map(|(topic, mapping)| (topic, TopicChange::Mapping(mapping)));
+    let items = items.chain(topics.iter().map(|(topic, queues)| (topic, TopicChange::Queues(*queues))));
+    let mut items =
+        items.chain(deleted.iter().map(|topic| (topic, TopicChange::Deleted))).skip(cursor.skipped()).peekable();
+    let mut budget = TopicBudget::of(limits, transaction.state(), set);
     let written = transaction.work().rows_written;
     for (topic, told) in items.by_ref() {
         let (key, state) = (key(set, topic.as_bytes()), transaction.state());
         match told {
-            Told::Mapping(mapping) => {
+            TopicChange::Mapping(mapping) => {
                 let present = state.get(MAPPINGS, &key).map(state::Row::value);
                 let fits = present.is_some_and(|present| present.len() >= mapping.len());
-                if present != Some(mapping.as_bytes()) && (fits || room.takes(state)) {
+                if present != Some(mapping.as_bytes()) && (fits || budget.takes(state)) {
                     transaction.put(MAPPINGS, &key, mapping.as_bytes(), LeaseId::NONE);
                 }
             }
-            Told::Queues(queues) => {
+            TopicChange::Queues(queues) => {
                 let present = state.get(TOPICS, &key).map(|row| tables::decode(row.value()));
                 let differs = present != Some(queues) && (is_changed || is_new(present, queues, *id));
-                if differs && (present.is_some() || room.takes(state)) {
+                if differs && (present.is_some() || budget.takes(state)) {
                     transaction.put(TOPICS, &key, &queues.encode_to_vec(), LeaseId::NONE);
                 }
             }
-            Told::Deleted => drop(transaction.delete(TOPICS, &key)),
+            TopicChange::Deleted => drop(transaction.delete(TOPICS, &key)),
         }
         cursor.done += 1;
-        cursor.has_refused |= room.has_refused();
+        cursor.has_refused |= budget.has_refused();
         if transaction.is_spent() {
             break;
         }
@@ -134,7 +136,7 @@ fn note_change_since(transaction: &mut Transaction<'_>, rows: u64) {
 }
 
 /// Whether the topics of a broker count for its set: those of the master, or of the slave with the lowest ID in a set without one.
-pub(crate) fn speaks_for_set(known: &[(u64, Broker)], id: u64, broker: &Broker) -> bool {
+pub(crate) fn defines_topics(known: &[(u64, Broker)], id: u64, broker: &Broker) -> bool {
     let lowest = known.iter().filter(|(_, known)| known.address != broker.address).map(|(known, _)| *known).min();
     id == MASTER || (broker.acting_master.is_some() && lowest.is_none_or(|lowest| id < lowest))
 }
@@ -160,7 +162,7 @@ fn put_broker(context: &Context, transaction: &mut Transaction<'_>, set: &str, i
 }
 
 /// Shortens the leases of a broker's routes to this time. Without a time, the suspicion is over and they have their full time again.
-pub(super) fn suspect(transaction: &mut Transaction<'_>, address: &str, timeout_milliseconds: Option<u64>) -> Answer {
+pub(super) fn suspect(transaction: &mut Transaction<'_>, address: &str, timeout_milliseconds: Option<u64>) -> Response {
     let is_suspected = timeout_milliseconds.is_some();
     for (set, id, broker) in tables::all_brokers(transaction.state()) {
         if broker.address != address || broker.is_suspected == is_suspected {
@@ -173,19 +175,19 @@ pub(super) fn suspect(transaction: &mut Transaction<'_>, address: &str, timeout_
         transaction.put(BROKERS, &key, &Broker { is_suspected, ..broker }.encode_to_vec(), lease);
         note_change(transaction);
     }
-    Answer::default()
+    Response::default()
 }
 
 /// A broker leaves.
-pub(super) fn unregister(limits: Limits, transaction: &mut Transaction<'_>, unregister: &Unregister) -> Answer {
+pub(super) fn unregister(limits: Limits, transaction: &mut Transaction<'_>, unregister: &Unregister) -> Response {
     let known = tables::brokers(transaction.state(), &unregister.set);
     let gone = known.iter().filter(|(_, broker)| broker.address == unregister.address);
     remove(limits, transaction, &gone.map(|(id, _)| (unregister.set.clone(), *id)).collect::<Vec<_>>());
-    Answer::default()
+    Response::default()
 }
 
 /// A broker is dead: it leaves every set. As [`remove`], this is the end of its transaction.
-pub(super) fn lose(limits: Limits, transaction: &mut Transaction<'_>, address: &str) {
+pub(super) fn broker_down(limits: Limits, transaction: &mut Transaction<'_>, address: &str) {
     let gone = tables::all_brokers(transaction.state()).into_iter().filter(|(_, _, broker)| broker.address == address);
     remove(limits, transaction, &gone.map(|(set, id, _)| (set, id)).collect::<Vec<_>>());
 }
@@ -235,7 +237,7 @@ pub(super) fn register_topic(
         let state = transaction.state();
         let present = tables::queues(state, set, &register.topic);
         if present != Some(*queues) && tables::count_of_set(state, BROKERS, set) > 0 {
-            if present.is_some() || Room::of(limits, state, set).takes(state) {
+            if present.is_some() || TopicBudget::of(limits, state, set).takes(state) {
                 put_queues(transaction, set, &register.topic, *queues);
             } else {
                 cursor.has_refused = true;
@@ -275,11 +277,11 @@ pub(super) fn delete_topic(transaction: &mut Transaction<'_>, delete: &DeleteTop
         }
     }
     note_change_since(transaction, written);
-    next.map_or_else(|| Outcome::Done(Answer::default()), |next| Outcome::More(Cursor { next, ..cursor }))
+    next.map_or_else(|| Outcome::Done(Response::default()), |next| Outcome::More(Cursor { next, ..cursor }))
 }
 
 /// Gives or takes the permission to write to all topics of a set. It lasts until the broker's topics change.
-pub(super) fn permit(transaction: &mut Transaction<'_>, permit: &Permit, mut cursor: Cursor) -> Outcome {
+pub(super) fn permit(transaction: &mut Transaction<'_>, permit: &SetWritePermission, mut cursor: Cursor) -> Outcome {
     /// The topics that are read at a time.
     const BATCH: usize = 32;
     let written = transaction.work().rows_written;
@@ -302,11 +304,11 @@ pub(super) fn permit(transaction: &mut Transaction<'_>, permit: &Permit, mut cur
     };
     note_change_since(transaction, written);
     let field = if permit.may_write { "addTopicCount" } else { "wipeTopicCount" };
-    if is_done { Outcome::Done(Answer::default().with(field, cursor.done)) } else { Outcome::More(cursor) }
+    if is_done { Outcome::Done(Response::default().with(field, cursor.done)) } else { Outcome::More(cursor) }
 }
 
 /// Puts or deletes a setting. Tools send the same to every member: a repetition writes nothing.
-pub(super) fn configure(transaction: &mut Transaction<'_>, setting: &Configure) -> Answer {
+pub(super) fn configure(transaction: &mut Transaction<'_>, setting: &UpdateKvConfig) -> Response {
     let key = key(&setting.namespace, setting.key.as_bytes());
     match &setting.value {
         Some(value) => {
@@ -322,5 +324,5 @@ pub(super) fn configure(transaction: &mut Transaction<'_>, setting: &Configure) 
             }
         }
     }
-    Answer::default()
+    Response::default()
 }

@@ -16,11 +16,11 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use broker::Broker;
-use ensemble::{Ensemble, PATIENCE};
+use ensemble::{Ensemble, TEST_TIMEOUT};
 
 /// What an answer says.
 #[derive(Debug, PartialEq)]
-struct Answer {
+struct Response {
     code: i64,
     remark: Value,
     fields: Value,
@@ -52,7 +52,7 @@ impl Client {
     }
 
     /// The next answer; none if the member closes the connection.
-    async fn hear(&mut self) -> Option<Answer> {
+    async fn hear(&mut self) -> Option<Response> {
         let heard = async {
             loop {
                 let length = self.input.first_chunk().map(|length| u32::from_be_bytes(*length) as usize);
@@ -64,10 +64,10 @@ impl Client {
                 }
             }
         };
-        timeout(PATIENCE, heard).await.unwrap()
+        timeout(TEST_TIMEOUT, heard).await.unwrap()
     }
 
-    async fn ask(&mut self, code: i32, fields: Value, body: Value) -> Answer {
+    async fn ask(&mut self, code: i32, fields: Value, body: Value) -> Response {
         let body = if body.is_null() { String::new() } else { body.to_string() };
         self.send(&frame(code, 0, &fields, body.as_bytes())).await;
         self.hear().await.unwrap()
@@ -75,13 +75,13 @@ impl Client {
 }
 
 /// An answer's frame.
-fn read(frame: &[u8]) -> Answer {
+fn read(frame: &[u8]) -> Response {
     let header = u32::from_be_bytes(frame[4..8].try_into().unwrap()) as usize;
     let (header, body) = frame[8..].split_at(header);
     let header: Value = serde_json::from_slice(header).unwrap();
     let body = if body.is_empty() { Value::Null } else { serde_json::from_slice(body).unwrap() };
     let fields = header.get("extFields").cloned().unwrap_or_else(|| json!({}));
-    Answer { code: header["code"].as_i64().unwrap(), remark: header["remark"].clone(), fields, body }
+    Response { code: header["code"].as_i64().unwrap(), remark: header["remark"].clone(), fields, body }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -199,7 +199,7 @@ async fn a_slave_that_registers_before_its_new_master_is_told_where_it_is() {
     one.ask(1002, json!({}), Value::Null).await;
     let topics = json!({"topicConfigSerializeWrapper": {"topicConfigTable": {"T": {}, "U": {}}}});
     let registers = async {
-        let in_route = |answer: Answer| answer.body["brokerMemberGroup"]["brokerAddrs"]["2"].is_string();
+        let in_route = |answer: Response| answer.body["brokerMemberGroup"]["brokerAddrs"]["2"].is_string();
         while !in_route(one.ask(901, json!({}), Value::Null).await) {}
         one.ask(103, json!({"brokerId": "0", "haServerAddr": "127.0.0.1:1"}), topics.clone()).await
     };

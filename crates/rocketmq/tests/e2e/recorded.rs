@@ -1,12 +1,12 @@
-//! What real brokers and tools asked a real name server and a real controller of RocketMQ 5.5.0, and their answers: the members give
-//! the same. `tests/recorded` has the frames.
+//! Recorded requests of real brokers and tools to a name server and a controller of RocketMQ 5.5.0. The members give the same
+//! responses. `tests/recorded` has the frames.
 
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
 use super::ensemble::Ensemble;
-use super::{Answer, Client, frame};
+use super::{Client, Response, frame};
 
 const NAME_SERVER: &str = include_str!("../recorded/name-server.jsonl");
 const BROKER: &str = include_str!("../recorded/broker-start.jsonl");
@@ -86,7 +86,7 @@ async fn a_member_answers_as_the_real_name_server() {
     let addresses = Addresses::new();
     for line in lines(NAME_SERVER) {
         client.send(&addresses.frame(line["request"].as_str().unwrap())).await;
-        let Answer { code, remark, fields, body: found } = client.hear().await.unwrap();
+        let Response { code, remark, fields, body: found } = client.hear().await.unwrap();
         let expected = &line["answer_reads"];
         let expected_fields = expected["extFields"].as_object().cloned().unwrap_or_default();
         let expected_fields = addresses.put(&Value::Object(expected_fields).to_string());

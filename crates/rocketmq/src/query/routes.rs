@@ -1,4 +1,4 @@
-//! What name servers answer, read from a state: routes, clusters, lists of topics and settings. Changes nothing.
+//! Responses of a name server, read from a state: routes, clusters, lists of topics and settings. Changes nothing.
 //!
 //! An answer that grows with the state is written straight from the rows, and allocates at most the `limit` that it is given.
 
@@ -11,18 +11,19 @@ use serde::Serialize;
 use serde_json::value::RawValue;
 use state::State;
 
-use crate::answer::{Answer, code};
-use crate::json::{self, Elements, Entries, TooLarge};
+use crate::error::code;
 use crate::settings::RocketMqSettings;
 use crate::tables::{self, Broker, MASTER, WRITE};
+use crate::wire::Response;
+use crate::wire::json::{self, Elements, Entries, TooLarge};
 
 /// The namespace of settings for ordered topics.
 pub(crate) const ORDER: &str = "ORDER_TOPIC_CONFIG";
 
 /// The most bytes of answers that are kept.
-const KEPT_BYTES_MAX: usize = 32 << 20;
+const CACHE_BYTES_MAX: usize = 32 << 20;
 /// What a kept answer takes besides its topic and its body.
-const KEPT_ENTRY_BYTES: usize = 128;
+const CACHE_ENTRY_BYTES: usize = 128;
 
 /// Brokers find the others of their set by the route of a topic with this prefix. It must show their true IDs.
 const MEMBERS_PREFIX: &str = "rmq_sys_SYNC_BROKER_MEMBER_";
@@ -116,11 +117,11 @@ pub(crate) struct Routes {
     tell_order: bool,
     /// Whether a slave is shown as the master of a set without one.
     acting_master: bool,
-    kept: RwLock<Kept>,
+    cache: RwLock<Cache>,
 }
 
 #[derive(Default)]
-struct Kept {
+struct Cache {
     /// [`tables::changes`] of the state that they were made from.
     changes: u64,
     bytes: usize,
@@ -135,12 +136,12 @@ impl Routes {
     }
 
     /// The route of a topic, if it is kept.
-    pub(crate) fn kept(&self, state: &State, topic: &str, form: Form<'_>) -> Option<Answer> {
+    pub(crate) fn cached(&self, state: &State, topic: &str, form: Form<'_>) -> Option<Response> {
         // The lock guards complete answers alone, so a panic elsewhere does not spoil them.
-        let kept = self.kept.read().unwrap_or_else(PoisonError::into_inner);
-        let body = kept.bodies[usize::from(form.has_bare_ids)].get(topic)?;
-        let is_valid = kept.changes == tables::changes(state) && form.zone.is_none();
-        is_valid.then(|| Answer { body: body.clone(), ..Answer::default() })
+        let cache = self.cache.read().unwrap_or_else(PoisonError::into_inner);
+        let body = cache.bodies[usize::from(form.has_bare_ids)].get(topic)?;
+        let is_valid = cache.changes == tables::changes(state) && form.zone.is_none();
+        is_valid.then(|| Response { body: body.clone(), ..Response::default() })
     }
 
     /// The route of a topic: code 105.
@@ -150,28 +151,28 @@ impl Routes {
         topic: &str,
         form: Form<'_>,
         limit: usize,
-    ) -> Result<Answer, TooLarge> {
+    ) -> Result<Response, TooLarge> {
         let Some(body) = self.encode(state, topic, form, limit).transpose()? else {
             let remark = format!(
                 "No topic route info in name server for the topic: {topic}\nSee https://rocketmq.apache.org/docs/bestPractice/06FAQ \
                  for further details."
             );
-            return Ok(Answer::refused(code::TOPIC_NOT_EXIST, remark));
+            return Ok(Response::refused(code::TOPIC_NOT_EXIST, remark));
         };
         let changes = tables::changes(state);
-        let mut kept = self.kept.write().unwrap_or_else(PoisonError::into_inner);
-        if kept.changes < changes {
-            *kept = Kept { changes, ..Kept::default() };
+        let mut cache = self.cache.write().unwrap_or_else(PoisonError::into_inner);
+        if cache.changes < changes {
+            *cache = Cache { changes, ..Cache::default() };
         }
-        let bytes = KEPT_ENTRY_BYTES + topic.len() + body.len();
+        let bytes = CACHE_ENTRY_BYTES + topic.len() + body.len();
         // Clients choose the names of zones freely, so these routes are not kept.
-        if kept.changes == changes && form.zone.is_none() && kept.bytes + bytes <= KEPT_BYTES_MAX {
+        if cache.changes == changes && form.zone.is_none() && cache.bytes + bytes <= CACHE_BYTES_MAX {
             // The copy has no spare capacity.
             let before =
-                kept.bodies[usize::from(form.has_bare_ids)].insert(topic.to_owned(), Bytes::copy_from_slice(&body));
-            kept.bytes += if before.is_none() { bytes } else { 0 };
+                cache.bodies[usize::from(form.has_bare_ids)].insert(topic.to_owned(), Bytes::copy_from_slice(&body));
+            cache.bytes += if before.is_none() { bytes } else { 0 };
         }
-        Ok(Answer { body, ..Answer::default() })
+        Ok(Response { body, ..Response::default() })
     }
 
     fn encode(&self, state: &State, topic: &str, form: Form<'_>, limit: usize) -> Option<Result<Bytes, TooLarge>> {
@@ -220,12 +221,12 @@ pub(crate) fn of_broker(
     set: &str,
     id: u64,
     limit: usize,
-) -> Result<Answer, TooLarge> {
+) -> Result<Response, TooLarge> {
     let brokers = tables::brokers(state, set);
     // Brokers before 5.0 end the order of each topic that the table lacks. A real name server that never had an entry sends no table.
     let is_old = brokers.iter().any(|(known, broker)| *known == id && broker.acting_master.is_none());
     let tells_order = tells_order && !(is_old && tables::settings(state, ORDER).next().is_none());
-    let answer = if tells_order { table(state, ORDER, limit)? } else { Answer::default() };
+    let answer = if tells_order { table(state, ORDER, limit)? } else { Response::default() };
     let master = brokers.into_iter().find(|(known, _)| *known == MASTER && id != MASTER);
     Ok(match master {
         Some((_, master)) => answer.with("masterAddr", master.address).with("haServerAddr", master.replication_address),
@@ -236,8 +237,9 @@ pub(crate) fn of_broker(
 /// Whether a slave's set has a living master, as controllers know it, that is in no route yet.
 pub(crate) fn lacks_master(state: &State, set: &str, id: u64) -> bool {
     let has_master = || tables::brokers(state, set).iter().any(|(known, _)| *known == MASTER);
-    let master =
-        || tables::replica_set(state, set)?.master.filter(|master| tables::life(state, set, *master).is_some());
+    let master = || {
+        tables::replica_set(state, set)?.master.filter(|master| tables::replica_lease(state, set, *master).is_some())
+    };
     id != MASTER && !has_master() && master().is_some_and(|master| master != id)
 }
 
@@ -249,14 +251,14 @@ struct Clusters<'a> {
 }
 
 /// All clusters with their broker sets: code 106.
-pub(crate) fn clusters(state: &State, limit: usize) -> Result<Answer, TooLarge> {
+pub(crate) fn clusters(state: &State, limit: usize) -> Result<Response, TooLarge> {
     let sets: Vec<BrokerData> = tables::sets(state).iter().filter_map(|set| broker_data(state, set)).collect();
     let mut cluster_addr_table: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for set in &sets {
         cluster_addr_table.entry(&set.cluster).or_default().push(&set.broker_name);
     }
     let broker_addr_table = sets.iter().map(|set| (set.broker_name.as_str(), set)).collect();
-    Answer::body_within(&Clusters { broker_addr_table, cluster_addr_table }, limit)
+    Response::body_within(&Clusters { broker_addr_table, cluster_addr_table }, limit)
 }
 
 #[derive(Serialize)]
@@ -268,10 +270,10 @@ struct Members<'a> {
 }
 
 /// The brokers of a set: code 901.
-pub(crate) fn members(state: &State, cluster: &str, set: &str, limit: usize) -> Result<Answer, TooLarge> {
+pub(crate) fn members(state: &State, cluster: &str, set: &str, limit: usize) -> Result<Response, TooLarge> {
     let broker_addrs = broker_data(state, set).map(|set| set.broker_addrs).unwrap_or_default();
     let members = Members { broker_addrs, broker_name: set, cluster };
-    Answer::body_within(&json::object("brokerMemberGroup", &members), limit)
+    Response::body_within(&json::object("brokerMemberGroup", &members), limit)
 }
 
 /// Which topics a list has.
@@ -300,7 +302,7 @@ impl Listed {
 }
 
 /// A list of topics.
-pub(crate) fn topics(state: &State, listed: &Listed, limit: usize) -> Result<Answer, TooLarge> {
+pub(crate) fn topics(state: &State, listed: &Listed, limit: usize) -> Result<Response, TooLarge> {
     let mut sets = tables::sets(state);
     if let Listed::OfCluster(cluster) = listed {
         sets.retain(|set| tables::brokers(state, set).iter().any(|(_, broker)| broker.cluster == *cluster));
@@ -310,7 +312,7 @@ pub(crate) fn topics(state: &State, listed: &Listed, limit: usize) -> Result<Ans
         topics.map(|(topic, _)| topic)
     };
     let names = Elements(|| merged(sets.iter().map(of_set).collect()));
-    Answer::body_within(&json::object("topicList", &names), limit)
+    Response::body_within(&json::object("topicList", &names), limit)
 }
 
 /// The names of several sorted lists in order, each name once.
@@ -337,33 +339,33 @@ struct SystemTopics<'a> {
 }
 
 /// The topics that brokers make by themselves, named as clusters and sets: code 304.
-pub(crate) fn system_topics(state: &State, limit: usize) -> Result<Answer, TooLarge> {
+pub(crate) fn system_topics(state: &State, limit: usize) -> Result<Response, TooLarge> {
     let brokers = tables::all_brokers(state);
     let topic_list = brokers.iter().flat_map(|(set, _, broker)| [set.as_str(), &broker.cluster]).collect();
     let broker_addr = brokers.first().map(|(_, _, broker)| broker.address.as_str());
-    Answer::body_within(&SystemTopics { broker_addr, topic_list }, limit)
+    Response::body_within(&SystemTopics { broker_addr, topic_list }, limit)
 }
 
 /// A setting: code 101.
-pub(crate) fn setting(state: &State, namespace: &str, name: &str, limit: usize) -> Result<Answer, TooLarge> {
+pub(crate) fn setting(state: &State, namespace: &str, name: &str, limit: usize) -> Result<Response, TooLarge> {
     let Some(value) = tables::setting(state, namespace, name) else {
         let remark = format!("No config item, Namespace: {namespace} Key: {name}");
-        return Ok(Answer::refused(code::QUERY_NOT_FOUND, remark));
+        return Ok(Response::refused(code::QUERY_NOT_FOUND, remark));
     };
     // The value stands in the header. That is written with escapes, into a buffer that doubles.
     let written = json::write_within(&value, 0).err().map_or(0, |TooLarge(bytes)| bytes);
     let needed = value.len() + 2 * written;
-    if needed > limit { Err(TooLarge(needed)) } else { Ok(Answer::default().with("value", value)) }
+    if needed > limit { Err(TooLarge(needed)) } else { Ok(Response::default().with("value", value)) }
 }
 
 /// The settings of a namespace: code 219.
-pub(crate) fn settings(state: &State, namespace: &str, limit: usize) -> Result<Answer, TooLarge> {
+pub(crate) fn settings(state: &State, namespace: &str, limit: usize) -> Result<Response, TooLarge> {
     if tables::settings(state, namespace).next().is_none() {
-        return Ok(Answer::refused(code::QUERY_NOT_FOUND, format!("No config item, Namespace: {namespace}")));
+        return Ok(Response::refused(code::QUERY_NOT_FOUND, format!("No config item, Namespace: {namespace}")));
     }
     table(state, namespace, limit)
 }
 
-fn table(state: &State, namespace: &str, limit: usize) -> Result<Answer, TooLarge> {
-    Answer::body_within(&json::object("table", &Entries(|| tables::settings(state, namespace))), limit)
+fn table(state: &State, namespace: &str, limit: usize) -> Result<Response, TooLarge> {
+    Response::body_within(&json::object("table", &Entries(|| tables::settings(state, namespace))), limit)
 }

@@ -1,4 +1,4 @@
-//! What the controller makes of numbers, of silence, and of brokers that come with messages.
+//! The controller with invalid numbers, silent brokers, and brokers that come with messages.
 
 use serde_json::{Value, json};
 

@@ -1,5 +1,5 @@
-//! What replicas said in their heartbeats to this member, and when. It is in memory alone: each replica sends its heartbeats to all
-//! members, so any of them can tell an election what the log does not hold.
+//! The last heartbeat of each replica to this member. The table is in memory only: each replica sends its heartbeats to all members,
+//! so any member can add the offsets to an election.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -20,7 +20,7 @@ const REFUSALS_MAX: usize = 256;
 
 /// Replicas by set and ID.
 #[derive(Default)]
-pub(super) struct Heard {
+pub(super) struct HeartbeatTable {
     replicas: Mutex<BTreeMap<(String, u64), Heartbeats>>,
     /// When each broker's refusal was logged, by its address.
     refused: Mutex<BTreeMap<String, Instant>>,
@@ -35,14 +35,14 @@ struct Heartbeats {
     candidate: Candidate,
 }
 
-impl Heard {
+impl HeartbeatTable {
     /// A replica sent a heartbeat. Returns for how long this member has heard it.
     pub(super) fn note(&self, state: &State, candidate: Candidate) -> Duration {
         let mut heard = self.lock();
         let key = (candidate.set.clone(), candidate.id);
         if !heard.contains_key(&key) {
             // Replicas that are gone make room for the new one, so there are never more than the state has, and this one.
-            heard.retain(|(set, id), _| tables::life(state, set, *id).is_some());
+            heard.retain(|(set, id), _| tables::replica_lease(state, set, *id).is_some());
         }
         let last = Instant::now();
         let first = heard.get(&key).filter(|known| last - known.last < GAP).map_or(last, |known| known.first);
@@ -57,7 +57,7 @@ impl Heard {
     }
 
     /// Whether the refusal of this broker is to be logged.
-    pub(super) fn is_refusal_news(&self, address: &str) -> bool {
+    pub(super) fn should_log_refusal(&self, address: &str) -> bool {
         let mut refused = self.refused.lock().unwrap_or_else(PoisonError::into_inner);
         refused.retain(|_, logged| logged.elapsed() < QUIET);
         let is_news = refused.len() < REFUSALS_MAX && !refused.contains_key(address);
@@ -76,7 +76,7 @@ impl Heard {
     pub(super) fn candidates(&self, state: &State, set: &str) -> Vec<Candidate> {
         let heard = self.lock();
         let of_set = heard.range((set.to_owned(), 0)..=(set.to_owned(), u64::MAX));
-        let living = of_set.filter(|((set, id), _)| tables::life(state, set, *id).is_some());
+        let living = of_set.filter(|((set, id), _)| tables::replica_lease(state, set, *id).is_some());
         living.map(|(_, heard)| heard.candidate.clone()).collect()
     }
 

@@ -46,7 +46,7 @@ pub(crate) struct Takeover {
 
 /// What a replica told since its start, while that matters.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
-pub(crate) struct Arrival {
+pub(crate) struct ReportedState {
     /// The end of its log; none before its first heartbeat.
     #[prost(message, optional, tag = "1")]
     pub(crate) position: Option<Position>,
@@ -81,7 +81,7 @@ impl Position {
 impl Replica {
     /// What it told of its log since its start.
     pub(crate) fn position(&self) -> Option<Position> {
-        self.arrival?.position
+        self.reported?.position
     }
 
     /// Whether it brought messages that are not compared with the master's yet. As a slave, it might drop them.
@@ -101,7 +101,7 @@ enum Role {
 }
 
 /// A replica that has left the previous controllers.
-struct Arrived<'a> {
+struct MovedReplica<'a> {
     id: u64,
     address: &'a str,
     position: Position,
@@ -110,27 +110,27 @@ struct Arrived<'a> {
     was_in_sync: Option<bool>,
 }
 
-impl<'a> Arrived<'a> {
-    fn of(id: u64, replica: &'a Replica, route: &[(u64, Broker)], takeover: &Takeover) -> Option<Arrived<'a>> {
-        let arrival = replica.arrival.filter(|arrival| arrival.has_asked || arrival.is_settled)?;
-        let position = arrival.position?;
+impl<'a> MovedReplica<'a> {
+    fn of(id: u64, replica: &'a Replica, route: &[(u64, Broker)], takeover: &Takeover) -> Option<MovedReplica<'a>> {
+        let reported = replica.reported.filter(|reported| reported.has_asked || reported.is_settled)?;
+        let position = reported.position?;
         // A registration from an earlier epoch tells nothing of the present role.
         let is_own = |broker: &Broker| {
             broker.address == replica.address && broker.version.state_version >= i64::from(position.epoch)
         };
         let role = match route.iter().find(|(_, broker)| is_own(broker)) {
-            _ if arrival.has_asked => Role::None,
+            _ if reported.has_asked => Role::None,
             Some((MASTER, _)) => Role::Master,
             Some(_) => Role::Slave,
             None => Role::Unknown,
         };
         let was_in_sync = replica.check_code.is_empty().then(|| takeover.in_sync.contains(&id));
-        Some(Arrived { id, address: &replica.address, position, role, was_in_sync })
+        Some(MovedReplica { id, address: &replica.address, position, role, was_in_sync })
     }
 
     /// Whether the other's longer log may be that of a deposed master. A broker notes no new epoch after one without messages, so two
     /// masters can write different messages under one epoch.
-    fn may_have_deposed(&self, other: &Arrived<'_>) -> bool {
+    fn may_have_deposed(&self, other: &MovedReplica<'_>) -> bool {
         let (own, theirs) = (self.position, other.position);
         let is_longer = theirs.epoch == own.epoch && theirs.offset > own.offset && own.offset > 0;
         is_longer && other.role != Role::Slave && (self.was_in_sync, other.was_in_sync) == (Some(true), Some(false))
@@ -141,7 +141,7 @@ impl<'a> Arrived<'a> {
     }
 
     /// Why this replica cannot be the master of that one; none if it can.
-    fn conflict(&self, other: &Arrived<'_>) -> Option<String> {
+    fn conflict(&self, other: &MovedReplica<'_>) -> Option<String> {
         let (id, own, theirs) = (self.id, self.position, other.position);
         // A slave's heartbeat may be later than its master's.
         let follows = self.role == Role::Master && other.role == Role::Slave && theirs.epoch <= own.epoch;
@@ -167,36 +167,40 @@ impl<'a> Arrived<'a> {
 ///
 /// # Errors
 /// The cause of the wait and the next step, for people.
-pub(crate) fn master(state: &State, name: &str, set: &ReplicaSet, designated: Option<u64>) -> Result<u64, String> {
+pub(crate) fn choose_master(
+    state: &State,
+    name: &str,
+    set: &ReplicaSet,
+    designated: Option<u64>,
+) -> Result<u64, String> {
     let takeover = set.takeover.as_ref().expect("only a set that waits is asked");
     let route = tables::brokers(state, name);
-    let mut arrived = Vec::new();
+    let mut moved = Vec::new();
     for (id, replica) in &set.replicas {
-        let living = tables::life(state, name, *id).and_then(|_| Arrived::of(*id, replica, &route, takeover));
-        arrived.push(living.ok_or_else(|| missing(state, name, set, *id))?);
+        let living =
+            tables::replica_lease(state, name, *id).and_then(|_| MovedReplica::of(*id, replica, &route, takeover));
+        moved.push(living.ok_or_else(|| missing(state, name, set, *id))?);
     }
-    if let Some((_, broker)) = route.iter().find(|(_, broker)| arrived.iter().all(|own| own.address != broker.address))
-    {
+    if let Some((_, broker)) = route.iter().find(|(_, broker)| moved.iter().all(|own| own.address != broker.address)) {
         let address = &broker.address;
         return Err(format!(
             "broker {address} has a route but uses other controllers. Set its controllerAddr to the members"
         ));
     }
-    let rank = |replica: &&Arrived<'_>| {
+    let rank = |replica: &&MovedReplica<'_>| {
         let Position { epoch, offset } = replica.position;
         (epoch, replica.may_write(), offset, takeover.master == Some(replica.id), Reverse(replica.id))
     };
-    let chosen = arrived.iter().filter(|replica| designated.is_none_or(|id| id == replica.id)).max_by_key(rank);
+    let chosen = moved.iter().filter(|replica| designated.is_none_or(|id| id == replica.id)).max_by_key(rank);
     let chosen = chosen.ok_or("the set has no such replica. `mqadmin getSyncStateSet` lists the IDs")?;
-    if let Some(cause) = doubt(&arrived, chosen.position.epoch).filter(|_| designated.is_none()) {
+    if let Some(cause) = ambiguity(&moved, chosen.position.epoch).filter(|_| designated.is_none()) {
         return Err(format!("{cause}: `mqadmin electMaster -a MEMBER -c {} -bn {name} -b ID`", set.cluster));
     }
-    if let Some(conflict) =
-        arrived.iter().filter(|other| other.id != chosen.id).find_map(|other| chosen.conflict(other))
+    if let Some(conflict) = moved.iter().filter(|other| other.id != chosen.id).find_map(|other| chosen.conflict(other))
     {
         return Err(conflict);
     }
-    if let Some(empty) = emptied(takeover, &arrived).filter(|_| designated.is_none()) {
+    if let Some(empty) = emptied(takeover, &moved).filter(|_| designated.is_none()) {
         return Err(format!(
             "broker {empty} has no messages, and no broker that has some was last seen in sync. Start it with its former store. If \
              that is lost for good, run `mqadmin electMaster -a MEMBER -c {} -bn {name} -b {}`",
@@ -211,15 +215,15 @@ pub(crate) fn master(state: &State, name: &str, set: &ReplicaSet, designated: Op
          of the set. Of the {} that run, replica {id} has the newest messages: if these are all, run `mqadmin electMaster -a \
          MEMBER -c {} -bn {name} -b {id}`",
         set.cause,
-        arrived.len(),
+        moved.len(),
         set.cluster,
         id = chosen.id
     ))
 }
 
 /// Why the logs of the newest epoch do not tell which has all acknowledged messages; none if they do.
-fn doubt(arrived: &[Arrived<'_>], epoch: i32) -> Option<String> {
-    let newest = || arrived.iter().filter(|replica| replica.position.epoch == epoch);
+fn ambiguity(moved: &[MovedReplica<'_>], epoch: i32) -> Option<String> {
+    let newest = || moved.iter().filter(|replica| replica.position.epoch == epoch);
     let in_sync = newest().filter(|replica| replica.was_in_sync == Some(true));
     let in_sync = in_sync.max_by_key(|replica| replica.position)?;
     let longer = newest().find(|other| in_sync.may_have_deposed(other))?;
@@ -230,8 +234,8 @@ fn doubt(arrived: &[Arrived<'_>], epoch: i32) -> Option<String> {
 }
 
 /// The address of a broker without messages that may have been the only one in sync, as after a start without its disk.
-fn emptied<'a>(takeover: &Takeover, arrived: &[Arrived<'a>]) -> Option<&'a str> {
-    let (filled, empty): (Vec<_>, Vec<_>) = arrived.iter().partition(|replica| replica.position.offset > 0);
+fn emptied<'a>(takeover: &Takeover, moved: &[MovedReplica<'a>]) -> Option<&'a str> {
+    let (filled, empty): (Vec<_>, Vec<_>) = moved.iter().partition(|replica| replica.position.offset > 0);
     let is_known = !takeover.in_sync.is_empty() && !filled.is_empty();
     let is_behind = is_known && filled.iter().all(|replica| !takeover.in_sync.contains(&replica.id));
     empty.first().filter(|_| is_behind).map(|replica| replica.address)
@@ -240,7 +244,7 @@ fn emptied<'a>(takeover: &Takeover, arrived: &[Arrived<'a>]) -> Option<&'a str> 
 /// Why the set waits for this replica, and the next step.
 fn missing(state: &State, name: &str, set: &ReplicaSet, id: u64) -> String {
     let address = &set.replicas[&id].address;
-    if tables::life(state, name, id).is_some() {
+    if tables::replica_lease(state, name, id).is_some() {
         return format!("replica {id} ({address}) has just arrived. Wait for its controllerHeartBeatTimeoutMills");
     }
     let was_in_sync = set.takeover.as_ref().is_some_and(|takeover| takeover.in_sync.contains(&id));
