@@ -1,4 +1,4 @@
-//! What the program knows of this protocol: its names, its settings, and how it is started. Knows no line that clients send.
+//! The description of this protocol for the program: its names, its settings, and its start. Knows no line that clients send.
 
 use std::sync::Arc;
 

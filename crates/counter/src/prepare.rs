@@ -1,4 +1,4 @@
-//! What the leader decides. Knows no connection, clock or file.
+//! Decisions of the leader. Knows no connection, clock or file.
 
 use bytes::Bytes;
 use node::{Context, Protocol, ProtocolId};

@@ -17,7 +17,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
 /// How long anything may take before the test fails.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// No stall of a busy machine makes another member the leader, so no outcome is unknown.
 const STEADY: Timing = Timing {
@@ -64,13 +64,13 @@ impl Member {
         let others =
             |status: &Status| status.members.iter().filter(|other| other.connected && other.id != status.id).count();
         let mut changes = self.running.handle().status_changes();
-        let seen = timeout(PATIENCE, changes.wait_for(|status| status.can_commit && others(status) == 2)).await;
+        let seen = timeout(TEST_TIMEOUT, changes.wait_for(|status| status.can_commit && others(status) == 2)).await;
         assert!(seen.is_ok(), "{:?}", self.running.handle().status());
     }
 
     async fn stop(self) {
         self.shutdown.send_replace(true);
-        timeout(PATIENCE, self.served).await.unwrap().unwrap();
+        timeout(TEST_TIMEOUT, self.served).await.unwrap().unwrap();
         self.running.stop().await;
     }
 }
@@ -87,7 +87,7 @@ impl Client {
     }
 
     async fn hear(&mut self) -> String {
-        timeout(PATIENCE, self.lines.next_line()).await.unwrap().unwrap().unwrap()
+        timeout(TEST_TIMEOUT, self.lines.next_line()).await.unwrap().unwrap().unwrap()
     }
 
     async fn ask(&mut self, line: &str) -> String {
@@ -106,7 +106,7 @@ impl Client {
                 sleep(Duration::from_millis(10)).await;
             }
         };
-        timeout(PATIENCE, answered).await.unwrap()
+        timeout(TEST_TIMEOUT, answered).await.unwrap()
     }
 }
 
