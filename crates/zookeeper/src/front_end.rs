@@ -13,14 +13,13 @@ use tls::Acceptor;
 use tokio::sync::watch::Receiver;
 use tracing::warn;
 
-use crate::identity::DIGEST;
-use crate::options::ZooKeeperOptions;
+use crate::auth::{DIGEST, users};
+use crate::migration;
 use crate::pages::{Served, pages};
 use crate::prepare::ZooKeeper;
 use crate::serve::ZooKeeperService;
-use crate::settings::{KEYS, ZooKeeperSettings};
+use crate::settings::{KEYS, ZooKeeperOptions, ZooKeeperSettings};
 use crate::translate::translate;
-use crate::{moving, users};
 
 /// The description of ZooKeeper for the program's list of protocols.
 pub static FRONT_END: ZooKeeperFrontEnd = ZooKeeperFrontEnd;
@@ -132,14 +131,14 @@ impl FrontEnd for ZooKeeperFrontEnd {
     fn commands(&self) -> Vec<ProtocolCommand> {
         vec![
             ProtocolCommand::translation(translate),
-            ProtocolCommand::import(moving::import),
-            ProtocolCommand::follow(moving::follow),
-            ProtocolCommand::export(moving::export),
+            ProtocolCommand::import(migration::import),
+            ProtocolCommand::follow(migration::follow),
+            ProtocolCommand::export(migration::export),
         ]
     }
 
     fn check_source<'a>(&'a self, finished: &'a server::live::ImportStatus) -> BoxFuture<'a, Result<String, String>> {
-        Box::pin(moving::check_source(finished))
+        Box::pin(migration::check_source(finished))
     }
 
     fn load_rules(&self) -> &'static dyn server::live::load::LoadRules {

@@ -11,7 +11,7 @@ const SLOW: &[(&str, &str)] = &[
     ("conclave_backup", "archive::tests::faults::"),
     ("conclave_kafka", "prepare::tests::large::the_largest"),
     ("conclave_kafka", "testing::replication::"),
-    ("conclave_zookeeper", "moving::follow::"),
+    ("conclave_zookeeper", "migration::follow::"),
     ("trials", "backups::a_backup_comes"),
     ("trials", "large_values::"),
     ("trials", "live_import::"),

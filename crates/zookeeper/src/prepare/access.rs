@@ -2,23 +2,24 @@
 
 use state::LeaseId;
 
-use super::Pen;
-use crate::identity;
+use super::WriteContext;
+use crate::auth;
+use crate::error::Code;
 use crate::tables::{ACCESS, AccessList};
-use crate::wire::{Access, Code, SetAccessRequest, Stat, permission};
+use crate::wire::{Access, SetAccessRequest, Stat, permission};
 
 /// Bytes of an access list beyond which remembering its answer is cheaper than decoding it again.
 const LONG_LIST_BYTES: usize = 256;
 
-impl Pen<'_, '_> {
+impl WriteContext<'_, '_> {
     /// Whether the asking client has one of the permissions for a node.
     pub(super) fn permit(&self, path: &str, permissions: i32) -> Result<(), Code> {
         let Some(row) = self.tree().access_row(path) else { return Ok(()) };
-        let (path, mut granted) = (crate::path::canonical(path), self.granted.borrow_mut());
+        let (path, mut granted) = (crate::tables::path::canonical(path), self.granted.borrow_mut());
         if granted.get(path).is_some_and(|known| known.contains(&permissions)) {
             return Ok(());
         }
-        if !identity::is_granted(&AccessList::parse(row.value()).list, permissions, self.identities) {
+        if !auth::is_granted(&AccessList::parse(row.value()).list, permissions, self.identities) {
             return Err(Code::NoAuth);
         }
         if row.value().len() > LONG_LIST_BYTES {
@@ -29,8 +30,8 @@ impl Pen<'_, '_> {
 
     pub(super) fn set_access(&mut self, request: &SetAccessRequest<'_>) -> Result<Stat, Code> {
         let path = &request.path;
-        crate::path::validate(path).map_err(|_| Code::BadArguments)?;
-        let list = identity::resolve(&request.access, self.identities)?;
+        crate::tables::path::validate(path).map_err(|_| Code::BadArguments)?;
+        let list = auth::resolve(&request.access, self.identities)?;
         if self.tree().node(path).is_none() {
             return Err(Code::NoNode);
         }
@@ -55,7 +56,7 @@ impl Pen<'_, '_> {
     }
 
     fn put_access(&mut self, path: &str, access: &AccessList) {
-        let path = crate::path::canonical(path);
+        let path = crate::tables::path::canonical(path);
         self.granted.get_mut().remove(path);
         self.transaction.put(ACCESS, path.as_bytes(), &access.encode(), LeaseId::NONE);
     }

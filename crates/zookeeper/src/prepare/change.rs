@@ -3,13 +3,13 @@
 use state::{LeaseId, Transaction};
 
 use super::create::put_children;
-use super::{Pen, quota};
-use crate::path;
-use crate::quota::Usage;
-use crate::tables::{ACCESS, CHILDREN, Children, Kind, NODES, NodeValue, PASSING, Tree};
-use crate::wire::{Code, PathWithNumber, SetDataRequest, Stat, permission};
+use super::{WriteContext, quota};
+use crate::error::Code;
+use crate::tables::quota::Usage;
+use crate::tables::{ACCESS, CHILDREN, Children, EXPIRING, Kind, NODES, NodeValue, Tree, path};
+use crate::wire::{PathWithNumber, SetDataRequest, Stat, permission};
 
-impl Pen<'_, '_> {
+impl WriteContext<'_, '_> {
     pub(super) fn set_data(&mut self, request: &SetDataRequest<'_>) -> Result<Stat, Code> {
         let path = &request.path;
         path::validate(path).map_err(|_| Code::BadArguments)?;
@@ -110,7 +110,7 @@ fn remove_rows(transaction: &mut Transaction<'_>, path: &str) {
     }
     let was_there = transaction.delete(NODES, &key);
     assert!(was_there, "only nodes that were found are deleted");
-    for table in [CHILDREN, ACCESS, PASSING] {
+    for table in [CHILDREN, ACCESS, EXPIRING] {
         transaction.delete(table, path.as_bytes());
     }
 }

@@ -2,12 +2,12 @@
 
 use state::LeaseId;
 
-use super::{Pen, quota};
-use crate::identity;
-use crate::path;
-use crate::quota::Usage;
-use crate::tables::{CHILDREN, Children, Kind, NODES, NodeValue, PASSING};
-use crate::wire::{Access, Code, CreateRequest, Mode, OpCode, permission};
+use super::{WriteContext, quota};
+use crate::auth;
+use crate::error::Code;
+use crate::tables::quota::Usage;
+use crate::tables::{CHILDREN, Children, EXPIRING, Kind, NODES, NodeValue, path};
+use crate::wire::{Access, CreateRequest, Mode, OpCode, permission};
 
 /// The longest time to live, in milliseconds: five bytes, as the real server keeps it.
 const TTL_MAX_MILLISECONDS: u64 = 0xff_ffff_ffff;
@@ -23,7 +23,7 @@ struct NewNode<'a> {
     access: Option<Vec<Access>>,
 }
 
-impl Pen<'_, '_> {
+impl WriteContext<'_, '_> {
     /// Decides a creation. The questions are asked in the order of the real server, so that a request which is
     /// wrong in several ways gets the same answer. Gives the path, with its number if the node is sequential.
     pub(super) fn create(&mut self, opcode: OpCode, request: &CreateRequest<'_>) -> Result<String, Code> {
@@ -34,7 +34,7 @@ impl Pen<'_, '_> {
             return Err(Code::BadArguments);
         }
         let is_open = Access::is_open(&request.access);
-        let access = if is_open { None } else { Some(identity::resolve(&request.access, self.identities)?) };
+        let access = if is_open { None } else { Some(auth::resolve(&request.access, self.identities)?) };
         let parent_node = self.tree().node(parent).ok_or(Code::NoNode)?;
         let parent_is_ephemeral = parent_node.owner() != LeaseId::NONE;
         self.permit(parent, permission::CREATE)?;
@@ -86,7 +86,7 @@ impl Pen<'_, '_> {
         }
         self.transaction.put_parts(NODES, &key, &[&value.head(), data.unwrap_or_default()], owner);
         if kind != Kind::Plain {
-            self.transaction.put(PASSING, path.as_bytes(), &[], LeaseId::NONE);
+            self.transaction.put(EXPIRING, path.as_bytes(), &[], LeaseId::NONE);
         }
         quota::note_put(self.transaction, &path, Usage { count: 1, bytes: quota::bytes(data) });
         let Children { creations, count } = self.tree().children(parent);

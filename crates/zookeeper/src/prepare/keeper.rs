@@ -1,9 +1,10 @@
 //! The operations that ClickHouse Keeper added to ZooKeeper's. They ask for the same permissions as their siblings.
 
-use super::Pen;
+use super::WriteContext;
 use super::change::remove;
-use crate::path;
-use crate::wire::{CheckStatRequest, Code, CreateRequest, OpCode, PathWithNumber, permission};
+use crate::error::Code;
+use crate::tables::path;
+use crate::wire::{CheckStatRequest, CreateRequest, OpCode, PathWithNumber, permission};
 
 /// Nodes that one request removes at most, whatever limit it names: one transaction has to hold them. Clients take a
 /// subtree apart step by step when they are told that it is too large.
@@ -12,7 +13,7 @@ pub(crate) const REMOVED_MAX: usize = 10_000;
 /// Bytes of their paths.
 const REMOVED_BYTES_MAX: usize = 16 << 20;
 
-impl Pen<'_, '_> {
+impl WriteContext<'_, '_> {
     /// createIfNotExists: a create that is content with a node that is there already. Gives the node's path.
     pub(super) fn create_if_not_exists(&mut self, opcode: OpCode, request: &CreateRequest<'_>) -> Result<String, Code> {
         match self.create(opcode, request) {

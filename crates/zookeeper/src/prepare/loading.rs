@@ -1,11 +1,10 @@
-//! What `conclave snapshot load` must know of ZooKeeper's rows. Knows no step of a load.
+//! Rules of `conclave snapshot load` for ZooKeeper's rows. Knows no step of a load.
 
 use server::live::load::LoadRules;
 use state::{LeaseId, State, TableSpec};
 
 use super::{PROTOCOL, session};
-use crate::path;
-use crate::tables::{ACCESS, NODES, Tree};
+use crate::tables::{ACCESS, NODES, Tree, path};
 
 /// The rules for ZooKeeper.
 pub(crate) struct Loading;

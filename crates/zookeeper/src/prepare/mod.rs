@@ -7,7 +7,6 @@
 mod access;
 mod change;
 mod create;
-mod envelope;
 mod keeper;
 pub(crate) mod loading;
 mod multi;
@@ -23,13 +22,14 @@ use bytes::Bytes;
 use node::{Context, Protocol, ProtocolId};
 use state::{LeaseId, TableSpec, Transaction};
 
-pub(crate) use envelope::{Attached, Decision, Hold, Request};
 pub(crate) use keeper::REMOVED_MAX;
 
-use crate::options::Rules;
+use crate::command::{Command, CommandReply};
+use crate::error::Code;
+use crate::settings::Rules;
 use crate::tables::{self, Tree};
 use crate::wire::{
-    Code, Identity, Malformed, OpCode, PathWithNumber, Reader, SetAccessRequest, SetDataRequest, Stat, Writer,
+    Identity, Malformed, OpCode, PathWithNumber, Reader, SetAccessRequest, SetDataRequest, Stat, Writer,
 };
 
 /// This protocol's number, the owner of its leases.
@@ -63,10 +63,10 @@ impl Protocol for ZooKeeper {
 
     fn prepare(&self, context: &Context, transaction: &mut Transaction<'_>, request: &[u8]) -> Bytes {
         let decided =
-            Request::decode(request).map_err(Code::from).and_then(|request| self.decide(context, transaction, request));
+            Command::decode(request).map_err(Code::from).and_then(|request| self.decide(context, transaction, request));
         let decision = match decided {
-            Ok(body) => Decision { code: Code::Ok.number(), zxid: tables::zxid(transaction.revision()), body },
-            Err(code) => Decision::refused(code, tables::zxid(transaction.state().revision())),
+            Ok(body) => CommandReply { code: Code::Ok.number(), zxid: tables::zxid(transaction.revision()), body },
+            Err(code) => CommandReply::refused(code, tables::zxid(transaction.state().revision())),
         };
         decision.encode()
     }
@@ -77,12 +77,12 @@ impl Protocol for ZooKeeper {
 
     /// A client that reconnects has only the rest of its session timeout.
     fn is_urgent(&self, request: &[u8]) -> bool {
-        Request::is_resume(request)
+        Command::is_resume(request)
     }
 
     /// Without a session nobody could delete anything; sessions end by themselves.
     fn is_essential(&self, request: &[u8]) -> bool {
-        matches!(Request::decode(request), Ok(Request::Open { .. } | Request::Resume { .. }))
+        matches!(Command::decode(request), Ok(Command::Open { .. } | Command::Resume { .. }))
     }
 }
 
@@ -91,40 +91,40 @@ impl ZooKeeper {
         &self,
         context: &Context,
         transaction: &mut Transaction<'_>,
-        request: Request<'_>,
+        request: Command<'_>,
     ) -> Result<Bytes, Code> {
         match request {
-            Request::Open { timeout_milliseconds, password } => {
+            Command::Open { timeout_milliseconds, password } => {
                 let session = tables::Session { timeout_milliseconds, password };
                 Ok(session::open(context, transaction, session).encode())
             }
-            Request::Resume { session, timeout_milliseconds, password } => {
+            Command::Resume { session, timeout_milliseconds, password } => {
                 let wanted = tables::Session { timeout_milliseconds, password };
                 session::resume(transaction, session, wanted).map(|attached| attached.encode())
             }
-            Request::Operate { hold, opcode, identities, body } => {
-                session::check_hold(Tree(transaction.state()), hold)?;
+            Command::Operate { binding, opcode, identities, body } => {
+                session::check_binding(Tree(transaction.state()), binding)?;
                 if body.len() + ROW_GROWTH_BYTES > transaction.state().max_row_bytes() {
                     return Err(Code::BadArguments);
                 }
                 let opcode = OpCode::from_number(opcode).ok_or(Code::Unimplemented)?;
-                let mut pen = Pen::new(transaction, &self.rules, hold.session, &identities);
-                pen.operate(opcode, body)
+                let mut write_context = WriteContext::new(transaction, &self.rules, binding.session, &identities);
+                write_context.operate(opcode, body)
             }
-            Request::Configure { lines } => {
+            Command::Configure { lines } => {
                 session::put_members(transaction, &lines);
                 Ok(Bytes::new())
             }
-            Request::Sweep { path, revision } => {
-                let mut pen = Pen::new(transaction, &self.rules, LeaseId::NONE, &[]);
-                pen.sweep(&path, revision).map(|()| Bytes::new())
+            Command::Sweep { path, revision } => {
+                let mut write_context = WriteContext::new(transaction, &self.rules, LeaseId::NONE, &[]);
+                write_context.sweep(&path, revision).map(|()| Bytes::new())
             }
         }
     }
 }
 
-/// Whoever asks, and the transaction that the answer is written into.
-struct Pen<'p, 't> {
+/// The client of a request, and the transaction that the answer is written into.
+struct WriteContext<'p, 't> {
     transaction: &'p mut Transaction<'t>,
     rules: &'p Rules,
     session: LeaseId,
@@ -133,14 +133,14 @@ struct Pen<'p, 't> {
     granted: RefCell<BTreeMap<String, Vec<i32>>>,
 }
 
-impl<'p, 't> Pen<'p, 't> {
+impl<'p, 't> WriteContext<'p, 't> {
     fn new(
         transaction: &'p mut Transaction<'t>,
         rules: &'p Rules,
         session: LeaseId,
         identities: &'p [Identity],
     ) -> Self {
-        Pen { transaction, rules, session, identities, granted: RefCell::default() }
+        WriteContext { transaction, rules, session, identities, granted: RefCell::default() }
     }
 
     fn tree(&self) -> Tree<'_> {

@@ -2,9 +2,10 @@
 
 use bytes::Bytes;
 
-use super::Pen;
+use super::WriteContext;
+use crate::error::Code;
 use crate::tables::NODES;
-use crate::wire::{Code, CreateRequest, Mode, MultiReply, OpCode, Operation, Operations, Reader};
+use crate::wire::{CreateRequest, Mode, MultiReply, OpCode, Operation, Operations, Reader};
 
 /// A few bytes of a request can stand for a long access list, or have a subtree counted for its quota. So a transaction is refused
 /// once it has written or read this much, and more for each byte of the request and each node of the state.
@@ -12,7 +13,7 @@ pub(super) const WRITTEN_BYTES_MAX: u64 = 16 << 20;
 pub(super) const READ_ROWS_MAX: u64 = 1 << 18;
 pub(super) const WORK_PER_BYTE: u64 = 8;
 
-impl Pen<'_, '_> {
+impl WriteContext<'_, '_> {
     /// Decides a transaction. One that fails is still answered with a list: success for what came before the
     /// failure, its code for the operation that failed, and "not tried" for all after it.
     pub(super) fn multi(&mut self, body: &[u8]) -> Result<Bytes, Code> {

@@ -2,12 +2,12 @@
 
 use state::{LeaseId, Transaction};
 
-use super::Pen;
-use crate::quota::{self, Limits, Usage};
+use super::WriteContext;
+use crate::error::Code;
+use crate::tables::quota::{self, Limits, Usage};
 use crate::tables::{NodeValue, QUOTAS, Tree};
-use crate::wire::Code;
 
-impl Pen<'_, '_> {
+impl WriteContext<'_, '_> {
     /// Whether a change fits into the quota it falls under.
     pub(super) fn require_quota(&self, path: &str, more: Usage) -> Result<(), Code> {
         if !self.rules.enforce_quotas {

@@ -4,12 +4,12 @@
 use node::Context;
 use state::{LeaseId, Transaction};
 
+use super::PROTOCOL;
 use super::change::{put_built_in, remove_siblings};
-use super::{Attached, Hold, PROTOCOL};
-use crate::members;
-use crate::path;
-use crate::tables::{ACCESS, AccessList, Kind, NODES, NodeValue, SESSIONS, Session, Tree, session_key};
-use crate::wire::{Access, Code, permission};
+use crate::command::{AttachedSession, SessionBinding};
+use crate::error::Code;
+use crate::tables::{ACCESS, AccessList, Kind, NODES, NodeValue, SESSIONS, Session, Tree, members, path, session_key};
+use crate::wire::{Access, permission};
 
 /// Ephemeral nodes that the end of a session deletes in one transaction. A session with more ends in steps within the budget.
 pub(super) const NODES_PER_STEP: usize = 2_000;
@@ -19,7 +19,7 @@ const PATH_BYTES_PER_STEP: usize = 512 * 1024;
 pub(super) const NODES_PER_BATCH: usize = 40;
 
 /// Opens a session.
-pub(super) fn open(context: &Context, transaction: &mut Transaction<'_>, session: Session) -> Attached {
+pub(super) fn open(context: &Context, transaction: &mut Transaction<'_>, session: Session) -> AttachedSession {
     put_built_in_nodes(transaction);
     let id = unused_id(transaction, context.random);
     transaction.grant(id, session.timeout_milliseconds.into(), PROTOCOL.0);
@@ -30,7 +30,7 @@ pub(super) fn open(context: &Context, transaction: &mut Transaction<'_>, session
 ///
 /// # Errors
 /// [`Code::SessionExpired`] if there is no such session, or the password is not its own: who guesses learns nothing.
-pub(super) fn resume(transaction: &mut Transaction<'_>, id: LeaseId, wanted: Session) -> Result<Attached, Code> {
+pub(super) fn resume(transaction: &mut Transaction<'_>, id: LeaseId, wanted: Session) -> Result<AttachedSession, Code> {
     let (present, _) = Tree(transaction.state()).session(id).ok_or(Code::SessionExpired)?;
     if present.password != wanted.password {
         return Err(Code::SessionExpired);
@@ -43,10 +43,10 @@ pub(super) fn resume(transaction: &mut Transaction<'_>, id: LeaseId, wanted: Ses
 ///
 /// # Errors
 /// [`Code::SessionExpired`] or [`Code::SessionMoved`].
-pub(super) fn check_hold(tree: Tree<'_>, hold: Hold) -> Result<(), Code> {
-    match tree.session(hold.session) {
+pub(super) fn check_binding(tree: Tree<'_>, binding: SessionBinding) -> Result<(), Code> {
+    match tree.session(binding.session) {
         None => Err(Code::SessionExpired),
-        Some((_, revision)) if revision != hold.revision => Err(Code::SessionMoved),
+        Some((_, revision)) if revision != binding.revision => Err(Code::SessionMoved),
         Some(_) => Ok(()),
     }
 }
@@ -106,11 +106,11 @@ pub(super) fn put_members(transaction: &mut Transaction<'_>, lines: &str) {
     transaction.put_parts(NODES, &key, &[&value.head(), text.as_bytes()], LeaseId::NONE);
 }
 
-fn put_session(transaction: &mut Transaction<'_>, id: LeaseId, session: Session) -> Attached {
+fn put_session(transaction: &mut Transaction<'_>, id: LeaseId, session: Session) -> AttachedSession {
     transaction.put(SESSIONS, &session_key(id), &session.encode(), LeaseId::NONE);
     let Session { timeout_milliseconds, password } = session;
-    let hold = Hold { session: id, revision: transaction.revision() };
-    Attached { hold, timeout_milliseconds, password }
+    let binding = SessionBinding { session: id, revision: transaction.revision() };
+    AttachedSession { binding, timeout_milliseconds, password }
 }
 
 /// An id that no lease has. Positive: clients print it, and negative owners mean other things to them.

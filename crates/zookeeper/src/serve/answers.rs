@@ -3,29 +3,30 @@
 use node::{Failure, Reason};
 use tracing::{info, warn};
 
-use super::client::{Answer, Client, Stage, Waiting};
-use super::long_list::Rest;
-use super::reconfigure::Unfulfilled;
-use crate::prepare::Decision;
-use crate::wire::{Code, OpCode, ReplyHeader, begin_reply};
+use super::client::{Answer, Client, QueuedRequest, Stage};
+use super::long_list::UnsentResponse;
+use super::reconfigure::ReconfigError;
+use crate::command::CommandReply;
+use crate::error::Code;
+use crate::wire::{OpCode, ReplyHeader, begin_reply};
 
 impl Client {
     /// The answer for the request at the head of the queue came.
     pub(super) async fn complete(&mut self, answer: Answer) {
         let Some(mut waiting) = self.queue.pop_front() else { return };
-        if let (Stage::Barred { query, .. }, Answer::Synced(Ok(_))) = (&waiting.state, &answer) {
+        if let (Stage::AfterBarrier { query, .. }, Answer::Synced(Ok(_))) = (&waiting.state, &answer) {
             waiting.state = Stage::Read(query.clone());
             return self.queue.push_front(waiting);
         }
         self.finish(&mut waiting);
-        let Waiting { xid, state, .. } = waiting;
+        let QueuedRequest { xid, state, .. } = waiting;
         match (state, answer) {
             (Stage::Decided { opcode, namespace, .. }, Answer::Decided(Ok(reply))) => {
-                let (code, zxid, body) = Decision::parts(&reply.bytes).expect("the leader answers with a decision");
+                let (code, zxid, body) = CommandReply::parts(&reply.bytes).expect("the leader answers with a decision");
                 // A refusal that was decided in the background saw a revision that the state need not reach.
                 let zxid = zxid.min(crate::tables::zxid(reply.view.revision()));
                 if code == Code::QuotaExceeded.number() {
-                    self.front.counters.note_quota_error(namespace.as_deref().unwrap_or_default());
+                    self.shared.counters.note_quota_error(namespace.as_deref().unwrap_or_default());
                 }
                 self.tell_decision(opcode, ReplyHeader { xid, zxid, code }, body).await;
             }
@@ -41,7 +42,7 @@ impl Client {
                 self.queued_reads -= 1;
                 self.answer_after_events(xid, zxid.max(self.seen), Code::Ok, &record).await;
             }
-            (Stage::Reconfigured { .. }, Answer::Reconfigured(Err(Unfulfilled::Refused(code)))) => {
+            (Stage::Reconfigured { .. }, Answer::Reconfigured(Err(ReconfigError::Refused(code)))) => {
                 self.queued_reads -= 1;
                 self.answer(xid, self.seen, code, &[]);
             }
@@ -63,7 +64,7 @@ impl Client {
                     failure @ Failure::NotApplied(Reason::TooLarge { .. } | Reason::ChangesTooMuch { .. }),
                 )),
             ) => {
-                warn!(%failure, session = %self.hold.session, "request refused, connection closed");
+                warn!(%failure, session = %self.binding.session, "request refused, connection closed");
                 self.answer(xid, self.seen, Code::BadArguments, &[]);
                 self.close("a request was too large");
             }
@@ -71,9 +72,9 @@ impl Client {
                 _,
                 Answer::Decided(Err(failure))
                 | Answer::Synced(Err(failure))
-                | Answer::Reconfigured(Err(Unfulfilled::Failed(failure))),
+                | Answer::Reconfigured(Err(ReconfigError::Failed(failure))),
             ) => {
-                info!(%failure, session = %self.hold.session, "request failed, connection closed");
+                info!(%failure, session = %self.binding.session, "request failed, connection closed");
                 self.close("a request failed");
             }
             _ => unreachable!("what is awaited is what the head of the queue waits for"),
@@ -123,12 +124,12 @@ impl Client {
     }
 
     /// Begins to answer with bytes that leave piece by piece.
-    pub(super) async fn answer_at_length(&mut self, xid: i32, zxid: i64, rest: Rest, bytes: usize) {
+    pub(super) async fn answer_at_length(&mut self, xid: i32, zxid: i64, rest: UnsentResponse, bytes: usize) {
         self.settle(zxid).await;
         if !self.begin_answer(xid, zxid, Code::Ok.number(), bytes) {
             return;
         }
-        if let Rest::List(list) = &rest {
+        if let UnsentResponse::List(list) = &rest {
             list.begin(&mut self.out);
         }
         self.rest = Some(rest);

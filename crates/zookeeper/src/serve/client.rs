@@ -18,34 +18,36 @@ use node::{Delivery, Failure, Mailbox, Pending, Reply, View};
 use tokio::time::Instant;
 use tracing::debug;
 
-use super::counts::{Counts, Summarized};
+use super::counts::{Counts, LatencyKind};
 use super::delays::Delays;
-use super::front::{Front, Guest, Place};
-use super::handshake::{Established, Stream, keep_hold};
-use super::long_list::Rest;
-use super::memory::{Admission, MemoryWait, Output, Requests, Room};
-use super::pulse::Pulse;
+use super::handshake::{Established, Stream, watch_binding};
+use super::heartbeat::HeartbeatThrottle;
+use super::long_list::UnsentResponse;
+use super::memory::{Admission, MemoryWait, Output, Requests, ResponseMemory};
 use super::query::Query;
 use super::reading::Need;
-use super::reconfigure::{Unfulfilled, reconfigure};
+use super::reconfigure::{ReconfigError, reconfigure};
+use super::shared::{ClientInfo, Registration, Shared};
 use super::watch_memory::WatchAccount;
-use crate::identity::{self, Exchange};
-use crate::prepare::{Hold, PROTOCOL, REMOVED_MAX, Request};
-use crate::quota;
+use crate::auth::{self, Exchange};
+use crate::command::{Command, SessionBinding};
+use crate::error::Code;
+use crate::prepare::{PROTOCOL, REMOVED_MAX};
+use crate::tables::quota;
 use crate::watch::Watches;
-use crate::wire::{Code, Dialect, Identity, OpCode, Reader, RequestHeader, xid};
+use crate::wire::{Dialect, Identity, OpCode, Reader, RequestHeader, xid};
 
 /// The watch for the session's own row; those of the client are numbered from 1.
 pub(super) const SESSION_TOKEN: u64 = 0;
 
 /// How long a connection that is over may take to hand over its last answers.
-pub(super) const FAREWELL: Duration = Duration::from_secs(1);
+pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Unsent bytes of answers to reads at which the next read waits. The socket has a buffer too, and a read can be done at any time.
 pub(super) const READ_OUTPUT_BYTES: usize = 64 * 1024;
 
 /// A request that waits for its turn or its answer.
-pub(super) struct Waiting {
+pub(super) struct QueuedRequest {
     pub(super) xid: i32,
     /// Bytes it came in.
     weight: usize,
@@ -65,30 +67,30 @@ pub(super) enum Stage {
     /// A state that holds everything that was committed when the client asked.
     Synced { path: String, pending: Pending<Arc<View>> },
     /// The same, and then it reads.
-    Barred { query: Query, pending: Pending<Arc<View>> },
+    AfterBarrier { query: Query, pending: Pending<Arc<View>> },
     /// Another membership. What is asked after it waits, as behind a read.
     Reconfigured { pending: Reconfiguring },
     /// Only its turn.
     Read(Query),
     /// Its turn to be told a code and nothing else; with some the connection ends.
-    Told { code: Code, is_last: bool },
+    CodeOnly { code: Code, is_last: bool },
 }
 
 /// A change of the membership on its way.
-pub(super) type Reconfiguring = Pin<Box<dyn Future<Output = Result<(i64, Bytes), Unfulfilled>> + Send>>;
+pub(super) type Reconfiguring = Pin<Box<dyn Future<Output = Result<(i64, Bytes), ReconfigError>> + Send>>;
 
 /// What came for the request at the head of the queue.
 pub(super) enum Answer {
     Decided(Result<Reply, Failure>),
     Synced(Result<Arc<View>, Failure>),
-    Reconfigured(Result<(i64, Bytes), Unfulfilled>),
+    Reconfigured(Result<(i64, Bytes), ReconfigError>),
 }
 
 /// See the module.
 pub(super) struct Client {
-    pub(super) front: Arc<Front>,
-    place: Place,
-    pub(super) hold: Hold,
+    pub(super) shared: Arc<Shared>,
+    registration: Registration,
+    pub(super) binding: SessionBinding,
     pub(super) stream: Stream,
     /// Set if the connection only reads, while there is no leader: its session is known here only, and is over when
     /// nothing is heard of the client until then.
@@ -105,7 +107,7 @@ pub(super) struct Client {
     pub(super) exchange: Option<Exchange>,
     /// Keeper's, once the client has asked for what only clients of Keeper know.
     pub(super) dialect: Dialect,
-    pub(super) queue: VecDeque<Waiting>,
+    pub(super) queue: VecDeque<QueuedRequest>,
     queued_bytes: usize,
     queued_changes: usize,
     queued_unsent: usize,
@@ -116,7 +118,7 @@ pub(super) struct Client {
     /// The next request waits for memory, or the read at the head of the queue does.
     pub(super) memory_wait: Option<MemoryWait>,
     /// What that read has waited for.
-    pub(super) room: Option<Room>,
+    pub(super) room: Option<ResponseMemory>,
     pub(super) counts: Counts,
     pub(super) delays: Delays,
     /// When the delays are counted next.
@@ -124,12 +126,12 @@ pub(super) struct Client {
     /// Bytes for the client.
     pub(super) out: BytesMut,
     /// An answer that has begun, and that nothing may interrupt.
-    pub(super) rest: Option<Rest>,
+    pub(super) rest: Option<UnsentResponse>,
     /// The newest transaction that an answer told of.
     pub(super) seen: i64,
     /// Events were dropped, so nothing newer is sent.
     pub(super) has_lost_events: bool,
-    pub(super) pulse: Pulse,
+    pub(super) heartbeat: HeartbeatThrottle,
     /// Nothing more is done; what is in `out` may leave until then.
     pub(super) closing: Option<Instant>,
 }
@@ -144,41 +146,41 @@ const OPERATION_BYTES_MIN: usize = 18;
 
 impl Client {
     pub(super) fn new(
-        front: Arc<Front>,
-        place: Place,
+        shared: Arc<Shared>,
+        registration: Registration,
         established: Established,
         peer: Option<&tls::Peer>,
         out: BytesMut,
     ) -> Client {
         let Established { attached, stream, zxid, is_read_only } = established;
-        let address = place.guest.peer.ip().to_canonical().to_string();
-        place.guest.session.store(attached.hold.session.0, Ordering::Relaxed);
-        place.guest.timeout.store(attached.timeout_milliseconds.into(), Ordering::Relaxed);
-        let mut identities = vec![Identity::new(identity::IP, &address)];
-        if front.options.skip_access_lists {
-            identities.push(Identity::new(identity::SUPER, ""));
+        let address = registration.client_info.peer.ip().to_canonical().to_string();
+        registration.client_info.session.store(attached.binding.session.0, Ordering::Relaxed);
+        registration.client_info.timeout.store(attached.timeout_milliseconds.into(), Ordering::Relaxed);
+        let mut identities = vec![Identity::new(auth::IP, &address)];
+        if shared.options.skip_access_lists {
+            identities.push(Identity::new(auth::SUPER, ""));
         }
         if let Some(tls::Peer { subject, .. }) = peer {
-            identities.extend(front.identities_of(Identity::new(identity::X509, subject)));
+            identities.extend(shared.identities_of(Identity::new(auth::X509, subject)));
         }
-        let mailbox = front.handle.mailbox().without_large_values();
+        let mailbox = shared.handle.mailbox().without_large_values();
         let timeout = Duration::from_millis(attached.timeout_milliseconds.into());
-        let is_held = is_read_only || keep_hold(&front, &mailbox, &attached, SESSION_TOKEN);
+        let is_held = is_read_only || watch_binding(&shared, &mailbox, &attached, SESSION_TOKEN);
         if !is_read_only {
-            front.handle.touch(attached.hold.session);
+            shared.handle.touch(attached.binding.session);
         }
         let mut client = Client {
-            requests: Requests::new(stream.handle.share().clone(), front.requests.clone()),
+            requests: Requests::new(stream.handle.share().clone(), shared.requests.clone()),
             output: Output::default(),
             memory_wait: None,
             room: None,
             counts: Counts::default(),
             delays: Delays::default(),
             check_at: None,
-            watch_account: front.watch_memory.account(place.guest.peer.ip()),
-            front,
-            place,
-            hold: attached.hold,
+            watch_account: shared.watch_memory.account(registration.client_info.peer.ip()),
+            shared,
+            registration,
+            binding: attached.binding,
             stream,
             silent_until: is_read_only.then(|| Instant::now() + timeout),
             mailbox,
@@ -197,7 +199,7 @@ impl Client {
             rest: None,
             seen: zxid,
             has_lost_events: false,
-            pulse: Pulse::new(timeout, Instant::now()),
+            heartbeat: HeartbeatThrottle::new(timeout, Instant::now()),
             closing: None,
         };
         if !is_held {
@@ -208,7 +210,7 @@ impl Client {
 
     /// Whether another request may be taken.
     pub(super) fn accepts(&self) -> bool {
-        let options = &self.front.options;
+        let options = &self.shared.options;
         self.closing.is_none()
             && !self.is_full()
             && self.queue.len() < options.outstanding_requests
@@ -218,7 +220,7 @@ impl Client {
 
     /// Whether the client must read before anything more is done for it.
     pub(super) fn is_full(&self) -> bool {
-        self.rest.is_some() || self.output.is_over_budget || self.out.len() >= self.front.options.output_bytes
+        self.rest.is_some() || self.output.is_over_budget || self.out.len() >= self.shared.options.output_bytes
     }
 
     /// Whether the request at the head of the queue waits for an answer of which nobody here knows yet what it saw.
@@ -226,32 +228,34 @@ impl Client {
         let stage = self.queue.front().map(|waiting| &waiting.state);
         matches!(
             stage,
-            Some(Stage::Decided { .. } | Stage::Synced { .. } | Stage::Barred { .. } | Stage::Reconfigured { .. })
+            Some(
+                Stage::Decided { .. } | Stage::Synced { .. } | Stage::AfterBarrier { .. } | Stage::Reconfigured { .. }
+            )
         )
     }
 
     /// Ends the connection, not the session.
     pub(super) fn close(&mut self, reason: &str) {
         if self.closing.is_none() {
-            debug!(session = %self.hold.session, peer = %self.guest().peer, "closing a connection: {reason}");
-            self.closing = Some(Instant::now() + FAREWELL);
+            debug!(session = %self.binding.session, peer = %self.client_info().peer, "closing a connection: {reason}");
+            self.closing = Some(Instant::now() + CLOSE_TIMEOUT);
             self.memory_wait = None;
         }
     }
 
-    /// The client gave a sign of life.
-    pub(super) fn beat(&mut self) {
+    /// The client gave a heartbeat.
+    pub(super) fn note_heartbeat(&mut self) {
         if let Some(silent_until) = &mut self.silent_until {
-            *silent_until = Instant::now() + self.pulse.timeout();
-        } else if self.pulse.beat(Instant::now()) {
-            self.front.handle.touch(self.hold.session);
+            *silent_until = Instant::now() + self.heartbeat.timeout();
+        } else if self.heartbeat.note_heartbeat(Instant::now()) {
+            self.shared.handle.touch(self.binding.session);
         }
     }
 
-    /// A sign of life that was held back is due.
-    pub(super) fn pass_pulse(&mut self) {
-        if self.pulse.pass_if_due(Instant::now()) {
-            self.front.handle.touch(self.hold.session);
+    /// A heartbeat that was held back is due.
+    pub(super) fn forward_heartbeat(&mut self) {
+        if self.heartbeat.pass_if_due(Instant::now()) {
+            self.shared.handle.touch(self.binding.session);
         }
     }
 
@@ -266,20 +270,20 @@ impl Client {
         body.advance(RequestHeader::BYTES);
         let weight = body.len();
         let opcode = OpCode::from_number(number);
-        if !matches!(opcode, Some(OpCode::Auth | OpCode::Sasl)) && !self.is_known_enough() {
-            return self.tell_code(xid, Code::SessionClosedRequireSaslAuth, true);
+        if !matches!(opcode, Some(OpCode::Auth | OpCode::Sasl)) && !self.has_required_identity() {
+            return self.reply_with_code(xid, Code::SessionClosedRequireSaslAuth, true);
         }
         if self.silent_until.is_some()
             && let Some(code) = opcode.and_then(answer_without_leader)
         {
-            return self.tell_code(xid, code, opcode == Some(OpCode::CloseSession));
+            return self.reply_with_code(xid, code, opcode == Some(OpCode::CloseSession));
         }
         match opcode {
             Some(OpCode::Ping) => self.answer(xid::PING, self.seen, Code::Ok, &[]),
             Some(OpCode::Auth) => self.authenticate(xid, &body),
             Some(OpCode::Sync) => self.sync(xid, &body),
-            Some(OpCode::Reconfig) if self.front.options.reconfig => {
-                let pending = Box::pin(reconfigure(self.front.clone(), self.identities.clone(), body));
+            Some(OpCode::Reconfig) if self.shared.options.reconfig => {
+                let pending = Box::pin(reconfigure(self.shared.clone(), self.identities.clone(), body));
                 self.queued_reads += 1;
                 self.enqueue(xid, weight, Stage::Reconfigured { pending });
             }
@@ -294,15 +298,15 @@ impl Client {
             }
             Some(OpCode::Sasl) => self.authenticate_by_sasl(xid, &body),
             // The real server answers these two so, and keeps the connection only for the first.
-            Some(OpCode::DeleteContainer) => self.tell_code(xid, Code::Unimplemented, false),
-            None => self.tell_code(xid, Code::Unimplemented, true),
+            Some(OpCode::DeleteContainer) => self.reply_with_code(xid, Code::Unimplemented, false),
+            None => self.reply_with_code(xid, Code::Unimplemented, true),
             Some(opcode) => {
                 let query = Query { opcode, body, identities: self.identities.clone() };
                 // Raised now, so that what was written anywhere before the client asked is seen.
-                let barrier = self.needs_barrier().then(|| self.front.handle.barrier());
+                let barrier = self.needs_barrier().then(|| self.shared.handle.barrier());
                 self.queued_reads += 1;
                 let stage = match barrier {
-                    Some(pending) => Stage::Barred { query, pending },
+                    Some(pending) => Stage::AfterBarrier { query, pending },
                     None => Stage::Read(query),
                 };
                 self.enqueue(xid, weight, stage);
@@ -312,11 +316,11 @@ impl Client {
 
     /// Whether a read waits for everything that was committed when the client asked.
     pub(super) fn needs_barrier(&self) -> bool {
-        self.front.options.linearizable_reads && self.silent_until.is_none()
+        self.shared.options.linearizable_reads && self.silent_until.is_none()
     }
 
     fn submit(&self, opcode: OpCode, body: &[u8], identities: &[Identity]) -> Stage {
-        let request = Request::encode_operation(self.hold, opcode.number(), identities, body);
+        let request = Command::encode_operation(self.binding, opcode.number(), identities, body);
         let pending = self.stream.handle.submit(PROTOCOL, self.stream.id, request);
         Stage::Decided { opcode, namespace: quota::namespace(opcode, body), pending }
     }
@@ -331,8 +335,10 @@ impl Client {
         for at in 0..self.queue.len() {
             let submitted = match &self.queue[at].state {
                 Stage::Unsent { opcode, body, identities } => self.submit(*opcode, body, identities),
-                Stage::Read(_) | Stage::Barred { .. } | Stage::Synced { .. } | Stage::Reconfigured { .. } => return,
-                Stage::Decided { .. } | Stage::Told { .. } => continue,
+                Stage::Read(_) | Stage::AfterBarrier { .. } | Stage::Synced { .. } | Stage::Reconfigured { .. } => {
+                    return;
+                }
+                Stage::Decided { .. } | Stage::CodeOnly { .. } => continue,
             };
             self.queue[at].state = submitted;
             self.queued_unsent -= 1;
@@ -342,42 +348,42 @@ impl Client {
     fn sync(&mut self, xid: i32, body: &Bytes) {
         match Reader::new(body).string() {
             Ok(path) => {
-                let pending = self.front.handle.barrier();
+                let pending = self.shared.handle.barrier();
                 self.queued_reads += 1;
                 self.enqueue(xid, body.len(), Stage::Synced { path: path.into_owned(), pending });
             }
-            Err(_) => self.tell_code(xid, Code::MarshallingError, false),
+            Err(_) => self.reply_with_code(xid, Code::MarshallingError, false),
         }
     }
 
-    fn tell_code(&mut self, xid: i32, code: Code, is_last: bool) {
-        self.enqueue(xid, 0, Stage::Told { code, is_last });
+    fn reply_with_code(&mut self, xid: i32, code: Code, is_last: bool) {
+        self.enqueue(xid, 0, Stage::CodeOnly { code, is_last });
     }
 
     fn enqueue(&mut self, xid: i32, weight: usize, state: Stage) {
         let changes = changes_of(&state, weight);
         let memory = self.requests.next.take();
-        self.queue.push_back(Waiting { xid, weight, changes, since: self.counts.arrival(), memory, state });
+        self.queue.push_back(QueuedRequest { xid, weight, changes, since: self.counts.arrival(), memory, state });
         self.queued_bytes += weight;
         self.queued_changes += changes;
     }
 
     /// Counts a request that left the queue as answered.
-    pub(super) fn finish(&mut self, waiting: &mut Waiting) {
+    pub(super) fn finish(&mut self, waiting: &mut QueuedRequest) {
         self.requests.release(&mut waiting.memory);
         self.queued_bytes -= waiting.weight;
         self.queued_changes -= waiting.changes;
         let kind = match &waiting.state {
-            Stage::Decided { .. } | Stage::Reconfigured { .. } => Summarized::Update,
-            Stage::Read(_) | Stage::Barred { .. } | Stage::Synced { .. } => Summarized::Read,
-            Stage::Unsent { .. } | Stage::Told { .. } => Summarized::Nowhere,
+            Stage::Decided { .. } | Stage::Reconfigured { .. } => LatencyKind::Update,
+            Stage::Read(_) | Stage::AfterBarrier { .. } | Stage::Synced { .. } => LatencyKind::Read,
+            Stage::Unsent { .. } | Stage::CodeOnly { .. } => LatencyKind::Nowhere,
         };
         self.counts.answered(waiting.since, kind);
     }
 
     /// Updates the counters that reports show.
     pub(super) fn publish_counts(&mut self) {
-        self.counts.publish(&self.front, &self.place.guest, self.queue.len());
+        self.counts.publish(&self.shared, &self.registration.client_info, self.queue.len());
     }
 
     /// Whether the output has room for the answer to a read.
@@ -389,7 +395,7 @@ impl Client {
     fn may_advance(&self) -> bool {
         match self.queue.front().map(|waiting| &waiting.state) {
             Some(Stage::Read(_)) => self.room.is_some() || self.has_room_to_read(),
-            Some(Stage::Told { .. }) => !self.is_full(),
+            Some(Stage::CodeOnly { .. }) => !self.is_full(),
             _ => false,
         }
     }
@@ -415,7 +421,7 @@ impl Client {
                     }
                     self.queued_reads -= 1;
                 }
-                &Stage::Told { code, is_last } => {
+                &Stage::CodeOnly { code, is_last } => {
                     self.answer(waiting.xid, self.seen, code, &[]);
                     if is_last {
                         self.close("its last request is answered");
@@ -430,7 +436,7 @@ impl Client {
         }
     }
 
-    /// Whether it watches a path. This takes no lock: [`Client::carry_out`] follows each change of the paths.
+    /// Whether it watches a path. This takes no lock: [`Client::update_subscriptions`] follows each change of the paths.
     pub(super) fn has_watches(&self) -> bool {
         debug_assert_eq!(self.counted_watches.0 == 0, self.watches().is_empty());
         self.counted_watches.0 > 0
@@ -438,17 +444,17 @@ impl Client {
 
     /// Its watches. Never held while anything is waited for.
     pub(super) fn watches(&self) -> MutexGuard<'_, Watches> {
-        self.place.guest.watches()
+        self.registration.client_info.watches()
     }
 
-    pub(super) fn guest(&self) -> &Guest {
-        &self.place.guest
+    pub(super) fn client_info(&self) -> &ClientInfo {
+        &self.registration.client_info
     }
 }
 
 impl Drop for Client {
     fn drop(&mut self) {
-        self.counts.publish(&self.front, &self.place.guest, 0);
+        self.counts.publish(&self.shared, &self.registration.client_info, 0);
         self.count_watches((0, 0));
     }
 }

@@ -11,15 +11,15 @@ use server::metrics::label;
 
 use super::disk::{Sizes, sizes};
 use super::durations::summaries;
-use super::front::{Front, Guest, unix_milliseconds};
 use super::monitor::{self, QUOTA_ERRORS};
-use super::tally::Latency;
-use super::words::{self, Holdings, Watching};
+use super::shared::{ClientInfo, Shared, unix_milliseconds};
+use super::stats::Latency;
+use super::words::{self, SessionDump, WatchSummary};
 
 /// What a front end tells of itself, for tools.
 #[derive(Clone)]
 pub struct Reports {
-    front: Arc<Front>,
+    shared: Arc<Shared>,
 }
 
 /// A command: its names, the first of which it calls itself by, and what it answers.
@@ -29,32 +29,32 @@ struct Command {
     needs_service: bool,
     /// Whether it shows paths or sessions, or changes something.
     is_private: bool,
-    answer: fn(&Front) -> Value,
+    answer: fn(&Shared) -> Value,
 }
 
-const fn command(names: &'static [&'static str], answer: fn(&Front) -> Value) -> Command {
+const fn command(names: &'static [&'static str], answer: fn(&Shared) -> Value) -> Command {
     Command { names, needs_service: true, is_private: false, answer }
 }
 
 /// A command that shows paths or sessions, or changes something.
-const fn private(names: &'static [&'static str], answer: fn(&Front) -> Value) -> Command {
+const fn private(names: &'static [&'static str], answer: fn(&Shared) -> Value) -> Command {
     Command { names, needs_service: true, is_private: true, answer }
 }
 
 /// A command that has an answer always.
-const fn steady(names: &'static [&'static str], answer: fn(&Front) -> Value) -> Command {
+const fn steady(names: &'static [&'static str], answer: fn(&Shared) -> Value) -> Command {
     Command { names, needs_service: false, is_private: false, answer }
 }
 
 const COMMANDS: &[Command] = &[
     command(&["configuration", "conf", "config"], configuration),
-    private(&["connection_stat_reset", "crst"], |front| {
-        words::reset_connections(front);
+    private(&["connection_stat_reset", "crst"], |shared| {
+        words::reset_connections(shared);
         json!({})
     }),
     private(&["connections", "cons"], connections),
-    command(&["dirs"], |front| {
-        let Sizes { snapshots, log } = sizes(front);
+    command(&["dirs"], |shared| {
+        let Sizes { snapshots, log } = sizes(shared);
         json!({"datadir_size": snapshots, "logdir_size": log})
     }),
     private(&["dump"], dump),
@@ -67,26 +67,26 @@ const COMMANDS: &[Command] = &[
     }),
     steady(
         &["get_trace_mask", "gtmk"],
-        |front| json!({"tracemask": front.counters.trace_mask.load(Ordering::Relaxed)}),
+        |shared| json!({"tracemask": shared.counters.trace_mask.load(Ordering::Relaxed)}),
     ),
-    command(&["hash"], |front| {
-        let (index, hash) = front.handle.status().hash_at;
+    command(&["hash"], |shared| {
+        let (index, hash) = shared.handle.status().hash_at;
         json!({"digests": [{"index": index, "digest": format!("{hash:032x}")}]})
     }),
     command(
         &["initial_configuration", "icfg"],
-        |front| json!({"initial_configuration": crate::members::lines(&front.handle.view().members, &front.advertised)}),
+        |shared| json!({"initial_configuration": crate::tables::members::lines(&shared.handle.view().members, &shared.advertised)}),
     ),
-    command(&["is_read_only", "isro"], |front| json!({"read_only": front.is_read_only()})),
-    command(&["last_snapshot", "lsnp"], |front| {
+    command(&["is_read_only", "isro"], |shared| json!({"read_only": shared.is_read_only()})),
+    command(&["last_snapshot", "lsnp"], |shared| {
         // What is committed by now is what a restart comes back with: the log replays up to there.
-        json!({"zxid": format!("{:x}", front.handle.view().revision()), "timestamp": unix_milliseconds() / 1000})
+        json!({"zxid": format!("{:x}", shared.handle.view().revision()), "timestamp": unix_milliseconds() / 1000})
     }),
     command(&["leader", "lead"], leader),
     steady(&["monitor", "mntr"], monitor),
     private(&["observer_connection_stat_reset", "orst"], |_| json!({})),
-    command(&["observers", "obsr"], |front| {
-        let status = front.handle.status();
+    command(&["observers", "obsr"], |shared| {
+        let status = shared.handle.status();
         let observers = || status.members.iter().filter(|member| !member.voter);
         let names: Vec<&str> = observers().map(|member| member.name.as_str()).collect();
         json!({"synced_observers": observers().filter(|member| member.connected).count(), "observers": names})
@@ -95,15 +95,15 @@ const COMMANDS: &[Command] = &[
     command(&["server_stats", "srvr"], server_stats),
     steady(
         &["set_trace_mask", "stmk"],
-        |front| json!({"tracemask": front.counters.trace_mask.load(Ordering::Relaxed)}),
+        |shared| json!({"tracemask": shared.counters.trace_mask.load(Ordering::Relaxed)}),
     ),
-    private(&["stat_reset", "srst"], |front| {
-        front.counters.tally.reset();
+    private(&["stat_reset", "srst"], |shared| {
+        shared.counters.stats.reset();
         json!({})
     }),
-    private(&["stats", "stat"], |front| {
-        let mut answer = server_stats(front);
-        let mut connected = connections(front);
+    private(&["stats", "stat"], |shared| {
+        let mut answer = server_stats(shared);
+        let mut connected = connections(shared);
         for kind in ["connections", "secure_connections"] {
             answer[kind] = connected[kind].take();
         }
@@ -111,28 +111,28 @@ const COMMANDS: &[Command] = &[
     }),
     steady(&["system_properties", "sysp"], |_| json!({})),
     command(&["voting_view"], voting_view),
-    command(&["watch_summary", "wchs"], |front| {
-        let Watching { connections, paths, watches } = words::watching(front);
+    command(&["watch_summary", "wchs"], |shared| {
+        let WatchSummary { connections, paths, watches } = words::watching(shared);
         json!({"num_connections": connections, "num_paths": paths, "num_total_watches": watches})
     }),
-    private(&["watches", "wchc"], |front| json!({"session_id_to_watched_paths": words::by_session(front)})),
-    private(&["watches_by_path", "wchp"], |front| json!({"path_to_session_ids": words::by_path(front)})),
-    steady(&["zabstate"], |front| {
-        let status = front.handle.status();
+    private(&["watches", "wchc"], |shared| json!({"session_id_to_watched_paths": words::by_session(shared)})),
+    private(&["watches_by_path", "wchp"], |shared| json!({"path_to_session_ids": words::by_path(shared)})),
+    steady(&["zabstate"], |shared| {
+        let status = shared.handle.status();
         let own = status.member(status.id);
         json!({
             "myid": node::id_of(status.id),
             "is_leader": status.role == MemberRole::Leader,
             "voting": own.is_some_and(|own| own.voter),
-            "last_zxid": format!("{:#x}", front.handle.view().revision()),
+            "last_zxid": format!("{:#x}", shared.handle.view().revision()),
             "zabstate": if status.can_commit { "broadcast" } else { "election" },
         })
     }),
 ];
 
 impl Reports {
-    pub(super) fn new(front: Arc<Front>) -> Reports {
-        Reports { front }
+    pub(super) fn new(shared: Arc<Shared>) -> Reports {
+        Reports { shared }
     }
 
     /// The first name of every command.
@@ -149,8 +149,8 @@ impl Reports {
     #[must_use]
     pub fn answer(&self, name: &str) -> Option<Value> {
         let command = COMMANDS.iter().find(|command| command.names.contains(&name))?;
-        let is_answered = !command.needs_service || self.front.is_serving();
-        let mut answer = if is_answered { (command.answer)(&self.front) } else { json!({}) };
+        let is_answered = !command.needs_service || self.shared.is_serving();
+        let mut answer = if is_answered { (command.answer)(&self.shared) } else { json!({}) };
         let fields = answer.as_object_mut()?;
         fields.insert("command".to_owned(), command.names[0].into());
         fields.entry("error").or_insert(if is_answered { Value::Null } else { words::NOT_SERVING.into() });
@@ -162,23 +162,23 @@ impl Reports {
         let command = COMMANDS.iter().find(|command| command.names.contains(&name.as_str()));
         let is_large = command.is_some_and(|command| command.names.iter().any(words::is_large));
         let reports = self.clone();
-        let make = move |_: &Front| {
+        let make = move |_: &Shared| {
             let unknown = || json!({"command": &name, "error": format!("Unknown command: {name}")});
             reports.answer(&name).unwrap_or_else(unknown).to_string()
         };
-        super::large::report(&self.front, is_large, make).await
+        super::large::report(&self.shared, is_large, make).await
     }
 
     /// All that is measured, in the text format of Prometheus, by the real server's names.
     #[must_use]
     pub fn metrics(&self) -> String {
         let mut page = MetricsPage::default();
-        for (name, value) in monitor::monitored(&self.front) {
+        for (name, value) in monitor::monitored(&self.shared) {
             if value.parse::<f64>().is_ok() {
                 page.single(name, "gauge", "", value);
             }
         }
-        let refused = self.front.counters.quota_errors();
+        let refused = self.shared.counters.quota_errors();
         page.head(QUOTA_ERRORS, "counter", "");
         if refused.is_empty() {
             page.line(QUOTA_ERRORS, "", 0);
@@ -186,7 +186,7 @@ impl Reports {
         for (namespace, count) in refused {
             page.line(QUOTA_ERRORS, &label("key", &namespace), count);
         }
-        for summary in summaries(&self.front) {
+        for summary in summaries(&self.shared) {
             let name = summary.name;
             page.head(name, "summary", "");
             for part in [0.5, 0.9, 0.99] {
@@ -200,52 +200,55 @@ impl Reports {
     }
 }
 
-fn configuration(front: &Front) -> Value {
-    let options = &front.options;
+fn configuration(shared: &Shared) -> Value {
+    let options = &shared.options;
     let (shortest, longest) = options.session_bounds();
-    let Sizes { snapshots, log } = sizes(front);
+    let Sizes { snapshots, log } = sizes(shared);
     let mut answer = json!({
-        "client_port": front.address.port(),
-        "secure_client_port": front.secure_port.load(Ordering::Relaxed),
+        "client_port": shared.address.port(),
+        "secure_client_port": shared.secure_port.load(Ordering::Relaxed),
         "data_dir": options.data_folder,
         "data_log_dir": options.data_folder,
         "tick_time": u64::try_from(options.tick.as_millis()).unwrap_or(u64::MAX),
         "max_client_cnxns": options.connections_per_address,
         "min_session_timeout": shortest,
         "max_session_timeout": longest,
-        "server_id": node::id_of(front.handle.status().id),
+        "server_id": node::id_of(shared.handle.status().id),
         "client_port_listen_backlog": -1,
         // By the names that the word `conf` has for them.
         "dataDirSize": snapshots,
         "dataLogSize": log,
     });
-    for (name, value) in words::ensemble_settings(front) {
+    for (name, value) in words::ensemble_settings(shared) {
         answer[name] = value.into();
     }
     answer
 }
 
-fn connections(front: &Front) -> Value {
-    let (secure, plain): (Vec<_>, Vec<_>) = front.connected().into_iter().partition(|guest| guest.is_secure);
-    let shown = |guests: Vec<Arc<Guest>>| guests.iter().map(|guest| connection(guest)).collect::<Vec<Value>>();
+fn connections(shared: &Shared) -> Value {
+    let (secure, plain): (Vec<_>, Vec<_>) =
+        shared.connected().into_iter().partition(|client_info| client_info.is_secure);
+    let shown = |clients: Vec<Arc<ClientInfo>>| {
+        clients.iter().map(|client_info| connection(client_info)).collect::<Vec<Value>>()
+    };
     json!({"connections": shown(plain), "secure_connections": shown(secure)})
 }
 
-fn connection(guest: &Guest) -> Value {
-    let Latency { min, average, max, last } = guest.tally.latency();
+fn connection(client_info: &ClientInfo) -> Value {
+    let Latency { min, average, max, last } = client_info.stats.latency();
     json!({
-        "remote_socket_address": guest.peer.to_string(),
+        "remote_socket_address": client_info.peer.to_string(),
         "interest_ops": 1,
-        "outstanding_requests": guest.queued.load(Ordering::Relaxed),
-        "packets_received": guest.tally.received.load(Ordering::Relaxed),
-        "packets_sent": guest.tally.sent.load(Ordering::Relaxed),
-        "session_id": guest.session.load(Ordering::Relaxed),
-        "last_operation": words::operation_name(guest.last_opcode.load(Ordering::Relaxed)),
-        "established": guest.established,
-        "session_timeout": guest.timeout.load(Ordering::Relaxed),
-        "last_cxid": guest.last_xid.load(Ordering::Relaxed),
-        "last_zxid": guest.tally.last_zxid.load(Ordering::Relaxed),
-        "last_response_time": guest.last_answer.load(Ordering::Relaxed),
+        "outstanding_requests": client_info.queued.load(Ordering::Relaxed),
+        "packets_received": client_info.stats.received.load(Ordering::Relaxed),
+        "packets_sent": client_info.stats.sent.load(Ordering::Relaxed),
+        "session_id": client_info.session.load(Ordering::Relaxed),
+        "last_operation": words::operation_name(client_info.last_opcode.load(Ordering::Relaxed)),
+        "established": client_info.established,
+        "session_timeout": client_info.timeout.load(Ordering::Relaxed),
+        "last_cxid": client_info.last_xid.load(Ordering::Relaxed),
+        "last_zxid": client_info.stats.last_zxid.load(Ordering::Relaxed),
+        "last_response_time": client_info.last_answer.load(Ordering::Relaxed),
         "last_latency": last,
         "min_latency": min,
         "avg_latency": average,
@@ -253,9 +256,9 @@ fn connection(guest: &Guest) -> Value {
     })
 }
 
-fn dump(front: &Front) -> Value {
-    match words::holdings(front) {
-        Ok(Holdings { timeouts, ephemerals }) => {
+fn dump(shared: &Shared) -> Value {
+    match words::session_dump(shared) {
+        Ok(SessionDump { timeouts, ephemerals }) => {
             let mut answer = json!({"session_id_to_timeout": timeouts});
             // Moved, not copied.
             let paths = ephemerals.into_iter().map(|(session, paths)| (session.to_string(), Value::from(paths)));
@@ -266,8 +269,8 @@ fn dump(front: &Front) -> Value {
     }
 }
 
-fn leader(front: &Front) -> Value {
-    let status = front.handle.status();
+fn leader(shared: &Shared) -> Value {
+    let status = shared.handle.status();
     let leader = status.leader.and_then(|leader| status.member(leader));
     let address = leader.map(|leader| leader.peer.rsplit_once(':').map_or("", |(host, _)| host).to_owned());
     json!({
@@ -277,57 +280,57 @@ fn leader(front: &Front) -> Value {
     })
 }
 
-fn monitor(front: &Front) -> Value {
+fn monitor(shared: &Shared) -> Value {
     let typed = |value: String| match (value.parse::<i64>(), value.parse::<f64>()) {
         (Ok(whole), _) => whole.into(),
         (_, Ok(real)) => real.into(),
         _ => Value::String(value),
     };
-    monitor::monitor_lines(front).map(|(name, value)| (name, typed(value))).collect::<Map<_, _>>().into()
+    monitor::monitor_lines(shared).map(|(name, value)| (name, typed(value))).collect::<Map<_, _>>().into()
 }
 
-fn server_stats(front: &Front) -> Value {
-    let counters = &front.counters;
-    let Latency { min, average, max, .. } = counters.tally.latency();
-    let answers = counters.tally.sizes();
+fn server_stats(shared: &Shared) -> Value {
+    let counters = &shared.counters;
+    let Latency { min, average, max, .. } = counters.stats.latency();
+    let answers = counters.stats.sizes();
     let answers =
         json!({"last_buffer_size": answers.last, "min_buffer_size": answers.min, "max_buffer_size": answers.max});
-    let Sizes { snapshots, log } = sizes(front);
+    let Sizes { snapshots, log } = sizes(shared);
     json!({
         "version": words::VERSION,
-        "read_only": front.is_read_only(),
+        "read_only": shared.is_read_only(),
         "server_stats": {
-            "packets_sent": counters.tally.sent.load(Ordering::Relaxed),
-            "packets_received": counters.tally.received.load(Ordering::Relaxed),
+            "packets_sent": counters.stats.sent.load(Ordering::Relaxed),
+            "packets_received": counters.stats.received.load(Ordering::Relaxed),
             "fsync_threshold_exceed_count": 0,
             "client_response_stats": answers,
             "data_dir_size": snapshots,
             "log_dir_size": log,
             "auth_failed_count": counters.auth_failed.load(Ordering::Relaxed),
-            "last_processed_zxid": front.handle.view().revision(),
+            "last_processed_zxid": shared.handle.view().revision(),
             "outstanding_requests": counters.outstanding.load(Ordering::Relaxed).max(0),
-            "server_state": words::mode(front),
+            "server_state": words::mode(shared),
             "avg_latency": average,
             "max_latency": max,
             "min_latency": min,
-            "num_alive_client_connections": front.connected().len(),
+            "num_alive_client_connections": shared.connected().len(),
             "provider_null": false,
-            "uptime": front.up(),
+            "uptime": shared.uptime_milliseconds(),
         },
         "client_response": answers,
-        "node_count": words::node_count(front),
+        "node_count": words::node_count(shared),
     })
 }
 
-fn voting_view(front: &Front) -> Value {
-    let view = front.handle.view();
+fn voting_view(shared: &Shared) -> Value {
+    let view = shared.handle.view();
     let voters: Map<String, Value> = view
         .members
         .list
         .iter()
         .filter(|member| member.voter)
         .map(|member| {
-            let client = front.advertised.of(member).map_or("", String::as_str);
+            let client = shared.advertised.of(member).map_or("", String::as_str);
             let entry = json!({
                 "server_addresses": [member.address.peer],
                 "election_addresses": [member.address.peer],

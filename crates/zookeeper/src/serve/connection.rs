@@ -15,79 +15,80 @@ use tokio::sync::watch::Receiver;
 use tokio::time::Instant;
 use tracing::{debug, info};
 
-use super::client::{Answer, Client, FAREWELL, Stage, Waiting};
-use super::front::{Front, Place};
-use super::handshake::{Greeting, establish, greet};
+use super::client::{Answer, CLOSE_TIMEOUT, Client, QueuedRequest, Stage};
+use super::handshake::{FirstRequest, establish, read_first_request};
 use super::memory::{Granted, MemoryWait};
+use super::shared::{Registration, Shared};
 use super::{large, sleep_until, words};
 use crate::wire::Frames;
 
 /// Serves a connection until it ends, or until the member stops and its requests are answered.
-pub(super) async fn serve(front: Arc<Front>, connection: Connection, is_secure: bool, shutdown: Receiver<bool>) {
-    let Connection { client: peer, wire, permit: _place } = connection;
-    let place = front.admit(peer, is_secure);
-    let mut closing = front.closing.subscribe();
-    let attended = async {
+pub(super) async fn serve(shared: Arc<Shared>, connection: Connection, is_secure: bool, shutdown: Receiver<bool>) {
+    let Connection { client: peer, wire, permit: _permit } = connection;
+    let registration = shared.register(peer, is_secure);
+    let mut closing = shared.closing.subscribe();
+    let served = async {
         match wire {
             MaybeTls::Plain(socket) => {
                 let (reader, writer) = socket.into_split();
-                attend(front, place, None, reader, writer, shutdown).await;
+                serve_socket(shared, registration, None, reader, writer, shutdown).await;
             }
             encrypted @ MaybeTls::Encrypted(_) => {
                 let identity = encrypted.peer();
                 let (reader, writer) = tokio::io::split(encrypted);
-                attend(front, place, identity, reader, writer, shutdown).await;
+                serve_socket(shared, registration, identity, reader, writer, shutdown).await;
             }
         }
     };
     tokio::select! {
-        () = attended => {}
+        () = served => {}
         _ = closing.changed() => debug!(%peer, "connection closed: no leader"),
     }
 }
 
-async fn attend(
-    front: Arc<Front>,
-    place: Place,
+async fn serve_socket(
+    shared: Arc<Shared>,
+    registration: Registration,
     identity: Option<tls::Peer>,
     mut reader: impl AsyncRead + Unpin,
     mut writer: impl AsyncWrite + Unpin,
     shutdown: Receiver<bool>,
 ) {
-    let peer = place.guest.peer;
-    let mut frames = Frames::new(front.options.packet_limit);
+    let peer = registration.client_info.peer;
+    let mut frames = Frames::new(shared.options.packet_limit);
     let mut out = BytesMut::new();
-    let greeted = tokio::time::timeout(front.options.handshake_timeout, greet(&mut reader, &mut frames)).await;
-    let frame = match greeted {
-        Ok(Greeting::Connect(frame)) => frame,
-        Ok(Greeting::Word(word, argument)) => {
+    let first_request =
+        tokio::time::timeout(shared.options.handshake_timeout, read_first_request(&mut reader, &mut frames)).await;
+    let frame = match first_request {
+        Ok(FirstRequest::Connect(frame)) => frame,
+        Ok(FirstRequest::Word(word, argument)) => {
             let report =
-                large::report(&front, words::is_large(word), move |front| words::report(front, word, argument));
+                large::report(&shared, words::is_large(word), move |shared| words::report(shared, word, argument));
             let sent = async { writer.write_all(&report.await.unwrap_or_default()).await };
-            if tokio::time::timeout(front.options.client_deadline_max(), sent).await.is_err() {
+            if tokio::time::timeout(shared.options.client_deadline_max(), sent).await.is_err() {
                 return info!(%peer, "connection closed: the answer to a four-letter word timed out");
             }
             let _ = writer.shutdown().await;
             return;
         }
-        Ok(Greeting::Nothing) => return,
+        Ok(FirstRequest::Nothing) => return,
         Err(_) => return info!(%peer, "handshake timed out (zookeeper.handshake_timeout)"),
     };
-    front.counters.connected.fetch_add(1, Ordering::Relaxed);
+    shared.counters.connected.fetch_add(1, Ordering::Relaxed);
     let established = tokio::select! {
         biased;
-        established = establish(&front, &frame, &mut out) => established,
-        () = front.is_deserted() => {
-            front.counters.sent_away.fetch_add(1, Ordering::Relaxed);
+        established = establish(&shared, &frame, &mut out) => established,
+        () = shared.wait_until_leaderless() => {
+            shared.counters.refused_without_leader.fetch_add(1, Ordering::Relaxed);
             return info!(%peer, "no leader: connection closed, so that the client tries another member");
         }
     };
     match established {
         Some(established) => {
-            let leader_is_back = established.is_read_only.then(|| front.leader_is_back());
-            let client = Client::new(front, place, established, identity.as_ref(), out);
+            let leader_is_back = established.is_read_only.then(|| shared.leader_is_back());
+            let client = Client::new(shared, registration, established, identity.as_ref(), out);
             tokio::select! {
-                () = converse(client, frames, reader, writer, shutdown) => {}
+                () = serve_session(client, frames, reader, writer, shutdown) => {}
                 () = wait_if_any(leader_is_back) => debug!(%peer, "leader elected: read-only connection closed"),
             }
         }
@@ -98,7 +99,7 @@ async fn attend(
     }
 }
 
-async fn converse(
+async fn serve_session(
     mut client: Client,
     mut frames: Frames,
     mut reader: impl AsyncRead + Unpin,
@@ -148,7 +149,7 @@ async fn converse(
                 Ok(0) | Err(_) => break,
             },
             read = reader.read_buf(&mut frames.buffer), if may_read => match read {
-                Ok(1..) => client.beat(),
+                Ok(1..) => client.note_heartbeat(),
                 Ok(0) | Err(_) => break,
             },
             () = &mut alarm, if next_check.is_some() => client.check(&mut frames),
@@ -159,7 +160,7 @@ async fn converse(
     }
     // With TLS this writes, and a client that does not read must not keep its memory.
     drop((client, frames));
-    let _ = tokio::time::timeout(FAREWELL, writer.shutdown()).await;
+    let _ = tokio::time::timeout(CLOSE_TIMEOUT, writer.shutdown()).await;
 }
 
 /// Takes the answer for the head of the queue, and the answers behind it that are there already.
@@ -185,12 +186,12 @@ async fn memory(wait: &mut Option<MemoryWait>) -> Granted {
 }
 
 /// What the request at the head of the queue waits for. Safe to drop and to ask again.
-async fn answer_for_head(queue: &mut VecDeque<Waiting>) -> Answer {
+async fn answer_for_head(queue: &mut VecDeque<QueuedRequest>) -> Answer {
     match queue.front_mut().map(|waiting| &mut waiting.state) {
         Some(Stage::Decided { pending, .. }) => Answer::Decided(pending.await),
-        Some(Stage::Synced { pending, .. } | Stage::Barred { pending, .. }) => Answer::Synced(pending.await),
+        Some(Stage::Synced { pending, .. } | Stage::AfterBarrier { pending, .. }) => Answer::Synced(pending.await),
         Some(Stage::Reconfigured { pending }) => Answer::Reconfigured(pending.await),
-        Some(Stage::Read(_) | Stage::Told { .. } | Stage::Unsent { .. }) | None => std::future::pending().await,
+        Some(Stage::Read(_) | Stage::CodeOnly { .. } | Stage::Unsent { .. }) | None => std::future::pending().await,
     }
 }
 

@@ -1,4 +1,4 @@
-//! What a connection has counted since it last updated the shared counters. It updates them once for a batch of requests, and always
+//! Local counters of a connection. It updates the shared ones once for a batch of requests, and always
 //! before their answers leave. Nothing is decided by it.
 
 use std::mem::take;
@@ -6,13 +6,13 @@ use std::sync::atomic::Ordering;
 
 use tokio::time::Instant;
 
-use super::front::{Front, Guest};
-use super::tally::Series;
+use super::shared::{ClientInfo, Shared};
+use super::stats::Series;
 use crate::wire::RequestHeader;
 
 /// The summary in which the latency of a request counts.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Summarized {
+pub(super) enum LatencyKind {
     Update,
     Read,
     Nowhere,
@@ -21,7 +21,7 @@ pub(super) enum Summarized {
 /// Answered requests of one kind that arrived together.
 struct Answered {
     since: Instant,
-    kind: Summarized,
+    kind: LatencyKind,
     count: u64,
 }
 
@@ -52,7 +52,7 @@ impl Counts {
     }
 
     /// Counts the answer to a request that arrived then.
-    pub(super) fn answered(&mut self, since: Instant, kind: Summarized) {
+    pub(super) fn answered(&mut self, since: Instant, kind: LatencyKind) {
         match self.answered.last_mut() {
             Some(last) if last.since == since && last.kind == kind => last.count += 1,
             _ => self.answered.push(Answered { since, kind, count: 1 }),
@@ -64,25 +64,25 @@ impl Counts {
     }
 
     /// Updates the shared counters, and begins the next batch. So many requests are `queued`.
-    pub(super) fn publish(&mut self, front: &Front, guest: &Guest, queued: usize) {
-        let counters = &front.counters;
+    pub(super) fn publish(&mut self, shared: &Shared, client_info: &ClientInfo, queued: usize) {
+        let counters = &shared.counters;
         self.arrival = None;
         if self.received > 0 {
-            counters.tally.received.fetch_add(self.received, Ordering::Relaxed);
-            guest.tally.received.fetch_add(take(&mut self.received), Ordering::Relaxed);
+            counters.stats.received.fetch_add(self.received, Ordering::Relaxed);
+            client_info.stats.received.fetch_add(take(&mut self.received), Ordering::Relaxed);
             counters.received_bytes.fetch_add(take(&mut self.received_bytes), Ordering::Relaxed);
         }
         if let Some(RequestHeader { xid, opcode }) = self.last_request.take() {
-            guest.last_xid.store(xid.into(), Ordering::Relaxed);
-            guest.last_opcode.store(opcode.into(), Ordering::Relaxed);
+            client_info.last_xid.store(xid.into(), Ordering::Relaxed);
+            client_info.last_opcode.store(opcode.into(), Ordering::Relaxed);
         }
         if queued != self.queued {
             counters.outstanding.fetch_add(queued as i64 - self.queued as i64, Ordering::Relaxed);
-            guest.queued.store(queued as u64, Ordering::Relaxed);
+            client_info.queued.store(queued as u64, Ordering::Relaxed);
             self.queued = queued;
         }
         if let Some(zxid) = self.last_zxid.take() {
-            guest.tally.last_zxid.store(zxid, Ordering::Relaxed);
+            client_info.stats.last_zxid.store(zxid, Ordering::Relaxed);
         }
         if self.sent.count == 0 && self.answered.is_empty() {
             return;
@@ -90,30 +90,30 @@ impl Counts {
         let now = Instant::now();
         if self.sent.count > 0 {
             let sizes = take(&mut self.sent);
-            counters.tally.sent(&sizes);
-            guest.tally.sent(&sizes);
+            counters.stats.sent(&sizes);
+            client_info.stats.sent(&sizes);
             counters.sent_bytes.fetch_add(sizes.sum, Ordering::Relaxed);
-            let up = now.into_std().saturating_duration_since(front.started);
-            guest.last_answer.store(saturated(up.as_millis()), Ordering::Relaxed);
+            let up = now.into_std().saturating_duration_since(shared.started);
+            client_info.last_answer.store(saturated(up.as_millis()), Ordering::Relaxed);
         }
         if !self.answered.is_empty() {
-            let latencies = self.take_latencies(front, now);
-            counters.tally.answered(&latencies);
-            guest.tally.answered(&latencies);
+            let latencies = self.take_latencies(shared, now);
+            counters.stats.answered(&latencies);
+            client_info.stats.answered(&latencies);
         }
     }
 
     /// Notes the latencies in the summaries, and gives them in milliseconds.
-    fn take_latencies(&mut self, front: &Front, now: Instant) -> Series {
+    fn take_latencies(&mut self, shared: &Shared, now: Instant) -> Series {
         let mut latencies = Series::default();
-        let mut waits = front.counters.waits();
+        let mut waits = shared.counters.waits();
         for Answered { since, kind, count } in self.answered.drain(..) {
             let latency = now.saturating_duration_since(since);
             latencies.add(saturated(latency.as_millis()), count);
             let histogram = match kind {
-                Summarized::Update => &mut waits.updates,
-                Summarized::Read => &mut waits.reads,
-                Summarized::Nowhere => continue,
+                LatencyKind::Update => &mut waits.updates,
+                LatencyKind::Read => &mut waits.reads,
+                LatencyKind::Nowhere => continue,
             };
             let nanoseconds = saturated(latency.as_nanos());
             for _ in 0..count {

@@ -1,11 +1,11 @@
-//! How long a connection has been held up, by its client or by the budget of memory. It reads no clock: each check counts as one
+//! Stall times of a connection, caused by its client or by the memory budget. It reads no clock: each check counts as one
 //! interval, so a pause of the member counts against no client.
 
 use std::time::Duration;
 
 /// What holds a connection up at the moment of a check.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Holdups {
+pub(super) struct Stalls {
     /// The client has not read all of its output.
     pub(super) output: bool,
     /// The member waits for the rest of a request.
@@ -26,15 +26,15 @@ impl Delays {
     /// Counts one interval. Says why the connection ends, if a holdup has lasted for its limit.
     pub(super) fn check(
         &mut self,
-        holdups: Holdups,
+        stalls: Stalls,
         interval: Duration,
         client_limit: Duration,
         memory_limit: Duration,
     ) -> Option<&'static str> {
         let all = [
-            (holdups.output, &mut self.output, client_limit, "the client does not read its responses"),
-            (holdups.request, &mut self.request, client_limit, "the client sent only a part of a request"),
-            (holdups.memory, &mut self.memory, memory_limit, "limits.client_memory_bytes stays used up"),
+            (stalls.output, &mut self.output, client_limit, "the client does not read its responses"),
+            (stalls.request, &mut self.request, client_limit, "the client sent only a part of a request"),
+            (stalls.memory, &mut self.memory, memory_limit, "limits.client_memory_bytes stays used up"),
         ];
         all.into_iter().find_map(|(is_held_up, delay, limit, reason)| {
             *delay += if is_held_up { interval } else { Duration::ZERO };

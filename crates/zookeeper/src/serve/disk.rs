@@ -1,8 +1,8 @@
-//! What a member's data folder takes on the disk, for reports.
+//! Disk usage of a member's data folder, for reports.
 
 use std::path::Path;
 
-use super::front::Front;
+use super::shared::Shared;
 
 /// Bytes of the two parts of a data folder. The real server calls the first one its data and the second one its log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -12,8 +12,8 @@ pub(super) struct Sizes {
 }
 
 /// How large the files are now. What cannot be read counts nothing.
-pub(super) fn sizes(front: &Front) -> Sizes {
-    let folder = Path::new(&front.options.data_folder);
+pub(super) fn sizes(shared: &Shared) -> Sizes {
+    let folder = Path::new(&shared.options.data_folder);
     Sizes { snapshots: bytes_in(&folder.join("snapshots")), log: bytes_in(&folder.join("log")) }
 }
 

@@ -1,4 +1,4 @@
-//! How long things take on this member, in the summaries that the real server keeps of them: alerts and dashboards go by
+//! Latency summaries of this member, as the real server keeps them: alerts and dashboards go by
 //! their names. Only for people to read; nothing is decided by it.
 
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use node::Histogram;
 use tokio::time::Instant;
 
-use super::front::Front;
+use super::shared::Shared;
 
 /// How many sizes of times are told apart here.
 const SIZES: u32 = 20;
@@ -60,38 +60,38 @@ impl Summary {
 
 /// All that is measured here: how long this member was without a leader each time it found one, syncs of the log, snapshots
 /// that it wrote, and clients' requests from their arrival on.
-pub(super) fn summaries(front: &Front) -> [Summary; 5] {
-    let counters = &front.counters;
+pub(super) fn summaries(shared: &Shared) -> [Summary; 5] {
+    let counters = &shared.counters;
     let waits = *counters.waits();
     [
         Summary { name: "election_time", histogram: counters.elections.read() },
-        Summary { name: "fsynctime", histogram: front.handle.log_writes() },
-        Summary { name: "snapshottime", histogram: front.handle.snapshot_writes() },
+        Summary { name: "fsynctime", histogram: shared.handle.log_writes() },
+        Summary { name: "snapshottime", histogram: shared.handle.snapshot_writes() },
         Summary { name: "readlatency", histogram: waits.reads },
         Summary { name: "updatelatency", histogram: waits.updates },
     ]
 }
 
 /// Notes the elections that this member sees, for as long as it runs.
-pub(super) async fn note_elections(front: &Front) {
-    let mut standing = front.handle.status_changes();
+pub(super) async fn note_elections(shared: &Shared) {
+    let mut status_changes = shared.handle.status_changes();
     let mut present = None;
     let mut lost_at = Instant::now();
     loop {
         let leader = {
-            let status = standing.borrow_and_update();
+            let status = status_changes.borrow_and_update();
             status.leader.map(|leader| (status.term, leader))
         };
         if leader != present {
             match (present, leader) {
                 (_, None) => lost_at = Instant::now(),
-                (None, Some(_)) => front.counters.elections.note(lost_at.elapsed()),
+                (None, Some(_)) => shared.counters.elections.note(lost_at.elapsed()),
                 // It all happened between two looks.
-                (Some(_), Some(_)) => front.counters.elections.note(Duration::ZERO),
+                (Some(_), Some(_)) => shared.counters.elections.note(Duration::ZERO),
             }
             present = leader;
         }
-        if standing.changed().await.is_err() {
+        if status_changes.changed().await.is_err() {
             // The member has stopped, so this task waits for the end of the process.
             return std::future::pending().await;
         }

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use node::Delivery;
 
 use super::client::{Client, SESSION_TOKEN};
-use crate::watch::{Audience, Order};
+use crate::watch::{AclFilter, SubscriptionChange};
 use crate::wire::{Event, write_event};
 
 /// Bytes of an event beside its path.
@@ -40,10 +40,10 @@ impl Client {
         };
         for (_, change) in changes.iter().filter(|(token, _)| *token == SESSION_TOKEN) {
             match &change.after {
-                // The answer to the client's own farewell closes the connection, once it is on its way.
+                // The answer to the client's own closeSession closes the connection, once it is on its way.
                 None if self.is_leaving() => {}
                 None => self.close("its session ended"),
-                Some(row) if row.modified() != self.hold.revision => self.close("its session moved"),
+                Some(row) if row.modified() != self.binding.revision => self.close("its session moved"),
                 Some(_) => {}
             }
         }
@@ -51,7 +51,7 @@ impl Client {
         if !outcome.events.is_empty() && !self.has_lost_events {
             self.tell(*revision, &outcome.events);
         }
-        self.carry_out(outcome.orders);
+        self.update_subscriptions(outcome.subscriptions);
     }
 
     fn tell(&mut self, revision: u64, events: &[Event]) {
@@ -59,13 +59,13 @@ impl Client {
         if bytes > EVENT_BYTES_OVER_BUDGET && !self.output.try_cover(self.stream.handle.share(), bytes) {
             return self.lose_events("no room for its events in limits.client_memory_bytes");
         }
-        let view = self.front.handle.view();
-        let audience = Audience::new(&view, revision);
+        let view = self.shared.handle.view();
+        let acl_filter = AclFilter::new(&view, revision);
         for event in events {
-            match audience
+            match acl_filter
                 .as_ref()
                 .map_err(|&forgotten| forgotten)
-                .and_then(|all| all.may_hear(event, &self.identities))
+                .and_then(|all| all.is_readable(event, &self.identities))
             {
                 Ok(true) => {
                     write_event(&mut self.out, event);
@@ -78,13 +78,13 @@ impl Client {
     }
 
     /// Tells the mailbox.
-    pub(super) fn carry_out(&mut self, orders: Vec<Order>) {
-        for order in orders {
-            match order {
-                Order::Watch { token, table, interest } => {
+    pub(super) fn update_subscriptions(&mut self, subscriptions: Vec<SubscriptionChange>) {
+        for subscription in subscriptions {
+            match subscription {
+                SubscriptionChange::Watch { token, table, interest } => {
                     self.mailbox.watch(table, interest, token);
                 }
-                Order::Unwatch { token } => self.mailbox.unwatch(token),
+                SubscriptionChange::Unwatch { token } => self.mailbox.unwatch(token),
             }
         }
         let present = {
@@ -96,7 +96,7 @@ impl Client {
 
     pub(super) fn count_watches(&mut self, (paths, bytes): (usize, usize)) {
         let (paths_before, bytes_before) = std::mem::replace(&mut self.counted_watches, (paths, bytes));
-        self.front.counters.watches.fetch_add(paths as i64 - paths_before as i64, Ordering::Relaxed);
+        self.shared.counters.watches.fetch_add(paths as i64 - paths_before as i64, Ordering::Relaxed);
         self.watch_account.change(bytes_before, bytes);
     }
 

@@ -7,14 +7,14 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 
 use super::client::Client;
-use super::delays::Holdups;
-use super::long_list::Rest;
+use super::delays::Stalls;
+use super::long_list::UnsentResponse;
 use super::memory::Granted;
-use crate::watch::Mark;
+use crate::watch::WatchType;
 use crate::wire::{FrameError, Frames, Identity};
 
 /// Bytes that are read from a client even while no request of it may be taken: its pings stand among them, and every
-/// byte is a sign of life.
+/// byte is a heartbeat.
 const READ_AHEAD_BYTES: usize = 64 * 1024;
 
 /// Bytes of watches that a connection may have, however many the others have.
@@ -37,7 +37,7 @@ impl Client {
                 Ok(true) => {}
                 Ok(false) => break,
                 Err(error) => {
-                    info!(session = %self.hold.session, %error, "closing a connection");
+                    info!(session = %self.binding.session, %error, "closing a connection");
                     self.close("invalid frame");
                 }
             }
@@ -80,7 +80,7 @@ impl Client {
         self.memory_wait = None;
         self.delays.memory = Duration::ZERO;
         match granted {
-            Granted::Request(charge, large_read) => self.requests.grant(charge, large_read),
+            Granted::Command(charge, large_read) => self.requests.grant(charge, large_read),
             Granted::Answer(room) => self.room = Some(room),
         }
     }
@@ -90,11 +90,11 @@ impl Client {
         self.out.advance(bytes);
         self.output.sent(bytes, &mut self.out);
         // An answer that holds memory has one deadline for all of its bytes.
-        if !matches!(self.rest, Some(Rest::Whole { .. })) {
+        if !matches!(self.rest, Some(UnsentResponse::Whole { .. })) {
             self.delays.output = Duration::ZERO;
         }
         if !is_reading {
-            self.beat();
+            self.note_heartbeat();
         }
     }
 
@@ -102,39 +102,39 @@ impl Client {
     pub(super) fn next_check(&mut self, frames: &Frames) -> Option<Instant> {
         if self.check_at.is_none() && (!self.out.is_empty() || !frames.buffer.is_empty() || self.memory_wait.is_some())
         {
-            self.check_at = Some(Instant::now() + self.pulse.pause());
+            self.check_at = Some(Instant::now() + self.heartbeat.pause());
         }
-        self.check_at.into_iter().chain(self.pulse.due()).min()
+        self.check_at.into_iter().chain(self.heartbeat.due()).min()
     }
 
     /// Keeps the session alive while the member holds the connection up, and ends a connection that is held up for too long.
     pub(super) fn check(&mut self, frames: &mut Frames) {
-        self.pass_pulse();
+        self.forward_heartbeat();
         if self.check_at.take_if(|at| *at <= Instant::now()).is_none() || self.closing.is_some() {
             return;
         }
         let is_reading = self.reads_on(frames);
-        let holdups = Holdups {
+        let stalls = Stalls {
             output: !self.out.is_empty(),
             request: is_reading && frames.is_partial(),
             memory: self.memory_wait.is_some(),
         };
-        let options = &self.front.options;
-        let client_limit = self.pulse.timeout().max(options.handshake_timeout);
+        let options = &self.shared.options;
+        let client_limit = self.heartbeat.timeout().max(options.handshake_timeout);
         // Longer than other connections can hold memory.
         let memory_limit = 2 * options.client_deadline_max();
-        if let Some(reason) = self.delays.check(holdups, self.pulse.pause(), client_limit, memory_limit) {
-            info!(session = %self.hold.session, peer = %self.guest().peer, "connection closed: {reason}");
+        if let Some(reason) = self.delays.check(stalls, self.heartbeat.pause(), client_limit, memory_limit) {
+            info!(session = %self.binding.session, peer = %self.client_info().peer, "connection closed: {reason}");
             return self.close(reason);
         }
-        if holdups.output {
+        if stalls.output {
             return;
         }
         if !is_reading {
             // Its pings may wait in the socket.
-            self.beat();
+            self.note_heartbeat();
         }
-        if self.is_known_enough() {
+        if self.has_required_identity() {
             let has_begun = self.requests.next.is_some() || (self.memory_wait.is_some() && self.queued_reads == 0);
             for ping in frames.take_pings(has_begun) {
                 self.receive(ping);
@@ -146,25 +146,28 @@ impl Client {
     pub(super) async fn keep_alive_during<T>(&mut self, work: impl Future<Output = T>) -> T {
         let mut work = std::pin::pin!(work);
         loop {
-            match tokio::time::timeout(self.pulse.pause(), &mut work).await {
+            match tokio::time::timeout(self.heartbeat.pause(), &mut work).await {
                 Ok(result) => return result,
-                Err(_) => self.beat(),
+                Err(_) => self.note_heartbeat(),
             }
         }
     }
 
     /// Whether `zookeeper.watch_bytes` has room for these watches.
-    pub(super) fn has_room_for<'p>(&mut self, watches: impl IntoIterator<Item = (&'p str, Mark)>) -> bool {
+    pub(super) fn has_room_for<'p>(&mut self, watches: impl IntoIterator<Item = (&'p str, WatchType)>) -> bool {
         let (own, more) = {
             let present = self.watches();
-            (present.bytes(), watches.into_iter().map(|(path, mark)| present.growth(path, mark)).sum::<usize>())
+            (
+                present.bytes(),
+                watches.into_iter().map(|(path, watch_type)| present.growth(path, watch_type)).sum::<usize>(),
+            )
         };
-        let limit = self.front.options.watch_bytes;
+        let limit = self.shared.options.watch_bytes;
         let left = self.watch_account.left(limit).saturating_sub(more);
         let fits = more == 0 || own + more <= WATCH_BYTES_MIN.max(left.saturating_mul(WATCH_BYTES_PER_BYTE_LEFT));
         if !fits && !std::mem::replace(&mut self.was_refused_watch, true) {
             warn!(
-                session = %self.hold.session, peer = %self.guest().peer,
+                session = %self.binding.session, peer = %self.client_info().peer,
                 "watch refused: the watches of this connection take {own} bytes and {left} are left for its address, zookeeper.watch_bytes = {limit}. \
                  Set fewer watches, or raise the limit"
             );

@@ -9,17 +9,19 @@ use state::LeaseId;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tracing::{debug, info, warn};
 
-use super::front::Front;
+use super::shared::Shared;
 use super::words;
-use crate::prepare::{Attached, Decision, Hold, PROTOCOL, Request};
+use crate::command::{AttachedSession, Command, CommandReply, SessionBinding};
+use crate::error::Code;
+use crate::prepare::PROTOCOL;
 use crate::tables;
-use crate::wire::{Code, ConnectRequest, ConnectResponse, Frames, Reader, write_connect};
+use crate::wire::{ConnectRequest, ConnectResponse, Frames, Reader, write_connect};
 
 /// The most that is read for a first request. Clients send about 50 bytes.
 const FIRST_REQUEST_BYTES_MAX: usize = 64 * 1024;
 
 /// What a connection turns out to be.
-pub(super) enum Greeting {
+pub(super) enum FirstRequest {
     /// Somebody asks for a report and nothing else; with what may follow the word.
     Word([u8; 4], u64),
     /// A client.
@@ -29,29 +31,29 @@ pub(super) enum Greeting {
 }
 
 /// Reads until it is clear what the connection is.
-pub(super) async fn greet(reader: &mut (impl AsyncRead + Unpin), frames: &mut Frames) -> Greeting {
+pub(super) async fn read_first_request(reader: &mut (impl AsyncRead + Unpin), frames: &mut Frames) -> FirstRequest {
     loop {
         if let Some(word) = frames.word().filter(|word| words::is_word(*word)) {
             let argument = frames.buffer.get(4..12).and_then(|bytes| bytes.try_into().ok()).map(u64::from_be_bytes);
             if word != words::SET_MASK || argument.is_some() {
-                return Greeting::Word(word, argument.unwrap_or(0));
+                return FirstRequest::Word(word, argument.unwrap_or(0));
             }
         } else {
             match frames.next() {
-                Ok(Some(frame)) => return Greeting::Connect(frame),
+                Ok(Some(frame)) => return FirstRequest::Connect(frame),
                 Ok(None) if frames.buffer.len() < FIRST_REQUEST_BYTES_MAX => {}
                 Ok(None) => {
                     warn!("invalid first request: more than {FIRST_REQUEST_BYTES_MAX} bytes");
-                    return Greeting::Nothing;
+                    return FirstRequest::Nothing;
                 }
                 Err(error) => {
                     warn!(%error, "invalid first request");
-                    return Greeting::Nothing;
+                    return FirstRequest::Nothing;
                 }
             }
         }
         match reader.read_buf(&mut frames.buffer).await {
-            Ok(0) | Err(_) => return Greeting::Nothing,
+            Ok(0) | Err(_) => return FirstRequest::Nothing,
             Ok(_) => {}
         }
     }
@@ -65,8 +67,8 @@ pub(super) struct Stream {
 }
 
 impl Stream {
-    fn new(front: &Front) -> Stream {
-        Stream { handle: front.handle.connection(PROTOCOL), id: front.handle.stream() }
+    fn new(shared: &Shared) -> Stream {
+        Stream { handle: shared.handle.connection(PROTOCOL), id: shared.handle.stream() }
     }
 }
 
@@ -78,7 +80,7 @@ impl Drop for Stream {
 
 /// A connection that got hold of a session.
 pub(super) struct Established {
-    pub(super) attached: Attached,
+    pub(super) attached: AttachedSession,
     pub(super) stream: Stream,
     /// The newest transaction the client can have heard of.
     pub(super) zxid: i64,
@@ -88,7 +90,7 @@ pub(super) struct Established {
 
 /// Asks for the session that a client wants, and appends the answer to `out`. `None`: the connection is over, once
 /// the answer, if there is one, is written.
-pub(super) async fn establish(front: &Arc<Front>, frame: &[u8], out: &mut BytesMut) -> Option<Established> {
+pub(super) async fn establish(shared: &Arc<Shared>, frame: &[u8], out: &mut BytesMut) -> Option<Established> {
     let request = match ConnectRequest::read(&mut Reader::new(frame)) {
         Ok(request) => request,
         Err(error) => {
@@ -96,24 +98,25 @@ pub(super) async fn establish(front: &Arc<Front>, frame: &[u8], out: &mut BytesM
             return None;
         }
     };
-    if front.is_read_only() {
-        return establish_read_only(front, &request, out);
+    if shared.is_read_only() {
+        return establish_read_only(shared, &request, out);
     }
-    if !catch_up(front, request.last_zxid_seen).await {
+    if !catch_up(shared, request.last_zxid_seen).await {
         return None;
     }
-    let stream = Stream::new(front);
-    match ask(front, &stream, &request).await {
+    let stream = Stream::new(shared);
+    match ask(shared, &stream, &request).await {
         Ok(decision) if decision.code == Code::Ok.number() => {
-            let attached = Attached::decode(&decision.body).expect("the leader answers with what it was asked for");
+            let attached =
+                AttachedSession::decode(&decision.body).expect("the leader answers with what it was asked for");
             if request.session == 0 {
-                front.write_first_members_down().await;
+                shared.initialize_config_node().await;
             } else {
-                front.counters.resumed.fetch_add(1, Ordering::Relaxed);
+                shared.counters.resumed.fetch_add(1, Ordering::Relaxed);
             }
             let password = attached.password;
             let timeout_milliseconds = attached.timeout_milliseconds.cast_signed();
-            let session = attached.hold.session.0;
+            let session = attached.binding.session.0;
             let response = ConnectResponse { timeout_milliseconds, session, password, read_only: false };
             write_connect(out, &response, request.read_only.is_some());
             Some(Established { attached, stream, zxid: decision.zxid, is_read_only: false })
@@ -132,8 +135,8 @@ pub(super) async fn establish(front: &Arc<Front>, frame: &[u8], out: &mut BytesM
 
 /// Without a leader: a session that only this member knows, for a client that allows it. A session that the ensemble
 /// knows is not served, since nobody here could keep it alive.
-fn establish_read_only(front: &Arc<Front>, request: &ConnectRequest, out: &mut BytesMut) -> Option<Established> {
-    let view = front.handle.view();
+fn establish_read_only(shared: &Arc<Shared>, request: &ConnectRequest, out: &mut BytesMut) -> Option<Established> {
+    let view = shared.handle.view();
     let zxid = tables::zxid(view.revision());
     if request.read_only != Some(true) {
         info!("client refused: no leader, and the client does not accept a read-only server");
@@ -152,40 +155,40 @@ fn establish_read_only(front: &Arc<Front>, request: &ConnectRequest, out: &mut B
         write_connect(out, &ConnectResponse { read_only: true, ..ConnectResponse::default() }, true);
         return None;
     }
-    let hold = Hold { session: front.draw_session(), revision: view.revision() };
-    let timeout_milliseconds = front.options.negotiate(request.timeout_milliseconds);
-    let attached = Attached { hold, timeout_milliseconds, password: front.draw_password() };
+    let binding = SessionBinding { session: shared.random_session_id(), revision: view.revision() };
+    let timeout_milliseconds = shared.options.negotiate(request.timeout_milliseconds);
+    let attached = AttachedSession { binding, timeout_milliseconds, password: shared.random_password() };
     let response = ConnectResponse {
         timeout_milliseconds: timeout_milliseconds.cast_signed(),
-        session: hold.session.0,
+        session: binding.session.0,
         password: attached.password,
         read_only: true,
     };
     write_connect(out, &response, true);
-    let stream = Stream::new(front);
+    let stream = Stream::new(shared);
     Some(Established { attached, stream, zxid, is_read_only: true })
 }
 
-async fn ask(front: &Front, stream: &Stream, connect: &ConnectRequest) -> Result<Decision, Failure> {
-    let timeout_milliseconds = front.options.negotiate(connect.timeout_milliseconds);
+async fn ask(shared: &Shared, stream: &Stream, connect: &ConnectRequest) -> Result<CommandReply, Failure> {
+    let timeout_milliseconds = shared.options.negotiate(connect.timeout_milliseconds);
     let request = match (connect.session, connect.password) {
-        (0, _) => Request::Open { timeout_milliseconds, password: front.draw_password() },
-        (session, Some(password)) => Request::Resume { session: LeaseId(session), timeout_milliseconds, password },
+        (0, _) => Command::Open { timeout_milliseconds, password: shared.random_password() },
+        (session, Some(password)) => Command::Resume { session: LeaseId(session), timeout_milliseconds, password },
         // A password of the wrong length is not worth asking the leader.
-        (_, None) => return Ok(Decision::refused(Code::SessionExpired, 0)),
+        (_, None) => return Ok(CommandReply::refused(Code::SessionExpired, 0)),
     };
     let reply = stream.handle.submit(PROTOCOL, stream.id, request.encode()).await?;
-    Ok(Decision::decode(&reply.bytes).expect("the leader answers with a decision"))
+    Ok(CommandReply::decode(&reply.bytes).expect("the leader answers with a decision"))
 }
 
 /// Makes sure that this member is not behind what the client saw elsewhere. Where the real server refuses at once,
 /// a member here first asks the leader how far it must be; only a client from another world is ahead of that.
-async fn catch_up(front: &Front, zxid: i64) -> bool {
+async fn catch_up(shared: &Shared, zxid: i64) -> bool {
     let is_behind = |revision: u64| i64::try_from(revision).is_ok_and(|revision| revision < zxid);
-    if !is_behind(front.handle.view().revision()) {
+    if !is_behind(shared.handle.view().revision()) {
         return true;
     }
-    match front.handle.barrier().await {
+    match shared.handle.barrier().await {
         Ok(view) if is_behind(view.revision()) => {
             info!(
                 "client refused: its last zxid {zxid:#x} is newer than {:#x}. After a migration, restart the client",
@@ -202,11 +205,11 @@ async fn catch_up(front: &Front, zxid: i64) -> bool {
 }
 
 /// Whether the session is still held by this connection; watches for the end of that.
-pub(super) fn keep_hold(front: &Front, mailbox: &Mailbox, attached: &Attached, token: u64) -> bool {
-    let key = tables::session_key(attached.hold.session);
+pub(super) fn watch_binding(shared: &Shared, mailbox: &Mailbox, attached: &AttachedSession, token: u64) -> bool {
+    let key = tables::session_key(attached.binding.session);
     let interest = node::Interest::Exact(Bytes::copy_from_slice(&key));
     mailbox.watch(tables::SESSIONS, interest, token);
-    let view = front.handle.view();
-    let present = tables::Tree(&view.state).session(attached.hold.session);
-    present.is_some_and(|(_, revision)| revision == attached.hold.revision)
+    let view = shared.handle.view();
+    let present = tables::Tree(&view.state).session(attached.binding.session);
+    present.is_some_and(|(_, revision)| revision == attached.binding.revision)
 }

@@ -9,24 +9,27 @@ use node::Charge;
 use state::{OverBudget, Work};
 use tokio::sync::OwnedMutexGuard;
 
-use super::front::Front;
+use super::shared::Shared;
 
 /// The right to do large work.
-pub(super) struct Turn {
+pub(super) struct LargeWorkPermit {
     _only: OwnedMutexGuard<()>,
     _room: Charge,
 }
 
-impl Turn {
+impl LargeWorkPermit {
     /// Waits for the work of other connections, and for one connection's share of the memory.
-    pub(super) async fn wait(front: &Front) -> Turn {
-        let only = front.large_work.clone().lock_owned().await;
-        let share = front.handle.share();
-        Turn { _only: only, _room: share.reserve(share.limit()).await }
+    pub(super) async fn wait(shared: &Shared) -> LargeWorkPermit {
+        let only = shared.large_work.clone().lock_owned().await;
+        let share = shared.handle.share();
+        LargeWorkPermit { _only: only, _room: share.reserve(share.limit()).await }
     }
 
     /// Does the work on another thread, which keeps the turn even if the caller leaves. `None` if it panics.
-    pub(super) async fn run<T: Send + 'static>(self, work: impl FnOnce() -> T + Send + 'static) -> Option<(T, Turn)> {
+    pub(super) async fn run<T: Send + 'static>(
+        self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Option<(T, LargeWorkPermit)> {
         tokio::task::spawn_blocking(move || (work(), self)).await.ok()
     }
 }
@@ -42,9 +45,9 @@ pub(super) fn within<T>(cost: u64, read: impl FnOnce() -> T) -> Option<T> {
 
 /// Makes a report, in a turn if it `is_large`. Its bytes are charged until they are dropped. `None` if making it panics.
 pub(super) async fn report(
-    front: &Arc<Front>,
+    shared: &Arc<Shared>,
     is_large: bool,
-    make: impl FnOnce(&Front) -> String + Send + 'static,
+    make: impl FnOnce(&Shared) -> String + Send + 'static,
 ) -> Option<Bytes> {
     struct Report {
         text: String,
@@ -56,12 +59,12 @@ pub(super) async fn report(
         }
     }
     let (text, _turn) = if is_large {
-        let shared = front.clone();
-        let (text, turn) = Turn::wait(front).await.run(move || make(&shared)).await?;
+        let owned = shared.clone();
+        let (text, turn) = LargeWorkPermit::wait(shared).await.run(move || make(&owned)).await?;
         (text, Some(turn))
     } else {
-        (make(front), None)
+        (make(shared), None)
     };
-    let charge = front.handle.memory().share(crate::prepare::PROTOCOL).charge(text.len());
+    let charge = shared.handle.memory().share(crate::prepare::PROTOCOL).charge(text.len());
     Some(Bytes::from_owner(Report { text, _charge: charge }))
 }

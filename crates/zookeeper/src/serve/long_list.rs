@@ -10,14 +10,13 @@ use node::{Charge, View};
 
 use super::client::{Client, READ_OUTPUT_BYTES};
 use super::memory::UNCHARGED_BYTES;
-use crate::path;
-use crate::tables::NODES;
+use crate::tables::{NODES, path};
 
 /// Bytes of keys that are read in one go, and a little more.
 const PIECE_BYTES: usize = 256 * 1024;
 
 /// The rest of an answer that has begun.
-pub(super) enum Rest {
+pub(super) enum UnsentResponse {
     List(LongList),
     /// An answer that was built whole, with its memory.
     Whole {
@@ -102,8 +101,8 @@ impl Client {
         }
         let is_unfinished = match &mut self.rest {
             None => return,
-            Some(Rest::List(list)) => list.write(&mut self.out),
-            Some(Rest::Whole { bytes, .. }) => {
+            Some(UnsentResponse::List(list)) => list.write(&mut self.out),
+            Some(UnsentResponse::Whole { bytes, .. }) => {
                 self.out.put_slice(&bytes.split_to(bytes.len().min(UNCHARGED_BYTES - self.out.len())));
                 !bytes.is_empty()
             }

@@ -1,4 +1,4 @@
-//! What a connection charges to `limits.client_memory_bytes`: its requests from their first bytes to their answers, and its output.
+//! Charges of a connection to `limits.client_memory_bytes`: its requests from their first bytes to their answers, and its output.
 //!
 //! The first 128 KiB of requests and of output are a fixed cost of the connection, like its socket buffers. So pings and ordinary
 //! requests never wait for memory, and take no lock for it.
@@ -14,13 +14,13 @@ use bytes::BytesMut;
 use node::{Charge, Share};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::large::Turn;
+use super::large::LargeWorkPermit;
 use crate::wire::{FrameHead, OpCode};
 
 /// Bytes of requests, and bytes of output, that are not charged.
 pub(super) const UNCHARGED_BYTES: usize = 128 * 1024;
 
-/// Bytes of a read beyond which it is decoded in a [`Turn`]. Decoding many tiny reads takes twenty times their bytes.
+/// Bytes of a read beyond which it is decoded in a [`LargeWorkPermit`]. Decoding many tiny reads takes twenty times their bytes.
 pub(super) const SMALL_READ_BYTES: usize = 32 * 1024;
 
 /// What a request takes beside its bytes: its places in the queues of the connection and the member, and a small reply.
@@ -32,15 +32,15 @@ const MULTI_REPLY_FACTOR: usize = 4;
 /// Memory that a connection waited for.
 pub(super) enum Granted {
     /// For the next request.
-    Request(Charge, Option<OwnedSemaphorePermit>),
+    Command(Charge, Option<OwnedSemaphorePermit>),
     /// For the answer to the read at the head of the queue.
-    Answer(Room),
+    Answer(ResponseMemory),
 }
 
 /// What a read may use for its answer.
-pub(super) enum Room {
+pub(super) enum ResponseMemory {
     Bytes(Charge),
-    Turn(Turn),
+    LargeWorkPermit(LargeWorkPermit),
 }
 
 /// A wait for memory.
@@ -58,7 +58,7 @@ pub(super) enum Admission {
 /// What the requests of all connections hold.
 pub(super) struct AllRequests {
     bytes: AtomicUsize,
-    /// Bytes for large reads. They wait for a [`Turn`], so they must leave the memory that a turn needs.
+    /// Bytes for large reads. They wait for a [`LargeWorkPermit`], so they must leave the memory that a turn needs.
     large_reads: Arc<Semaphore>,
     large_read_bytes: u32,
 }
@@ -138,7 +138,7 @@ impl Requests {
             let permits = u32::try_from(bytes).unwrap_or(u32::MAX).min(all.large_read_bytes);
             let large_read =
                 if is_large_read { all.large_reads.clone().acquire_many_owned(permits).await.ok() } else { None };
-            Granted::Request(share.reserve(bytes).await, large_read)
+            Granted::Command(share.reserve(bytes).await, large_read)
         }))
     }
 

@@ -4,6 +4,7 @@
 //! by the committed state, what an event is by the connection's watches.
 
 mod answers;
+mod authentication;
 mod client;
 mod commands;
 mod connection;
@@ -13,23 +14,22 @@ mod disk;
 mod durations;
 mod events;
 mod flow;
-mod front;
 mod handshake;
+mod heartbeat;
 mod large;
 mod long_list;
+mod member_status;
 mod memory;
 mod monitor;
 mod plain;
-mod proof;
-mod pulse;
 mod query;
 mod reading;
 mod reconfigure;
-mod rewatch;
-mod standing;
+mod shared;
+mod stats;
 mod sweep;
-mod tally;
 mod watch_memory;
+mod watch_requests;
 mod words;
 
 use std::net::SocketAddr;
@@ -43,9 +43,9 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tracing::warn;
 
-use crate::members::PROTOCOL_NAME;
-use crate::options::ZooKeeperOptions;
-use front::Front;
+use crate::settings::ZooKeeperOptions;
+use crate::tables::members::PROTOCOL_NAME;
+use shared::Shared;
 
 pub use commands::Reports;
 pub use words::WORDS;
@@ -54,7 +54,7 @@ pub(crate) use words::{AUTO, WORD_CHOICES};
 /// The front end of one member, before it serves and while it does.
 #[derive(Clone)]
 pub struct ZooKeeperService {
-    front: Arc<Front>,
+    shared: Arc<Shared>,
 }
 
 /// Serves ZooKeeper clients on one port until told to stop, as [`ZooKeeperService::serve`] does.
@@ -73,78 +73,77 @@ impl ZooKeeperService {
     pub fn new(handle: Handle, options: ZooKeeperOptions, address: SocketAddr) -> ZooKeeperService {
         // The share of the front end itself: for reports, large reads and sweeps.
         let handle = { handle }.connection(crate::prepare::PROTOCOL);
-        ZooKeeperService { front: Front::new(handle, options, address) }
+        ZooKeeperService { shared: Shared::new(handle, options, address) }
     }
 
     /// What the front end tells of itself, for tools.
     #[must_use]
     pub fn reports(&self) -> Reports {
-        Reports::new(self.front.clone())
+        Reports::new(self.shared.clone())
     }
 
     /// Serves clients until told to stop, encrypted ones on ports of their own as well; then answers what was taken, and closes
     /// their connections. Their sessions live on until their timeouts, so that clients can go on with another member.
     pub async fn serve(self, plain: Vec<TcpListener>, secure: Vec<TcpListener>, shutdown: watch::Receiver<bool>) {
-        let front = self.front;
-        let (plain, secure) = if front.options.tls_required {
+        let shared = self.shared;
+        let (plain, secure) = if shared.options.tls_required {
             (Vec::new(), plain.into_iter().chain(secure).collect())
         } else {
             (plain, secure)
         };
         if let Some(address) = secure.first().and_then(|secure| secure.local_addr().ok()) {
-            front.secure_port.store(address.port().into(), Ordering::Relaxed);
+            shared.secure_port.store(address.port().into(), Ordering::Relaxed);
         }
-        let acceptor = front.options.tls.clone();
-        let chosen = acceptor.clone().filter(|_| front.options.tls_on_plain_port);
+        let acceptor = shared.options.tls.clone();
+        let chosen = acceptor.clone().filter(|_| shared.options.tls_on_plain_port);
         let served = async {
             tokio::join!(
-                serve_ports(&front, plain, chosen.map_or(TlsMode::Off, TlsMode::Optional), false, &shutdown),
-                serve_ports(&front, secure, acceptor.map_or(TlsMode::Off, TlsMode::Required), true, &shutdown),
+                serve_ports(&shared, plain, chosen.map_or(TlsMode::Off, TlsMode::Optional), false, &shutdown),
+                serve_ports(&shared, secure, acceptor.map_or(TlsMode::Off, TlsMode::Required), true, &shutdown),
             );
         };
-        let chores = async {
+        let background = async {
             tokio::join!(
-                while_leading(&front.handle, PROTOCOL_NAME, || {
-                    sweep::run(&front.handle, front.options.container_check)
+                while_leading(&shared.handle, PROTOCOL_NAME, || {
+                    sweep::run(&shared.handle, shared.options.container_check)
                 }),
-                while_leading(&front.handle, PROTOCOL_NAME, || keep_members_written(&front)),
-                durations::note_elections(&front),
-                standing::note_desertion(&front),
-                standing::note_learners(&front),
-                standing::close_deserted(&front),
+                while_leading(&shared.handle, PROTOCOL_NAME, || maintain_config_node(&shared)),
+                durations::note_elections(&shared),
+                member_status::track_leaderless(&shared),
+                member_status::note_learners(&shared),
+                member_status::close_when_leaderless(&shared),
             );
         };
         tokio::select! {
             () = served => {}
-            () = chores => {}
+            () = background => {}
         }
     }
 }
 
 async fn serve_ports(
-    front: &Arc<Front>,
+    shared: &Arc<Shared>,
     listeners: Vec<TcpListener>,
     tls: TlsMode,
     is_secure: bool,
     shutdown: &watch::Receiver<bool>,
 ) {
-    let (handshake_timeout, places) = (front.options.handshake_timeout, Arc::clone(&front.places));
-    let options =
-        AcceptOptions { tls, handshake_timeout, first_byte_timeout: Some(handshake_timeout), limiter: places };
-    let serve = |connection| connection::serve(Arc::clone(front), connection, is_secure, shutdown.clone());
+    let (handshake_timeout, limiter) = (shared.options.handshake_timeout, Arc::clone(&shared.limiter));
+    let options = AcceptOptions { tls, handshake_timeout, first_byte_timeout: Some(handshake_timeout), limiter };
+    let serve = |connection| connection::serve(Arc::clone(shared), connection, is_secure, shutdown.clone());
     serve_connections(Incoming::new(listeners, options), shutdown.clone(), serve).await;
 }
 
 /// Has what clients read of the ensemble's members be what they are.
-async fn keep_members_written(front: &Front) {
-    let mut standing = front.handle.status_changes();
+async fn maintain_config_node(shared: &Shared) {
+    let mut status_changes = shared.handle.status_changes();
     let mut written = None;
     loop {
-        let version = front.handle.view().members.version;
+        let version = shared.handle.view().members.version;
         if written != Some(version) {
-            written = front.write_members_down("").await.then_some(version);
+            written = shared.update_config_node("").await.then_some(version);
         }
-        if standing.changed().await.is_err() {
+        if status_changes.changed().await.is_err() {
             return;
         }
     }

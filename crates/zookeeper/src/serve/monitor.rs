@@ -1,13 +1,13 @@
-//! What is measured, by the names that the real server's `mntr` and its page for Prometheus give it.
+//! Metrics, with the names of the real server's `mntr` and of its Prometheus provider.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use node::Status;
 
 use super::durations::summaries;
-use super::front::{Front, unix_milliseconds};
-use super::standing::{leads_since, snapshots_sent};
-use super::tally::{Latency, Sizes};
+use super::member_status::{leads_since, snapshots_sent};
+use super::shared::{Shared, unix_milliseconds};
+use super::stats::{Latency, Sizes};
 use super::words::{VERSION, mode, node_count};
 use crate::prepare::PROTOCOL;
 use crate::tables::NODES;
@@ -16,25 +16,25 @@ use crate::tables::NODES;
 pub(super) const QUOTA_ERRORS: &str = "quota_exceeded_error_per_namespace";
 
 /// The report of the word `mntr`.
-pub(super) fn monitor(front: &Front) -> String {
-    monitor_lines(front).fold(String::new(), |text, (name, value)| text + &format!("zk_{name}\t{value}\n"))
+pub(super) fn monitor(shared: &Shared) -> String {
+    monitor_lines(shared).fold(String::new(), |text, (name, value)| text + &format!("zk_{name}\t{value}\n"))
 }
 
 /// What is measured, with what the summaries come to.
-pub(super) fn monitor_lines(front: &Front) -> impl Iterator<Item = (String, String)> {
-    let measured = monitored(front).into_iter().map(|(name, value)| (name.to_owned(), value));
-    measured.chain(quota_errors(front)).chain(summaries(front).into_iter().flat_map(|summary| summary.lines()))
+pub(super) fn monitor_lines(shared: &Shared) -> impl Iterator<Item = (String, String)> {
+    let measured = monitored(shared).into_iter().map(|(name, value)| (name.to_owned(), value));
+    measured.chain(quota_errors(shared)).chain(summaries(shared).into_iter().flat_map(|summary| summary.lines()))
 }
 
 /// What is measured, by the real server's names without their `zk_`.
-pub(super) fn monitored(front: &Front) -> Vec<(&'static str, String)> {
-    let counters = &front.counters;
-    let view = front.handle.view();
-    let status = front.handle.status();
+pub(super) fn monitored(shared: &Shared) -> Vec<(&'static str, String)> {
+    let counters = &shared.counters;
+    let view = shared.handle.view();
+    let status = shared.handle.status();
     let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed).to_string();
-    let Latency { min, average, max, .. } = counters.tally.latency();
-    let Sizes { min: smallest, max: largest, last } = counters.tally.sizes();
-    let mode = mode(front);
+    let Latency { min, average, max, .. } = counters.stats.latency();
+    let Sizes { min: smallest, max: largest, last } = counters.stats.sizes();
+    let mode = mode(shared);
     let mut lines = vec![("version", VERSION.to_owned()), ("server_state", mode.to_owned())];
     match mode {
         "leader" => lines.push(("peer_state", "leading - broadcast".to_owned())),
@@ -43,17 +43,17 @@ pub(super) fn monitored(front: &Front) -> Vec<(&'static str, String)> {
         _ => {}
     }
     let (sessions, ephemerals) = sessions_and_ephemerals(&view);
-    let secure = front.connected().iter().filter(|guest| guest.is_secure).count();
-    let alive = front.connected().len();
+    let secure = shared.connected().iter().filter(|client_info| client_info.is_secure).count();
+    let alive = shared.connected().len();
     lines.extend([
         ("avg_latency", format!("{average:?}")),
         ("min_latency", min.to_string()),
         ("max_latency", max.to_string()),
-        ("packets_received", count(&counters.tally.received)),
-        ("packets_sent", count(&counters.tally.sent)),
+        ("packets_received", count(&counters.stats.received)),
+        ("packets_sent", count(&counters.stats.sent)),
         ("num_alive_connections", alive.to_string()),
         ("outstanding_requests", counters.outstanding.load(Ordering::Relaxed).max(0).to_string()),
-        ("znode_count", node_count(front).to_string()),
+        ("znode_count", node_count(shared).to_string()),
         ("watch_count", counters.watches.load(Ordering::Relaxed).max(0).to_string()),
         ("ephemerals_count", ephemerals.to_string()),
         ("global_sessions", sessions.to_string()),
@@ -72,16 +72,16 @@ pub(super) fn monitored(front: &Front) -> Vec<(&'static str, String)> {
         ("looking_count", status.counters.leader_changes.to_string()),
         ("digest_mismatches_count", "0".to_owned()),
         ("throttled_ops", "0".to_owned()),
-        ("uptime", front.up().to_string()),
+        ("uptime", shared.uptime_milliseconds().to_string()),
     ]);
-    lines.extend(connections(front));
+    lines.extend(connections(shared));
     if let Some((open, limit)) = file_descriptors() {
         lines.extend([
             ("open_file_descriptor_count", open.to_string()),
             ("max_file_descriptor_count", limit.to_string()),
         ]);
     }
-    let snapshots = snapshots_sent(&front.handle);
+    let snapshots = snapshots_sent(&shared.handle);
     let learners = counters.learners.load(Ordering::Relaxed).saturating_sub(snapshots);
     lines.extend([("snap_count", snapshots.to_string()), ("diff_count", learners.to_string())]);
     if mode != "standalone" {
@@ -95,8 +95,8 @@ pub(super) fn monitored(front: &Front) -> Vec<(&'static str, String)> {
 }
 
 /// What came of connections.
-fn connections(front: &Front) -> [(&'static str, String); 9] {
-    let counters = &front.counters;
+fn connections(shared: &Shared) -> [(&'static str, String); 9] {
+    let counters = &shared.counters;
     let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed).to_string();
     [
         ("bytes_received_count", count(&counters.received_bytes)),
@@ -107,8 +107,8 @@ fn connections(front: &Front) -> [(&'static str, String); 9] {
         ("connection_request_count", count(&counters.connected)),
         ("connection_revalidate_count", count(&counters.resumed)),
         ("revalidate_count", count(&counters.resumed)),
-        ("cnxn_closed_without_zk_server_running", count(&counters.sent_away)),
-        ("connection_rejected", front.places.refused().to_string()),
+        ("cnxn_closed_without_zk_server_running", count(&counters.refused_without_leader)),
+        ("connection_rejected", shared.limiter.refused().to_string()),
     ]
 }
 
@@ -127,8 +127,8 @@ fn led(status: &Status) -> [(&'static str, String); 6] {
 }
 
 /// What quotas refused, by the names that the real server gives the numbers where it has no page for Prometheus.
-fn quota_errors(front: &Front) -> Vec<(String, String)> {
-    let refused = front.counters.quota_errors();
+fn quota_errors(shared: &Shared) -> Vec<(String, String)> {
+    let refused = shared.counters.quota_errors();
     if refused.is_empty() {
         return vec![(QUOTA_ERRORS.to_owned(), "0".to_owned())];
     }

@@ -6,13 +6,13 @@ use std::borrow::Cow;
 use bytes::BufMut;
 
 use super::client::{Client, READ_OUTPUT_BYTES};
-use super::counts::Summarized;
+use super::counts::LatencyKind;
 use super::memory::SMALL_READ_BYTES;
 use super::query::Query;
-use crate::keeper;
-use crate::read::{Contents, Desk};
-use crate::tables::{Tree, zxid};
-use crate::wire::{Code, Dialect, Frames, OpCode, PathWithWatch, Reader, RequestHeader, Stat};
+use crate::error::Code;
+use crate::tables::read::{Contents, ReadContext};
+use crate::tables::{Tree, keeper, zxid};
+use crate::wire::{Dialect, Frames, OpCode, PathWithWatch, Reader, RequestHeader, Stat};
 
 /// Reads whose nodes are looked up one right after another, so that their cache misses overlap.
 const BATCH_READS: usize = 32;
@@ -50,24 +50,24 @@ impl Client {
             return false;
         }
         let mut whole = frames.whole().map_while(PlainRead::of_frame).take(BATCH_READS);
-        let Some(first) = whole.next().filter(|_| self.is_known_enough()) else { return false };
+        let Some(first) = whole.next().filter(|_| self.has_required_identity()) else { return false };
         let since = self.counts.arrival();
         let mut reads = Vec::with_capacity(BATCH_READS);
         reads.push(first);
         reads.extend(whole);
-        let (view, identities) = (self.front.handle.view(), self.identities.clone());
-        let desk = Desk { state: &view.state, identities: &identities };
+        let (view, identities) = (self.shared.handle.view(), self.identities.clone());
+        let read_context = ReadContext { state: &view.state, identities: &identities };
         let nodes: Vec<_> = reads.iter().map(|read| Tree(&view.state).node(&read.path)).collect();
         let (mut count, mut bytes) = (0, 0);
         for (read, node) in reads.into_iter().zip(nodes) {
             if !self.has_room_to_read()
-                || !self.answer_plainly(&read, zxid(view.revision()), desk.contents(&read.path, node))
+                || !self.answer_plainly(&read, zxid(view.revision()), read_context.contents(&read.path, node))
             {
                 break;
             }
             self.counts.received(read.frame_bytes);
             self.counts.last_request = Some(read.header);
-            self.counts.answered(since, Summarized::Read);
+            self.counts.answered(since, LatencyKind::Read);
             count += 1;
             bytes += read.frame_bytes;
         }
@@ -82,9 +82,9 @@ impl Client {
         }
         let header = RequestHeader { xid, opcode: query.opcode.number() };
         let Some(read) = PlainRead::of(header, &query.body) else { return false };
-        let view = self.front.handle.view();
-        let desk = Desk { state: &view.state, identities: &query.identities };
-        let found = desk.contents(&read.path, Tree(&view.state).node(&read.path));
+        let view = self.shared.handle.view();
+        let read_context = ReadContext { state: &view.state, identities: &query.identities };
+        let found = read_context.contents(&read.path, Tree(&view.state).node(&read.path));
         self.answer_plainly(&read, zxid(view.revision()), found)
     }
 

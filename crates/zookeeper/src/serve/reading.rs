@@ -7,17 +7,17 @@ use node::View;
 use tracing::warn;
 
 use super::client::{Client, READ_OUTPUT_BYTES};
-use super::large::{Turn, within};
-use super::long_list::{LongList, Rest};
-use super::memory::{Granted, MemoryWait, Room, SMALL_READ_BYTES};
-use super::query::{Built, Query, Terms};
-use crate::keeper;
-use crate::read::Desk;
-use crate::tables::{NODES, zxid};
-use crate::watch::Mark;
-use crate::wire::{Code, Dialect, OpCode, Operation, Operations, ReadRequest, Reader, Wanted};
+use super::large::{LargeWorkPermit, within};
+use super::long_list::{LongList, UnsentResponse};
+use super::memory::{Granted, MemoryWait, ResponseMemory, SMALL_READ_BYTES};
+use super::query::{BuiltResponse, Query, QueryContext};
+use crate::error::Code;
+use crate::tables::read::ReadContext;
+use crate::tables::{NODES, keeper, zxid};
+use crate::watch::WatchType;
+use crate::wire::{Dialect, OpCode, Operation, Operations, ReadKind, ReadRequest, Reader};
 
-/// The [cost](state::Work::cost) and the bytes of an answer beyond which it is built in a [`Turn`].
+/// The [cost](state::Work::cost) and the bytes of an answer beyond which it is built in a [`LargeWorkPermit`].
 const SMALL_COST: u64 = 16 * 1024;
 const SMALL_BYTES: usize = 4 * 1024 * 1024;
 
@@ -28,15 +28,15 @@ const LARGE_COST_PER_NODE: u64 = 16;
 /// What a read has to wait for. It has changed nothing, and is done anew then.
 pub(super) enum Need {
     Bytes(usize),
-    Turn,
+    LargeWorkPermit,
 }
 
 impl Client {
     /// Answers a request that is not the leader's to decide.
     pub(super) async fn read(&mut self, xid: i32, query: &Query) -> Result<(), Need> {
         let Query { opcode, body, .. } = query;
-        if body.len() > SMALL_READ_BYTES && !matches!(self.room, Some(Room::Turn(_))) {
-            return Err(Need::Turn);
+        if body.len() > SMALL_READ_BYTES && !matches!(self.room, Some(ResponseMemory::LargeWorkPermit(_))) {
+            return Err(Need::LargeWorkPermit);
         }
         match opcode {
             OpCode::SetWatches | OpCode::SetWatches2 => self.set_watches(xid, *opcode, body).await,
@@ -53,11 +53,13 @@ impl Client {
         match *need {
             Need::Bytes(bytes) => {
                 let share = self.stream.handle.share().clone();
-                Box::pin(async move { Granted::Answer(Room::Bytes(share.reserve(bytes).await)) })
+                Box::pin(async move { Granted::Answer(ResponseMemory::Bytes(share.reserve(bytes).await)) })
             }
-            Need::Turn => {
-                let front = self.front.clone();
-                Box::pin(async move { Granted::Answer(Room::Turn(Turn::wait(&front).await)) })
+            Need::LargeWorkPermit => {
+                let shared = self.shared.clone();
+                Box::pin(async move {
+                    Granted::Answer(ResponseMemory::LargeWorkPermit(LargeWorkPermit::wait(&shared).await))
+                })
             }
         }
     }
@@ -72,7 +74,7 @@ impl Client {
                 return self.read_and_watch(xid, query, request).await;
             }
         }
-        let view = self.front.handle.view();
+        let view = self.shared.handle.view();
         let found = match &request {
             Some(request) => self.read_node(&view, query, request).await?,
             None => self.build(&view, query, &query.body).await?,
@@ -83,34 +85,36 @@ impl Client {
 
     async fn read_node(&mut self, view: &Arc<View>, query: &Query, request: &ReadRequest<'_>) -> Result<Found, Need> {
         let about = request.path.as_bytes();
-        let (count, trailer) = match (Desk { state: &view.state, identities: &query.identities }).long_list(request) {
-            Ok(Some(long)) => long,
-            Ok(None) => return self.build(view, query, about).await,
-            Err(code) => return Ok(Found::refused(code)),
-        };
+        let (count, trailer) =
+            match (ReadContext { state: &view.state, identities: &query.identities }).long_list(request) {
+                Ok(Some(long)) => long,
+                Ok(None) => return self.build(view, query, about).await,
+                Err(code) => return Ok(Found::refused(code)),
+            };
         let mut list = LongList::new(view.clone(), &request.path, count, trailer);
         let bytes = self.keep_alive_during(list.measure()).await;
-        let limit = match (self.dialect, self.front.options.list_bytes) {
+        let limit = match (self.dialect, self.shared.options.list_bytes) {
             (Dialect::ZooKeeper, Some(bytes)) => AnswerLimit { name: "list_bytes", bytes },
             _ => AnswerLimit { name: "the protocol's limit", bytes: FRAME_BYTES_MAX },
         };
         if bytes > limit.bytes {
             return Ok(Found::refused(self.refuse_size(query.opcode, about, bytes, limit)));
         }
-        Ok(Found { built: Built::of(Code::Ok), long: Some((Rest::List(list), bytes)) })
+        Ok(Found { built: BuiltResponse::of(Code::Ok), long: Some((UnsentResponse::List(list), bytes)) })
     }
 
     /// Builds an answer whole, and charges it if it is long. `about` is for the log.
     async fn build(&mut self, view: &Arc<View>, query: &Query, about: &[u8]) -> Result<Found, Need> {
         let limit = self.answer_limit();
-        let hides_super = self.front.options.skip_access_lists;
-        let terms = Terms { session: self.hold.session, dialect: self.dialect, hides_super, bytes_max: limit.bytes };
+        let hides_super = self.shared.options.skip_access_lists;
+        let query_context =
+            QueryContext { session: self.binding.session, dialect: self.dialect, hides_super, bytes_max: limit.bytes };
         let (mut built, room) = match self.room.take() {
-            Some(Room::Turn(turn)) => self.build_large(turn, view, query, terms).await,
+            Some(ResponseMemory::LargeWorkPermit(turn)) => self.build_large(turn, view, query, query_context).await,
             room => {
-                let terms = Terms { bytes_max: limit.bytes.min(SMALL_BYTES), ..terms };
-                let built = within(SMALL_COST, || query.answer(&view.state, terms));
-                (built.filter(|built| built.reply.len() <= SMALL_BYTES).ok_or(Need::Turn)?, room)
+                let query_context = QueryContext { bytes_max: limit.bytes.min(SMALL_BYTES), ..query_context };
+                let built = within(SMALL_COST, || query.answer(&view.state, query_context));
+                (built.filter(|built| built.reply.len() <= SMALL_BYTES).ok_or(Need::LargeWorkPermit)?, room)
             }
         };
         // One node's data was small enough to be written, so it is to be read.
@@ -124,34 +128,34 @@ impl Client {
         }
         let charge = match room {
             None => share.try_reserve(bytes).map_err(|_| Need::Bytes(bytes))?,
-            Some(Room::Turn(_turn)) => share.charge(bytes),
-            Some(Room::Bytes(mut charge)) => {
+            Some(ResponseMemory::LargeWorkPermit(_turn)) => share.charge(bytes),
+            Some(ResponseMemory::Bytes(mut charge)) => {
                 charge.resize(bytes);
                 charge
             }
         };
-        let rest = Rest::Whole { bytes: std::mem::take(&mut built.reply), _charge: charge };
+        let rest = UnsentResponse::Whole { bytes: std::mem::take(&mut built.reply), _charge: charge };
         Ok(Found { built, long: Some((rest, bytes)) })
     }
 
     async fn build_large(
         &mut self,
-        turn: Turn,
+        turn: LargeWorkPermit,
         view: &Arc<View>,
         query: &Query,
-        terms: Terms,
-    ) -> (Built, Option<Room>) {
+        query_context: QueryContext,
+    ) -> (BuiltResponse, Option<ResponseMemory>) {
         let (view, query, opcode) = (view.clone(), query.clone(), query.opcode);
         let cost = LARGE_COST + LARGE_COST_PER_NODE * view.len(NODES) as u64;
-        let work = turn.run(move || within(cost, || query.answer(&view.state, terms)));
+        let work = turn.run(move || within(cost, || query.answer(&view.state, query_context)));
         match self.keep_alive_during(work).await {
-            Some((Some(built), turn)) => (built, Some(Room::Turn(turn))),
+            Some((Some(built), turn)) => (built, Some(ResponseMemory::LargeWorkPermit(turn))),
             Some((None, _)) => {
-                self.front.counters.too_large.fetch_add(1, Ordering::Relaxed);
+                self.shared.counters.too_large.fetch_add(1, Ordering::Relaxed);
                 warn!(?opcode, "request refused: it reads more than {cost} rows. Split it");
-                (Built::of(Code::MarshallingError), None)
+                (BuiltResponse::of(Code::MarshallingError), None)
             }
-            None => (Built::of(Code::SystemError), None),
+            None => (BuiltResponse::of(Code::SystemError), None),
         }
     }
 
@@ -165,21 +169,21 @@ impl Client {
     /// A read that leaves a watch. How that is done without missing or doubling an event is told in
     /// [`crate::watch`].
     async fn read_and_watch(&mut self, xid: i32, query: &Query, request: &ReadRequest<'_>) -> Result<(), Need> {
-        let (path, mark) = (request.path.as_ref(), mark_of(request.wanted));
-        if !self.has_room_for([(path, mark)]) {
+        let (path, watch_type) = (request.path.as_ref(), mark_of(request.wanted));
+        if !self.has_room_for([(path, watch_type)]) {
             self.answer_now(xid, Code::SystemError, &[]).await;
             return Ok(());
         }
-        let orders = self.watches().reserve(path, mark);
-        self.carry_out(orders);
-        let view = self.front.handle.view();
+        let subscriptions = self.watches().reserve(path, watch_type);
+        self.update_subscriptions(subscriptions);
+        let view = self.shared.handle.view();
         self.settle(zxid(view.revision())).await;
         let found = self.read_node(&view, query, request).await;
-        if found.as_ref().is_ok_and(|found| leaves_mark(request.wanted, found.built.code)) {
-            self.watches().set(path, mark);
+        if found.as_ref().is_ok_and(|found| leaves_watch(request.wanted, found.built.code)) {
+            self.watches().set(path, watch_type);
         } else {
-            let orders = self.watches().release(path, mark);
-            self.carry_out(orders);
+            let subscriptions = self.watches().release(path, watch_type);
+            self.update_subscriptions(subscriptions);
         }
         self.answer_read(xid, zxid(view.revision()), found?).await;
         Ok(())
@@ -193,24 +197,24 @@ impl Client {
             return Ok(());
         }
         for (_, request) in &watching {
-            let orders = self.watches().reserve(&request.path, mark_of(request.wanted));
-            self.carry_out(orders);
+            let subscriptions = self.watches().reserve(&request.path, mark_of(request.wanted));
+            self.update_subscriptions(subscriptions);
         }
-        let view = self.front.handle.view();
+        let view = self.shared.handle.view();
         self.settle(zxid(view.revision())).await;
         let found = self.build(&view, query, &query.body).await;
         let codes = found.as_ref().map_or(&[][..], |found| &found.built.codes);
-        for (place, request) in &watching {
-            let mark = mark_of(request.wanted);
-            let is_left = codes.get(*place).is_some_and(|code| leaves_mark(request.wanted, *code));
-            // Two of the reads may leave the same mark: one is enough.
-            if is_left && self.watches().is_reserved(&request.path, mark) {
-                self.watches().set(&request.path, mark);
+        for (index, request) in &watching {
+            let watch_type = mark_of(request.wanted);
+            let is_left = codes.get(*index).is_some_and(|code| leaves_watch(request.wanted, *code));
+            // Two of the reads may leave the same watch: one is enough.
+            if is_left && self.watches().is_reserved(&request.path, watch_type) {
+                self.watches().set(&request.path, watch_type);
             }
         }
         for (_, request) in &watching {
-            let orders = self.watches().release(&request.path, mark_of(request.wanted));
-            self.carry_out(orders);
+            let subscriptions = self.watches().release(&request.path, mark_of(request.wanted));
+            self.update_subscriptions(subscriptions);
         }
         self.answer_read(xid, zxid(view.revision()), found?).await;
         Ok(())
@@ -218,7 +222,7 @@ impl Client {
 
     /// What an answer may have that is built whole, by whose client asks.
     fn answer_limit(&self) -> AnswerLimit {
-        let options = &self.front.options;
+        let options = &self.shared.options;
         match (self.dialect, options.list_bytes) {
             (Dialect::ZooKeeper, Some(bytes)) => AnswerLimit { name: "list_bytes", bytes },
             _ => AnswerLimit { name: "keeper_answer_bytes", bytes: options.keeper_answer_bytes },
@@ -228,7 +232,7 @@ impl Client {
     /// Refuses a list that is too large.
     fn refuse_size(&self, opcode: OpCode, about: &[u8], bytes: usize, limit: AnswerLimit) -> Code {
         let AnswerLimit { name, bytes: limit } = limit;
-        self.front.counters.too_large.fetch_add(1, Ordering::Relaxed);
+        self.shared.counters.too_large.fetch_add(1, Ordering::Relaxed);
         let shown = String::from_utf8_lossy(&about[..about.len().min(SHOWN_BYTES)]);
         warn!(?opcode, about = %shown, "response too large: at least {bytes} bytes, {name} = {limit}");
         Code::MarshallingError
@@ -237,14 +241,14 @@ impl Client {
 
 /// What a read found.
 struct Found {
-    built: Built,
+    built: BuiltResponse,
     /// A reply that leaves piece by piece, and its bytes. It takes the place of the one in `built`.
-    long: Option<(Rest, usize)>,
+    long: Option<(UnsentResponse, usize)>,
 }
 
 impl Found {
     fn refused(code: Code) -> Found {
-        Found { built: Built::of(code), long: None }
+        Found { built: BuiltResponse::of(code), long: None }
     }
 }
 
@@ -262,27 +266,27 @@ struct AnswerLimit {
 const SHOWN_BYTES: usize = 200;
 
 /// What a read leaves at its node, if it is to leave something.
-fn mark_of(wanted: Wanted) -> Mark {
+fn mark_of(wanted: ReadKind) -> WatchType {
     match wanted {
-        Wanted::Stat | Wanted::Data => Mark::Data,
-        Wanted::Children
-        | Wanted::ChildrenAndStat
-        | Wanted::Filtered(_)
-        | Wanted::FilteredWith(..)
-        | Wanted::Subtree(_) => Mark::Children,
+        ReadKind::Stat | ReadKind::Data => WatchType::Data,
+        ReadKind::Children
+        | ReadKind::ChildrenAndStat
+        | ReadKind::Filtered(_)
+        | ReadKind::FilteredWith(..)
+        | ReadKind::Subtree(_) => WatchType::Children,
     }
 }
 
-/// Whether a read leaves its mark. Whoever asks whether a node is there wants to hear that it came, too.
-fn leaves_mark(wanted: Wanted, code: Code) -> bool {
-    code == Code::Ok || (wanted == Wanted::Stat && code == Code::NoNode)
+/// Whether a read leaves its watch. Whoever asks whether a node is there wants to hear that it came, too.
+fn leaves_watch(wanted: ReadKind, code: Code) -> bool {
+    code == Code::Ok || (wanted == ReadKind::Stat && code == Code::NoNode)
 }
 
 /// The reads of a multiRead that ask for a watch, each with its place.
 fn watching_reads(body: &[u8]) -> Vec<(usize, ReadRequest<'_>)> {
     let operations = Operations::read(&mut Reader::new(body)).map_or(Vec::new(), |Operations(operations)| operations);
-    let watching = operations.into_iter().enumerate().filter_map(|(place, operation)| match operation {
-        Operation::Read(request) if request.watch => Some((place, request)),
+    let watching = operations.into_iter().enumerate().filter_map(|(index, operation)| match operation {
+        Operation::Read(request) if request.watch => Some((index, request)),
         _ => None,
     });
     watching.collect()

@@ -9,36 +9,36 @@ use node::{Failure, MemberAddress, MemberEntry, MembershipChange, NodeId, Refuse
 use tokio::time::Instant;
 use tracing::info;
 
-use super::front::Front;
-use crate::identity;
-use crate::members::{PROTOCOL_NAME, Server};
-use crate::path;
-use crate::read::Desk;
-use crate::tables::{Tree, zxid};
-use crate::wire::{Code, Identity, Malformed, Reader, permission};
+use super::shared::Shared;
+use crate::auth;
+use crate::error::Code;
+use crate::tables::members::{PROTOCOL_NAME, Server};
+use crate::tables::read::ReadContext;
+use crate::tables::{Tree, path, zxid};
+use crate::wire::{Identity, Malformed, Reader, permission};
 
 /// Why a request for another membership was not fulfilled.
-pub(super) enum Unfulfilled {
+pub(super) enum ReconfigError {
     /// The protocol has a code for it.
     Refused(Code),
     /// Nobody knows what came of it.
     Failed(Failure),
 }
 
-impl From<Code> for Unfulfilled {
-    fn from(code: Code) -> Unfulfilled {
-        Unfulfilled::Refused(code)
+impl From<Code> for ReconfigError {
+    fn from(code: Code) -> ReconfigError {
+        ReconfigError::Refused(code)
     }
 }
 
 /// Carries a request out and gives the record for the client: the new configuration and the numbers of its node.
 pub(super) async fn reconfigure(
-    front: Arc<Front>,
+    shared: Arc<Shared>,
     identities: Arc<[Identity]>,
     body: Bytes,
-) -> Result<(i64, Bytes), Unfulfilled> {
+) -> Result<(i64, Bytes), ReconfigError> {
     let wanted = Reconfiguration::read(&mut Reader::new(&body)).map_err(Code::from)?;
-    let view = front.handle.barrier().await.map_err(Unfulfilled::Failed)?;
+    let view = shared.handle.barrier().await.map_err(ReconfigError::Failed)?;
     let tree = Tree(&view.state);
     let node = tree.node(path::CONFIG).ok_or(Code::NoNode)?;
     // The order in which the real server looks at a request: what it knows, what it wants, who asks.
@@ -47,29 +47,29 @@ pub(super) async fn reconfigure(
     }
     let Plan { changes, stated } = wanted.plan(&view.members.list)?;
     let access = tree.access(path::CONFIG).map(|access| access.list).unwrap_or_default();
-    if !identity::is_granted(&access, permission::WRITE, &identities) {
+    if !auth::is_granted(&access, permission::WRITE, &identities) {
         return Err(Code::NoAuth.into());
     }
     for change in changes {
-        carry_out(&front, change).await?;
+        update_subscriptions(&shared, change).await?;
     }
-    settle(&front).await?;
-    front.write_members_down(&stated).await;
-    let view = front.handle.barrier().await.map_err(Unfulfilled::Failed)?;
-    let identities = [Identity::new(identity::SUPER, "")];
-    let record = Desk { state: &view.state, identities: &identities }.data(path::CONFIG)?;
+    settle(&shared).await?;
+    shared.update_config_node(&stated).await;
+    let view = shared.handle.barrier().await.map_err(ReconfigError::Failed)?;
+    let identities = [Identity::new(auth::SUPER, "")];
+    let record = ReadContext { state: &view.state, identities: &identities }.data(path::CONFIG)?;
     Ok((zxid(view.revision()), record))
 }
 
 /// Changes come one at a time: one that is under way is waited for, as long as a request may take.
-async fn carry_out(front: &Front, change: MembershipChange) -> Result<(), Unfulfilled> {
-    let deadline = Instant::now() + front.handle.limits().request_timeout;
-    let mut standing = front.handle.status_changes();
+async fn update_subscriptions(shared: &Shared, change: MembershipChange) -> Result<(), ReconfigError> {
+    let deadline = Instant::now() + shared.handle.limits().request_timeout;
+    let mut status_changes = shared.handle.status_changes();
     loop {
-        let changed = front.handle.change_members(change.clone()).await.map_err(Unfulfilled::Failed)?;
+        let changed = shared.handle.change_members(change.clone()).await.map_err(ReconfigError::Failed)?;
         let Err(refused) = changed else { return Ok(()) };
         let is_over = refused != Refused::ChangeInFlight
-            || !matches!(tokio::time::timeout_at(deadline, standing.changed()).await, Ok(Ok(())));
+            || !matches!(tokio::time::timeout_at(deadline, status_changes.changed()).await, Ok(Ok(())));
         if is_over {
             info!(%refused, "membership change of a client refused");
             return Err(code_of(&refused).into());
@@ -79,13 +79,14 @@ async fn carry_out(front: &Front, change: MembershipChange) -> Result<(), Unfulf
 
 /// Waits until no change is under way: until then, who is to go still stands in the list. A client that would have to
 /// wait longer than a request may take reads the list as it is.
-async fn settle(front: &Front) -> Result<(), Unfulfilled> {
-    let deadline = Instant::now() + front.handle.limits().request_timeout;
-    let mut standing = front.handle.status_changes();
+async fn settle(shared: &Shared) -> Result<(), ReconfigError> {
+    let deadline = Instant::now() + shared.handle.limits().request_timeout;
+    let mut status_changes = shared.handle.status_changes();
     loop {
-        standing.borrow_and_update();
-        let view = front.handle.barrier().await.map_err(Unfulfilled::Failed)?;
-        if !view.members.changing || !matches!(tokio::time::timeout_at(deadline, standing.changed()).await, Ok(Ok(())))
+        status_changes.borrow_and_update();
+        let view = shared.handle.barrier().await.map_err(ReconfigError::Failed)?;
+        if !view.members.changing
+            || !matches!(tokio::time::timeout_at(deadline, status_changes.changed()).await, Ok(Ok(())))
         {
             return Ok(());
         }

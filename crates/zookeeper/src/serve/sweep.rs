@@ -10,8 +10,9 @@ use state::{State, Work};
 use tokio::time::{Instant, MissedTickBehavior};
 use tracing::debug;
 
-use crate::prepare::{PROTOCOL, Request};
-use crate::tables::{Kind, PASSING, Tree};
+use crate::command::Command;
+use crate::prepare::PROTOCOL;
+use crate::tables::{EXPIRING, Kind, Tree};
 
 /// Nodes that are deleted in one round; the others wait for the next.
 const DELETIONS_PER_ROUND: usize = 10_000;
@@ -42,7 +43,7 @@ async fn round(handle: &Handle) {
             left -= 1;
             // Refused or failed: whatever is still due then is found again in the next round.
             if let Err(failure) =
-                handle.submit(PROTOCOL, StreamId::NONE, Request::Sweep { path, revision }.encode()).await
+                handle.submit(PROTOCOL, StreamId::NONE, Command::Sweep { path, revision }.encode()).await
             {
                 return debug!(%failure, "sweeping stopped");
             }
@@ -56,7 +57,7 @@ async fn round(handle: &Handle) {
 fn find(state: &State, now: u64, after: &[u8]) -> (Vec<String>, Option<Vec<u8>>) {
     let (tree, began) = (Tree(state), Work::so_far());
     let (mut due, mut bytes) = (Vec::new(), 0);
-    let mut rows = state.range(PASSING, Bound::Excluded(after), Bound::Unbounded);
+    let mut rows = state.range(EXPIRING, Bound::Excluded(after), Bound::Unbounded);
     while let Some((key, _)) = rows.next() {
         let path = String::from_utf8_lossy(key);
         if is_due(tree, &path, now) {
@@ -87,7 +88,7 @@ mod tests {
     use state::LeaseId;
 
     use super::*;
-    use crate::path;
+    use crate::tables::path;
     use crate::tables::{CHILDREN, Children, NODES, NodeValue, SPECS};
 
     #[test]
@@ -98,7 +99,7 @@ mod tests {
             let value = NodeValue { created_time: 1000, modified_time, kind, data: None }.head();
             transaction.put(NODES, &path::node_key(path).unwrap(), &value, LeaseId::NONE);
             if kind != Kind::Plain {
-                transaction.put(PASSING, path.as_bytes(), &[], LeaseId::NONE);
+                transaction.put(EXPIRING, path.as_bytes(), &[], LeaseId::NONE);
             }
             if let Some(children) = children {
                 transaction.put(CHILDREN, path.as_bytes(), &children.encode(), LeaseId::NONE);
@@ -127,7 +128,7 @@ mod tests {
         for path in &paths {
             let value = NodeValue { created_time: 1, modified_time: 1, kind: Kind::Ttl(1), data: None }.head();
             transaction.put(NODES, &path::node_key(path).unwrap(), &value, LeaseId::NONE);
-            transaction.put(PASSING, path.as_bytes(), &[], LeaseId::NONE);
+            transaction.put(EXPIRING, path.as_bytes(), &[], LeaseId::NONE);
         }
         transaction.finish();
         let (mut found, mut after) = (Vec::new(), Some(Vec::new()));

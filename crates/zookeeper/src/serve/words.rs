@@ -6,13 +6,12 @@ use std::sync::atomic::Ordering;
 use node::MemberRole;
 
 use super::disk::{Sizes, sizes};
-use super::front::{Front, Guest};
 use super::monitor::monitor;
-use super::tally::Latency;
-use crate::keeper;
-use crate::options::ZooKeeperOptions;
+use super::shared::{ClientInfo, Shared};
+use super::stats::Latency;
 use crate::prepare::PROTOCOL;
-use crate::tables::NODES;
+use crate::settings::ZooKeeperOptions;
+use crate::tables::{NODES, keeper};
 
 /// Every word there is a report for.
 pub const WORDS: [&str; 20] = [
@@ -67,51 +66,51 @@ fn is_allowed(options: &ZooKeeperOptions, word: &str) -> bool {
 }
 
 /// The report for a word. `mask` is what followed [`SET_MASK`].
-pub(super) fn report(front: &Front, word: [u8; 4], mask: u64) -> String {
+pub(super) fn report(shared: &Shared, word: [u8; 4], mask: u64) -> String {
     let word = String::from_utf8_lossy(&word);
-    if !is_allowed(&front.options, &word) {
+    if !is_allowed(&shared.options, &word) {
         return format!("{word} is not executed because it is not in the whitelist.\n");
     }
-    let is_serving = front.is_serving();
+    let is_serving = shared.is_serving();
     match word.as_ref() {
         "ruok" => "imok".to_owned(),
         "envi" => environment(),
         "apiv" => keeper::API_VERSION.to_owned(),
         "ftfl" => keeper::FEATURES.iter().map(|(name, is_here)| format!("{name}\t{}\n", u8::from(*is_here))).collect(),
-        "conf" => configuration(front),
-        "isro" => match (is_serving, front.is_read_only()) {
+        "conf" => configuration(shared),
+        "isro" => match (is_serving, shared.is_read_only()) {
             (_, true) => "ro".to_owned(),
             (true, false) => "rw".to_owned(),
             (false, false) => "null".to_owned(),
         },
         _ if !is_serving => format!("{NOT_SERVING}\n"),
-        "gtmk" => front.counters.trace_mask.load(Ordering::Relaxed).to_string(),
+        "gtmk" => shared.counters.trace_mask.load(Ordering::Relaxed).to_string(),
         "stmk" => {
-            front.counters.trace_mask.store(mask, Ordering::Relaxed);
+            shared.counters.trace_mask.store(mask, Ordering::Relaxed);
             mask.to_string()
         }
-        "srvr" => server(front, false),
-        "stat" => server(front, true),
-        "cons" => connections(front, false),
+        "srvr" => server(shared, false),
+        "stat" => server(shared, true),
+        "cons" => connections(shared, false),
         "crst" => {
-            reset_connections(front);
+            reset_connections(shared);
             "Connection stats reset.\n".to_owned()
         }
         "srst" => {
-            front.counters.tally.reset();
+            shared.counters.stats.reset();
             "Server stats reset.\n".to_owned()
         }
-        "dirs" => directories(front),
-        "dump" => dump(front),
+        "dirs" => directories(shared),
+        "dump" => dump(shared),
         "hash" => {
-            let (_, hash) = front.handle.status().hash_at;
-            format!("{:x}: {hash:032x}\n", front.handle.view().revision())
+            let (_, hash) = shared.handle.status().hash_at;
+            format!("{:x}: {hash:032x}\n", shared.handle.view().revision())
         }
-        "mntr" => monitor(front),
-        "wchc" => watched(&by_session(front), |session| format!("{session:#x}"), ToString::to_string),
-        "wchp" => watched(&by_path(front), ToString::to_string, |session| format!("{session:#x}")),
+        "mntr" => monitor(shared),
+        "wchc" => watched(&by_session(shared), |session| format!("{session:#x}"), ToString::to_string),
+        "wchp" => watched(&by_path(shared), ToString::to_string, |session| format!("{session:#x}")),
         "wchs" => {
-            let Watching { connections, paths, watches } = watching(front);
+            let WatchSummary { connections, paths, watches } = watching(shared);
             format!("{connections} connections watching {paths} paths\nTotal watches:{watches}\n")
         }
         _ => unreachable!("only the known words come here"),
@@ -119,9 +118,9 @@ pub(super) fn report(front: &Front, word: [u8; 4], mask: u64) -> String {
 }
 
 /// How the real server names what a member is.
-pub(super) fn mode(front: &Front) -> &'static str {
-    let status = front.handle.status();
-    if front.is_read_only() {
+pub(super) fn mode(shared: &Shared) -> &'static str {
+    let status = shared.handle.status();
+    if shared.is_read_only() {
         return "read-only";
     }
     match status.role {
@@ -132,38 +131,38 @@ pub(super) fn mode(front: &Front) -> &'static str {
     }
 }
 
-pub(super) fn node_count(front: &Front) -> usize {
-    front.handle.view().len(NODES).max(NODES_FROM_THE_BEGINNING) + SECOND_ROOT
+pub(super) fn node_count(shared: &Shared) -> usize {
+    shared.handle.view().len(NODES).max(NODES_FROM_THE_BEGINNING) + SECOND_ROOT
 }
 
 /// Begins to count anew, connection by connection.
-pub(super) fn reset_connections(front: &Front) {
-    for guest in front.connected() {
-        guest.tally.reset();
+pub(super) fn reset_connections(shared: &Shared) {
+    for client_info in shared.connected() {
+        client_info.stats.reset();
     }
 }
 
-fn server(front: &Front, with_clients: bool) -> String {
+fn server(shared: &Shared, with_clients: bool) -> String {
     let mut text = format!("Zookeeper version: {VERSION}\n");
-    if front.is_read_only() {
+    if shared.is_read_only() {
         text += "READ-ONLY mode; serving only read-only clients\n";
     }
     if with_clients {
         text += "Clients:\n";
-        text += &connections(front, true);
+        text += &connections(shared, true);
     }
-    let Latency { min, average, max, .. } = front.counters.tally.latency();
-    let counters = &front.counters;
-    let mode = mode(front);
+    let Latency { min, average, max, .. } = shared.counters.stats.latency();
+    let counters = &shared.counters;
+    let mode = mode(shared);
     text += &format!(
         "Latency min/avg/max: {min}/{average:?}/{max}\nReceived: {}\nSent: {}\nConnections: {}\nOutstanding: {}\n\
          Zxid: {:#x}\nMode: {mode}\nNode count: {}\n",
-        counters.tally.received.load(Ordering::Relaxed),
-        counters.tally.sent.load(Ordering::Relaxed),
-        front.connected().len(),
+        counters.stats.received.load(Ordering::Relaxed),
+        counters.stats.sent.load(Ordering::Relaxed),
+        shared.connected().len(),
         counters.outstanding.load(Ordering::Relaxed).max(0),
-        front.handle.view().revision(),
-        node_count(front),
+        shared.handle.view().revision(),
+        node_count(shared),
     );
     if mode == "leader" {
         // Proposals of the real server's kind do not exist here; -1 is what it says before its first one.
@@ -172,20 +171,20 @@ fn server(front: &Front, with_clients: bool) -> String {
     text
 }
 
-fn connections(front: &Front, is_brief: bool) -> String {
+fn connections(shared: &Shared, is_brief: bool) -> String {
     let mut text = String::new();
-    for guest in front.connected() {
-        let session = guest.session.load(Ordering::Relaxed);
+    for client_info in shared.connected() {
+        let session = client_info.session.load(Ordering::Relaxed);
         // 1: the connection is read from; 0: it is one that asks for a report.
         let reads = u8::from(session != 0);
         let (queued, received, sent) = (
-            guest.queued.load(Ordering::Relaxed),
-            guest.tally.received.load(Ordering::Relaxed),
-            guest.tally.sent.load(Ordering::Relaxed),
+            client_info.queued.load(Ordering::Relaxed),
+            client_info.stats.received.load(Ordering::Relaxed),
+            client_info.stats.sent.load(Ordering::Relaxed),
         );
-        text += &format!(" /{}[{reads}](queued={queued},recved={received},sent={sent}", guest.peer);
+        text += &format!(" /{}[{reads}](queued={queued},recved={received},sent={sent}", client_info.peer);
         if !is_brief && session != 0 {
-            text += &details(&guest, session);
+            text += &details(&client_info, session);
         }
         text += ")\n";
     }
@@ -193,17 +192,17 @@ fn connections(front: &Front, is_brief: bool) -> String {
 }
 
 /// What is told of a connection that has a session.
-fn details(guest: &Guest, session: i64) -> String {
-    let Latency { min, average, max, last } = guest.tally.latency();
+fn details(client_info: &ClientInfo, session: i64) -> String {
+    let Latency { min, average, max, last } = client_info.stats.latency();
     format!(
         ",sid={session:#x},lop={},est={},to={},lcxid={:#x},lzxid={:#x},lresp={},llat={last},minlat={min},\
          avglat={average:.0},maxlat={max}",
-        operation_name(guest.last_opcode.load(Ordering::Relaxed)),
-        guest.established,
-        guest.timeout.load(Ordering::Relaxed),
-        guest.last_xid.load(Ordering::Relaxed),
-        guest.tally.last_zxid.load(Ordering::Relaxed),
-        guest.last_answer.load(Ordering::Relaxed),
+        operation_name(client_info.last_opcode.load(Ordering::Relaxed)),
+        client_info.established,
+        client_info.timeout.load(Ordering::Relaxed),
+        client_info.last_xid.load(Ordering::Relaxed),
+        client_info.stats.last_zxid.load(Ordering::Relaxed),
+        client_info.last_answer.load(Ordering::Relaxed),
     )
 }
 
@@ -238,21 +237,21 @@ pub(super) fn operation_name(opcode: i64) -> &'static str {
 }
 
 /// Sessions that watch, each with the paths it watches.
-pub(super) fn by_session(front: &Front) -> BTreeMap<i64, BTreeSet<String>> {
+pub(super) fn by_session(shared: &Shared) -> BTreeMap<i64, BTreeSet<String>> {
     let mut by_session: BTreeMap<i64, BTreeSet<String>> = BTreeMap::new();
-    for guest in front.connected() {
-        let paths: BTreeSet<String> = guest.watches().paths().map(str::to_owned).collect();
+    for client_info in shared.connected() {
+        let paths: BTreeSet<String> = client_info.watches().paths().map(str::to_owned).collect();
         if !paths.is_empty() {
-            by_session.entry(guest.session.load(Ordering::Relaxed)).or_default().extend(paths);
+            by_session.entry(client_info.session.load(Ordering::Relaxed)).or_default().extend(paths);
         }
     }
     by_session
 }
 
 /// Paths that are watched, each with the sessions that watch it.
-pub(super) fn by_path(front: &Front) -> BTreeMap<String, BTreeSet<i64>> {
+pub(super) fn by_path(shared: &Shared) -> BTreeMap<String, BTreeSet<i64>> {
     let mut by_path: BTreeMap<String, BTreeSet<i64>> = BTreeMap::new();
-    for (session, paths) in by_session(front) {
+    for (session, paths) in by_session(shared) {
         for path in paths {
             by_path.entry(path).or_default().insert(session);
         }
@@ -261,17 +260,17 @@ pub(super) fn by_path(front: &Front) -> BTreeMap<String, BTreeSet<i64>> {
 }
 
 /// How much is watched.
-pub(super) struct Watching {
+pub(super) struct WatchSummary {
     pub(super) connections: usize,
     pub(super) paths: usize,
     pub(super) watches: usize,
 }
 
-pub(super) fn watching(front: &Front) -> Watching {
-    let by_session = by_session(front);
+pub(super) fn watching(shared: &Shared) -> WatchSummary {
+    let by_session = by_session(shared);
     let watches = by_session.values().map(BTreeSet::len).sum();
     let paths = by_session.values().flatten().collect::<BTreeSet<_>>().len();
-    Watching { connections: by_session.len(), paths, watches }
+    WatchSummary { connections: by_session.len(), paths, watches }
 }
 
 fn watched<K, V>(lists: &BTreeMap<K, BTreeSet<V>>, head: impl Fn(&K) -> String, line: impl Fn(&V) -> String) -> String {
@@ -287,17 +286,17 @@ fn watched<K, V>(lists: &BTreeMap<K, BTreeSet<V>>, head: impl Fn(&K) -> String, 
 }
 
 /// Sessions of the whole ensemble, with their timeouts, and the ephemeral nodes of each.
-pub(super) struct Holdings {
+pub(super) struct SessionDump {
     pub(super) timeouts: BTreeMap<i64, u64>,
     pub(super) ephemerals: BTreeMap<i64, Vec<String>>,
 }
 
 /// The error says that they are too many to be shown.
-pub(super) fn holdings(front: &Front) -> Result<Holdings, String> {
+pub(super) fn session_dump(shared: &Shared) -> Result<SessionDump, String> {
     /// What a path takes in a report beside its bytes.
     const PATH_BYTES: usize = 32;
-    let (limit, mut bytes) = (front.options.keeper_answer_bytes, 0);
-    let view = front.handle.view();
+    let (limit, mut bytes) = (shared.options.keeper_answer_bytes, 0);
+    let view = shared.handle.view();
     let (mut timeouts, mut ephemerals) = (BTreeMap::new(), BTreeMap::new());
     for (id, lease) in view.leases().filter(|(_, lease)| lease.owner == PROTOCOL.0 && lease.ttl_milliseconds > 0) {
         timeouts.insert(id.0, lease.ttl_milliseconds);
@@ -308,19 +307,19 @@ pub(super) fn holdings(front: &Front) -> Result<Holdings, String> {
             if bytes > limit {
                 return Err(format!("too many ephemeral nodes to show: zookeeper.keeper_answer_bytes = {limit}"));
             }
-            paths.push(crate::path::from_node_key(key));
+            paths.push(crate::tables::path::from_node_key(key));
         }
         if !paths.is_empty() {
             ephemerals.insert(id.0, paths);
         }
     }
-    Ok(Holdings { timeouts, ephemerals })
+    Ok(SessionDump { timeouts, ephemerals })
 }
 
 /// Deadlines are in the leader's memory alone, so sessions stand here by their timeouts.
-fn dump(front: &Front) -> String {
-    let Holdings { timeouts, ephemerals } = match holdings(front) {
-        Ok(holdings) => holdings,
+fn dump(shared: &Shared) -> String {
+    let SessionDump { timeouts, ephemerals } = match session_dump(shared) {
+        Ok(session_dump) => session_dump,
         Err(error) => return error + "\n",
     };
     let mut text = format!("SessionTracker dump:\nGlobal Sessions({}):\n", timeouts.len());
@@ -334,39 +333,39 @@ fn dump(front: &Front) -> String {
             text += &format!("\t{path}\n");
         }
     }
-    let connected = front.connected();
+    let connected = shared.connected();
     text += &format!("Connections dump:\nConnections ({}):\n", connected.len());
-    for guest in connected {
-        text += &format!("\tip: /{} sessionId: {:#x}\n", guest.peer, guest.session.load(Ordering::Relaxed));
+    for client_info in connected {
+        text += &format!("\tip: /{} sessionId: {:#x}\n", client_info.peer, client_info.session.load(Ordering::Relaxed));
     }
     text
 }
 
-fn directories(front: &Front) -> String {
-    let Sizes { snapshots, log } = sizes(front);
+fn directories(shared: &Shared) -> String {
+    let Sizes { snapshots, log } = sizes(shared);
     format!("datadir_size: {snapshots}\nlogdir_size: {log}\n")
 }
 
-fn configuration(front: &Front) -> String {
-    let options = &front.options;
+fn configuration(shared: &Shared) -> String {
+    let options = &shared.options;
     let (shortest, longest) = options.session_bounds();
-    let view = front.handle.view();
+    let view = shared.handle.view();
     let folder = &options.data_folder;
-    let Sizes { snapshots, log } = sizes(front);
+    let Sizes { snapshots, log } = sizes(shared);
     let mut text = format!(
         "clientPort={}\nsecureClientPort={}\ndataDir={folder}\ndataDirSize={snapshots}\ndataLogDir={folder}\n\
          dataLogSize={log}\ntickTime={}\nmaxClientCnxns={}\nminSessionTimeout={shortest}\n\
          maxSessionTimeout={longest}\nclientPortListenBacklog=-1\nserverId={}\n",
-        front.address.port(),
-        front.secure_port.load(Ordering::Relaxed),
+        shared.address.port(),
+        shared.secure_port.load(Ordering::Relaxed),
         options.tick.as_millis(),
         options.connections_per_address,
-        node::id_of(front.handle.status().id),
+        node::id_of(shared.handle.status().id),
     );
-    for (name, value) in ensemble_settings(front) {
+    for (name, value) in ensemble_settings(shared) {
         text += &format!("{name}={value}\n");
     }
-    let members = crate::members::lines(&view.members, &front.advertised);
+    let members = crate::tables::members::lines(&view.members, &shared.advertised);
     if !members.is_empty() {
         text += &format!("membership: \n{members}");
     }
@@ -375,8 +374,8 @@ fn configuration(front: &Front) -> String {
 
 /// What the real server tells of its part in an ensemble. Its limits count ticks; here elections and members that fall behind
 /// have their own keys, and the two limits are those of the usual example.
-pub(super) fn ensemble_settings(front: &Front) -> Vec<(&'static str, u64)> {
-    let status = front.handle.status();
+pub(super) fn ensemble_settings(shared: &Shared) -> Vec<(&'static str, u64)> {
+    let status = shared.handle.status();
     let own = status.member(status.id);
     let port = own.and_then(|own| own.peer.rsplit_once(':')?.1.parse().ok()).unwrap_or(0);
     let peer_type = u64::from(own.is_some_and(|own| !own.voter));

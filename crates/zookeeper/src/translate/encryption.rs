@@ -1,4 +1,4 @@
-//! What ZooKeeper encrypts, and from whom it demands certificates. Nothing that was encrypted or guarded becomes open.
+//! TLS settings of a `zoo.cfg`, for clients and between servers. Nothing that was encrypted or guarded becomes open.
 
 use std::path::Path;
 

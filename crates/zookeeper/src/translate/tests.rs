@@ -1,4 +1,4 @@
-//! What becomes of ZooKeeper's files. Every translation is read by the keys of this protocol; tests of the program read them by
+//! Translations of ZooKeeper's files. Every translation is read by the keys of this protocol; tests of the program read them by
 //! all.
 
 use std::path::Path;

@@ -1,21 +1,20 @@
-//! What a change of a row means to those who watch nodes.
+//! Translates row changes into node events.
 
 use state::{Change, ChangeKind};
 
-use crate::path;
-use crate::tables::{CHILDREN, NODES};
+use crate::tables::{CHILDREN, NODES, path};
 use crate::wire::EventKind;
 
 /// Something that happened to a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Happening {
+pub(super) struct NodeEvent {
     pub(super) kind: EventKind,
     pub(super) path: String,
 }
 
 /// The happening behind a change, if there is one. Counters are put exactly when a child came or went; that they
 /// are deleted says only that the node itself went, which its own row tells.
-pub(super) fn interpret(change: &Change) -> Option<Happening> {
+pub(super) fn interpret(change: &Change) -> Option<NodeEvent> {
     let kind = match (change.table, change.kind) {
         (NODES, ChangeKind::Delete) => EventKind::Deleted,
         (NODES, ChangeKind::Put) if change.after.as_ref().is_some_and(|row| row.version() == 1) => EventKind::Created,
@@ -28,5 +27,5 @@ pub(super) fn interpret(change: &Change) -> Option<Happening> {
     } else {
         String::from_utf8_lossy(&change.key).into_owned()
     };
-    Some(Happening { kind, path })
+    Some(NodeEvent { kind, path })
 }

@@ -1,12 +1,12 @@
-//! One connection's watches, as a value: marks on paths, the interests they need in the member's change feed, and
-//! the events that changes make of them. It knows no mailbox and no socket; the connection carries its orders out.
+//! One connection's watches, as a value: their types by path, the interests they need in the member's change feed, and
+//! the events that changes make of them. It knows no mailbox and no socket; the connection carries out its subscription changes.
 //!
-//! Setting a mark takes two steps around a read. [`Watches::reserve`] names the interests to subscribe to; then the
-//! connection takes a view, lets every event up to it out, and reads; then [`Watches::set`] makes the mark count, or
-//! [`Watches::release`] gives up what was reserved. So a change that the read saw meets no mark yet, and one that it
-//! did not see meets the mark: each event comes exactly once, and after the reply that it is news to.
+//! Setting a watch takes two steps around a read. [`Watches::reserve`] names the interests to subscribe to; then the
+//! connection takes a view, lets every event up to it out, and reads; then [`Watches::set`] makes the watch count, or
+//! [`Watches::release`] gives up what was reserved. So a change that the read saw meets no watch yet, and one that it
+//! did not see meets the watch: each event comes exactly once, and after the reply that it is news to.
 
-mod audience;
+mod acl_filter;
 mod change;
 #[cfg(test)]
 mod tests;
@@ -18,16 +18,15 @@ use bytes::Bytes;
 use node::{Interest, Notice};
 use state::TableId;
 
-pub(crate) use audience::Audience;
-use change::{Happening, interpret};
+pub(crate) use acl_filter::AclFilter;
+use change::{NodeEvent, interpret};
 
-use crate::path;
-use crate::tables::{CHILDREN, NODES};
+use crate::tables::{CHILDREN, NODES, path};
 use crate::wire::{Event, EventKind};
 
 /// What a client can leave on a path. Each is there or not, whatever the others are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) enum Mark {
+pub(crate) enum WatchType {
     /// Tells once that the node's data changed, that it came or that it went.
     Data,
     /// Tells once that its list of children changed or that it went.
@@ -38,10 +37,10 @@ pub(crate) enum Mark {
     Recursive,
 }
 
-/// Which marks a client means that asks for or removes watches.
+/// Which watches a client means that asks for or removes watches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Selection {
-    One(Mark),
+    One(WatchType),
     Any,
 }
 
@@ -49,28 +48,28 @@ impl Selection {
     /// The selection with this number in checkWatches and removeWatches.
     pub(crate) fn from_number(number: i32) -> Option<Selection> {
         Some(match number {
-            1 => Selection::One(Mark::Children),
-            2 => Selection::One(Mark::Data),
+            1 => Selection::One(WatchType::Children),
+            2 => Selection::One(WatchType::Data),
             3 => Selection::Any,
-            4 => Selection::One(Mark::Persistent),
-            5 => Selection::One(Mark::Recursive),
+            4 => Selection::One(WatchType::Persistent),
+            5 => Selection::One(WatchType::Recursive),
             _ => return None,
         })
     }
 
-    fn covers(self, mark: Mark) -> bool {
-        self == Selection::Any || self == Selection::One(mark)
+    fn covers(self, watch_type: WatchType) -> bool {
+        self == Selection::Any || self == Selection::One(watch_type)
     }
 }
 
 /// What the connection has to tell its mailbox.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Order {
+pub(crate) enum SubscriptionChange {
     Watch { token: u64, table: TableId, interest: Interest },
     Unwatch { token: u64 },
 }
 
-/// The parts of the change feed that marks need.
+/// The parts of the change feed that watches need.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Feed {
     /// The node's own row.
@@ -84,11 +83,11 @@ enum Feed {
 }
 
 impl Feed {
-    fn needed_by(mark: Mark) -> &'static [Feed] {
-        match mark {
-            Mark::Data => &[Feed::Node],
-            Mark::Children | Mark::Persistent => &[Feed::Node, Feed::Counters],
-            Mark::Recursive => &[Feed::Node, Feed::Children, Feed::Deep],
+    fn needed_by(watch_type: WatchType) -> &'static [Feed] {
+        match watch_type {
+            WatchType::Data => &[Feed::Node],
+            WatchType::Children | WatchType::Persistent => &[Feed::Node, Feed::Counters],
+            WatchType::Recursive => &[Feed::Node, Feed::Children, Feed::Deep],
         }
     }
 
@@ -116,37 +115,37 @@ fn interest_bytes(path: &str) -> usize {
     INTEREST_BYTES + 2 * path.len()
 }
 
-/// A set of marks.
+/// A set of watches.
 #[derive(Clone, Copy, Debug, Default)]
-struct Marks([bool; 4]);
+struct WatchTypes([bool; 4]);
 
-impl Marks {
-    fn iter(self) -> impl Iterator<Item = Mark> {
-        [Mark::Data, Mark::Children, Mark::Persistent, Mark::Recursive]
+impl WatchTypes {
+    fn iter(self) -> impl Iterator<Item = WatchType> {
+        [WatchType::Data, WatchType::Children, WatchType::Persistent, WatchType::Recursive]
             .into_iter()
-            .filter(move |&mark| self.contains(mark))
+            .filter(move |&watch_type| self.contains(watch_type))
     }
 
-    fn contains(self, mark: Mark) -> bool {
-        self.0[mark as usize]
+    fn contains(self, watch_type: WatchType) -> bool {
+        self.0[watch_type as usize]
     }
 
     /// Says whether that changed the set.
-    fn set(&mut self, mark: Mark, is_in: bool) -> bool {
-        std::mem::replace(&mut self.0[mark as usize], is_in) != is_in
+    fn set(&mut self, watch_type: WatchType, is_in: bool) -> bool {
+        std::mem::replace(&mut self.0[watch_type as usize], is_in) != is_in
     }
 }
 
 #[derive(Debug, Default)]
 struct Watched {
-    marks: Marks,
-    /// Marks that wait for their reads.
-    reserved: Marks,
+    watch_types: WatchTypes,
+    /// Watches that wait for their reads.
+    reserved: WatchTypes,
     /// The token of each [`Feed`], or 0.
     subscribed: [u64; 4],
 }
 
-/// All marks of one connection.
+/// All watches of one connection.
 #[derive(Debug, Default)]
 pub(crate) struct Watches {
     paths: BTreeMap<String, Watched>,
@@ -155,8 +154,8 @@ pub(crate) struct Watches {
     bytes: usize,
 }
 
-/// Says of each mark whether it fits.
-type Fits = fn(Mark) -> bool;
+/// Says of each watch whether it fits.
+type Fits = fn(WatchType) -> bool;
 
 /// What came of some changes.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -164,7 +163,7 @@ pub(crate) struct Outcome {
     /// For the client, in order.
     pub(crate) events: Vec<Event>,
     /// For the mailbox.
-    pub(crate) orders: Vec<Order>,
+    pub(crate) subscriptions: Vec<SubscriptionChange>,
 }
 
 impl Watches {
@@ -173,7 +172,7 @@ impl Watches {
         self.paths.is_empty()
     }
 
-    /// How many paths have marks.
+    /// How many paths have watches.
     pub(crate) fn len(&self) -> usize {
         self.paths.len()
     }
@@ -183,11 +182,11 @@ impl Watches {
         self.bytes
     }
 
-    /// What this mark would add to [`Watches::bytes`].
-    pub(crate) fn growth(&self, path: &str, mark: Mark) -> usize {
+    /// What this watch would add to [`Watches::bytes`].
+    pub(crate) fn growth(&self, path: &str, watch_type: WatchType) -> usize {
         let watched = self.paths.get(path);
         let is_new = |feed: &&Feed| watched.is_none_or(|watched| watched.subscribed[**feed as usize] == 0);
-        let interests = Feed::needed_by(mark).iter().filter(is_new).count();
+        let interests = Feed::needed_by(watch_type).iter().filter(is_new).count();
         interests * interest_bytes(path) + if watched.is_none() { path_bytes(path) } else { 0 }
     }
 
@@ -196,49 +195,49 @@ impl Watches {
         self.paths.keys().map(String::as_str)
     }
 
-    /// First step of setting a mark: what to subscribe to.
-    pub(crate) fn reserve(&mut self, path: &str, mark: Mark) -> Vec<Order> {
+    /// First step of setting a watch: what to subscribe to.
+    pub(crate) fn reserve(&mut self, path: &str, watch_type: WatchType) -> Vec<SubscriptionChange> {
         let watched = self.paths.entry(path.to_owned()).or_insert_with(|| {
             self.bytes += path_bytes(path);
             Watched::default()
         });
-        watched.reserved.set(mark, true);
+        watched.reserved.set(watch_type, true);
         self.adjust(path)
     }
 
-    /// Second step: the read succeeded, the mark counts from now on.
-    pub(crate) fn set(&mut self, path: &str, mark: Mark) {
+    /// Second step: the read succeeded, the watch counts from now on.
+    pub(crate) fn set(&mut self, path: &str, watch_type: WatchType) {
         let watched = self.paths.get_mut(path).expect("a mark is reserved before it is set");
-        assert!(watched.reserved.set(mark, false), "a mark is reserved before it is set");
-        if watched.marks.set(mark, true) {
-            self.recursive += usize::from(mark == Mark::Recursive);
+        assert!(watched.reserved.set(watch_type, false), "a mark is reserved before it is set");
+        if watched.watch_types.set(watch_type, true) {
+            self.recursive += usize::from(watch_type == WatchType::Recursive);
         }
     }
 
-    /// Second step, if the read failed: the mark is not left.
-    pub(crate) fn release(&mut self, path: &str, mark: Mark) -> Vec<Order> {
+    /// Second step, if the read failed: the watch is not left.
+    pub(crate) fn release(&mut self, path: &str, watch_type: WatchType) -> Vec<SubscriptionChange> {
         if let Some(watched) = self.paths.get_mut(path) {
-            watched.reserved.set(mark, false);
+            watched.reserved.set(watch_type, false);
         }
         self.adjust(path)
     }
 
-    /// Whether a mark waits for its second step.
-    pub(crate) fn is_reserved(&self, path: &str, mark: Mark) -> bool {
-        self.paths.get(path).is_some_and(|watched| watched.reserved.contains(mark))
+    /// Whether a watch waits for its second step.
+    pub(crate) fn is_reserved(&self, path: &str, watch_type: WatchType) -> bool {
+        self.paths.get(path).is_some_and(|watched| watched.reserved.contains(watch_type))
     }
 
-    /// Whether there is such a mark.
+    /// Whether there is such a watch.
     pub(crate) fn contains(&self, path: &str, selection: Selection) -> bool {
-        self.has_mark(path, |mark| selection.covers(mark))
+        self.has_type(path, |watch_type| selection.covers(watch_type))
     }
 
-    /// Removes marks. `None`: there was no such mark.
-    pub(crate) fn remove(&mut self, path: &str, selection: Selection) -> Option<Vec<Order>> {
+    /// Removes watches. `None`: there was no such watch.
+    pub(crate) fn remove(&mut self, path: &str, selection: Selection) -> Option<Vec<SubscriptionChange>> {
         if !self.contains(path, selection) {
             return None;
         }
-        self.unmark(path, |mark| selection.covers(mark));
+        self.remove_types(path, |watch_type| selection.covers(watch_type));
         Some(self.adjust(path))
     }
 
@@ -256,66 +255,69 @@ impl Watches {
                 continue;
             }
             current = Some((*token, change));
-            if let Some(happening) = interpret(change) {
-                self.fire(zxid, happening, &mut outcome);
+            if let Some(node_event) = interpret(change) {
+                self.fire(zxid, node_event, &mut outcome);
             }
         }
         outcome
     }
 
-    fn fire(&mut self, zxid: i64, happening: Happening, outcome: &mut Outcome) {
-        let Happening { kind, path } = happening;
+    fn fire(&mut self, zxid: i64, node_event: NodeEvent, outcome: &mut Outcome) {
+        let NodeEvent { kind, path } = node_event;
         let (fires, spends): (Fits, Fits) = match kind {
-            EventKind::Created | EventKind::DataChanged => (|mark| mark != Mark::Children, |mark| mark == Mark::Data),
-            EventKind::Deleted => (|_| true, |mark| matches!(mark, Mark::Data | Mark::Children)),
-            EventKind::ChildrenChanged => {
-                (|mark| matches!(mark, Mark::Children | Mark::Persistent), |mark| mark == Mark::Children)
+            EventKind::Created | EventKind::DataChanged => {
+                (|watch_type| watch_type != WatchType::Children, |watch_type| watch_type == WatchType::Data)
             }
+            EventKind::Deleted => (|_| true, |watch_type| matches!(watch_type, WatchType::Data | WatchType::Children)),
+            EventKind::ChildrenChanged => (
+                |watch_type| matches!(watch_type, WatchType::Children | WatchType::Persistent),
+                |watch_type| watch_type == WatchType::Children,
+            ),
         };
-        let is_marked = self.has_mark(&path, fires);
-        let is_below_mark = kind != EventKind::ChildrenChanged && self.is_below_recursive(&path);
-        if is_marked {
-            self.unmark(&path, spends);
-            outcome.orders.extend(self.adjust(&path));
+        let is_watched = self.has_type(&path, fires);
+        let is_below_watch = kind != EventKind::ChildrenChanged && self.is_below_recursive(&path);
+        if is_watched {
+            self.remove_types(&path, spends);
+            outcome.subscriptions.extend(self.adjust(&path));
         }
-        if is_marked || is_below_mark {
+        if is_watched || is_below_watch {
             outcome.events.push(Event { zxid, kind, path });
         }
     }
 
     fn is_below_recursive(&self, path: &str) -> bool {
-        let is_recursive = |path: &str| self.contains(path, Selection::One(Mark::Recursive));
+        let is_recursive = |path: &str| self.contains(path, Selection::One(WatchType::Recursive));
         self.recursive > 0 && path::ancestors(path).any(is_recursive)
     }
 
-    fn has_mark(&self, path: &str, fits: impl Fn(Mark) -> bool) -> bool {
-        self.paths.get(path).is_some_and(|watched| watched.marks.iter().any(fits))
+    fn has_type(&self, path: &str, fits: impl Fn(WatchType) -> bool) -> bool {
+        self.paths.get(path).is_some_and(|watched| watched.watch_types.iter().any(fits))
     }
 
-    fn unmark(&mut self, path: &str, goes: impl Fn(Mark) -> bool) {
+    fn remove_types(&mut self, path: &str, goes: impl Fn(WatchType) -> bool) {
         let Some(watched) = self.paths.get_mut(path) else { return };
-        self.recursive -= usize::from(watched.marks.contains(Mark::Recursive) && goes(Mark::Recursive));
-        for mark in watched.marks.iter().filter(|&mark| goes(mark)) {
-            watched.marks.set(mark, false);
+        self.recursive -= usize::from(watched.watch_types.contains(WatchType::Recursive) && goes(WatchType::Recursive));
+        for watch_type in watched.watch_types.iter().filter(|&watch_type| goes(watch_type)) {
+            watched.watch_types.set(watch_type, false);
         }
     }
 
-    /// Brings a path's interests in line with its marks, and forgets a path without marks.
-    fn adjust(&mut self, path: &str) -> Vec<Order> {
+    /// Brings a path's interests in line with its watches, and forgets a path without watches.
+    fn adjust(&mut self, path: &str) -> Vec<SubscriptionChange> {
         let Some(watched) = self.paths.get_mut(path) else { return Vec::new() };
-        let marks = || watched.marks.iter().chain(watched.reserved.iter());
-        let mut orders = Vec::new();
+        let watch_types = || watched.watch_types.iter().chain(watched.reserved.iter());
+        let mut subscriptions = Vec::new();
         for feed in [Feed::Node, Feed::Counters, Feed::Children, Feed::Deep] {
-            let is_needed = marks().any(|mark| Feed::needed_by(mark).contains(&feed));
+            let is_needed = watch_types().any(|watch_type| Feed::needed_by(watch_type).contains(&feed));
             let token = &mut watched.subscribed[feed as usize];
             if is_needed && *token == 0 {
                 self.last_token += 1;
                 *token = self.last_token;
                 let (table, interest) = feed.interest(path);
-                orders.push(Order::Watch { token: *token, table, interest });
+                subscriptions.push(SubscriptionChange::Watch { token: *token, table, interest });
                 self.bytes += interest_bytes(path);
             } else if !is_needed && *token != 0 {
-                orders.push(Order::Unwatch { token: std::mem::take(token) });
+                subscriptions.push(SubscriptionChange::Unwatch { token: std::mem::take(token) });
                 self.bytes -= interest_bytes(path);
             }
         }
@@ -323,6 +325,6 @@ impl Watches {
             self.paths.remove(path);
             self.bytes -= path_bytes(path);
         }
-        orders
+        subscriptions
     }
 }

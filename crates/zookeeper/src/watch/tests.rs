@@ -10,7 +10,7 @@ use crate::tables::{ACCESS, AccessList, Children, Kind, NodeValue, SPECS};
 use crate::wire::{Access, Identity, permission};
 
 /// A connection's watches, its mailbox in miniature, and a tree to watch.
-struct Bench {
+struct Fixture {
     state: State,
     watches: Watches,
     index: InterestIndex<u64>,
@@ -25,20 +25,20 @@ enum Change {
 
 use Change::{Create, Delete, Set};
 
-impl Bench {
-    fn new() -> Bench {
+impl Fixture {
+    fn new() -> Fixture {
         let (state, watches) = (State::new(&SPECS), Watches::default());
-        Bench { state, watches, index: InterestIndex::default(), placed: BTreeMap::new() }
+        Fixture { state, watches, index: InterestIndex::default(), placed: BTreeMap::new() }
     }
 
-    fn carry_out(&mut self, orders: Vec<Order>) {
-        for order in orders {
-            match order {
-                Order::Watch { token, table, interest } => {
+    fn carry_out(&mut self, subscriptions: Vec<SubscriptionChange>) {
+        for subscription in subscriptions {
+            match subscription {
+                SubscriptionChange::Watch { token, table, interest } => {
                     self.index.insert(table, &interest, token);
                     assert!(self.placed.insert(token, (table, interest)).is_none(), "tokens are not used twice");
                 }
-                Order::Unwatch { token } => {
+                SubscriptionChange::Unwatch { token } => {
                     let (table, interest) = self.placed.remove(&token).expect("only what was placed is taken back");
                     self.index.remove(table, &interest, &token);
                 }
@@ -46,16 +46,16 @@ impl Bench {
         }
     }
 
-    fn mark(&mut self, path: &str, mark: Mark) {
-        let orders = self.watches.reserve(path, mark);
-        self.carry_out(orders);
-        self.watches.set(path, mark);
+    fn watch_type(&mut self, path: &str, watch_type: WatchType) {
+        let subscriptions = self.watches.reserve(path, watch_type);
+        self.carry_out(subscriptions);
+        self.watches.set(path, watch_type);
     }
 
     fn remove(&mut self, path: &str, selection: Selection) -> bool {
         match self.watches.remove(path, selection) {
-            Some(orders) => {
-                self.carry_out(orders);
+            Some(subscriptions) => {
+                self.carry_out(subscriptions);
                 true
             }
             None => false,
@@ -86,8 +86,8 @@ impl Bench {
             let notice = Arc::new(Notice::new(change.clone()));
             self.index.matching(change.table, &change.key, |&token| due.push((token, notice.clone())));
         }
-        let Outcome { events, orders } = self.watches.observe(7, &due);
-        self.carry_out(orders);
+        let Outcome { events, subscriptions } = self.watches.observe(7, &due);
+        self.carry_out(subscriptions);
         let told: Vec<_> = events.iter().map(|event| format!("{:?} {}", event.kind, event.path)).collect();
         told.join(", ")
     }
@@ -95,114 +95,117 @@ impl Bench {
 
 #[test]
 fn a_mark_on_data_tells_once_and_is_gone() {
-    let mut bench = Bench::new();
-    bench.mark("/a", Mark::Data);
-    assert_eq!(bench.happen(&[Create("/a")]), "Created /a");
-    assert_eq!(bench.happen(&[Set("/a")]), "");
-    bench.mark("/a", Mark::Data);
-    assert_eq!(bench.happen(&[Create("/a/b")]), "", "children are not data");
-    assert_eq!(bench.happen(&[Set("/a"), Set("/a")]), "DataChanged /a");
-    bench.mark("/a", Mark::Data);
-    assert_eq!(bench.happen(&[Delete("/a/b"), Delete("/a")]), "Deleted /a");
-    assert!(bench.watches.is_empty() && bench.placed.is_empty());
+    let mut fixture = Fixture::new();
+    fixture.watch_type("/a", WatchType::Data);
+    assert_eq!(fixture.happen(&[Create("/a")]), "Created /a");
+    assert_eq!(fixture.happen(&[Set("/a")]), "");
+    fixture.watch_type("/a", WatchType::Data);
+    assert_eq!(fixture.happen(&[Create("/a/b")]), "", "children are not data");
+    assert_eq!(fixture.happen(&[Set("/a"), Set("/a")]), "DataChanged /a");
+    fixture.watch_type("/a", WatchType::Data);
+    assert_eq!(fixture.happen(&[Delete("/a/b"), Delete("/a")]), "Deleted /a");
+    assert!(fixture.watches.is_empty() && fixture.placed.is_empty());
 }
 
 #[test]
 fn a_mark_on_children_tells_once_of_a_child_or_of_the_end() {
-    let mut bench = Bench::new();
-    bench.happen(&[Create("/a")]);
-    bench.mark("/a", Mark::Children);
-    assert_eq!(bench.happen(&[Set("/a")]), "");
-    assert_eq!(bench.happen(&[Create("/a/b"), Create("/a/c")]), "ChildrenChanged /a");
-    bench.mark("/a", Mark::Children);
-    assert_eq!(bench.happen(&[Set("/a/b"), Delete("/a/b")]), "ChildrenChanged /a");
-    bench.mark("/a", Mark::Children);
-    bench.mark("/", Mark::Children);
-    assert_eq!(bench.happen(&[Delete("/a/c")]), "ChildrenChanged /a");
-    bench.mark("/a", Mark::Children);
-    assert_eq!(bench.happen(&[Delete("/a")]), "Deleted /a, ChildrenChanged /");
-    assert!(bench.watches.is_empty() && bench.placed.is_empty());
+    let mut fixture = Fixture::new();
+    fixture.happen(&[Create("/a")]);
+    fixture.watch_type("/a", WatchType::Children);
+    assert_eq!(fixture.happen(&[Set("/a")]), "");
+    assert_eq!(fixture.happen(&[Create("/a/b"), Create("/a/c")]), "ChildrenChanged /a");
+    fixture.watch_type("/a", WatchType::Children);
+    assert_eq!(fixture.happen(&[Set("/a/b"), Delete("/a/b")]), "ChildrenChanged /a");
+    fixture.watch_type("/a", WatchType::Children);
+    fixture.watch_type("/", WatchType::Children);
+    assert_eq!(fixture.happen(&[Delete("/a/c")]), "ChildrenChanged /a");
+    fixture.watch_type("/a", WatchType::Children);
+    assert_eq!(fixture.happen(&[Delete("/a")]), "Deleted /a, ChildrenChanged /");
+    assert!(fixture.watches.is_empty() && fixture.placed.is_empty());
 }
 
 #[test]
 fn both_one_time_marks_on_a_node_tell_of_its_end_once() {
-    let mut bench = Bench::new();
-    bench.happen(&[Create("/a")]);
-    bench.mark("/a", Mark::Data);
-    bench.mark("/a", Mark::Children);
-    assert_eq!(bench.happen(&[Delete("/a")]), "Deleted /a");
-    assert!(bench.watches.is_empty());
+    let mut fixture = Fixture::new();
+    fixture.happen(&[Create("/a")]);
+    fixture.watch_type("/a", WatchType::Data);
+    fixture.watch_type("/a", WatchType::Children);
+    assert_eq!(fixture.happen(&[Delete("/a")]), "Deleted /a");
+    assert!(fixture.watches.is_empty());
 }
 
 #[test]
 fn a_persistent_mark_tells_again_and_again() {
-    let mut bench = Bench::new();
-    bench.mark("/a", Mark::Persistent);
-    assert_eq!(bench.happen(&[Create("/a"), Set("/a")]), "Created /a, DataChanged /a");
-    assert_eq!(bench.happen(&[Create("/a/b"), Set("/a/b")]), "ChildrenChanged /a");
-    assert_eq!(bench.happen(&[Set("/a"), Set("/a")]), "DataChanged /a, DataChanged /a");
-    assert_eq!(bench.happen(&[Delete("/a/b"), Delete("/a")]), "ChildrenChanged /a, Deleted /a");
-    assert_eq!(bench.happen(&[Create("/a")]), "Created /a");
+    let mut fixture = Fixture::new();
+    fixture.watch_type("/a", WatchType::Persistent);
+    assert_eq!(fixture.happen(&[Create("/a"), Set("/a")]), "Created /a, DataChanged /a");
+    assert_eq!(fixture.happen(&[Create("/a/b"), Set("/a/b")]), "ChildrenChanged /a");
+    assert_eq!(fixture.happen(&[Set("/a"), Set("/a")]), "DataChanged /a, DataChanged /a");
+    assert_eq!(fixture.happen(&[Delete("/a/b"), Delete("/a")]), "ChildrenChanged /a, Deleted /a");
+    assert_eq!(fixture.happen(&[Create("/a")]), "Created /a");
 }
 
 #[test]
 fn a_recursive_mark_tells_of_the_whole_subtree_and_of_nothing_beside_it() {
-    let mut bench = Bench::new();
-    bench.mark("/a", Mark::Recursive);
+    let mut fixture = Fixture::new();
+    fixture.watch_type("/a", WatchType::Recursive);
     assert_eq!(
-        bench.happen(&[Create("/a"), Create("/a/b"), Create("/a/b/c")]),
+        fixture.happen(&[Create("/a"), Create("/a/b"), Create("/a/b/c")]),
         "Created /a, Created /a/b, Created /a/b/c"
     );
-    assert_eq!(bench.happen(&[Create("/ab"), Create("/ab/c"), Set("/ab")]), "");
-    assert_eq!(bench.happen(&[Set("/a/b/c"), Delete("/a/b/c")]), "DataChanged /a/b/c, Deleted /a/b/c");
-    bench.mark("/", Mark::Recursive);
-    assert_eq!(bench.happen(&[Set("/a/b"), Set("/ab/c")]), "DataChanged /a/b, DataChanged /ab/c");
+    assert_eq!(fixture.happen(&[Create("/ab"), Create("/ab/c"), Set("/ab")]), "");
+    assert_eq!(fixture.happen(&[Set("/a/b/c"), Delete("/a/b/c")]), "DataChanged /a/b/c, Deleted /a/b/c");
+    fixture.watch_type("/", WatchType::Recursive);
+    assert_eq!(fixture.happen(&[Set("/a/b"), Set("/ab/c")]), "DataChanged /a/b, DataChanged /ab/c");
 }
 
 #[test]
 fn many_marks_that_a_change_meets_tell_of_it_once() {
-    let mut bench = Bench::new();
-    bench.happen(&[Create("/a"), Create("/a/b")]);
-    for mark in [Mark::Data, Mark::Children, Mark::Persistent, Mark::Recursive] {
-        bench.mark("/a/b", mark);
+    let mut fixture = Fixture::new();
+    fixture.happen(&[Create("/a"), Create("/a/b")]);
+    for watch_type in [WatchType::Data, WatchType::Children, WatchType::Persistent, WatchType::Recursive] {
+        fixture.watch_type("/a/b", watch_type);
     }
-    bench.mark("/a", Mark::Recursive);
-    bench.mark("/", Mark::Recursive);
-    assert_eq!(bench.happen(&[Set("/a/b"), Set("/a/b")]), "DataChanged /a/b, DataChanged /a/b");
-    assert_eq!(bench.happen(&[Create("/a/b/c")]), "Created /a/b/c, ChildrenChanged /a/b");
-    assert!(bench.watches.contains("/a/b", Selection::One(Mark::Persistent)), "only the one-time marks are spent");
-    assert!(!bench.watches.contains("/a/b", Selection::One(Mark::Data)));
-    assert!(!bench.watches.contains("/a/b", Selection::One(Mark::Children)));
+    fixture.watch_type("/a", WatchType::Recursive);
+    fixture.watch_type("/", WatchType::Recursive);
+    assert_eq!(fixture.happen(&[Set("/a/b"), Set("/a/b")]), "DataChanged /a/b, DataChanged /a/b");
+    assert_eq!(fixture.happen(&[Create("/a/b/c")]), "Created /a/b/c, ChildrenChanged /a/b");
+    assert!(
+        fixture.watches.contains("/a/b", Selection::One(WatchType::Persistent)),
+        "only the one-time marks are spent"
+    );
+    assert!(!fixture.watches.contains("/a/b", Selection::One(WatchType::Data)));
+    assert!(!fixture.watches.contains("/a/b", Selection::One(WatchType::Children)));
 }
 
 #[test]
 fn what_was_only_reserved_tells_nothing() {
-    let mut bench = Bench::new();
-    let orders = bench.watches.reserve("/a", Mark::Data);
-    bench.carry_out(orders);
-    assert_eq!(bench.happen(&[Create("/a")]), "", "the read will show it");
-    bench.watches.set("/a", Mark::Data);
-    assert_eq!(bench.happen(&[Set("/a")]), "DataChanged /a");
+    let mut fixture = Fixture::new();
+    let subscriptions = fixture.watches.reserve("/a", WatchType::Data);
+    fixture.carry_out(subscriptions);
+    assert_eq!(fixture.happen(&[Create("/a")]), "", "the read will show it");
+    fixture.watches.set("/a", WatchType::Data);
+    assert_eq!(fixture.happen(&[Set("/a")]), "DataChanged /a");
 
-    let orders = bench.watches.reserve("/b", Mark::Children);
-    bench.carry_out(orders);
-    let orders = bench.watches.release("/b", Mark::Children);
-    bench.carry_out(orders);
-    assert!(bench.watches.is_empty() && bench.placed.is_empty());
+    let subscriptions = fixture.watches.reserve("/b", WatchType::Children);
+    fixture.carry_out(subscriptions);
+    let subscriptions = fixture.watches.release("/b", WatchType::Children);
+    fixture.carry_out(subscriptions);
+    assert!(fixture.watches.is_empty() && fixture.placed.is_empty());
 }
 
 #[test]
 fn marks_are_removed_by_kind() {
-    let mut bench = Bench::new();
-    for mark in [Mark::Data, Mark::Children, Mark::Persistent, Mark::Recursive] {
-        bench.mark("/a", mark);
+    let mut fixture = Fixture::new();
+    for watch_type in [WatchType::Data, WatchType::Children, WatchType::Persistent, WatchType::Recursive] {
+        fixture.watch_type("/a", watch_type);
     }
-    assert_eq!(bench.placed.len(), 4, "interests are shared between marks");
-    assert!(bench.remove("/a", Selection::One(Mark::Recursive)));
-    assert!(!bench.remove("/a", Selection::One(Mark::Recursive)));
-    assert_eq!(bench.happen(&[Create("/a"), Create("/a/b")]), "Created /a, ChildrenChanged /a");
-    assert!(bench.remove("/a", Selection::Any) && !bench.remove("/a", Selection::Any));
-    assert!(bench.watches.is_empty() && bench.placed.is_empty());
+    assert_eq!(fixture.placed.len(), 4, "interests are shared between marks");
+    assert!(fixture.remove("/a", Selection::One(WatchType::Recursive)));
+    assert!(!fixture.remove("/a", Selection::One(WatchType::Recursive)));
+    assert_eq!(fixture.happen(&[Create("/a"), Create("/a/b")]), "Created /a, ChildrenChanged /a");
+    assert!(fixture.remove("/a", Selection::Any) && !fixture.remove("/a", Selection::Any));
+    assert!(fixture.watches.is_empty() && fixture.placed.is_empty());
 }
 
 /// Puts a node, or deletes it, with the list that says who may read it.
@@ -220,9 +223,9 @@ fn delete_secret(transaction: &mut state::Transaction<'_>) {
 
 /// Who hears of the event of a revision: anybody, and the owner.
 fn heard(state: &State, revision: u64, kind: EventKind, path: &str, owner: &Identity) -> (bool, bool) {
-    let audience = Audience::new(state, revision).unwrap();
+    let acl_filter = AclFilter::new(state, revision).unwrap();
     let event = Event { zxid: 0, kind, path: path.to_owned() };
-    let hears = |identities: &[Identity]| audience.may_hear(&event, identities).unwrap();
+    let hears = |identities: &[Identity]| acl_filter.is_readable(&event, identities).unwrap();
     (hears(&[]), hears(std::slice::from_ref(owner)))
 }
 

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use super::tests::read_all;
 use super::{Frames, OpCode, Reader, RequestHeader};
-use crate::prepare::Request;
+use crate::command::Command;
 
 const LIMIT: usize = 4096;
 
@@ -88,7 +88,7 @@ fn read_stream(bytes: &[u8]) {
 
 fn read_frame(frame: &[u8]) {
     read_all(frame);
-    let _ = Request::decode(frame);
+    let _ = Command::decode(frame);
     let mut reader = Reader::new(frame);
     if let Ok(header) = RequestHeader::read(&mut reader) {
         let _ = OpCode::from_number(header.opcode);

@@ -1,4 +1,4 @@
-//! What ClickHouse Keeper added to the records of requests. It knows layouts; which operations have them is known beside.
+//! Request records that ClickHouse Keeper added. It knows layouts; which operations have them is known beside.
 
 use std::borrow::Cow;
 
@@ -26,14 +26,14 @@ impl Filter {
 
 /// What a list tells of each child beyond its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Extent {
+pub(crate) struct ChildDetails {
     pub(crate) stat: bool,
     pub(crate) data: bool,
 }
 
-impl Extent {
-    pub(super) fn read(reader: &mut Reader<'_>) -> Result<Extent, Malformed> {
-        Ok(Extent { stat: reader.boolean()?, data: reader.boolean()? })
+impl ChildDetails {
+    pub(super) fn read(reader: &mut Reader<'_>) -> Result<ChildDetails, Malformed> {
+        Ok(ChildDetails { stat: reader.boolean()?, data: reader.boolean()? })
     }
 }
 

@@ -4,7 +4,6 @@
 //! answer is a value or [`Malformed`]; nothing here allocates more than the input is long.
 
 mod access;
-mod code;
 mod connect;
 mod frame;
 #[cfg(test)]
@@ -21,14 +20,13 @@ mod stat;
 mod tests;
 
 pub(crate) use access::{Access, Identity, permission};
-pub(crate) use code::Code;
 pub(crate) use connect::{ConnectRequest, ConnectResponse, Password};
 pub(crate) use frame::{FrameError, FrameHead, Frames};
 pub(crate) use jute::{Malformed, Reader, Writer};
-pub(crate) use keeper::{CheckStatRequest, Extent, Filter};
+pub(crate) use keeper::{CheckStatRequest, ChildDetails, Filter};
 pub(crate) use multi::{Dialect, MultiReply, Operation, Operations};
 pub(crate) use opcode::OpCode;
-pub(crate) use reading::{ReadRequest, Wanted};
+pub(crate) use reading::{ReadKind, ReadRequest};
 pub(crate) use records::{
     AuthRequest, CreateRequest, Mode, PathWithNumber, PathWithWatch, RequestHeader, SetAccessRequest, SetDataRequest,
     SetWatchesRequest,

@@ -1,9 +1,10 @@
 //! Transactions of several operations: the request's list, and the reply's list of results.
 
 use super::{
-    CheckStatRequest, Code, CreateRequest, Malformed, OpCode, PathWithNumber, ReadRequest, Reader, SetDataRequest,
-    Stat, Wanted, Writer,
+    CheckStatRequest, CreateRequest, Malformed, OpCode, PathWithNumber, ReadKind, ReadRequest, Reader, SetDataRequest,
+    Stat, Writer,
 };
+use crate::error::Code;
 
 /// Whose clients a multiRead is answered for: ZooKeeper and ClickHouse Keeper gave one opcode two meanings.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -39,7 +40,7 @@ impl<'a> Operation<'a> {
     pub(crate) fn is_read_of(&self, dialect: Dialect) -> bool {
         match self {
             Operation::Read(request) if dialect == Dialect::ZooKeeper => {
-                matches!(request.wanted, Wanted::Data | Wanted::Children)
+                matches!(request.wanted, ReadKind::Data | ReadKind::Children)
             }
             _ => self.is_read(),
         }

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::{Extent, Filter, Malformed, OpCode, PathWithNumber, PathWithWatch, Reader};
+use super::{ChildDetails, Filter, Malformed, OpCode, PathWithNumber, PathWithWatch, Reader};
 
 /// A request that reads a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -10,12 +10,12 @@ pub(crate) struct ReadRequest<'a> {
     pub(crate) path: Cow<'a, str>,
     /// Whether the client wants to hear of the next change.
     pub(crate) watch: bool,
-    pub(crate) wanted: Wanted,
+    pub(crate) wanted: ReadKind,
 }
 
 /// What a read wants to know of its node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Wanted {
+pub(crate) enum ReadKind {
     /// exists
     Stat,
     /// getData
@@ -27,7 +27,7 @@ pub(crate) enum Wanted {
     /// filteredList
     Filtered(Filter),
     /// filteredListWithStatsAndData
-    FilteredWith(Filter, Extent),
+    FilteredWith(Filter, ChildDetails),
     /// listRecursive, at most so many nodes
     Subtree(u32),
 }
@@ -36,16 +36,16 @@ impl<'a> ReadRequest<'a> {
     /// Reads the record of an operation; `None` if the operation reads no node.
     pub(crate) fn read(opcode: OpCode, reader: &mut Reader<'a>) -> Option<Result<ReadRequest<'a>, Malformed>> {
         let wanted = match opcode {
-            OpCode::Exists => Wanted::Stat,
-            OpCode::GetData => Wanted::Data,
-            OpCode::GetChildren => Wanted::Children,
-            OpCode::GetChildren2 => Wanted::ChildrenAndStat,
+            OpCode::Exists => ReadKind::Stat,
+            OpCode::GetData => ReadKind::Data,
+            OpCode::GetChildren => ReadKind::Children,
+            OpCode::GetChildren2 => ReadKind::ChildrenAndStat,
             OpCode::FilteredList | OpCode::ListWithStatsAndData => return Some(read_filtered(opcode, reader)),
             OpCode::ListRecursive => {
                 let request = PathWithNumber::read(reader);
                 return Some(request.map(|PathWithNumber { path, number }| {
                     // The protocol's number has no sign.
-                    ReadRequest { path, watch: false, wanted: Wanted::Subtree(number.cast_unsigned()) }
+                    ReadRequest { path, watch: false, wanted: ReadKind::Subtree(number.cast_unsigned()) }
                 }));
             }
             _ => return None,
@@ -57,13 +57,13 @@ impl<'a> ReadRequest<'a> {
     /// The operation it is the record of.
     pub(crate) fn opcode(&self) -> OpCode {
         match self.wanted {
-            Wanted::Stat => OpCode::Exists,
-            Wanted::Data => OpCode::GetData,
-            Wanted::Children => OpCode::GetChildren,
-            Wanted::ChildrenAndStat => OpCode::GetChildren2,
-            Wanted::Filtered(_) => OpCode::FilteredList,
-            Wanted::FilteredWith(..) => OpCode::ListWithStatsAndData,
-            Wanted::Subtree(_) => OpCode::ListRecursive,
+            ReadKind::Stat => OpCode::Exists,
+            ReadKind::Data => OpCode::GetData,
+            ReadKind::Children => OpCode::GetChildren,
+            ReadKind::ChildrenAndStat => OpCode::GetChildren2,
+            ReadKind::Filtered(_) => OpCode::FilteredList,
+            ReadKind::FilteredWith(..) => OpCode::ListWithStatsAndData,
+            ReadKind::Subtree(_) => OpCode::ListRecursive,
         }
     }
 }
@@ -72,9 +72,9 @@ fn read_filtered<'a>(opcode: OpCode, reader: &mut Reader<'a>) -> Result<ReadRequ
     let PathWithWatch { path, watch } = PathWithWatch::read(reader)?;
     let filter = Filter::read(reader)?;
     let wanted = if opcode == OpCode::FilteredList {
-        Wanted::Filtered(filter)
+        ReadKind::Filtered(filter)
     } else {
-        Wanted::FilteredWith(filter, Extent::read(reader)?)
+        ReadKind::FilteredWith(filter, ChildDetails::read(reader)?)
     };
     Ok(ReadRequest { path, watch, wanted })
 }

@@ -2,7 +2,8 @@
 
 use bytes::{BufMut, BytesMut};
 
-use super::{Code, ConnectResponse, Writer};
+use super::{ConnectResponse, Writer};
+use crate::error::Code;
 
 /// Request numbers with a meaning of their own.
 pub(crate) mod xid {

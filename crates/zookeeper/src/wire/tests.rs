@@ -5,6 +5,7 @@ use proptest::prelude::*;
 
 use super::frame::FrameError;
 use super::*;
+use crate::error::Code;
 
 fn bytes(hex: &str) -> Vec<u8> {
     (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap()).collect()
@@ -253,9 +254,9 @@ fn a_filtered_list_says_which_children_it_wants() {
         })
     };
     for (kind, filter) in [("00", Filter::All), ("01", Filter::Persistent), ("02", Filter::Ephemeral)] {
-        assert_eq!(read(OpCode::FilteredList, kind), Ok(Wanted::Filtered(filter)), "{kind}");
-        let extent = Extent { stat: true, data: false };
-        let wanted = Wanted::FilteredWith(filter, extent);
+        assert_eq!(read(OpCode::FilteredList, kind), Ok(ReadKind::Filtered(filter)), "{kind}");
+        let extent = ChildDetails { stat: true, data: false };
+        let wanted = ReadKind::FilteredWith(filter, extent);
         assert_eq!(read(OpCode::ListWithStatsAndData, &format!("{kind}0100")), Ok(wanted), "{kind}");
     }
     for malformed in ["", "03", "ff"] {

@@ -1,52 +1,53 @@
 //! Answers recorded from the real server (3.8, standalone), request by request.
 
-use super::bench::{
-    Bench, code, create, create_with, everybody, failures, multi, path_and_number, set_access, set_data,
+use super::fixture::{
+    Fixture, code, create, create_with, everybody, failures, multi, path_and_number, set_access, set_data,
 };
-use crate::prepare::{Decision, Request};
-use crate::read::Desk;
+use crate::command::{Command, CommandReply};
+use crate::error::Code;
 use crate::tables::Tree;
-use crate::wire::{Access, Code, Identity, OpCode, Reader, Stat, Writer};
+use crate::tables::read::ReadContext;
+use crate::wire::{Access, Identity, OpCode, Reader, Stat, Writer};
 
 const EPHEMERAL: i32 = 1;
 const SEQUENTIAL: i32 = 2;
 
 #[test]
 fn built_in_nodes_look_as_in_the_real_server() {
-    let (bench, _) = Bench::new();
+    let (fixture, _) = Fixture::new();
     let with = |children_version, access_version, children| Stat {
         children_version,
         access_version,
         children,
         ..Stat::default()
     };
-    assert_eq!(bench.stat("/"), Some(with(-1, 0, 1)));
-    assert_eq!(bench.stat("/zookeeper"), Some(with(-2, 0, 2)));
-    assert_eq!(bench.stat("/zookeeper/quota"), Some(with(0, 0, 0)));
-    assert_eq!(bench.stat("/zookeeper/config"), Some(with(0, -1, 0)));
-    bench.check();
+    assert_eq!(fixture.stat("/"), Some(with(-1, 0, 1)));
+    assert_eq!(fixture.stat("/zookeeper"), Some(with(-2, 0, 2)));
+    assert_eq!(fixture.stat("/zookeeper/quota"), Some(with(0, 0, 0)));
+    assert_eq!(fixture.stat("/zookeeper/config"), Some(with(0, -1, 0)));
+    fixture.check();
 }
 
 #[test]
 fn built_in_nodes_count_on_from_there() {
-    let (mut bench, session) = Bench::new();
-    bench.create(session, "/a", 0).unwrap();
-    let created = bench.zxid;
+    let (mut fixture, session) = Fixture::new();
+    fixture.create(session, "/a", 0).unwrap();
+    let created = fixture.zxid;
     let expected = Stat { children_version: 0, children: 2, children_zxid: created, ..Stat::default() };
-    assert_eq!(bench.stat("/"), Some(expected));
+    assert_eq!(fixture.stat("/"), Some(expected));
 
-    let stat = bench.set(session, "/", b"r", 0).unwrap();
-    let time = bench.time.cast_signed();
-    let changed = Stat { version: 1, modified_zxid: bench.zxid, modified_time: time, data_length: 1, ..expected };
+    let stat = fixture.set(session, "/", b"r", 0).unwrap();
+    let time = fixture.time.cast_signed();
+    let changed = Stat { version: 1, modified_zxid: fixture.zxid, modified_time: time, data_length: 1, ..expected };
     assert_eq!(stat, changed);
-    assert_eq!(bench.set(session, "/", b"", 0), Err(code(Code::BadVersion)));
-    assert_eq!(bench.set(session, "/", b"", 1).unwrap().version, 2);
-    assert_eq!(bench.set(session, "/zookeeper/config", b"", -1), Err(code(Code::NoAuth)));
+    assert_eq!(fixture.set(session, "/", b"", 0), Err(code(Code::BadVersion)));
+    assert_eq!(fixture.set(session, "/", b"", 1).unwrap().version, 2);
+    assert_eq!(fixture.set(session, "/zookeeper/config", b"", -1), Err(code(Code::NoAuth)));
 }
 
 #[test]
 fn creations_and_why_they_are_refused() {
-    let (mut bench, session) = Bench::new();
+    let (mut fixture, session) = Fixture::new();
     let script: &[(&str, i32, Result<&str, Code>)] = &[
         ("/n", 0, Ok("/n")),
         ("/n", 0, Err(Code::NodeExists)),
@@ -72,17 +73,17 @@ fn creations_and_why_they_are_refused() {
         ("/zookeeper/mine", 0, Ok("/zookeeper/mine")),
     ];
     for (path, flags, expected) in script {
-        let created = bench.create(session, path, *flags);
+        let created = fixture.create(session, path, *flags);
         assert_eq!(created, expected.map(str::to_owned).map_err(code), "create {path:?} {flags}");
-        bench.check();
+        fixture.check();
     }
 }
 
 #[test]
 fn deletions_and_why_they_are_refused() {
-    let (mut bench, session) = Bench::new();
+    let (mut fixture, session) = Fixture::new();
     for path in ["/n", "/n/c"] {
-        bench.create(session, path, 0).unwrap();
+        fixture.create(session, path, 0).unwrap();
     }
     let script: &[(&str, i32, Result<(), Code>)] = &[
         ("/", -1, Err(Code::BadArguments)),
@@ -102,15 +103,15 @@ fn deletions_and_why_they_are_refused() {
         ("/n", -1, Err(Code::NoNode)),
     ];
     for (path, version, expected) in script {
-        assert_eq!(bench.delete(session, path, *version), expected.map_err(code), "delete {path:?} {version}");
-        bench.check();
+        assert_eq!(fixture.delete(session, path, *version), expected.map_err(code), "delete {path:?} {version}");
+        fixture.check();
     }
 }
 
 #[test]
 fn changes_of_data_and_why_they_are_refused() {
-    let (mut bench, session) = Bench::new();
-    bench.create(session, "/n", 0).unwrap();
+    let (mut fixture, session) = Fixture::new();
+    fixture.create(session, "/n", 0).unwrap();
     for (path, version, expected) in [
         ("/zzz", -1, Code::NoNode),
         ("zzz", -1, Code::BadArguments),
@@ -118,42 +119,42 @@ fn changes_of_data_and_why_they_are_refused() {
         ("/n", 5, Code::BadVersion),
         ("/n", -5, Code::BadVersion),
     ] {
-        assert_eq!(bench.set(session, path, b"x", version), Err(code(expected)), "set {path:?} {version}");
+        assert_eq!(fixture.set(session, path, b"x", version), Err(code(expected)), "set {path:?} {version}");
     }
-    let before = bench.stat("/n").unwrap();
-    let after = bench.set(session, "/n", b"hello", 0).unwrap();
-    let (modified_zxid, modified_time) = (bench.zxid, bench.time.cast_signed());
+    let before = fixture.stat("/n").unwrap();
+    let after = fixture.set(session, "/n", b"hello", 0).unwrap();
+    let (modified_zxid, modified_time) = (fixture.zxid, fixture.time.cast_signed());
     assert_eq!(after, Stat { version: 1, modified_zxid, modified_time, data_length: 5, ..before });
 }
 
 #[test]
 fn no_data_is_not_empty_data() {
-    let (mut bench, session) = Bench::new();
+    let (mut fixture, session) = Fixture::new();
     for (path, data) in [("/none", None), ("/empty", Some(&b""[..]))] {
-        bench.ask(session, OpCode::Create, &create_with(path, data, &everybody(), 0)).unwrap();
-        let read = Desk { state: &bench.state, identities: &[] }.data(path).unwrap();
+        fixture.ask(session, OpCode::Create, &create_with(path, data, &everybody(), 0)).unwrap();
+        let read = ReadContext { state: &fixture.state, identities: &[] }.data(path).unwrap();
         assert_eq!(Reader::new(&read).buffer(), Ok(data));
-        assert_eq!(bench.stat(path).unwrap().data_length, 0);
+        assert_eq!(fixture.stat(path).unwrap().data_length, 0);
     }
 }
 
 #[test]
 fn sequence_numbers_count_creations_and_never_go_back() {
-    let (mut bench, session) = Bench::new();
-    bench.create(session, "/p", 0).unwrap();
-    assert_eq!(bench.create(session, "/p/s", SEQUENTIAL).unwrap(), "/p/s0000000000");
-    bench.delete(session, "/p/s0000000000", -1).unwrap();
-    assert_eq!(bench.create(session, "/p/s", SEQUENTIAL | EPHEMERAL).unwrap(), "/p/s0000000001");
-    let stat = bench.stat("/p").unwrap();
-    assert_eq!((stat.children_version, stat.children, stat.children_zxid), (3, 1, bench.zxid));
-    let owner = bench.stat("/p/s0000000001").unwrap().ephemeral_owner;
+    let (mut fixture, session) = Fixture::new();
+    fixture.create(session, "/p", 0).unwrap();
+    assert_eq!(fixture.create(session, "/p/s", SEQUENTIAL).unwrap(), "/p/s0000000000");
+    fixture.delete(session, "/p/s0000000000", -1).unwrap();
+    assert_eq!(fixture.create(session, "/p/s", SEQUENTIAL | EPHEMERAL).unwrap(), "/p/s0000000001");
+    let stat = fixture.stat("/p").unwrap();
+    assert_eq!((stat.children_version, stat.children, stat.children_zxid), (3, 1, fixture.zxid));
+    let owner = fixture.stat("/p/s0000000001").unwrap().ephemeral_owner;
     assert_eq!(owner, session.session.0);
 }
 
 #[test]
 fn a_transaction_happens_whole() {
-    let (mut bench, session) = Bench::new();
-    let reply = bench.ask(
+    let (mut fixture, session) = Fixture::new();
+    let reply = fixture.ask(
         session,
         OpCode::Multi,
         &multi(&[
@@ -181,16 +182,16 @@ fn a_transaction_happens_whole() {
     assert_eq!((reader.string().unwrap().as_ref(), stat(&mut reader).ephemeral_owner), ("/mm/c", 0));
     assert_eq!((header(&mut reader), reader.rest()), ((-1, true, -1), &b""[..]));
 
-    let stat = bench.stat("/mm").unwrap();
-    assert_eq!((stat.created_zxid, stat.modified_zxid, stat.children_zxid), (bench.zxid, bench.zxid, bench.zxid));
+    let stat = fixture.stat("/mm").unwrap();
+    assert_eq!((stat.created_zxid, stat.modified_zxid, stat.children_zxid), (fixture.zxid, fixture.zxid, fixture.zxid));
     assert_eq!((stat.version, stat.children_version, stat.children), (1, 3, 1));
-    bench.check();
+    fixture.check();
 }
 
 #[test]
 fn a_transaction_fails_whole() {
-    let (mut bench, session) = Bench::new();
-    bench.create(session, "/mm", 0).unwrap();
+    let (mut fixture, session) = Fixture::new();
+    fixture.create(session, "/mm", 0).unwrap();
     type Operations = Vec<(OpCode, Writer)>;
     let script: [(Operations, &[Code]); 3] = [
         (
@@ -211,100 +212,100 @@ fn a_transaction_fails_whole() {
         ),
     ];
     for (operations, expected) in script {
-        let reply = bench.ask(session, OpCode::Multi, &multi(&operations)).expect("the failure is in the results");
+        let reply = fixture.ask(session, OpCode::Multi, &multi(&operations)).expect("the failure is in the results");
         assert_eq!(failures(&reply), expected.iter().copied().map(code).collect::<Vec<_>>());
         for path in ["/m2", "/e"] {
-            assert_eq!(bench.stat(path), None, "{path}");
+            assert_eq!(fixture.stat(path), None, "{path}");
         }
-        assert_eq!(bench.stat("/mm").map(|stat| stat.version), Some(0));
-        bench.check();
+        assert_eq!(fixture.stat("/mm").map(|stat| stat.version), Some(0));
+        fixture.check();
     }
 }
 
 #[test]
 fn transactions_that_are_none() {
-    let (mut bench, session) = Bench::new();
-    let empty = bench.ask(session, OpCode::Multi, &multi(&[])).unwrap();
+    let (mut fixture, session) = Fixture::new();
+    let empty = fixture.ask(session, OpCode::Multi, &multi(&[])).unwrap();
     assert_eq!(failures(&empty), Vec::<i32>::new());
     for misplaced in [OpCode::GetData, OpCode::SetAcl] {
-        let refused = bench.ask(session, OpCode::Multi, &multi(&[(misplaced, path_and_number("/", 0))]));
+        let refused = fixture.ask(session, OpCode::Multi, &multi(&[(misplaced, path_and_number("/", 0))]));
         assert_eq!(refused, Err(code(Code::MarshallingError)), "{misplaced:?}");
     }
     // Unknown flags, and a time to live without a place for it: refused whatever the operation before it would say.
     for flags in [-1, 7, 5] {
         let parts = [(OpCode::Delete, path_and_number("/missing", 0)), (OpCode::Create, create("/a", flags))];
-        let refused = bench.ask(session, OpCode::Multi, &multi(&parts));
+        let refused = fixture.ask(session, OpCode::Multi, &multi(&parts));
         assert_eq!(refused, Err(code(Code::MarshallingError)), "flags {flags}");
     }
 }
 
 #[test]
 fn access_lists_and_why_they_are_refused() {
-    let (mut bench, session) = Bench::new();
+    let (mut fixture, session) = Fixture::new();
     let access = |permissions, scheme: &str, id: &str| Access { permissions, identity: Identity::new(scheme, id) };
     for (scheme, id) in [("auth", ""), ("digest", "foo"), ("ip", "foo"), ("world", "x")] {
         let request = create_with("/a", None, &[access(31, scheme, id)], 0);
-        assert_eq!(bench.ask(session, OpCode::Create, &request), Err(code(Code::InvalidAcl)), "{scheme}:{id}");
+        assert_eq!(fixture.ask(session, OpCode::Create, &request), Err(code(Code::InvalidAcl)), "{scheme}:{id}");
     }
-    let refused = bench.ask(session, OpCode::Create, &create_with("/a", None, &[], 0));
+    let refused = fixture.ask(session, OpCode::Create, &create_with("/a", None, &[], 0));
     assert_eq!(refused, Err(code(Code::InvalidAcl)));
 
-    bench.create(session, "/mm", 0).unwrap();
+    fixture.create(session, "/mm", 0).unwrap();
     let read_only = [access(1, "world", "anyone"), access(1, "world", "anyone")];
-    let reply = bench.ask(session, OpCode::SetAcl, &set_access("/mm", &read_only, 0)).unwrap();
+    let reply = fixture.ask(session, OpCode::SetAcl, &set_access("/mm", &read_only, 0)).unwrap();
     assert_eq!(Stat::read(&mut Reader::new(&reply)).unwrap().access_version, 1);
-    assert_eq!(Tree(&bench.state).access("/mm").unwrap().list, read_only[..1], "repetitions are left out");
-    let refused = bench.ask(session, OpCode::SetAcl, &set_access("/mm", &everybody(), 0));
+    assert_eq!(Tree(&fixture.state).access("/mm").unwrap().list, read_only[..1], "repetitions are left out");
+    let refused = fixture.ask(session, OpCode::SetAcl, &set_access("/mm", &everybody(), 0));
     assert_eq!(refused, Err(code(Code::NoAuth)), "permission comes before version");
-    assert_eq!(bench.set(session, "/mm", b"", 7), Err(code(Code::NoAuth)));
-    assert_eq!(bench.create(session, "/mm/x", 0), Err(code(Code::NoAuth)));
+    assert_eq!(fixture.set(session, "/mm", b"", 7), Err(code(Code::NoAuth)));
+    assert_eq!(fixture.create(session, "/mm/x", 0), Err(code(Code::NoAuth)));
 }
 
 #[test]
 fn a_node_belongs_to_who_created_it_for_himself() {
-    let (mut bench, session) = Bench::new();
+    let (mut fixture, session) = Fixture::new();
     let owner = [Identity::new("digest", "user:smGaoVKd/cQkjm7b88GyorAUz20=")];
     let own = [Access { permissions: 31, identity: Identity::new("auth", "") }];
-    bench.operate(session, &owner, OpCode::Create, &create_with("/au", None, &own, 0)).unwrap();
-    let desk = |identities| Desk { state: &bench.state, identities };
-    assert_eq!(desk(&[]).data("/au"), Err(Code::NoAuth));
-    assert_eq!(desk(&[]).access("/au"), Err(Code::NoAuth));
-    assert_eq!(desk(&[]).exists("/au"), Err(Code::NoAuth));
-    assert!(desk(&owner).exists("/au").is_ok());
-    let stored = desk(&owner).access("/au").unwrap();
+    fixture.operate(session, &owner, OpCode::Create, &create_with("/au", None, &own, 0)).unwrap();
+    let read_context = |identities| ReadContext { state: &fixture.state, identities };
+    assert_eq!(read_context(&[]).data("/au"), Err(Code::NoAuth));
+    assert_eq!(read_context(&[]).access("/au"), Err(Code::NoAuth));
+    assert_eq!(read_context(&[]).exists("/au"), Err(Code::NoAuth));
+    assert!(read_context(&owner).exists("/au").is_ok());
+    let stored = read_context(&owner).access("/au").unwrap();
     let list = Access::read_list(&mut Reader::new(&stored)).unwrap();
     assert_eq!(list, [Access { permissions: 31, identity: owner[0].clone() }]);
     // To delete a node is a right to its parent.
-    assert_eq!(bench.delete(session, "/au", -1), Ok(()));
+    assert_eq!(fixture.delete(session, "/au", -1), Ok(()));
 }
 
 #[test]
 fn times_to_live_and_their_limits() {
-    let (mut bench, session) = Bench::new();
+    let (mut fixture, session) = Fixture::new();
     let mut create_ttl = |flags: i32, milliseconds: i64| {
         let mut body = create("/t", flags);
         body.long(milliseconds);
-        bench.ask(session, OpCode::CreateTtl, &body).map(|_| ())
+        fixture.ask(session, OpCode::CreateTtl, &body).map(|_| ())
     };
     for (flags, milliseconds) in [(5, 0), (5, -1), (5, 0x100_0000_0000), (0, 5)] {
         assert_eq!(create_ttl(flags, milliseconds), Err(code(Code::BadArguments)), "{flags} {milliseconds}");
     }
     assert_eq!(create_ttl(5, 0xff_ffff_ffff), Ok(()));
-    assert_eq!(bench.stat("/t").unwrap().ephemeral_owner, 0);
+    assert_eq!(fixture.stat("/t").unwrap().ephemeral_owner, 0);
 }
 
 #[test]
 fn garbage_from_a_client_is_refused_and_garbage_from_a_member_too() {
-    let (mut bench, session) = Bench::new();
+    let (mut fixture, session) = Fixture::new();
     for opcode in [OpCode::Create, OpCode::Delete, OpCode::SetData, OpCode::SetAcl, OpCode::Check, OpCode::Multi] {
         let mut body = Writer::new();
         body.raw(&[0x7f, 0xff, 0xff, 0xff, 0]);
-        assert_eq!(bench.ask(session, opcode, &body), Err(code(Code::MarshallingError)), "{opcode:?}");
+        assert_eq!(fixture.ask(session, opcode, &body), Err(code(Code::MarshallingError)), "{opcode:?}");
     }
     for request in [&b""[..], b"\0\0\0\x09", b"\0\0\0\x03\0\0", b"\xff\xff\xff\xff\xff"] {
-        let Decision { code: refused, .. } = bench.decide(request);
+        let CommandReply { code: refused, .. } = fixture.decide(request);
         assert_eq!(refused, code(Code::MarshallingError));
     }
-    let unknown = Request::Operate { hold: session, opcode: 99, identities: Vec::new(), body: &[] };
-    assert_eq!(bench.decide(&unknown.encode()).code, code(Code::Unimplemented));
+    let unknown = Command::Operate { binding: session, opcode: 99, identities: Vec::new(), body: &[] };
+    assert_eq!(fixture.decide(&unknown.encode()).code, code(Code::Unimplemented));
 }

@@ -2,8 +2,8 @@
 
 use proptest::prelude::*;
 
-use super::bench::{Bench, create, multi, path_and_number, set_access, set_data};
-use crate::prepare::Hold;
+use super::fixture::{Fixture, create, multi, path_and_number, set_access, set_data};
+use crate::command::SessionBinding;
 use crate::wire::{Access, OpCode, Writer, permission};
 
 #[derive(Clone, Debug)]
@@ -101,22 +101,22 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-fn perform(bench: &mut Bench, sessions: &mut [Hold], step: &Step) {
+fn perform(fixture: &mut Fixture, sessions: &mut [SessionBinding], step: &Step) {
     match step {
         Step::Operate { session, operation } => {
             let (opcode, body) = operation.request();
-            let _ = bench.ask(sessions[*session], opcode, &body);
+            let _ = fixture.ask(sessions[*session], opcode, &body);
         }
         Step::Transact { session, operations } => {
             let operations: Vec<_> = operations.iter().map(Op::request).collect();
-            let _ = bench.ask(sessions[*session], OpCode::Multi, &multi(&operations));
+            let _ = fixture.ask(sessions[*session], OpCode::Multi, &multi(&operations));
         }
         Step::Expire { session } => {
-            bench.expire(sessions[*session].session);
-            sessions[*session] = bench.open(4000).hold;
+            fixture.expire(sessions[*session].session);
+            sessions[*session] = fixture.open(4000).binding;
         }
         Step::Resume { session } => {
-            sessions[*session] = bench.resume(sessions[*session].session, 6000, 7).unwrap().hold;
+            sessions[*session] = fixture.resume(sessions[*session].session, 6000, 7).unwrap().binding;
         }
     }
 }
@@ -126,17 +126,17 @@ proptest! {
 
     #[test]
     fn tables_stay_sound(steps in proptest::collection::vec(step(), 1..120)) {
-        let (mut bench, first) = Bench::new();
-        let mut sessions = [first, bench.open(4000).hold, bench.open(4000).hold];
+        let (mut fixture, first) = Fixture::new();
+        let mut sessions = [first, fixture.open(4000).binding, fixture.open(4000).binding];
         for step in &steps {
-            perform(&mut bench, &mut sessions, step);
-            bench.check();
+            perform(&mut fixture, &mut sessions, step);
+            fixture.check();
         }
         // Whatever there was of ephemeral nodes goes with the last session.
-        for hold in sessions {
-            bench.expire(hold.session);
+        for binding in sessions {
+            fixture.expire(binding.session);
         }
-        bench.check();
-        prop_assert_eq!(bench.state.lease_count(), 0);
+        fixture.check();
+        prop_assert_eq!(fixture.state.lease_count(), 0);
     }
 }

@@ -1,0 +1,336 @@
+//! State that the connections of one member share: settings, counters and the list of clients.
+
+use std::collections::BTreeMap;
+use std::hash::{BuildHasher, RandomState};
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
+
+use node::{Handle, Histogram, SharedHistogram, StreamId};
+use server::{ConnectionLimiter, ConnectionLimits};
+use state::LeaseId;
+use tokio::sync::watch;
+use tracing::{debug, info, warn};
+
+use super::memory::AllRequests;
+use super::stats::Stats;
+use super::watch_memory::WatchMemory;
+use crate::auth;
+use crate::command::Command;
+use crate::prepare::PROTOCOL;
+use crate::settings::ZooKeeperOptions;
+use crate::tables::members::{self, Advertised};
+use crate::tables::{Tree, path};
+use crate::watch::Watches;
+use crate::wire::{Identity, Password};
+
+/// Shared by all connections.
+pub(super) struct Shared {
+    pub(super) handle: Handle,
+    pub(super) options: ZooKeeperOptions,
+    /// The client addresses that `/zookeeper/config` shows.
+    pub(super) advertised: Advertised,
+    /// Where clients connect.
+    pub(super) address: SocketAddr,
+    /// The port for encrypted connections, -1 if there is none.
+    pub(super) secure_port: AtomicI64,
+    pub(super) started: Instant,
+    pub(super) counters: Counters,
+    /// Whether there is no leader for longer than an election takes.
+    pub(super) leaderless: watch::Sender<bool>,
+    /// Whether there is no leader, and clients that allow it are served nevertheless.
+    read_only: watch::Sender<bool>,
+    /// Closes all connections.
+    pub(super) closing: watch::Sender<()>,
+    /// How many connections there may be.
+    pub(super) limiter: Arc<ConnectionLimiter>,
+    pub(super) requests: Arc<AllRequests>,
+    pub(super) watch_memory: Arc<WatchMemory>,
+    /// Held during a [turn](super::large::LargeWorkPermit).
+    pub(super) large_work: Arc<tokio::sync::Mutex<()>>,
+    clients: Mutex<ClientRegistry>,
+    /// Keyed afresh by the operating system for each process: what it makes of a counter cannot be foretold.
+    secret: RandomState,
+    passwords: AtomicU64,
+}
+
+/// Counts since the start.
+#[derive(Debug, Default)]
+pub(super) struct Counters {
+    /// Of all connections together.
+    pub(super) stats: Stats,
+    /// Bytes of requests, and of what was answered.
+    pub(super) received_bytes: AtomicU64,
+    pub(super) sent_bytes: AtomicU64,
+    /// Clients that asked for a session, those that went on with one, and those that were sent away for want of a leader.
+    pub(super) connected: AtomicU64,
+    pub(super) resumed: AtomicU64,
+    pub(super) refused_without_leader: AtomicU64,
+    /// Members that were found connected by this one as their leader.
+    pub(super) learners: AtomicU64,
+    /// What quotas refused, by the first part of the path.
+    quota_errors: Mutex<BTreeMap<String, u64>>,
+    pub(super) auth_failed: AtomicU64,
+    /// Requests refused because their answers would be too large.
+    pub(super) too_large: AtomicU64,
+    waits: Mutex<Latencies>,
+    /// How long this member knew no leader, each time that it found one.
+    pub(super) elections: SharedHistogram,
+    /// Requests that wait for their answers.
+    pub(super) outstanding: AtomicI64,
+    /// Paths with watches, over all connections.
+    pub(super) watches: AtomicI64,
+    /// What people set and read back; nothing is traced by it.
+    pub(super) trace_mask: AtomicU64,
+}
+
+/// How long clients waited for what the leader decides, and for everything else.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Latencies {
+    pub(super) updates: Histogram,
+    pub(super) reads: Histogram,
+}
+
+/// The most parts of paths that are told apart.
+const NAMESPACES_MAX: usize = 1000;
+
+impl Counters {
+    pub(super) fn waits(&self) -> MutexGuard<'_, Latencies> {
+        self.waits.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Counts what a quota refused.
+    pub(super) fn note_quota_error(&self, namespace: &str) {
+        let mut refused = self.quota_errors.lock().unwrap_or_else(PoisonError::into_inner);
+        if refused.len() < NAMESPACES_MAX || refused.contains_key(namespace) {
+            *refused.entry(namespace.to_owned()).or_default() += 1;
+        }
+    }
+
+    /// What quotas refused so far, by the first part of the path.
+    pub(super) fn quota_errors(&self) -> BTreeMap<String, u64> {
+        self.quota_errors.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+}
+
+#[derive(Default)]
+struct ClientRegistry {
+    by_number: BTreeMap<u64, Arc<ClientInfo>>,
+    last_number: u64,
+}
+
+/// One connection, as reports show it.
+pub(super) struct ClientInfo {
+    pub(super) peer: SocketAddr,
+    /// Whether it is encrypted.
+    pub(super) is_secure: bool,
+    pub(super) stats: Stats,
+    pub(super) queued: AtomicU64,
+    /// 0 until it has one.
+    pub(super) session: AtomicI64,
+    /// What was negotiated, in milliseconds.
+    pub(super) timeout: AtomicU64,
+    /// When it came, in milliseconds since 1970.
+    pub(super) established: u64,
+    /// Number and operation of the last request.
+    pub(super) last_xid: AtomicI64,
+    pub(super) last_opcode: AtomicI64,
+    /// When the last answer left, after the start of the front end.
+    pub(super) last_answer: AtomicU64,
+    /// Its watches; the connection works with them, reports look at them.
+    pub(super) watches: Mutex<Watches>,
+}
+
+/// A connection's entry in the list of clients, removed when it is dropped.
+pub(super) struct Registration {
+    shared: Arc<Shared>,
+    number: u64,
+    pub(super) client_info: Arc<ClientInfo>,
+}
+
+impl Shared {
+    pub(super) fn new(handle: Handle, options: ZooKeeperOptions, address: SocketAddr) -> Arc<Shared> {
+        let advertised = options.advertised().unwrap_or_else(|error| {
+            warn!(%error, "no client address to advertise");
+            Advertised::Nothing
+        });
+        let ZooKeeperOptions { connections, connections_per_address, .. } = options;
+        let limiter = ConnectionLimiter::new(ConnectionLimits { connections, connections_per_address });
+        Arc::new(Shared {
+            requests: AllRequests::new(handle.share()),
+            handle,
+            advertised,
+            options,
+            address,
+            secure_port: AtomicI64::new(-1),
+            started: Instant::now(),
+            counters: Counters::default(),
+            leaderless: watch::Sender::new(false),
+            read_only: watch::Sender::new(false),
+            closing: watch::Sender::new(()),
+            limiter,
+            watch_memory: Arc::default(),
+            large_work: Arc::default(),
+            clients: Mutex::default(),
+            secret: RandomState::new(),
+            passwords: AtomicU64::new(0),
+        })
+    }
+
+    /// Whether this member can only be read at present, by clients that allow it.
+    pub(super) fn is_read_only(&self) -> bool {
+        *self.read_only.borrow()
+    }
+
+    /// Whether any client is served here.
+    pub(super) fn is_serving(&self) -> bool {
+        self.is_read_only() || self.handle.status().can_read
+    }
+
+    pub(super) fn set_read_only(&self, read_only: bool) {
+        let was_read_only = self.read_only.send_replace(read_only);
+        if read_only != was_read_only {
+            info!(read_only, "read-only mode changed (zookeeper.read_only_mode)");
+        }
+    }
+
+    /// Waits until this member is without a leader for longer than an election takes.
+    pub(super) async fn wait_until_leaderless(&self) {
+        // The front end lives as long as its connections.
+        let _ = self.leaderless.subscribe().wait_for(|leaderless| *leaderless).await;
+    }
+
+    /// Waits until this member is more than something to be read.
+    pub(super) fn leader_is_back(&self) -> impl Future<Output = ()> + use<> {
+        let mut read_only = self.read_only.subscribe();
+        async move {
+            // The front end lives as long as its connections.
+            let _ = read_only.wait_for(|read_only| !read_only).await;
+        }
+    }
+
+    /// Adds a connection to the list.
+    pub(super) fn register(self: &Arc<Shared>, peer: SocketAddr, is_secure: bool) -> Registration {
+        let mut clients = self.clients();
+        clients.last_number += 1;
+        let number = clients.last_number;
+        let client_info = Arc::new(ClientInfo {
+            peer,
+            is_secure,
+            stats: Stats::default(),
+            queued: AtomicU64::new(0),
+            session: AtomicI64::new(0),
+            timeout: AtomicU64::new(0),
+            established: unix_milliseconds(),
+            last_xid: AtomicI64::new(0),
+            last_opcode: AtomicI64::new(0),
+            last_answer: AtomicU64::new(0),
+            watches: Mutex::default(),
+        });
+        clients.by_number.insert(number, client_info.clone());
+        Registration { shared: self.clone(), number, client_info }
+    }
+
+    /// Has the ensemble's members written down where clients read them, if something else stands there. Servers that a
+    /// client just `stated` are told in its words. Says whether it is done, or not yet to be done.
+    pub(super) async fn update_config_node(&self, stated: &str) -> bool {
+        let view = self.handle.view();
+        let Some(node) = Tree(&view.state).node(path::CONFIG) else { return true };
+        let present = String::from_utf8_lossy(node.value.data.unwrap_or_default());
+        let lines = members::lines(&view.members, &self.advertised);
+        let lines = members::as_stated(&lines, &format!("{stated}\n{present}"));
+        if members::lines_of(&present) == lines {
+            return true;
+        }
+        let request = Command::Configure { lines };
+        let written = self.handle.submit(PROTOCOL, StreamId::NONE, request.encode()).await;
+        if let Err(failure) = &written {
+            debug!(%failure, "/zookeeper/config not updated");
+        }
+        written.is_ok()
+    }
+
+    /// The first session brings the node for the members: they are written into it now. Later on that is the leader's to do.
+    pub(super) async fn initialize_config_node(&self) {
+        let is_written = {
+            let view = self.handle.view();
+            let node = Tree(&view.state).node(path::CONFIG);
+            node.is_none_or(|node| node.value.data.is_some_and(|data| !data.is_empty()))
+        };
+        if !is_written {
+            self.update_config_node("").await;
+        }
+    }
+
+    /// All connections, in the order in which they came.
+    pub(super) fn connected(&self) -> Vec<Arc<ClientInfo>> {
+        self.clients().by_number.values().cloned().collect()
+    }
+
+    /// What somebody is who has proven to be this: perhaps one who may do anything.
+    pub(super) fn identities_of(&self, proven: Identity) -> Vec<Identity> {
+        let options = &self.options;
+        let named = match proven.scheme.as_str() {
+            auth::DIGEST => options.super_digest.as_ref(),
+            auth::X509 => options.super_x509.as_ref(),
+            auth::SASL => options.super_sasl.as_ref(),
+            _ => None,
+        };
+        let is_super = named.is_some_and(|id| *id == proven.id);
+        is_super.then(|| Identity::new(auth::SUPER, "")).into_iter().chain([proven]).collect()
+    }
+
+    /// A password for a new session.
+    pub(super) fn random_password(&self) -> Password {
+        let draw =
+            |half: u64| self.secret.hash_one((self.passwords.fetch_add(1, Ordering::Relaxed), half)).to_be_bytes();
+        let mut password = Password::default();
+        password[..8].copy_from_slice(&draw(0));
+        password[8..].copy_from_slice(&draw(1));
+        password
+    }
+
+    /// A number for a session that only this member knows.
+    pub(super) fn random_session_id(&self) -> LeaseId {
+        loop {
+            let id = LeaseId((self.random_password().iter().fold(0, |id, &byte| id << 8 | i64::from(byte))) & i64::MAX);
+            if id != LeaseId::NONE && self.handle.view().lease(id).is_none() {
+                return id;
+            }
+        }
+    }
+
+    /// What nobody can foretell, as text.
+    pub(super) fn random_nonce(&self) -> String {
+        self.random_password().iter().map(|byte| format!("{byte:02x}")).collect()
+    }
+
+    /// How long ago the front end started.
+    pub(super) fn uptime_milliseconds(&self) -> u64 {
+        u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
+    }
+
+    fn clients(&self) -> MutexGuard<'_, ClientRegistry> {
+        self.clients.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl ClientInfo {
+    /// Its watches.
+    pub(super) fn watches(&self) -> MutexGuard<'_, Watches> {
+        self.watches.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// For reports: nothing is decided by it.
+pub(super) fn unix_milliseconds() -> u64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH);
+    since.map_or(0, |time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX))
+}
+
+impl Drop for Registration {
+    fn drop(&mut self) {
+        self.shared.clients().by_number.remove(&self.number);
+    }
+}
