@@ -1,11 +1,11 @@
-//! What transactions change in a single node, and how such a change stands in a temporary file. A snapshot may hold parts of later
+//! Changes of a single node by transactions, and their encoding in temporary files. A snapshot may hold parts of later
 //! transactions already, so each change has to lead to the same node when it is applied once more.
 
 use std::io;
 use std::sync::Arc;
 
 use crate::error::invalid;
-use crate::input::Input;
+use crate::jute::JuteReader;
 use crate::transaction::{Change, NewLifetime};
 use crate::tree::{AccessEntry, ZnodeNumbers, parent, stored};
 
@@ -165,7 +165,7 @@ impl NodeChange {
     }
 
     /// Reads what [`NodeChange::write`] wrote.
-    pub(crate) fn read(input: &mut Input<&[u8]>) -> io::Result<NodeChange> {
+    pub(crate) fn read(input: &mut JuteReader<&[u8]>) -> io::Result<NodeChange> {
         Ok(match input.byte()? {
             0 => {
                 let (numbers, access) = (ZnodeNumbers::read(input)?, read_list(input)?);
@@ -225,7 +225,7 @@ fn put_list(record: &mut Vec<u8>, list: Option<&[AccessEntry]>) -> io::Result<()
     Ok(())
 }
 
-fn read_list(input: &mut Input<&[u8]>) -> io::Result<Option<Arc<[AccessEntry]>>> {
+fn read_list(input: &mut JuteReader<&[u8]>) -> io::Result<Option<Arc<[AccessEntry]>>> {
     if input.byte()? == 0 { Ok(None) } else { Ok(Some(AccessEntry::read_list(input)?.into())) }
 }
 
@@ -254,7 +254,7 @@ mod tests {
         for change in changes {
             let mut record = Vec::new();
             change.write(&mut record).unwrap();
-            let mut input = Input::new(&record[..]);
+            let mut input = JuteReader::new(&record[..]);
             assert_eq!(NodeChange::read(&mut input).unwrap(), change);
             assert_eq!(input.offset, record.len() as u64);
         }

@@ -9,7 +9,7 @@ use sorting::{Scratch, Sorter};
 use crate::change::{ChangingNode, NodeChange, divide};
 use crate::digest::{self, Digest};
 use crate::error::DataError;
-use crate::folder::{Origin, Proof, ServerData};
+use crate::folder::{Origin, ServerData, Verification};
 use crate::nodes::{Gap, ServerNodes, key_of};
 use crate::replay::COUNTER;
 use crate::transaction::{Change, Transaction};
@@ -67,7 +67,7 @@ impl Collector {
             collector.found(&path, node)?;
         }
         let nodes = collector.finish(data.origin, data.skipped, None)?;
-        Ok(ServerNodes { proof: data.proof, ended_nodes: data.ended, ..nodes })
+        Ok(ServerNodes { verification: data.verification, ended_nodes: data.ended, ..nodes })
     }
 
     /// Begins with the nodes of a server that never wrote a snapshot.
@@ -160,7 +160,7 @@ impl Collector {
             digest,
             gap,
             beginning,
-            proof: Proof::Missing,
+            verification: Verification::Missing,
             ended_nodes: 0,
         })
     }

@@ -1,4 +1,4 @@
-//! Why a data folder cannot be read.
+//! Errors in reading a data folder.
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -43,7 +43,7 @@ pub struct ServerData {
     /// Ephemeral nodes that were left out, since their sessions had ended.
     pub ended: usize,
     /// What proves the tree.
-    pub proof: Proof,
+    pub verification: Verification,
 }
 
 impl ServerData {
@@ -69,7 +69,7 @@ pub enum Origin {
 
 /// Whether the tree was compared with the one of the server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Proof {
+pub enum Verification {
     /// The digest is the server's after this transaction.
     Digest(u64),
     /// There was no digest to compare: the server is older than 3.6, digests are turned off, or no transaction came while a running server

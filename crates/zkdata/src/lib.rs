@@ -4,7 +4,7 @@
 //! | module | what it does |
 //! |---|---|
 //! | [`folder`] | chooses the files of a data folder |
-//! | [`leader`] | copies the tree of running servers, and receives their transactions |
+//! | [`observer`] | copies the tree of running servers, and receives their transactions |
 //! | [`collect`], [`change`] | what a snapshot and transactions say of each node, in temporary files |
 //! | [`nodes`] | the nodes that these changes lead to, compared with the digest of the server |
 //! | [`replay`] | applies transactions to a tree in memory, and proves the result |
@@ -14,7 +14,7 @@
 //! | [`tree`] | the tree, and what a transaction changes in it |
 //! | [`digest`] | the checksum over all nodes, by which servers compare their trees |
 //! | [`writer`] | writes a snapshot |
-//! | [`input`], [`compression`] | jute, and the compressed forms of snapshots |
+//! | [`jute`], [`compression`] | jute, and the compressed forms of snapshots |
 //!
 //! A snapshot is *fuzzy*: the server writes it while it applies transactions, so it holds parts of later ones. Only the replay of all
 //! logs behind it makes a consistent tree.
@@ -29,10 +29,10 @@ mod compression;
 mod digest;
 mod error;
 mod folder;
-mod input;
-mod leader;
+mod jute;
 mod log;
 mod nodes;
+mod observer;
 mod replay;
 mod snapshot;
 #[cfg(test)]
@@ -42,9 +42,9 @@ mod tree;
 mod writer;
 
 pub use error::DataError;
-pub use folder::{Origin, Proof, ServerData, ServerFolder, read_folder};
-pub use leader::{CatchUp, Observer, copy_from_leader, is_refusing};
+pub use folder::{Origin, ServerData, ServerFolder, Verification, read_folder};
 pub use nodes::{NodesRead, ServerNode, ServerNodes};
+pub use observer::{CatchUp, Observer, copy_from_leader, is_refusing};
 pub use replay::Replay;
 pub use transaction::Transaction;
 pub use tree::{AccessEntry, DataTree, Lifetime, TreeChanges, Znode, ZnodeNumbers};

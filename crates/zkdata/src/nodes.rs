@@ -10,8 +10,8 @@ use sorting::Sorted;
 use crate::change::{ChangingNode, NodeChange};
 use crate::digest::{self, Digest};
 use crate::error::DataError;
-use crate::folder::{Origin, Proof};
-use crate::input::Input;
+use crate::folder::{Origin, Verification};
+use crate::jute::JuteReader;
 use crate::tree::{Lifetime, Znode, parent};
 
 /// Transactions that are missing before those of a log.
@@ -59,7 +59,7 @@ pub struct ServerNodes {
     /// What is missing if a transaction changes a node that was never created. `None` with a snapshot: it may have later changes.
     pub(crate) beginning: Option<Gap>,
     /// What was proven before.
-    pub(crate) proof: Proof,
+    pub(crate) verification: Verification,
     /// Nodes that were left out before.
     pub(crate) ended_nodes: usize,
 }
@@ -89,7 +89,7 @@ pub struct NodesRead {
     /// Ephemeral nodes that were left out, since their sessions had ended.
     pub ended: usize,
     /// What proves the nodes.
-    pub proof: Proof,
+    pub verification: Verification,
 }
 
 /// The key by which changes are sorted: that of a longer path is smaller.
@@ -116,14 +116,14 @@ impl ServerNodes {
             (problem, _) => problem,
         })?;
         let Reading { misses, sum, nodes, ended, .. } = reading;
-        let proof = match (&self.digest, &self.gap, &self.beginning) {
-            (Some(digest), ..) if digest.sum == sum => Proof::Digest(self.zxid),
+        let verification = match (&self.digest, &self.gap, &self.beginning) {
+            (Some(digest), ..) if digest.sum == sum => Verification::Digest(self.zxid),
             (_, Some(gap), _) => return Err(gap.error()),
             (_, _, Some(gap)) if misses > 0 => return Err(gap.error()),
             (Some(_), ..) => return Err(DataError::Digest(self.zxid)),
-            _ => self.proof,
+            _ => self.verification,
         };
-        Ok(NodesRead { nodes, ended: ended + self.ended_nodes, proof })
+        Ok(NodesRead { nodes, ended: ended + self.ended_nodes, verification })
     }
 }
 
@@ -170,7 +170,7 @@ impl Reading<'_> {
     }
 
     fn change(&mut self, key: &[u8], node: &mut Option<ChangingNode>, record: &[u8]) -> Result<(), DataError> {
-        let mut input = Input::new(record);
+        let mut input = JuteReader::new(record);
         let mut read = || io::Result::Ok((input.long()?.cast_unsigned(), input.long()?, NodeChange::read(&mut input)?));
         let (zxid, time, change) = read().map_err(DataError::Scratch)?;
         if matches!(change, NodeChange::Found(_)) && node.is_some() {

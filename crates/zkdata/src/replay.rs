@@ -2,7 +2,7 @@
 
 use crate::digest::{self, Digest};
 use crate::error::DataError;
-use crate::folder::{Origin, Proof, ServerData};
+use crate::folder::{Origin, ServerData, Verification};
 use crate::nodes::{ServerNode, ServerNodes};
 use crate::transaction::Transaction;
 use crate::tree::{DataTree, TreeChanges};
@@ -18,7 +18,7 @@ pub struct Replay {
     time: i64,
     replayed: u64,
     /// The last comparison of digests, and the first transaction since which they differ.
-    proof: Proof,
+    verification: Verification,
     differs_since: Option<u64>,
 }
 
@@ -27,7 +27,7 @@ impl Replay {
     #[must_use]
     pub fn begin(mut tree: DataTree, zxid: u64) -> Replay {
         tree.add_built_in();
-        Replay { tree, zxid, time: 0, replayed: 0, proof: Proof::Missing, differs_since: None }
+        Replay { tree, zxid, time: 0, replayed: 0, verification: Verification::Missing, differs_since: None }
     }
 
     /// Begins with the nodes of a data folder.
@@ -41,7 +41,7 @@ impl Replay {
             tree.insert(path, node);
             Ok(())
         })?;
-        Ok(Replay { proof: read.proof, ..Replay::begin(tree, nodes.zxid) })
+        Ok(Replay { verification: read.verification, ..Replay::begin(tree, nodes.zxid) })
     }
 
     /// Nodes and sessions.
@@ -71,8 +71,8 @@ impl Replay {
     ///
     /// # Errors
     /// The digests differ.
-    pub fn proof(&self) -> Result<Proof, DataError> {
-        self.differs_since.map_or(Ok(self.proof), |zxid| Err(DataError::Digest(zxid)))
+    pub fn verification(&self) -> Result<Verification, DataError> {
+        self.differs_since.map_or(Ok(self.verification), |zxid| Err(DataError::Digest(zxid)))
     }
 
     /// Applies a transaction, unless the tree is behind it already.
@@ -91,7 +91,7 @@ impl Replay {
     fn compare(&mut self, digest: Option<Digest>) {
         let Some(digest) = digest.filter(|digest| digest.version == digest::VERSION) else { return };
         if digest.sum == self.tree.digest() {
-            (self.proof, self.differs_since) = (Proof::Digest(self.zxid), None);
+            (self.verification, self.differs_since) = (Verification::Digest(self.zxid), None);
         } else {
             self.differs_since.get_or_insert(self.zxid);
         }
@@ -99,9 +99,9 @@ impl Replay {
 
     /// What the replay led to, if nothing contradicts it.
     pub(crate) fn finish(self, origin: Origin, skipped: Vec<DataError>) -> Result<ServerData, DataError> {
-        let proof = self.proof()?;
+        let verification = self.verification()?;
         let Replay { mut tree, zxid, time, replayed, .. } = self;
         let ended = tree.finish(zxid)?;
-        Ok(ServerData { tree, zxid, time, origin, skipped, replayed, ended, proof })
+        Ok(ServerData { tree, zxid, time, origin, skipped, replayed, ended, verification })
     }
 }

@@ -11,7 +11,7 @@ use crate::collect::Collector;
 use crate::compression;
 use crate::digest::Digest;
 use crate::error::{DataError, invalid, unknown};
-use crate::input::Input;
+use crate::jute::JuteReader;
 use crate::tree::{AccessEntry, DataTree, Znode, ZnodeNumbers};
 
 /// `ZKSN`.
@@ -39,12 +39,12 @@ impl Snapshot {
     /// Reads a snapshot to its end, and collects sessions and nodes.
     pub(crate) fn read(file: &Path, collector: &mut Collector) -> Result<Snapshot, DataError> {
         let source = compression::open(file).map_err(|reason| DataError::at(file, 0, reason))?;
-        let mut input = Input::new(source);
+        let mut input = JuteReader::new(source);
         read(&mut input, collector).map_err(|reason| DataError::at(file, input.offset, reason))
     }
 }
 
-fn read<R: Read>(input: &mut Input<R>, collector: &mut Collector) -> io::Result<Snapshot> {
+fn read<R: Read>(input: &mut JuteReader<R>, collector: &mut Collector) -> io::Result<Snapshot> {
     if input.int()? != MAGIC {
         return Err(invalid("the file does not begin as a snapshot of ZooKeeper"));
     }
@@ -62,7 +62,7 @@ fn read<R: Read>(input: &mut Input<R>, collector: &mut Collector) -> io::Result<
     // The parts that newer versions add, told apart by their lengths.
     if rest.len() >= DIGEST_BYTES + SEAL_BYTES {
         let part = take_sealed(input, &mut rest, DIGEST_BYTES)?;
-        let mut part = Input::new(&part[..]);
+        let mut part = JuteReader::new(&part[..]);
         let (zxid, version, sum) = (part.long()?.cast_unsigned(), part.int()?, part.long()?.cast_unsigned());
         // A server that applied nothing yet writes zeros.
         if zxid > 0 {
@@ -71,7 +71,7 @@ fn read<R: Read>(input: &mut Input<R>, collector: &mut Collector) -> io::Result<
     }
     if rest.len() == ZXID_BYTES + SEAL_BYTES {
         let part = take_sealed(input, &mut rest, ZXID_BYTES)?;
-        reaches = reaches.max(Input::new(&part[..]).long()?.cast_unsigned());
+        reaches = reaches.max(JuteReader::new(&part[..]).long()?.cast_unsigned());
     }
     match rest.len() {
         0 => Ok(Snapshot { digest, reaches }),
@@ -80,7 +80,7 @@ fn read<R: Read>(input: &mut Input<R>, collector: &mut Collector) -> io::Result<
 }
 
 /// Reads sessions, access lists and nodes into a tree in memory.
-pub(crate) fn read_tree<R: Read>(input: &mut Input<R>) -> io::Result<DataTree> {
+pub(crate) fn read_tree<R: Read>(input: &mut JuteReader<R>) -> io::Result<DataTree> {
     let mut tree = DataTree::with_sessions(read_sessions(input)?);
     read_nodes(input, |path, ChangingNode { data, access, numbers }| {
         if tree.nodes.contains_key(&path) {
@@ -96,13 +96,13 @@ pub(crate) fn read_tree<R: Read>(input: &mut Input<R>) -> io::Result<DataTree> {
 }
 
 /// The timeouts of sessions by their IDs.
-fn read_sessions<R: Read>(input: &mut Input<R>) -> io::Result<BTreeMap<i64, i32>> {
+fn read_sessions<R: Read>(input: &mut JuteReader<R>) -> io::Result<BTreeMap<i64, i32>> {
     Ok(input.list(|input| Ok((input.long()?, input.int()?)))?.into_iter().collect())
 }
 
 /// Passes on the path of each node, and the node.
 fn read_nodes<R: Read>(
-    input: &mut Input<R>,
+    input: &mut JuteReader<R>,
     mut take: impl FnMut(String, ChangingNode) -> io::Result<()>,
 ) -> io::Result<()> {
     let lists = input.list(|input| Ok((input.long()?, AccessEntry::read_list(input)?.into())))?;
@@ -120,7 +120,7 @@ fn read_nodes<R: Read>(
 }
 
 /// Checks the checksum of everything before.
-fn read_seal<R: Read>(input: &mut Input<R>) -> io::Result<()> {
+fn read_seal<R: Read>(input: &mut JuteReader<R>) -> io::Result<()> {
     let expected = i64::from(input.checksum.checksum());
     if input.long()? != expected || input.text()? != END {
         return Err(invalid("the checksum is wrong"));
@@ -129,9 +129,9 @@ fn read_seal<R: Read>(input: &mut Input<R>) -> io::Result<()> {
 }
 
 /// Takes so many bytes and their seal from what is left of the file. The checksum covers everything before them as well.
-fn take_sealed<R: Read>(before: &mut Input<R>, rest: &mut Vec<u8>, length: usize) -> io::Result<Vec<u8>> {
+fn take_sealed<R: Read>(before: &mut JuteReader<R>, rest: &mut Vec<u8>, length: usize) -> io::Result<Vec<u8>> {
     let part: Vec<u8> = rest.drain(..length + SEAL_BYTES).collect();
-    let mut input = Input::new(&part[..]);
+    let mut input = JuteReader::new(&part[..]);
     input.checksum = before.checksum;
     for _ in 0..length {
         input.byte()?;

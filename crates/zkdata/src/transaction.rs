@@ -4,7 +4,7 @@ use std::io;
 
 use crate::digest::Digest;
 use crate::error::unknown;
-use crate::input::Input;
+use crate::jute::JuteReader;
 use crate::tree::{AccessEntry, Lifetime};
 
 /// Transactions in a transaction. Servers write one level.
@@ -78,20 +78,20 @@ impl Transaction {
     /// # Errors
     /// The bytes are no transaction of ZooKeeper 3.4 to 3.9.
     pub fn read(bytes: &[u8]) -> io::Result<Transaction> {
-        let mut input = Input::new(bytes);
+        let mut input = JuteReader::new(bytes);
         let session = input.long()?;
         input.int()?;
         let zxid = input.long()?.cast_unsigned();
         let time = input.long()?;
         let kind = input.int()?;
         let body = &bytes[taken(&input)..];
-        let mut input = Input::new(body);
+        let mut input = JuteReader::new(body);
         let change = Change::read(kind, &mut input, body, MULTI_DEPTH_MAX)?;
         let rest = &body[taken(&input)..];
         let digest = match rest.len() {
             0 => None,
             DIGEST_BYTES => {
-                let mut input = Input::new(rest);
+                let mut input = JuteReader::new(rest);
                 Some(Digest { version: input.int()?, sum: input.long()?.cast_unsigned() })
             }
             length => return Err(unknown(format!("{length} unknown bytes follow a transaction of type {kind}"))),
@@ -101,7 +101,7 @@ impl Transaction {
 }
 
 impl Change {
-    fn read(kind: i32, input: &mut Input<&[u8]>, body: &[u8], depth: u8) -> io::Result<Change> {
+    fn read(kind: i32, input: &mut JuteReader<&[u8]>, body: &[u8], depth: u8) -> io::Result<Change> {
         Ok(match kind {
             1 | 15 => {
                 let (path, data, access) = read_new(input)?;
@@ -140,26 +140,28 @@ impl Change {
                 Change::Nothing
             }
             -10 => Change::OpenSession { timeout_milliseconds: input.int()? },
-            -11 => Change::CloseSession { paths: if names_paths(body) { input.list(Input::text)? } else { vec![] } },
+            -11 => {
+                Change::CloseSession { paths: if names_paths(body) { input.list(JuteReader::text)? } else { vec![] } }
+            }
             _ => return Err(unknown(format!("the transaction has type {kind}"))),
         })
     }
 
     /// A transaction of several changes. One error among them, and none of them happened.
-    fn read_several(input: &mut Input<&[u8]>, depth: u8) -> io::Result<Change> {
+    fn read_several(input: &mut JuteReader<&[u8]>, depth: u8) -> io::Result<Change> {
         let mut has_failed = false;
         let changes = input.list(|input| {
             let kind = input.int()?;
             has_failed |= kind == -1;
             let body = input.buffer()?.unwrap_or_default();
-            Change::read(kind, &mut Input::new(&body[..]), &body, depth)
+            Change::read(kind, &mut JuteReader::new(&body[..]), &body, depth)
         })?;
         Ok(if has_failed { Change::Nothing } else { Change::Several(changes) })
     }
 }
 
 /// What every creation begins with: path, data and access list.
-fn read_new(input: &mut Input<&[u8]>) -> io::Result<(String, Option<Vec<u8>>, Vec<AccessEntry>)> {
+fn read_new(input: &mut JuteReader<&[u8]>) -> io::Result<(String, Option<Vec<u8>>, Vec<AccessEntry>)> {
     Ok((input.text()?, input.buffer()?, AccessEntry::read_list(input)?))
 }
 
@@ -176,6 +178,6 @@ fn names_paths(body: &[u8]) -> bool {
     }
 }
 
-fn taken(input: &Input<&[u8]>) -> usize {
+fn taken(input: &JuteReader<&[u8]>) -> usize {
     usize::try_from(input.offset).expect("the record lies in memory")
 }

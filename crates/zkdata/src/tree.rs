@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use crate::digest;
 use crate::error::DataError;
-use crate::input::Input;
+use crate::jute::JuteReader;
 use crate::transaction::{Change, NewLifetime, Transaction};
 
 /// The nodes that every server has.
@@ -34,7 +34,7 @@ pub struct AccessEntry {
 }
 
 impl AccessEntry {
-    pub(crate) fn read_list<R: Read>(input: &mut Input<R>) -> io::Result<Vec<AccessEntry>> {
+    pub(crate) fn read_list<R: Read>(input: &mut JuteReader<R>) -> io::Result<Vec<AccessEntry>> {
         input.list(|input| Ok(AccessEntry { permissions: input.int()?, scheme: input.text()?, id: input.text()? }))
     }
 
@@ -69,7 +69,7 @@ pub struct ZnodeNumbers {
 
 impl ZnodeNumbers {
     /// Reads them in the order of a snapshot.
-    pub(crate) fn read<R: Read>(input: &mut Input<R>) -> io::Result<ZnodeNumbers> {
+    pub(crate) fn read<R: Read>(input: &mut JuteReader<R>) -> io::Result<ZnodeNumbers> {
         Ok(ZnodeNumbers {
             created_zxid: input.long()?.cast_unsigned(),
             modified_zxid: input.long()?.cast_unsigned(),

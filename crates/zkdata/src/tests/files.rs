@@ -8,7 +8,7 @@ use std::path::Path;
 use flate2::write::GzEncoder;
 
 use super::{Collected, creation, list, read_whole, transaction};
-use crate::{DataError, Lifetime, Proof, ServerFolder, SnapshotWriter, ZnodeNumbers};
+use crate::{DataError, Lifetime, ServerFolder, SnapshotWriter, Verification, ZnodeNumbers};
 
 /// A snapshot of three nodes.
 fn snapshot() -> Vec<u8> {
@@ -76,7 +76,7 @@ fn a_snapshot_reads_as_it_was_written_in_every_packing() {
         let data = read(&[(name, &bytes)]).unwrap();
         // With the three that every server has.
         assert_eq!((data.data.zxid, data.data.replayed), (4, 0));
-        assert_eq!((data.read.proof, data.read.nodes), (Proof::Missing, 6));
+        assert_eq!((data.read.verification, data.read.nodes), (Verification::Missing, 6));
         let (a, b) = (&data.nodes["/a"], &data.nodes["/a/b"]);
         assert_eq!((a.data.as_deref(), &a.access[..], a.numbers.version), (None, &list("two")[..], 2));
         assert_eq!((b.data.as_deref(), data.lifetimes["/a/b"]), (Some(&b"data"[..]), Lifetime::Ttl(5)));
@@ -196,7 +196,7 @@ fn a_digest_that_differs_is_refused_and_one_that_matches_is_proof() {
         read(&[("log.1", &log(&[record]))])
     };
     let right = crate::tree::DataTree::new().digest();
-    assert_eq!(with_digest(right).unwrap().read.proof, Proof::Digest(1));
+    assert_eq!(with_digest(right).unwrap().read.verification, Verification::Digest(1));
     let refused = with_digest(right + 1).unwrap_err().to_string();
     assert!(refused.contains("at zxid 0x1:"), "{refused}");
 }

@@ -10,7 +10,7 @@ use crate::collect::Collector;
 use crate::digest::{self, Digest};
 use crate::transaction::{Change, NewLifetime, Transaction};
 use crate::tree::{DataTree, Lifetime, Znode, parent};
-use crate::{Origin, Proof};
+use crate::{Origin, Verification};
 
 const SEEDS: u64 = 3000;
 const CHANGES: u64 = 40;
@@ -135,7 +135,11 @@ fn the_replay_of_a_fuzzy_snapshot_leads_to_the_tree_of_the_server() {
             assert_eq!(sorted.nodes, server.nodes, "seed {seed}");
             continue;
         }
-        assert_eq!((sorted.nodes, sorted.read.proof), (server.nodes.clone(), Proof::Digest(CHANGES)), "seed {seed}");
+        assert_eq!(
+            (sorted.nodes, sorted.read.verification),
+            (server.nodes.clone(), Verification::Digest(CHANGES)),
+            "seed {seed}"
+        );
         assert_eq!(replayed.nodes, server.nodes, "seed {seed}");
         assert_eq!((replayed.digest(), &replayed.sessions), (server.digest(), &server.sessions), "seed {seed}");
     }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use server::{Import, ImportError, ImportedRows};
 use state::{Lease, LeaseId};
-use zkdata::{DataError, NodesRead, Origin, Proof, ServerNode, ServerNodes};
+use zkdata::{DataError, NodesRead, Origin, ServerNode, ServerNodes, Verification};
 
 use super::rows::{NODE_TABLES, SourceNode, TableRow};
 use crate::prepare::PROTOCOL;
@@ -48,11 +48,11 @@ fn describe(data: &ServerNodes, read: &NodesRead) -> String {
         Origin::Logs => format!("{} transactions", data.replayed),
         Origin::Leader(address) => format!("the leader at {address}"),
     };
-    let proof = match read.proof {
-        Proof::Digest(_) => "the digest of the server matches",
-        Proof::Missing => "there was no digest to compare",
+    let verification = match read.verification {
+        Verification::Digest(_) => "the digest of the server matches",
+        Verification::Missing => "there was no digest to compare",
     };
-    report += &format!("{nodes} nodes and {sessions} sessions up to zxid {zxid:#x}, from {from}; {proof}\n");
+    report += &format!("{nodes} nodes and {sessions} sessions up to zxid {zxid:#x}, from {from}; {verification}\n");
     if matches!(data.origin, Origin::Leader(_)) {
         report += "note: the servers still run, and their later writes are missing. `conclave import follow` copies those, too\n";
     } else if data.epoch_zxid > 0 {

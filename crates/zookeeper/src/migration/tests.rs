@@ -9,7 +9,7 @@ use server::{Import, Scratch};
 use state::snapshot::Restore;
 use state::{LeaseId, State};
 use zkdata::{
-    AccessEntry, DataTree, Lifetime, Origin, Proof, ServerData, SnapshotWriter, Znode, ZnodeNumbers, read_folder,
+    AccessEntry, DataTree, Lifetime, Origin, ServerData, SnapshotWriter, Verification, Znode, ZnodeNumbers, read_folder,
 };
 
 use super::export::{ExportArguments, export};
@@ -63,8 +63,8 @@ fn server_data() -> ServerData {
     let quota = tree.nodes.get_mut("/zookeeper/quota").unwrap();
     (quota.numbers.created_time, quota.numbers.created_zxid) = (0, 0);
     tree.sessions.insert(SESSION, 4000);
-    let (time, proof) = (1_700_000_000_123, Proof::Missing);
-    ServerData { tree, zxid: 100, time, origin: Origin::Logs, skipped: Vec::new(), replayed: 0, ended: 0, proof }
+    let (time, verification) = (1_700_000_000_123, Verification::Missing);
+    ServerData { tree, zxid: 100, time, origin: Origin::Logs, skipped: Vec::new(), replayed: 0, ended: 0, verification }
 }
 
 /// Files with few rows in memory at a time.

@@ -27,7 +27,7 @@ use anyhow::{Context as _, Error, bail, ensure};
 use server::live::{Batch, ImportWriter, Stage, Target, WriteOutcome};
 use server::{Followed, Scratch};
 use tokio::sync::mpsc::Receiver;
-use zkdata::{Proof, Replay, ServerFolder};
+use zkdata::{Replay, ServerFolder, Verification};
 
 use self::mirror::{Cursor, Mirror};
 use self::progress::Progress;
@@ -183,7 +183,7 @@ impl Follower {
                 .print(&format!("all servers are stopped; {} more transactions in the log", transactions.len()));
             transactions.into_iter().for_each(|transaction| mirror.apply(transaction));
             let replay = mirror.replay();
-            if replay.proof().is_ok() && replay.zxid().max(epoch_zxid) >= self.revision {
+            if replay.verification().is_ok() && replay.zxid().max(epoch_zxid) >= self.revision {
                 self.revision = self.revision.max(epoch_zxid);
                 return Ok(());
             }
@@ -209,7 +209,7 @@ impl Follower {
     /// Sends the rows that changed. There is at least one order, which notes the revision.
     async fn place_changes(&mut self) -> anyhow::Result<()> {
         let Some(mirror) = &mut self.mirror else { return Ok(()) };
-        mirror.replay().proof()?;
+        mirror.replay().verification()?;
         let batches = mirror.changes()?;
         for (number, batch) in (1..).zip(&batches) {
             self.place(batch, number == batches.len() && self.is_copied()).await?;
@@ -255,12 +255,12 @@ impl Follower {
         let placed = self.import_writer.write(&mirror.counts(), self.revision, &self.last_position, true).await;
         let placed = placed.map_err(Error::msg)?;
         ensure!(placed.changed == 0, "the copy differs from ZooKeeper: {}. Run the command again", placed.first);
-        let proof = match mirror.replay().proof()? {
-            Proof::Digest(_) => "the digest of the server matches",
-            Proof::Missing => "there was no digest to compare",
+        let verification = match mirror.replay().verification()? {
+            Verification::Digest(_) => "the digest of the server matches",
+            Verification::Missing => "there was no digest to compare",
         };
         Ok(format!(
-            "equal at zxid {:#x}: nodes {}, sessions {}; {proof}\n\
+            "equal at zxid {:#x}: nodes {}, sessions {}; {verification}\n\
              Run `conclave import open zookeeper`. To go back to ZooKeeper instead, start its servers. \
              After that, a switch needs --finish again\n",
             self.revision,

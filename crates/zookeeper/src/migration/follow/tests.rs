@@ -132,7 +132,7 @@ impl Servers {
 
     /// The state that the import from files makes of the tree.
     fn imported(&self) -> State {
-        let (tree, zxid, proof) = (self.tree(), self.replay.zxid(), Proof::Missing);
+        let (tree, zxid, verification) = (self.tree(), self.replay.zxid(), Verification::Missing);
         imported(ServerData {
             tree,
             zxid,
@@ -141,7 +141,7 @@ impl Servers {
             skipped: Vec::new(),
             replayed: 0,
             ended: 0,
-            proof,
+            verification,
         })
     }
 }

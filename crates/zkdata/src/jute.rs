@@ -11,7 +11,7 @@ use crate::error::invalid;
 const LONGEST_BYTES: usize = 256 * 1024 * 1024;
 
 /// Takes values from the front of a file or a record.
-pub(crate) struct Input<R> {
+pub(crate) struct JuteReader<R> {
     source: R,
     /// Bytes taken so far.
     pub(crate) offset: u64,
@@ -19,9 +19,9 @@ pub(crate) struct Input<R> {
     pub(crate) checksum: Adler32,
 }
 
-impl<R: Read> Input<R> {
-    pub(crate) fn new(source: R) -> Input<R> {
-        Input { source, offset: 0, checksum: Adler32::new() }
+impl<R: Read> JuteReader<R> {
+    pub(crate) fn new(source: R) -> JuteReader<R> {
+        JuteReader { source, offset: 0, checksum: Adler32::new() }
     }
 
     pub(crate) fn byte(&mut self) -> io::Result<u8> {

@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use crate::error::{DataError, invalid, unknown};
 use crate::folder::{Origin, ServerData};
-use crate::input::Input;
+use crate::jute::JuteReader;
 use crate::replay::Replay;
 use crate::snapshot;
 use crate::transaction::Transaction;
 
 /// A leader that sends nothing for this long is taken for gone.
-const PATIENCE: Duration = Duration::from_secs(60);
+const IO_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A machine that accepts no connection for this long is taken for gone.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -87,7 +87,7 @@ pub enum CatchUp {
 /// A connection to the leader. The leader ends it unless [`Observer::receive`] is called within its `syncLimit`.
 pub struct Observer {
     address: String,
-    input: Input<BufReader<TcpStream>>,
+    input: JuteReader<BufReader<TcpStream>>,
     output: TcpStream,
     /// Transactions that wait for their commit.
     proposed: VecDeque<Vec<u8>>,
@@ -114,7 +114,7 @@ impl Observer {
                 return Observer::join(addresses, None);
             };
             if let CatchUp::Tree(replay) = &catch_up {
-                replay.proof().and_then(|_| replay.tree().require_whole())?;
+                replay.verification().and_then(|_| replay.tree().require_whole())?;
             }
             return Ok((observer, catch_up));
         }
@@ -143,9 +143,9 @@ impl Observer {
     }
 
     fn on(output: TcpStream, address: &str) -> io::Result<Observer> {
-        output.set_read_timeout(Some(PATIENCE))?;
-        output.set_write_timeout(Some(PATIENCE))?;
-        let input = Input::new(BufReader::with_capacity(256 * 1024, output.try_clone()?));
+        output.set_read_timeout(Some(IO_TIMEOUT))?;
+        output.set_write_timeout(Some(IO_TIMEOUT))?;
+        let input = JuteReader::new(BufReader::with_capacity(256 * 1024, output.try_clone()?));
         Ok(Observer { address: address.to_owned(), input, output, proposed: VecDeque::new(), epoch_zxid: 0 })
     }
 
@@ -206,7 +206,7 @@ impl Observer {
 fn failure(address: &str, reason: &io::Error) -> DataError {
     let address = address.to_owned();
     let problem = match reason.kind() {
-        io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => format!("it is silent for {} s", PATIENCE.as_secs()),
+        io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => format!("it is silent for {} s", IO_TIMEOUT.as_secs()),
         io::ErrorKind::UnexpectedEof => "it closes the connection".to_owned(),
         _ => reason.to_string(),
     };
@@ -221,7 +221,7 @@ struct Packet {
 }
 
 impl Packet {
-    fn read<R: Read>(input: &mut Input<R>) -> io::Result<Packet> {
+    fn read<R: Read>(input: &mut JuteReader<R>) -> io::Result<Packet> {
         let (kind, zxid) = (input.int()?, input.long()?.cast_unsigned());
         let data = input.buffer()?.unwrap_or_default();
         // Identities of clients; always missing.
@@ -229,7 +229,7 @@ impl Packet {
         Ok(Packet { kind, zxid, data })
     }
 
-    fn expect<R: Read>(input: &mut Input<R>, expected: i32) -> io::Result<Packet> {
+    fn expect<R: Read>(input: &mut JuteReader<R>, expected: i32) -> io::Result<Packet> {
         let packet = Packet::read(input)?;
         if packet.kind == expected { Ok(packet) } else { Err(packet.unexpected()) }
     }
