@@ -20,9 +20,9 @@ const LINES: [(&str, &str, &str); 2] = [
     (
         "crates/conclave/Cargo.toml",
         "[dependencies]\n",
-        "[dependencies]\ncounter = { package = \"conclave-counter\", path = \"../counter\" }\n",
+        "[dependencies]\nexample-protocol = { package = \"conclave-example-protocol\", path = \"../protocols/example-protocol\" }\n",
     ),
-    ("crates/conclave/src/protocols.rs", "&etcd::FRONT_END,", "&counter::FRONT_END, &etcd::FRONT_END,"),
+    ("crates/conclave/src/protocols.rs", "&etcd::FRONT_END,", "&example_protocol::FRONT_END, &etcd::FRONT_END,"),
 ];
 
 /// How long a client waits for anything.

@@ -171,11 +171,11 @@ fn built(root: &Path, program: &str) -> anyhow::Result<Command> {
     let packages: Vec<&str> = install::BUILT_WITH.into_iter().chain(peer_of(program)).collect();
     install::need(&packages)?;
     if std::env::var_os("CONCLAVE_BINARY").is_some() {
-        cargo(root, ["build", "--package", "conclave-trials", "--features", "long", "--bin", program])?;
+        cargo(root, ["build", "--package", "conclave-e2e", "--features", "long", "--bin", program])?;
         return Ok(Command::new(root.join("target/debug").join(program)));
     }
     cargo(root, ["build", "--release", "--package", "conclave"])?;
-    cargo(root, ["build", "--release", "--package", "conclave-trials", "--features", "long", "--bin", program])?;
+    cargo(root, ["build", "--release", "--package", "conclave-e2e", "--features", "long", "--bin", program])?;
     let mut command = Command::new(root.join("target/release").join(program));
     command.env("CONCLAVE_BINARY", root.join("target/release/conclave"));
     Ok(command)

@@ -16,7 +16,7 @@ use conclave_backup::begin_at;
 use node::{
     Fatal, Handle, Limits, MemberAddress, MembershipChange, NodeId, Options, Running, Status, Timing, id_of, start,
 };
-use ports::free_address;
+use test_ports::free_address;
 use tokio::time::timeout;
 
 use crate::notes::{NOTES, TABLE, protocols};

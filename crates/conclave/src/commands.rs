@@ -6,7 +6,7 @@ use std::marker::PhantomData;
 use std::path::Path;
 
 use clap::{ArgMatches, Args as _, Command, FromArgMatches, Subcommand};
-use server::{CommandAction, FrontEnd, ProtocolCommand};
+use frontend::{CommandAction, FrontEnd, ProtocolCommand};
 use settings::translation::{ClientPort, Schema};
 
 use crate::config::{self, Configuration, Keyed as _};

@@ -4,9 +4,9 @@
 use std::time::Duration;
 
 use anyhow::{Error, bail};
+use frontend::FrontEnd;
+use frontend::live::{Stage, import_status};
 use node::{Handle, ProtocolId, View};
-use server::FrontEnd;
-use server::live::{Stage, import_status};
 use tokio::time::sleep;
 use tracing::info;
 

@@ -6,10 +6,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use anyhow::{Context as _, Error, bail, ensure};
 use clap::{ArgMatches, FromArgMatches as _};
+use frontend::live::{self, Batch, ImportWriter, Stage, Target};
+use frontend::{BoxFuture, FollowData, FrontEnd};
 use hyper::body::Bytes;
 use node::Encryption;
-use server::live::{self, Batch, ImportWriter, Stage, Target};
-use server::{BoxFuture, FollowData, FrontEnd};
 
 use crate::admin::ImportLine;
 use crate::admin_client::{exchange, get_json};

@@ -149,7 +149,7 @@ fn main() -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             terminal::print_error(&format!("{error:#}"));
-            if let Some(failed) = error.downcast_ref::<server::CommandError>() {
+            if let Some(failed) = error.downcast_ref::<frontend::CommandError>() {
                 ExitCode::from(failed.exit_code)
             } else if matches!(error.downcast_ref(), Some(node::Fatal::Removed(_))) {
                 ExitCode::from(REMOVED)

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use anyhow::{Context as _, Error};
 use backup::{backup_head, backup_pieces, check_backup};
 use clap::{ArgMatches, FromArgMatches as _};
+use frontend::{ExportData, ImportData, ImportRows, Imported, Scratch};
 use node::{NodeId, View};
-use server::{ExportData, ImportData, ImportRows, Imported, Scratch};
 
 use crate::{protocols, snapshot};
 

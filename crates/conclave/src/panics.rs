@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-use server::Scope;
+use frontend::Scope;
 use tracing::error;
 
 use crate::scopes::Scopes;

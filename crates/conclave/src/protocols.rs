@@ -4,9 +4,9 @@
 
 use std::sync::Arc;
 
-use server::FrontEnd;
-use server::live::LiveImport;
-use server::live::load::Guarded;
+use frontend::FrontEnd;
+use frontend::live::LiveImport;
+use frontend::live::load::Guarded;
 
 /// All protocols, in the order in which people read of them.
 pub(crate) static FRONT_ENDS: &[&dyn FrontEnd] =

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use frontend::{ConnectionBudget, Scope};
 use node::{FileBudget, ProtocolId};
-use server::{ConnectionBudget, Scope};
 
 use crate::config::Configuration;
 use crate::deferred_start;

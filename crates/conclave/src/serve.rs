@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use server::{ListenError, bind};
+use frontend::{ListenError, bind};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -160,7 +160,7 @@ async fn start(
     let protocols = with_imports(protocols.collect());
     #[cfg(debug_assertions)]
     let protocols: Vec<_> =
-        protocols.iter().map(|one| server::faults::with_decision_fault(one, scopes.of(one.id()))).collect();
+        protocols.iter().map(|one| frontend::faults::with_decision_fault(one, scopes.of(one.id()))).collect();
     let options = node::Options { encryption, ..configuration.node_options() };
     backup::begin_at(configuration.first_revision, &options, &protocols)
         .with_context(|| format!("cannot apply first_revision to data folder {}", options.data.display()))?;

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail, ensure};
 use backup::Backup;
-use server::live::load::finish_in_backup;
+use frontend::live::load::finish_in_backup;
 
 use self::origin::unfinished_imports;
 pub(crate) use self::origin::{check_format, warnings};

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Error};
+use frontend::live::load::{self, generation};
+use frontend::{BoxFuture, FrontEnd, OpenContext, OpenedFrontEnd, Scope, bind_each, is_stopping, wait_for_shutdown};
 use node::Handle;
-use server::live::load::{self, generation};
-use server::{BoxFuture, FrontEnd, OpenContext, OpenedFrontEnd, Scope, bind_each, is_stopping, wait_for_shutdown};
 use tokio::runtime::{self, Runtime};
 use tokio::sync::watch::Receiver;
 use tokio::task::JoinHandle;
@@ -110,7 +110,7 @@ impl Supervisor {
         let work: BoxFuture<'static, ()> =
             listening.await.with_context(|| format!("cannot serve {}", self.scope.name))??;
         #[cfg(debug_assertions)]
-        let work = server::faults::with_serving_fault(work, Arc::clone(&self.scope));
+        let work = frontend::faults::with_serving_fault(work, Arc::clone(&self.scope));
         Ok(Some(Serving { task: threads.handle().spawn(work), _threads: threads, member }))
     }
 

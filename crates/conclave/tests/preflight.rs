@@ -6,8 +6,8 @@ use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Command, Output};
 
-use ports::free_address;
 use serde_json::Value;
+use test_ports::free_address;
 
 /// The checks whose results depend on the machine that runs the test.
 const OF_THE_MACHINE: [&str; 8] = ["room", "filesystem", "sync", "memory", "cpu", "files", "port-range", "old-service"];

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use frontend::{BoxFuture, Ensemble, FrontEnd, FrontEndError, OpenContext, OpenedFrontEnd};
 use node::Protocol;
-use server::{BoxFuture, Ensemble, FrontEnd, FrontEndError, OpenContext, OpenedFrontEnd};
 use settings::{KIB, Keys, Kind, Number, Presence, Section, key};
 
 use crate::prepare::Counter;
@@ -63,7 +63,7 @@ impl FrontEnd for CounterFrontEnd {
         7290
     }
 
-    fn sample_client(&self) -> Box<dyn server::sample::SampleClient> {
+    fn sample_client(&self) -> Box<dyn frontend::sample::SampleClient> {
         Box::new(crate::sample::Client)
     }
 

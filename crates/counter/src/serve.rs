@@ -4,11 +4,11 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use node::{Charge, Delivery, Failure, Handle, Interest, Mailbox, StreamId, View};
-use server::{
+use frontend::{
     AcceptOptions, BoxFuture, Connection, ConnectionLimiter, ConnectionLimits, Incoming, ListenError, OpenedFrontEnd,
     Port, listen_on, serve_connections, wait_for_shutdown, wait_until_caught_up,
 };
+use node::{Charge, Delivery, Failure, Handle, Interest, Mailbox, StreamId, View};
 use tokio::io::{AsyncWriteExt as _, ReadHalf, WriteHalf, split};
 use tokio::sync::watch::Receiver;
 use tokio_stream::StreamExt as _;

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use node::{Handle, Protocol};
-use server::{
+use frontend::{
     BoxFuture, Ensemble, FrontEnd, FrontEndError, Listen, ListenError, OpenContext, OpenedFrontEnd, Port,
     ProtocolCommand, bind, listen_on,
 };
+use node::{Handle, Protocol};
 use settings::Section;
 use tokio::sync::watch::Receiver;
 
@@ -35,7 +35,7 @@ impl FrontEnd for EtcdFrontEnd {
         2379
     }
 
-    fn sample_client(&self) -> Box<dyn server::sample::SampleClient> {
+    fn sample_client(&self) -> Box<dyn frontend::sample::SampleClient> {
         Box::new(crate::sample::Client::default())
     }
 
@@ -81,11 +81,11 @@ impl FrontEnd for EtcdFrontEnd {
         migration::has_copied_all(position)
     }
 
-    fn check_source<'a>(&'a self, finished: &'a server::live::ImportStatus) -> BoxFuture<'a, Result<String, String>> {
+    fn check_source<'a>(&'a self, finished: &'a frontend::live::ImportStatus) -> BoxFuture<'a, Result<String, String>> {
         Box::pin(migration::check_source(finished))
     }
 
-    fn load_rules(&self) -> &'static dyn server::live::load::LoadRules {
+    fn load_rules(&self) -> &'static dyn frontend::live::load::LoadRules {
         &crate::migration::load_rules::EtcdLoadRules
     }
 

@@ -5,8 +5,8 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::{Buf as _, BufMut as _, Bytes};
+use frontend::sample::{Sample, SampleAnswer, SampleClient, put_with_length, sample_value};
 use prost::Message as _;
-use server::sample::{Sample, SampleAnswer, SampleClient, put_with_length, sample_value};
 
 use crate::wire::etcdserverpb::{PutRequest, RangeRequest, RangeResponse};
 

@@ -1,7 +1,7 @@
 //! The explanation of a partition: its leader, the replicas out of sync, and the remedy if it is offline. Reads the tables and the metadata
 //! log, and decides nothing.
 
-use server::{Explanation, ProtocolEvent};
+use frontend::{Explanation, ProtocolEvent};
 
 use crate::records::{Batch, NO_LEADER, PartitionRecord, Record, RegisterBrokerRecord, SAME_LEADER, decode_batch};
 use crate::tables::Tables;

@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use frontend::{BoxFuture, Ensemble, FrontEnd, FrontEndError, OpenContext, OpenedFrontEnd, ProtocolCommand, TlsMode};
 use node::Protocol;
-use server::{BoxFuture, Ensemble, FrontEnd, FrontEndError, OpenContext, OpenedFrontEnd, ProtocolCommand, TlsMode};
 use settings::Section;
 use tls::Acceptor;
 
@@ -38,7 +38,7 @@ impl FrontEnd for KafkaFrontEnd {
         9093
     }
 
-    fn sample_client(&self) -> Box<dyn server::sample::SampleClient> {
+    fn sample_client(&self) -> Box<dyn frontend::sample::SampleClient> {
         Box::new(crate::sample::Client::default())
     }
 
@@ -112,7 +112,7 @@ impl FrontEnd for KafkaFrontEnd {
         commands
     }
 
-    fn load_rules(&self) -> &'static dyn server::live::load::LoadRules {
+    fn load_rules(&self) -> &'static dyn frontend::live::load::LoadRules {
         &crate::prepare::load_rules::KafkaLoadRules
     }
 

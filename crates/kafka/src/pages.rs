@@ -7,8 +7,8 @@ use axum::extract::{Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Json, Response};
 use axum::routing::get;
+use frontend::{MetricsPage, Pages};
 use node::Handle;
-use server::{MetricsPage, Pages};
 
 use crate::explain::explain;
 use crate::records::NO_LEADER;

@@ -5,6 +5,7 @@
 use std::collections::VecDeque;
 
 use bytes::{BufMut as _, Bytes};
+use frontend::sample::{Sample, SampleAnswer, SampleClient, put_with_length, sample_value, take_with_length};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
@@ -13,7 +14,6 @@ use kafka_protocol::messages::{
     IncrementalAlterConfigsResponse, RequestHeader,
 };
 use kafka_protocol::protocol::{Decodable as _, Encodable, StrBytes};
-use server::sample::{Sample, SampleAnswer, SampleClient, put_with_length, sample_value, take_with_length};
 use uuid::Uuid;
 
 /// The type of the resources, and the most bytes in each.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use server::TlsFiles;
+use frontend::TlsFiles;
 use settings::{GIB, KIB, Keys, Kind, MIB, Number, Presence, SettingKey, key, milliseconds, seconds};
 
 use crate::auth::sasl::MECHANISM_NAMES;

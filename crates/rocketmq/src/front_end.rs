@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use node::{Handle, Protocol};
-use server::{
+use frontend::{
     BoxFuture, Ensemble, FrontEnd, FrontEndError, ListenError, OpenContext, OpenedFrontEnd, Pages, Port,
     ProtocolCommand, TlsMode, listen_on,
 };
+use node::{Handle, Protocol};
 use settings::Section;
 use settings::translation::Address;
 use tls::{Acceptor, TlsError};
@@ -42,7 +42,7 @@ impl FrontEnd for RocketMqFrontEnd {
         9876
     }
 
-    fn sample_client(&self) -> Box<dyn server::sample::SampleClient> {
+    fn sample_client(&self) -> Box<dyn frontend::sample::SampleClient> {
         Box::new(crate::sample::Client::default())
     }
 
@@ -66,7 +66,7 @@ impl FrontEnd for RocketMqFrontEnd {
         vec![ProtocolCommand::translation(crate::translate::translate)]
     }
 
-    fn load_rules(&self) -> &'static dyn server::live::load::LoadRules {
+    fn load_rules(&self) -> &'static dyn frontend::live::load::LoadRules {
         &crate::prepare::load_rules::RocketMqLoadRules
     }
 

@@ -7,7 +7,7 @@ use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use server::Pages;
+use frontend::Pages;
 
 use crate::serve::Shared;
 

@@ -1,8 +1,8 @@
 //! Sample requests, for the tests that every protocol gets: a value is a key-value setting. Knows no socket.
 
 use bytes::BufMut as _;
+use frontend::sample::{Sample, SampleAnswer, SampleClient, put_with_length, sample_value, take_with_length};
 use serde::Deserialize;
-use server::sample::{Sample, SampleAnswer, SampleClient, put_with_length, sample_value, take_with_length};
 
 use crate::error::code;
 

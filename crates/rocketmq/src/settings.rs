@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use server::TlsFiles;
+use frontend::TlsFiles;
 use settings::{KIB, Keys, Kind, MIB, Number, Presence, key, seconds};
 
 use crate::prepare::Limits;

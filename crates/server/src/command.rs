@@ -4,9 +4,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use clap::{ArgMatches, Parser};
+use external_sort::Scratch;
 use node::Protocol;
 use settings::translation::Schema;
-use sorting::Scratch;
 use state::State;
 
 use crate::live::Target;

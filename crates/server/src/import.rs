@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 
-use sorting::{Scratch, Sorted, Sorter};
+use external_sort::{Scratch, Sorted, Sorter};
 use state::snapshot::{SnapshotBuilder, SnapshotSummary};
 use state::{Lease, LeaseId, Row, RowNumbers, TableId, TableSpec};
 

@@ -44,6 +44,7 @@ pub use command::{
 };
 pub use connection_budget::{ConnectionBudget, ConnectionShare};
 pub use explanation::{Explanation, ProtocolEvent};
+pub use external_sort::Scratch;
 pub use front_end::{BoxFuture, Ensemble, FrontEnd, FrontEndError, OpenContext, OpenedFrontEnd, Pages};
 pub use import::{Import, ImportError, ImportedRows};
 pub use incoming::{AcceptOptions, Connection, Incoming, TlsMode};
@@ -52,5 +53,4 @@ pub use listen::{Listen, ListenError, Port, bind, bind_each, listen_on};
 pub use metrics::MetricsPage;
 pub use scope::{Scope, inherit_scope};
 pub use serving::{is_stopping, serve_connections, wait_for_shutdown, wait_until_caught_up, while_leading};
-pub use sorting::Scratch;
 pub use tls_files::TlsFiles;

@@ -91,5 +91,5 @@ fn chosen(variable: &str, otherwise: &str) -> PathBuf {
 /// So many addresses on which nobody listens.
 #[must_use]
 pub fn free_addresses<const N: usize>() -> [String; N] {
-    [(); N].map(|()| ports::free_address())
+    [(); N].map(|()| test_ports::free_address())
 }

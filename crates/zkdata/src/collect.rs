@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
 
-use sorting::{Scratch, Sorter};
+use external_sort::{Scratch, Sorter};
 
 use crate::change::{ChangingNode, NodeChange, divide};
 use crate::digest::{self, Digest};

@@ -4,7 +4,7 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use sorting::Scratch;
+use external_sort::Scratch;
 
 use crate::collect::Collector;
 use crate::error::{DataError, invalid};

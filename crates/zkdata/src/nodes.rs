@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::PathBuf;
 
-use sorting::Sorted;
+use external_sort::Sorted;
 
 use crate::change::{ChangingNode, NodeChange};
 use crate::digest::{self, Digest};

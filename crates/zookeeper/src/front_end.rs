@@ -3,11 +3,11 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use node::{Handle, Protocol};
-use server::{
+use frontend::{
     BoxFuture, Ensemble, FrontEnd, FrontEndError, Listen, ListenError, OpenContext, OpenedFrontEnd, Pages, Port,
     ProtocolCommand, bind_each, listen_on,
 };
+use node::{Handle, Protocol};
 use settings::Section;
 use tls::Acceptor;
 use tokio::sync::watch::Receiver;
@@ -41,7 +41,7 @@ impl FrontEnd for ZooKeeperFrontEnd {
         2181
     }
 
-    fn sample_client(&self) -> Box<dyn server::sample::SampleClient> {
+    fn sample_client(&self) -> Box<dyn frontend::sample::SampleClient> {
         Box::new(crate::sample::Client::default())
     }
 
@@ -137,11 +137,11 @@ impl FrontEnd for ZooKeeperFrontEnd {
         ]
     }
 
-    fn check_source<'a>(&'a self, finished: &'a server::live::ImportStatus) -> BoxFuture<'a, Result<String, String>> {
+    fn check_source<'a>(&'a self, finished: &'a frontend::live::ImportStatus) -> BoxFuture<'a, Result<String, String>> {
         Box::pin(migration::check_source(finished))
     }
 
-    fn load_rules(&self) -> &'static dyn server::live::load::LoadRules {
+    fn load_rules(&self) -> &'static dyn frontend::live::load::LoadRules {
         &crate::prepare::loading::Loading
     }
 

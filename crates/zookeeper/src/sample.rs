@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::BufMut as _;
-use server::sample::{Sample, SampleAnswer, SampleClient, put_with_length, sample_value, take_with_length};
+use frontend::sample::{Sample, SampleAnswer, SampleClient, put_with_length, sample_value, take_with_length};
 
 const CREATE: i32 = 1;
 const GET_DATA: i32 = 4;

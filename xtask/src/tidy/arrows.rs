@@ -32,7 +32,7 @@ const ROOMS: [Room; 18] = [
             "conclave-log",
             "conclave-state",
             "conclave-tls",
-            "conclave-ports",
+            "conclave-test-ports",
         ],
         outside: Outside::Reasoned,
     },
@@ -44,24 +44,24 @@ const ROOMS: [Room; 18] = [
             "conclave-raft",
             "conclave-log",
             "conclave-state",
-            "conclave-ports",
+            "conclave-test-ports",
         ],
         outside: Outside::Reasoned,
     },
-    Room { name: "conclave-bolt", may_know: &[], outside: Outside::Nothing },
-    Room { name: "conclave-sorting", may_know: &[], outside: Outside::FewAndNotAsync },
+    Room { name: "conclave-etcd-bolt", may_know: &[], outside: Outside::Nothing },
+    Room { name: "conclave-external-sort", may_know: &[], outside: Outside::FewAndNotAsync },
     Room { name: "conclave-tls", may_know: &[], outside: Outside::Reasoned },
     Room { name: "conclave-http2", may_know: &[], outside: Outside::FewAndNotAsync },
     Room { name: "conclave-settings", may_know: &[], outside: Outside::FewAndNotAsync },
     Room {
-        name: "conclave-server",
+        name: "conclave-frontend",
         may_know: &[
             "conclave-node",
             "conclave-settings",
             "conclave-tls",
             "conclave-state",
-            "conclave-sorting",
-            "conclave-ports",
+            "conclave-external-sort",
+            "conclave-test-ports",
         ],
         outside: Outside::Reasoned,
     },
@@ -71,9 +71,9 @@ const ROOMS: [Room; 18] = [
             "conclave-node",
             "conclave-backup",
             "conclave-settings",
-            "conclave-server",
+            "conclave-frontend",
             "conclave-tls",
-            "conclave-ports",
+            "conclave-test-ports",
             ANY_PROTOCOL,
         ],
         outside: Outside::Reasoned,
@@ -90,9 +90,9 @@ const ROOMS: [Room; 18] = [
         ],
         outside: Outside::Reasoned,
     },
-    Room { name: "conclave-zkdata", may_know: &["conclave-sorting"], outside: Outside::FewAndNotAsync },
-    Room { name: "conclave-ports", may_know: &[], outside: Outside::Nothing },
-    Room { name: "conclave-trials", may_know: &["conclave-ports"], outside: Outside::Reasoned },
+    Room { name: "conclave-zookeeper-data", may_know: &["conclave-external-sort"], outside: Outside::FewAndNotAsync },
+    Room { name: "conclave-test-ports", may_know: &[], outside: Outside::Nothing },
+    Room { name: "conclave-e2e", may_know: &["conclave-test-ports"], outside: Outside::Reasoned },
     Room { name: "xtask", may_know: &[], outside: Outside::Reasoned },
 ];
 
@@ -103,15 +103,15 @@ const ANY_PROTOCOL: &str = "a protocol";
 const PROTOCOL: Room = Room {
     name: ANY_PROTOCOL,
     may_know: &[
-        "conclave-bolt",
+        "conclave-etcd-bolt",
         "conclave-node",
         "conclave-state",
         "conclave-settings",
-        "conclave-server",
+        "conclave-frontend",
         "conclave-tls",
         "conclave-http2",
-        "conclave-zkdata",
-        "conclave-ports",
+        "conclave-zookeeper-data",
+        "conclave-test-ports",
     ],
     outside: Outside::Reasoned,
 };
@@ -224,7 +224,7 @@ mod tests {
 
     #[test]
     fn a_crate_that_is_not_listed_is_a_protocol() {
-        assert!(check(&package("conclave-attic", &[ours("conclave-server")])).is_empty());
+        assert!(check(&package("conclave-attic", &[ours("conclave-frontend")])).is_empty());
         assert!(check(&package("conclave", &[ours("conclave-attic")])).is_empty());
         assert_eq!(check(&package("conclave-attic", &[ours("conclave-raft")])).len(), 1);
         assert_eq!(check(&package("conclave-node", &[ours("conclave-attic")])).len(), 1);

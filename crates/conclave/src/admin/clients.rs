@@ -57,7 +57,7 @@ impl ClientsReport {
         }
         let import = &admin.scopes.import;
         let usage = Usage { panics: import.panic_count(), ..Usage::default() };
-        clients.insert(import.name, with_work(server::live::PROTOCOL, usage));
+        clients.insert(import.name, with_work(frontend::live::PROTOCOL, usage));
         // The admin address charges the share of the member's first handle, which belongs to no protocol.
         clients.insert(ADMIN, with_memory(ProtocolId(0), of_port(&admin.connections)));
         clients.extend(admin.peer_handshakes.get().map(|slots| (PEER, of_port(slots))));

@@ -6,9 +6,9 @@ use axum::body::to_bytes;
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Json, Response};
+use frontend::live::{self, Stage, import_status, refusal};
 use node::{Reason, StreamId};
 use serde::{Deserialize, Serialize};
-use server::live::{self, Stage, import_status, refusal};
 
 use super::{Shared, starting};
 use crate::deferred_start;
@@ -32,7 +32,7 @@ pub(super) async fn show(State(shared): State<Arc<Shared>>) -> Response {
         return (StatusCode::SERVICE_UNAVAILABLE, format!("{unconfirmed}\n")).into_response();
     }
     let view = handle.view();
-    let line = |front_end: &&dyn server::FrontEnd| {
+    let line = |front_end: &&dyn frontend::FrontEnd| {
         let found = import_status(&view, deferred_start::protocol_id(*front_end));
         let stage = match found.as_ref().map(|found| found.stage) {
             None => "none",

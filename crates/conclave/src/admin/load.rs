@@ -7,10 +7,10 @@ use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Json, Response};
+use frontend::live::load::{DataUsage, NEEDS_UPGRADE, PEER_VERSION};
+use frontend::live::refusal;
 use node::{Handle, ProtocolId, Reason, StreamId};
 use serde::{Deserialize, Serialize};
-use server::live::load::{DataUsage, NEEDS_UPGRADE, PEER_VERSION};
-use server::live::refusal;
 
 use super::{Shared, starting};
 use crate::protocols::FRONT_ENDS;
@@ -37,7 +37,7 @@ pub(super) async fn show(State(shared): State<Arc<Shared>>) -> Response {
         Ok(view) => view,
         Err(unconfirmed) => return (StatusCode::SERVICE_UNAVAILABLE, format!("{unconfirmed}\n")).into_response(),
     };
-    let holdings = |front_end: &&dyn server::FrontEnd| {
+    let holdings = |front_end: &&dyn frontend::FrontEnd| {
         let protocol = front_end.protocol(&front_end.settings());
         (front_end.name().to_owned(), DataUsage::of(&view, protocol.id(), protocol.tables(), front_end.load_rules()))
     };

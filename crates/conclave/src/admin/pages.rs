@@ -8,7 +8,7 @@ use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response};
-use server::Pages;
+use frontend::Pages;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 use tower_service::Service as _;
@@ -80,7 +80,7 @@ impl ProtocolPages {
 async fn run_on(State(runtime): State<Handle>, request: Request, next: Next) -> Response {
     let page = async move {
         #[cfg(debug_assertions)]
-        server::Scope::current().inspect(|scope| scope.faults.page.trigger());
+        frontend::Scope::current().inspect(|scope| scope.faults.page.trigger());
         let (head, body) = next.run(request).await.into_parts();
         to_bytes(body, usize::MAX).await.map(|bytes| Response::from_parts(head, Body::from(bytes)))
     };

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use server::TlsFiles;
+use frontend::TlsFiles;
 
 use super::{Configuration, common, ports};
 use crate::protocols::FRONT_ENDS;

@@ -16,11 +16,11 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+pub(crate) use frontend::Listen;
+use frontend::{FrontEnd, TlsFiles};
 pub(crate) use keys::{Keyed, common, fitted, settable_on_all, written};
 pub(crate) use named_files::{invalid_files, unreadable_files};
 pub(crate) use reference::{listing, page};
-pub(crate) use server::Listen;
-use server::{FrontEnd, TlsFiles};
 use settings::{Addresses, Section};
 
 use crate::protocols::FRONT_ENDS;

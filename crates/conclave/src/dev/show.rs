@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use frontend::{Ensemble, FrontEnd};
 use serde::Serialize;
-use server::{Ensemble, FrontEnd};
 
 use super::narration::ClusterState;
 use super::plan::Plan;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use server::TlsFiles;
+use frontend::TlsFiles;
 use tls::{Acceptor, MutualTls, ValidityPeriod, WARNING_SECONDS};
 use tokio::net::{TcpListener, TcpStream};
 

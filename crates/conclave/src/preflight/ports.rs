@@ -6,7 +6,7 @@ use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use server::{Listen, ListenError};
+use frontend::{Listen, ListenError};
 use tokio::net::{TcpSocket, lookup_host};
 
 use super::finding::{Check, Finding};
@@ -146,7 +146,7 @@ mod tests {
         let taken = listener.local_addr().unwrap().to_string();
         let (_, problem) = try_to_bind(&taken).await.unwrap();
         assert_eq!(problem.kind(), ErrorKind::AddrInUse);
-        assert!(try_to_bind(&ports::free_address()).await.is_none());
+        assert!(try_to_bind(&test_ports::free_address()).await.is_none());
     }
 
     #[test]

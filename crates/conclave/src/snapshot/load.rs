@@ -5,7 +5,7 @@ use std::io::{BufRead as _, IsTerminal as _};
 use std::path::PathBuf;
 
 use anyhow::{Context as _, Error, bail, ensure};
-use server::live::load::{self, DataUsage, Loaded, NEEDS_UPGRADE, PEER_VERSION, Source, staged_bytes};
+use frontend::live::load::{self, DataUsage, Loaded, NEEDS_UPGRADE, PEER_VERSION, Source, staged_bytes};
 
 use super::progress::ProgressBar;
 use crate::admin::{LoadReport, UpgradeReport};

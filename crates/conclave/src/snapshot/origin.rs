@@ -7,8 +7,8 @@ use std::path::Path;
 
 use anyhow::bail;
 use backup::Backup;
+use frontend::live::{Stage, import_status};
 use node::{LOG_FOLDER, SNAPSHOT_FOLDER};
-use server::live::{Stage, import_status};
 use settings::archive;
 
 use crate::deferred_start;

@@ -2,7 +2,7 @@
 
 use std::io::IsTerminal as _;
 
-use server::live::load::Progress;
+use frontend::live::load::Progress;
 
 use crate::terminal;
 

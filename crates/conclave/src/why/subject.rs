@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use anyhow::{Context as _, bail};
-use server::{Explanation, ProtocolEvent};
+use frontend::{Explanation, ProtocolEvent};
 
 use super::sources::Source;
 use crate::admin_client::{get_json, get_json_slow};

@@ -4,8 +4,8 @@ use std::io::ErrorKind;
 use std::net::Ipv4Addr;
 
 use anyhow::{Context as _, ensure};
-use server::FrontEnd;
-use server::sample::{Sample, SampleAnswer, SampleClient};
+use frontend::FrontEnd;
+use frontend::sample::{Sample, SampleAnswer, SampleClient};
 use tokio::io::{AsyncWriteExt as _, Interest};
 use tokio::net::{TcpSocket, TcpStream};
 

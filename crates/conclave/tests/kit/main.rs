@@ -1,5 +1,5 @@
 //! The tests that every protocol gets by being in the program's list. In each, clients of one protocol misbehave, and clients of all
-//! protocols are served meanwhile. It knows a protocol only by its sample requests (`server::sample`).
+//! protocols are served meanwhile. It knows a protocol only by its sample requests (`frontend::sample`).
 
 mod connection;
 mod member;
@@ -11,9 +11,9 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
-use server::FrontEnd;
-use server::sample::Sample;
-use server::sample::SampleAnswer::{Done, Missing, Refused};
+use frontend::FrontEnd;
+use frontend::sample::Sample;
+use frontend::sample::SampleAnswer::{Done, Missing, Refused};
 
 use crate::connection::Connection;
 use crate::member::{Member, wait_until};

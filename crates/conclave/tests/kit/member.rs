@@ -6,9 +6,9 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
+use frontend::FrontEnd;
+use frontend::sample::SampleAnswer;
 use serde_json::Value;
-use server::FrontEnd;
-use server::sample::SampleAnswer;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;

@@ -6,9 +6,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use conclave_counter::FRONT_END;
+use conclave_example_protocol::FRONT_END;
+use frontend::{FrontEnd as _, Listen, OpenContext, bind};
 use node::{Limits, MemberAddress, NodeId, Options, Protocol, Running, Status, Timing, start};
-use server::{FrontEnd as _, Listen, OpenContext, bind};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
@@ -114,7 +114,7 @@ fn addresses() -> Vec<MemberAddress> {
     let address = |id| MemberAddress {
         id: NodeId(id),
         name: format!("m{id}"),
-        peer: ports::free_address(),
+        peer: test_ports::free_address(),
         client: BTreeMap::new(),
         priority: 0,
     };

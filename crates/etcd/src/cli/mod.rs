@@ -9,7 +9,7 @@ use std::io::Read as _;
 
 use anyhow::{Context as _, bail, ensure};
 use connection::Access;
-use server::{BoxFuture, CommandError, CommandResult};
+use frontend::{BoxFuture, CommandError, CommandResult};
 
 use crate::wire::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use crate::wire::etcdserverpb::request_op::Request as Operation;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
-use server::MetricsPage;
+use frontend::MetricsPage;
 
 /// The results of one check.
 #[derive(Clone, Copy, Debug, Default)]

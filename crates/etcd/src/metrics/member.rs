@@ -10,7 +10,7 @@ use crate::serve::Shared;
 use crate::serve::maintenance::API_VERSION;
 use crate::wire::etcdserverpb::AlarmType;
 use crate::wire::identity::member_id;
-use server::metrics::{Buckets, MetricsPage};
+use frontend::metrics::{Buckets, MetricsPage};
 
 /// Turns that take longer are slow: the real server warns from here on.
 const TURN_SLOW: Duration = Duration::from_millis(100);

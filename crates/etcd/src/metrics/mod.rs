@@ -18,8 +18,8 @@ use std::time::{Duration, Instant};
 use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
+use frontend::MetricsPage;
 use node::SharedHistogram;
-use server::MetricsPage;
 
 use crate::serve::Shared;
 use crate::serve::calls::Calls;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use frontend::metrics::{Buckets, MetricsPage};
 use node::{Histogram, MemberStatus, NodeId, PeerTraffic, SnapshotTransfers, Status};
-use server::metrics::{Buckets, MetricsPage};
 
 use super::Metrics;
 use crate::serve::calls::Method;

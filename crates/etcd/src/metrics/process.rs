@@ -1,6 +1,6 @@
 //! Metrics of the process, from `/proc`. Knows nothing of the member.
 
-use server::MetricsPage;
+use frontend::MetricsPage;
 
 /// Ticks in a second, in which the system tells times: the same on every Linux.
 const TICKS: f64 = 100.0;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
-use server::MetricsPage;
+use frontend::MetricsPage;
 use tonic::Status;
 
 /// Reasons that are told apart. All others are counted together.

@@ -2,8 +2,8 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use frontend::metrics::{Buckets, MetricsPage};
 use node::Status;
-use server::metrics::{Buckets, MetricsPage};
 
 use super::Metrics;
 use crate::serve::Shared;

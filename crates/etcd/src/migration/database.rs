@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::ops::Bound;
 
-use bolt::{BoltRecord, BoltWriter};
+use etcd_bolt::{BoltRecord, BoltWriter};
 use prost::Message as _;
 use ring::digest::{Context, SHA256, SHA256_OUTPUT_LEN};
 use state::{Lease, LeaseId, State};

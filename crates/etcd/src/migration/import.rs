@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use std::time::SystemTime;
 
 use anyhow::{Context as _, ensure};
-use bolt::{BoltError, BoltFile, Order};
+use etcd_bolt::{BoltError, BoltFile, Order};
+use frontend::{Import, ImportError, ImportedRows};
 use prost::Message;
-use server::{Import, ImportError, ImportedRows};
 use state::{Lease, LeaseId, RowNumbers};
 
 use super::Contents;

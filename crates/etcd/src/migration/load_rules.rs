@@ -2,8 +2,8 @@
 
 use std::ops::Bound;
 
+use frontend::live::load::LoadRules;
 use prost::Message as _;
-use server::live::load::LoadRules;
 use state::{State, TableId, TableSpec};
 
 use crate::auth::accounts::{SETTINGS, Settings};

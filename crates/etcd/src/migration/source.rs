@@ -6,7 +6,7 @@ use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail, ensure};
-use bolt::{BoltError, BoltFile, Order};
+use etcd_bolt::{BoltError, BoltFile, Order};
 use ring::digest::{Context, SHA256, SHA256_OUTPUT_LEN};
 use settings::archive;
 

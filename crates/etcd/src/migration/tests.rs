@@ -3,10 +3,10 @@
 use std::fs;
 use std::path::Path;
 
-use bolt::{BoltRecord, BoltWriter};
 use bytes::Bytes;
+use etcd_bolt::{BoltRecord, BoltWriter};
+use frontend::{Import, Imported, Scratch};
 use prost::Message as _;
-use server::{Import, Imported, Scratch};
 use state::snapshot::Restore;
 use state::{LeaseId, State};
 

@@ -15,7 +15,7 @@ pub(crate) fn spawn_background<T: Send + 'static>(
 ) -> Result<oneshot::Receiver<T>, Refusal> {
     let (tell, told) = oneshot::channel();
     let thread = std::thread::Builder::new().name("etcd aside".to_owned());
-    let started = thread.spawn(server::inherit_scope(move || {
+    let started = thread.spawn(frontend::inherit_scope(move || {
         node::lower_priority();
         // Whoever asked may be gone.
         let _ = tell.send(work());

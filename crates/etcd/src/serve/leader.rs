@@ -40,7 +40,7 @@ pub(super) async fn caught_up(State(shared): State<Shared>, request: Request, ne
     if !shared.handle.has_caught_up() && is_guarded(request.uri().path()) {
         let refused = tokio::select! {
             caught_up = shared.handle.caught_up() => caught_up.err().map(|why| status_of_question(&why.0)),
-            () = server::wait_for_shutdown(shared.shutdown.clone()) => Some(Refusal::Stopped.into()),
+            () = frontend::wait_for_shutdown(shared.shutdown.clone()) => Some(Refusal::Stopped.into()),
         };
         if let Some(status) = refused {
             return status.into_http::<Body>();

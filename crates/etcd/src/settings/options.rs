@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use server::TlsFiles;
+use frontend::TlsFiles;
 
 /// Limits and intervals. Each has the default of etcd itself where etcd has the setting.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! Translations of etcd's settings. Each is read by the keys of this protocol; tests of the program read them by all.
 
-use server::FrontEnd as _;
+use frontend::FrontEnd as _;
 use settings::translation::ClientPort;
 use settings::translation::testing::{OneProtocol, Translated};
 

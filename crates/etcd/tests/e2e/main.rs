@@ -31,9 +31,9 @@ use conclave_etcd::wire::v3electionpb::{CampaignRequest, LeaderRequest, Proclaim
 use conclave_etcd::wire::v3lockpb::lock_client::LockClient;
 use conclave_etcd::wire::v3lockpb::{LockRequest, UnlockRequest};
 use conclave_etcd::{Etcd, EtcdOptions, EtcdService, FRONT_END};
+use frontend::{FrontEnd as _, OpenContext};
 use node::{MemberAddress, NodeId, Running};
 use prost::Message as _;
-use server::{FrontEnd as _, OpenContext};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;

@@ -25,8 +25,8 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use clap::{CommandFactory as _, FromArgMatches as _, Parser};
+use frontend::{CommandAction, Imported, ProtocolCommand};
 use node::Protocol;
-use server::{CommandAction, Imported, ProtocolCommand};
 use state::{LeaseId, State};
 
 use self::export::{ExportArguments, export};

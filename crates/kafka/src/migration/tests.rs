@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use frontend::Imported;
 use kafka_protocol::messages::leader_change_message::Voter as ChangeVoter;
 use kafka_protocol::messages::{ApiKey, IncrementalAlterConfigsRequest, LeaderChangeMessage};
 use kafka_protocol::protocol::Message as _;
-use server::Imported;
 use state::State;
 use tempfile::TempDir;
 use uuid::Uuid;

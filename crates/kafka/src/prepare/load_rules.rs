@@ -5,7 +5,7 @@
 
 use std::ops::Bound;
 
-use server::live::load::LoadRules;
+use frontend::live::load::LoadRules;
 use state::{LeaseId, State, TableId, TableSpec, Transaction};
 
 use crate::records::fields::Field;

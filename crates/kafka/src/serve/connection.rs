@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use frontend::{Connection, wait_for_shutdown};
 use kafka_protocol::messages::ApiKey;
-use server::{Connection, wait_for_shutdown};
 use tokio::sync::watch::Receiver;
 use tracing::{debug, warn};
 
@@ -22,7 +22,7 @@ use crate::wire::{Frame, FrameError, answer_too_new};
 /// Serves a client until it leaves, sends bytes that are no request, or the member stops.
 pub(super) async fn serve(shared: Arc<Shared>, connection: Connection, shutdown: Receiver<bool>) {
     let client = connection.client;
-    if !server::wait_until_caught_up(client, &shared.member, &shutdown).await {
+    if !frontend::wait_until_caught_up(client, &shared.member, &shutdown).await {
         return;
     }
     if let Err(error) = serve_until_closed(&shared, connection, shutdown).await {

@@ -20,11 +20,11 @@ mod warnings;
 
 use std::sync::Arc;
 
-use node::Handle;
-use server::{
+use frontend::{
     AcceptOptions, BoxFuture, ConnectionLimiter, ConnectionLimits, Incoming, ListenError, OpenedFrontEnd, Pages, Port,
     TlsMode, listen_on, serve_connections, while_leading,
 };
+use node::Handle;
 use tokio::sync::watch::Receiver;
 
 use crate::auth::AuthConfig;

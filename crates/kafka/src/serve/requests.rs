@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::{Buf as _, Bytes};
+use frontend::Connection;
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::{
     AllocateProducerIdsResponse, AlterPartitionResponse, ApiKey, AssignReplicasToDirsResponse, BrokerHeartbeatRequest,
@@ -14,7 +15,6 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::Decodable;
 use node::{Failure, Handle, Reason};
-use server::Connection;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::{debug, info, warn};

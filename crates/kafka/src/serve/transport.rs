@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::{Buf, BufMut as _, Bytes};
+use frontend::Connection;
 use kafka_protocol::messages::ApiKey;
 use node::Share;
-use server::Connection;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::time::timeout;
 use tracing::{info, warn};

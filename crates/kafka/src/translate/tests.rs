@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
-use server::FrontEnd as _;
+use frontend::FrontEnd as _;
 use settings::translation::ClientPort;
 use settings::translation::testing::{OneProtocol, Translated};
 

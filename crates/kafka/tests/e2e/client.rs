@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
 use conclave_kafka::FRONT_END;
+use frontend::{FrontEnd as _, Listen, OpenContext, Port, bind};
 use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
@@ -18,7 +19,6 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Decodable as _, Encodable as _, Request, StrBytes};
 use node::{Limits, MemberAddress, MemoryUse, NodeId, Options, Protocol, Running, Timing, start};
-use server::{FrontEnd as _, Listen, OpenContext, Port, bind};
 use settings::Section;
 use tempfile::TempDir;
 use tls::{MaybeTls, MutualTls};
@@ -55,7 +55,7 @@ impl Member {
 
     /// The same with these limits.
     pub(crate) async fn limited(further: &[(&str, &str)], limits: Limits) -> Member {
-        Member::start_in(tempfile::tempdir().unwrap(), ports::free_address(), further, limits).await
+        Member::start_in(tempfile::tempdir().unwrap(), test_ports::free_address(), further, limits).await
     }
 
     /// Stops the member, and starts it on its data with other settings.
@@ -83,7 +83,8 @@ impl Member {
         for _ in 0..3 {
             ports.push(bind(&Listen::at("127.0.0.1:0")).await.unwrap());
         }
-        let mut all: Vec<_> = (1..).zip(&ports).map(|(id, port)| listed(id, ports::free_address(), port)).collect();
+        let mut all: Vec<_> =
+            (1..).zip(&ports).map(|(id, port)| listed(id, test_ports::free_address(), port)).collect();
         all[..first].iter_mut().for_each(|member| member.client.clear());
         let mut members = Vec::new();
         for (place, port) in ports.into_iter().enumerate() {

@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use conclave_kafka::FRONT_END;
+use frontend::FrontEnd as _;
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use kafka_protocol::messages::{AlterClientQuotasRequest, ApiVersionsRequest};
 use rcgen::{BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair};
-use server::FrontEnd as _;
 use tls::{ClientCertificates, MutualTls};
 use tokio::task::JoinSet;
 use tokio::time::timeout;

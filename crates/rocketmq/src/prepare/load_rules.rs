@@ -1,7 +1,7 @@
 //! Rules for RocketMQ's rows in `conclave snapshot load`. Knows no step of a load.
 
+use frontend::mark_alive::load::LoadRules;
 use prost::Message as _;
-use server::mark_alive::load::LoadRules;
 use state::{State, TableId, TableSpec};
 
 use crate::tables::{BROKERS, MAPPINGS, ReplicaSet, SETS, SETTINGS, TOPICS};

@@ -12,8 +12,8 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
+use frontend::{Connection, is_stopping, wait_for_shutdown};
 use node::{Charge, Reason};
-use server::{Connection, is_stopping, wait_for_shutdown};
 use tokio::io::AsyncWriteExt as _;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, sleep_until, timeout};
@@ -56,7 +56,7 @@ type Answered = Option<(i32, Response, Charge)>;
 /// Serves a connection to its end. If it was a broker's last one, finds out whether the broker is dead.
 pub(super) async fn serve(shared: Arc<Shared>, connection: Connection) {
     let address = connection.client;
-    if !server::wait_until_caught_up(address, &shared.member, &shared.stopping).await {
+    if !frontend::wait_until_caught_up(address, &shared.member, &shared.stopping).await {
         return;
     }
     let client = Client::new(Arc::clone(&shared));

@@ -2,8 +2,8 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use server::MetricsPage;
-use server::metrics::label;
+use frontend::MetricsPage;
+use frontend::metrics::label;
 
 use super::Shared;
 use crate::tables;

@@ -16,8 +16,10 @@ mod requests;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use frontend::{
+    AcceptOptions, ConnectionLimiter, ConnectionLimits, Incoming, TlsMode, serve_connections, while_leading,
+};
 use node::{Handle, MemberRole};
-use server::{AcceptOptions, ConnectionLimiter, ConnectionLimits, Incoming, TlsMode, serve_connections, while_leading};
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio::sync::watch::Receiver;

@@ -1,7 +1,7 @@
 //! Translations of RocketMQ's files. The keys of this protocol read each of them.
 
 use clap::Parser as _;
-use server::FrontEnd as _;
+use frontend::FrontEnd as _;
 use settings::translation::ClientPort;
 use settings::translation::testing::{OneProtocol, Translated};
 

@@ -5,8 +5,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use conclave_rocketmq::FRONT_END;
+use frontend::{FrontEnd as _, Listen, OpenContext, bind};
 use node::{Handle, Limits, MemberAddress, NodeId, Options, Running, Timing, start};
-use server::{FrontEnd as _, Listen, OpenContext, bind};
 use settings::Section;
 use tempfile::TempDir;
 use tokio::sync::watch;
@@ -59,8 +59,8 @@ impl Ensemble {
         let address = |id| MemberAddress {
             id: NodeId(id),
             name: format!("m{id}"),
-            peer: ports::free_address(),
-            client: BTreeMap::from([("rocketmq".to_owned(), ports::free_address())]),
+            peer: test_ports::free_address(),
+            client: BTreeMap::from([("rocketmq".to_owned(), test_ports::free_address())]),
             priority: 0,
         };
         let addresses = (1..=members).map(address).collect();

@@ -10,9 +10,9 @@ use std::io::Write as _;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::kafka::{Brokers, Controllers, KafkaControllers, Setup, ask, compare_fencing, wait_for_replicas};
-use conclave_trials::process::{self, Process, processor_time, resident_bytes};
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::kafka::{Brokers, Controllers, KafkaControllers, Setup, ask, compare_fencing, wait_for_replicas};
+use conclave_e2e::process::{self, Process, processor_time, resident_bytes};
 use rustix::process::Signal;
 
 /// How often a broker is killed.

@@ -7,9 +7,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::rocketmq::{BrokerSet, ask, controller, frame, name_server};
-use conclave_trials::{free_addresses, process};
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::rocketmq::{BrokerSet, ask, controller, frame, name_server};
+use conclave_e2e::{free_addresses, process};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -118,7 +118,7 @@ fn routes(address: &str, process: u32) -> anyhow::Result<(f64, f64)> {
 
 /// A connection to a server that may still start.
 fn connected(address: &str) -> anyhow::Result<TcpStream> {
-    let deadline = Instant::now() + conclave_trials::WAIT_TIMEOUT;
+    let deadline = Instant::now() + conclave_e2e::WAIT_TIMEOUT;
     loop {
         match TcpStream::connect(address) {
             Ok(stream) => {

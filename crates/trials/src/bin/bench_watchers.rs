@@ -6,13 +6,13 @@
 use std::time::Instant;
 
 use anyhow::{Context as _, ensure};
-use conclave_trials::WAIT_TIMEOUT;
-use conclave_trials::command_line::{numbers, say};
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::etcd::wire::etcdserverpb as pb;
-use conclave_trials::etcd::wire::etcdserverpb::watch_client::WatchClient;
-use conclave_trials::etcd::wire::etcdserverpb::watch_request::RequestUnion;
-use conclave_trials::process::{processor_time, resident_bytes};
+use conclave_e2e::WAIT_TIMEOUT;
+use conclave_e2e::command_line::{numbers, say};
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::etcd::wire::etcdserverpb as pb;
+use conclave_e2e::etcd::wire::etcdserverpb::watch_client::WatchClient;
+use conclave_e2e::etcd::wire::etcdserverpb::watch_request::RequestUnion;
+use conclave_e2e::process::{processor_time, resident_bytes};
 use etcd_client::Client;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;

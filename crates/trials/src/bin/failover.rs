@@ -15,8 +15,8 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context as _, ensure};
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::process;
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::process;
 use etcd_client::Client;
 use rustix::process::Signal;
 use tokio::sync::watch;
@@ -192,7 +192,7 @@ impl Load {
     async fn advance(&self, further: usize) -> anyhow::Result<()> {
         let mut count = self.count.clone();
         let goal = *count.borrow() + further;
-        tokio::time::timeout(conclave_trials::WAIT_TIMEOUT, count.wait_for(|count| *count >= goal)).await??;
+        tokio::time::timeout(conclave_e2e::WAIT_TIMEOUT, count.wait_for(|count| *count >= goal)).await??;
         Ok(())
     }
 

@@ -4,9 +4,9 @@
 use std::process::{Command, ExitCode};
 
 use anyhow::{Context as _, ensure};
-use conclave_trials::command_line::say;
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::process::run;
+use conclave_e2e::command_line::say;
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::process::run;
 
 /// The cases of the pinned version, the strict one included.
 const CASES: usize = 146;

@@ -9,10 +9,10 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail, ensure};
-use conclave_trials::command_line::say;
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::process::{self, CommandOutput, Process, run};
-use conclave_trials::{WAIT_TIMEOUT, free_addresses};
+use conclave_e2e::command_line::say;
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::process::{self, CommandOutput, Process, run};
+use conclave_e2e::{WAIT_TIMEOUT, free_addresses};
 use rustix::process::Signal;
 
 /// How often the leader is killed.

@@ -6,14 +6,14 @@
 use std::time::Instant;
 
 use anyhow::{Context as _, bail, ensure};
-use conclave_trials::command_line::{numbers, say};
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::etcd::case::{Account, Action, Step};
-use conclave_trials::etcd::crash_filter::spare;
-use conclave_trials::etcd::generate::draw;
-use conclave_trials::etcd::server::RealServer;
-use conclave_trials::etcd::side::Side;
-use conclave_trials::zookeeper::shrink::shrink;
+use conclave_e2e::command_line::{numbers, say};
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::etcd::case::{Account, Action, Step};
+use conclave_e2e::etcd::crash_filter::spare;
+use conclave_e2e::etcd::generate::draw;
+use conclave_e2e::etcd::server::RealServer;
+use conclave_e2e::etcd::side::Side;
+use conclave_e2e::zookeeper::shrink::shrink;
 use tokio::runtime::Runtime;
 
 /// What is asked for on the command line.

@@ -6,13 +6,13 @@
 use std::time::Instant;
 
 use anyhow::{Context as _, bail};
-use conclave_trials::command_line::{numbers, say};
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::zookeeper::case::{Step, draw};
-use conclave_trials::zookeeper::compare::{Difference, difference};
-use conclave_trials::zookeeper::server::{RealServer, SUPER_DIGEST};
-use conclave_trials::zookeeper::shrink::shrink;
-use conclave_trials::zookeeper::side::play;
+use conclave_e2e::command_line::{numbers, say};
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::zookeeper::case::{Step, draw};
+use conclave_e2e::zookeeper::compare::{Difference, difference};
+use conclave_e2e::zookeeper::server::{RealServer, SUPER_DIGEST};
+use conclave_e2e::zookeeper::shrink::shrink;
+use conclave_e2e::zookeeper::side::play;
 
 /// What is asked for on the command line.
 struct Options {

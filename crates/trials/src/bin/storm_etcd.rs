@@ -5,10 +5,10 @@
 
 use std::time::Duration;
 
-use conclave_trials::command_line::{numbers, say};
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::storm::etcd::logins::{self, ClientGroup};
-use conclave_trials::storm::etcd::{Size, run};
+use conclave_e2e::command_line::{numbers, say};
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::storm::etcd::logins::{self, ClientGroup};
+use conclave_e2e::storm::etcd::{Size, run};
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {

@@ -11,12 +11,12 @@ use std::io::Write as _;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, ensure};
-use conclave_trials::WAIT_TIMEOUT;
-use conclave_trials::command_line::{numbers, say};
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::kafka::{Brokers, Controllers, Setup, ask};
-use conclave_trials::process::{self, Process};
-use conclave_trials::zookeeper::random::Random;
+use conclave_e2e::WAIT_TIMEOUT;
+use conclave_e2e::command_line::{numbers, say};
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::kafka::{Brokers, Controllers, Setup, ask};
+use conclave_e2e::process::{self, Process};
+use conclave_e2e::zookeeper::random::Random;
 use rustix::process::Signal;
 
 /// Brokers, and members.

@@ -6,11 +6,11 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
-use conclave_trials::command_line::{numbers, say};
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::storm::zookeeper::{ClientGroup, FOLDER, Observer, call, create, encode};
-use conclave_trials::zookeeper::connection::{Connection, Session};
-use conclave_trials::zookeeper::request::{Place, Request};
+use conclave_e2e::command_line::{numbers, say};
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::storm::zookeeper::{ClientGroup, FOLDER, Observer, call, create, encode};
+use conclave_e2e::zookeeper::connection::{Connection, Session};
+use conclave_e2e::zookeeper::request::{Place, Request};
 
 /// What is asked for on the command line.
 struct Options {

@@ -2,9 +2,9 @@
 
 use std::time::Instant;
 
-use conclave_trials::WAIT_TIMEOUT;
-use conclave_trials::admin::{get, wait_until};
-use conclave_trials::ensemble::Ensemble;
+use conclave_e2e::WAIT_TIMEOUT;
+use conclave_e2e::admin::{get, wait_until};
+use conclave_e2e::ensemble::Ensemble;
 use serde_json::Value;
 
 /// Waits until all is well: health is proved by a read, for which a busy machine may not leave the time at once.
@@ -48,7 +48,7 @@ fn status_names_leader_members_and_reasons() {
     let ensemble = Ensemble::start(3).unwrap();
     let leader = ensemble.leader_known_by("m1").unwrap();
     for member in ensemble.members() {
-        let status = conclave_trials::admin::status(&member.admin).unwrap();
+        let status = conclave_e2e::admin::status(&member.admin).unwrap();
         assert_eq!(status["name"], member.name.as_str());
         assert_eq!(status["pid"], member.pid);
         assert_eq!(status["leader"], leader.as_str());

@@ -9,10 +9,10 @@ use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::Command;
 
-use conclave_trials::clients::etcdctl;
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::process::{CommandOutput, run};
-use conclave_trials::{admin, binary};
+use conclave_e2e::clients::etcdctl;
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::process::{CommandOutput, run};
+use conclave_e2e::{admin, binary};
 use rustix::process::{getegid, geteuid};
 use serde_json::json;
 

@@ -6,11 +6,11 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use conclave_trials::clients::script;
-use conclave_trials::ensemble::{Ensemble, Member, serve};
-use conclave_trials::load::{connect_zookeeper, open};
-use conclave_trials::process::run;
-use conclave_trials::{WAIT_TIMEOUT, admin, binary, free_addresses};
+use conclave_e2e::clients::script;
+use conclave_e2e::ensemble::{Ensemble, Member, serve};
+use conclave_e2e::load::{connect_zookeeper, open};
+use conclave_e2e::process::run;
+use conclave_e2e::{WAIT_TIMEOUT, admin, binary, free_addresses};
 use etcd_client::Client;
 use rustix::process::Signal;
 use zookeeper_client::{CreateMode, EventType};

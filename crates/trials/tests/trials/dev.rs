@@ -2,10 +2,10 @@
 
 use std::net::TcpListener;
 
-use conclave_trials::admin;
-use conclave_trials::clients::etcdctl;
-use conclave_trials::ensemble::{Ensemble, dev, members};
-use conclave_trials::process::{Process, send, wait_gone};
+use conclave_e2e::admin;
+use conclave_e2e::clients::etcdctl;
+use conclave_e2e::ensemble::{Ensemble, dev, members};
+use conclave_e2e::process::{Process, send, wait_gone};
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -54,7 +54,7 @@ fn a_failover_is_shown_as_it_happens_and_a_dead_member_stays_dead() {
     // The line that dev prints brings it back.
     let command = back.unwrap();
     let config = command.rsplit(' ').next().unwrap();
-    let _member = conclave_trials::ensemble::serve(config.as_ref(), &folder.path().join("log")).unwrap();
+    let _member = conclave_e2e::ensemble::serve(config.as_ref(), &folder.path().join("log")).unwrap();
     dev.wait_for_line("the member's return", |line| line.starts_with(&format!("{leader} is back, pid "))).unwrap();
 
     dev.signal(Signal::INT).unwrap();

@@ -2,11 +2,11 @@
 
 use std::path::PathBuf;
 
-use conclave_trials::admin;
-use conclave_trials::ensemble::{Ensemble, Member};
-use conclave_trials::free_addresses;
-use conclave_trials::load::Load;
-use conclave_trials::proxy::CuttingProxy;
+use conclave_e2e::admin;
+use conclave_e2e::ensemble::{Ensemble, Member};
+use conclave_e2e::free_addresses;
+use conclave_e2e::load::Load;
+use conclave_e2e::proxy::CuttingProxy;
 use etcd_client::{Client, Txn, TxnOp};
 
 use crate::storage::{diary, flip, wait_for_same_state, wait_for_words};

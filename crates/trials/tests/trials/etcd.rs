@@ -3,16 +3,16 @@
 use std::process::Command;
 use std::time::Instant;
 
-use conclave_trials::WAIT_TIMEOUT;
-use conclave_trials::certificates::certificates;
-use conclave_trials::clients::{etcdctl, etcdctl_going_on};
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::etcd::wire::etcdserverpb as pb;
-use conclave_trials::etcd::wire::etcdserverpb::kv_client::KvClient;
-use conclave_trials::etcd::wire::etcdserverpb::lease_client::LeaseClient;
-use conclave_trials::etcd::wire::etcdserverpb::watch_client::WatchClient;
-use conclave_trials::etcd::wire::etcdserverpb::watch_request::RequestUnion;
-use conclave_trials::process::{Process, run};
+use conclave_e2e::WAIT_TIMEOUT;
+use conclave_e2e::certificates::certificates;
+use conclave_e2e::clients::{etcdctl, etcdctl_going_on};
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::etcd::wire::etcdserverpb as pb;
+use conclave_e2e::etcd::wire::etcdserverpb::kv_client::KvClient;
+use conclave_e2e::etcd::wire::etcdserverpb::lease_client::LeaseClient;
+use conclave_e2e::etcd::wire::etcdserverpb::watch_client::WatchClient;
+use conclave_e2e::etcd::wire::etcdserverpb::watch_request::RequestUnion;
+use conclave_e2e::process::{Process, run};
 use serde_json::{Value, json};
 use tokio_stream::StreamExt as _;
 use tonic::transport::Channel;

@@ -4,11 +4,11 @@
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use conclave_trials::certificates::certificates;
-use conclave_trials::clients::{etcdctl, etcdctl_going_on, go_program, script};
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::process::{CommandOutput, run, send};
-use conclave_trials::{WAIT_TIMEOUT, binary};
+use conclave_e2e::certificates::certificates;
+use conclave_e2e::clients::{etcdctl, etcdctl_going_on, go_program, script};
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::process::{CommandOutput, run, send};
+use conclave_e2e::{WAIT_TIMEOUT, binary};
 use etcd_client::{
     AlarmAction, AlarmType, Client, ConnectOptions, LockOptions, Permission, ProclaimOptions, ResignOptions,
 };

@@ -3,10 +3,10 @@
 use std::path::Path;
 use std::process::Command;
 
-use conclave_trials::clients::etcdctl;
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::etcd::server::RealServer;
-use conclave_trials::process::{CommandOutput, run, send, wait_gone};
+use conclave_e2e::clients::etcdctl;
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::etcd::server::RealServer;
+use conclave_e2e::process::{CommandOutput, run, send, wait_gone};
 use rustix::process::Signal;
 use serde_json::Value;
 

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use conclave_trials::WAIT_TIMEOUT;
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::etcd::wire::etcdserverpb::AuthUserAddRequest;
-use conclave_trials::etcd::wire::etcdserverpb::auth_client::AuthClient;
-use conclave_trials::storm::etcd::logins::checked;
+use conclave_e2e::WAIT_TIMEOUT;
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::etcd::wire::etcdserverpb::AuthUserAddRequest;
+use conclave_e2e::etcd::wire::etcdserverpb::auth_client::AuthClient;
+use conclave_e2e::storm::etcd::logins::checked;
 use etcd_client::{Client, ConnectOptions};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::{WAIT_TIMEOUT, admin};
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::{WAIT_TIMEOUT, admin};
 use etcd_client::{AlarmAction, AlarmType, Client, GetOptions, WatchOptions};
 
 /// All names of the reference but those that `docs/etcd.md` says there is nothing behind.

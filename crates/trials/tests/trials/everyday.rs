@@ -1,8 +1,8 @@
 //! Everyday use: the clients that people have, against each of the three members.
 
-use conclave_trials::clients::{etcdctl, etcdctl_going_on, script, zkcli};
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::load::{connect_zookeeper, open};
+use conclave_e2e::clients::{etcdctl, etcdctl_going_on, script, zkcli};
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::load::{connect_zookeeper, open};
 use etcd_client::{Client, Compare, CompareOp, EventType, GetOptions, PutOptions, Txn, TxnOp, WatchOptions};
 use zookeeper_client::CreateMode;
 

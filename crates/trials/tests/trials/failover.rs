@@ -1,9 +1,9 @@
 //! Members are killed without warning while clients work.
 
-use conclave_trials::clients::script;
-use conclave_trials::ensemble::{Ensemble, Member};
-use conclave_trials::load::{AcknowledgedWrites, Load, SESSION, connect_zookeeper, open};
-use conclave_trials::process::Process;
+use conclave_e2e::clients::script;
+use conclave_e2e::ensemble::{Ensemble, Member};
+use conclave_e2e::load::{AcknowledgedWrites, Load, SESSION, connect_zookeeper, open};
+use conclave_e2e::process::Process;
 use etcd_client::{Client, PutOptions};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;

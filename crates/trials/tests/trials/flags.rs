@@ -2,8 +2,8 @@
 
 use std::process::Command;
 
-use conclave_trials::binary;
-use conclave_trials::process::run;
+use conclave_e2e::binary;
+use conclave_e2e::process::run;
 
 #[test]
 fn every_flag_of_the_real_server_is_translated_or_named_with_its_reason() {

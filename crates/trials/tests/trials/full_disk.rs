@@ -2,11 +2,11 @@
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use conclave_trials::clients::etcdctl;
-use conclave_trials::ensemble::{Ensemble, Member};
-use conclave_trials::load::Load;
-use conclave_trials::small_disk::SmallDisk;
-use conclave_trials::{WAIT_TIMEOUT, admin, process};
+use conclave_e2e::clients::etcdctl;
+use conclave_e2e::ensemble::{Ensemble, Member};
+use conclave_e2e::load::Load;
+use conclave_e2e::small_disk::SmallDisk;
+use conclave_e2e::{WAIT_TIMEOUT, admin, process};
 use etcd_client::{Client, DeleteOptions, GetOptions};
 use serde_json::Value;
 

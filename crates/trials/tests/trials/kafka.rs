@@ -1,7 +1,7 @@
 //! Real Kafka brokers with the ensemble as their controllers.
 
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::kafka::{Brokers, Controllers, Setup, administer, ask};
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::kafka::{Brokers, Controllers, Setup, administer, ask};
 
 /// Acknowledged writes between two events.
 const WRITES: &str = "advance 300";

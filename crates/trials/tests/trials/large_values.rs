@@ -1,7 +1,7 @@
 //! Values of 17 and 50 MiB on their whole way: through a follower, the log, a watch, a read, snapshots and a restart.
 
-use conclave_trials::WAIT_TIMEOUT;
-use conclave_trials::ensemble::Ensemble;
+use conclave_e2e::WAIT_TIMEOUT;
+use conclave_e2e::ensemble::Ensemble;
 use etcd_client::{Client, GetOptions, KvClient, PutOptions, WatchOptions};
 
 use crate::storage::{text, well};

@@ -6,14 +6,14 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use conclave_trials::clients::{etcdctl, etcdctl_going_on};
-use conclave_trials::ensemble::{Ensemble, Member};
-use conclave_trials::fill::{Fill, fill};
-use conclave_trials::process::run;
-use conclave_trials::zookeeper::connection::{Connection, Session};
-use conclave_trials::zookeeper::nodes::create;
-use conclave_trials::zookeeper::request::{Place, Request};
-use conclave_trials::{WAIT_TIMEOUT, admin, binary};
+use conclave_e2e::clients::{etcdctl, etcdctl_going_on};
+use conclave_e2e::ensemble::{Ensemble, Member};
+use conclave_e2e::fill::{Fill, fill};
+use conclave_e2e::process::run;
+use conclave_e2e::zookeeper::connection::{Connection, Session};
+use conclave_e2e::zookeeper::nodes::create;
+use conclave_e2e::zookeeper::request::{Place, Request};
+use conclave_e2e::{WAIT_TIMEOUT, admin, binary};
 use serde_json::{Value, json};
 
 use crate::backups::refused;
@@ -230,8 +230,8 @@ mod slow {
     use std::collections::BTreeSet;
     use std::sync::atomic::{AtomicBool, Ordering};
 
-    use conclave_trials::kafka::{Brokers, ask};
-    use conclave_trials::process::Process;
+    use conclave_e2e::kafka::{Brokers, ask};
+    use conclave_e2e::process::Process;
     use rustix::process::Signal;
 
     use super::*;

@@ -5,9 +5,9 @@ use std::io::Write as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 
-use conclave_trials::binary;
-use conclave_trials::ensemble::STEADY;
-use conclave_trials::process::{CommandOutput, Process, run};
+use conclave_e2e::binary;
+use conclave_e2e::ensemble::STEADY;
+use conclave_e2e::process::{CommandOutput, Process, run};
 use tempfile::TempDir;
 
 pub(crate) const HOSTS: [&str; 3] = ["10.0.0.1", "10.0.0.2", "10.0.0.3"];

@@ -10,11 +10,11 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::etcd::server::RealServer as RealEtcd;
-use conclave_trials::process::run;
-use conclave_trials::zookeeper::server::RealServer as RealZooKeeper;
-use conclave_trials::{binary, free_addresses};
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::etcd::server::RealServer as RealEtcd;
+use conclave_e2e::process::run;
+use conclave_e2e::zookeeper::server::RealServer as RealZooKeeper;
+use conclave_e2e::{binary, free_addresses};
 
 const HOST: &str = "127.0.0.1:";
 

@@ -2,9 +2,9 @@
 
 use std::time::Instant;
 
-use conclave_trials::WAIT_TIMEOUT;
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::load::Load;
+use conclave_e2e::WAIT_TIMEOUT;
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::load::Load;
 use serde_json::Value;
 
 /// Writes that every writer must have been acknowledged after each change.

@@ -8,10 +8,10 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use conclave_trials::clients::{etcdctl, script};
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::process::Process;
-use conclave_trials::{WAIT_TIMEOUT, free_addresses};
+use conclave_e2e::clients::{etcdctl, script};
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::process::Process;
+use conclave_e2e::{WAIT_TIMEOUT, free_addresses};
 
 #[test]
 fn a_c_core_client_calls_with_several_addresses_and_compressed() {

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::process::{Process, run};
-use conclave_trials::{admin, binary, free_addresses};
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::process::{Process, run};
+use conclave_e2e::{admin, binary, free_addresses};
 use serde_json::Value;
 
 const RULES: &str = include_str!("../../../../packaging/prometheus-rules.yaml");

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::Path;
 
-use conclave_trials::certificates::certificates;
-use conclave_trials::ensemble::dev;
+use conclave_e2e::certificates::certificates;
+use conclave_e2e::ensemble::dev;
 use rustix::process::Signal;
 
 /// A block of properties below a line that begins like this is not compared.

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
-use conclave_trials::WAIT_TIMEOUT;
-use conclave_trials::clients::go_program;
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::process::Process;
+use conclave_e2e::WAIT_TIMEOUT;
+use conclave_e2e::clients::go_program;
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::process::Process;
 use etcd_client::{Client, Compare, CompareOp, LockOptions, ProclaimOptions, ResignOptions, Txn, TxnOp, WatchOptions};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;

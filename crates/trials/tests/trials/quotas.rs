@@ -1,7 +1,7 @@
 //! One protocol fills its quota, and the others go on.
 
-use conclave_trials::admin;
-use conclave_trials::ensemble::Ensemble;
+use conclave_e2e::admin;
+use conclave_e2e::ensemble::Ensemble;
 use zookeeper_client::{Acls, CreateMode};
 
 use crate::storage::diary;
@@ -11,7 +11,7 @@ async fn etcd_writes_and_is_healthy_when_zookeeper_has_filled_the_quota() {
     let settings = ["quota.soft_bytes=1MiB", "quota.hard_bytes=2MiB", "etcd.quota_bytes=100KiB"];
     let ensemble = Ensemble::start_with(1, &settings).unwrap();
     let member = &ensemble.members()[0];
-    let connector = zookeeper_client::Client::connector().with_session_timeout(conclave_trials::WAIT_TIMEOUT);
+    let connector = zookeeper_client::Client::connector().with_session_timeout(conclave_e2e::WAIT_TIMEOUT);
     let zookeeper = connector.connect(&member.zookeeper).await.unwrap();
     let (options, mut nodes) = (CreateMode::Persistent.with_acls(Acls::anyone_all()), 0);
     while zookeeper.create(&format!("/{nodes}"), &vec![7; 50_000], &options).await.is_ok() {

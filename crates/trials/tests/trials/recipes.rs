@@ -2,9 +2,9 @@
 
 use std::fs;
 
-use conclave_trials::clients::{Curator, c_client, go_program, script, zkcli_with};
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::process::Process;
+use conclave_e2e::clients::{Curator, c_client, go_program, script, zkcli_with};
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::process::Process;
 
 /// How often the leader is killed.
 const KILLS: usize = 2;

@@ -5,11 +5,11 @@ use std::io::Write as _;
 use std::process::Command;
 use std::time::Duration;
 
-use conclave_trials::clients::{etcdctl, script};
-use conclave_trials::ensemble::{Ensemble, serve};
-use conclave_trials::load::Load;
-use conclave_trials::process::run;
-use conclave_trials::{admin, binary};
+use conclave_e2e::clients::{etcdctl, script};
+use conclave_e2e::ensemble::{Ensemble, serve};
+use conclave_e2e::load::Load;
+use conclave_e2e::process::run;
+use conclave_e2e::{admin, binary};
 use rustix::process::Signal;
 use serde_json::Value;
 

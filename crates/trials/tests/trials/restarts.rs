@@ -4,11 +4,11 @@ use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::TcpStream;
 use std::process::Command;
 
-use conclave_trials::clients::etcdctl;
-use conclave_trials::ensemble::{Ensemble, Member};
-use conclave_trials::process::run;
-use conclave_trials::relay::Relay;
-use conclave_trials::{WAIT_TIMEOUT, admin, free_addresses};
+use conclave_e2e::clients::etcdctl;
+use conclave_e2e::ensemble::{Ensemble, Member};
+use conclave_e2e::process::run;
+use conclave_e2e::relay::Relay;
+use conclave_e2e::{WAIT_TIMEOUT, admin, free_addresses};
 use serde_json::Value;
 
 use crate::storage::{conclave, text, wait_for_same_state, wait_for_words, well};

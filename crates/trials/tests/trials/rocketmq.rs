@@ -1,8 +1,8 @@
 //! Real brokers of RocketMQ with an ensemble as name server and controller, while masters and members die.
 
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::rocketmq::{BrokerSet, JavaProgram, mqadmin, wait_for_messages};
-use conclave_trials::rocketmq_jars;
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::rocketmq::{BrokerSet, JavaProgram, mqadmin, wait_for_messages};
+use conclave_e2e::rocketmq_jars;
 use rustix::process::Signal;
 
 use crate::why::why;

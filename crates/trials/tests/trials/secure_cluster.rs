@@ -1,8 +1,8 @@
 //! `docs/security.md`, command by command, on three machines. Afterwards each port of each member serves its rightful clients, and
 //! refuses the others.
 
-use conclave_trials::process::CommandOutput;
-use conclave_trials::{kafka, rocketmq_jars};
+use conclave_e2e::process::CommandOutput;
+use conclave_e2e::{kafka, rocketmq_jars};
 
 use crate::machines::{HOSTS, Machines, TIMED_OUT};
 use crate::manual::blocks;

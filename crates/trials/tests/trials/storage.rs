@@ -6,11 +6,11 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use conclave_trials::clients::etcdctl;
-use conclave_trials::ensemble::{Ensemble, Member, serve};
-use conclave_trials::load::Load;
-use conclave_trials::process::{CommandOutput, run};
-use conclave_trials::{WAIT_TIMEOUT, admin, binary};
+use conclave_e2e::clients::etcdctl;
+use conclave_e2e::ensemble::{Ensemble, Member, serve};
+use conclave_e2e::load::Load;
+use conclave_e2e::process::{CommandOutput, run};
+use conclave_e2e::{WAIT_TIMEOUT, admin, binary};
 use serde_json::Value;
 
 /// Writes of every writer before a log is damaged.

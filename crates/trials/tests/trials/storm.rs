@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use conclave_trials::WAIT_TIMEOUT;
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::storm::etcd::{Size, run};
+use conclave_e2e::WAIT_TIMEOUT;
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::storm::etcd::{Size, run};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_lease_and_no_event_is_lost_in_a_storm() {

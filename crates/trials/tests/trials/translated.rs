@@ -7,12 +7,12 @@ use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::process::Command;
 
-use conclave_trials::certificates::certificates;
-use conclave_trials::clients::etcdctl;
-use conclave_trials::ensemble::serve;
-use conclave_trials::etcd::server::RealServer;
-use conclave_trials::process::{Process, run};
-use conclave_trials::{admin, free_addresses};
+use conclave_e2e::certificates::certificates;
+use conclave_e2e::clients::etcdctl;
+use conclave_e2e::ensemble::serve;
+use conclave_e2e::etcd::server::RealServer;
+use conclave_e2e::process::{Process, run};
+use conclave_e2e::{admin, free_addresses};
 
 use crate::backups::{OF_THE_MACHINE, refused};
 use crate::storage::{text, well};

@@ -5,10 +5,10 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
 
-use conclave_trials::admin::{get, status};
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::process::Process;
-use conclave_trials::{WAIT_TIMEOUT, binary};
+use conclave_e2e::admin::{get, status};
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::process::Process;
+use conclave_e2e::{WAIT_TIMEOUT, binary};
 use serde_json::Value;
 
 use crate::storage::wait_for_words;

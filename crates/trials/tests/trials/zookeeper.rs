@@ -4,10 +4,10 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use conclave_trials::WAIT_TIMEOUT;
-use conclave_trials::certificates::certificates;
-use conclave_trials::clients::{zkcli, zkcli_read_only, zkcli_with};
-use conclave_trials::ensemble::Ensemble;
+use conclave_e2e::WAIT_TIMEOUT;
+use conclave_e2e::certificates::certificates;
+use conclave_e2e::clients::{zkcli, zkcli_read_only, zkcli_with};
+use conclave_e2e::ensemble::Ensemble;
 
 /// `user:hash` of who may do anything: `super:admin`.
 const SUPER_DIGEST: &str = "zookeeper.super_digest=super:xQJmxLMiHGwaqBvst5y6rkB6HQs=";

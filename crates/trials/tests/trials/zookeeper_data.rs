@@ -4,12 +4,12 @@ use std::fs;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use conclave_trials::ensemble::{Ensemble, Member};
-use conclave_trials::free_addresses;
-use conclave_trials::zookeeper::connection::Session;
-use conclave_trials::zookeeper::nodes::{NodeClient, Nodes, create, require_same, snapshots};
-use conclave_trials::zookeeper::request::Request;
-use conclave_trials::zookeeper::server::{RealServer, SUPER_DIGEST};
+use conclave_e2e::ensemble::{Ensemble, Member};
+use conclave_e2e::free_addresses;
+use conclave_e2e::zookeeper::connection::Session;
+use conclave_e2e::zookeeper::nodes::{NodeClient, Nodes, create, require_same, snapshots};
+use conclave_e2e::zookeeper::request::Request;
+use conclave_e2e::zookeeper::server::{RealServer, SUPER_DIGEST};
 
 use crate::storage::{conclave, text, well};
 

@@ -7,7 +7,7 @@ mod records;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use sorting::Scratch;
+use external_sort::Scratch;
 
 use crate::tree::AccessEntry;
 use crate::{DataError, Lifetime, NodesRead, ServerNode, ServerNodes, Znode, read_folder};

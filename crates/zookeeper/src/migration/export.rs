@@ -7,7 +7,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
 use state::{LeaseId, State};
-use zkdata::{AccessEntry, Lifetime, SnapshotWriter, ZnodeNumbers};
+use zookeeper_data::{AccessEntry, Lifetime, SnapshotWriter, ZnodeNumbers};
 
 use crate::tables::{AccessList, Kind, NODES, Node, Tree, path};
 

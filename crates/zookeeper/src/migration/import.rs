@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use server::{Import, ImportError, ImportedRows};
+use frontend::{Import, ImportError, ImportedRows};
 use state::{Lease, LeaseId};
-use zkdata::{DataError, NodesRead, Origin, ServerNode, ServerNodes, Verification};
+use zookeeper_data::{DataError, NodesRead, Origin, ServerNode, ServerNodes, Verification};
 
 use super::rows::{NODE_TABLES, SourceNode, TableRow};
 use crate::prepare::PROTOCOL;
@@ -34,8 +34,8 @@ pub(crate) struct ImportArguments {
 pub(crate) fn import(arguments: &ImportArguments, import: Import) -> Result<(ImportedRows, String), String> {
     let scratch = import.scratch();
     let read = match &arguments.source {
-        Some(folder) => zkdata::read_folder(folder, arguments.log_dir.as_deref(), scratch),
-        None => zkdata::copy_from_leader(&arguments.quorum).and_then(|copied| copied.into_nodes(scratch)),
+        Some(folder) => zookeeper_data::read_folder(folder, arguments.log_dir.as_deref(), scratch),
+        None => zookeeper_data::copy_from_leader(&arguments.quorum).and_then(|copied| copied.into_nodes(scratch)),
     };
     rows_of(&read.map_err(|error| error.to_string())?, import)
 }

@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 
 use state::{LeaseId, RowNumbers, TableId};
-use zkdata::{AccessEntry, Lifetime, Znode, ZnodeNumbers};
+use zookeeper_data::{AccessEntry, Lifetime, Znode, ZnodeNumbers};
 
 use super::password;
 use crate::tables::quota::Usage;

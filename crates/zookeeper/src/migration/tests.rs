@@ -5,10 +5,10 @@ use std::fs::File;
 use std::io::{BufWriter, Write as _};
 use std::sync::Arc;
 
-use server::{Import, Scratch};
+use frontend::{Import, Scratch};
 use state::snapshot::Restore;
 use state::{LeaseId, State};
-use zkdata::{
+use zookeeper_data::{
     AccessEntry, DataTree, Lifetime, Origin, ServerData, SnapshotWriter, Verification, Znode, ZnodeNumbers, read_folder,
 };
 

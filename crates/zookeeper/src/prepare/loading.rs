@@ -1,6 +1,6 @@
 //! Rules of `conclave snapshot load` for ZooKeeper's rows. Knows no step of a load.
 
-use server::live::load::LoadRules;
+use frontend::live::load::LoadRules;
 use state::{LeaseId, State, TableSpec};
 
 use super::{PROTOCOL, session};

@@ -4,10 +4,10 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use frontend::MetricsPage;
+use frontend::metrics::label;
 use node::MemberRole;
 use serde_json::{Map, Value, json};
-use server::MetricsPage;
-use server::metrics::label;
 
 use super::disk::{Sizes, sizes};
 use super::durations::summaries;

@@ -7,8 +7,8 @@ use std::sync::atomic::Ordering;
 use std::task::Poll;
 
 use bytes::BytesMut;
+use frontend::{Connection, is_stopping};
 use node::{Delivery, Mailbox};
-use server::{Connection, is_stopping};
 use tls::MaybeTls;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::watch::Receiver;

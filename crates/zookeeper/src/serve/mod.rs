@@ -36,8 +36,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use frontend::{AcceptOptions, Incoming, TlsMode, serve_connections, while_leading};
 use node::Handle;
-use server::{AcceptOptions, Incoming, TlsMode, serve_connections, while_leading};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::time::Instant;

@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
+use frontend::{ConnectionLimiter, ConnectionLimits};
 use node::{Handle, Histogram, SharedHistogram, StreamId};
-use server::{ConnectionLimiter, ConnectionLimits};
 use state::LeaseId;
 use tokio::sync::watch;
 use tracing::{debug, info, warn};

@@ -2,7 +2,7 @@
 
 mod options;
 
-use server::TlsFiles;
+use frontend::TlsFiles;
 use settings::{GIB, KIB, Keys, Kind, MIB, Number, Presence, SettingKey, key, milliseconds, seconds};
 
 pub use options::{Rules, ZooKeeperOptions};

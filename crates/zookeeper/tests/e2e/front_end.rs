@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use conclave_zookeeper::{FRONT_END, WORDS, ZooKeeperOptions};
-use server::{FrontEnd, Listen, OpenContext, OpenedFrontEnd, Port, bind};
+use frontend::{FrontEnd, Listen, OpenContext, OpenedFrontEnd, Port, bind};
 use settings::Section;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::{TcpListener, TcpStream};

@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use anyhow::Context as _;
-use bolt::Order;
+use etcd_bolt::Order;
 use prost::Message as _;
 
 use crate::auth::accounts::{self, Settings, StoredUser};

@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Error, ensure};
+use frontend::live::{Batch, WriteOutcome};
 use prost::Message as _;
-use server::live::{Batch, WriteOutcome};
 
 use super::Follower;
 use super::rows::Step;

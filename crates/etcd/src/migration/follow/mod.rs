@@ -25,9 +25,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Error, bail, ensure};
+use frontend::Followed;
+use frontend::live::{Batch, ImportWriter, Stage, Target};
 use prost::Message;
-use server::Followed;
-use server::live::{Batch, ImportWriter, Stage, Target};
 use tokio::time::{interval, sleep, timeout};
 
 use self::progress::Progress;
@@ -238,7 +238,7 @@ mod tests {
 
     use super::Position;
     use crate::FRONT_END;
-    use server::FrontEnd as _;
+    use frontend::FrontEnd as _;
 
     #[test]
     fn a_copy_is_incomplete_until_its_last_page() {

@@ -1,6 +1,6 @@
 //! The lines that show progress and lag. Knows no connection.
 
-use server::live::Meter;
+use frontend::live::Meter;
 
 use super::Position;
 use super::source::Head;

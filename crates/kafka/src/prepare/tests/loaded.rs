@@ -1,6 +1,6 @@
 //! Loads of Kafka's data, and of other protocols beside them.
 
-use server::live::load::LoadRules as _;
+use frontend::live::load::LoadRules as _;
 use state::LeaseId;
 
 use super::*;

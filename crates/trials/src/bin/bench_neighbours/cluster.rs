@@ -7,9 +7,9 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
-use conclave_trials::ensemble::{Ensemble, Member};
-use conclave_trials::process::{self, resident_bytes};
-use conclave_trials::{admin, binary};
+use conclave_e2e::ensemble::{Ensemble, Member};
+use conclave_e2e::process::{self, resident_bytes};
+use conclave_e2e::{admin, binary};
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -137,7 +137,7 @@ pub(crate) fn connect(address: &str) -> anyhow::Result<TcpStream> {
 /// `content` behind its length in four bytes, as Kafka and RocketMQ have it.
 pub(crate) fn with_length(content: &[u8]) -> Vec<u8> {
     let mut frame = Vec::with_capacity(content.len() + 4);
-    conclave_trials::zookeeper::connection::frame_into(content, &mut frame);
+    conclave_e2e::zookeeper::connection::frame_into(content, &mut frame);
     frame
 }
 

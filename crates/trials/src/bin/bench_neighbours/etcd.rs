@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use bytes::Bytes;
-use conclave_trials::etcd::wire::etcdserverpb::watch_request::RequestUnion;
-use conclave_trials::etcd::wire::etcdserverpb::{WatchCreateRequest, WatchRequest};
-use conclave_trials::fill::{Fill, fill};
+use conclave_e2e::etcd::wire::etcdserverpb::watch_request::RequestUnion;
+use conclave_e2e::etcd::wire::etcdserverpb::{WatchCreateRequest, WatchRequest};
+use conclave_e2e::fill::{Fill, fill};
 use etcd_client::{Client, ConnectOptions, DeleteOptions, GetOptions, WatchOptions};
 use h2::client::{ResponseFuture, SendRequest};
 use h2::{RecvStream, SendStream};

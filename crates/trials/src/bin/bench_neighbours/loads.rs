@@ -5,7 +5,7 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
-use conclave_trials::{WAIT_TIMEOUT, admin};
+use conclave_e2e::{WAIT_TIMEOUT, admin};
 
 use crate::cluster::{BUDGET_BYTES, Cluster, OPEN_FILES, capped, connect};
 use crate::etcd::Etcd;

@@ -18,7 +18,7 @@ mod waits;
 mod zookeeper;
 
 use anyhow::{Context as _, bail, ensure};
-use conclave_trials::command_line::say;
+use conclave_e2e::command_line::say;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// The part of its full size that a load has, in percent.

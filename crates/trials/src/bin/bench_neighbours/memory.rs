@@ -5,9 +5,9 @@ use std::io::Write as _;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use conclave_trials::command_line::say;
-use conclave_trials::etcd::wire::etcdserverpb::{PutRequest, RangeRequest};
-use conclave_trials::process::{is_there, processor_time};
+use conclave_e2e::command_line::say;
+use conclave_e2e::etcd::wire::etcdserverpb::{PutRequest, RangeRequest};
+use conclave_e2e::process::{is_there, processor_time};
 
 use crate::cluster::{BUDGET_BYTES, Cluster, capped, connect, send_on_each, with_length};
 use crate::etcd::{Etcd, FILLED, Stalled, message};

@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
-use conclave_trials::command_line::say;
-use conclave_trials::process::processor_time;
+use conclave_e2e::command_line::say;
+use conclave_e2e::process::processor_time;
 
 use crate::cluster::Cluster;
 use crate::loads::{self, Load};

@@ -5,8 +5,8 @@ use std::net::Shutdown;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use conclave_trials::zookeeper::connection::{Connection, Session};
-use conclave_trials::zookeeper::request::{Place, Request};
+use conclave_e2e::zookeeper::connection::{Connection, Session};
+use conclave_e2e::zookeeper::request::{Place, Request};
 
 use crate::cluster::Cluster;
 use crate::quiet::{Renew, SESSION_SECONDS, Write, reconnecting};

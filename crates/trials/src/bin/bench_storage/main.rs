@@ -15,9 +15,9 @@ use std::io::Write as _;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::Context as _;
-use conclave_trials::admin;
-use conclave_trials::ensemble::{Ensemble, Member};
-use conclave_trials::fill::{Fill, fill};
+use conclave_e2e::admin;
+use conclave_e2e::ensemble::{Ensemble, Member};
+use conclave_e2e::fill::{Fill, fill};
 
 /// Keys of the ensemble that is restarted, written to and copied.
 const KEYS: usize = 1_000_000;
@@ -190,7 +190,7 @@ async fn copy(ensemble: &mut Ensemble, keys: usize) -> anyhow::Result<Figure> {
     let (begin, began) = (Instant::now(), SystemTime::now());
     ensemble.start_new("m2", &[])?;
     let target = ensemble.member("m2").admin.clone();
-    let deadline = begin + conclave_trials::WAIT_TIMEOUT;
+    let deadline = begin + conclave_e2e::WAIT_TIMEOUT;
     while applied(&admin::status(&target)?) < goal {
         anyhow::ensure!(Instant::now() < deadline, "the new member did not get the state in time");
         tokio::time::sleep(Duration::from_millis(5)).await;

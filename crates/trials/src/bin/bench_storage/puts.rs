@@ -5,8 +5,8 @@ use std::path::Path;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::ensure;
-use conclave_trials::ensemble::Member;
-use conclave_trials::fill::key;
+use conclave_e2e::ensemble::Member;
+use conclave_e2e::fill::key;
 use etcd_client::Client;
 use tokio::sync::watch;
 use tokio::task::JoinSet;

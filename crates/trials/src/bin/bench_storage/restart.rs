@@ -5,9 +5,9 @@ use std::process::Command;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::Context as _;
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::process::processor_time;
-use conclave_trials::{admin, binary};
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::process::processor_time;
+use conclave_e2e::{admin, binary};
 use etcd_client::Client;
 use serde_json::Value;
 

@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::process::Process;
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::process::Process;
 
 use crate::{KILLS, ROWS, say, zookeeper};
 

@@ -8,7 +8,7 @@ mod servers;
 use std::path::PathBuf;
 
 use anyhow::Context as _;
-use conclave_trials::command_line::say;
+use conclave_e2e::command_line::say;
 
 /// How often the leader is killed in each part.
 const KILLS: usize = 3;

@@ -6,10 +6,10 @@ use std::process::{Command, Stdio};
 use std::time::Instant;
 
 use anyhow::Context as _;
-use conclave_trials::WAIT_TIMEOUT;
-use conclave_trials::admin::post;
-use conclave_trials::free_addresses;
-use conclave_trials::process::Process;
+use conclave_e2e::WAIT_TIMEOUT;
+use conclave_e2e::admin::post;
+use conclave_e2e::free_addresses;
+use conclave_e2e::process::Process;
 
 /// A server, by where it is asked.
 pub(crate) struct Server {

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
 use anyhow::Context as _;
-use conclave_trials::WAIT_TIMEOUT;
-use conclave_trials::ensemble::Ensemble;
+use conclave_e2e::WAIT_TIMEOUT;
+use conclave_e2e::ensemble::Ensemble;
 
 use crate::server::Server;
 use crate::{KILLS, ROWS, say};

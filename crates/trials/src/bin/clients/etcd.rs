@@ -4,9 +4,9 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::ensure;
-use conclave_trials::clients::etcdctl_at;
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::process::{CommandOutput, Process, run};
+use conclave_e2e::clients::etcdctl_at;
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::process::{CommandOutput, Process, run};
 
 use crate::{go_client, told};
 

@@ -4,13 +4,13 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
-use conclave_trials::binary;
-use conclave_trials::clients::script_by;
-use conclave_trials::ensemble::{Ensemble, serve};
-use conclave_trials::kafka::{
+use conclave_e2e::binary;
+use conclave_e2e::clients::script_by;
+use conclave_e2e::ensemble::{Ensemble, serve};
+use conclave_e2e::kafka::{
     Brokers, Controllers, KafkaControllers, Setup, Tools, administer, ask, controller_addresses, wait_for_replicas,
 };
-use conclave_trials::process::{CommandOutput, Process, run};
+use conclave_e2e::process::{CommandOutput, Process, run};
 
 use crate::{go_client, told};
 

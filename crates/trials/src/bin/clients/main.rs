@@ -14,9 +14,9 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use anyhow::{Context as _, ensure};
-use conclave_trials::command_line::say;
-use conclave_trials::kafka::{Layout, move_with_guards};
-use conclave_trials::zookeeper::live::{Finish, take_over};
+use conclave_e2e::command_line::say;
+use conclave_e2e::kafka::{Layout, move_with_guards};
+use conclave_e2e::zookeeper::live::{Finish, take_over};
 
 /// A name on the command line, and what it runs.
 type Scenario = (&'static str, fn() -> anyhow::Result<()>);

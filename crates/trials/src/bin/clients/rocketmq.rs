@@ -3,11 +3,11 @@
 use std::process::Command;
 
 use anyhow::ensure;
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::process::{CommandOutput, Process, run};
-use conclave_trials::rocketmq::classic::{self, wait_for_route, wait_for_set};
-use conclave_trials::rocketmq::{BrokerSet, JavaProgram, SET, mqadmin, proxy, wait_for_both, wait_for_messages};
-use conclave_trials::{free_addresses, rocketmq_jars};
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::process::{CommandOutput, Process, run};
+use conclave_e2e::rocketmq::classic::{self, wait_for_route, wait_for_set};
+use conclave_e2e::rocketmq::{BrokerSet, JavaProgram, SET, mqadmin, proxy, wait_for_both, wait_for_messages};
+use conclave_e2e::{free_addresses, rocketmq_jars};
 use rustix::process::Signal;
 use tempfile::TempDir;
 

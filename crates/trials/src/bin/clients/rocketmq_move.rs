@@ -4,12 +4,12 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::process::{Process, run};
-use conclave_trials::rocketmq::{
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::process::{Process, run};
+use conclave_e2e::rocketmq::{
     BrokerSet, JavaProgram, SET, controller, mqadmin, replicas, wait_for, wait_for_both, wait_for_messages,
 };
-use conclave_trials::{WAIT_TIMEOUT, binary, free_addresses, rocketmq_jars};
+use conclave_e2e::{WAIT_TIMEOUT, binary, free_addresses, rocketmq_jars};
 use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;

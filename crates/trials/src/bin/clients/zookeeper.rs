@@ -4,10 +4,10 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, ensure};
-use conclave_trials::clients::script_by;
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::process::{Process, run};
-use conclave_trials::proxy::CuttingProxy;
+use conclave_e2e::clients::script_by;
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::process::{Process, run};
+use conclave_e2e::proxy::CuttingProxy;
 
 use crate::told;
 

@@ -5,12 +5,12 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::ensure;
-use conclave_trials::binary;
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::process::run;
-use conclave_trials::zookeeper::connection::Session;
-use conclave_trials::zookeeper::nodes::{NodeClient, Nodes, require_same, snapshots};
-use conclave_trials::zookeeper::server::{RealServer, SUPER_DIGEST};
+use conclave_e2e::binary;
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::process::run;
+use conclave_e2e::zookeeper::connection::Session;
+use conclave_e2e::zookeeper::nodes::{NodeClient, Nodes, require_same, snapshots};
+use conclave_e2e::zookeeper::server::{RealServer, SUPER_DIGEST};
 
 /// Fills a server of this class path, kills it, and imports its folder; once for each of these lines of `zoo.cfg`. Without its snapshots, the
 /// folder of an old server leads to the same nodes.

@@ -8,10 +8,10 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use conclave_trials::binary;
-use conclave_trials::command_line::say;
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::process::run;
+use conclave_e2e::binary;
+use conclave_e2e::command_line::say;
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::process::run;
 
 use crate::lines::{Line, Measured, Protocol};
 use crate::side::Side;

@@ -19,8 +19,8 @@ mod zookeeper;
 use std::ffi::OsString;
 use std::time::Duration;
 
-use conclave_trials::command_line::numbers;
-use conclave_trials::ensemble::Ensemble;
+use conclave_e2e::command_line::numbers;
+use conclave_e2e::ensemble::Ensemble;
 
 use lines::{LINES, Protocol};
 use side::Side;

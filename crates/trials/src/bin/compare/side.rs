@@ -4,12 +4,12 @@ use std::any::Any;
 use std::time::Duration;
 
 use anyhow::bail;
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::fill::{Fill, fill};
-use conclave_trials::free_addresses;
-use conclave_trials::process::{processor_time, resident_bytes};
-use conclave_trials::zookeeper::server::{Purpose, classes};
-use conclave_trials::zookeeper::servers::Servers;
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::fill::{Fill, fill};
+use conclave_e2e::free_addresses;
+use conclave_e2e::process::{processor_time, resident_bytes};
+use conclave_e2e::zookeeper::server::{Purpose, classes};
+use conclave_e2e::zookeeper::servers::Servers;
 
 use crate::etcd::peers::Peers;
 use crate::etcd::watchers::Watchers;

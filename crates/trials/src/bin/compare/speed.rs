@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use conclave_trials::command_line::say;
-use conclave_trials::fill::{Fill, fill};
+use conclave_e2e::command_line::say;
+use conclave_e2e::fill::{Fill, fill};
 
 use crate::lines::{Line, Measured, Protocol};
 use crate::side::Side;

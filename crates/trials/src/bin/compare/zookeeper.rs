@@ -4,10 +4,10 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
-use conclave_trials::WAIT_TIMEOUT;
-use conclave_trials::zookeeper::connection::{Connection, Session};
-use conclave_trials::zookeeper::nodes::create;
-use conclave_trials::zookeeper::request::{Place, Request};
+use conclave_e2e::WAIT_TIMEOUT;
+use conclave_e2e::zookeeper::connection::{Connection, Session};
+use conclave_e2e::zookeeper::nodes::create;
+use conclave_e2e::zookeeper::request::{Place, Request};
 use prost::bytes::{Buf as _, BytesMut};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;

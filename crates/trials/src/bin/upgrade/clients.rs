@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use anyhow::ensure;
-use conclave_trials::WAIT_TIMEOUT;
-use conclave_trials::command_line::say;
-use conclave_trials::ensemble::Ensemble;
-use conclave_trials::load::Load;
-use conclave_trials::storm::etcd::{Size, Storm};
-use conclave_trials::storm::zookeeper::{ClientGroup, FOLDER, Observer};
+use conclave_e2e::WAIT_TIMEOUT;
+use conclave_e2e::command_line::say;
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::load::Load;
+use conclave_e2e::storm::etcd::{Size, Storm};
+use conclave_e2e::storm::zookeeper::{ClientGroup, FOLDER, Observer};
 
 use super::watched::Watched;
 

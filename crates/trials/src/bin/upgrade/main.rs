@@ -14,8 +14,8 @@ mod watched;
 use std::path::PathBuf;
 
 use anyhow::Context as _;
-use conclave_trials::binary;
-use conclave_trials::command_line::say;
+use conclave_e2e::binary;
+use conclave_e2e::command_line::say;
 
 use clients::Clients;
 use rolling::{Rolling, Version};

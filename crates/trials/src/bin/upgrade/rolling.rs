@@ -5,10 +5,10 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
-use conclave_trials::command_line::say;
-use conclave_trials::ensemble::{Ensemble, Member, serve_by};
-use conclave_trials::fill::{Fill, fill};
-use conclave_trials::{WAIT_TIMEOUT, admin, process};
+use conclave_e2e::command_line::say;
+use conclave_e2e::ensemble::{Ensemble, Member, serve_by};
+use conclave_e2e::fill::{Fill, fill};
+use conclave_e2e::{WAIT_TIMEOUT, admin, process};
 use rustix::process::Signal;
 
 /// Members write snapshots as often as they can, so that one that was away needs one. All clients have the same address.

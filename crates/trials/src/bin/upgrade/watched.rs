@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
-use conclave_trials::WAIT_TIMEOUT;
-use conclave_trials::load::{connect_zookeeper, is_connection_lost, open};
+use conclave_e2e::WAIT_TIMEOUT;
+use conclave_e2e::load::{connect_zookeeper, is_connection_lost, open};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use zookeeper_client::{Client, CreateMode, EventType};

@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Included, Unbounded};
 
 use anyhow::anyhow;
-use server::live::Batch;
+use frontend::live::Batch;
 use state::{LeaseId, TableId};
-use zkdata::{Lifetime, Replay, Transaction, TreeChanges, Znode};
+use zookeeper_data::{Lifetime, Replay, Transaction, TreeChanges, Znode};
 
 use crate::migration::rows::{NODE_TABLES, SourceNode, TableRow, key_in};
 use crate::prepare::PROTOCOL;

@@ -24,10 +24,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Error, bail, ensure};
-use server::live::{Batch, ImportWriter, Stage, Target, WriteOutcome};
-use server::{Followed, Scratch};
+use frontend::live::{Batch, ImportWriter, Stage, Target, WriteOutcome};
+use frontend::{Followed, Scratch};
 use tokio::sync::mpsc::Receiver;
-use zkdata::{Replay, ServerFolder, Verification};
+use zookeeper_data::{Replay, ServerFolder, Verification};
 
 use self::mirror::{Cursor, Mirror};
 use self::progress::Progress;

@@ -2,8 +2,8 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use server::live::Meter;
-use zkdata::Replay;
+use frontend::live::Meter;
+use zookeeper_data::Replay;
 
 const MIB: u64 = 1024 * 1024;
 

@@ -7,11 +7,11 @@
 use std::path::Path;
 use std::time::Duration;
 
-use server::live::ImportStatus;
+use frontend::live::ImportStatus;
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
-use zkdata::ServerFolder;
+use zookeeper_data::ServerFolder;
 
 use super::WHOLE;
 use super::source::QuorumServer;
@@ -26,7 +26,7 @@ pub(super) fn position(servers: &[QuorumServer], data: &Path, logs: Option<&Path
     [WHOLE, format!("{}\n{}\n{}", addresses.join(","), logs.display(), data.display()).as_bytes()].concat()
 }
 
-/// See [`server::FrontEnd::check_source`]. Stopped servers on other machines cannot be asked, so the line never says that nothing is
+/// See [`frontend::FrontEnd::check_source`]. Stopped servers on other machines cannot be asked, so the line never says that nothing is
 /// missing.
 pub(crate) async fn check_source(finished: &ImportStatus) -> Result<String, String> {
     let text = String::from_utf8_lossy(finished.position.strip_prefix(WHOLE).unwrap_or_default());

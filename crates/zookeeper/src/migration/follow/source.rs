@@ -6,7 +6,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use tokio::sync::mpsc::{self, Receiver, Sender};
-use zkdata::{CatchUp, DataError, Observer, Replay, Transaction, is_refusing};
+use zookeeper_data::{CatchUp, DataError, Observer, Replay, Transaction, is_refusing};
 
 /// Events that wait for the members. Further transactions wait at the leader.
 const WAITING_MAX: usize = 1024;

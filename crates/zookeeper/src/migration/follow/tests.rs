@@ -4,11 +4,11 @@
 use std::sync::Mutex;
 
 use bytes::Bytes;
+use frontend::BoxFuture;
+use frontend::live::{self, LiveImport};
 use node::{Context, NodeId, Protocol};
-use server::BoxFuture;
-use server::live::{self, LiveImport};
 use state::State;
-use zkdata::{DataTree, Origin, ServerData, Transaction};
+use zookeeper_data::{DataTree, Origin, ServerData, Transaction};
 
 use super::*;
 use crate::ZooKeeper;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
-use conclave_trials::etcd::wire::etcdserverpb as pb;
-use conclave_trials::fill::key;
+use conclave_e2e::etcd::wire::etcdserverpb as pb;
+use conclave_e2e::fill::key;
 use prost::Message as _;
 use tokio::task::JoinSet;
 

@@ -4,8 +4,8 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use conclave_trials::free_addresses;
-use conclave_trials::process::Process;
+use conclave_e2e::free_addresses;
+use conclave_e2e::process::Process;
 use etcd_client::Client;
 
 /// Three members of etcd: the one that `CONCLAVE_ETCD` names, or Debian's. Stopped when dropped.
@@ -59,7 +59,5 @@ async fn serves(address: &str) -> anyhow::Result<()> {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    tokio::time::timeout(conclave_trials::WAIT_TIMEOUT, asked)
-        .await
-        .with_context(|| format!("{address} does not serve"))
+    tokio::time::timeout(conclave_e2e::WAIT_TIMEOUT, asked).await.with_context(|| format!("{address} does not serve"))
 }

@@ -3,9 +3,9 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
-use conclave_trials::WAIT_TIMEOUT;
-use conclave_trials::etcd::wire::etcdserverpb as pb;
-use conclave_trials::etcd::wire::etcdserverpb::watch_request::RequestUnion;
+use conclave_e2e::WAIT_TIMEOUT;
+use conclave_e2e::etcd::wire::etcdserverpb as pb;
+use conclave_e2e::etcd::wire::etcdserverpb::watch_request::RequestUnion;
 use h2::SendStream;
 use prost::Message as _;
 use prost::bytes::Bytes;
