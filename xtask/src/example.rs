@@ -1,4 +1,4 @@
-//! `cargo xtask example`: the protocol of `crates/counter` becomes a part of the program by two lines, and clients use it. They
+//! `cargo xtask example`: the protocol of `crates/protocols/example-protocol` becomes a part of the program by two lines, and clients use it. They
 //! can as soon as the last member has such a program. All of that happens in a copy of the tree below `target`.
 
 use std::fs;

@@ -165,7 +165,7 @@ pub(crate) fn kafka(root: &Path, arguments: &[OsString]) -> anyhow::Result<ExitC
 
 /// The command that runs a program beside the trials: it and the release build are built, and what they need is installed.
 fn built(root: &Path, program: &str) -> anyhow::Result<Command> {
-    let source = root.join("crates/trials/src/bin").join(program);
+    let source = root.join("crates/testing/e2e/src/bin").join(program);
     let exists = source.join("main.rs").exists() || source.with_extension("rs").exists();
     anyhow::ensure!(exists, "there is no such program: {} is missing", source.display());
     let packages: Vec<&str> = install::BUILT_WITH.into_iter().chain(peer_of(program)).collect();

@@ -15,7 +15,7 @@ struct GoProgram {
     name: &'static str,
     module: &'static str,
     version: &'static str,
-    /// A folder of `crates/trials/scripts` with a program that uses the module; without one, the module is a program itself.
+    /// A folder of `crates/testing/e2e/scripts` with a program that uses the module; without one, the module is a program itself.
     source: Option<&'static str>,
 }
 
@@ -130,7 +130,7 @@ fn go(root: &Path, program: &GoProgram) -> anyhow::Result<PathBuf> {
         std::fs::write(scratch.join("go.mod"), format!("module scratch\n\ngo 1.21\n\nrequire {module} {version}\n"))?;
     }
     if let Some(source) = source {
-        std::fs::copy(root.join("crates/trials/scripts").join(source).join("main.go"), scratch.join("main.go"))?;
+        std::fs::copy(root.join("crates/testing/e2e/scripts").join(source).join("main.go"), scratch.join("main.go"))?;
     }
     let mut build = Command::new("go");
     build.args(["build", "-o"]).arg(&output).arg(source.map_or(*module, |_| ".")).current_dir(&scratch);
@@ -252,7 +252,7 @@ pub(crate) fn node_etcd(root: &Path) -> anyhow::Result<PathBuf> {
         mark.set()?;
     }
     for file in ["many_calls.mjs", "eslint.config.mjs"] {
-        std::fs::copy(root.join("crates/trials/scripts/node").join(file), folder.join(file))?;
+        std::fs::copy(root.join("crates/testing/e2e/scripts/node").join(file), folder.join(file))?;
     }
     Ok(folder)
 }

@@ -43,7 +43,7 @@ pub(crate) fn contain(scopes: Arc<Scopes>) {
 /// Whether a source file belongs to one of [`MEMBER_CRATES`].
 fn is_members(file: &str) -> bool {
     let mut folders = file.split('/').skip_while(|folder| *folder != "crates");
-    folders.nth(1).is_some_and(|name| MEMBER_CRATES.contains(&name))
+    folders.nth(1) == Some("core") && folders.next().is_some_and(|name| MEMBER_CRATES.contains(&name))
 }
 
 fn report(scope: &Scope, panic: &PanicHookInfo<'_>) {
@@ -67,16 +67,21 @@ mod tests {
 
     #[test]
     fn files_of_the_member_are_told_from_those_of_protocols_and_libraries() {
-        for file in ["crates/state/src/tree/node.rs", "crates/node/src/hub.rs", "/build/crates/log/src/lib.rs"] {
+        for file in
+            ["crates/core/state/src/tree/node.rs", "crates/core/node/src/hub.rs", "/build/crates/core/log/src/lib.rs"]
+        {
             assert!(is_members(file), "{file}");
         }
-        for file in
-            [file!(), "crates/server/src/log/mod.rs", "/registry/log-0.4.28/src/lib.rs", "library/core/src/node.rs"]
-        {
+        for file in [
+            file!(),
+            "crates/frame/frontend/src/log/mod.rs",
+            "/registry/log-0.4.28/src/lib.rs",
+            "library/core/src/node.rs",
+        ] {
             assert!(!is_members(file), "{file}");
         }
         assert!(file!().starts_with("crates/"), "the compiler names files from the workspace's root");
-        let crates = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+        let crates = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../core");
         assert!(MEMBER_CRATES.iter().all(|name| crates.join(name).is_dir()));
     }
 }

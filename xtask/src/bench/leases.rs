@@ -1,4 +1,4 @@
-//! `cargo xtask bench leases`: what leases cost that are kept alive. The program is `crates/node/benches/leases`.
+//! `cargo xtask bench leases`: what leases cost that are kept alive. The program is `crates/core/node/benches/leases`.
 
 use std::ffi::OsString;
 use std::path::Path;

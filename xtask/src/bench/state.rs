@@ -1,4 +1,4 @@
-//! `cargo xtask bench state`: what the tables cost. The program is `crates/state/benches/state`.
+//! `cargo xtask bench state`: what the tables cost. The program is `crates/core/state/benches/state`.
 
 use std::ffi::OsString;
 use std::path::Path;

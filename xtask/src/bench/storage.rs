@@ -1,5 +1,5 @@
 //! `cargo xtask bench storage`: what the disk costs. The log beside a bare loop of writes and syncs
-//! (`crates/log/examples/group_commit.rs`), and members as processes (`crates/trials/src/bin/bench_storage`).
+//! (`crates/core/log/examples/group_commit.rs`), and members as processes (`crates/testing/e2e/src/bin/bench_storage`).
 
 use std::ffi::OsString;
 use std::path::Path;

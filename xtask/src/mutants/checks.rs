@@ -86,7 +86,10 @@ impl Checks {
 
     fn command(&self, program: &Path, mutant: Option<&str>) -> Command {
         let mut command = Command::new(program);
-        command.current_dir(self.copy.join("crates/raft")).env_remove(CHOICE).envs(mutant.map(|name| (CHOICE, name)));
+        command
+            .current_dir(self.copy.join("crates/core/raft"))
+            .env_remove(CHOICE)
+            .envs(mutant.map(|name| (CHOICE, name)));
         command
     }
 

@@ -77,7 +77,7 @@ impl Mutant {
 
     /// Whether the bug lies in the consensus core, whose scripts must find it.
     pub(super) fn is_in_core(&self) -> bool {
-        self.hunks.iter().all(|hunk| hunk.file.starts_with("crates/raft/"))
+        self.hunks.iter().all(|hunk| hunk.file.starts_with("crates/core/raft/"))
     }
 }
 

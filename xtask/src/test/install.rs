@@ -99,7 +99,7 @@ const GO_SOURCES: [&str; 18] = [
     "golang-google-protobuf-dev",
 ];
 
-/// Our programs that are built with them: folders of `crates/trials/scripts`.
+/// Our programs that are built with them: folders of `crates/testing/e2e/scripts`.
 const GO_PROGRAMS: [&str; 3] = ["concurrency", "recipes", "zookeeper"];
 
 /// What the tests and the programs beside them are built with.
@@ -211,7 +211,7 @@ pub(super) async fn go(root: &Path) -> anyhow::Result<PathBuf> {
     }
     let programs = folder.join("programs");
     for program in GO_PROGRAMS {
-        let sources = root.join("crates/trials/scripts").join(program);
+        let sources = root.join("crates/testing/e2e/scripts").join(program);
         let output = programs.join(program);
         let build =
             step::command(Path::new("go"), &["build", "-o", output.to_str().context("a path that is no text")?]);

@@ -30,8 +30,8 @@ const SEEDS: [&str; 2] = ["10", "100"];
 const SECONDS: &str = "60";
 
 /// The program of the tests with real clients, and how many of its tests run at a time. Each has an ensemble of its own.
-const TRIALS: &str = "trials";
-const TRIALS_AT_A_TIME: &str = "4";
+const CLUSTER_TESTS: &str = "cluster";
+const CLUSTER_TEST_THREADS: &str = "4";
 
 /// What one part came to.
 struct Part {
@@ -63,9 +63,10 @@ impl Run<'_> {
     async fn everything(&self) -> anyhow::Result<()> {
         install::packages_named(&install::BUILT_WITH).await?;
         let (clients, programs) = tokio::try_join!(self.clients(), self.programs())?;
-        let (trials, programs): (Vec<Program>, _) = programs.into_iter().partition(|program| program.name == TRIALS);
-        let trials = trials.first().context("the tests with real clients were not built")?;
-        tokio::try_join!(self.others(&programs), self.trials(trials, &clients))?;
+        let (cluster_tests, programs): (Vec<Program>, _) =
+            programs.into_iter().partition(|program| program.name == CLUSTER_TESTS);
+        let cluster_tests = cluster_tests.first().context("the tests with real clients were not built")?;
+        tokio::try_join!(self.others(&programs), self.cluster_tests(cluster_tests, &clients))?;
         Ok(())
     }
 
@@ -135,13 +136,15 @@ impl Run<'_> {
         self.part("unit and script tests", tests).await
     }
 
-    async fn trials(&self, program: &Program, [python, go, kafka]: &[PathBuf; 3]) -> anyhow::Result<()> {
+    async fn cluster_tests(&self, program: &Program, [python, go, kafka]: &[PathBuf; 3]) -> anyhow::Result<()> {
         let Some(selected) = self.selection.arguments(&program.name) else { return Ok(()) };
-        let trials = step::command(&program.path, &["--test-threads", TRIALS_AT_A_TIME]).and(&selected).counted();
+        let cluster_tests =
+            step::command(&program.path, &["--test-threads", CLUSTER_TEST_THREADS]).and(&selected).counted();
         let binary = self.root.join("target/debug/conclave");
-        let trials = trials.with("CONCLAVE_BINARY", binary).with("CONCLAVE_PYTHON", python).with("CONCLAVE_GO", go);
-        let trials = trials.with("CONCLAVE_KAFKA", kafka);
-        self.step(trials.titled("real clients, real kills")).await
+        let cluster_tests =
+            cluster_tests.with("CONCLAVE_BINARY", binary).with("CONCLAVE_PYTHON", python).with("CONCLAVE_GO", go);
+        let cluster_tests = cluster_tests.with("CONCLAVE_KAFKA", kafka);
+        self.step(cluster_tests.titled("real clients, real kills")).await
     }
 
     async fn step(&self, step: Step) -> anyhow::Result<()> {

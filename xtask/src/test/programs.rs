@@ -77,14 +77,14 @@ mod tests {
     fn programs_of_tests_are_told_from_others() {
         let line = |has_tests: bool, is_test: bool| {
             format!(
-                r#"{{"reason":"compiler-artifact","manifest_path":"/r/crates/etcd/Cargo.toml",
+                r#"{{"reason":"compiler-artifact","manifest_path":"/r/crates/protocols/etcd/Cargo.toml",
                     "target":{{"name":"live","test":{has_tests}}},"profile":{{"opt_level":"1","test":{is_test}}},
                     "executable":"/r/target/debug/deps/live-1"}}"#
             )
         };
         let live = Program {
             name: "live".into(),
-            folder: "/r/crates/etcd".into(),
+            folder: "/r/crates/protocols/etcd".into(),
             path: "/r/target/debug/deps/live-1".into(),
         };
         assert_eq!(message(&line(true, true)), Some(Message::Program(live)));

@@ -12,12 +12,12 @@ const SLOW: &[(&str, &str)] = &[
     ("conclave_kafka", "prepare::tests::large::the_largest"),
     ("conclave_kafka", "testing::replication::"),
     ("conclave_zookeeper", "migration::follow::"),
-    ("trials", "backups::a_backup_comes"),
-    ("trials", "large_values::"),
-    ("trials", "live_import::"),
-    ("trials", "loading::slow::"),
-    ("trials", "secure_cluster::"),
-    ("trials", "storm::"),
+    ("cluster", "backups::a_backup_comes"),
+    ("cluster", "large_values::"),
+    ("cluster", "live_import::"),
+    ("cluster", "loading::slow::"),
+    ("cluster", "secure_cluster::"),
+    ("cluster", "storm::"),
 ];
 
 /// The tests that a run has.
@@ -57,6 +57,6 @@ mod tests {
             "storm::",
         ];
         let skipped = slow.iter().flat_map(|tests| ["--skip", tests]).collect();
-        assert_eq!(both("trials"), [Some(skipped), Some(slow.to_vec())]);
+        assert_eq!(both("cluster"), [Some(skipped), Some(slow.to_vec())]);
     }
 }

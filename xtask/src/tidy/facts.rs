@@ -121,7 +121,7 @@ mod tests {
         let files = [
             file("docs/configuration.md", "| `quota.hard_bytes` | 1 | 2 | 3 |\n"),
             file("crates/conclave/src/admin/metrics.rs", "(\"leader_changes\", 1)\n"),
-            file("crates/log/src/a.rs", "\"the disk {name} is \\\n        full\"\n"),
+            file("crates/core/log/src/a.rs", "\"the disk {name} is \\\n        full\"\n"),
         ];
         let facts = Facts::collect(&files, BTreeSet::from(["tidy".to_owned()]));
         let there = "`quota.hard_bytes` `conclave_leader_changes_total` `cargo xtask tidy`\n## Errors\n| `the disk … is full` | x |\n";

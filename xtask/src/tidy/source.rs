@@ -16,7 +16,8 @@ const COLUMNS: usize = 160;
 const LARGE: [(&str, usize); 0] = [];
 
 /// The rooms that serve every protocol and know the words of none.
-const WITHOUT_PROTOCOLS: [&str; 5] = ["crates/raft/", "crates/log/", "crates/state/", "crates/member/", "crates/node/"];
+const WITHOUT_PROTOCOLS: [&str; 5] =
+    ["crates/core/raft/", "crates/core/log/", "crates/core/state/", "crates/core/member/", "crates/core/node/"];
 
 /// Words of protocols.
 const PROTOCOL_WORDS: [&str; 13] = [
@@ -36,7 +37,7 @@ const PROTOCOL_WORDS: [&str; 13] = [
 ];
 
 /// Where decisions are made: no clock, no chance, no thread of their own.
-const DECIDING: [&str; 3] = ["crates/raft/src/", "crates/state/src/", "crates/member/src/"];
+const DECIDING: [&str; 3] = ["crates/core/raft/src/", "crates/core/state/src/", "crates/core/member/src/"];
 
 const OUTSIDE_WORLD: [&str; 6] =
     ["Instant::now", "SystemTime::now", "thread::spawn", "thread::sleep", "rand::", "std::net"];
@@ -56,7 +57,7 @@ const LEFT_OVER: [(&str, &str); 10] = [
 ];
 
 /// The one module with unsafe code; its head says why, and what makes it sound.
-const MAY_BE_UNSAFE: &str = "crates/state/src/tree/link.rs";
+const MAY_BE_UNSAFE: &str = "crates/core/state/src/tree/link.rs";
 
 /// Folders of one machine. Written in two halves for the same reason.
 const PLACES: [&str; 5] =
@@ -181,28 +182,28 @@ mod tests {
 
     #[test]
     fn a_tidy_file_passes() {
-        assert!(found("crates/etcd/src/lib.rs", "//! The etcd protocol.\n\nfn main() {}\n").is_empty());
+        assert!(found("crates/protocols/etcd/src/lib.rs", "//! The etcd protocol.\n\nfn main() {}\n").is_empty());
     }
 
     #[test]
     fn heads_are_required() {
-        finds("crates/etcd/src/lib.rs", "fn main() {}\n", "without a `//!` head");
+        finds("crates/protocols/etcd/src/lib.rs", "fn main() {}\n", "without a `//!` head");
     }
 
     #[test]
     fn protocol_words_are_found_as_words_only() {
-        finds("crates/node/src/a.rs", "//! Head.\n// like a ZooKeeper session\n", "a.rs:2: \"zookeeper\"");
-        finds("crates/state/src/a.rs", "//! Head.\nfn next_zxid() {}\n", "\"zxid\"");
-        assert!(found("crates/node/src/a.rs", "//! Head.\nlet fetched = 1; // a zkey\n").is_empty());
-        assert!(found("crates/zookeeper/src/a.rs", "//! ZooKeeper.\n").is_empty());
+        finds("crates/core/node/src/a.rs", "//! Head.\n// like a ZooKeeper session\n", "a.rs:2: \"zookeeper\"");
+        finds("crates/core/state/src/a.rs", "//! Head.\nfn next_zxid() {}\n", "\"zxid\"");
+        assert!(found("crates/core/node/src/a.rs", "//! Head.\nlet fetched = 1; // a zkey\n").is_empty());
+        assert!(found("crates/protocols/zookeeper/src/a.rs", "//! ZooKeeper.\n").is_empty());
     }
 
     #[test]
     fn left_overs_are_found() {
-        finds("crates/etcd/src/a.rs", concat!("//! Head.\nto", "do!()\n"), "finish it");
-        finds("crates/etcd/src/a.rs", concat!("//! Head.\n#[ig", "nore]\n"), "proves nothing");
-        finds("crates/etcd/src/a.rs", "//! Head.\n#[allow(dead_code)]\nfn a() {}\n", "without its reason");
-        assert!(found("crates/etcd/src/a.rs", "//! Head.\n#[allow(dead_code, reason = \"x\")]\n").is_empty());
+        finds("crates/protocols/etcd/src/a.rs", concat!("//! Head.\nto", "do!()\n"), "finish it");
+        finds("crates/protocols/etcd/src/a.rs", concat!("//! Head.\n#[ig", "nore]\n"), "proves nothing");
+        finds("crates/protocols/etcd/src/a.rs", "//! Head.\n#[allow(dead_code)]\nfn a() {}\n", "without its reason");
+        assert!(found("crates/protocols/etcd/src/a.rs", "//! Head.\n#[allow(dead_code, reason = \"x\")]\n").is_empty());
     }
 
     #[test]
@@ -212,22 +213,22 @@ mod tests {
 
     #[test]
     fn clocks_are_found_where_decisions_are_made() {
-        finds("crates/raft/src/a.rs", "//! Head.\nlet now = Instant::now();\n", "Instant::now");
-        assert!(found("crates/node/src/shell/a.rs", "//! Head.\nlet now = Instant::now();\n").is_empty());
+        finds("crates/core/raft/src/a.rs", "//! Head.\nlet now = Instant::now();\n", "Instant::now");
+        assert!(found("crates/core/node/src/shell/a.rs", "//! Head.\nlet now = Instant::now();\n").is_empty());
     }
 
     #[test]
     fn sizes_are_bounded_and_comments_are_free() {
         let code = "let a = 1;\n".repeat(501);
-        finds("crates/etcd/src/a.rs", &format!("//! Head.\n{code}"), "501 lines of code, 500 are allowed");
+        finds("crates/protocols/etcd/src/a.rs", &format!("//! Head.\n{code}"), "501 lines of code, 500 are allowed");
         let comments = "// why\n".repeat(2000);
-        assert!(found("crates/etcd/src/a.rs", &format!("//! Head.\n{comments}")).is_empty());
-        assert!(found("crates/etcd/src/a/tests.rs", &format!("//! Head.\n{code}")).is_empty());
+        assert!(found("crates/protocols/etcd/src/a.rs", &format!("//! Head.\n{comments}")).is_empty());
+        assert!(found("crates/protocols/etcd/src/a/tests.rs", &format!("//! Head.\n{code}")).is_empty());
     }
 
     #[test]
     fn long_lines_and_blanks_at_the_end_are_found() {
-        finds("crates/etcd/src/a.rs", &format!("//! {}\n", "x".repeat(170)), "longer than 160");
+        finds("crates/protocols/etcd/src/a.rs", &format!("//! {}\n", "x".repeat(170)), "longer than 160");
         finds("README.md", "hello \n", "blanks at the end");
         finds("README.md", "hello", "the last line has no end");
     }

@@ -1,4 +1,4 @@
-//! Real processes die at every crash site (`crates/log/src/sites.rs`), are started again, and must have all that was
+//! Real processes die at every crash site (`crates/core/log/src/sites.rs`), are started again, and must have all that was
 //! acknowledged to clients, in states that are equal on all members.
 //!
 //! It lies here and not among the trials because it needs a build that can be told where to die: that of the tests. Which
@@ -204,7 +204,7 @@ fn every_crash_site_stands_in_the_code() {
     let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let mut found: Vec<String> = Vec::new();
     let mut folders: Vec<_> =
-        ["log/src", "node/src", "backup/src", "conclave/src"].map(|folder| crates.join(folder)).into();
+        ["core/log/src", "core/node/src", "core/backup/src", "conclave/src"].map(|folder| crates.join(folder)).into();
     while let Some(folder) = folders.pop() {
         for entry in std::fs::read_dir(folder).expect("it can be listed") {
             let path = entry.expect("it can be listed").path();

@@ -102,7 +102,7 @@ fn a_panic_in_the_members_code_aborts_the_process_on_a_protocols_thread_too() {
     let mut solo = started();
     order(&solo, "zookeeper:member");
     assert_eq!(solo.exit_status().signal(), Some(Signal::ABORT.as_raw()));
-    assert!(solo.log().contains("thread 'zookeeper'") && solo.log().contains("crates/node/"), "{}", solo.log());
+    assert!(solo.log().contains("thread 'zookeeper'") && solo.log().contains("crates/core/node/"), "{}", solo.log());
 }
 
 #[tokio::test(flavor = "multi_thread")]

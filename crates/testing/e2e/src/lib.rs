@@ -1,0 +1,95 @@
+//! Real processes, real clients, real kills: what a user would do to an ensemble (development only).
+//!
+//! | module | what it does |
+//! |---|---|
+//! | [`ensemble`] | an ensemble of real processes, killed and brought back by name |
+//! | [`process`] | processes that are waited for by event and never left behind |
+//! | [`admin`] | asking a member's admin address |
+//! | [`certificates`] | certificates, made by openssl |
+//! | [`clients`] | etcdctl, zkCli.sh, Python and Go programs |
+//! | [`rocketmq`] | real brokers of RocketMQ, and programs with its client |
+//! | [`etcd`] | random requests to a real etcd and to a member of ours, compared |
+//! | [`kafka`] | real Kafka brokers with an ensemble as their controllers |
+//! | [`zookeeper`] | random requests to a real ZooKeeper and to an ensemble of ours, compared |
+//! | [`proxy`] | a proxy between members that breaks once |
+//! | [`relay`] | a proxy between members whose answers can be held back |
+//! | [`storm`] | thousands of clients, a killed leader, a burst of writes |
+//! | [`fill`] | a great many keys, as fast as a member takes them |
+//! | [`measure`] | how long small requests take, and what a member spends on it |
+//! | [`load`] | steady writes by both protocols, with a record of what was acknowledged |
+//!
+//! The tests know what a user knows: the binary, its output, its ports. Nothing here links a crate of the product.
+//! Every wait is for an event; [`WAIT_TIMEOUT`] only says when a wait has failed.
+
+pub mod admin;
+pub mod certificates;
+pub mod clients;
+pub mod command_line;
+pub mod ensemble;
+pub mod etcd;
+pub mod fill;
+pub mod kafka;
+pub mod load;
+pub mod measure;
+pub mod process;
+pub mod proxy;
+pub mod relay;
+pub mod rocketmq;
+pub mod small_disk;
+pub mod storm;
+pub mod zookeeper;
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// How long anything may take before a test gives up. No test waits that long when all is well.
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
+
+/// The binary under test: `CONCLAVE_BINARY`, or the one that the tests build.
+#[must_use]
+pub fn binary() -> PathBuf {
+    let binary = chosen("CONCLAVE_BINARY", "target/debug/conclave");
+    assert!(binary.exists(), "{} is missing: cargo test --workspace --no-run", binary.display());
+    binary
+}
+
+/// The Python interpreter that has kazoo and etcd3: `CONCLAVE_PYTHON`, or the one that `cargo xtask test` installs.
+#[must_use]
+pub fn python() -> PathBuf {
+    let python = chosen("CONCLAVE_PYTHON", "target/venv/bin/python");
+    assert!(python.exists(), "{} is missing: cargo xtask test makes it", python.display());
+    python
+}
+
+/// One of our programs with etcd's Go client: in the folder `CONCLAVE_GO`, or where `cargo xtask test` builds it.
+///
+/// # Panics
+/// If it was not built.
+#[must_use]
+pub fn go_program(name: &str) -> PathBuf {
+    let program = chosen("CONCLAVE_GO", "target/go/programs").join(name);
+    assert!(program.exists(), "{} is missing: cargo xtask test builds it", program.display());
+    program
+}
+
+/// The class path of RocketMQ: the folder `CONCLAVE_ROCKETMQ`, or the one that `cargo xtask test` fills.
+///
+/// # Panics
+/// If it is not there.
+#[must_use]
+pub fn rocketmq_jars() -> String {
+    let jars = chosen("CONCLAVE_ROCKETMQ", "target/clients/rocketmq/jars");
+    assert!(jars.exists(), "{} is missing: cargo xtask test makes it", jars.display());
+    format!("{}/*", jars.display())
+}
+
+fn chosen(variable: &str, otherwise: &str) -> PathBuf {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
+    std::env::var_os(variable).map_or_else(|| root.join(otherwise), PathBuf::from)
+}
+
+/// So many addresses on which nobody listens.
+#[must_use]
+pub fn free_addresses<const N: usize>() -> [String; N] {
+    [(); N].map(|()| test_ports::free_address())
+}

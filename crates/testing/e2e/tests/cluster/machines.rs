@@ -1,0 +1,138 @@
+//! A workstation and three machines at 10.0.0.1 to 10.0.0.3, each a network namespace. They look as after the installation of the
+//! Debian package. All lie in one private set of namespaces, whose names, mounts and processes end with it. Needs root.
+
+use std::io::Write as _;
+use std::os::unix::fs::PermissionsExt as _;
+use std::process::Command;
+
+use conclave_e2e::binary;
+use conclave_e2e::ensemble::STEADY;
+use conclave_e2e::process::{CommandOutput, Process, run};
+use tempfile::TempDir;
+
+pub(crate) const HOSTS: [&str; 3] = ["10.0.0.1", "10.0.0.2", "10.0.0.3"];
+
+/// The exit code of commands that did not end by themselves.
+pub(crate) const TIMED_OUT: i32 = 124;
+
+const UNIT: &str = include_str!("../../../../../packaging/conclave.service");
+
+/// The private system: changes of /etc and /var/lib stay in memory, and the workstation has the switch.
+const SYSTEM: &str = r#"
+mount -t tmpfs -o mode=755 machines /run
+mkdir /run/bin
+for top in /etc /var/lib; do
+    mkdir -p /run/upper$top /run/work$top
+    mount -t overlay -o lowerdir=$top,upperdir=/run/upper$top,workdir=/run/work$top machines $top
+done
+mkdir -p /etc/conclave /var/lib/conclave
+id conclave || useradd --no-log-init --system --user-group conclave
+touch /run/bin/conclave
+mount --bind "$BINARY" /run/bin/conclave
+ip link set lo up
+ip link add name switch type bridge
+ip address add 10.0.0.100/24 dev switch
+ip link set switch up
+echo "10.0.0.100 $(uname -n)" >> /etc/hosts
+"#;
+
+const MACHINE: &str = r#"
+ip netns add "$host"
+ip link add name "$host" type veth peer name eth0 netns "$host"
+ip link set dev "$host" master switch up
+ip -n "$host" address add "$host/24" dev eth0
+ip -n "$host" link set eth0 up
+ip -n "$host" link set lo up
+mkdir -p "$MACHINES/$host/etc"
+install -d -o conclave -g conclave -m 0700 "$MACHINES/$host/data"
+"#;
+
+/// `ssh root@HOST COMMAND` enters the machine, which has its own folders for configuration and data.
+const SSH: &str = r#"
+export host="${1#root@}"
+shift
+exec ip netns exec "$host" sh -ec "
+    mount --bind $MACHINES/$host/etc /etc/conclave
+    mount --bind $MACHINES/$host/data /var/lib/conclave
+    cd /
+    $*"
+"#;
+
+pub(crate) struct Machines {
+    /// Holds the namespaces until it is dropped or its input ends. It ends before the folder is removed.
+    holder: Process,
+    folder: TempDir,
+}
+
+impl Machines {
+    pub(crate) fn start() -> Machines {
+        let folder = tempfile::tempdir().unwrap();
+        for name in ["bin", "workstation"] {
+            std::fs::create_dir(folder.path().join(name)).unwrap();
+        }
+        let mut unshare = Command::new("unshare");
+        unshare.args(["--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]);
+        let mut holder = Process::start("the machines", unshare.args(["sh", "-c", "echo ready; exec cat"])).unwrap();
+        holder.wait_for_line("namespaces, which take the rights of root", |line| line == "ready").unwrap();
+        let machines = Machines { holder, folder };
+        machines.succeeds(&format!("{SYSTEM}for host in {}; do{MACHINE}done", HOSTS.join(" ")));
+        machines.install("ssh", SSH);
+        machines.install("systemctl", &start_of_the_unit());
+        machines
+    }
+
+    /// Adds a command of these lines to all machines.
+    pub(crate) fn install(&self, name: &str, lines: &str) {
+        let file = self.folder.path().join("bin").join(name);
+        std::fs::write(&file, format!("#!/bin/sh -e\n{lines}\n")).unwrap();
+        std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o755)).unwrap();
+    }
+
+    /// Runs commands in a shell on the workstation, up to the first that fails.
+    pub(crate) fn shell(&self, commands: &str, input: &str) -> CommandOutput {
+        let (holder, folder) = (self.holder.number(), self.folder.path().display());
+        let mut enter = Command::new("nsenter");
+        enter.args([
+            "--mount",
+            "--net",
+            &format!("--target={holder}"),
+            &format!("--pid=/proc/{holder}/ns/pid_for_children"),
+        ]);
+        // It ends all processes of the shell, which would keep its output open.
+        enter.args(["timeout", "170", "sh", "-euc", &format!("cd \"$HOME\"\n{commands}")]);
+        enter.env_clear().env("PATH", format!("{folder}/bin:/run/bin:{}:/usr/sbin", std::env::var("PATH").unwrap()));
+        enter.env("HOME", format!("{folder}/workstation")).env("MACHINES", self.folder.path());
+        run(enter.env("BINARY", binary().canonicalize().unwrap()), input).unwrap()
+    }
+
+    /// All that commands print, which must succeed.
+    pub(crate) fn succeeds(&self, commands: &str) -> String {
+        let CommandOutput { success, output, errors, .. } = self.shell(commands, "");
+        assert!(success, "{commands}\n{output}{errors}");
+        output + &errors
+    }
+}
+
+impl Drop for Machines {
+    fn drop(&mut self) {
+        // The holder ends after all other processes, so no member writes while the folder is removed. Otherwise it is killed.
+        let _ = self.holder.ended();
+        for host in HOSTS.iter().filter(|_| std::thread::panicking()) {
+            let log = std::fs::read_to_string(self.folder.path().join(host).join("log")).unwrap_or_default();
+            // A report that cannot be written is lost; the test fails all the same.
+            let _ = writeln!(std::io::stderr(), "--- log of {host}\n{log}");
+        }
+    }
+}
+
+/// In the place of systemd: the command of the unit, as its user. The member gets the election timeouts of all other tests.
+fn start_of_the_unit() -> String {
+    let value = |key: &str| UNIT.lines().find_map(|line| line.strip_prefix(key)).unwrap();
+    let (user, command) = (value("User="), value("ExecStart=").replace("/usr/local/bin", "/run/bin"));
+    let steady = STEADY.map(|setting| format!("-e '1i {}\"'", setting.replace('=', " = \""))).join(" ");
+    format!(
+        "test \"$*\" = 'enable --now conclave'\n\
+         sed --in-place {steady} /etc/conclave/conclave.toml\n\
+         setsid --fork setpriv --reuid {user} --regid {user} --init-groups {command} < /dev/null > \"$MACHINES/$host/log\" 2>&1"
+    )
+}

@@ -1,0 +1,141 @@
+//! The files of `packaging/` fit the program: it takes their configurations, and its members expose the metrics that the alerts
+//! and the dashboard ask for.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::process::Command;
+
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::process::{Process, run};
+use conclave_e2e::{admin, binary, free_addresses};
+use serde_json::Value;
+
+const RULES: &str = include_str!("../../../../../packaging/prometheus-rules.yaml");
+const DASHBOARD: &str = include_str!("../../../../../packaging/grafana-dashboard.json");
+const KUBERNETES: &str = include_str!("../../../../../packaging/kubernetes.yaml");
+const EXAMPLE: &str = include_str!("../../../../../packaging/conclave.toml");
+const MANUAL: &str = include_str!("../../../../../docs/operations.md");
+const DOCKERFILE: &str = include_str!("../../../../../packaging/Dockerfile");
+const UNIT: &str = include_str!("../../../../../packaging/conclave.service");
+const BACKUP: &str = include_str!("../../../../../docs/backup.md");
+
+/// How the names of metrics begin.
+const PREFIXES: [&str; 4] = ["conclave_", "etcd_", "kafka_", "rocketmq_"];
+
+/// The metrics that a text names.
+fn metrics(text: &str) -> BTreeSet<&str> {
+    let words = text.split(|letter: char| !(letter.is_ascii_alphanumeric() || letter == '_'));
+    words.filter(|word| PREFIXES.iter().any(|prefix| word.starts_with(prefix))).collect()
+}
+
+#[test]
+fn members_expose_the_metrics_of_the_alerts_and_the_dashboard() {
+    let ensemble = Ensemble::start(3).unwrap();
+    let exposed = ensemble.members().iter().flat_map(|member| [&member.admin, &member.etcd]);
+    let mut exposed: String = exposed.map(|address| admin::get(address, "/metrics").unwrap().1).collect();
+    for rest in MANUAL.split("__metrics_path__: ").skip(1) {
+        exposed += &admin::get(&ensemble.members()[0].admin, rest.split(',').next().unwrap()).unwrap().1;
+    }
+    let exposed = metrics(&exposed);
+    serde_json::from_str::<Value>(DASHBOARD).unwrap();
+    for (file, text) in [("the alerts", RULES), ("the dashboard", DASHBOARD)] {
+        let asked = metrics(text);
+        let missing: Vec<_> = asked.difference(&exposed).collect();
+        assert!(asked.len() > 10 && missing.is_empty(), "{file}: no member exposes {missing:?}");
+        for prefix in PREFIXES {
+            assert!(asked.iter().any(|metric| metric.starts_with(prefix)), "{file}: no metric begins with {prefix}");
+        }
+    }
+    ensemble.stop().unwrap();
+}
+
+#[test]
+fn every_alert_of_the_manual_has_a_rule() {
+    let section = MANUAL.split("\n## ").find(|section| section.starts_with("Alerts\n")).unwrap();
+    let alerts = section.lines().filter_map(|line| line.strip_prefix("| `")?.split(" | ").next());
+    let alerts: BTreeSet<&str> = alerts.flat_map(metrics).collect();
+    let missing: Vec<_> = alerts.iter().filter(|metric| !RULES.contains(**metric)).collect();
+    assert!(alerts.len() > 10 && missing.is_empty(), "no rule has {missing:?}");
+}
+
+fn check(configuration: &str, member: &str) {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("conclave.toml");
+    std::fs::write(&file, configuration).unwrap();
+    let mut command = Command::new(binary());
+    command.args(["config", "check", "--config"]).arg(&file).env("CONCLAVE_MEMBER", member);
+    let checked = command.output().unwrap();
+    assert!(checked.status.success(), "{configuration}\n{}", String::from_utf8_lossy(&checked.stderr));
+}
+
+#[test]
+fn the_example_configurations_are_valid() {
+    check(EXAMPLE, "m1");
+    let indented = KUBERNETES.split_once("conclave.toml: |\n").unwrap().1.split_once("\n---").unwrap().0;
+    check(&indented.lines().map(str::trim_start).collect::<Vec<_>>().join("\n"), "conclave-1");
+}
+
+/// The value behind the first line that begins so.
+fn value<'a>(text: &'a str, beginning: &str) -> &'a str {
+    text.lines().find_map(|line| line.trim().strip_prefix(beginning)).unwrap().trim_matches('"')
+}
+
+#[test]
+fn each_port_of_the_manual_is_in_the_example_the_image_and_the_manifest() {
+    let rows = MANUAL.lines().filter_map(|line| line.strip_prefix("| ")?.split_once(" | `members."));
+    let ports: Vec<(&str, &str)> = rows.map(|(port, rest)| (rest.split('`').next().unwrap(), port)).collect();
+    assert_eq!(ports.len(), 6, "{ports:?}");
+    for (name, port) in ports {
+        assert!(value(DOCKERFILE, "EXPOSE ").split(' ').any(|exposed| exposed == port), "{name}");
+        assert!(EXAMPLE.contains(&format!("{name} = \"10.0.0.3:{port}\"")), "{name}");
+        for line in [
+            format!("{name} = \"conclave-2.conclave:{port}\""),
+            format!("{name} = \"0.0.0.0:{port}\""),
+            format!("{{ name: {name}, port: {port} }}"),
+            format!("{{ name: {name}, containerPort: {port} }}"),
+        ] {
+            assert!(KUBERNETES.contains(&line), "the manifest lacks {line}");
+        }
+    }
+}
+
+#[test]
+fn the_pods_have_their_own_image_their_own_nodes_and_time_to_start() {
+    assert_eq!(value(KUBERNETES, "image: "), concat!("registry.invalid/conclave:", env!("CARGO_PKG_VERSION")));
+    assert!(KUBERNETES.contains("podAntiAffinity:") && value(KUBERNETES, "resources: ").contains("memory"));
+    assert!(value(KUBERNETES, "startupProbe: ").contains("/health/alive"));
+}
+
+#[test]
+fn the_unit_may_write_to_the_folders_of_the_manual() {
+    assert_eq!(value(EXAMPLE, "data = "), format!("/var/lib/{}", value(UNIT, "StateDirectory=")));
+    assert!(Path::new(value(BACKUP, "folder = ")).starts_with(value(UNIT, "ReadWritePaths=-")));
+}
+
+/// One member of the example has no quorum, and does not listen on 127.0.0.1.
+#[test]
+fn the_health_check_of_the_image_works_with_the_example() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("conclave.toml");
+    let mut text = EXAMPLE.replace("/var/lib/conclave", "data");
+    for address in EXAMPLE.split('"').filter(|quoted| quoted.starts_with("10.0.0.")) {
+        let [free] = free_addresses();
+        text = text.replace(address, &free.replace("127.0.0.1", "127.0.0.2"));
+    }
+    std::fs::write(&file, &text).unwrap();
+    let words: Vec<String> =
+        serde_json::from_str(value(DOCKERFILE, "HEALTHCHECK ").split_once("CMD ").unwrap().1).unwrap();
+    let ask = |words: &[String]| run(Command::new(binary()).args(words).arg(&file), "").unwrap();
+    let check = &words[1..words.len() - 1];
+    let before = ask(check);
+    assert!(before.code == Some(1) && before.errors.contains("m1 is not alive"), "{before:?}");
+
+    let mut serve = Command::new("sh");
+    serve.args(["-c", "exec \"$@\" 2>&1", "sh"]).arg(binary()).args(["serve", "--config"]).arg(&file);
+    let mut member = Process::start("m1", serve.args(["--parent", &std::process::id().to_string()])).unwrap();
+    member.wait_for_line("its start", |line| line.contains("started") && line.contains("ports")).unwrap();
+    let alive = ask(check);
+    assert!(alive.success && alive.output.starts_with("m1 is alive"), "{alive:?}");
+    let ready = ask(&["health".to_owned(), "--config".to_owned()]);
+    assert!(ready.code == Some(1) && ready.errors.contains("m1 is not ready"), "{ready:?}");
+}

@@ -1,0 +1,194 @@
+//! `docs/security.md`, command by command, on three machines. Afterwards each port of each member serves its rightful clients, and
+//! refuses the others.
+
+use conclave_e2e::process::CommandOutput;
+use conclave_e2e::{kafka, rocketmq_jars};
+
+use crate::machines::{HOSTS, Machines, TIMED_OUT};
+use crate::manual::blocks;
+
+const PAGE: &str = include_str!("../../../../../docs/security.md");
+
+/// A quick start, and no files outside the workstation's folder: Java does not take its home from the variable.
+const JAVA_FLAGS: &str = "-Xmx128m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData -Duser.home=$HOME";
+
+/// Kafka's request Fetch in version 16, for no topic. Its answer has the correlation ID `last`.
+const FETCH: &str = "\0\x01\0\x10last\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x01\x01\x01\0";
+
+/// The step of the page before which the operator starts Kafka's brokers.
+const NEEDS_A_BROKER: &str = "kafka-acls.sh";
+
+/// RocketMQ's request for the value that the page has put.
+const GET_GREETING: &str = r#"{"code":101,"opaque":1,"extFields":{"namespace":"example","key":"greeting"}}"#;
+
+#[test]
+fn the_page_on_security_leads_to_a_secure_cluster() {
+    let machines = Machines::start();
+    install_tools(&machines);
+    let commands: String = blocks(PAGE).into_iter().map(|block| block.commands).collect();
+    // A busy machine takes longer than etcdctl waits. Later shells get the variables that the page exports.
+    let patient = "export ETCDCTL_DIAL_TIMEOUT=60s ETCDCTL_COMMAND_TIMEOUT=60s";
+    let (early, late) = commands.split_at(commands.find(NEEDS_A_BROKER).unwrap());
+    let mut printed = machines.succeeds(&format!("{patient}\n{early}export -p > exported"));
+    for host in HOSTS {
+        kafka_answers_a_broker_only_after_its_login(&machines, host);
+    }
+    printed += &machines.succeeds(&format!(". ./exported\n{late}"));
+    shows(
+        &printed,
+        &["Authentication Enabled", "Created /app", "principal=User:app", "kv config to namespace success"],
+    );
+    assert!(!printed.contains("warning:"), "{printed}");
+
+    for host in HOSTS {
+        ports_with_certificates_refuse_other_authorities(&machines, host);
+        ports_answer_no_request_without_tls(&machines, host);
+        the_admin_address_tells_strangers_no_data(&machines, host);
+    }
+    etcd_applies_roles(&machines);
+    zookeeper_applies_access_lists(&machines);
+    kafka_checks_passwords(&machines);
+}
+
+fn install_tools(machines: &Machines) {
+    let debian = "/usr/share/zookeeper/bin/zkCli.sh";
+    machines.install("zkCli.sh", &format!("JVMFLAGS=\"$JVMFLAGS {JAVA_FLAGS}\" exec {debian} \"$@\""));
+    let java = |jars: &str, class: &str| format!("java {JAVA_FLAGS} -cp '{jars}' {class} \"$@\"");
+    let acls = java(&kafka::jars().unwrap(), "org.apache.kafka.tools.AclCommand");
+    machines.install("kafka-acls.sh", &format!("exec {acls}"));
+    // mqadmin has 5 s for its handshake and its request, and no option for more. So other processes must not delay it.
+    let mqadmin = java(&rocketmq_jars(), "org.apache.rocketmq.tools.command.MQAdminStartup");
+    machines.install("mqadmin", &format!("ROCKETMQ_HOME=\"$HOME\" exec nice -n -20 {mqadmin}"));
+}
+
+#[track_caller]
+fn shows(printed: &str, expected: &[&str]) {
+    for text in expected {
+        assert!(printed.contains(text), "{text:?} is missing in:\n{printed}");
+    }
+}
+
+#[track_caller]
+fn fails(machines: &Machines, commands: &str, reason: &str) {
+    let CommandOutput { success, output, errors, .. } = machines.shell(commands, "");
+    assert!(!success, "{commands}\n{output}{errors}");
+    shows(&(output + &errors), &[reason]);
+}
+
+/// Sends its input over TLS, with the certificate of `holder` if there is one, and prints all until the member closes.
+fn over_tls(host: &str, port: u16, holder: Option<&str>) -> String {
+    let certificate = holder.map(|name| format!("-cert {name}.pem -key {name}.key")).unwrap_or_default();
+    format!("openssl s_client -quiet -verify_return_error -CAfile members-ca.pem -connect {host}:{port} {certificate}")
+}
+
+/// A client's request gets an answer with this text. The connection may stay open.
+#[track_caller]
+fn is_answered(machines: &Machines, client: &str, request: &str, text: &str) {
+    let commands = format!(
+        "cat > request; : > answer\n{client} < request > answer 2> /dev/null &\n\
+         until grep --quiet --text '{text}' answer; do sleep 0.05; done\nkill $! || true"
+    );
+    let printed = machines.shell(&commands, request);
+    assert!(printed.success, "{client} prints no {text}: {printed:?}");
+}
+
+/// The bytes behind their length in four bytes. All of it is ASCII.
+fn framed(bytes: &str) -> String {
+    assert!(bytes.len() < 128);
+    format!("\0\0\0{}{bytes}", char::from(u8::try_from(bytes.len()).unwrap()))
+}
+
+/// In the place of a broker, which takes long to start: its login and its first request.
+fn kafka_answers_a_broker_only_after_its_login(machines: &Machines, host: &str) {
+    let client = over_tls(host, 9093, None);
+    let stranger = machines.shell(&client, &framed(FETCH));
+    assert!(
+        stranger.output.is_empty() && stranger.errors.contains("verify return:1") && stranger.code != Some(TIMED_OUT),
+        "{stranger:?}"
+    );
+
+    let password = machines.succeeds(r#"sed -n 's/.*password="\(.*\)";/\1/p' broker-security.properties"#);
+    let handshake = "\0\x11\0\x01\0\0\0\x01\0\0\0\x05PLAIN";
+    let login = format!("\0\x24\0\0\0\0\0\x02\0\0{}", framed(&format!("\0broker\0{}", password.trim())));
+    let requests = [handshake, &login, FETCH].map(framed).concat();
+    is_answered(machines, &client, &requests, "last");
+}
+
+fn ports_with_certificates_refuse_other_authorities(machines: &Machines, host: &str) {
+    for (port, stranger) in [(7271, "root"), (7281, "root"), (2379, "broker"), (2281, "broker"), (9876, "app")] {
+        fails(machines, &over_tls(host, port, None), "alert certificate required");
+        fails(machines, &over_tls(host, port, Some(stranger)), "alert unknown ca");
+    }
+}
+
+/// Each request has an answer for the rightful client, and none without TLS.
+fn ports_answer_no_request_without_tls(machines: &Machines, host: &str) {
+    let greeting = framed(&framed(GET_GREETING));
+    for (port, holder, request, answer) in [
+        (2379, "app", "GET /version HTTP/1.0\r\n\r\n", "200 OK"),
+        (2281, "app", "ruok", "imok"),
+        (9876, "broker", &greeting, "\"code\":"),
+    ] {
+        is_answered(machines, &over_tls(host, port, Some(holder)), request, answer);
+        let plain = machines.shell(&format!("curl --silent --show-error telnet://{host}:{port}"), request);
+        assert!(!plain.output.contains(answer) && plain.code != Some(TIMED_OUT), "{host}:{port}: {plain:?}");
+    }
+    shows(&machines.shell(&over_tls(host, 2281, Some("app")), "dump").output, &["not in the whitelist"]);
+    shows(&machines.shell(&over_tls(host, 2281, Some("app")), "stat").output, &["Clients:\n /10.0.0.100:"]);
+}
+
+fn the_admin_address_tells_strangers_no_data(machines: &Machines, host: &str) {
+    let code = |options: &str| {
+        machines.succeeds(&format!("curl --silent --output /dev/null --write-out '%{{http_code}}' {options}"))
+    };
+    for path in
+        ["/snapshot", "/commands/dump", "/commands/watches_by_path", "/commands/stat_reset", "/kafka/why?of=app-0"]
+    {
+        assert_eq!(code(&format!("'http://{host}:7281{path}'")), "403", "{path}");
+    }
+    for path in ["/members", "/upgrade", "/import"] {
+        assert_eq!(code(&format!("--data {{}} http://{host}:7281{path}")), "403", "{path}");
+    }
+    for path in [
+        "/health/alive",
+        "/metrics",
+        "/metrics/zookeeper",
+        "/metrics/kafka",
+        "/metrics/rocketmq",
+        "/commands/mntr",
+        "/kafka/cluster",
+    ] {
+        assert_eq!(code(&format!("http://{host}:7281{path}")), "200", "{path}");
+    }
+    assert_eq!(
+        code(&format!("--cacert members-ca.pem --cert m1.pem --key m1.key https://{host}:7281/commands/dump")),
+        "200"
+    );
+    // No broker has made a topic, but the question gets through.
+    let why = format!("ssh root@{host} conclave why kafka/app-0 --config /etc/conclave/conclave.toml");
+    fails(machines, &why, "unknown Kafka partition app-0");
+}
+
+fn etcd_applies_roles(machines: &Machines) {
+    let as_app = ". ./exported; etcdctl --cert app.pem --key app.key";
+    shows(&machines.succeeds(&format!("{as_app} get /app/greeting")), &["hello"]);
+    fails(machines, &format!("{as_app} put /other value"), "permission denied");
+    fails(machines, &format!("{as_app} auth disable"), "permission denied");
+    fails(machines, &format!("{as_app} member remove 1"), "permission denied");
+    shows(&machines.succeeds(&format!("{as_app} member list")), &["https://10.0.0.3:7271"]);
+}
+
+fn zookeeper_applies_access_lists(machines: &Machines) {
+    let as_app = ". ./exported; cat app.key app.pem > app-store.pem\n\
+                  CLIENT_JVMFLAGS=$(echo \"$CLIENT_JVMFLAGS\" | sed s/root-store/app-store/) zkCli.sh -server 10.0.0.2:2281";
+    let CommandOutput { output, errors, .. } =
+        machines.shell(as_app, "sync /\ncreate /app/own\ncreate /other\ncreate /zookeeper/quota/app\n");
+    let refused = ["Insufficient permission : /other", "Insufficient permission : /zookeeper/quota/app"];
+    shows(&(output + &errors), &["Created /app/own", refused[0], refused[1]]);
+}
+
+fn kafka_checks_passwords(machines: &Machines) {
+    let guessing = "sed 's/password=\"/&x/' admin.properties > wrong.properties\n\
+                    kafka-acls.sh --bootstrap-controller 10.0.0.3:9093 --command-config wrong.properties --list";
+    fails(machines, guessing, "SaslAuthenticationException");
+}
