@@ -174,7 +174,7 @@ impl<P: Payload> Raft<P> {
             // Pre-votes are asked across terms, and a refused vote does not bring its refuser along.
             Message::PreVoteResponse { asked, refusal } => self.handle_pre_vote_response(from, *asked, *refusal),
             Message::RequestVoteResponse { asked, refusal: Some(why) } => {
-                self.handle_vote_response(from, *asked, Some(*why))
+                self.handle_vote_response(from, *asked, Some(*why));
             }
             _ => {}
         }
@@ -191,7 +191,7 @@ impl<P: Payload> Raft<P> {
             Message::RequestVote { last, .. } => self.handle_request_vote(from, term, last),
             Message::RequestVoteResponse { asked, refusal } => self.handle_vote_response(from, asked, refusal),
             Message::AppendEntries { previous, entries, commit } => {
-                self.handle_append_entries(from, previous, &entries, commit)
+                self.handle_append_entries(from, previous, &entries, commit);
             }
             Message::AppendAccepted { matched } => self.appended(from, matched),
             Message::AppendRejected { previous, hint } => self.rejected(from, previous, hint),

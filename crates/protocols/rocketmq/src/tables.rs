@@ -270,7 +270,7 @@ pub(crate) fn brokers_of(state: &State, lease: LeaseId) -> Vec<(String, u64)> {
 
 /// Whether a broker with this address is in a route, or is a living replica.
 pub(crate) fn is_known(state: &State, address: &str) -> bool {
-    let is_replica = || living(state).iter().any(|(_, _, known, _)| known == address);
+    let is_replica = || live_replicas(state).iter().any(|(_, _, known, _)| known == address);
     all_brokers(state).iter().any(|(_, _, broker)| broker.address == address) || is_replica()
 }
 

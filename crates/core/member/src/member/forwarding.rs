@@ -232,7 +232,7 @@ impl Forwarder {
             LeaderResponse::Barrier { index } => self.rest(index, applied, &asked, Ok(Answer::Barrier)),
             LeaderResponse::Lease { found } => self.rest(0, applied, &asked, Ok(Answer::Lease(found))),
             LeaderResponse::Changed { index, member } => {
-                self.rest(index, applied, &asked, Ok(Answer::Changed { member }))
+                self.rest(index, applied, &asked, Ok(Answer::Changed { member }));
             }
             LeaderResponse::Led { by } => self.rest(0, applied, &asked, Ok(Answer::Led { by })),
             LeaderResponse::Refused(refused) => self.rest(0, applied, &asked, Ok(Answer::Refused(refused))),

@@ -328,7 +328,7 @@ impl Member {
                 self.post(now, tag, StreamId::NONE, LeaderRequest::Barrier);
             }
             Event::Renew { tag, lease } => {
-                self.post(now, tag, StreamId::NONE, LeaderRequest::Lease { lease, renew: true })
+                self.post(now, tag, StreamId::NONE, LeaderRequest::Lease { lease, renew: true });
             }
             Event::Remaining { tag, lease } => {
                 self.post(now, tag, StreamId::NONE, LeaderRequest::Lease { lease, renew: false });

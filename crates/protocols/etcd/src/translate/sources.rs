@@ -6,7 +6,7 @@ use settings::text;
 use settings::translation::{SourceSetting, SourceSettings};
 
 use super::flags::FLAGS;
-use super::{variables, words, yaml};
+use super::{command_line, variables, yaml};
 
 const PREFIX: &str = "ETCD_";
 

@@ -10,7 +10,7 @@ use conclave_e2e::command_line::{numbers, say};
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::storm::zookeeper::{ClientGroup, FOLDER, Observer, call, create, encode};
 use conclave_e2e::zookeeper::connection::{Connection, Session};
-use conclave_e2e::zookeeper::request::{Place, Request};
+use conclave_e2e::zookeeper::request::{NodePath, Request};
 
 /// What is asked for on the command line.
 struct Options {
@@ -124,7 +124,7 @@ fn write_on(address: &str, writer: usize, begin: Instant, lasts: Duration) -> an
     let (mut connection, _) = Connection::open(address, Session::default(), 30_000)?;
     let path = format!("/bulk-{writer}");
     call(&mut connection, &create(&path, 0, b""))?;
-    let set = Request::SetData { place: Place::Exactly(path), data: Some(vec![b'x'; VALUE_BYTES]), version: -1 };
+    let set = Request::SetData { place: NodePath::Exactly(path), data: Some(vec![b'x'; VALUE_BYTES]), version: -1 };
     let mut frames = Vec::new();
     for _ in 0..IN_FLIGHT {
         frames.extend_from_slice(&encode(&set));

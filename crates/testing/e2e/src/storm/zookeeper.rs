@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, bail, ensure};
 
 use crate::zookeeper::connection::{Connection, Frame, Session, frame_into};
-use crate::zookeeper::request::{Place, Request, Seen};
+use crate::zookeeper::request::{NodePath, Request, Seen};
 
 /// Threads that keep the sessions; each has its share of them.
 const KEEPERS: usize = 8;
@@ -172,8 +172,8 @@ impl Observer {
     /// # Errors
     /// Fails if nobody answers.
     pub fn children(&mut self, path: &str) -> anyhow::Result<BTreeSet<String>> {
-        self.ask(&Request::Plain { opcode: 9, place: Place::Exactly(path.to_owned()) })?;
-        let list = Request::Read { opcode: 8, place: Place::Exactly(path.to_owned()), watch: false };
+        self.ask(&Request::Plain { opcode: 9, place: NodePath::Exactly(path.to_owned()) })?;
+        let list = Request::Read { opcode: 8, place: NodePath::Exactly(path.to_owned()), watch: false };
         let reply = self.ask(&list)?;
         let mut rest = &reply.body[4..];
         let mut names = BTreeSet::new();
@@ -205,7 +205,7 @@ impl Observer {
 #[must_use]
 pub fn create(path: &str, flags: i32, data: &[u8]) -> Request {
     let access = vec![(31, "world", "anyone")];
-    let place = Place::Exactly(path.to_owned());
+    let place = NodePath::Exactly(path.to_owned());
     Request::Create { opcode: 1, place, data: Some(data.to_vec()), access, flags, ttl: 0 }
 }
 

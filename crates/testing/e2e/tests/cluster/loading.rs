@@ -12,7 +12,7 @@ use conclave_e2e::fill::{Fill, fill};
 use conclave_e2e::process::run;
 use conclave_e2e::zookeeper::connection::{Connection, Session};
 use conclave_e2e::zookeeper::nodes::create;
-use conclave_e2e::zookeeper::request::{Place, Request};
+use conclave_e2e::zookeeper::request::{NodePath, Request};
 use conclave_e2e::{WAIT_TIMEOUT, admin, binary};
 use serde_json::{Value, json};
 
@@ -73,7 +73,7 @@ fn session(member: &Member, session: Session) -> (Connection, Session) {
 
 /// The data and numbers of a node.
 fn node(connection: &mut Connection, path: &str) -> anyhow::Result<Vec<u8>> {
-    Ok(connection.ask(&Request::Read { opcode: 4, place: Place::Exactly(path.to_owned()), watch: false })?.body)
+    Ok(connection.ask(&Request::Read { opcode: 4, place: NodePath::Exactly(path.to_owned()), watch: false })?.body)
 }
 
 fn kafka_cluster(member: &Member) -> Value {

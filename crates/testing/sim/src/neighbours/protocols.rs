@@ -118,7 +118,7 @@ impl Protocol for Greedy {
                 transaction.delete_range(BULK, Bound::Unbounded, Bound::Unbounded);
             }
             GreedyLoad::Scan => {
-                (0..20_000).for_each(|row| assert!(transaction.state().get(SPREAD, &key(row)).is_none()))
+                (0..20_000).for_each(|row| assert!(transaction.state().get(SPREAD, &key(row)).is_none()));
             }
             GreedyLoad::Panic => {
                 let rows = if number[7] % 2 == 0 { BULK_ROWS / 2 } else { 1 };

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use conclave_e2e::zookeeper::connection::{Connection, Session};
-use conclave_e2e::zookeeper::request::{Place, Request};
+use conclave_e2e::zookeeper::request::{NodePath, Request};
 
 use crate::cluster::Cluster;
 use crate::quiet::{Renew, SESSION_SECONDS, Write, reconnecting};
@@ -19,12 +19,12 @@ pub(crate) fn session(address: &str) -> anyhow::Result<Connection> {
 }
 
 pub(crate) fn create(path: &str, bytes: usize) -> Request {
-    let (place, data) = (Place::Exactly(path.to_owned()), Some(vec![b'v'; bytes]));
+    let (place, data) = (NodePath::Exactly(path.to_owned()), Some(vec![b'v'; bytes]));
     Request::Create { opcode: 1, place, data, access: vec![(31, "world", "anyone")], flags: 0, ttl: 0 }
 }
 
 pub(crate) fn set_data(path: &str, bytes: usize) -> Vec<u8> {
-    frame(&Request::SetData { place: Place::Exactly(path.to_owned()), data: Some(vec![b'v'; bytes]), version: -1 })
+    frame(&Request::SetData { place: NodePath::Exactly(path.to_owned()), data: Some(vec![b'v'; bytes]), version: -1 })
 }
 
 pub(crate) fn frame(request: &Request) -> Vec<u8> {

@@ -7,7 +7,7 @@ use anyhow::{Context as _, ensure};
 use conclave_e2e::WAIT_TIMEOUT;
 use conclave_e2e::zookeeper::connection::{Connection, Session};
 use conclave_e2e::zookeeper::nodes::create;
-use conclave_e2e::zookeeper::request::{Place, Request};
+use conclave_e2e::zookeeper::request::{NodePath, Request};
 use prost::bytes::{Buf as _, BytesMut};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -76,7 +76,7 @@ impl Clients {
 }
 
 fn request(work: Work, round: usize, client: usize, count: usize) -> Request {
-    let place = || Place::Exactly(path(scattered(client, count)));
+    let place = || NodePath::Exactly(path(scattered(client, count)));
     let set = |bytes| Request::SetData { place: place(), data: Some(vec![b'v'; bytes]), version: -1 };
     match work {
         Work::Put { value } => set(value),
@@ -98,7 +98,7 @@ impl Client {
     /// Opens a session on a member that has applied all earlier writes.
     fn connect(address: &str) -> anyhow::Result<Client> {
         let (mut connection, _) = Connection::open(address, Session::default(), TIMEOUT_MILLISECONDS)?;
-        connection.ask(&Request::Plain { opcode: SYNC, place: Place::Exactly("/".into()) })?;
+        connection.ask(&Request::Plain { opcode: SYNC, place: NodePath::Exactly("/".into()) })?;
         let socket = connection.into_socket();
         socket.set_nonblocking(true)?;
         Ok(Client { socket: TcpStream::from_std(socket)?, read: BytesMut::new() })
