@@ -98,12 +98,6 @@ impl std::ops::AddAssign for ProtocolWork {
 }
 
 impl Status {
-    /// The newest change of role, term or leader.
-    #[must_use]
-    pub fn last_change(&self) -> Option<&RoleChange> {
-        self.changes.last()
-    }
-
     /// Leases of this protocol that ran out here as leader since the start.
     #[must_use]
     pub fn expired_of(&self, protocol: ProtocolId) -> u64 {

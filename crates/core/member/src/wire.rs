@@ -2,7 +2,7 @@
 //!
 //! A frame is its length (4), the CRC-32C of its content (4) and the content; lengths and numbers are
 //! little-endian. The content starts with the kind of message; a message of consensus goes on with the number of its
-//! group. There is one group so far, but two versions that have more of them must not take one's messages for another's.
+//! group. An ensemble has one group, and a message of any other is refused.
 
 use bytes::{Buf, Bytes, BytesMut};
 use raft::{Envelope, Index, Message, Term, VoteRefusal};
@@ -13,7 +13,7 @@ use crate::message::Remaining;
 use crate::message::{Decline, DiskSpace, LeaderRequest, LeaderResponse, PeerMessage};
 use crate::{Batch, MembershipChange, ProtocolId, Refused, StreamId};
 
-/// The consensus group of the keyspace; there is only this one so far.
+/// The number of the one Raft group, in messages and in records of the log.
 pub const GROUP: u32 = 0;
 
 /// Length and checksum.
@@ -254,12 +254,6 @@ fn write_envelope(writer: &mut Writer, envelope: &Envelope<Batch>) {
         }
         Message::StaleTerm => writer.u8(11),
         Message::TimeoutNow => writer.u8(12),
-        Message::Sleep { commit } => {
-            writer.u8(13);
-            writer.log_id(*commit);
-        }
-        Message::Asleep => writer.u8(14),
-        Message::Wake => writer.u8(15),
     }
 }
 
@@ -287,9 +281,7 @@ fn read_envelope(reader: &mut Reader) -> Option<Envelope<Batch>> {
         10 => Message::Commit { commit: reader.log_id()? },
         11 => Message::StaleTerm,
         12 => Message::TimeoutNow,
-        13 => Message::Sleep { commit: reader.log_id()? },
-        14 => Message::Asleep,
-        15 => Message::Wake,
+        // 13, 14 and 15 are reserved: older releases decode them, and none sends them.
         _ => return None,
     };
     Some(Envelope { from, to, term, message })

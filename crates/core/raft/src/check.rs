@@ -1,6 +1,5 @@
 //! The invariants of a member, all at once. Costs the length of the log: for tests and simulations.
 
-use crate::hibernation::Rest;
 use crate::progress::Progress;
 use crate::quorum;
 use crate::raft::Raft;
@@ -18,11 +17,6 @@ impl<P: Payload> Raft<P> {
         match &self.role_state {
             RoleState::Follower(follower) => {
                 assert!(follower.leader != Some(self.config.id), "it follows itself");
-                // A compaction may be on its way to the disk: nobody waits for that.
-                let last = self.log.last().index;
-                let written = self.durable.to() == last && self.durable.ballot() == self.ballot;
-                let done = self.commit == last && written;
-                assert!(!follower.asleep || done, "it sleeps with work to do");
             }
             RoleState::PreCandidate(candidate) => {
                 assert!(candidate.granted.contains(&self.config.id), "a pre-candidate is for itself");
@@ -52,8 +46,6 @@ impl<P: Payload> Raft<P> {
         let (durable, last) = (self.durable.ballot(), self.log.last().index);
         assert!(durable == self.ballot, "it leads term {} with {durable} durable", self.ballot.term);
         leader.peers.values().for_each(|peer| peer.check(last));
-        let done = self.commit == last && leader.reads.count() == 0 && leader.transfer.is_none();
-        assert!(leader.rest != Rest::Asleep || done, "it sleeps with work to do");
         let own = self.config.id;
         let held = |id| {
             if id == own { self.durable.to() } else { leader.peers.get(&id).map_or(Index::ZERO, Progress::matched) }

@@ -27,7 +27,6 @@ impl<P: Payload> Raft<P> {
         self.check_disk();
         self.promote_learners();
         self.prefer();
-        self.consider_sleep();
     }
 
     /// Steps down unless a majority was heard in this round.

@@ -127,8 +127,6 @@ pub enum TimerReset {
     Quick,
     /// With a short random delay that doubles each time in a row: two candidates split the vote.
     Split,
-    /// Not at all, and no other timer either, until the next [`Election`](TimerReset::Election): the group sleeps.
-    Rest,
 }
 
 /// Why a request comes to nothing. Except for [`Covered`](RaftRefusal::Covered), it definitely did not and

@@ -9,59 +9,67 @@
 //!
 //! # The protocol
 //!
-//! **Terms and leaders.** Time is cut into *terms*. Each has at most one leader, elected by a majority, for a
+//! Section numbers in this crate refer to the *thesis*: Diego Ongaro, "Consensus: Bridging Theory and Practice", Stanford, 2014.
+//!
+//! **Terms and leaders** (§3.3). Time is cut into *terms*. Each has at most one leader, elected by a majority, for a
 //! member votes once a term and writes its vote down before it says so. All entries come from leaders and
 //! flow one way, from the leader to the others; an entry is known by its place and the term of the leader
 //! that made it, `index@term`.
 //!
-//! **Elections.** A member that misses its leader first asks whether it *would* be elected (a pre-vote), so
+//! **Elections** (§3.4). A member that misses its leader first asks whether it *would* be elected (PreVote, §9.6), so
 //! that a member with a bad link or an old log disturbs nobody. It is refused by whoever still hears a leader,
-//! and by whoever has more in its log. If a majority would, it raises the term and asks in earnest. A member
+//! and by whoever has more in its log. If a majority would, it raises the term and sends RequestVote. A member
 //! misses its leader when nothing was heard for an election timeout or, much quicker, when the connection
 //! breaks; but then only those help it who lost the connection too. A leader that does not hear from a majority for
-//! an election timeout stands down.
+//! an election timeout steps down (CheckQuorum, §6.2).
 //!
-//! **Replication.** The leader appends, writes, and sends at the same time; its own disk counts as one among
+//! **Replication** (§3.5, §3.6). The leader appends, writes, and sends at the same time; its own disk counts as one among
 //! others. A follower accepts entries only behind an entry that it shares with the leader, cuts what
 //! conflicts, and acknowledges once its disk has everything. An entry of the leader's own term that a majority
 //! holds durably is *committed*, and with it all before it. It will be in the log of every later leader, for a
 //! majority voted for that leader and nobody in it voted for a shorter log. Committed entries are handed
 //! out to be applied.
 //!
-//! **Writes.** The disk is told by numbered [`Write`]s and answers with their numbers. Ballot and entries share
+//! **Writes** (§3.8). The disk is told by numbered [`Write`]s and answers with their numbers. Ballot and entries share
 //! that one stream, so nothing is ever durable in the wrong order. A message that is a promise carries the
 //! number it waits for.
 //!
-//! **Reads.** A leader answers a read barrier after it has committed an entry of its term and a majority has
+//! **ReadIndex** (§6.4). A leader answers a read barrier after it has committed an entry of its term and a majority has
 //! confirmed, after the read came, that it still follows.
 //!
-//! **Membership.** Who belongs is itself an entry, in force from the moment it is appended. A change of voters
+//! **Membership** (§4.3). Who belongs is itself an entry, in force from the moment it is appended. A change of voters
 //! goes through a joint membership in which both the old and the new voters must agree. Newcomers are
 //! learners until they are caught up.
 //!
-//! **Handing over.** A leader that is asked to, whose disk has stalled, or that knows a caught-up member of
+//! **Leadership transfer** (§3.10). A leader that is asked to, whose disk has stalled, or that knows a caught-up member of
 //! higher priority, stops taking proposals, brings the successor up to date and tells it to campaign at once.
 //!
-//! **Sleep.** A group with nothing to do can stop its timers, all members together, until something happens.
+//! **Snapshots** (chapter 5). The log is kept from its last compaction on: on the disk, and in memory as far as a member may
+//! need it. A peer that needs older entries gets a snapshot of the state, which the driver makes, moves and loads.
 //!
-//! **Snapshots.** The log is kept from its last compaction on: on the disk, and in memory as far as a member may need it. A peer
-//! that needs older entries gets a snapshot of the state, which the driver makes, moves and loads; the core only says when.
+//! # Files
 //!
-//! # Where what stands
+//! | subject | file |
+//! |---|---|
+//! | elections: PreVote, RequestVote | `election` |
+//! | AppendEntries, heartbeats, the commit index | `replication` (leader), `follower`, `progress` (flow control) |
+//! | ReadIndex | `read_index` |
+//! | CheckQuorum, leader priorities | `check_quorum` |
+//! | leadership transfer: TimeoutNow | `leader_transfer` |
+//! | joint consensus, learners | `reconfiguration`, `membership`, `quorum` |
+//! | log compaction, InstallSnapshot | `snapshots` |
+//! | `step`, term checks, role changes | `raft`, `roles` |
+//! | the interface | `input`, `effects`, `drain`, `message`, `events`, `status`, `accessors`, `types` |
+//! | the log in memory | `log`, `runs`, `entries`, `proposals` |
+//! | persistent state | `disk`, `durable` |
+//! | election and heartbeat timers, outside of [`Raft`] | `timers` |
+//! | all invariants at once | `check` |
 //!
-//! `types`, `message`, `input`, `effects`, `events`, `status`: the words at the doors. `raft`: the value and what
-//! every message passes first. `roles`: the posts a member can hold and every legal way between them.
-//! `election`, `follower`, `replication`, `read_index`, `reconfiguration`, `snapshots`, `leader_transfer`, `check_quorum`,
-//! `hibernation`: one concept each. `log`, `runs`, `entries`, `durable`, `progress`, `proposals`, `quorum`, `membership`: the
-//! values they decide upon, each with its own invariants. `drain`: where everything owed is cut. `disk`: the fold from writes to what a disk holds.
-//! `timers`: time, outside of [`Raft`]. `accessors`: what a driver may look at between steps. `check`: all invariants at
-//! once.
-//!
-//! # What it does not do
+//! # Limits
 //!
 //! - No leader leases: every read costs one round of small messages (shared by all reads of a drain).
 //! - No witnesses, no weighted or hierarchical majorities.
-//! - Followers do not pass proposals or reads on; the driver does.
+//! - No forwarding of proposals or reads from followers to the leader; the driver does that.
 //! - A member with the longest log that reaches no majority can keep one with a shorter log, which does, from
 //!   being elected, for as long as the links stay so. Raft elects nobody then.
 //! - Quick failover trusts the driver's word that a connection broke. Were it to say so wrongly on a majority
@@ -81,7 +89,6 @@ mod election;
 mod entries;
 mod events;
 mod follower;
-mod hibernation;
 mod input;
 mod leader_transfer;
 mod log;

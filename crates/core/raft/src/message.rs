@@ -93,15 +93,6 @@ pub enum Message<P> {
     StaleTerm,
     /// "I step aside for you: campaign at once."
     TimeoutNow,
-    /// "There is nothing to do: sleep, if this is the end of your log as well."
-    Sleep {
-        /// The end of the leader's log, all of it committed.
-        commit: LogId,
-    },
-    /// "I sleep."
-    Asleep,
-    /// "I was woken: say that you lead, if you do."
-    Wake,
 }
 
 /// Why a vote or a pre-vote was refused.
@@ -146,14 +137,7 @@ impl<P: Payload> Message<P> {
 
     /// Whether only a leader of the envelope's term says this.
     pub(crate) fn is_from_leader(&self) -> bool {
-        matches!(
-            self,
-            Self::AppendEntries { .. }
-                | Self::Heartbeat { .. }
-                | Self::Commit { .. }
-                | Self::TimeoutNow
-                | Self::Sleep { .. }
-        )
+        matches!(self, Self::AppendEntries { .. } | Self::Heartbeat { .. } | Self::Commit { .. } | Self::TimeoutNow)
     }
 }
 
@@ -172,7 +156,7 @@ impl<P: Payload> Envelope<P> {
             Message::AppendEntries { previous, entries, .. } => self.is_valid_append(*previous, entries),
             Message::PreVote { last } => is_valid_id(*last) && last.term <= self.term,
             Message::RequestVote { last, .. } => is_valid_id(*last) && last.term < self.term,
-            Message::Heartbeat { commit, .. } | Message::Commit { commit } | Message::Sleep { commit } => {
+            Message::Heartbeat { commit, .. } | Message::Commit { commit } => {
                 is_valid_id(*commit) && commit.term <= self.term
             }
             Message::AppendRejected { previous, hint } => is_valid_id(*hint) && hint.index <= *previous,

@@ -95,15 +95,10 @@ impl<P: Payload> Raft<P> {
 
     /// Something happened. Never fails, never blocks; what follows from it is owed to the next drain.
     pub fn step(&mut self, input: Input<P>) {
-        if self.is_asleep() {
-            self.rouse(&input);
-        }
         match input {
             Input::ElectionTimeout => self.election_timeout_elapsed(),
             Input::LeaderSilent => self.leader_silent(),
             Input::HeartbeatTimeout => self.broadcast_heartbeat(),
-            // Being an input, it has woken whoever slept.
-            Input::Wake => {}
             Input::Received(envelope) => self.receive(envelope),
             Input::ConnectionLost(peer) => self.connection_lost(peer),
             Input::Connected(peer) => self.connected(peer),
@@ -199,10 +194,7 @@ impl<P: Payload> Raft<P> {
             Message::HeartbeatResponse { round } => self.handle_heartbeat_response(from, round),
             Message::Commit { commit } => self.handle_commit(commit),
             Message::TimeoutNow => self.handle_timeout_now(from),
-            Message::Sleep { commit } => self.sleep_asked(from, commit),
-            Message::Asleep => self.asleep_told(from),
-            // Being a message, it has woken whoever slept.
-            Message::Wake | Message::StaleTerm => {}
+            Message::StaleTerm => {}
         }
     }
 

@@ -10,7 +10,6 @@ use crate::drain::{Outbox, SendCondition};
 use crate::effects::{RaftRefusal, TimerReset};
 use crate::entries::Entries;
 use crate::events::{Cause, RaftEvent};
-use crate::hibernation::Rest;
 use crate::log::Log;
 use crate::message::{Envelope, Message};
 use crate::progress::{Progress, ProgressState};
@@ -30,7 +29,6 @@ impl<P: Payload> Raft<P> {
             peers: BTreeMap::new(),
             reads: ReadIndexQueue::default(),
             transfer: None,
-            rest: Rest::default(),
             uncommitted_weight: uncommitted.map(Entry::weight).sum(),
         };
         self.set_role(RoleState::Leader(leader), cause);
@@ -157,10 +155,6 @@ impl<P: Payload> Raft<P> {
         let RoleState::Leader(leader) = &mut self.role_state else {
             return;
         };
-        if matches!(leader.rest, Rest::Asking { .. }) {
-            // Not everybody agreed in time, and what follows wakes those who did.
-            leader.rest = Rest::default();
-        }
         let heartbeat = Message::Heartbeat { commit, round: leader.reads.issued() };
         let mut messages = Vec::new();
         for (&id, peer) in &mut leader.peers {

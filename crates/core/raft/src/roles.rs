@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::effects::{Role, SoftState, TimerReset};
 use crate::events::{Cause, RaftEvent, TallyEnd, Trigger};
-use crate::hibernation::Rest;
 use crate::leader_transfer::Transfer;
 use crate::message::VoteRefusal;
 use crate::progress::Progress;
@@ -56,8 +55,6 @@ pub(crate) struct Follower {
     pub(crate) elects: Option<NodeId>,
     /// It led until just now.
     pub(crate) deposed: bool,
-    /// Its timers stand still, by agreement with the leader.
-    pub(crate) asleep: bool,
     /// The answer owed for appends: the log equals the leader's up to here.
     pub(crate) appended: Option<Index>,
     /// The answer owed for heartbeats: the newest round.
@@ -88,8 +85,6 @@ pub(crate) struct Leader {
     pub(crate) reads: ReadIndexQueue,
     /// Leadership is being handed over.
     pub(crate) transfer: Option<Transfer>,
-    /// How far it is on its way to sleep.
-    pub(crate) rest: Rest,
     /// The weight of all entries behind the commit index.
     pub(crate) uncommitted_weight: usize,
 }

@@ -42,8 +42,6 @@ pub struct RaftStatus {
     pub membership: Membership,
     /// Where that membership stands in the log.
     pub membership_index: Index,
-    /// Its timers stand still until something happens.
-    pub asleep: bool,
     /// What is only known while leading.
     pub leading: Option<LeaderStatus>,
 }
@@ -116,7 +114,6 @@ impl<P: Payload> Raft<P> {
             missing: self.missing,
             membership: self.log.membership().clone(),
             membership_index: self.log.membership_index(),
-            asleep: self.is_asleep(),
             leading: match &self.role_state {
                 RoleState::Leader(leader) => Some(LeaderStatus {
                     peers: leader.peers.iter().map(|(&id, peer)| (id, Progress::status(peer))).collect(),

@@ -13,10 +13,9 @@
 //!   to the other, and nobody here knows how long that is;
 //! - a leader's runs exactly `election_min`: it is its time to ask itself for a majority;
 //! - the silence timer runs `election_min` from the last word of a leader;
-//! - heartbeats come every `heartbeat` while leading;
-//! - while the group sleeps, nothing runs.
+//! - heartbeats come every `heartbeat` while leading.
 //!
-//! A member that slept must not blame the leader: if the timer is asked later than `heartbeat` after an
+//! A member that was paused must not blame the leader: if the timer is asked later than `heartbeat` after an
 //! election or silence edge was due, it was this process that stood still. Then the edge waits once more for
 //! one `heartbeat`, so that what lies in the sockets is heard first.
 //!
@@ -161,9 +160,6 @@ impl Timers {
             TimerReset::Election => {
                 let at = now.saturating_add(self.timing.election_min).saturating_add(self.allowance);
                 self.silence = (!self.leading).then_some(Deadline { at, put_off: false });
-                if self.leading && self.heartbeat.is_none() {
-                    self.heartbeat = Some(now.saturating_add(self.timing.heartbeat));
-                }
                 self.election_timeout()
             }
             TimerReset::Quick => self.draw(self.timing.quick_max),
@@ -172,10 +168,6 @@ impl Timers {
                 let wait = self.draw(self.split_max);
                 self.split_max = self.split_max.saturating_mul(2).min(longest);
                 wait
-            }
-            TimerReset::Rest => {
-                (self.election, self.silence, self.heartbeat) = (Deadline::NEVER, None, None);
-                return;
             }
         };
         self.election = Deadline { at: now.saturating_add(wait), put_off: false };
@@ -199,9 +191,6 @@ impl Timers {
 }
 
 impl Deadline {
-    /// A timer that stands still.
-    const NEVER: Deadline = Deadline { at: u64::MAX, put_off: false };
-
     /// Whether the edge is due; if this process stood still meanwhile, it is put off once.
     fn fires(&mut self, now: u64, grace: u64) -> bool {
         if self.at > now {

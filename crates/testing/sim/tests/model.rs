@@ -87,11 +87,6 @@ fn rounds_of_reads_keep_every_promise() {
 }
 
 #[test]
-fn hibernation_keeps_every_promise() {
-    holds("hibernation");
-}
-
-#[test]
 fn handing_over_keeps_every_promise() {
     holds("handing over");
 }

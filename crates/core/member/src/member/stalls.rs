@@ -94,8 +94,7 @@ impl Member {
     /// A peer speaks: a leader that was silent and is there may be so again.
     pub(super) fn check_stall_of(&mut self, now: Now, peer: NodeId) {
         let silent = self.stalls.heard(now.nanoseconds, peer, self.soft_state.leader);
-        // Sleepers are silent because nothing happens.
-        if silent >= STALL_MIN && !self.raft.is_asleep() {
+        if silent >= STALL_MIN {
             self.check_stall(now, silent.saturating_sub(self.options.pacing().heartbeat), peer);
         }
     }

@@ -34,9 +34,6 @@ fn samples() -> Vec<PeerMessage> {
         raft(Message::Commit { commit: id }),
         raft(Message::StaleTerm),
         raft(Message::TimeoutNow),
-        raft(Message::Sleep { commit: id }),
-        raft(Message::Asleep),
-        raft(Message::Wake),
         PeerMessage::Touch { leases: vec![LeaseId(-1), LeaseId(7)] },
         PeerMessage::Digest { index: 4, hash: u128::MAX - 1 },
         PeerMessage::WantState { above: 3 },
@@ -142,13 +139,27 @@ fn an_announced_length_beyond_the_limit_is_refused_before_anything_is_reserved()
 
 #[test]
 fn a_message_of_another_group_is_refused_by_its_number() {
-    let whole = framed(&raft(Message::Wake));
+    let whole = framed(&raft(Message::TimeoutNow));
     let mut content = whole[FRAME_HEADER_BYTES..].to_vec();
     content[1..5].copy_from_slice(&7u32.to_le_bytes());
     let mut received = BytesMut::from(&whole[..4]);
     received.extend_from_slice(&crc32c::crc32c(&content).to_le_bytes());
     received.extend_from_slice(&content);
     assert_eq!(decode_frame(&mut received, 10_000), Err(BadFrame::Group(7)));
+}
+
+#[test]
+fn reserved_kinds_of_raft_messages_are_refused() {
+    let whole = framed(&raft(Message::TimeoutNow));
+    let (_, before_kind) = whole[FRAME_HEADER_BYTES..].split_last().expect("the kind is the last byte");
+    for (kind, fields) in [(13, &[0; 16][..]), (14, &[]), (15, &[])] {
+        let content = [before_kind, &[kind], fields].concat();
+        let mut received = BytesMut::from(&u32::try_from(content.len()).unwrap().to_le_bytes()[..]);
+        received.extend_from_slice(&crc32c::crc32c(&content).to_le_bytes());
+        received.extend_from_slice(&content);
+        let refused = decode_frame(&mut received, 10_000);
+        assert_eq!(refused, Err(BadFrame::Content), "kind {kind}");
+    }
 }
 
 #[test]

@@ -7,7 +7,7 @@ use crate::types::{Index, LogId, Term};
 #[test]
 fn only_entries_travel_in_the_lane_of_bulk_data() {
     let (place, term) = (LogId::default(), Term(1));
-    let urgent: [Message<u8>; 14] = [
+    let urgent: [Message<u8>; 11] = [
         Message::PreVote { last: place },
         Message::PreVoteResponse { asked: term, refusal: None },
         Message::RequestVote { last: place, transfer: false },
@@ -19,9 +19,6 @@ fn only_entries_travel_in_the_lane_of_bulk_data() {
         Message::Commit { commit: place },
         Message::StaleTerm,
         Message::TimeoutNow,
-        Message::Sleep { commit: place },
-        Message::Asleep,
-        Message::Wake,
     ];
     for message in urgent {
         assert_eq!(message.lane(), Lane::Control, "{message:?} would wait behind entries");

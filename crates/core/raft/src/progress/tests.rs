@@ -84,7 +84,8 @@ proptest! {
         steps.iter().for_each(|step| perform(&mut peer, step));
         peer.heard();
         peer.appended(Index(LAST), Index::ZERO);
-        prop_assert!(peer.has_everything(Index(LAST)), "{:?}", peer);
+        let is_settled = matches!(&peer.flow, ProgressState::Stream { inflight, .. } if inflight.sent.is_empty());
+        prop_assert!(is_settled && peer.matched() == Index(LAST) && peer.is_in_contact(), "{:?}", peer);
     }
 }
 

@@ -23,38 +23,45 @@ fn entries<P: Display>(first: Index, entries: &[Entry<P>]) -> String {
 
 fn message<P: Display>(message: &Message<P>) -> String {
     match message {
-        Message::PreVote { last } => format!("would you vote for me? my log ends at {last}"),
-        Message::PreVoteResponse { refusal: None, .. } => "I would vote for you".into(),
-        Message::PreVoteResponse { refusal: Some(why), .. } => format!("I would not vote for you: {why}"),
-        Message::RequestVote { last, transfer } => {
-            format!("vote for me{}; my log ends at {last}", if *transfer { ", I was asked to take over" } else { "" })
+        Message::PreVote { last } => format!("PreVote: would you vote for me? my log ends at {last}"),
+        Message::PreVoteResponse { refusal: None, .. } => "PreVoteResponse: I would vote for you".into(),
+        Message::PreVoteResponse { refusal: Some(why), .. } => {
+            format!("PreVoteResponse: I would not vote for you: {why}")
         }
-        Message::RequestVoteResponse { refusal: None, .. } => "you have my vote".into(),
-        Message::RequestVoteResponse { refusal: Some(why), .. } => format!("you do not have my vote: {why}"),
+        Message::RequestVote { last, transfer } => {
+            format!(
+                "RequestVote: vote for me{}; my log ends at {last}",
+                if *transfer { ", I was asked to take over" } else { "" }
+            )
+        }
+        Message::RequestVoteResponse { refusal: None, .. } => "RequestVoteResponse: you have my vote".into(),
+        Message::RequestVoteResponse { refusal: Some(why), .. } => {
+            format!("RequestVoteResponse: you do not have my vote: {why}")
+        }
         Message::AppendEntries { previous, entries: none, commit } if none.is_empty() => {
-            format!("do you have {previous}? committed to {commit}")
+            format!("AppendEntries: do you have {previous}? committed to {commit}")
         }
         Message::AppendEntries { previous, entries: some, commit } => {
-            format!("append after {previous}: {}; committed to {commit}", entries(previous.index.next(), some))
+            format!(
+                "AppendEntries: append after {previous}: {}; committed to {commit}",
+                entries(previous.index.next(), some)
+            )
         }
-        Message::AppendAccepted { matched } => format!("my disk equals yours to {matched}"),
+        Message::AppendAccepted { matched } => format!("AppendAccepted: my disk equals yours to {matched}"),
         Message::AppendRejected { previous, hint } => {
-            format!("I do not have {previous}; we may agree to {hint}")
+            format!("AppendRejected: I do not have {previous}; we may agree to {hint}")
         }
         Message::Heartbeat { commit, round } => {
-            format!("I lead; committed to {commit}; round {round}")
+            format!("Heartbeat: I lead; committed to {commit}; round {round}")
         }
-        Message::HeartbeatResponse { round } => format!("I follow; round {round}"),
-        Message::Commit { commit } => format!("committed to {commit}"),
-        Message::StaleTerm => "your term is over".into(),
-        Message::TimeoutNow => "campaign now".into(),
-        Message::Sleep { commit } => format!("sleep, if your log ends at {commit} too"),
-        Message::Asleep => "I sleep".into(),
-        Message::Wake => "I was woken; do you lead?".into(),
+        Message::HeartbeatResponse { round } => format!("HeartbeatResponse: I follow; round {round}"),
+        Message::Commit { commit } => format!("Commit: committed to {commit}"),
+        Message::StaleTerm => "StaleTerm: your term is over".into(),
+        Message::TimeoutNow => "TimeoutNow: campaign now".into(),
     }
 }
 
-/// `n1 → n2 in term 3: I lead; …`
+/// `n1 → n2 in term 3: Heartbeat: I lead; …`
 #[must_use]
 pub fn envelope<P: Payload + Display>(arrow: &str, envelope: &Envelope<P>) -> String {
     let Envelope { from, to, term, message: said } = envelope;
@@ -81,7 +88,6 @@ pub fn effects<P: Payload + Display>(id: NodeId, effects: &Effects<P>) -> String
     let mut lines: Vec<String> = effects.events.iter().map(ToString::to_string).collect();
     lines.extend(match effects.timer {
         Some(TimerReset::Quick | TimerReset::Split) => Some("will campaign shortly".into()),
-        Some(TimerReset::Rest) => Some("stops its timers".into()),
         Some(TimerReset::Election) | None => None,
     });
     lines.extend(effects.write.as_ref().map(write));
@@ -109,8 +115,7 @@ pub fn effects<P: Payload + Display>(id: NodeId, effects: &Effects<P>) -> String
 pub fn status(status: &RaftStatus) -> String {
     let RaftStatus { id, role, ballot, base, last, durable, commit, applied, .. } = status;
     let leader = status.leader.map_or_else(|| "nobody".into(), |leader| leader.to_string());
-    let asleep = if status.asleep { "asleep, " } else { "" };
-    let mut shown = format!("{id} {role}, {asleep}{ballot}, under {leader}; log {base} to {last}, ");
+    let mut shown = format!("{id} {role}, {ballot}, under {leader}; log {base} to {last}, ");
     writeln!(shown, "durable {durable}, committed {commit}, applied {applied}; {}", status.membership)
         .expect("as above");
     for (peer, progress) in status.leading.iter().flat_map(|leading| &leading.peers) {

@@ -54,8 +54,7 @@ fn messages() -> impl Strategy<Value = Message<u8>> {
         (ids(), numbers()).prop_map(|(commit, round)| Message::Heartbeat { commit, round }),
         numbers().prop_map(|round| Message::HeartbeatResponse { round }),
         ids().prop_map(|commit| Message::Commit { commit }),
-        ids().prop_map(|commit| Message::Sleep { commit }),
-        prop::sample::select(vec![Message::StaleTerm, Message::TimeoutNow, Message::Asleep, Message::Wake]),
+        prop::sample::select(vec![Message::StaleTerm, Message::TimeoutNow]),
     ]
 }
 
@@ -142,15 +141,6 @@ proptest! {
     }
 }
 
-fn received(from: u64, term: u64, message: Message<u8>) -> Input<u8> {
-    Input::Received(Envelope { from: NodeId(from), to: NodeId(1), term: Term(term), message })
-}
-
-#[test]
-fn who_has_a_term_to_write_does_not_sleep() {
-    check(0, vec![(received(0, 1, Message::Sleep { commit: LogId::new(Term(0), Index(0)) }), true, false)]);
-}
-
 #[test]
 fn a_leader_takes_no_snapshot_that_names_other_members_than_its_log() {
     let membership = Membership { voters: [NodeId(1)].into(), ..Membership::default() };
@@ -161,19 +151,6 @@ fn a_leader_takes_no_snapshot_that_names_other_members_than_its_log() {
             (Input::Propose(Tag(1), 0), false, false),
             (Input::ElectionTimeout, true, true),
             (Input::InstallSnapshot(lie), false, false),
-        ],
-    );
-}
-
-#[test]
-fn a_sleeper_may_compact_its_log() {
-    let first = SnapshotMeta { last: LogId::new(Term(1), Index(1)), membership: Membership::default() };
-    check(
-        2,
-        vec![
-            (received(3, 6, Message::RequestVoteResponse { asked: Term(0), refusal: None }), true, true),
-            (received(3, 6, Message::Sleep { commit: LogId::new(Term(1), Index(2)) }), false, false),
-            (Input::Compact(first), true, false),
         ],
     );
 }

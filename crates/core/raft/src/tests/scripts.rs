@@ -32,8 +32,6 @@ enum Verb {
         uncommitted: Option<usize>,
         #[arg(key)]
         prefer: Option<u64>,
-        #[arg(key)]
-        hibernate: Option<u32>,
     },
     /// A member that knows of no ensemble yet. `joiner 4`
     Joiner(u64),
@@ -41,8 +39,6 @@ enum Verb {
     ElectionTimeout(Vec<u64>),
     /// These have heard nothing for the shortest election timeout. `silent 2 3`
     Silent(Vec<u64>),
-    /// The drivers of these know why the group should not sleep. `wake 1`
-    Wake(Vec<u64>),
     /// The heartbeat timer runs out. `heartbeat 1`
     Heartbeat(u64),
     /// These lose the connection to the first. `lost 1 2 3`
@@ -309,7 +305,7 @@ fn parse_membership(voters: &str, learners: Option<&str>, prefer: Option<u64>) -
 
 impl Script {
     fn found(&mut self, verb: &Verb) {
-        let Verb::Voters { count, append, window, rounds, reads, uncommitted, prefer, hibernate } = verb else {
+        let Verb::Voters { count, append, window, rounds, reads, uncommitted, prefer } = verb else {
             return;
         };
         let mut initial = Membership::of_voters((1..=*count).map(NodeId));
@@ -319,7 +315,6 @@ impl Script {
             config.max_append_weight = append.unwrap_or(config.max_append_weight);
             config.window_weight = window.unwrap_or(config.window_weight);
             config.preference_rounds = rounds.unwrap_or(config.preference_rounds);
-            config.hibernate_rounds = hibernate.unwrap_or(config.hibernate_rounds);
             config.max_reads = reads.unwrap_or(config.max_reads);
             config.max_uncommitted_weight = uncommitted.unwrap_or(config.max_uncommitted_weight);
             config
@@ -398,7 +393,6 @@ impl goldenscript::Runner for Script {
             }
             Verb::ElectionTimeout(ids) => self.each(ids, &Input::ElectionTimeout),
             Verb::Silent(ids) => self.each(ids, &Input::LeaderSilent),
-            Verb::Wake(ids) => self.each(ids, &Input::Wake),
             Verb::Heartbeat(id) => self.input(*id, Input::HeartbeatTimeout),
             Verb::Lost { peer, by } => self.each(by, &Input::ConnectionLost(NodeId(*peer))),
             Verb::Connected { peer, by } => self.each(by, &Input::Connected(NodeId(*peer))),

@@ -118,21 +118,3 @@ fn whatever_the_timing_the_timers_end() {
     timers.observe(&telling(None, Some(Role::Leader)), 0);
     assert!(edges(&mut timers, 100).len() < 500);
 }
-
-#[test]
-fn nothing_runs_while_the_group_sleeps_and_everything_does_once_it_wakes() {
-    for leads in [false, true] {
-        let mut timers = Timers::new(TimerSettings::default(), 1, 0);
-        timers.observe(&telling(None, leads.then_some(Role::Leader)), 0);
-        timers.observe(&telling(Some(TimerReset::Rest), None), ms(10));
-        assert_eq!(timers.next(), u64::MAX);
-        assert_eq!(timers.due(ms(3_600_000)), None);
-        timers.observe(&telling(Some(TimerReset::Election), None), ms(3_600_000));
-        let first = if leads {
-            (ms(3_600_050), TimerEvent::HeartbeatTimeout)
-        } else {
-            (ms(3_600_300), TimerEvent::LeaderSilent)
-        };
-        assert_eq!(edges(&mut timers, ms(3_600_400))[0], first, "leads: {leads}");
-    }
-}

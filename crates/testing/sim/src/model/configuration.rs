@@ -6,7 +6,7 @@ use raft::testing::{Cluster, SafetyProperty};
 use raft::{Config, Learner, Membership, NodeId, Raft};
 use stateright::{Model, Property};
 
-use super::initial_states::{FIRST, SECOND, THIRD, buried, diverged, idle, led, outlived};
+use super::initial_states::{FIRST, SECOND, THIRD, buried, diverged, led, outlived};
 use super::transitions::{Action, Budget, ModelState};
 
 /// A small world.
@@ -47,8 +47,6 @@ pub enum Wanted {
     Reconfigured,
     /// A snapshot is installed.
     SnapshotInstalled,
-    /// A leader falls asleep.
-    FellAsleep,
     /// A read is answered.
     ReadServed,
     /// Leadership is handed over, and whoever asked for that is told.
@@ -74,7 +72,6 @@ pub fn configurations(deep: bool) -> Vec<Configuration> {
         snapshots(deep),
         reads(deep),
         rounds_of_reads(deep),
-        hibernation(deep),
         handing_over(deep),
     ]
 }
@@ -302,23 +299,6 @@ fn rounds_of_reads(deep: bool) -> Configuration {
     }
 }
 
-/// Members that fall asleep, are woken in any order, and replace a leader that may sleep on.
-fn hibernation(deep: bool) -> Configuration {
-    let more = u8::from(deep);
-    Configuration {
-        name: "hibernation",
-        beginning: "n1 leads, there was nothing to do for a round, and after one more it asks the others to sleep",
-        begin: idle,
-        budget: Budget { elections: 2, proposals: more, reads: 1, ..Budget::default() },
-        last_term: 2,
-        most_messages: 4,
-        prompt_disks: true,
-        prompt_trials: true,
-        target: Membership::default(),
-        wanted: &[Wanted::FellAsleep, Wanted::Elected, Wanted::ReadServed],
-    }
-}
-
 /// A leader that is asked to hand over, while elections (and in the larger world entries) go on.
 fn handing_over(deep: bool) -> Configuration {
     let more = u8::from(deep);
@@ -340,10 +320,6 @@ fn elected(world: &Configuration, scene: &ModelState) -> bool {
     scene.cluster.ledger.elections() > (world.begin)().ledger.elections()
 }
 
-fn leads(id: NodeId, raft: &Raft<u8>) -> bool {
-    raft.status().leader == Some(id)
-}
-
 impl Wanted {
     pub(super) fn name(self) -> &'static str {
         match self {
@@ -352,7 +328,6 @@ impl Wanted {
             Self::Committed => "committed",
             Self::Reconfigured => "reconfigured",
             Self::SnapshotInstalled => "snapshot installed",
-            Self::FellAsleep => "fell asleep",
             Self::ReadServed => "read served",
             Self::HandedOver => "handed over",
             Self::Overwritten => "overwritten",
@@ -370,9 +345,6 @@ impl Wanted {
             }
             Self::Reconfigured => |_, scene| scene.cluster.ledger.reconfigurations() > 0,
             Self::SnapshotInstalled => |_, scene| scene.installed,
-            Self::FellAsleep => {
-                |_, scene| scene.cluster.running().any(|(id, raft)| raft.is_asleep() && leads(id, raft))
-            }
             Self::ReadServed => |_, scene| scene.served,
             Self::HandedOver => |_, scene| scene.handed_over,
             Self::Overwritten => |_, scene| scene.cluster.ledger.overwritten() > 0,

@@ -77,17 +77,6 @@ pub(super) fn outlived() -> Cluster<u8> {
     cluster
 }
 
-/// n1 leads a group that hibernates after one idle round, and the round that is ending was one.
-pub(super) fn idle() -> Cluster<u8> {
-    let initial = Membership::of_voters([FIRST, SECOND, THIRD]);
-    let config = |id| Config { hibernate_rounds: 1, ..Config::new(id, initial.clone()) };
-    let mut cluster = led(Cluster::new([FIRST, SECOND, THIRD].map(config)));
-    cluster.input(FIRST, Input::ElectionTimeout);
-    cluster.input(FIRST, Input::HeartbeatTimeout);
-    settle(&mut cluster, &[]);
-    cluster
-}
-
 /// Lets messages arrive and disks finish until nothing is under way; whoever is cut off hears and says nothing.
 fn settle(cluster: &mut Cluster<u8>, cut_off: &[NodeId]) {
     settle_what(cluster, cut_off, |_| true);

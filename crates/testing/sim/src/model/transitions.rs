@@ -328,9 +328,6 @@ impl ModelState {
                 | Message::AppendRejected { .. }
                 | Message::HeartbeatResponse { .. }
                 | Message::Commit { .. }
-                | Message::Sleep { .. }
-                | Message::Asleep
-                | Message::Wake
                 | Message::StaleTerm
                 | Message::TimeoutNow => false,
             };
