@@ -1,4 +1,21 @@
-//! Rack-aware replica placement (KIP-36) for new partitions.
+//! Rack-aware replica placement (KIP-36) for new partitions. It counts no existing replicas: random starts spread the topics.
+//!
+//! The goals, most important first:
+//!
+//! 1. The first replica is on an unfenced broker, so the partition has a leader at once.
+//! 2. The replicas of a partition are in as many racks as possible. Brokers without a rack count as one rack.
+//! 3. Within a rack, fenced brokers get a replica only after all unfenced ones. Brokers in controlled shutdown get none.
+//! 4. Leaders and followers rotate over racks and brokers.
+//!
+//! The racks form a ring, and so do the brokers of each rack. A partition takes one broker from each rack in turn, and the next
+//! partition begins one place further in each ring. With racks A (1, 2), B (3, 4) and C (5, 6), and all rings at their first place:
+//!
+//! | partition | 0 | 1 | 2 | 3 | 4 | 5 |
+//! |---|---|---|---|---|---|---|
+//! | replicas | 1, 3, 5 | 4, 6, 2 | 5, 1, 3 | 2, 4, 6 | 3, 5, 1 | 6, 2, 4 |
+//!
+//! After as many partitions as there are unfenced brokers, each rack is shuffled. Otherwise the same brokers would always share their
+//! partitions, and the load of a failed broker would fall on few others.
 
 use std::collections::BTreeMap;
 
@@ -46,11 +63,11 @@ impl Ring {
 
 #[derive(Default)]
 struct Rack {
-    living: Ring,
+    unfenced: Ring,
     fenced: Ring,
 }
 
-/// The replicas of so many new partitions. The first replica of each lives, so it can lead. Racks take replicas in turn.
+/// The replicas of this number of new partitions.
 pub(super) fn place(
     cluster: &Cluster<'_>,
     random: &mut Random,
@@ -62,17 +79,17 @@ pub(super) fn place(
     // A broker that stops gets nothing new. Once it has stopped, it is one of the fenced.
     for broker in cluster.brokers().values().filter(|broker| broker.fenced || !broker.in_controlled_shutdown) {
         let rack = racks.entry(broker.rack.as_deref()).or_default();
-        let ring = if cluster.is_fenced(broker) { &mut rack.fenced } else { &mut rack.living };
+        let ring = if cluster.is_fenced(broker) { &mut rack.fenced } else { &mut rack.unfenced };
         ring.brokers.push(broker.broker_id);
     }
     let mut racks: Vec<Rack> = racks.into_values().collect();
-    let living = racks.iter().map(|rack| rack.living.brokers.len()).sum::<usize>();
-    let all = living + racks.iter().map(|rack| rack.fenced.brokers.len()).sum::<usize>();
+    let unfenced = racks.iter().map(|rack| rack.unfenced.brokers.len()).sum::<usize>();
+    let all = unfenced + racks.iter().map(|rack| rack.fenced.brokers.len()).sum::<usize>();
     let refused = |cause: String| {
         let message = format!("Unable to replicate the partition {replicas} time(s): {cause}");
         Err(ApiError::new(ResponseError::InvalidReplicationFactor, message))
     };
-    if living == 0 {
+    if unfenced == 0 {
         return refused("All brokers are currently fenced.".to_owned());
     }
     if replicas > all {
@@ -81,39 +98,62 @@ pub(super) fn place(
         );
         return refused(cause);
     }
-    for ring in racks.iter_mut().flat_map(|rack| [&mut rack.living, &mut rack.fenced]) {
+    for ring in racks.iter_mut().flat_map(|rack| [&mut rack.unfenced, &mut rack.fenced]) {
         ring.start = if ring.brokers.is_empty() { 0 } else { random.below(ring.brokers.len()) };
     }
     let first = random.below(racks.len());
     let mut placed = Vec::with_capacity(partitions);
     for partition in 0..partitions {
-        // Once each broker had its turn as a leader, another order spreads the followers of the next ones.
-        if partition > 0 && partition % living == 0 {
+        if partition > 0 && partition % unfenced == 0 {
             for rack in &mut racks {
-                rack.living.shuffle(random);
+                rack.unfenced.shuffle(random);
                 rack.fenced.shuffle(random);
             }
         }
         placed.push(place_one(&mut racks, first + partition, replicas));
-        for rack in &mut racks {
-            rack.living.next_partition();
-            rack.fenced.next_partition();
-        }
     }
     Ok(placed)
 }
 
-/// The replicas of one partition. There are enough brokers, and one of them lives.
+/// The replicas of one partition; the rings then stand at the next one. There are enough brokers, and one of them is unfenced.
 fn place_one(racks: &mut [Rack], first: usize, replicas: usize) -> Vec<i32> {
     let count = racks.len();
     let mut turns = (first..).map(|turn| turn % count);
-    let leader = turns.find_map(|rack| Some((rack, racks[rack].living.next()?)));
-    let (leading_rack, leader) = leader.expect("a broker lives");
+    let leader = turns.find_map(|rack| Some((rack, racks[rack].unfenced.next()?)));
+    let (leading_rack, leader) = leader.expect("a broker is unfenced");
     let mut brokers = vec![leader];
     let mut turns = (leading_rack + 1..).map(|turn| turn % count);
     while brokers.len() < replicas {
         let rack = &mut racks[turns.next().expect("turns never end")];
-        brokers.extend(rack.living.next().or_else(|| rack.fenced.next()));
+        brokers.extend(rack.unfenced.next().or_else(|| rack.fenced.next()));
+    }
+    for rack in racks {
+        rack.unfenced.next_partition();
+        rack.fenced.next_partition();
     }
     brokers
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn rack(unfenced: &[i32], fenced: &[i32]) -> Rack {
+        let ring = |brokers: &[i32]| Ring { brokers: brokers.to_vec(), ..Ring::default() };
+        Rack { unfenced: ring(unfenced), fenced: ring(fenced) }
+    }
+
+    #[test]
+    fn replicas_rotate_over_racks_and_brokers_as_the_example_shows() {
+        let mut racks = [rack(&[1, 2], &[]), rack(&[3, 4], &[]), rack(&[5, 6], &[])];
+        let placed: Vec<_> = (0..6).map(|partition| place_one(&mut racks, partition, 3)).collect();
+        assert_eq!(placed, [[1, 3, 5], [4, 6, 2], [5, 1, 3], [2, 4, 6], [3, 5, 1], [6, 2, 4]]);
+    }
+
+    #[test]
+    fn a_fenced_broker_never_leads_and_follows_only_for_its_rack() {
+        let mut racks = [rack(&[], &[1]), rack(&[2, 3], &[4])];
+        let placed: Vec<_> = (0..2).map(|partition| place_one(&mut racks, partition, 3)).collect();
+        assert_eq!(placed, [[2, 1, 3], [3, 1, 2]]);
+    }
 }
