@@ -34,6 +34,8 @@ pub enum Kind<T> {
     OptionalFlag(fn(&mut T) -> &mut Option<bool>, &'static str),
     /// A number of bytes as above, or nothing, for which the text stands in.
     OptionalBytes(fn(&mut T) -> &mut Option<usize>, u64, u64, &'static str),
+    /// One of these words, with the functions that show and set it.
+    Choice(fn(&T) -> &'static str, fn(&mut T, &'static str), &'static [&'static str]),
     /// Some of these words, separated by commas; `*` for all of them.
     Words(fn(&mut T) -> &mut BTreeSet<String>, &'static [&'static str]),
 }
@@ -102,10 +104,13 @@ impl<T> Kind<T> {
                 let bytes = within(read_bytes(text)?, *least, *most, show_bytes)?;
                 *field(target) = usize::try_from(bytes).ok();
             }
+            Kind::Choice(_, set, known) => set(target, read_choice(text, known)?),
             Kind::Words(field, known) => *field(target) = read_words(text, known)?,
             Kind::OptionalText(field) => *field(target) = Some(text.to_owned()),
             Kind::Flag(field) => *field(target) = read_flag(text)?,
-            Kind::OptionalFlag(field, without) if text.trim() == *without => *field(target) = None,
+            Kind::OptionalFlag(field, without) if text.trim() == *without && read_flag(text).is_err() => {
+                *field(target) = None;
+            }
             Kind::OptionalFlag(field, _) => *field(target) = Some(read_flag(text)?),
             Kind::Bytes(field, least, most) => {
                 field.set(target, within(read_bytes(text)?, *least, *most, show_bytes)?)?;
@@ -151,6 +156,7 @@ impl<T> Kind<T> {
             Kind::OptionalBytes(field, _, _, without) => {
                 field(target).map_or_else(|| (*without).to_owned(), |bytes| show_bytes(bytes as u64))
             }
+            Kind::Choice(get, ..) => get(target).to_owned(),
             Kind::Words(field, known) => {
                 let words = field(target);
                 let is_all = known.iter().all(|word| words.contains(*word));
@@ -183,6 +189,7 @@ impl<T> Kind<T> {
             Kind::Time(_, least, most) | Kind::OptionalTime(_, least, most, _) => {
                 format!("{} to {}", show_time(*least), show_time(*most))
             }
+            Kind::Choice(_, _, known) => format!("one of {}", known.join(", ")),
             Kind::Words(_, known) => format!("`*`, or some of {}", known.join(", ")),
             Kind::Bytes(_, least, most) | Kind::OptionalBytes(_, least, most, _) => {
                 format!("{} to {}", show_bytes(*least), show_bytes(*most))
@@ -199,6 +206,11 @@ impl<T> Kind<T> {
 
 fn read_flag(text: &str) -> Result<bool, String> {
     text.trim().parse().map_err(|_| "is invalid: use true or false".to_owned())
+}
+
+fn read_choice(text: &str, known: &[&'static str]) -> Result<&'static str, String> {
+    let word = known.iter().find(|word| word.eq_ignore_ascii_case(text.trim()));
+    word.copied().ok_or_else(|| format!("is invalid: use one of {}", known.join(", ")))
 }
 
 fn read_words(text: &str, known: &[&str]) -> Result<BTreeSet<String>, String> {

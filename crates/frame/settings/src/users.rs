@@ -1,7 +1,8 @@
-//! Files with a line `user:password` for each user, as people type them. No error shows a password. Knows no key.
+//! Files with a line `user:password` for each user, as people type them. No error shows a password.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::fmt;
+use std::path::{Path, PathBuf};
 
 use crate::text;
 
@@ -15,29 +16,54 @@ pub struct UserLine {
     pub password: String,
 }
 
-/// The lines of a file that name users. Blank lines and those that begin with `#` are skipped.
+/// A file of users cannot be used.
+#[derive(Debug)]
+pub struct UsersError {
+    key: String,
+    file: PathBuf,
+    cause: String,
+}
+
+impl UsersError {
+    /// The file that `key` names is refused. The cause must not show a password.
+    pub fn new(key: &str, file: &Path, cause: impl Into<String>) -> UsersError {
+        UsersError { key: key.to_owned(), file: file.to_owned(), cause: cause.into() }
+    }
+}
+
+impl fmt::Display for UsersError {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{} = {}: {}", self.key, self.file.display(), self.cause)
+    }
+}
+
+impl std::error::Error for UsersError {}
+
+/// The users in the file that `key` names. Blank lines and those that begin with `#` are skipped.
 ///
 /// # Errors
-/// A sentence without the file's name: the file cannot be read, or a line can be read in two ways or in none.
-pub fn read(file: &Path) -> Result<Vec<UserLine>, String> {
-    let text = text::read(file)?;
+/// The file cannot be read, or a line can be read in two ways or in none.
+pub fn read(key: &str, file: &Path) -> Result<Vec<UserLine>, UsersError> {
+    let refused = |cause: String| UsersError::new(key, file, cause);
+    let text = text::read(file).map_err(refused)?;
     let lines = (1..).zip(text.lines().map(trimmed)).filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
     let user = |(number, line)| {
-        let (name, password) = split(line).map_err(|cause| format!("line {number} {cause}"))?;
+        let (name, password) = split(line).map_err(|cause| refused(format!("line {number} {cause}")))?;
         Ok(UserLine { number, name: name.to_owned(), password: password.to_owned() })
     };
     lines.map(user).collect()
 }
 
-/// The password of each user in a file.
+/// The password of each user in the file that `key` names.
 ///
 /// # Errors
 /// As [`read`], or a user has two lines.
-pub fn passwords(file: &Path) -> Result<BTreeMap<String, String>, String> {
+pub fn passwords(key: &str, file: &Path) -> Result<BTreeMap<String, String>, UsersError> {
     let mut passwords = BTreeMap::new();
-    for UserLine { number, name, password } in read(file)? {
+    for UserLine { number, name, password } in read(key, file)? {
         if passwords.contains_key(&name) {
-            return Err(format!("line {number} names the user {name:?} again: remove one of its lines"));
+            let cause = format!("line {number} names the user {name:?} again: remove one of its lines");
+            return Err(UsersError::new(key, file, cause));
         }
         passwords.insert(name, password);
     }
@@ -86,7 +112,7 @@ mod tests {
     fn read(bytes: &[u8]) -> Result<BTreeMap<String, String>, String> {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, bytes).unwrap();
-        passwords(file.path())
+        passwords("x.users", file.path()).map_err(|error| error.to_string())
     }
 
     #[test]
@@ -127,7 +153,7 @@ mod tests {
         ];
         for (bytes, cause) in refused {
             let error = read(bytes).err().unwrap();
-            assert!(error.contains(cause) && !error.contains("secret"), "{error}");
+            assert!(error.starts_with("x.users = /") && error.contains(cause) && !error.contains("secret"), "{error}");
         }
     }
 }
