@@ -157,14 +157,15 @@ pub(crate) fn found(
 }
 
 /// The membership of an ensemble that uses the optional tables of each protocol with rows: releases without them are not let in.
-/// Its empty tables count too, or the protocol would wait for all members before it is served.
+/// Its empty tables count too, or the protocol would wait for all members before it is served. Recorded decisions need the
+/// newest version as well.
 fn using_tables_of(state: &State, protocols: &[Arc<dyn Protocol>], membership: Membership) -> Membership {
     let optional = |protocol: &Arc<dyn Protocol>| -> Vec<TableId> {
         protocol.tables().iter().map(|spec| spec.id).filter(|table| table.is_optional()).collect()
     };
     let used = protocols.iter().map(optional).filter(|tables| tables.iter().any(|table| !state.is_empty(*table)));
     let tables: BTreeSet<TableId> = used.flatten().collect();
-    if tables.is_empty() {
+    if tables.is_empty() && state.decision_bytes() == 0 {
         return membership;
     }
     let level = FeatureLevel { version: NEWEST_VERSION, tables };

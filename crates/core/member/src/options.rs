@@ -125,6 +125,8 @@ pub struct Limits {
     pub history_revisions: usize,
     /// The age beyond which the leader compacts history, however little it is. Zero: no such bound.
     pub history_age: Duration,
+    /// Records that each queue of a protocol's decision table keeps; beyond it the oldest one is evicted.
+    pub decision_records: usize,
     /// Bytes of live keys, rows and leases above which people are warned: in the diary, the status and the metrics.
     pub quota_soft_bytes: u64,
     /// Bytes of live keys, rows and leases above which what makes them more is refused (`Reason::OverQuota`).
@@ -198,6 +200,7 @@ impl Default for Limits {
             peer_queue_bytes: 64 * 1024 * 1024,
             history_bytes: 512 * 1024 * 1024,
             history_revisions: 1_000_000,
+            decision_records: state::DEFAULT_DECISION_RECORDS,
             history_age: Duration::ZERO,
             quota_soft_bytes: 6 * 1024 * 1024 * 1024,
             quota_hard_bytes: 8 * 1024 * 1024 * 1024,

@@ -17,7 +17,9 @@ use crate::codec::{Reader, Writer};
 pub const FIRST_VERSION: u16 = 3;
 /// The newest version of the peer protocol. A new one is due when members say or write something that older ones do not
 /// understand.
-pub const NEWEST_VERSION: u16 = 7;
+pub const NEWEST_VERSION: u16 = 8;
+/// From this version on, leaders write [decision tables](TableId::decision_table).
+pub const DECISIONS_VERSION: u16 = 8;
 /// From this version on, members understand announced deltas, the connection of a request, and failures after a panic or a step.
 pub(crate) const BACKGROUND_VERSION: u16 = 7;
 /// From this version on, members understand [`PeerMessage::Held`](crate::PeerMessage::Held).
@@ -36,7 +38,7 @@ pub struct Release {
     pub oldest: u16,
     /// The newest one.
     pub newest: u16,
-    /// The optional tables that it has: see [`TableId::FIRST_OPTIONAL`].
+    /// The optional tables that it has: see [`TableId::is_optional`].
     pub tables: BTreeSet<TableId>,
 }
 
@@ -96,7 +98,8 @@ impl FeatureLevel {
         match self.version {
             ..=FIRST_VERSION => Formats::First,
             LARGE_ROWS_VERSION => Formats::Third,
-            SEPARATE_HISTORIES_VERSION.. => Formats::Fourth,
+            SEPARATE_HISTORIES_VERSION => Formats::Fourth,
+            DECISIONS_VERSION.. => Formats::Fifth,
             _ => Formats::Second,
         }
     }
@@ -139,12 +142,14 @@ fn read_tables(reader: &mut Reader) -> Option<BTreeSet<TableId>> {
 
 #[cfg(test)]
 mod tests {
+    use state::Formats::{Fifth, First, Fourth, Second, Third};
+
     use super::*;
 
     #[test]
     fn newer_formats_wait_until_all_members_take_them() {
-        let formats = [3, 4, 5, 6, 7].map(|version| FeatureLevel { version, tables: BTreeSet::new() }.formats());
-        assert_eq!(formats, [Formats::First, Formats::Second, Formats::Second, Formats::Third, Formats::Fourth]);
+        let formats = [3, 4, 5, 6, 7, 8].map(|version| FeatureLevel { version, tables: BTreeSet::new() }.formats());
+        assert_eq!(formats, [First, Second, Second, Third, Fourth, Fifth]);
     }
 
     #[test]

@@ -25,6 +25,7 @@ pub use handle::{Changed, Handle, Pending, Renewed, Reply, View};
 pub use hub::{Delivery, Hub, Interest, Mailbox, Notice, Watched};
 pub use inspect::{ChangeLine, EntryLine, LogLine, LogSummary, inspect_log};
 pub use log::sites as crash_sites;
+pub use member::release::DECISIONS_VERSION;
 pub use member::{
     Answer, Archived, BackupStatus, BadFrame, Batch, Context, Corruption, Counters, Decline, Diary, DiaryEntry,
     DiaryKind, DiskFacts, DiskShortage, DiskSpace, DurableMark, Event, Facts, Failure, Histogram, Job, Lane,

@@ -15,20 +15,22 @@ pub enum Formats {
     /// The same, and a protocol can be compacted alone. A delta that does so has version 5. A snapshot has version 3 while the
     /// compaction points differ.
     Fourth,
+    /// The same versions, with rows in [decision tables](crate::TableId::decision_table). Older releases refuse these tables.
+    Fifth,
 }
 
 impl Formats {
     pub(crate) fn delta_version(self) -> u8 {
         match self {
             Formats::First => 2,
-            Formats::Second | Formats::Third | Formats::Fourth => 3,
+            Formats::Second | Formats::Third | Formats::Fourth | Formats::Fifth => 3,
         }
     }
 
     pub(crate) fn snapshot_version(self) -> u16 {
         match self {
             Formats::First => 1,
-            Formats::Second | Formats::Third | Formats::Fourth => 2,
+            Formats::Second | Formats::Third | Formats::Fourth | Formats::Fifth => 2,
         }
     }
 }

@@ -99,7 +99,11 @@ impl Leases {
 
     /// [`Leases::bytes`] of one owner.
     pub(crate) fn bytes_of(&self, owner: u8) -> u64 {
-        self.by_owner.get(&owner).map_or(0, |count| count * LEASE_BYTES)
+        self.count_of(owner) * LEASE_BYTES
+    }
+
+    pub(crate) fn count_of(&self, owner: u8) -> u64 {
+        self.by_owner.get(&owner).copied().unwrap_or(0)
     }
 
     pub(crate) fn len(&self) -> usize {

@@ -10,6 +10,7 @@
 //!   revision from the compaction point on; the **feed** ([`State::changes_of`]) tells what happened since any of them.
 //!   The revision is shared. Each protocol has its own compaction point and feed.
 //! - A **lease** is a life span with rows attached to it. Its deadline is somebody else's business.
+//! - A **decision table** ([`State::decisions`]) holds a protocol's newest records, beside its data.
 //! - A **snapshot** ([`snapshot`]) is the whole state in checksummed blocks.
 //! - The **interest index** ([`interest`]) answers who wants to hear of a key.
 //!
@@ -51,6 +52,7 @@ mod check;
 mod codec;
 #[cfg(debug_assertions)]
 mod damage;
+mod decisions;
 mod delta;
 mod edit;
 mod feed;
@@ -78,6 +80,7 @@ pub mod tree;
 pub use branch::Branch;
 #[cfg(debug_assertions)]
 pub use damage::Damage;
+pub use decisions::{DEFAULT_DECISION_RECORDS, DecisionQueue};
 pub use delta::{Delta, Edit, Edits, MAX_LARGE_ROW_BYTES, MAX_ROW_BYTES, Malformed};
 pub use feed::{Change, ChangeKind, ChangeRef, Changes};
 pub use formats::Formats;

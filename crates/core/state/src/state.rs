@@ -80,7 +80,7 @@ impl State {
         if self.formats >= Formats::Third { crate::MAX_LARGE_ROW_BYTES } else { crate::MAX_ROW_BYTES }
     }
 
-    /// The declared tables, in order of their numbers.
+    /// The declared tables and the decision tables, in order of their numbers.
     pub fn specs(&self) -> &[TableSpec] {
         self.catalog.specs()
     }
@@ -127,9 +127,11 @@ impl State {
         hash.with_points(self.own_points()).finish(self.revision, self.compacted)
     }
 
-    /// What all live keys, rows (headers included) and leases take, in bytes; what a quota is measured by.
+    /// What all live keys, rows (headers included) and leases take, in bytes; what a quota is measured by. Decision tables
+    /// do not count.
     pub fn bytes(&self) -> u64 {
-        self.tables.iter().map(|table| table.bytes).sum::<u64>() + self.leases.bytes()
+        let data = self.specs().iter().zip(&self.tables).filter(|(spec, _)| !spec.id.is_decision_table());
+        data.map(|(_, table)| table.bytes).sum::<u64>() + self.leases.bytes()
     }
 
     /// [`State::bytes`] of one table.
@@ -269,6 +271,15 @@ impl State {
         self.leases.get(id)
     }
 
+    /// A positive ID that no lease of any protocol has: the low 63 bits of `random`, or the next free ID after them.
+    pub fn unused_lease(&self, random: u64) -> LeaseId {
+        let mut id = (random.cast_signed() & i64::MAX).max(1);
+        while self.lease(LeaseId(id)).is_some() {
+            id = id.checked_add(1).unwrap_or(1);
+        }
+        LeaseId(id)
+    }
+
     /// All leases, in order of their ids.
     pub fn leases(&self) -> LeaseIter<'_> {
         self.leases.iter()
@@ -277,6 +288,11 @@ impl State {
     /// Leases whose ids are above `id`, in order of their ids; all of them if there is none.
     pub fn leases_after(&self, id: Option<LeaseId>) -> LeaseIter<'_> {
         self.leases.after(id)
+    }
+
+    /// How many leases one owner has, without visiting them.
+    pub fn lease_count_of(&self, owner: u8) -> usize {
+        usize::try_from(self.leases.count_of(owner)).expect("the leases are in memory")
     }
 
     /// How many leases there are.

@@ -3,6 +3,7 @@
 //! A table knows its own rows and bytes. It knows nothing of leases, of the feed or of the running hash: those
 //! belong to the state, which tells them about every row that a table puts or deletes.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::history::OldVersions;
@@ -17,10 +18,6 @@ pub struct TableId(pub u8);
 impl TableId {
     /// The first number a protocol may use.
     pub const FIRST: TableId = TableId(0x10);
-
-    /// The first number of optional tables. Every release has the tables below it. An optional table is used only once all
-    /// members have it.
-    pub const FIRST_OPTIONAL: TableId = TableId(0x80);
 
     /// How many groups there are: see [`TableId::group`].
     pub const GROUPS: usize = 16;
@@ -40,10 +37,25 @@ impl TableId {
         TableId(u8::try_from(group << 4).expect("a group has four bits"))
     }
 
-    /// Whether there are releases without this table.
+    /// The table in which this table's group keeps its [decisions](crate::State::decisions): the last number of the group. No protocol
+    /// declares it.
+    #[must_use]
+    pub fn decision_table(self) -> TableId {
+        TableId(self.0 | 0x0f)
+    }
+
+    /// Whether this is a [`TableId::decision_table`].
+    #[must_use]
+    pub fn is_decision_table(self) -> bool {
+        self == self.decision_table()
+    }
+
+    /// Whether there are releases without this table. An optional table is used only once all members have it.
+    ///
+    /// The tables of the first release are not optional, and neither are those of tests, in the groups 6 and 7.
     #[must_use]
     pub fn is_optional(self) -> bool {
-        self >= TableId::FIRST_OPTIONAL
+        !matches!(self.0, 0x10..=0x12 | 0x20..=0x25 | 0x60..=0x6e | 0x70..=0x7e)
     }
 }
 
@@ -84,10 +96,20 @@ pub(crate) struct Catalog {
 }
 
 impl Catalog {
+    /// These tables, and the decision table of each of their groups.
+    ///
     /// # Panics
     /// If a number is reserved or declared twice: the list of tables is part of the program.
     pub(crate) fn new(specs: &[TableSpec]) -> Catalog {
-        let mut specs = specs.to_vec();
+        let decisions = |spec: &TableSpec| TableSpec {
+            id: spec.id.decision_table(),
+            name: "decisions",
+            history: History::Unversioned,
+        };
+        let added: BTreeMap<TableId, TableSpec> = specs.iter().map(decisions).map(|spec| (spec.id, spec)).collect();
+        // The tables of another state have their decision tables already.
+        let declared = specs.iter().copied().filter(|spec| *spec != decisions(spec));
+        let mut specs: Vec<TableSpec> = declared.chain(added.into_values()).collect();
         specs.sort_by_key(|spec| spec.id);
         let mut positions = [None; 256];
         for (position, spec) in specs.iter().enumerate() {

@@ -16,6 +16,7 @@ use std::thread;
 
 use bytes::Bytes;
 
+use crate::decisions::DEFAULT_DECISION_RECORDS;
 use crate::delta::{BuilderMark, DeltaBuilder};
 use crate::feed::Pending;
 use crate::history::HistoryError;
@@ -44,6 +45,8 @@ pub struct Transaction<'a> {
     began: Work,
     /// The cost and the written bytes at which one step should end.
     budget: (u64, u64),
+    /// The records that each queue of a decision table keeps.
+    pub(crate) decision_records: usize,
 }
 
 /// A transaction as it was at one point, to go back to. Holding one makes later writes copy what they touch.
@@ -70,6 +73,7 @@ impl<'a> Transaction<'a> {
             is_marked: false,
             began: Work::so_far(),
             budget: (u64::MAX, u64::MAX),
+            decision_records: DEFAULT_DECISION_RECORDS,
         }
     }
 

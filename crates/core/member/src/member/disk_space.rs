@@ -103,8 +103,8 @@ impl Space {
 impl Member {
     /// What the log says of its disk.
     pub(super) fn disk_short(&mut self, now: Now, shortage: Option<DiskShortage>) {
-        let before = std::mem::replace(&mut self.space.own, shortage);
-        match (&before, &self.space.own) {
+        let before = std::mem::replace(&mut self.storage.space.own, shortage);
+        match (&before, &self.storage.space.own) {
             (None, None) => return,
             (None, Some(own)) => {
                 let DiskShortage { bytes_left, reserve_bytes, why, .. } = own;
@@ -113,19 +113,19 @@ impl Member {
                      refuses writes that add data"
                 );
                 self.diary.note(DiaryKind::Space, line);
-                self.space.since = (now.nanoseconds, now.unix_milliseconds);
+                self.storage.space.since = (now.nanoseconds, now.unix_milliseconds);
                 self.save_to_make_room(now);
             }
             (Some(_), None) => {
-                let took = now.nanoseconds.saturating_sub(self.space.since.0) / MILLISECOND;
+                let took = now.nanoseconds.saturating_sub(self.storage.space.since.0) / MILLISECOND;
                 let line = format!("disk has space again after {took} ms: writes resume");
                 self.diary.note(DiaryKind::Space, line);
-                self.space.passed = 0;
+                self.storage.space.passed = 0;
             }
             (Some(_), Some(_)) => {}
         }
         let waits = |shortage: &Option<DiskShortage>| shortage.as_ref().is_some_and(|short| short.waits);
-        let line = match (waits(&before), waits(&self.space.own)) {
+        let line = match (waits(&before), waits(&self.storage.space.own)) {
             (false, true) => Some("disk full and reserve used up: writes wait for space"),
             (true, false) => Some("waiting writes are done"),
             _ => None,
@@ -133,23 +133,23 @@ impl Member {
         if let Some(line) = line {
             self.diary.note(DiaryKind::Space, line.into());
         }
-        self.status_due = true;
-        let room = self.space.own_room();
-        let to_all = self.connected.iter().map(|&peer| (peer, PeerMessage::Space { room }));
+        self.schedule.status_due = true;
+        let room = self.storage.space.own_room();
+        let to_all = self.ensemble.connected.iter().map(|&peer| (peer, PeerMessage::Space { room }));
         self.effects.send.extend(to_all);
         self.check_disk_space(now);
     }
 
     /// A member says that its disk is full, or is not any more.
     pub(super) fn peer_short(&mut self, peer: NodeId, room: Option<DiskSpace>) {
-        if !self.connected.contains(&peer) {
+        if !self.ensemble.connected.contains(&peer) {
             return;
         }
-        self.status_due = true;
+        self.schedule.status_due = true;
         let is_short = room.is_some();
         let was_short = match room {
-            Some(room) => self.space.peers.insert(peer, room).is_some(),
-            None => self.space.peers.remove(&peer).is_some(),
+            Some(room) => self.storage.space.peers.insert(peer, room).is_some(),
+            None => self.storage.space.peers.remove(&peer).is_some(),
         };
         if is_short != was_short {
             self.raft.step(Input::Unfit(peer, is_short));
@@ -158,53 +158,53 @@ impl Member {
 
     /// A leader's core does not know yet whose disks are full.
     pub(super) fn judge_peers(&mut self) {
-        for &peer in self.space.peers.keys() {
+        for &peer in self.storage.space.peers.keys() {
             self.raft.step(Input::Unfit(peer, true));
         }
     }
 
     /// There is a connection to this peer: it does not know yet.
     pub(super) fn send_disk_space(&mut self, peer: NodeId) {
-        if let Some(room) = self.space.own_room() {
+        if let Some(room) = self.storage.space.own_room() {
             self.effects.send.push((peer, PeerMessage::Space { room: Some(room) }));
         }
     }
 
     /// The connection to this peer is lost: it will say how it is with it when there is another.
     pub(super) fn forget_space_of(&mut self, peer: NodeId) {
-        if self.space.peers.remove(&peer).is_some() {
+        if self.storage.space.peers.remove(&peer).is_some() {
             self.raft.step(Input::Unfit(peer, false));
         }
     }
 
     /// What is to be done now and then while the disk is full.
     pub(super) fn check_disk_space(&mut self, now: Now) {
-        if !self.space.is_short() {
+        if !self.storage.space.is_short() {
             return;
         }
         self.leave_leading_to_others(now);
-        let shrunk = self.bytes_to_save() < self.space.saved_bytes - self.space.saved_bytes / SHRUNK_BY;
-        if now.nanoseconds >= self.space.save_at && shrunk && !self.snapshots.is_under_way() {
+        let shrunk = self.bytes_to_save() < self.storage.space.saved_bytes - self.storage.space.saved_bytes / SHRUNK_BY;
+        if now.nanoseconds >= self.storage.space.save_at && shrunk && !self.storage.snapshots.is_under_way() {
             self.save_to_make_room(now);
         }
     }
 
     /// Orders a snapshot, behind which the log can be let go.
     fn save_to_make_room(&mut self, now: Now) {
-        self.snapshots.order_and_let_go();
-        self.space.saved_bytes = self.bytes_to_save();
-        self.space.save_at = now.nanoseconds.saturating_add(SAVE_AGAIN_AFTER);
+        self.storage.snapshots.order_and_let_go();
+        self.storage.space.saved_bytes = self.bytes_to_save();
+        self.storage.space.save_at = now.nanoseconds.saturating_add(SAVE_AGAIN_AFTER);
     }
 
     fn bytes_to_save(&self) -> u64 {
         // What was compacted leaves the state of a leader before it leaves the committed one.
         let state = self.leading.as_ref().map_or(&self.committed, LeaderState::newest);
-        state.bytes() + state.history_bytes()
+        state.bytes() + state.history_bytes() + state.decision_bytes()
     }
 
     /// Hands leadership to whoever has room and is the furthest of those.
     fn leave_leading_to_others(&mut self, now: Now) {
-        if self.leading.is_none() || now.nanoseconds < self.space.hand_over_at {
+        if self.leading.is_none() || now.nanoseconds < self.storage.space.hand_over_at {
             return;
         }
         let status = self.raft.status();
@@ -216,7 +216,7 @@ impl Member {
         };
         // A hand-over that comes to nothing holds requests up for an election timeout.
         let pause = self.options.pacing().election_max.saturating_mul(4);
-        self.space.hand_over_at = now.nanoseconds.saturating_add(pause);
+        self.storage.space.hand_over_at = now.nanoseconds.saturating_add(pause);
         let line = format!("transfers leadership to {}, because its own disk is full", self.diary.name(successor));
         self.diary.note(DiaryKind::Space, line);
         let tag = self.new_tag();
@@ -226,18 +226,19 @@ impl Member {
     /// Whether this member, whose disk is full, lets an election timeout pass, so that one with room comes before it.
     pub(super) fn lets_others_campaign(&mut self) -> bool {
         let others = self.raft.membership().all_voters().into_iter().any(|id| self.has_room(id));
-        if !self.space.is_short() || !others {
+        if !self.storage.space.is_short() || !others {
             return false;
         }
-        self.space.passed += 1;
-        !self.space.passed.is_multiple_of(CAMPAIGN_AT)
+        self.storage.space.passed += 1;
+        !self.storage.space.passed.is_multiple_of(CAMPAIGN_AT)
     }
 
     /// What stands against growth, if anything does.
     pub(super) fn scarce(&self) -> Option<LowSpace> {
-        let own = self.space.own_room();
+        let own = self.storage.space.own_room();
         let membership = self.raft.membership();
-        let of_others = self.space.peers.iter().filter(|(id, _)| membership.is_voter(**id)).map(|(_, room)| *room);
+        let of_others =
+            self.storage.space.peers.iter().filter(|(id, _)| membership.is_voter(**id)).map(|(_, room)| *room);
         let least = own.into_iter().chain(of_others).min_by_key(|room| room.bytes_left)?;
         if own.is_none() && is_majority(membership, |id| self.has_room(id)) {
             return None;
@@ -247,9 +248,9 @@ impl Member {
 
     /// Whether a majority can make entries durable, as far as this member knows.
     pub(super) fn disks_can_commit(&self) -> bool {
-        let own = self.space.own_room();
+        let own = self.storage.space.own_room();
         let waits = |id: NodeId| {
-            let room = if id == self.options.id { own } else { self.space.peers.get(&id).copied() };
+            let room = if id == self.options.id { own } else { self.storage.space.peers.get(&id).copied() };
             room.is_some_and(|room| room.waits)
         };
         is_majority(self.raft.membership(), |id| !waits(id))
@@ -257,12 +258,12 @@ impl Member {
 
     /// Whether this peer said that its disk is full.
     pub(super) fn is_peer_short(&self, id: NodeId) -> bool {
-        if id == self.options.id { self.space.is_short() } else { self.space.peers.contains_key(&id) }
+        if id == self.options.id { self.storage.space.is_short() } else { self.storage.space.peers.contains_key(&id) }
     }
 
     /// Whether this member can be counted on to take what comes.
     fn has_room(&self, id: NodeId) -> bool {
-        let there = id == self.options.id || self.connected.contains(&id);
+        let there = id == self.options.id || self.ensemble.connected.contains(&id);
         there && !self.is_peer_short(id)
     }
 }

@@ -119,8 +119,9 @@ impl Member {
             let is_shared = *limit == self.options.limits.quota_hard_bytes;
             details.limited = limited.filter(|_| !is_shared).map(|usage| usage.name);
             let name = own.map_or("a protocol", |usage| usage.name);
-            if self.refusals_noted.get(&protocol).is_none_or(|at| now.nanoseconds >= at + REFUSALS_NOTED_EVERY) {
-                self.refusals_noted.insert(protocol, now.nanoseconds);
+            if self.reports.refusals_noted.get(&protocol).is_none_or(|at| now.nanoseconds >= at + REFUSALS_NOTED_EVERY)
+            {
+                self.reports.refusals_noted.insert(protocol, now.nanoseconds);
                 self.diary.note(DiaryKind::Quota, format!("write of {name} refused: {reason}"));
             }
         }
@@ -139,7 +140,7 @@ pub(super) fn admit_scarce(scarce: LowSpace, before: &State, after: &State, puts
 const HEADER_BYTES: u64 = 32;
 
 fn rows(state: &State) -> usize {
-    state.specs().iter().map(|table| state.len(table.id)).sum()
+    state.specs().iter().filter(|table| !table.id.is_decision_table()).map(|table| state.len(table.id)).sum()
 }
 
 /// How full the state was when that was last looked at.

@@ -165,7 +165,7 @@ fn placed_rows_are_encoded_so() {
 
 #[test]
 fn a_snapshot_names_an_optional_table_only_if_it_has_rows() {
-    const OPTIONAL: TableId = TableId::FIRST_OPTIONAL;
+    const OPTIONAL: TableId = TableId(0x30);
     let specs = [SPECS[0], TableSpec { id: OPTIONAL, name: "new", history: History::Kept }];
     let mut state = State::new(&specs);
     State::restore(&SPECS, state.snapshot()).expect("a release without the table reads it");

@@ -3,6 +3,7 @@
 #[cfg(debug_assertions)]
 mod branch;
 mod damage;
+mod decisions;
 mod decoding;
 mod format;
 mod incremental;

@@ -13,7 +13,7 @@ use super::*;
 use node::snapshot_pieces;
 use node::{Context, Members, Protocol, ProtocolId, View};
 
-const TABLE: TableId = TableId(0x30);
+const TABLE: TableId = TableId(0x70);
 const SPECS: [TableSpec; 1] = [TableSpec { id: TABLE, name: "notes", history: History::Kept }];
 const ENSEMBLE: u64 = 0xabc;
 

@@ -51,6 +51,7 @@ impl Task {
         let decide = || {
             let mut transaction = state.begin(call.unix_milliseconds);
             transaction.postpone_above(call.deleted_at_once);
+            transaction.keep_decisions(limits.decision_records);
             // Half of a change leaves room for the last item, and for the edits around the bytes.
             transaction.set_budget(limits.step_rows as u64, limits.entry_bytes.min(limits.change_bytes / 2) as u64);
             let step = match self {

@@ -73,7 +73,10 @@ pub(super) fn stands_against(
     }
     let puts = || {
         let delta = Delta::decode(delta?).ok()?;
-        Some(delta.edits().any(|edit| matches!(edit, Ok(Edit::Put { .. } | Edit::Place { .. } | Edit::Grant { .. }))))
+        Some(delta.edits().any(|edit| match edit {
+            Ok(Edit::Put { table, .. }) => !table.is_decision_table(),
+            edit => matches!(edit, Ok(Edit::Place { .. } | Edit::Grant { .. })),
+        }))
     };
     let refused = |scarce: &LowSpace| !quota::admit_scarce(*scarce, before, after, puts().unwrap_or(false));
     desk.scarce.filter(refused).map(Growth::NoSpace)

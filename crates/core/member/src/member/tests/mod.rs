@@ -3,6 +3,7 @@
 
 mod bootstrap;
 mod catch_up;
+mod decisions;
 mod discarding;
 mod disk_space;
 mod gathering;
@@ -27,7 +28,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft::{Envelope, Index, Message, NodeId, Recovered, SnapshotMeta, Ticket};
-use state::{History, LeaseId, State, TableId, TableSpec, Transaction};
+use state::{DecisionQueue, History, LeaseId, State, TableId, TableSpec, Transaction};
 
 use super::{Answer, Event, Job, Member, Published, RequestTag};
 use crate::clock::{MILLISECOND, Now};
@@ -46,6 +47,8 @@ const SPECS: [TableSpec; 2] = [
 const SHELF: ProtocolId = ProtocolId(7);
 const ANNEX: ProtocolId = ProtocolId(8);
 const STREAM: StreamId = StreamId(1);
+/// The first ID of the leases whose ends are recorded.
+const RECORDED: i64 = 1 << 40;
 
 /// No entry of these tests is larger.
 const LARGEST: u64 = 128 * 1024;
@@ -100,6 +103,10 @@ enum Ask<'a> {
     Panic(u64),
     /// A sign of life: grants a lease anew.
     Beat(i64, u64),
+    /// Records a decision, and changes nothing else.
+    Record,
+    /// Grants so many short leases whose ends are recorded.
+    RecordedLeases(u64),
 }
 
 impl Ask<'_> {
@@ -113,6 +120,8 @@ impl Ask<'_> {
             Ask::Scan(times) => (b'r', times, b""),
             Ask::Panic(scans) => (b'!', scans, b""),
             Ask::Beat(lease, ttl) => return [&[b'b'][..], &ttl.to_le_bytes(), &lease.to_le_bytes()].concat().into(),
+            Ask::Record => (b'w', 0, b""),
+            Ask::RecordedLeases(leases) => (b'l', leases, b""),
             Ask::Clear => (b'c', 0, b""),
             Ask::End(lease, rows) => {
                 return [&[b'x'][..], &rows.to_le_bytes(), &lease.to_le_bytes()].concat().into();
@@ -169,6 +178,8 @@ impl Protocol for Shelf {
                 transaction.grant(lease, 0, SHELF.0);
                 transaction.delete_attached(lease, usize::try_from(number).expect("a few rows"));
             }
+            b'w' => transaction.append_decision(TABLE, DecisionQueue::Routine, b"asked"),
+            b'l' => (0..number.cast_signed()).for_each(|id| transaction.grant(LeaseId(RECORDED + id), 100, SHELF.0)),
             b'f' => (0..number).for_each(|row| transaction.put(TABLE, &row.to_le_bytes(), b"full", LeaseId::NONE)),
             _ => {
                 let value = vec![7; usize::try_from(number).expect("a short value")];
@@ -181,6 +192,9 @@ impl Protocol for Shelf {
     fn expire(&self, _context: &Context, transaction: &mut Transaction<'_>, lease: LeaseId) {
         transaction.look_away();
         transaction.revoke(lease);
+        if lease.0 >= RECORDED {
+            transaction.append_decision(TABLE, DecisionQueue::Notable, b"expired");
+        }
     }
 
     fn step(&self, context: &Context, transaction: &mut Transaction<'_>, request: &[u8], cursor: &[u8]) -> Step {
