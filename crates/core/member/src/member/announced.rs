@@ -38,7 +38,8 @@ impl Member {
     /// Tells the followers of a delta that this leader will propose. It waits a bounded time for them.
     pub(super) fn announce(&mut self, delta: &Bytes) {
         let after = self.raft.last().index.0;
-        let followers: BTreeSet<NodeId> = self.connected.iter().copied().filter(|peer| self.is_recent(*peer)).collect();
+        let followers: BTreeSet<NodeId> =
+            self.ensemble.connected.iter().copied().filter(|peer| self.is_recent(*peer)).collect();
         let messages = followers.iter().map(|peer| (*peer, PeerMessage::Announce { after, delta: delta.clone() }));
         self.effects.send.extend(messages);
         if let Some(leading) = &mut self.leading {
@@ -48,19 +49,20 @@ impl Member {
 
     /// The leader announces a delta.
     pub(super) fn take_announcement(&mut self, now: Now, leader: NodeId, after: u64, delta: Bytes) {
-        let earlier = self.announced.as_mut().and_then(|before| before.branch.take().or(before.earlier.take()));
+        let earlier =
+            self.preparation.announced.as_mut().and_then(|before| before.branch.take().or(before.earlier.take()));
         self.forget_announced();
         let until = now.nanoseconds.saturating_add(self.forwarder.timeout().saturating_mul(KEPT_TIMEOUTS));
-        self.announced = Some(Announced { leader, after, delta, branch: None, earlier, until });
+        self.preparation.announced = Some(Announced { leader, after, delta, branch: None, earlier, until });
     }
 
     /// Goes on with the announced delta, as far as one turn should.
     pub(super) fn apply_announced(&mut self, now: Now) {
-        let Some(announced) = &mut self.announced else { return };
+        let Some(announced) = &mut self.preparation.announced else { return };
         if self.soft_state.leader != Some(announced.leader) || now.nanoseconds > announced.until {
             return self.forget_announced();
         }
-        if announced.branch.is_none() && self.applied.0 >= announced.after && self.ahead.is_none() {
+        if announced.branch.is_none() && self.applied.0 >= announced.after && self.preparation.ahead.is_none() {
             self.effects.discarded.extend(announced.earlier.take().map(Branch::abandon));
             announced.branch = Branch::new(&self.committed, announced.delta.clone()).ok();
             if announced.branch.is_none() {
@@ -71,22 +73,22 @@ impl Member {
         if branch.go_on(self.options.limits.deleted_per_turn.max(1) as u64) {
             self.effects.send.push((announced.leader, PeerMessage::Branched { after: announced.after }));
         } else {
-            self.hurried = true;
+            self.schedule.hurried = true;
         }
     }
 
     /// The branch of one of an entry's deltas, if there is one.
     pub(super) fn take_branch(&mut self, batch: &Batch) -> Option<Branch> {
         let deltas = batch.deltas();
-        let earlier = self.announced.as_mut()?.earlier.take_if(|branch| deltas.contains(branch.delta()));
-        earlier.or_else(|| self.announced.take_if(|announced| deltas.contains(&announced.delta))?.branch)
+        let earlier = self.preparation.announced.as_mut()?.earlier.take_if(|branch| deltas.contains(branch.delta()));
+        earlier.or_else(|| self.preparation.announced.take_if(|announced| deltas.contains(&announced.delta))?.branch)
     }
 
     /// The leader need not wait for this member any more.
     pub(super) fn forget_announced(&mut self) {
-        let Some(Announced { leader, after, branch, earlier, .. }) = self.announced.take() else { return };
+        let Some(Announced { leader, after, branch, earlier, .. }) = self.preparation.announced.take() else { return };
         self.effects.discarded.extend(branch.or(earlier).map(Branch::abandon));
-        if self.connected.contains(&leader) {
+        if self.ensemble.connected.contains(&leader) {
             self.effects.send.push((leader, PeerMessage::Branched { after }));
         }
     }

@@ -31,9 +31,9 @@ impl Member {
     pub(super) fn applicable(&mut self, most: usize) -> usize {
         let marks = self.raft.positions();
         // Another state took the place of the one that it began with.
-        self.ahead.take_if(|ahead| ahead.index <= marks.applied);
+        self.preparation.ahead.take_if(|ahead| ahead.index <= marks.applied);
         let adopts = self.leading.as_ref().is_some_and(|leading| marks.leads && marks.ballot.term == leading.term);
-        if adopts || most == 0 || marks.applied >= marks.commit || self.state_repair.replaces_state() {
+        if adopts || most == 0 || marks.applied >= marks.commit || self.integrity.repair.replaces_state() {
             return most;
         }
         let mut weight = 0usize;
@@ -67,34 +67,34 @@ impl Member {
     /// Whether a branch rests on the state. Giving back its history would make the branch useless.
     pub(super) fn has_branch(&self) -> bool {
         self.leading.as_ref().is_some_and(LeaderState::has_branch)
-            || self.announced.as_ref().is_some_and(Announced::has_branch)
+            || self.preparation.announced.as_ref().is_some_and(Announced::has_branch)
     }
 
     /// Goes on with the next entry, as far as one turn should; says whether it can be taken over.
     fn prepare_entry(&mut self, index: Index, batch: &Batch) -> bool {
-        if self.ahead.as_ref().is_none_or(|ahead| ahead.index != index) {
+        if self.preparation.ahead.as_ref().is_none_or(|ahead| ahead.index != index) {
             let mut incremental = IncrementalApply::new(&self.committed, batch.deltas());
             self.take_branch(batch).into_iter().for_each(|branch| incremental.go_on_from(branch));
-            self.ahead = Some(ApplyAhead { index, incremental, is_whole: false });
+            self.preparation.ahead = Some(ApplyAhead { index, incremental, is_whole: false });
         }
-        let ahead = self.ahead.as_mut().expect("it was put there just now");
+        let ahead = self.preparation.ahead.as_mut().expect("it was put there just now");
         if !ahead.is_whole {
             match ahead.incremental.go_on(self.options.limits.deleted_per_turn.max(1) as u64) {
                 Ok(is_whole) => ahead.is_whole = is_whole,
                 Err(why) => self.fail(DiaryKind::Fatal, format!("cannot apply entry {}: {why}", index.0)),
             }
         }
-        self.ahead.as_ref().is_some_and(|ahead| ahead.is_whole)
+        self.preparation.ahead.as_ref().is_some_and(|ahead| ahead.is_whole)
     }
 
     /// Whether an entry is being prepared and not through.
     pub(super) fn is_preparing(&self) -> bool {
-        self.ahead.as_ref().is_some_and(|ahead| !ahead.is_whole)
+        self.preparation.ahead.as_ref().is_some_and(|ahead| !ahead.is_whole)
     }
 
     /// The state after this entry, if it was prepared.
     pub(super) fn take_prepared(&mut self, index: Index) -> Option<State> {
-        let ahead = self.ahead.take_if(|ahead| ahead.index <= index)?;
+        let ahead = self.preparation.ahead.take_if(|ahead| ahead.index <= index)?;
         (ahead.index == index && ahead.is_whole).then(|| ahead.incremental.finish())
     }
 

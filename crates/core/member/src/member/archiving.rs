@@ -33,8 +33,8 @@ pub enum Archived {
 
 impl Member {
     pub(super) fn archived(&mut self, now: Now, archived: Archived) {
-        let Some(status) = &mut self.backup else { return };
-        self.status_due = true;
+        let Some(status) = &mut self.reports.backup else { return };
+        self.schedule.status_due = true;
         let failing = status.failing.take();
         let line = match archived {
             Archived::State { index, revision, reached, bytes } => {

@@ -51,10 +51,10 @@ impl Member {
             return;
         }
         let peer = NodeId(id_of(peer));
-        self.status_due = true;
+        self.schedule.status_due = true;
         if !has_data {
-            self.bootstrap.have_data.remove(&peer);
-        } else if self.bootstrap.have_data.insert(peer) {
+            self.ensemble.bootstrap.have_data.remove(&peer);
+        } else if self.ensemble.bootstrap.have_data.insert(peer) {
             let line = format!("does not bootstrap a new ensemble: {} has the data of one", self.diary.name(peer));
             self.diary.note(DiaryKind::Membership, line);
         }
@@ -62,18 +62,20 @@ impl Member {
 
     /// A member that this one dials refuses it, or does not answer.
     pub(super) fn dial_failed(&mut self, peer: NodeId, refusal: Option<String>) {
-        let before = self.bootstrap.refusals.remove(&peer);
-        self.status_due |= before != refusal;
-        self.bootstrap.refusals.extend(refusal.map(|why| (peer, why)));
+        let before = self.ensemble.bootstrap.refusals.remove(&peer);
+        self.schedule.status_due |= before != refusal;
+        self.ensemble.bootstrap.refusals.extend(refusal.map(|why| (peer, why)));
     }
 
     /// Ends the wait for silent members when it is due.
     pub(super) fn check_bootstrap(&mut self, now: Now) {
-        if self.bootstrap.waits_until.take_if(|until| *until <= now.nanoseconds).is_none() || !self.is_founder() {
+        if self.ensemble.bootstrap.waits_until.take_if(|until| *until <= now.nanoseconds).is_none()
+            || !self.is_founder()
+        {
             return;
         }
         let silent = self.names(self.silent_members());
-        if !silent.is_empty() && self.bootstrap.have_data.is_empty() {
+        if !silent.is_empty() && self.ensemble.bootstrap.have_data.is_empty() {
             let line =
                 format!("no answer from {silent} within bootstrap.wait: a majority may bootstrap a new ensemble");
             self.diary.note(DiaryKind::Membership, line);
@@ -82,8 +84,8 @@ impl Member {
 
     /// Whether this member must not help to bootstrap an ensemble at present.
     pub(super) fn delays_bootstrap(&self) -> bool {
-        let waits = || self.bootstrap.waits_until.is_some() && self.silent_members().next().is_some();
-        self.is_founder() && (!self.bootstrap.have_data.is_empty() || waits())
+        let waits = || self.ensemble.bootstrap.waits_until.is_some() && self.silent_members().next().is_some();
+        self.is_founder() && (!self.ensemble.bootstrap.have_data.is_empty() || waits())
     }
 
     /// Whether this asks for a vote that would bootstrap an ensemble too early. A candidate with log entries bootstraps nothing.
@@ -94,14 +96,14 @@ impl Member {
 
     /// What keeps this member from taking part, for people.
     pub(super) fn obstacle(&self) -> Option<String> {
-        let is_wanted = |peer: &NodeId| !self.connected.contains(peer) && self.is_known(*peer);
-        if let Some((peer, why)) = self.bootstrap.refusals.iter().find(|(peer, _)| is_wanted(peer)) {
+        let is_wanted = |peer: &NodeId| !self.ensemble.connected.contains(peer) && self.is_known(*peer);
+        if let Some((peer, why)) = self.ensemble.bootstrap.refusals.iter().find(|(peer, _)| is_wanted(peer)) {
             return Some(format!("{} refuses this member: {why}", self.diary.name(*peer)));
         }
         if !self.delays_bootstrap() {
             return None;
         }
-        let have_data = self.names(self.bootstrap.have_data.iter().copied());
+        let have_data = self.names(self.ensemble.bootstrap.have_data.iter().copied());
         if !have_data.is_empty() {
             return Some(format!("this member has no data, and waits for a leader with the data of {have_data}"));
         }
@@ -124,7 +126,7 @@ impl Member {
     /// Listed members that have not answered since the start.
     fn silent_members(&self) -> impl Iterator<Item = NodeId> {
         let listed = self.raft.membership().members().into_iter();
-        listed.filter(|id| *id != self.options.id && !self.bootstrap.answered.contains(id))
+        listed.filter(|id| *id != self.options.id && !self.ensemble.bootstrap.answered.contains(id))
     }
 
     fn names(&self, members: impl Iterator<Item = NodeId>) -> String {

@@ -59,48 +59,49 @@ impl CatchUp {
 impl Member {
     /// Has the newest snapshot sent to a member.
     pub(super) fn send_snapshot(&mut self, to: NodeId) {
-        self.catch_up.followers.insert(to);
+        self.storage.catch_up.followers.insert(to);
         self.effects.send_snapshot.push(to);
     }
 
     pub(super) fn snapshot_sent(&mut self, to: NodeId, at: LogId, delivered: bool) {
         if !delivered {
-            self.catch_up.followers.remove(&to);
+            self.storage.catch_up.followers.remove(&to);
         }
         self.raft.step(Input::SnapshotSent { to, at, delivered });
     }
 
     /// Compacts the log up to this snapshot, as soon as no member that catches up needs that part.
     pub(super) fn compact_when_unneeded(&mut self, covered: SnapshotMeta) {
-        let applied_bytes = self.catch_up.postponed.take().map_or(0, |postponed| postponed.applied_bytes);
-        self.catch_up.postponed = Some(Postponed { covered, applied_bytes });
+        let applied_bytes = self.storage.catch_up.postponed.take().map_or(0, |postponed| postponed.applied_bytes);
+        self.storage.catch_up.postponed = Some(Postponed { covered, applied_bytes });
         self.compact_postponed();
     }
 
     /// Compacts the log up to this snapshot, also if a member needs that part.
     pub(super) fn compact_now(&mut self, covered: SnapshotMeta) {
-        self.catch_up.postponed = None;
+        self.storage.catch_up.postponed = None;
         self.raft.step(Input::Compact(covered));
     }
 
     pub(super) fn check_catch_up(&mut self, now: Now) {
         self.compact_postponed();
-        if let Some(receiving) = &mut self.catch_up.receiving {
-            self.status_due |= receiving.long_from.take_if(|from| *from <= now.nanoseconds).is_some();
+        if let Some(receiving) = &mut self.storage.catch_up.receiving {
+            self.schedule.status_due |= receiving.long_from.take_if(|from| *from <= now.nanoseconds).is_some();
         }
     }
 
     fn compact_postponed(&mut self) {
-        let Some(Postponed { covered, applied_bytes }) = &self.catch_up.postponed else { return };
+        let Some(Postponed { covered, applied_bytes }) = &self.storage.catch_up.postponed else { return };
         let peers = self.raft.status().leading.map(|leading| leading.peers).unwrap_or_default();
         let lacks = |id: &NodeId| peers.get(id).is_some_and(|peer| peer.matched < covered.last.index);
         let limit = self.options.limits.catch_up_log_bytes;
         let is_too_much = *applied_bytes >= limit;
         // A transfer goes on after a broken connection.
-        let is_there = |id: &NodeId| self.connected.contains(id) || self.transfers.contains_key(&(*id, true));
+        let is_there =
+            |id: &NodeId| self.ensemble.connected.contains(id) || self.storage.transfers.contains_key(&(*id, true));
         let needing: BTreeSet<NodeId> =
-            self.catch_up.followers.iter().copied().filter(|id| is_there(id) && lacks(id)).collect();
-        if !needing.is_empty() && !is_too_much && !self.space.is_short() {
+            self.storage.catch_up.followers.iter().copied().filter(|id| is_there(id) && lacks(id)).collect();
+        if !needing.is_empty() && !is_too_much && !self.storage.space.is_short() {
             return;
         }
         let covered = covered.clone();
@@ -111,7 +112,7 @@ impl Member {
                  limits.transfer_bytes_per_second"
             );
             self.diary.note(DiaryKind::Snapshot, line);
-            self.catch_up.followers.remove(&id);
+            self.storage.catch_up.followers.remove(&id);
         }
         self.compact_now(covered);
     }
@@ -123,19 +124,19 @@ impl Member {
             SnapshotTransferStep::Resumed { at, total } => total.saturating_sub(*at),
             SnapshotTransferStep::At(_) => return,
             SnapshotTransferStep::Broke { .. } | SnapshotTransferStep::Done | SnapshotTransferStep::Failed { .. } => {
-                self.catch_up.receiving = None;
+                self.storage.catch_up.receiving = None;
                 return;
             }
         };
         let per_second = self.options.limits.transfer_bytes_per_second;
         let is_long = per_second != 0 && left > per_second;
         let long_from = (!is_long).then(|| now.nanoseconds.saturating_add(SHORT_TRANSFER));
-        self.catch_up.receiving = Some(Receiving { applied: self.applied, long_from });
+        self.storage.catch_up.receiving = Some(Receiving { applied: self.applied, long_from });
     }
 
     /// Whether a request would time out here, because this member applies nothing until a long transfer ends.
     pub(super) fn is_far_behind(&self) -> bool {
         let waits = |receiving: &Receiving| receiving.long_from.is_none() && receiving.applied == self.applied;
-        self.catch_up.receiving.as_ref().is_some_and(waits) && self.leading.is_none()
+        self.storage.catch_up.receiving.as_ref().is_some_and(waits) && self.leading.is_none()
     }
 }

@@ -35,7 +35,7 @@ impl Member {
             return u64::MAX;
         }
         let pacing = self.options.pacing();
-        let allowance = self.stalls.allowance_milliseconds(pacing).saturating_mul(crate::clock::MILLISECOND);
+        let allowance = self.ensemble.stalls.allowance_milliseconds(pacing).saturating_mul(crate::clock::MILLISECOND);
         self.confirmation.confirmed.saturating_add(pacing.election_max).saturating_add(allowance)
     }
 

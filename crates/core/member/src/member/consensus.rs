@@ -1,14 +1,12 @@
-//! Effects of Raft: role changes, committed entries, ReadIndex results, and the messages that wait for this member's disk. It may
-//! not know where questions come from.
+//! Effects of Raft: role changes, committed entries, ReadIndex results, messages and writes. It may not
+//! know where questions come from.
 
-use std::collections::VecDeque;
-
-use raft::{Body, Entry, Envelope, Index, Message, Outgoing, RaftRefusal, Role, SoftState, Tag};
+use raft::{Body, Entry, Index, RaftRefusal, Role, SoftState, Tag};
 use state::State;
 
 use super::Member;
 use super::confirmation::Confirmation;
-use crate::message::{Decline, LeaderResponse, PeerMessage};
+use crate::message::{Decline, LeaderResponse};
 use crate::{Batch, DiaryKind, Now};
 
 impl Member {
@@ -43,9 +41,8 @@ impl Member {
             self.handed_over(now, tag, to);
         }
         self.forwarder.applied(self.applied.0);
-        effects.send.into_iter().for_each(|outgoing| self.gate(outgoing));
+        effects.send.into_iter().for_each(|outgoing| self.gate.push(outgoing));
         if let Some(write) = effects.write {
-            self.last_ticket = write.ticket;
             self.diary.began_to_write(write.ticket);
             self.effects.write.push(write);
         }
@@ -68,7 +65,7 @@ impl Member {
     /// Role, term or leader changed. Comes before anything that was committed is applied: what a new leader
     /// committed in place of this one's entries must not meet the old working state.
     fn stand(&mut self, now: Now, soft_state: SoftState) {
-        self.status_due = true;
+        self.schedule.status_due = true;
         let leader_changed = (soft_state.term, soft_state.leader) != (self.soft_state.term, self.soft_state.leader);
         let led = (self.soft_state.role == Role::Leader).then_some(self.soft_state.term);
         let lost_reign = led.is_some_and(|term| soft_state.role != Role::Leader || soft_state.term != term);
@@ -76,7 +73,7 @@ impl Member {
         if lost_reign {
             self.membership.leadership_ended();
             let mut told = self.warm_up.end();
-            let waited = self.releases.leadership_ended().into_requesters();
+            let waited = self.ensemble.releases.leadership_ended().into_requesters();
             told.extend(waited.map(|asker| (asker, LeaderResponse::Declined(Decline::NotLeader))));
             told.extend(
                 self.leading.take().map_or_else(Vec::new, |leading| leading.resign(&mut self.effects.discarded)),
@@ -93,17 +90,17 @@ impl Member {
                 self.judge_peers();
             }
         }
-        self.forward_again_at = 0;
+        self.schedule.forward_again_at = 0;
     }
 
     fn apply(&mut self, now: Now, index: Index, body: &Body<Batch>) {
         assert!(index == self.applied.next(), "entries are applied in order, without leaving one out");
         self.applied = index;
-        self.snapshots.applied(body);
-        self.catch_up.applied(body.weight());
-        self.log_memory.applied(index, body.weight(), self.options.limits.log_memory_bytes);
+        self.storage.snapshots.applied(body);
+        self.storage.catch_up.applied(body.weight());
+        self.storage.log_memory.applied(index, body.weight(), self.options.limits.log_memory_bytes);
         // What heals gets another state, and this entry is applied to that.
-        if !self.state_repair.replaces_state() {
+        if !self.integrity.repair.replaces_state() {
             self.apply_to_state(now, index, body);
         }
         if let Body::Membership(membership) = body {
@@ -118,7 +115,7 @@ impl Member {
                 self.respond_from(now, told);
             }
         } else if let Body::Command(batch) = body {
-            self.replayed += body.weight() as u64;
+            self.reports.replayed += body.weight() as u64;
             if let Some(state) = self.take_prepared(index) {
                 self.adopt(state);
             } else if let Err(why) = apply_batch(&mut self.committed, batch) {
@@ -126,41 +123,6 @@ impl Member {
             }
         }
         self.digest_applied(now, index.0);
-    }
-
-    /// Keeps a message until what it promises is durable. Of two acknowledgements that rest on the same write the one that
-    /// says more is enough: as long as a disk stands still, the leader asks for another at every heartbeat.
-    fn gate(&mut self, outgoing: Outgoing<Batch>) {
-        let Outgoing { after, envelope } = outgoing;
-        if let Message::AppendAccepted { matched: newer } = envelope.message {
-            let gated = self.gated.iter_mut().rev();
-            let earlier = gated.filter(|(waits_for, _)| *waits_for == after).find_map(|(_, waiting)| match waiting {
-                Envelope { to, term, message: Message::AppendAccepted { matched }, .. }
-                    if (*to, *term) == (envelope.to, envelope.term) =>
-                {
-                    Some(matched)
-                }
-                _ => None,
-            });
-            if let Some(matched) = earlier {
-                *matched = newer.max(*matched);
-                return;
-            }
-        }
-        self.gated.push_back((after, envelope));
-    }
-
-    /// Lets messages go whose promise is durable by now.
-    pub(super) fn open_gate(&mut self) {
-        let mut waiting = VecDeque::with_capacity(self.gated.len());
-        for (after, envelope) in self.gated.drain(..) {
-            if after <= self.written {
-                self.effects.send.push((envelope.to, PeerMessage::Raft(envelope)));
-            } else {
-                waiting.push_back((after, envelope));
-            }
-        }
-        self.gated = waiting;
     }
 }
 

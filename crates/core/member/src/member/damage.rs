@@ -17,7 +17,7 @@ impl Member {
                 state.damage(table, key, bit, how);
             });
         }
-        if let Some(ahead) = &mut self.ahead {
+        if let Some(ahead) = &mut self.preparation.ahead {
             ahead.state_mut().damage(table, key, bit, how);
         }
         self.committed.damage(table, key, bit, how)

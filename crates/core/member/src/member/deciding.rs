@@ -32,16 +32,16 @@ impl Member {
     fn take_report(&mut self) {
         let Some(leading) = &mut self.leading else { return };
         let report = leading.take_report();
-        self.counters.prepared += report.requests;
+        self.reports.counters.prepared += report.requests;
         self.diary.expired(report.work.iter().map(|(_, work)| work.expired).sum());
         for (protocol, work) in report.work {
-            *self.work.entry(protocol).or_default() += work;
+            *self.reports.work.entry(protocol).or_default() += work;
         }
         for (protocol, message) in report.panics {
             // A client that repeats its request does not fill the diary.
-            let count = self.work.get(&protocol).map_or(0, |work| work.panics);
-            if count >= 2 * self.told_panics.get(&protocol).copied().unwrap_or(0) {
-                self.told_panics.insert(protocol, count);
+            let count = self.reports.work.get(&protocol).map_or(0, |work| work.panics);
+            if count >= 2 * self.reports.told_panics.get(&protocol).copied().unwrap_or(0) {
+                self.reports.told_panics.insert(protocol, count);
                 let line = format!("rolled back a decision of protocol {} (panic {count}): {message}", protocol.0);
                 self.diary.note(DiaryKind::Protocol, line);
             }
@@ -81,7 +81,7 @@ impl Member {
                     self.raft.step(Input::Propose(tag, batch));
                     let index = self.raft.last().index;
                     assert!(index == last.next(), "a core that accepts proposals appends them");
-                    self.counters.proposed += 1;
+                    self.reports.counters.proposed += 1;
                     leading.proposed(index, bytes);
                 }
                 Some(RaftRequest::Barrier(tag)) => self.raft.step(Input::ReadIndex(tag)),
@@ -92,7 +92,7 @@ impl Member {
         let Some(leading) = &mut self.leading else { return };
         let declined = leading.take_declined();
         let more = leading.has_work(&self.protocols, &self.options.limits, self.clock.awake());
-        self.hurried = more && self.raft.accepts_proposals();
+        self.schedule.hurried = more && self.raft.accepts_proposals();
         self.respond_from(now, declined);
     }
 
@@ -117,6 +117,6 @@ impl Member {
             awake: self.clock.awake(),
             random: &mut || random.next(),
         };
-        work(leading, &mut desk, &mut self.counters);
+        work(leading, &mut desk, &mut self.reports.counters);
     }
 }

@@ -125,13 +125,13 @@ impl Member {
     /// Says what this leader's state hashes to: once per tick if that has changed, and now and then if not.
     pub(super) fn send_digest(&mut self, now: Now) {
         let telling = (self.applied.0, self.committed.hash());
-        let again = now.nanoseconds >= self.digests.told_at.saturating_add(TELL_AGAIN);
-        if self.leading.is_none() || (self.digests.told == telling && !again) {
+        let again = now.nanoseconds >= self.integrity.digests.told_at.saturating_add(TELL_AGAIN);
+        if self.leading.is_none() || (self.integrity.digests.told == telling && !again) {
             return;
         }
-        (self.digests.told, self.digests.told_at) = (telling, now.nanoseconds);
+        (self.integrity.digests.told, self.integrity.digests.told_at) = (telling, now.nanoseconds);
         let (index, hash) = telling;
-        for &peer in &self.connected {
+        for &peer in &self.ensemble.connected {
             self.effects.send.push((peer, PeerMessage::Digest { index, hash }));
         }
     }
@@ -139,16 +139,16 @@ impl Member {
     /// What the state hashes to here after an entry; none if it cannot be said.
     fn own_hash(&self, index: u64) -> Option<u128> {
         match index {
-            _ if self.state_repair.replaces_state() => None,
+            _ if self.integrity.repair.replaces_state() => None,
             index if index == self.applied.0 => Some(self.committed.hash()),
-            index => self.digests.remembered(index),
+            index => self.integrity.digests.remembered(index),
         }
     }
 
     /// An entry was applied here.
     pub(super) fn digest_applied(&mut self, now: Now, index: u64) {
         let own = self.committed.hash();
-        if let Some((leader, hash)) = self.digests.applied(index, own) {
+        if let Some((leader, hash)) = self.integrity.digests.applied(index, own) {
             self.handle_digest(now, leader, index, hash);
         }
     }
@@ -156,15 +156,15 @@ impl Member {
     /// The leader's state after entry `index` hashes to this.
     pub(super) fn handle_digest(&mut self, now: Now, from: NodeId, index: u64, hash: u128) {
         if index > self.applied.0 {
-            self.digests.wait(index, from, hash);
+            self.integrity.digests.wait(index, from, hash);
             return;
         }
         let Some(own) = self.own_hash(index) else { return };
-        self.digests.compared += 1;
+        self.integrity.digests.compared += 1;
         if own != hash {
             self.dispute(now, from, index, own, hash);
-        } else if self.digests.dispute.as_ref().is_none_or(|dispute| dispute.index < index) {
-            self.digests.dispute = None;
+        } else if self.integrity.digests.dispute.as_ref().is_none_or(|dispute| dispute.index < index) {
+            self.integrity.digests.dispute = None;
             self.cleared(now);
         }
     }
@@ -180,7 +180,7 @@ impl Member {
 
     /// What another member has after an entry that this one asked about.
     pub(super) fn handle_compared(&mut self, now: Now, from: NodeId, index: u64, hash: u128) {
-        if let Some(dispute) = self.digests.dispute.as_mut().filter(|dispute| dispute.index == index) {
+        if let Some(dispute) = self.integrity.digests.dispute.as_mut().filter(|dispute| dispute.index == index) {
             dispute.said.insert(from, hash);
             self.judge(now);
         }
@@ -190,11 +190,12 @@ impl Member {
     /// about another one.
     fn dispute(&mut self, now: Now, from: NodeId, index: u64, own: u128, hash: u128) {
         let recent = |dispute: &HashMismatch| now.nanoseconds < dispute.since.saturating_add(MISMATCH_TIMEOUT);
-        let known = self.digests.dispute.as_ref().filter(|dispute| recent(dispute)).map(|dispute| dispute.index);
+        let known =
+            self.integrity.digests.dispute.as_ref().filter(|dispute| recent(dispute)).map(|dispute| dispute.index);
         if known.is_none() {
             let since = now.nanoseconds;
-            self.digests.dispute = Some(HashMismatch { index, since, own, said: BTreeMap::new() });
-            for &peer in &self.connected {
+            self.integrity.digests.dispute = Some(HashMismatch { index, since, own, said: BTreeMap::new() });
+            for &peer in &self.ensemble.connected {
                 self.effects.send.push((peer, PeerMessage::Compare { index, hash: own }));
             }
         }
@@ -204,17 +205,17 @@ impl Member {
     }
 
     fn judge(&mut self, now: Now) {
-        let Some(dispute) = &self.digests.dispute else { return };
+        let Some(dispute) = &self.integrity.digests.dispute else { return };
         let voters = self.membership.applied().all_voters();
         let leader = self.soft_state.leader.filter(|&leader| leader != self.options.id);
         match dispute.judge(self.options.id, leader, &voters) {
             HashVerdict::Right => {
-                self.digests.dispute = None;
+                self.integrity.digests.dispute = None;
                 self.cleared(now);
             }
             HashVerdict::Wrong(others) => {
                 let HashMismatch { index, own, .. } = *dispute;
-                self.digests.dispute = None;
+                self.integrity.digests.dispute = None;
                 self.diverged(now, Divergence { index, own, others });
             }
             HashVerdict::Open => {}
@@ -223,7 +224,7 @@ impl Member {
 
     /// A follower whose difference from the leader nobody could judge in time stops to serve.
     pub(super) fn doubt(&mut self, now: Now) {
-        let Some(dispute) = &self.digests.dispute else { return };
+        let Some(dispute) = &self.integrity.digests.dispute else { return };
         if now.nanoseconds < dispute.since.saturating_add(MISMATCH_TIMEOUT) {
             return;
         }

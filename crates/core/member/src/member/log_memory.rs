@@ -57,23 +57,24 @@ impl Member {
     /// Forgets entries that all disks hold, if this member leads, and has the other members do the same.
     pub(super) fn trim_log_memory(&mut self) {
         let kept = self.options.limits.log_memory_bytes;
-        self.log_memory.forget(self.raft.held_from());
+        self.storage.log_memory.forget(self.raft.held_from());
         // A learner never leads, so it cannot give this member a state.
         let is_alone = self.raft.membership().all_voters().len() < 2;
-        let Some(held) = self.raft.held_by_all().filter(|_| !is_alone && !self.state_repair.is_under_way()) else {
+        let Some(held) = self.raft.held_by_all().filter(|_| !is_alone && !self.integrity.repair.is_under_way()) else {
             return;
         };
-        let Some(index) = self.log_memory.pass(held, kept) else { return };
+        let Some(index) = self.storage.log_memory.pass(held, kept) else { return };
         self.raft.step(Input::Forget(index));
-        let understands = |peer: &NodeId| self.releases.of(*peer).is_some_and(|release| release.newest >= HELD_VERSION);
-        let others = self.connected.iter().copied().filter(understands);
+        let understands =
+            |peer: &NodeId| self.ensemble.releases.of(*peer).is_some_and(|release| release.newest >= HELD_VERSION);
+        let others = self.ensemble.connected.iter().copied().filter(understands);
         self.effects.send.extend(others.map(|peer| (peer, PeerMessage::Held { index: index.0 })));
     }
 
     /// The leader says that the disks of all members hold the log up to `index`.
     pub(super) fn held_by_all(&mut self, from: NodeId, index: Index) {
         // During a repair, this member still has to apply its log to the state of the leader.
-        if self.soft_state.leader == Some(from) && !self.state_repair.is_under_way() {
+        if self.soft_state.leader == Some(from) && !self.integrity.repair.is_under_way() {
             self.raft.step(Input::Forget(index));
         }
     }

@@ -271,7 +271,7 @@ impl Member {
         let level = std::mem::replace(&mut self.membership.level, Roster::of(membership).level);
         self.membership.members = Arc::new(Members::of(membership));
         self.membership.untold = true;
-        self.status_due = true;
+        self.schedule.status_due = true;
         let known = self.membership.members.get(id);
         let is_newest = *membership == self.membership.newest;
         if is_newest && known.is_some_and(|known| Some(&known.address) == self.options.own()) {
@@ -346,7 +346,7 @@ impl Member {
         if !std::mem::take(&mut membership.untold) {
             return;
         }
-        self.status_due = true;
+        self.schedule.status_due = true;
         self.diary.rename(self.membership.roster.names());
         self.effects.peers = Some(self.peers());
     }

@@ -1,6 +1,6 @@
 //! The member as a plain value: events and the present time in, effects out.
 //!
-//! Its parts: [`forwarding`] (the questions of its own clients), [`leading`] (deciding, only while it leads),
+//! Its parts: [`forwarding`] (the requests of its own clients), [`leading`] (deciding, only while it leads),
 //! [`leases`] (when they run out), [`diary_writer`] (the diary: what happened and why), and here the loop that ties them to
 //! the consensus core. No thread, socket, file or clock is known here, so that the simulator runs the same code.
 
@@ -21,6 +21,7 @@ mod diary_text;
 mod diary_writer;
 mod digests;
 mod disk_space;
+mod durability_gate;
 mod event;
 mod fair_queue;
 mod forwarding;
@@ -29,6 +30,8 @@ mod leading;
 mod leases;
 mod log_memory;
 mod membership;
+mod parts;
+mod publication;
 mod quota;
 mod random;
 mod routing;
@@ -43,125 +46,85 @@ mod tests;
 mod upgrade;
 mod warm_up;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use raft::{Envelope, Index, Input, NodeId, Raft, Recovered, Role, SoftState, Tag, Ticket, TimerEvent, Timers};
+use raft::{Index, Input, NodeId, Raft, Recovered, Role, SoftState, Tag, TimerEvent, Timers};
 use state::State;
 
-use self::announced::Announced;
-use self::apply_ahead::ApplyAhead;
 pub use self::archiving::Archived;
 use self::bootstrap::Bootstrap;
-use self::catch_up::CatchUp;
 use self::confirmation::Confirmation;
 pub use self::consensus::apply_batch;
 use self::diary_writer::DiaryWriter;
-use self::digests::Digests;
 pub use self::disk_space::DiskShortage;
-use self::disk_space::Space;
+use self::durability_gate::DurabilityGate;
 pub use self::event::{Answer, Event, MemberEffects, PeerKind, Peers, Published, RequestTag, SnapshotRequest};
 use self::forwarding::Forwarder;
 use self::leading::LeaderState;
 pub use self::leading::{Job, JobResult};
-use self::log_memory::LogMemory;
 use self::membership::MembershipState;
-use self::quota::{QuotaState, RefusalsNoted};
+use self::parts::{Integrity, PeerState, Preparation, Reports, Schedule, Storage};
+use self::publication::Publication;
 pub use self::random::Random;
 pub use self::scrub::Corruption;
-use self::scrub::ScrubState;
 pub use self::snapshot_transfer::SnapshotTransferStep;
-use self::snapshot_transfer::SnapshotTransfers;
 use self::snapshots::SnapshotPlan;
 use self::stalls::Stalls;
-use self::state_repair::StateRepair;
 use self::upgrade::Releases;
 use self::warm_up::WarmUp;
 use crate::clock::{AwakeClock, Now};
 use crate::message::LeaderRequest;
 use crate::release::Release;
-use crate::{
-    BackupStatus, Batch, Counters, DiaryKind, MemberOptions, Protocol, ProtocolId, ProtocolWork, Protocols, Reason,
-    StreamId,
-};
+use crate::{BackupStatus, Batch, DiaryKind, MemberOptions, Protocol, Protocols, Reason, StreamId};
 
 /// One member of an ensemble.
 ///
 /// Invariants:
 /// - `committed` is the state after entry `applied`, and both move together;
-/// - `leading` exists only while the core's standing, as last drained, is leader of `leading.term`, and then always but while
-///   its state is too far behind (`warm_up`) or being replaced (`state_repair`);
-/// - a message that promises durability leaves only when the write it waits for is durable (`gated`).
+/// - `leading` exists only while `soft_state`, as last drained, is leader of `leading.term`, and then always but while
+///   its state is too far behind (`warm_up`) or being replaced (`integrity.repair`);
+/// - a message that promises durability leaves only when the write it waits for is durable (`gate`).
 pub struct Member {
+    // Configuration, time and randomness.
     options: MemberOptions,
+    protocols: Protocols,
+    clock: AwakeClock,
+    random: Random,
+    schedule: Schedule,
+
+    // Consensus.
     raft: Raft<Batch>,
     timers: Timers,
-    protocols: Protocols,
+    soft_state: SoftState,
+    gate: DurabilityGate,
+    next_tag: u64,
+    membership: MembershipState,
+    ensemble: PeerState,
+
+    // The replicated state.
     committed: State,
     applied: Index,
-    soft_state: SoftState,
+    preparation: Preparation,
+    publication: Publication,
+    integrity: Integrity,
+    storage: Storage,
+
+    // Requests.
     forwarder: Forwarder,
     warm_up: WarmUp,
-    /// The next entry, if applying it takes several turns.
-    ahead: Option<ApplyAhead>,
-    announced: Option<Announced>,
     leading: Option<LeaderState>,
     confirmation: Confirmation,
-    connected: BTreeSet<NodeId>,
-    /// The way to the leader was closed by a refusal; questions wait until then (nanoseconds) or a new standing.
-    forward_again_at: u64,
-    written: Ticket,
-    last_ticket: Ticket,
-    membership: MembershipState,
-    bootstrap: Bootstrap,
-    catch_up: CatchUp,
-    releases: Releases,
-    snapshots: SnapshotPlan,
-    log_memory: LogMemory,
-    gated: VecDeque<(Ticket, Envelope<Batch>)>,
-    clock: AwakeClock,
-    digests: Digests,
-    state_repair: StateRepair,
-    /// When the member looks after itself next, in nanoseconds: a follower that hears its leader has no other timer.
-    upkeep_at: u64,
-    /// There is more to decide than one turn should.
-    hurried: bool,
-    /// A renewal or an urgent request came since the last drain.
-    has_sign_of_life: bool,
-    random: Random,
-    next_tag: u64,
+
+    // Output.
     diary: DiaryWriter,
-    fill: QuotaState,
-    refusals_noted: RefusalsNoted,
-    space: Space,
-    scrub: ScrubState,
-    stalls: Stalls,
-    transfers: SnapshotTransfers,
-    replayed: u64,
-    /// How the continuous backup gets on; none if this member keeps none.
-    backup: Option<BackupStatus>,
-    /// What each protocol's decisions cost here as leader.
-    work: BTreeMap<ProtocolId, ProtocolWork>,
-    /// How many panics of each protocol there were when the diary last told of one.
-    told_panics: BTreeMap<ProtocolId, u64>,
-    counters: Counters,
-    published_index: Index,
-    /// History was given back that the published state still shows.
-    reclaimed: bool,
-    /// What `State::history_steps` said when history was given back last.
-    history_steps: u64,
-    status_due: bool,
-    status_shown_at: u64,
+    reports: Reports,
     effects: MemberEffects,
 }
 
 /// How much of the log a turn applies at most, in bytes, so that a member whose state is far behind hears the others and is
 /// heard all the while. Less where entries are to be smaller; one entry is applied however long it is.
 const APPLIED_PER_TURN: usize = 1024 * 1024;
-/// Changes whose history is given back in one turn, if that did not add more.
-const RECLAIM_PER_TURN: u64 = 1024;
-/// Changes whose history is given back in one turn at most: where one added more, the next ones make up for it.
-const RECLAIM_AT_MOST: u64 = 32 * 1024;
 /// How often the figures in the status are renewed while nothing else changes, in nanoseconds.
 const STATUS_EVERY: u64 = 100 * crate::clock::MILLISECOND;
 
@@ -199,55 +162,31 @@ impl Member {
         let releases = Releases::new(Release::own(&protocols, options.peer_version));
         let mut clock = AwakeClock::default();
         clock.advance(now);
+        let bootstrap = Bootstrap::new(now, &options.limits);
         Member {
+            protocols: Protocols::new(protocols),
+            clock,
+            random,
+            schedule: Schedule { upkeep_at: now.nanoseconds, status_due: true, ..Schedule::default() },
             raft,
             timers,
-            protocols: Protocols::new(protocols),
-            history_steps: state.history_steps(),
+            soft_state,
+            gate: DurabilityGate::default(),
+            next_tag: 1,
+            membership,
+            ensemble: PeerState { connected: BTreeSet::new(), releases, bootstrap, stalls: Stalls::default() },
+            publication: Publication::new(applied, &state),
             committed: state,
             applied,
-            soft_state,
+            preparation: Preparation::default(),
+            integrity: Integrity::default(),
+            storage: Storage::new(snapshots),
             forwarder: Forwarder::new(first_number, timeout, options.limits.protocol_window_bytes()),
             warm_up: WarmUp::default(),
-            ahead: None,
-            announced: None,
             leading: None,
             confirmation: Confirmation::default(),
-            connected: BTreeSet::new(),
-            forward_again_at: 0,
-            written: Ticket::NONE,
-            last_ticket: Ticket::NONE,
-            membership,
-            bootstrap: Bootstrap::new(now, &options.limits),
-            catch_up: CatchUp::default(),
-            releases,
-            snapshots,
-            log_memory: LogMemory::default(),
-            gated: VecDeque::new(),
-            clock,
-            digests: Digests::default(),
-            state_repair: StateRepair::default(),
-            upkeep_at: now.nanoseconds,
-            hurried: false,
-            has_sign_of_life: false,
-            random,
-            next_tag: 1,
             diary: DiaryWriter::new(options.id, names, log_end, now),
-            fill: QuotaState::default(),
-            refusals_noted: RefusalsNoted::new(),
-            space: Space::default(),
-            scrub: ScrubState::default(),
-            stalls: Stalls::default(),
-            transfers: SnapshotTransfers::default(),
-            replayed: 0,
-            backup: options.archives.then(BackupStatus::default),
-            work: BTreeMap::new(),
-            told_panics: BTreeMap::new(),
-            counters: Counters::default(),
-            published_index: applied,
-            reclaimed: false,
-            status_due: true,
-            status_shown_at: 0,
+            reports: Reports { backup: options.archives.then(BackupStatus::default), ..Reports::default() },
             effects: MemberEffects::default(),
             options,
         }
@@ -256,23 +195,12 @@ impl Member {
     /// When the next [`Event::Tick`] is due at the latest, in nanoseconds.
     #[must_use]
     pub fn deadline(&self) -> u64 {
-        if self.hurried {
+        if self.schedule.hurried {
             return 0;
         }
         let keeps_leases = self.leading.as_ref().is_some_and(LeaderState::keeps_leases);
         let look = if keeps_leases { self.clock.look_again_at() } else { u64::MAX };
-        self.timers.next().min(self.upkeep_at).min(look).min(self.membership.retires_at())
-    }
-
-    /// The state that is committed and applied here.
-    #[must_use]
-    pub fn published(&self) -> Published {
-        Published {
-            state: self.committed.clone(),
-            index: self.applied.0,
-            term: self.soft_state.term.0,
-            members: self.membership.members(),
-        }
+        self.timers.next().min(self.schedule.upkeep_at).min(look).min(self.membership.retires_at())
     }
 
     /// The protocols that it decides for.
@@ -290,14 +218,14 @@ impl Member {
     /// Requests that the quota or full disks stood against, refused here as leader since the start.
     #[must_use]
     pub fn refused_for_space(&self) -> u64 {
-        self.counters.over_quota + self.counters.no_space
+        self.reports.counters.over_quota + self.reports.counters.no_space
     }
 
     /// Bytes of the log that this member has put into a state since it started, other than what it decided itself: that is
     /// most of what takes it long.
     #[must_use]
     pub fn replayed(&self) -> u64 {
-        self.replayed
+        self.reports.replayed
     }
 
     /// Takes in one event.
@@ -308,13 +236,13 @@ impl Member {
         match event {
             Event::Tick => self.tick(now),
             Event::Peer { from, message } => self.received(now, from, message),
-            Event::PeerRelease { peer, release } => self.releases.met(peer, release),
+            Event::PeerRelease { peer, release } => self.ensemble.releases.met(peer, release),
             Event::PeerHasData { peer, has_data } => self.surveyed(peer, has_data),
             Event::DialFailed { peer, refusal } => self.dial_failed(peer, refusal),
             Event::Connected(peer) => self.connection_made(peer),
             Event::ConnectionLost(peer) => self.connection_lost(peer),
             Event::Written(ticket) => {
-                self.written = ticket;
+                self.gate.written(ticket);
                 self.diary.written(ticket);
                 self.raft.step(Input::Written(ticket));
             }
@@ -324,7 +252,7 @@ impl Member {
             }
             Event::JobDone(result) => self.job_done(result),
             Event::Barrier { tag } => {
-                self.counters.barriers += 1;
+                self.reports.counters.barriers += 1;
                 self.post(now, tag, StreamId::NONE, LeaderRequest::Barrier);
             }
             Event::Renew { tag, lease } => {
@@ -371,9 +299,9 @@ impl Member {
     pub fn drain(&mut self, now: Now) -> MemberEffects {
         // Whatever one part does may give another something to do: an election lets questions go, a question
         // becomes an entry, an entry of a lone member is committed at once. Each round makes progress or is last.
-        self.hurried = false;
+        self.schedule.hurried = false;
         // Signs of life that came in this turn count before any lease is found to have run out.
-        if std::mem::take(&mut self.has_sign_of_life) {
+        if std::mem::take(&mut self.schedule.has_sign_of_life) {
             self.forward_to_leader(now);
         }
         self.expire_leases(now);
@@ -391,10 +319,10 @@ impl Member {
             self.absorb(now, effects);
         }
         let marks = self.raft.positions();
-        self.hurried |= marks.applied < marks.commit;
+        self.schedule.hurried |= marks.applied < marks.commit;
         self.apply_announced(now);
         self.continue_repair(now);
-        self.open_gate();
+        self.gate.open(&mut self.effects.send);
         self.follow_membership();
         self.plan_snapshot(now);
         self.effects.send.extend(self.diary.pings());
@@ -403,9 +331,9 @@ impl Member {
         self.retire(now);
         self.effects.answers = self.forwarder.take_answers();
         self.explain_quota_refusals(now);
-        if self.status_due || now.nanoseconds >= self.status_shown_at + STATUS_EVERY {
-            self.status_due = false;
-            self.status_shown_at = now.nanoseconds;
+        if self.schedule.status_due || now.nanoseconds >= self.schedule.status_shown_at + STATUS_EVERY {
+            self.schedule.status_due = false;
+            self.schedule.status_shown_at = now.nanoseconds;
             self.effects.status = Some(self.status());
         }
         self.effects.diary = self.diary.take();
@@ -424,45 +352,6 @@ impl Member {
         self.options.limits.entry_bytes.min(APPLIED_PER_TURN)
     }
 
-    /// Shows the committed state if it moved on, or gave back history: what is given back is freed when nobody can see it any
-    /// more, and would else be freed all at once, with the next entry.
-    fn publish(&mut self) {
-        let news = self.applied != self.published_index || self.reclaimed;
-        if !news || self.state_repair.is_under_way() {
-            return;
-        }
-        self.reclaimed = false;
-        self.published_index = self.applied;
-        self.effects.publish = Some(self.published());
-        if let Some((kind, text)) = self.fill.look(&self.options.limits, self.committed.bytes()) {
-            self.diary.note(kind, format!("{text}. Bytes by protocol: {}", self.usage()));
-            self.status_due = true;
-        }
-    }
-
-    /// Gives back memory of compacted history: a bounded part, but always more than was added since the last time. Comes after the
-    /// state was shown, so that whoever follows the changes finds them in one that was shown.
-    fn reclaim(&mut self) {
-        if self.has_branch() {
-            return;
-        }
-        let state = self.leading.as_mut().map_or(&mut self.committed, LeaderState::newest_mut);
-        let added = state.history_steps().saturating_sub(self.history_steps).min(RECLAIM_AT_MOST / 2);
-        if state.is_reclaimed() {
-            self.history_steps = state.history_steps();
-            return;
-        }
-        self.history_steps = state.history_steps().min(self.history_steps.saturating_add(added));
-        state.reclaim(usize::try_from((added * 2).max(RECLAIM_PER_TURN)).unwrap_or(usize::MAX));
-        match self.leading.as_ref().map(LeaderState::settled) {
-            // It is shown with what is in flight.
-            Some(None) => return,
-            Some(Some(settled)) => self.committed = settled.clone(),
-            None => {}
-        }
-        self.reclaimed = true;
-    }
-
     /// The member must stop.
     pub(super) fn fail(&mut self, kind: DiaryKind, why: String) {
         self.diary.note(kind, format!("stops by itself: {why}"));
@@ -475,14 +364,14 @@ impl Member {
             return self.forwarder.refuse(tag, stream, Reason::Behind);
         }
         let is_urgent = self.is_urgent(&question);
-        self.has_sign_of_life |= is_urgent || matches!(question, LeaderRequest::Lease { renew: true, .. });
+        self.schedule.has_sign_of_life |= is_urgent || matches!(question, LeaderRequest::Lease { renew: true, .. });
         self.forwarder.post(now.nanoseconds, tag, stream, question, is_urgent);
     }
 
     fn tick(&mut self, now: Now) {
         let late = now.nanoseconds.saturating_sub(self.timers.next());
         if self.leading.is_some() && late > self.options.pacing().heartbeat {
-            self.counters.late_heartbeats += 1;
+            self.reports.counters.late_heartbeats += 1;
         }
         if self.timers.next() <= now.nanoseconds {
             // What was heard in this very turn may have restarted the timers: a leader's word, a vote that was given.
@@ -493,13 +382,13 @@ impl Member {
             // A leader asks itself for a majority at that time, and gives up a successor that does not take over.
             let campaigns = edge == TimerEvent::ElectionTimeout && self.soft_state.role != Role::Leader;
             let waits = self.membership.waits() || self.delays_bootstrap();
-            let passes = campaigns && (waits || self.state_repair.lets_pass() || self.lets_others_campaign());
+            let passes = campaigns && (waits || self.integrity.repair.lets_pass() || self.lets_others_campaign());
             if !passes {
                 self.raft.step(edge.into());
             }
         }
-        if now.nanoseconds >= self.upkeep_at {
-            self.upkeep_at = now.nanoseconds.saturating_add(self.options.pacing().heartbeat);
+        if now.nanoseconds >= self.schedule.upkeep_at {
+            self.schedule.upkeep_at = now.nanoseconds.saturating_add(self.options.pacing().heartbeat);
             self.forwarder.expire(now.nanoseconds);
             self.send_digest(now);
             self.doubt(now);
@@ -513,21 +402,21 @@ impl Member {
     }
 
     fn connection_made(&mut self, peer: NodeId) {
-        self.status_due = true;
-        self.connected.insert(peer);
-        self.bootstrap.connected(peer);
+        self.schedule.status_due = true;
+        self.ensemble.connected.insert(peer);
+        self.ensemble.bootstrap.connected(peer);
         self.diary.connected(peer);
         self.raft.step(Input::Connected(peer));
         self.send_disk_space(peer);
     }
 
     fn connection_lost(&mut self, peer: NodeId) {
-        self.status_due = true;
-        self.releases.lost(peer);
-        self.connected.remove(&peer);
+        self.schedule.status_due = true;
+        self.ensemble.releases.lost(peer);
+        self.ensemble.connected.remove(&peer);
         self.forget_space_of(peer);
         self.diary.lost(peer);
-        self.stalls.lost(peer);
+        self.ensemble.stalls.lost(peer);
         // Questions and answers under way may be gone with the connection.
         self.forwarder.parted(peer);
         self.leading.iter_mut().for_each(|leading| leading.branched(peer, None));

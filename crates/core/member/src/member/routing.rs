@@ -67,7 +67,7 @@ impl Member {
 
     /// Whether a peer understands what came with peer protocol 7.
     pub(super) fn is_recent(&self, peer: NodeId) -> bool {
-        self.releases.of(peer).is_some_and(|release| release.newest >= BACKGROUND_VERSION)
+        self.ensemble.releases.of(peer).is_some_and(|release| release.newest >= BACKGROUND_VERSION)
     }
 
     /// A question came to this leader.
@@ -95,7 +95,7 @@ impl Member {
     pub(super) fn touched(&mut self, leases: Vec<LeaseId>) {
         match self.soft_state.leader {
             _ if self.leading.is_some() => self.touched_here(&leases),
-            Some(leader) if self.connected.contains(&leader) => {
+            Some(leader) if self.ensemble.connected.contains(&leader) => {
                 self.effects.send.push((leader, PeerMessage::Touch { leases }));
             }
             // Without a leader nobody counts the time; the next one begins with full time for all.
@@ -114,15 +114,15 @@ impl Member {
     /// Lets questions go to the leader, if there is one and a way to it.
     pub(super) fn forward_to_leader(&mut self, now: Now) {
         let Some(leader) = self.soft_state.leader else { return };
-        if !self.forwarder.has_unsent() || now.nanoseconds < self.forward_again_at {
+        if !self.forwarder.has_unsent() || now.nanoseconds < self.schedule.forward_again_at {
             return;
         }
         if self.leading.is_some() {
             for (number, question, is_urgent) in self.forwarder.send(false) {
                 self.answer(now, Requester { member: self.options.id, number }, question, is_urgent);
             }
-        } else if self.connected.contains(&leader) {
-            let is_first = self.releases.of(leader).is_some_and(|release| release.newest == FIRST_VERSION);
+        } else if self.ensemble.connected.contains(&leader) {
+            let is_first = self.ensemble.releases.of(leader).is_some_and(|release| release.newest == FIRST_VERSION);
             let is_recent = self.is_recent(leader);
             for (number, mut question, _) in self.forwarder.send(true) {
                 if let LeaderRequest::Decide { client, stream, .. } = &mut question
@@ -143,7 +143,7 @@ impl Member {
 
     /// Another member leads, or none does. The leader before may still tell which questions it did not take.
     pub(super) fn doubt_questions(&mut self, now: Now, former: &SoftState) {
-        let leader = former.leader.filter(|id| *id != self.options.id && self.connected.contains(id));
+        let leader = former.leader.filter(|id| *id != self.options.id && self.ensemble.connected.contains(id));
         let timeout = self.options.pacing().election_max.saturating_mul(DOUBTED_TIMEOUTS);
         let probe = self.forwarder.leader_changed(now.nanoseconds, leader, timeout);
         if let (Some(leader), Some(number)) = (leader, probe) {
@@ -171,7 +171,7 @@ impl Member {
         let declined = outcome == LeaderResponse::Declined(Decline::NotLeader);
         if declined && self.soft_state.leader == Some(from) && self.forwarder.awaits(number) {
             // Whoever declines is about to say who leads, or will lead on (a hand-over that failed).
-            self.forward_again_at = now.nanoseconds.saturating_add(self.options.pacing().heartbeat);
+            self.schedule.forward_again_at = now.nanoseconds.saturating_add(self.options.pacing().heartbeat);
         }
         self.forwarder.told(number, outcome, self.applied.0);
     }

@@ -46,39 +46,39 @@ impl ScrubState {
 impl Member {
     /// A round of the scrub is over.
     pub(super) fn scrubbed(&mut self, now: Now, files: u64, bytes: u64) {
-        let told = &mut self.scrub.told;
+        let told = &mut self.storage.scrub.told;
         told.rounds += 1;
         told.bytes += bytes;
         told.files = files;
         told.last_unix_milliseconds = now.unix_milliseconds;
-        self.status_due = true;
+        self.schedule.status_due = true;
     }
 
     pub(super) fn corruption_found(&mut self, corruption: Corruption) {
-        self.status_due = true;
+        self.schedule.status_due = true;
         match corruption {
             Corruption::Segment { file, what } => {
-                if self.scrub.damaged.insert(file, what.clone()).is_none() {
-                    self.scrub.told.found += 1;
+                if self.storage.scrub.damaged.insert(file, what.clone()).is_none() {
+                    self.storage.scrub.told.found += 1;
                     let follows = "a fresh snapshot replaces this part of the log";
                     self.diary.note(DiaryKind::Damage, format!("damaged file: {what}; {follows}"));
                 }
-                self.snapshots.order_and_let_go();
+                self.storage.snapshots.order_and_let_go();
             }
             Corruption::Snapshot { file, what } => {
-                self.scrub.told.found += 1;
+                self.storage.scrub.told.found += 1;
                 let follows = "a fresh snapshot replaces it";
                 self.diary.note(DiaryKind::Damage, format!("damaged file: {what}; {follows}"));
-                self.snapshots.lost(&file);
-                self.catch_up.cancel_compaction();
+                self.storage.snapshots.lost(&file);
+                self.storage.catch_up.cancel_compaction();
             }
         }
     }
 
     pub(super) fn corruption_gone(&mut self, file: &str) {
-        if let Some(what) = self.scrub.damaged.remove(file) {
-            self.scrub.told.healed += 1;
-            self.status_due = true;
+        if let Some(what) = self.storage.scrub.damaged.remove(file) {
+            self.storage.scrub.told.healed += 1;
+            self.schedule.status_due = true;
             let line = format!("damaged file removed ({what}): a checked snapshot replaces it");
             self.diary.note(DiaryKind::Repaired, line);
         }

@@ -45,21 +45,21 @@ pub(super) type SnapshotTransfers = BTreeMap<(NodeId, bool), SnapshotTransferSta
 
 impl Member {
     pub(super) fn transfer(&mut self, now: Now, peer: NodeId, sending: bool, step: SnapshotTransferStep) {
-        self.status_due = true;
+        self.schedule.status_due = true;
         if !sending {
             self.snapshot_arrives(now, &step);
         }
         let name = self.diary.name(peer);
         let way = if sending { format!("to {name}") } else { format!("from {name}") };
         let new = |bytes, total| SnapshotTransferStatus { peer, sending, bytes, total, resumed: 0 };
-        let known = self.transfers.get_mut(&(peer, sending));
+        let known = self.storage.transfers.get_mut(&(peer, sending));
         let line = match step {
             SnapshotTransferStep::Began { total } => {
-                self.transfers.insert((peer, sending), new(0, total));
+                self.storage.transfers.insert((peer, sending), new(0, total));
                 format!("snapshot {way} started: {total} bytes")
             }
             SnapshotTransferStep::Resumed { at, total } => {
-                let transfer = self.transfers.entry((peer, sending)).or_insert(new(at, total));
+                let transfer = self.storage.transfers.entry((peer, sending)).or_insert(new(at, total));
                 transfer.bytes = at;
                 transfer.resumed += 1;
                 format!("snapshot {way} resumed at byte {at} of {total}")
@@ -77,11 +77,11 @@ impl Member {
                 format!("snapshot {way} interrupted at byte {at}: {why}")
             }
             SnapshotTransferStep::Done => {
-                self.transfers.remove(&(peer, sending));
+                self.storage.transfers.remove(&(peer, sending));
                 format!("snapshot {way} complete")
             }
             SnapshotTransferStep::Failed { why } => {
-                self.transfers.remove(&(peer, sending));
+                self.storage.transfers.remove(&(peer, sending));
                 format!("snapshot {way} failed: {why}")
             }
         };

@@ -94,7 +94,7 @@ impl Member {
     /// Orders a snapshot if one is due. Only of what is on this member's own disk: the state may run ahead of it, and
     /// under load it always does, so the state is taken now and written down when the disk has caught up.
     pub(super) fn plan_snapshot(&mut self, now: Now) {
-        let plan = &mut self.snapshots;
+        let plan = &mut self.storage.snapshots;
         let raft = &self.raft;
         if let Some(order) = plan.prepared.take_if(|order| order.meta.last.index <= raft.durable_to()) {
             let line = format!("writes a snapshot of {}", place(order.meta.last));
@@ -102,14 +102,14 @@ impl Member {
             self.effects.save_snapshot = Some(order);
         }
         let limits = &self.options.limits;
-        let alone = self.space.is_short();
+        let alone = self.storage.space.is_short();
         // On a full disk the log goes on in few segments, and is to be let go before they are full.
         let at =
             if alone { limits.snapshot_log_bytes.min(limits.segment_bytes / 2) } else { limits.snapshot_log_bytes };
         let needed = plan.needed_from.is_some_and(|from| from <= now.nanoseconds);
         let due = needed || plan.applied_bytes >= at;
         // Behind a start the log may be long and nothing of it applied yet: there is no state to be written down.
-        if plan.under_way || !due || self.state_repair.is_under_way() || self.applied == Index::ZERO {
+        if plan.under_way || !due || self.integrity.repair.is_under_way() || self.applied == Index::ZERO {
             return;
         }
         let Some(meta) = self.raft.meta_at(self.applied) else { return };
@@ -131,9 +131,9 @@ impl Member {
 
     pub(super) fn snapshot_written(&mut self, meta: SnapshotMeta) {
         self.diary.note(DiaryKind::Snapshot, format!("has written a snapshot of {}", place(meta.last)));
-        self.snapshots.under_way = false;
-        let before = self.snapshots.newest.replace(meta.clone());
-        if std::mem::take(&mut self.snapshots.letting_go) {
+        self.storage.snapshots.under_way = false;
+        let before = self.storage.snapshots.newest.replace(meta.clone());
+        if std::mem::take(&mut self.storage.snapshots.letting_go) {
             self.compact_now(meta);
         } else if let Some(covered) = before {
             self.compact_when_unneeded(covered);
@@ -143,11 +143,11 @@ impl Member {
 
     pub(super) fn snapshot_failed(&mut self, now: Now, why: &str) {
         self.diary.note(DiaryKind::Snapshot, format!("cannot write a snapshot: {why}"));
-        let plan = &mut self.snapshots;
+        let plan = &mut self.storage.snapshots;
         plan.under_way = false;
         // One that only a long log called for is tried when as much is logged again: the log keeps everything until then. But
         // nothing else makes room on a full disk, and a log that begins behind a damaged snapshot is no state.
-        if std::mem::take(&mut plan.needed) || self.space.is_short() {
+        if std::mem::take(&mut plan.needed) || self.storage.space.is_short() {
             plan.needed_from.get_or_insert(now.nanoseconds.saturating_add(SAVE_AGAIN_AFTER));
         }
     }
@@ -155,7 +155,7 @@ impl Member {
     /// Continues behind a snapshot of the leader's, unless this member got further in the meantime.
     pub(super) fn snapshot_received(&mut self, now: Now, meta: SnapshotMeta, state: State) {
         // Whichever state is of no use any more: none is freed here, for that may take long.
-        let heals = self.state_repair.replaces_state();
+        let heals = self.integrity.repair.replaces_state();
         let unused = if heals { self.heal(now, &meta, state) } else { Some(self.take_up(now, meta, state)) };
         self.effects.discarded.extend(unused);
     }
@@ -173,7 +173,7 @@ impl Member {
         let before = std::mem::replace(&mut self.committed, state);
         self.applied = last;
         self.membership_applied(now, &meta.membership);
-        self.snapshots.replaced_by(meta);
+        self.storage.snapshots.replaced_by(meta);
         self.forwarder.applied(last.0);
         before
     }

@@ -87,31 +87,31 @@ impl Stalls {
 impl Member {
     /// A turn begins: a member that had none for long waits longer for others.
     pub(super) fn check_own_stall(&mut self, now: Now) {
-        let stall = self.stalls.turn(now.nanoseconds, self.timers.next());
+        let stall = self.ensemble.stalls.turn(now.nanoseconds, self.timers.next());
         self.check_stall(now, stall, self.options.id);
     }
 
     /// A peer speaks: a leader that was silent and is there may be so again.
     pub(super) fn check_stall_of(&mut self, now: Now, peer: NodeId) {
-        let silent = self.stalls.heard(now.nanoseconds, peer, self.soft_state.leader);
+        let silent = self.ensemble.stalls.heard(now.nanoseconds, peer, self.soft_state.leader);
         if silent >= STALL_MIN {
             self.check_stall(now, silent.saturating_sub(self.options.pacing().heartbeat), peer);
         }
     }
 
     fn check_stall(&mut self, now: Now, stall: u64, of: NodeId) {
-        if stall < STALL_MIN && self.stalls.longest.0 == 0 {
+        if stall < STALL_MIN && self.ensemble.stalls.longest.0 == 0 {
             return;
         }
         let timing = self.options.pacing();
-        self.stalls.note(now.nanoseconds, stall, timing);
-        let allowance = self.stalls.allowance(now.nanoseconds, timing);
+        self.ensemble.stalls.note(now.nanoseconds, stall, timing);
+        let allowance = self.ensemble.stalls.allowance(now.nanoseconds, timing);
         self.timers.allow(allowance);
         if allowance == 0 {
-            self.stalls.told = 0;
-        } else if allowance > self.stalls.told.saturating_add(self.stalls.told / 4) {
-            self.stalls.told = allowance;
-            self.status_due = true;
+            self.ensemble.stalls.told = 0;
+        } else if allowance > self.ensemble.stalls.told.saturating_add(self.ensemble.stalls.told / 4) {
+            self.ensemble.stalls.told = allowance;
+            self.schedule.status_due = true;
             let (longer, stood) = (allowance / MILLISECOND, stall / MILLISECOND);
             let name = self.diary.name(of);
             let text = format!("election timeout extended by {longer} ms: {name} paused for {stood} ms");

@@ -104,7 +104,7 @@ impl Member {
     /// This member's rows are not those of the others, and it is this one that is wrong: whatever it would answer from now
     /// on could be wrong too.
     pub(super) fn diverged(&mut self, now: Now, divergence: Divergence) {
-        if self.state_repair.replaces_state() {
+        if self.integrity.repair.replaces_state() {
             return;
         }
         let Divergence { index, own, others } = divergence;
@@ -122,7 +122,7 @@ impl Member {
 
     /// Rows of this member changed in its memory, and its hash does not show it: nobody else can notice.
     pub(super) fn decayed(&mut self, now: Now) {
-        if self.state_repair.replaces_state() {
+        if self.integrity.repair.replaces_state() {
             return;
         }
         self.diary.note(
@@ -131,7 +131,7 @@ impl Member {
                  this machine's memory".to_string(),
         );
         // Its own disk helps if the log in memory goes on from the snapshot there.
-        let helps_itself = self.snapshots.newest_index().unwrap_or_default() >= self.raft.held_from();
+        let helps_itself = self.storage.snapshots.newest_index().unwrap_or_default() >= self.raft.held_from();
         if !helps_itself && self.raft.membership().all_voters().into_iter().eq([self.options.id]) {
             // The other voters were removed after the log had left memory. The disk still has all of it.
             let why = "data changed in RAM, and no other voter has a copy: restart this member, which reads its data from the disk";
@@ -143,8 +143,8 @@ impl Member {
     /// Another state is to take the place of this member's. The leader is asked for its own from `ask_at` on, in nanoseconds.
     fn give_up_state(&mut self, now: Now, ask_at: u64) {
         self.stop_serving(now);
-        self.state_repair.certain = true;
-        self.state_repair.ask_at = ask_at;
+        self.integrity.repair.certain = true;
+        self.integrity.repair.ask_at = ask_at;
         if let Some(leading) = self.leading.take() {
             self.membership.leadership_ended();
             let told = leading.resign(&mut self.effects.discarded);
@@ -155,7 +155,7 @@ impl Member {
 
     /// This member's rows are not the leader's, and too few members were heard to say who is wrong.
     pub(super) fn doubted(&mut self, now: Now, divergence: Divergence) {
-        if self.state_repair.is_under_way() {
+        if self.integrity.repair.is_under_way() {
             return;
         }
         let Divergence { index, own, others } = divergence;
@@ -170,32 +170,34 @@ impl Member {
     }
 
     fn stop_serving(&mut self, now: Now) {
-        self.state_repair.since.get_or_insert(now.nanoseconds);
+        self.integrity.repair.since.get_or_insert(now.nanoseconds);
         self.forwarder.stop(&Reason::Diverged);
-        self.snapshots.abandon();
-        self.status_due = true;
+        self.storage.snapshots.abandon();
+        self.schedule.status_due = true;
     }
 
     /// This member's rows are those of the others: if it was in doubt, it is not any more.
     pub(super) fn cleared(&mut self, now: Now) {
-        if self.state_repair.replaces_state() {
+        if self.integrity.repair.replaces_state() {
             return;
         }
-        let Some(since) = self.state_repair.since.take() else { return };
+        let Some(since) = self.integrity.repair.since.take() else { return };
         self.forwarder.start_again();
         let took = now.nanoseconds.saturating_sub(since) / MILLISECOND;
         self.diary.note(DiaryKind::Repaired, format!("state matches the majority, serving again after {took} ms"));
-        self.status_due = true;
+        self.schedule.status_due = true;
     }
 
     /// Asks the leader for its state, as long as this member needs one.
     pub(super) fn ask_for_state(&mut self, now: Now) {
-        let Some(leader) = self.soft_state.leader.filter(|leader| self.connected.contains(leader)) else { return };
-        let is_there = self.state_repair.received.is_some();
-        if !self.state_repair.replaces_state() || is_there || now.nanoseconds < self.state_repair.ask_at {
+        let Some(leader) = self.soft_state.leader.filter(|leader| self.ensemble.connected.contains(leader)) else {
+            return;
+        };
+        let is_there = self.integrity.repair.received.is_some();
+        if !self.integrity.repair.replaces_state() || is_there || now.nanoseconds < self.integrity.repair.ask_at {
             return;
         }
-        self.state_repair.ask_at = now.nanoseconds.saturating_add(ASK_AGAIN);
+        self.integrity.repair.ask_at = now.nanoseconds.saturating_add(ASK_AGAIN);
         let above = self.raft.entries_after(Index::ZERO).next().map_or(self.applied, |(first, _)| first.previous());
         self.effects.send.push((leader, PeerMessage::WantState { above: above.0 }));
     }
@@ -209,25 +211,25 @@ impl Member {
 
     /// Sends a snapshot of the state after entry `above` or a later one: the newest, or the next.
     pub(super) fn send_state(&mut self, peer: NodeId, above: Index) {
-        if self.snapshots.newest_index().is_some_and(|newest| newest >= above) {
+        if self.storage.snapshots.newest_index().is_some_and(|newest| newest >= above) {
             self.send_snapshot(peer);
         } else {
-            self.state_repair.wanted_by.insert(peer, above);
-            self.snapshots.order_now();
+            self.integrity.repair.wanted_by.insert(peer, above);
+            self.storage.snapshots.order_now();
         }
     }
 
     /// A snapshot was written: those who waited for one get it.
     pub(super) fn send_wanted_states(&mut self) {
         if self.soft_state.role != Role::Leader {
-            self.state_repair.wanted_by.clear();
+            self.integrity.repair.wanted_by.clear();
         }
         // What was written down before this member gave up its state may be wrong.
-        if self.state_repair.is_under_way() {
+        if self.integrity.repair.is_under_way() {
             return;
         }
-        let newest = self.snapshots.newest_index().unwrap_or_default();
-        let ready: Vec<_> = self.state_repair.wanted_by.extract_if(.., |_, above| *above <= newest).collect();
+        let newest = self.storage.snapshots.newest_index().unwrap_or_default();
+        let ready: Vec<_> = self.integrity.repair.wanted_by.extract_if(.., |_, above| *above <= newest).collect();
         ready.into_iter().for_each(|(peer, _)| self.send_snapshot(peer));
     }
 
@@ -235,10 +237,10 @@ impl Member {
     pub(super) fn heal(&mut self, now: Now, meta: &SnapshotMeta, state: State) -> Option<State> {
         let last: Index = meta.last.index;
         if last <= self.applied {
-            if self.state_repair.received.as_ref().is_some_and(|received| received.reached >= last) {
+            if self.integrity.repair.received.as_ref().is_some_and(|received| received.reached >= last) {
                 return Some(state);
             }
-            let before = self.state_repair.received.replace(Received { taken_at: last, reached: last, state });
+            let before = self.integrity.repair.received.replace(Received { taken_at: last, reached: last, state });
             return before.map(|received| received.state);
         }
         self.raft.step(Input::InstallSnapshot(meta.clone()));
@@ -247,14 +249,14 @@ impl Member {
         }
         self.applied = last;
         self.membership_applied(now, &meta.membership);
-        self.snapshots.replaced_by(meta.clone());
+        self.storage.snapshots.replaced_by(meta.clone());
         Some(self.replace_state(now, last, state))
     }
 
     /// Puts the entries that were applied already on top of a received state, as many as one turn should. Once it has all of them
     /// it takes the place of this member's own.
     pub(super) fn continue_repair(&mut self, now: Now) {
-        let Some(Received { taken_at, mut reached, mut state }) = self.state_repair.received.take() else { return };
+        let Some(Received { taken_at, mut reached, mut state }) = self.integrity.repair.received.take() else { return };
         let (mut weight, mut fits) = (0, true);
         for (index, entry) in self.raft.entries_after(reached).take_while(|(index, _)| *index <= self.applied) {
             if weight >= self.applied_per_turn() {
@@ -271,15 +273,15 @@ impl Member {
             }
             reached = index;
         }
-        self.replayed += weight as u64;
+        self.reports.replayed += weight as u64;
         if !fits || (weight == 0 && reached != self.applied) {
             self.effects.discarded.push(state);
         } else if reached == self.applied {
             let before = self.replace_state(now, taken_at, state);
             self.effects.discarded.push(before);
         } else {
-            self.state_repair.received = Some(Received { taken_at, reached, state });
-            self.hurried = true;
+            self.integrity.repair.received = Some(Received { taken_at, reached, state });
+            self.schedule.hurried = true;
         }
     }
 
@@ -288,20 +290,20 @@ impl Member {
     fn replace_state(&mut self, now: Now, taken_at: Index, state: State) -> State {
         let before = std::mem::replace(&mut self.committed, state);
         let took =
-            self.state_repair.since.take().map_or(0, |since| now.nanoseconds.saturating_sub(since) / MILLISECOND);
-        self.effects.discarded.extend(self.state_repair.received.take().map(|received| received.state));
-        self.state_repair.certain = false;
-        self.state_repair.healed += 1;
-        self.digests = Digests::continued(&self.digests);
+            self.integrity.repair.since.take().map_or(0, |since| now.nanoseconds.saturating_sub(since) / MILLISECOND);
+        self.effects.discarded.extend(self.integrity.repair.received.take().map(|received| received.state));
+        self.integrity.repair.certain = false;
+        self.integrity.repair.healed += 1;
+        self.integrity.digests = Digests::continued(&self.integrity.digests);
         // What this member wrote down by itself before may be wrong as well.
-        self.snapshots.order_now();
-        self.published_index = Index::ZERO;
+        self.storage.snapshots.order_now();
+        self.publication.index = Index::ZERO;
         self.forwarder.start_again();
         self.diary.note(
             DiaryKind::Repaired,
             format!("state repaired after {took} ms from a snapshot of entry {taken_at}, serving again"),
         );
-        self.status_due = true;
+        self.schedule.status_due = true;
         // Whoever could hand leadership on to nobody has it still.
         self.start_leading(now);
         before

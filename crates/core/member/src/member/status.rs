@@ -17,9 +17,9 @@ impl Member {
             None => None,
         };
         let leads = self.leading.is_some();
-        let diverged = self.state_repair.is_under_way();
+        let diverged = self.integrity.repair.is_under_way();
         let leader = self.leader_in_reach(diverged);
-        let reaches_leader = leader.is_some_and(|leader| leads || self.connected.contains(&leader));
+        let reaches_leader = leader.is_some_and(|leader| leads || self.ensemble.connected.contains(&leader));
         let serves = reaches_leader && !self.is_far_behind();
         let certain = self.membership.members();
         let mut known: Vec<&MemberAddress> = certain.list.iter().map(|entry| &entry.address).collect();
@@ -34,7 +34,7 @@ impl Member {
             client: member.client.clone(),
             voter: self.membership.applied().is_voter(member.id),
             priority: member.priority,
-            connected: member.id == self.options.id || self.connected.contains(&member.id),
+            connected: member.id == self.options.id || self.ensemble.connected.contains(&member.id),
             matched: matched(member.id),
             round_trips: self.diary.round_trips(member.id),
             disk_full: self.is_peer_short(member.id),
@@ -60,29 +60,30 @@ impl Member {
             usage: self.usage(),
             members: members.collect(),
             changes: self.diary.changes(),
-            transfers: self.transfers.values().copied().collect(),
-            scrub: self.scrub.status(),
-            backup: self.backup.clone(),
-            shortage: self.space.status(),
+            transfers: self.storage.transfers.values().copied().collect(),
+            scrub: self.storage.scrub.status(),
+            backup: self.reports.backup.clone(),
+            shortage: self.storage.space.status(),
             diverged,
-            election_allowance_milliseconds: self.stalls.allowance_milliseconds(self.options.pacing()),
+            election_allowance_milliseconds: self.ensemble.stalls.allowance_milliseconds(self.options.pacing()),
             obstacle: if reaches_leader { None } else { self.obstacle() },
             can_read: serves,
             can_commit: serves && self.disks_can_commit(),
             expired: self
+                .reports
                 .work
                 .iter()
                 .filter(|(_, work)| work.expired > 0)
                 .map(|(id, work)| (*id, work.expired))
                 .collect(),
-            work: self.work.clone(),
+            work: self.reports.work.clone(),
             counters: Counters {
-                healed: self.state_repair.healed(),
-                digests: self.digests.compared(),
+                healed: self.integrity.repair.healed(),
+                digests: self.integrity.digests.compared(),
                 forwarded: self.forwarder.forwarded(),
                 failed: self.forwarder.failed(),
                 leader_changes: self.diary.leader_changes(),
-                ..self.counters
+                ..self.reports.counters
             },
         }
     }

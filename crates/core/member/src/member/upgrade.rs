@@ -88,11 +88,11 @@ impl Member {
     /// # Errors
     /// Members that are not connected, so that nothing is known of them.
     fn common_level(&self) -> Result<FeatureLevel, Vec<String>> {
-        let own = &self.releases.own;
+        let own = &self.ensemble.releases.own;
         let mut common = FeatureLevel { version: own.newest, tables: own.tables.clone() };
         let mut unknown = Vec::new();
         for id in self.raft.membership().members().into_iter().filter(|id| *id != self.options.id) {
-            let Some(release) = self.releases.of(id).filter(|_| self.connected.contains(&id)) else {
+            let Some(release) = self.ensemble.releases.of(id).filter(|_| self.ensemble.connected.contains(&id)) else {
                 unknown.push(self.diary.name(id));
                 continue;
             };
@@ -111,8 +111,8 @@ impl Member {
             let unknown = unknown.join(", ");
             format!("the upgrade cannot be finished: {unknown} not connected to the leader. Start all members first")
         })?;
-        let own = &self.releases.own;
-        let is_older = |id: &NodeId| self.releases.of(*id).is_some_and(|other| other.newest < own.newest);
+        let own = &self.ensemble.releases.own;
+        let is_older = |id: &NodeId| self.ensemble.releases.of(*id).is_some_and(|other| other.newest < own.newest);
         let older: Vec<String> =
             self.raft.membership().members().iter().filter(|id| is_older(id)).map(|id| self.diary.name(*id)).collect();
         if !older.is_empty() {
@@ -129,7 +129,7 @@ impl Member {
     /// rises when it is.
     pub(super) fn at_first_level(&mut self, founded: Membership) -> Membership {
         let common = self.common_level();
-        self.releases.awaits_founders = common.is_err();
+        self.ensemble.releases.awaits_founders = common.is_err();
         let Roster { level, version, .. } = Roster::of(&founded);
         let Some(common) = common.ok().filter(|common| common.version > level.version) else { return founded };
         let level = FeatureLevel { version: common.version, ..level };
@@ -143,7 +143,7 @@ impl Member {
     /// # Errors
     /// What it does not understand, as the end of a sentence about this version.
     pub fn check_release(&self) -> Result<(), String> {
-        Roster::check(self.raft.membership(), &self.releases.own)
+        Roster::check(self.raft.membership(), &self.ensemble.releases.own)
     }
 
     /// The level in force.
@@ -157,8 +157,8 @@ impl Member {
             Availability::Now => return Some(request),
             Availability::Soon => {
                 let tables = self.protocols.optional_tables(request.protocol);
-                self.releases.wanted.extend(tables);
-                self.releases.waiting.push(request, self.forwarder.timeout());
+                self.ensemble.releases.wanted.extend(tables);
+                self.ensemble.releases.waiting.push(request, self.forwarder.timeout());
             }
             Availability::No => {
                 let outcome = LeaderResponse::Declined(Decline::UnknownProtocol(request.protocol));
@@ -171,7 +171,7 @@ impl Member {
     fn availability(&self, protocol: ProtocolId) -> Availability {
         let needed = self.protocols.optional_tables(protocol);
         // What came earlier goes first.
-        if needed.is_empty() || (needed.is_subset(&self.level().tables) && self.releases.waiting.is_empty()) {
+        if needed.is_empty() || (needed.is_subset(&self.level().tables) && self.ensemble.releases.waiting.is_empty()) {
             return Availability::Now;
         }
         let all_have_them = self.common_level().is_ok_and(|common| needed.is_subset(&common.tables));
@@ -184,31 +184,32 @@ impl Member {
             return;
         }
         self.let_go_what_waited(now);
-        let is_newest = self.level().version >= self.releases.own.newest;
-        let may_wait = self.releases.wanted.is_empty() && (is_newest || now.nanoseconds < self.releases.compare_at);
-        if may_wait || now.nanoseconds < self.releases.rise_at || !self.may_change_members() {
+        let is_newest = self.level().version >= self.ensemble.releases.own.newest;
+        let may_wait = self.ensemble.releases.wanted.is_empty()
+            && (is_newest || now.nanoseconds < self.ensemble.releases.compare_at);
+        if may_wait || now.nanoseconds < self.ensemble.releases.rise_at || !self.may_change_members() {
             return;
         }
         let heartbeat = self.options.pacing().heartbeat;
-        self.releases.compare_at = now.nanoseconds.saturating_add(heartbeat);
+        self.ensemble.releases.compare_at = now.nanoseconds.saturating_add(heartbeat);
         let level = self.level().clone();
         let Ok(common) = self.common_level() else {
-            self.releases.ready_since = None;
+            self.ensemble.releases.ready_since = None;
             return;
         };
-        let wanted: BTreeSet<TableId> = self.releases.wanted.intersection(&common.tables).copied().collect();
+        let wanted: BTreeSet<TableId> = self.ensemble.releases.wanted.intersection(&common.tables).copied().collect();
         let is_higher = common.version > level.version;
         if !is_higher {
-            self.releases.ready_since = None;
-            self.releases.awaits_founders = false;
+            self.ensemble.releases.ready_since = None;
+            self.ensemble.releases.awaits_founders = false;
         }
-        let since = *self.releases.ready_since.get_or_insert(now.nanoseconds);
+        let since = *self.ensemble.releases.ready_since.get_or_insert(now.nanoseconds);
         let settle = u64::try_from(self.options.limits.upgrade_settle.as_nanos()).unwrap_or(u64::MAX);
-        let has_settled = self.releases.awaits_founders || now.nanoseconds >= since.saturating_add(settle);
+        let has_settled = self.ensemble.releases.awaits_founders || now.nanoseconds >= since.saturating_add(settle);
         if wanted.is_empty() && !(is_higher && has_settled) {
             return;
         }
-        self.releases.rise_at = now.nanoseconds.saturating_add(heartbeat);
+        self.ensemble.releases.rise_at = now.nanoseconds.saturating_add(heartbeat);
         let tables = level.tables.union(&wanted).copied().collect();
         self.raise_level(&FeatureLevel { version: common.version.max(level.version), tables });
     }
@@ -223,14 +224,18 @@ impl Member {
 
     /// The version of a member's program and the newest peer protocol that it speaks, as far as it is known.
     pub(super) fn release_of(&self, id: NodeId) -> Option<(String, u16)> {
-        let release = if id == self.options.id { Some(&self.releases.own) } else { self.releases.others.get(&id) };
+        let release = if id == self.options.id {
+            Some(&self.ensemble.releases.own)
+        } else {
+            self.ensemble.releases.others.get(&id)
+        };
         release.map(|release| (release.name.clone(), release.newest))
     }
 
     /// The membership changed for certain: perhaps the level did.
     pub(super) fn level_applied(&mut self, before: &FeatureLevel) {
         let level = self.level().clone();
-        if let Err(why) = level.check(&self.releases.own) {
+        if let Err(why) = level.check(&self.ensemble.releases.own) {
             return self.fail(DiaryKind::Fatal, format!("this version {why}: start a newer version"));
         }
         if level == *before {
@@ -243,18 +248,19 @@ impl Member {
     }
 
     fn let_go_what_waited(&mut self, now: Now) {
-        if self.releases.waiting.is_empty() {
+        if self.ensemble.releases.waiting.is_empty() {
             return;
         }
-        let is_used = self.releases.wanted.is_subset(&self.level().tables);
-        let is_possible = self.common_level().is_ok_and(|common| self.releases.wanted.is_subset(&common.tables));
+        let is_used = self.ensemble.releases.wanted.is_subset(&self.level().tables);
+        let is_possible =
+            self.common_level().is_ok_and(|common| self.ensemble.releases.wanted.is_subset(&common.tables));
         if is_possible && !is_used {
             return;
         }
-        self.releases.wanted.clear();
+        self.ensemble.releases.wanted.clear();
         let timeout = self.forwarder.timeout();
         let mut declined = Vec::new();
-        while let Some(next) = self.releases.waiting.pop(|_, _| true) {
+        while let Some(next) = self.ensemble.releases.waiting.pop(|_, _| true) {
             let request = match next {
                 Next::Decide(request) => request,
                 Next::Refuse(asker) => {

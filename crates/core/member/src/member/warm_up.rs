@@ -48,7 +48,7 @@ impl Member {
         if self.soft_state.role != Role::Leader || self.leading.is_some() {
             return;
         }
-        if self.state_repair.is_under_way() {
+        if self.integrity.repair.is_under_way() {
             return self.hand_leadership_on();
         }
         let Some((tail, weight)) = self.short_tail() else {
@@ -60,7 +60,7 @@ impl Member {
             }
             return;
         };
-        self.replayed += weight as u64;
+        self.reports.replayed += weight as u64;
         let WarmUp { since, backlog } = std::mem::take(&mut self.warm_up);
         match LeaderState::new(self.soft_state.term, &self.committed, tail, self.clock.awake(), backlog) {
             Ok(leading) => self.leading = Some(leading),
@@ -94,7 +94,7 @@ impl Member {
     fn hand_leadership_on(&mut self) {
         let voters = self.raft.membership().all_voters().into_iter();
         let others: Vec<NodeId> = voters.filter(|id| *id != self.options.id).collect();
-        if let Some(to) = self.state_repair.hands_on(self.clock.awake(), &others) {
+        if let Some(to) = self.integrity.repair.hands_on(self.clock.awake(), &others) {
             let tag = self.new_tag();
             self.raft.step(Input::TransferLeader(tag, to));
         }

@@ -140,7 +140,7 @@ fn a_member_whose_disk_stands_still_keeps_no_second_acknowledgement_of_the_same_
     ensemble.done(leader, &Ask::Put(b"a", 100));
     // Its leader asks again and again.
     ensemble.pass(Duration::from_secs(10));
-    assert_eq!(ensemble.seat(hung).member.gated.len(), 2);
+    assert_eq!(ensemble.seat(hung).member.gate.len(), 2);
     ensemble.waiting.clear();
     ensemble.pass(Duration::from_secs(1));
     let status = ensemble.seat(leader).status.as_ref().expect("it was told");

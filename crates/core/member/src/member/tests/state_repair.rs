@@ -96,7 +96,7 @@ fn a_member_that_heals_serves_nobody_and_does_not_campaign() {
     let now = ensemble.now;
     let member = &mut ensemble.seats.get_mut(&victim).expect("it is a member").member;
     member.diverged(now, divergence);
-    member.connected.clear();
+    member.ensemble.connected.clear();
     let published = ensemble.seat(victim).published.as_ref().map(|published| published.index);
     for _ in 0..20 {
         let answer = ensemble.ask(victim, &Ask::Put(b"other", 1));

@@ -1,0 +1,98 @@
+//! Groups of a member's fields. The file that defines a field's type also holds its logic.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use raft::NodeId;
+
+use super::announced::Announced;
+use super::apply_ahead::ApplyAhead;
+use super::bootstrap::Bootstrap;
+use super::catch_up::CatchUp;
+use super::digests::Digests;
+use super::disk_space::Space;
+use super::log_memory::LogMemory;
+use super::quota::{QuotaState, RefusalsNoted};
+use super::scrub::ScrubState;
+use super::snapshot_transfer::SnapshotTransfers;
+use super::snapshots::SnapshotPlan;
+use super::stalls::Stalls;
+use super::state_repair::StateRepair;
+use super::upgrade::Releases;
+use crate::{BackupStatus, Counters, ProtocolId, ProtocolWork};
+
+/// Large deltas that are applied over several turns, before the state takes them over.
+#[derive(Default)]
+pub(super) struct Preparation {
+    /// The next entry, if applying it takes several turns.
+    pub(super) ahead: Option<ApplyAhead>,
+    pub(super) announced: Option<Announced>,
+}
+
+/// Knowledge of the other members that comes from connections, not from the log.
+pub(super) struct PeerState {
+    pub(super) connected: BTreeSet<NodeId>,
+    pub(super) releases: Releases,
+    pub(super) bootstrap: Bootstrap,
+    pub(super) stalls: Stalls,
+}
+
+/// Snapshots, their transfer, the retention of the log, and the condition of the disks.
+pub(super) struct Storage {
+    pub(super) snapshots: SnapshotPlan,
+    pub(super) transfers: SnapshotTransfers,
+    pub(super) catch_up: CatchUp,
+    pub(super) log_memory: LogMemory,
+    pub(super) space: Space,
+    pub(super) scrub: ScrubState,
+}
+
+impl Storage {
+    pub(super) fn new(snapshots: SnapshotPlan) -> Storage {
+        Storage {
+            snapshots,
+            transfers: SnapshotTransfers::default(),
+            catch_up: CatchUp::default(),
+            log_memory: LogMemory::default(),
+            space: Space::default(),
+            scrub: ScrubState::default(),
+        }
+    }
+}
+
+/// The hash check of the replicas, and the repair of a state that fails it.
+#[derive(Default)]
+pub(super) struct Integrity {
+    pub(super) digests: Digests,
+    pub(super) repair: StateRepair,
+}
+
+/// Work that is due, and its times in nanoseconds.
+#[derive(Default)]
+pub(super) struct Schedule {
+    /// The next periodic checks. A follower that hears its leader has no other timer.
+    pub(super) upkeep_at: u64,
+    /// More work waits than one turn should do.
+    pub(super) hurried: bool,
+    /// A renewal or an urgent request came since the last drain.
+    pub(super) has_sign_of_life: bool,
+    /// After a refusal by the leader, forwarding waits until this time, or until role, term or leader change.
+    pub(super) forward_again_at: u64,
+    pub(super) status_due: bool,
+    pub(super) status_shown_at: u64,
+}
+
+/// Figures for the status and the diary.
+#[derive(Default)]
+pub(super) struct Reports {
+    pub(super) counters: Counters,
+    /// The cost of each protocol's decisions on this member as leader.
+    pub(super) work: BTreeMap<ProtocolId, ProtocolWork>,
+    /// Each protocol's count of panics at its last entry in the diary.
+    pub(super) told_panics: BTreeMap<ProtocolId, u64>,
+    /// See [`Member::replayed`](super::Member::replayed).
+    pub(super) replayed: u64,
+    /// `None` if this member keeps no continuous backup.
+    pub(super) backup: Option<BackupStatus>,
+    pub(super) fill: QuotaState,
+    pub(super) refusals_noted: RefusalsNoted,
+}

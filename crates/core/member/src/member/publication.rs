@@ -1,0 +1,81 @@
+//! Publication of the committed state to readers, and the reclaiming of compacted history after it.
+
+use raft::Index;
+use state::State;
+
+use super::leading::LeaderState;
+use super::{Member, Published};
+
+/// Changes whose history is given back in one turn, if that did not add more.
+const RECLAIM_PER_TURN: u64 = 1024;
+/// Changes whose history is given back in one turn at most: where one added more, the next ones make up for it.
+const RECLAIM_AT_MOST: u64 = 32 * 1024;
+
+/// The state that readers see.
+pub(super) struct Publication {
+    /// Its last entry.
+    pub(super) index: Index,
+    /// It still shows history that was reclaimed since.
+    reclaimed: bool,
+    /// The value of `State::history_steps` when history was reclaimed last.
+    history_steps: u64,
+}
+
+impl Publication {
+    pub(super) fn new(index: Index, state: &State) -> Publication {
+        Publication { index, reclaimed: false, history_steps: state.history_steps() }
+    }
+}
+
+impl Member {
+    /// The state that is committed and applied here.
+    #[must_use]
+    pub fn published(&self) -> Published {
+        Published {
+            state: self.committed.clone(),
+            index: self.applied.0,
+            term: self.soft_state.term.0,
+            members: self.membership.members(),
+        }
+    }
+
+    /// Shows the committed state if it moved on, or gave back history: what is given back is freed when nobody can see it any
+    /// more, and would else be freed all at once, with the next entry.
+    pub(super) fn publish(&mut self) {
+        let news = self.applied != self.publication.index || self.publication.reclaimed;
+        if !news || self.integrity.repair.is_under_way() {
+            return;
+        }
+        self.publication.reclaimed = false;
+        self.publication.index = self.applied;
+        self.effects.publish = Some(self.published());
+        if let Some((kind, text)) = self.reports.fill.look(&self.options.limits, self.committed.bytes()) {
+            self.diary.note(kind, format!("{text}. Bytes by protocol: {}", self.usage()));
+            self.schedule.status_due = true;
+        }
+    }
+
+    /// Gives back memory of compacted history: a bounded part, but always more than was added since the last time. Comes after the
+    /// state was shown, so that whoever follows the changes finds them in one that was shown.
+    pub(super) fn reclaim(&mut self) {
+        if self.has_branch() {
+            return;
+        }
+        let state = self.leading.as_mut().map_or(&mut self.committed, LeaderState::newest_mut);
+        let added = state.history_steps().saturating_sub(self.publication.history_steps).min(RECLAIM_AT_MOST / 2);
+        if state.is_reclaimed() {
+            self.publication.history_steps = state.history_steps();
+            return;
+        }
+        self.publication.history_steps =
+            state.history_steps().min(self.publication.history_steps.saturating_add(added));
+        state.reclaim(usize::try_from((added * 2).max(RECLAIM_PER_TURN)).unwrap_or(usize::MAX));
+        match self.leading.as_ref().map(LeaderState::settled) {
+            // It is shown with what is in flight.
+            Some(None) => return,
+            Some(Some(settled)) => self.committed = settled.clone(),
+            None => {}
+        }
+        self.publication.reclaimed = true;
+    }
+}
