@@ -1,4 +1,4 @@
-//! How many tests passed and failed, read from what the test runners print. A runner that fails without naming a failed
+//! Counts of passed and failed tests, read from the output of the test runners. A runner that fails without naming a failed
 //! test (it did not compile, it crashed) counts as one failure.
 
 /// Numbers of checks and tests.

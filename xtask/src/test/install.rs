@@ -1,5 +1,5 @@
-//! What the tests and the long runs need beyond the Rust toolchain: the real clients and servers of all protocols, and what
-//! our programs are built with. What is not a Debian package of its own lies below `target/`.
+//! Installs the real clients and servers of all protocols, and the tools that build our test programs.
+//! All but the Debian packages lie below `target/`.
 
 use std::path::{Path, PathBuf};
 

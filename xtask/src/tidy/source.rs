@@ -15,7 +15,7 @@ const COLUMNS: usize = 160;
 /// Files above the aim that nobody has split yet, with the lines they may have. The list only shrinks.
 const LARGE: [(&str, usize); 0] = [];
 
-/// The rooms that serve every protocol and know the words of none.
+/// The crates that serve every protocol and know the words of none.
 const WITHOUT_PROTOCOLS: [&str; 5] =
     ["crates/core/raft/", "crates/core/log/", "crates/core/state/", "crates/core/member/", "crates/core/node/"];
 
@@ -35,6 +35,10 @@ const PROTOCOL_WORDS: [&str; 13] = [
     "nacos",
     "rocketmq",
 ];
+
+/// Words with which no head opens: nobody searches for them.
+const QUESTION_WORDS: [&str; 10] =
+    ["What", "Whatever", "Who", "Whoever", "How", "Why", "When", "Where", "Which", "Whether"];
 
 /// Where decisions are made: no clock, no chance, no thread of their own.
 const DECIDING: [&str; 3] = ["crates/core/raft/src/", "crates/core/state/src/", "crates/core/member/src/"];
@@ -77,7 +81,7 @@ pub(super) fn check(file: &File) -> Vec<String> {
                 found(&format!("longer than {COLUMNS} columns"));
             }
             if let Some(word) = protocol_word(&file.path, line) {
-                found(&format!("{word:?} is a protocol's word, and this room serves all protocols"));
+                found(&format!("{word:?} is a protocol's word, and this crate serves all protocols"));
             }
         }
         if line.ends_with(' ') || line.ends_with('\t') {
@@ -107,7 +111,7 @@ fn rust_line(path: &str, line: &str) -> Vec<String> {
         }
     }
     let code = line.split("//").next().unwrap_or_default();
-    if DECIDING.iter().any(|room| path.starts_with(room)) && !is_test(path) {
+    if DECIDING.iter().any(|folder| path.starts_with(folder)) && !is_test(path) {
         for word in OUTSIDE_WORLD.iter().filter(|word| code.contains(*word)) {
             found.push(format!("{word} does not belong where decisions are made"));
         }
@@ -123,9 +127,9 @@ fn is_test(path: &str) -> bool {
     path.ends_with("/tests.rs") || path.contains("/tests/")
 }
 
-/// The first protocol's word in a line of a room that may have none.
+/// The first protocol's word in a line of a crate that may have none.
 fn protocol_word(path: &str, line: &str) -> Option<&'static str> {
-    if !WITHOUT_PROTOCOLS.iter().any(|room| path.starts_with(room)) {
+    if !WITHOUT_PROTOCOLS.iter().any(|folder| path.starts_with(folder)) {
         return None;
     }
     let line = line.to_lowercase();
@@ -139,6 +143,9 @@ fn whole(file: &File) -> Vec<String> {
     if !file.text.starts_with("//!") {
         findings.push(format!("{}: begins without a `//!` head: what it is, and what it may not know", file.path));
     }
+    if let Some(word) = question_word(&file.text) {
+        findings.push(format!("{}: the head opens with {word:?}: begin with a noun or verb of the field", file.path));
+    }
     let lines = lines_of_code(&file.text);
     let most = if is_test(&file.path) {
         MOST_OF_TESTS
@@ -149,6 +156,12 @@ fn whole(file: &File) -> Vec<String> {
         findings.push(format!("{}: {lines} lines of code, {most} are allowed: split it by concept", file.path));
     }
     findings
+}
+
+/// The first word of a file's head, if it is one of [`QUESTION_WORDS`].
+fn question_word(text: &str) -> Option<&str> {
+    let first = text.strip_prefix("//! ")?.split(|letter: char| !letter.is_alphabetic()).next()?;
+    QUESTION_WORDS.contains(&first).then_some(first)
 }
 
 /// Lines that are neither blank nor comment.
@@ -188,6 +201,12 @@ mod tests {
     #[test]
     fn heads_are_required() {
         finds("crates/protocols/etcd/src/lib.rs", "fn main() {}\n", "without a `//!` head");
+    }
+
+    #[test]
+    fn heads_open_with_no_question_word() {
+        finds("xtask/src/a.rs", "//! What a member decides.\n", "opens with \"What\"");
+        assert!(found("xtask/src/a.rs", "//! Whole files.\n").is_empty());
     }
 
     #[test]
