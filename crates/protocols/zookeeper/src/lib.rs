@@ -22,6 +22,7 @@ mod auth;
 mod command;
 mod error;
 mod front_end;
+mod metrics;
 mod migration;
 mod pages;
 mod prepare;

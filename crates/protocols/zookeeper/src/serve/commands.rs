@@ -10,11 +10,11 @@ use node::MemberRole;
 use serde_json::{Map, Value, json};
 
 use super::disk::{Sizes, sizes};
-use super::durations::summaries;
-use super::monitor::{self, QUOTA_ERRORS};
 use super::shared::{ClientInfo, Shared, unix_milliseconds};
-use super::stats::Latency;
 use super::words::{self, SessionDump, WatchSummary};
+use crate::metrics::stats::Latency;
+use crate::metrics::summaries::summaries;
+use crate::metrics::{self, QUOTA_ERRORS};
 
 /// What a front end tells of itself, for tools.
 #[derive(Clone)]
@@ -173,7 +173,7 @@ impl Reports {
     #[must_use]
     pub fn metrics(&self) -> String {
         let mut page = MetricsPage::default();
-        for (name, value) in monitor::monitored(&self.shared) {
+        for (name, value) in metrics::monitored(&self.shared) {
             if value.parse::<f64>().is_ok() {
                 page.single(name, "gauge", "", value);
             }
@@ -286,7 +286,7 @@ fn monitor(shared: &Shared) -> Value {
         (_, Ok(real)) => real.into(),
         _ => Value::String(value),
     };
-    monitor::monitor_lines(shared).map(|(name, value)| (name, typed(value))).collect::<Map<_, _>>().into()
+    metrics::monitor_lines(shared).map(|(name, value)| (name, typed(value))).collect::<Map<_, _>>().into()
 }
 
 fn server_stats(shared: &Shared) -> Value {

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use tokio::time::Instant;
 
 use super::shared::{ClientInfo, Shared};
-use super::stats::Series;
+use crate::metrics::stats::Series;
 use crate::wire::RequestHeader;
 
 /// The summary in which the latency of a request counts.

@@ -86,12 +86,12 @@ fn learners(status: &Status) -> BTreeSet<NodeId> {
 }
 
 /// Snapshots that this member sent to others.
-pub(super) fn snapshots_sent(handle: &Handle) -> u64 {
+pub(crate) fn snapshots_sent(handle: &Handle) -> u64 {
     handle.traffic().values().map(|peer| peer.snapshots_sent.succeeded).sum()
 }
 
 /// When this member began to lead, in milliseconds since 1970; `None` if it does not lead.
-pub(super) fn leads_since(status: &Status) -> Option<u64> {
+pub(crate) fn leads_since(status: &Status) -> Option<u64> {
     let led = |change: &&node::RoleChange| change.role == MemberRole::Leader && change.term == status.term;
     let since = status.changes.iter().rev().take_while(led).last().map(|change| change.unix_milliseconds);
     since.filter(|_| status.role == MemberRole::Leader)

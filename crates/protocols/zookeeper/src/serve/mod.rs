@@ -11,7 +11,6 @@ mod connection;
 mod counts;
 mod delays;
 mod disk;
-mod durations;
 mod events;
 mod flow;
 mod handshake;
@@ -20,13 +19,11 @@ mod large;
 mod long_list;
 mod member_status;
 mod memory;
-mod monitor;
 mod plain;
 mod query;
 mod reading;
 mod reconfigure;
 mod shared;
-mod stats;
 mod sweep;
 mod watch_memory;
 mod watch_requests;
@@ -43,13 +40,15 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tracing::warn;
 
+use crate::metrics::summaries;
 use crate::settings::ZooKeeperOptions;
 use crate::tables::members::PROTOCOL_NAME;
-use shared::Shared;
 
 pub use commands::Reports;
+pub(crate) use member_status::{leads_since, snapshots_sent};
+pub(crate) use shared::{Shared, unix_milliseconds};
 pub use words::WORDS;
-pub(crate) use words::{AUTO, WORD_CHOICES};
+pub(crate) use words::{AUTO, VERSION, WORD_CHOICES, mode, node_count};
 
 /// The front end of one member, before it serves and while it does.
 #[derive(Clone)]
@@ -108,7 +107,7 @@ impl ZooKeeperService {
                     sweep::run(&shared.handle, shared.options.container_check)
                 }),
                 while_leading(&shared.handle, PROTOCOL_NAME, || maintain_config_node(&shared)),
-                durations::note_elections(&shared),
+                summaries::note_elections(&shared),
                 member_status::track_leaderless(&shared),
                 member_status::note_learners(&shared),
                 member_status::close_when_leaderless(&shared),

@@ -14,10 +14,10 @@ use tokio::sync::watch;
 use tracing::{debug, info, warn};
 
 use super::memory::AllRequests;
-use super::stats::Stats;
 use super::watch_memory::WatchMemory;
 use crate::auth;
 use crate::command::Command;
+use crate::metrics::stats::Stats;
 use crate::prepare::PROTOCOL;
 use crate::settings::ZooKeeperOptions;
 use crate::tables::members::{self, Advertised};
@@ -26,9 +26,9 @@ use crate::watch::Watches;
 use crate::wire::{Identity, Password};
 
 /// Shared by all connections.
-pub(super) struct Shared {
-    pub(super) handle: Handle,
-    pub(super) options: ZooKeeperOptions,
+pub(crate) struct Shared {
+    pub(crate) handle: Handle,
+    pub(crate) options: ZooKeeperOptions,
     /// The client addresses that `/zookeeper/config` shows.
     pub(super) advertised: Advertised,
     /// Where clients connect.
@@ -36,7 +36,7 @@ pub(super) struct Shared {
     /// The port for encrypted connections, -1 if there is none.
     pub(super) secure_port: AtomicI64,
     pub(super) started: Instant,
-    pub(super) counters: Counters,
+    pub(crate) counters: Counters,
     /// Whether there is no leader for longer than an election takes.
     pub(super) leaderless: watch::Sender<bool>,
     /// Whether there is no leader, and clients that allow it are served nevertheless.
@@ -44,9 +44,9 @@ pub(super) struct Shared {
     /// Closes all connections.
     pub(super) closing: watch::Sender<()>,
     /// How many connections there may be.
-    pub(super) limiter: Arc<ConnectionLimiter>,
+    pub(crate) limiter: Arc<ConnectionLimiter>,
     pub(super) requests: Arc<AllRequests>,
-    pub(super) watch_memory: Arc<WatchMemory>,
+    pub(crate) watch_memory: Arc<WatchMemory>,
     /// Held during a [turn](super::large::LargeWorkPermit).
     pub(super) large_work: Arc<tokio::sync::Mutex<()>>,
     clients: Mutex<ClientRegistry>,
@@ -57,46 +57,46 @@ pub(super) struct Shared {
 
 /// Counts since the start.
 #[derive(Debug, Default)]
-pub(super) struct Counters {
+pub(crate) struct Counters {
     /// Of all connections together.
-    pub(super) stats: Stats,
+    pub(crate) stats: Stats,
     /// Bytes of requests, and of what was answered.
-    pub(super) received_bytes: AtomicU64,
-    pub(super) sent_bytes: AtomicU64,
+    pub(crate) received_bytes: AtomicU64,
+    pub(crate) sent_bytes: AtomicU64,
     /// Clients that asked for a session, those that went on with one, and those that were sent away for want of a leader.
-    pub(super) connected: AtomicU64,
-    pub(super) resumed: AtomicU64,
-    pub(super) refused_without_leader: AtomicU64,
+    pub(crate) connected: AtomicU64,
+    pub(crate) resumed: AtomicU64,
+    pub(crate) refused_without_leader: AtomicU64,
     /// Members that were found connected by this one as their leader.
-    pub(super) learners: AtomicU64,
+    pub(crate) learners: AtomicU64,
     /// What quotas refused, by the first part of the path.
     quota_errors: Mutex<BTreeMap<String, u64>>,
-    pub(super) auth_failed: AtomicU64,
+    pub(crate) auth_failed: AtomicU64,
     /// Requests refused because their answers would be too large.
-    pub(super) too_large: AtomicU64,
+    pub(crate) too_large: AtomicU64,
     waits: Mutex<Latencies>,
     /// How long this member knew no leader, each time that it found one.
-    pub(super) elections: SharedHistogram,
+    pub(crate) elections: SharedHistogram,
     /// Requests that wait for their answers.
-    pub(super) outstanding: AtomicI64,
+    pub(crate) outstanding: AtomicI64,
     /// Paths with watches, over all connections.
-    pub(super) watches: AtomicI64,
+    pub(crate) watches: AtomicI64,
     /// What people set and read back; nothing is traced by it.
-    pub(super) trace_mask: AtomicU64,
+    pub(crate) trace_mask: AtomicU64,
 }
 
 /// How long clients waited for what the leader decides, and for everything else.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Latencies {
-    pub(super) updates: Histogram,
-    pub(super) reads: Histogram,
+pub(crate) struct Latencies {
+    pub(crate) updates: Histogram,
+    pub(crate) reads: Histogram,
 }
 
 /// The most parts of paths that are told apart.
 const NAMESPACES_MAX: usize = 1000;
 
 impl Counters {
-    pub(super) fn waits(&self) -> MutexGuard<'_, Latencies> {
+    pub(crate) fn waits(&self) -> MutexGuard<'_, Latencies> {
         self.waits.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -109,7 +109,7 @@ impl Counters {
     }
 
     /// What quotas refused so far, by the first part of the path.
-    pub(super) fn quota_errors(&self) -> BTreeMap<String, u64> {
+    pub(crate) fn quota_errors(&self) -> BTreeMap<String, u64> {
         self.quota_errors.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
@@ -121,25 +121,25 @@ struct ClientRegistry {
 }
 
 /// One connection, as reports show it.
-pub(super) struct ClientInfo {
-    pub(super) peer: SocketAddr,
+pub(crate) struct ClientInfo {
+    pub(crate) peer: SocketAddr,
     /// Whether it is encrypted.
-    pub(super) is_secure: bool,
-    pub(super) stats: Stats,
-    pub(super) queued: AtomicU64,
+    pub(crate) is_secure: bool,
+    pub(crate) stats: Stats,
+    pub(crate) queued: AtomicU64,
     /// 0 until it has one.
-    pub(super) session: AtomicI64,
+    pub(crate) session: AtomicI64,
     /// What was negotiated, in milliseconds.
-    pub(super) timeout: AtomicU64,
+    pub(crate) timeout: AtomicU64,
     /// When it came, in milliseconds since 1970.
-    pub(super) established: u64,
+    pub(crate) established: u64,
     /// Number and operation of the last request.
-    pub(super) last_xid: AtomicI64,
-    pub(super) last_opcode: AtomicI64,
+    pub(crate) last_xid: AtomicI64,
+    pub(crate) last_opcode: AtomicI64,
     /// When the last answer left, after the start of the front end.
-    pub(super) last_answer: AtomicU64,
+    pub(crate) last_answer: AtomicU64,
     /// Its watches; the connection works with them, reports look at them.
-    pub(super) watches: Mutex<Watches>,
+    pub(crate) watches: Mutex<Watches>,
 }
 
 /// A connection's entry in the list of clients, removed when it is dropped.
@@ -264,7 +264,7 @@ impl Shared {
     }
 
     /// All connections, in the order in which they came.
-    pub(super) fn connected(&self) -> Vec<Arc<ClientInfo>> {
+    pub(crate) fn connected(&self) -> Vec<Arc<ClientInfo>> {
         self.clients().by_number.values().cloned().collect()
     }
 
@@ -307,7 +307,7 @@ impl Shared {
     }
 
     /// How long ago the front end started.
-    pub(super) fn uptime_milliseconds(&self) -> u64 {
+    pub(crate) fn uptime_milliseconds(&self) -> u64 {
         u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
@@ -318,13 +318,13 @@ impl Shared {
 
 impl ClientInfo {
     /// Its watches.
-    pub(super) fn watches(&self) -> MutexGuard<'_, Watches> {
+    pub(crate) fn watches(&self) -> MutexGuard<'_, Watches> {
         self.watches.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// For reports: nothing is decided by it.
-pub(super) fn unix_milliseconds() -> u64 {
+pub(crate) fn unix_milliseconds() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
     since.map_or(0, |time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX))
 }

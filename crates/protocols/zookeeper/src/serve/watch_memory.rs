@@ -10,7 +10,7 @@ const ADDRESSES: usize = 16;
 
 /// The counts of a member.
 #[derive(Default)]
-pub(super) struct WatchMemory {
+pub(crate) struct WatchMemory {
     all: AtomicUsize,
     /// The bytes and the connections of each address.
     addresses: Mutex<BTreeMap<IpAddr, (Arc<AtomicUsize>, usize)>>,

@@ -6,9 +6,9 @@ use std::sync::atomic::Ordering;
 use node::MemberRole;
 
 use super::disk::{Sizes, sizes};
-use super::monitor::monitor;
 use super::shared::{ClientInfo, Shared};
-use super::stats::Latency;
+use crate::metrics::monitor;
+use crate::metrics::stats::Latency;
 use crate::prepare::PROTOCOL;
 use crate::settings::ZooKeeperOptions;
 use crate::tables::{NODES, keeper};
@@ -36,7 +36,7 @@ pub(crate) const WORD_CHOICES: [&str; WORDS.len() + 1] = {
 pub(super) const SET_MASK: [u8; 4] = *b"stmk";
 
 /// The release of the real server whose behaviour clients may expect, and ours.
-pub(super) const VERSION: &str =
+pub(crate) const VERSION: &str =
     concat!("3.9.0-conclave-", env!("CARGO_PKG_VERSION"), ", built on ", env!("CONCLAVE_BUILT"));
 
 /// What the real server says where it cannot serve.
@@ -118,7 +118,7 @@ pub(super) fn report(shared: &Shared, word: [u8; 4], mask: u64) -> String {
 }
 
 /// How the real server names what a member is.
-pub(super) fn mode(shared: &Shared) -> &'static str {
+pub(crate) fn mode(shared: &Shared) -> &'static str {
     let status = shared.handle.status();
     if shared.is_read_only() {
         return "read-only";
@@ -131,7 +131,7 @@ pub(super) fn mode(shared: &Shared) -> &'static str {
     }
 }
 
-pub(super) fn node_count(shared: &Shared) -> usize {
+pub(crate) fn node_count(shared: &Shared) -> usize {
     shared.handle.view().len(NODES).max(NODES_FROM_THE_BEGINNING) + SECOND_ROOT
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use node::Histogram;
 use tokio::time::Instant;
 
-use super::shared::Shared;
+use crate::serve::Shared;
 
 /// How many sizes of times are told apart here.
 const SIZES: u32 = 20;
@@ -17,33 +17,33 @@ fn longest(size: u32) -> Duration {
 }
 
 /// One thing that takes time.
-pub(super) struct Summary {
+pub(crate) struct Summary {
     /// As the real server names it.
-    pub(super) name: &'static str,
+    pub(crate) name: &'static str,
     histogram: Histogram,
 }
 
 impl Summary {
     /// How often it was done.
-    pub(super) fn count(&self) -> u64 {
+    pub(crate) fn count(&self) -> u64 {
         self.histogram.count()
     }
 
     /// How long that took in all.
-    pub(super) fn milliseconds(&self) -> f64 {
+    pub(crate) fn milliseconds(&self) -> f64 {
         self.histogram.seconds() * 1000.0
     }
 
     /// How long this part of them took at most, in milliseconds; `None` before the first. Times are counted by size, so the
     /// answer is the longest time of a size, up to twice the true one.
-    pub(super) fn quantile(&self, part: f64) -> Option<f64> {
+    pub(crate) fn quantile(&self, part: f64) -> Option<f64> {
         let wanted = (self.count() as f64 * part).ceil();
         let size = (0..SIZES).find(|&size| self.histogram.within(longest(size)) as f64 >= wanted).unwrap_or(SIZES - 1);
         (self.count() > 0).then(|| longest(size).as_secs_f64() * 1000.0)
     }
 
     /// Its lines in `mntr`, where the names begin with what is told.
-    pub(super) fn lines(&self) -> Vec<(String, String)> {
+    pub(crate) fn lines(&self) -> Vec<(String, String)> {
         let (name, count, milliseconds) = (self.name, self.count(), self.milliseconds());
         let average = if count == 0 { 0.0 } else { milliseconds / count as f64 };
         let mut lines = vec![
@@ -60,7 +60,7 @@ impl Summary {
 
 /// All that is measured here: how long this member was without a leader each time it found one, syncs of the log, snapshots
 /// that it wrote, and clients' requests from their arrival on.
-pub(super) fn summaries(shared: &Shared) -> [Summary; 5] {
+pub(crate) fn summaries(shared: &Shared) -> [Summary; 5] {
     let counters = &shared.counters;
     let waits = *counters.waits();
     [
@@ -73,7 +73,7 @@ pub(super) fn summaries(shared: &Shared) -> [Summary; 5] {
 }
 
 /// Notes the elections that this member sees, for as long as it runs.
-pub(super) async fn note_elections(shared: &Shared) {
+pub(crate) async fn note_elections(shared: &Shared) {
     let mut status_changes = shared.handle.status_changes();
     let mut present = None;
     let mut lost_at = Instant::now();

@@ -1,33 +1,34 @@
 //! Metrics, with the names of the real server's `mntr` and of its Prometheus provider.
 
+pub(crate) mod stats;
+pub(crate) mod summaries;
+
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use node::Status;
 
-use super::durations::summaries;
-use super::member_status::{leads_since, snapshots_sent};
-use super::shared::{Shared, unix_milliseconds};
-use super::stats::{Latency, Sizes};
-use super::words::{VERSION, mode, node_count};
 use crate::prepare::PROTOCOL;
+use crate::serve::{Shared, VERSION, leads_since, mode, node_count, snapshots_sent, unix_milliseconds};
 use crate::tables::NODES;
+use stats::{Latency, Sizes};
+use summaries::summaries;
 
 /// What was refused because of a quota, by the first part of the path.
-pub(super) const QUOTA_ERRORS: &str = "quota_exceeded_error_per_namespace";
+pub(crate) const QUOTA_ERRORS: &str = "quota_exceeded_error_per_namespace";
 
 /// The report of the word `mntr`.
-pub(super) fn monitor(shared: &Shared) -> String {
+pub(crate) fn monitor(shared: &Shared) -> String {
     monitor_lines(shared).fold(String::new(), |text, (name, value)| text + &format!("zk_{name}\t{value}\n"))
 }
 
 /// What is measured, with what the summaries come to.
-pub(super) fn monitor_lines(shared: &Shared) -> impl Iterator<Item = (String, String)> {
+pub(crate) fn monitor_lines(shared: &Shared) -> impl Iterator<Item = (String, String)> {
     let measured = monitored(shared).into_iter().map(|(name, value)| (name.to_owned(), value));
     measured.chain(quota_errors(shared)).chain(summaries(shared).into_iter().flat_map(|summary| summary.lines()))
 }
 
 /// What is measured, by the real server's names without their `zk_`.
-pub(super) fn monitored(shared: &Shared) -> Vec<(&'static str, String)> {
+pub(crate) fn monitored(shared: &Shared) -> Vec<(&'static str, String)> {
     let counters = &shared.counters;
     let view = shared.handle.view();
     let status = shared.handle.status();

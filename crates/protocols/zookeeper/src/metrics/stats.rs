@@ -4,9 +4,9 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
 /// See the module.
 #[derive(Debug, Default)]
-pub(super) struct Stats {
-    pub(super) received: AtomicU64,
-    pub(super) sent: AtomicU64,
+pub(crate) struct Stats {
+    pub(crate) received: AtomicU64,
+    pub(crate) sent: AtomicU64,
     answered: AtomicU64,
     latency_sum: AtomicU64,
     latency_min: AtomicU64,
@@ -17,31 +17,31 @@ pub(super) struct Stats {
     answer_max: AtomicU64,
     answer_last: AtomicU64,
     /// The transaction of the last answer.
-    pub(super) last_zxid: AtomicI64,
+    pub(crate) last_zxid: AtomicI64,
 }
 
 /// What the latencies came to.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct Latency {
-    pub(super) min: u64,
-    pub(super) average: f64,
-    pub(super) max: u64,
-    pub(super) last: u64,
+pub(crate) struct Latency {
+    pub(crate) min: u64,
+    pub(crate) average: f64,
+    pub(crate) max: u64,
+    pub(crate) last: u64,
 }
 
 /// What the sizes of answers came to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Sizes {
-    pub(super) min: u64,
-    pub(super) max: u64,
-    pub(super) last: u64,
+pub(crate) struct Sizes {
+    pub(crate) min: u64,
+    pub(crate) max: u64,
+    pub(crate) last: u64,
 }
 
 /// Some numbers that are counted together.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Series {
-    pub(super) count: u64,
-    pub(super) sum: u64,
+pub(crate) struct Series {
+    pub(crate) count: u64,
+    pub(crate) sum: u64,
     min: u64,
     max: u64,
     last: u64,
@@ -49,7 +49,7 @@ pub(super) struct Series {
 
 impl Series {
     /// Adds a number so many times.
-    pub(super) fn add(&mut self, number: u64, times: u64) {
+    pub(crate) fn add(&mut self, number: u64, times: u64) {
         self.min = if self.count == 0 { number } else { self.min.min(number) };
         self.max = self.max.max(number);
         self.last = number;
@@ -73,7 +73,7 @@ impl Series {
 
 impl Stats {
     /// Counts answers that came so many milliseconds after their requests.
-    pub(super) fn answered(&self, latencies: &Series) {
+    pub(crate) fn answered(&self, latencies: &Series) {
         latencies.merge_into(&self.answered, &self.latency_min, &self.latency_max, &self.latency_last);
         if latencies.sum > 0 {
             self.latency_sum.fetch_add(latencies.sum, Ordering::Relaxed);
@@ -81,11 +81,11 @@ impl Stats {
     }
 
     /// Counts messages of so many bytes that leave.
-    pub(super) fn sent(&self, sizes: &Series) {
+    pub(crate) fn sent(&self, sizes: &Series) {
         sizes.merge_into(&self.sent, &self.answer_min, &self.answer_max, &self.answer_last);
     }
 
-    pub(super) fn latency(&self) -> Latency {
+    pub(crate) fn latency(&self) -> Latency {
         let answered = self.answered.load(Ordering::Relaxed);
         let sum = self.latency_sum.load(Ordering::Relaxed);
         // Four decimals, as the real server rounds.
@@ -98,7 +98,7 @@ impl Stats {
         }
     }
 
-    pub(super) fn sizes(&self) -> Sizes {
+    pub(crate) fn sizes(&self) -> Sizes {
         Sizes {
             min: self.answer_min.load(Ordering::Relaxed),
             max: self.answer_max.load(Ordering::Relaxed),
@@ -107,7 +107,7 @@ impl Stats {
     }
 
     /// Begins anew.
-    pub(super) fn reset(&self) {
+    pub(crate) fn reset(&self) {
         let counts = [
             &self.received,
             &self.sent,
