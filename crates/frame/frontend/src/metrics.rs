@@ -1,9 +1,12 @@
-//! Metrics in the text format of Prometheus, by names that other software has given them. Knows no metric.
+//! Writer of metrics in the text format of Prometheus, for the member and all protocols. Knows no metric.
 
 use std::fmt::Write as _;
 use std::time::Duration;
 
 use node::Histogram;
+
+/// The content type of [`MetricsPage::into_text`].
+pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// A page of metrics.
 #[derive(Debug, Default)]
@@ -99,7 +102,7 @@ impl MetricsPage {
         };
     }
 
-    /// The text, to be sent as `text/plain; version=0.0.4`.
+    /// The text, to be sent as [`CONTENT_TYPE`].
     #[must_use]
     pub fn into_text(self) -> String {
         self.0

@@ -1,0 +1,41 @@
+//! Runtime whose threads are all in one protocol's [`Scope`], so that their panics are contained.
+
+use std::io;
+use std::sync::Arc;
+
+use tokio::runtime::{Builder, Handle, Runtime};
+
+use crate::Scope;
+
+/// A runtime whose tasks end when this value is dropped. The drop does not wait for a blocked thread.
+pub struct ScopedRuntime(Option<Runtime>);
+
+impl ScopedRuntime {
+    /// Starts this many worker threads, or one for each processor.
+    ///
+    /// # Errors
+    /// The system refuses a thread or a file descriptor.
+    pub fn start(scope: &Arc<Scope>, workers: Option<usize>) -> io::Result<ScopedRuntime> {
+        let entered = Arc::clone(scope);
+        let mut builder = Builder::new_multi_thread();
+        builder.enable_all().thread_name(scope.name).on_thread_start(move || entered.enter());
+        if let Some(workers) = workers {
+            builder.worker_threads(workers);
+        }
+        Ok(ScopedRuntime(Some(builder.build()?)))
+    }
+
+    /// Spawns tasks on it.
+    #[must_use]
+    pub fn handle(&self) -> &Handle {
+        self.0.as_ref().expect("only the drop takes the runtime").handle()
+    }
+}
+
+impl Drop for ScopedRuntime {
+    fn drop(&mut self) {
+        if let Some(runtime) = self.0.take() {
+            runtime.shutdown_background();
+        }
+    }
+}

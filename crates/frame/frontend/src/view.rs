@@ -1,0 +1,37 @@
+//! Typed view of a protocol: its summary, problems, clients and resources, as plain data. The admin address turns them into JSON and
+//! metrics, and `conclave status` into text. Knows no route and no protocol.
+
+mod item;
+mod page;
+mod summary;
+#[cfg(test)]
+mod tests;
+mod value;
+
+pub use item::{Client, Item, Resource, ResourceKind};
+pub use page::Page;
+pub use summary::{Problem, Severity, Summary};
+pub use value::{Fields, Value};
+
+use crate::MetricsPage;
+
+/// The data of a served protocol.
+///
+/// The methods run on blocking threads of the protocol's runtime, a few at a time. The member may have no quorum, so they read
+/// [`node::Handle::view`] and wait for nothing. They hold no lock of the request path during a scan.
+pub trait ProtocolView: Send + Sync {
+    /// Figures and open problems. Each scrape of `/metrics` calls it, so it does not scan the keys of clients.
+    fn summary(&self) -> Summary;
+
+    /// Writes the page `/metrics/NAME`.
+    fn metrics(&self, page: &mut MetricsPage);
+
+    /// The kinds of resources that it lists.
+    fn kinds(&self) -> &'static [ResourceKind];
+
+    /// Offers the resources of one of [`ProtocolView::kinds`] in the order of their cursors, from [`Page::start`] until the page is full.
+    fn resources(&self, kind: &str, page: &mut Page<Resource>);
+
+    /// Offers the clients that are connected to this member, in the same way.
+    fn clients(&self, page: &mut Page<Client>);
+}
