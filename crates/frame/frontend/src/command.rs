@@ -10,19 +10,42 @@ use settings::translation::Schema;
 use state::State;
 
 use crate::live::Target;
-use crate::{BoxFuture, Import, ImportedRows};
+use crate::{BoxFuture, Import, ImportError, ImportedRows};
 
 /// The text for standard output, or why there is none.
 pub type CommandResult = Result<String, CommandError>;
 
-/// A command failed.
+/// A command failed. Each text says what failed, and what to do.
 #[derive(Debug, thiserror::Error)]
-#[error("{message}")]
-pub struct CommandError {
-    /// What failed, and what to do.
-    pub message: String,
+pub enum CommandError {
+    /// The configuration of another system cannot be translated.
+    #[error("{0}")]
+    Configuration(String),
+    /// Files or rows cannot be read, converted or written. The text names file and position.
+    #[error("{0}")]
+    Data(String),
+    /// A running system cannot be reached, or refuses.
+    #[error("{0}")]
+    Remote(String),
+    /// The data cannot become rows.
+    #[error(transparent)]
+    Import(#[from] ImportError),
+    /// A failure that scripts tell by its exit code.
+    #[error("{message}")]
+    Exit {
+        /// The text.
+        message: String,
+        /// The exit code of the process.
+        exit_code: u8,
+    },
+}
+
+impl CommandError {
     /// The exit code of the process.
-    pub exit_code: u8,
+    #[must_use]
+    pub fn exit_code(&self) -> u8 {
+        if let CommandError::Exit { exit_code, .. } = self { *exit_code } else { 1 }
+    }
 }
 
 /// A command of a protocol.
@@ -39,9 +62,7 @@ pub enum CommandAction {
     Run(RunCommand),
     /// `conclave config NAME`: prints a configuration of another system as one of ours.
     Translate(TranslateConfiguration),
-    /// `conclave import NAME … --output BACKUP`: reads data of another system. The program writes the state as a backup.
-    Import(ImportData),
-    /// The same for data that need not fit into memory: the program writes rows as a backup.
+    /// `conclave import NAME … --output BACKUP`: reads data of another system. The program writes the rows as a backup.
     ImportRows(ImportRows),
     /// `conclave import follow NAME …`: copies the data of another system while it runs.
     Follow(FollowData),
@@ -53,34 +74,24 @@ pub enum CommandAction {
 pub type RunCommand = Box<dyn Fn(&ArgMatches) -> BoxFuture<'static, CommandResult>>;
 
 /// Translates the configuration that the arguments name. The error says what stands in the way.
-pub type TranslateConfiguration = Box<dyn Fn(&ArgMatches, &dyn Schema) -> Result<String, String>>;
-
-/// Reads the data that the arguments name into a state with the tables of these protocols. The error names file and place.
-pub type ImportData = Box<dyn Fn(&ArgMatches, &[Arc<dyn Protocol>]) -> Result<Imported, String>>;
+pub type TranslateConfiguration = Box<dyn Fn(&ArgMatches, &dyn Schema) -> CommandResult>;
 
 /// Reads the data that the arguments name into rows with the tables of these protocols. Temporary files are in the folder of the backup.
 pub type ImportRows = Box<dyn Fn(&ArgMatches, &[Arc<dyn Protocol>], &Scratch) -> ImportResult>;
 
-/// The rows, and a report as in [`Imported`]. The error names file and place.
-pub type ImportResult = Result<(ImportedRows, String), String>;
+/// The rows, and a report for people of what was imported and what was not.
+pub type ImportResult = Result<(ImportedRows, String), CommandError>;
+
 /// Brings the data that the arguments name to the members, and returns a report when both sides are equal. The error names what is
 /// wrong.
 pub type FollowData = Box<dyn Fn(&ArgMatches, Arc<dyn Target>) -> Followed>;
 
 /// The end of a copy: a report, or what is wrong.
-pub type Followed = BoxFuture<'static, Result<String, String>>;
+pub type Followed = BoxFuture<'static, CommandResult>;
 
 /// Writes a state to this path, where nothing is yet, and returns a report for people. The program renames the path when it is
 /// complete, and removes it after an error.
-pub type ExportData = Box<dyn Fn(&ArgMatches, &State, &Path) -> Result<String, String>>;
-
-/// Data of another system.
-pub struct Imported {
-    /// Its rows and leases.
-    pub state: State,
-    /// What was imported and what was not, in lines for people.
-    pub report: String,
-}
+pub type ExportData = Box<dyn Fn(&ArgMatches, &State, &Path) -> CommandResult>;
 
 impl ProtocolCommand {
     /// The command `conclave NAME`. Name, help and arguments are those of `A`.
@@ -92,9 +103,7 @@ impl ProtocolCommand {
 
     /// The command `conclave config NAME`. Name, help and arguments are those of `A`.
     #[must_use]
-    pub fn translation<A: Parser + 'static>(
-        translate: fn(&A, &dyn Schema) -> Result<String, String>,
-    ) -> ProtocolCommand {
+    pub fn translation<A: Parser + 'static>(translate: fn(&A, &dyn Schema) -> CommandResult) -> ProtocolCommand {
         let action = CommandAction::Translate(Box::new(move |matches, schema| translate(&arguments(matches), schema)));
         ProtocolCommand { description: A::command(), action }
     }
@@ -104,7 +113,7 @@ impl ProtocolCommand {
     pub fn import<A: Parser + 'static>(read: fn(&A, Import) -> ImportResult) -> ProtocolCommand {
         let action = CommandAction::ImportRows(Box::new(move |matches, protocols, scratch| {
             let tables: Vec<_> = protocols.iter().flat_map(|protocol| protocol.tables()).copied().collect();
-            let import = Import::new(&tables, scratch).map_err(|problem| problem.to_string())?;
+            let import = Import::new(&tables, scratch).map_err(ImportError::Scratch)?;
             read(&arguments(matches), import)
         }));
         ProtocolCommand { description: A::command(), action }
@@ -119,7 +128,7 @@ impl ProtocolCommand {
 
     /// The command `conclave export NAME`. Name, help and arguments are those of `A`; the program adds the backup and `--output`.
     #[must_use]
-    pub fn export<A: Parser + 'static>(write: fn(&A, &State, &Path) -> Result<String, String>) -> ProtocolCommand {
+    pub fn export<A: Parser + 'static>(write: fn(&A, &State, &Path) -> CommandResult) -> ProtocolCommand {
         let action =
             CommandAction::Export(Box::new(move |matches, state, path| write(&arguments(matches), state, path)));
         ProtocolCommand { description: A::command(), action }
@@ -145,7 +154,7 @@ mod tests {
     fn a_command_takes_the_arguments_that_it_describes() {
         let command = ProtocolCommand::new(|Count { word }| {
             let counted = match word.len() {
-                0 => Err(CommandError { message: "the word is empty".to_owned(), exit_code: 3 }),
+                0 => Err(CommandError::Exit { message: "the word is empty".to_owned(), exit_code: 3 }),
                 length => Ok(length.to_string()),
             };
             Box::pin(std::future::ready(counted))
@@ -155,9 +164,10 @@ mod tests {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         let check = |word: &str| {
             let matches = command.description.clone().try_get_matches_from(["count", word]).unwrap();
-            runtime.block_on(run(&matches)).map_err(|error| (error.to_string(), error.exit_code))
+            runtime.block_on(run(&matches)).map_err(|error| (error.to_string(), error.exit_code()))
         };
         assert_eq!(check("four"), Ok("4".to_owned()));
         assert_eq!(check(""), Err(("the word is empty".to_owned(), 3)));
+        assert_eq!(CommandError::Data("damaged".to_owned()).exit_code(), 1);
     }
 }

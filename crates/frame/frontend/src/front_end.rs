@@ -6,17 +6,19 @@ use std::path::Path;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use axum::Router;
 use node::{Handle, Protocol};
 use settings::Section;
+use state::State;
 use tokio::sync::watch::Receiver;
 
-use crate::{ListenError, Port, ProtocolCommand};
+use crate::{
+    Explanation, ListenError, NamedPort, Pages, Port, ProtocolCommand, ProtocolView, SubjectForm, UnknownSubject,
+};
 
 /// Why a protocol cannot be served: a sentence that names the key or the file.
 pub type FrontEndError = Box<dyn Error + Send + Sync>;
 
-/// Something that takes a while.
+/// A future on the heap, for methods of trait objects.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// One protocol, as the program sees it.
@@ -28,8 +30,9 @@ pub trait FrontEnd: Send + Sync {
     /// Its name for people.
     fn title(&self) -> &'static str;
 
-    /// The port that its clients expect.
-    fn port(&self) -> u16;
+    /// The ports that its clients expect, at least one. The first is the port of `members.NAME`. Each further one keeps its offset
+    /// from the first at every address, unless `listen.NAME_PORT` binds it elsewhere.
+    fn ports(&self) -> &'static [NamedPort];
 
     /// The keys of its section `[NAME]`, with their defaults.
     fn settings(&self) -> Section;
@@ -75,6 +78,24 @@ pub trait FrontEnd: Send + Sync {
         Vec::new()
     }
 
+    /// The forms of the subjects that [`FrontEnd::explain`] accepts.
+    fn subjects(&self) -> &'static [SubjectForm] {
+        &[]
+    }
+
+    /// Answers `conclave why NAME/SUBJECT` from the member's state, which is old if there is no quorum. It runs on a blocking thread.
+    ///
+    /// # Errors
+    /// The subject has none of the forms, or neither the state nor the decision log has it.
+    fn explain(&self, _state: &State, _subject: &str) -> Result<Explanation, UnknownSubject> {
+        Err(UnknownSubject::Invalid)
+    }
+
+    /// The paths of [`Serving::pages`], each with a few words for the index. A path also stands for all paths below it.
+    fn page_index(&self) -> &'static [(&'static str, &'static str)] {
+        &[]
+    }
+
     /// The commands that it adds to the program's.
     fn commands(&self) -> Vec<ProtocolCommand> {
         Vec::new()
@@ -111,7 +132,7 @@ pub trait FrontEnd: Send + Sync {
 pub struct Ensemble<'a> {
     /// Its name.
     pub name: &'a str,
-    /// The protocol's addresses of all members, separated by commas.
+    /// The addresses of the protocol's first port on all members, separated by commas.
     pub addresses: &'a str,
     /// The protocol's section of the configuration.
     pub settings: &'a Section,
@@ -125,7 +146,7 @@ pub struct OpenContext<'a> {
     pub base: &'a Path,
     /// The member's data folder, for reports.
     pub data: &'a Path,
-    /// The ports for its clients, at least one.
+    /// The ports for its clients, in the order of [`FrontEnd::ports`]. Each is there once for each listen address.
     pub ports: Vec<Port>,
     /// Whether the members encrypt what they say to each other.
     pub encrypted_peers: bool,
@@ -133,29 +154,27 @@ pub struct OpenContext<'a> {
 
 /// A protocol whose ports are bound, while the member starts.
 pub trait OpenedFrontEnd: Send {
-    /// Pages of the admin address. They are asked for from now on, also before [`OpenedFrontEnd::serve`].
-    fn pages(&self) -> Pages {
-        Pages::default()
-    }
-
     /// Listens on its ports. The work serves clients until `shutdown` becomes true. Then it takes no new requests, answers those
     /// under way, and ends. It shows no client the member's state before [`Handle::caught_up`].
     ///
     /// # Errors
     /// A port cannot listen.
-    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<BoxFuture<'static, ()>, ListenError>;
+    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<Serving, ListenError>;
 }
 
-/// Pages of a protocol on the admin address.
-#[derive(Default)]
-pub struct Pages {
-    /// Pages for programs that call the member by any host name, such as a monitoring system.
-    pub anywhere: Router,
-    /// Pages that other sites must not read: they answer only under the host names of the admin address.
-    pub guarded: Router,
-    /// Pages that show users' data or change something. They are guarded too, and where members must use TLS, they answer only
-    /// clients with a certificate of the members.
-    pub private: Router,
-    /// A line for each of them in the index: the path, at least two spaces, and what it shows.
-    pub index: &'static str,
+/// A protocol that listens on its ports.
+pub struct Serving {
+    /// Serves clients until `shutdown` becomes true.
+    pub work: BoxFuture<'static, ()>,
+    /// The protocol's data for the admin address.
+    pub view: Arc<dyn ProtocolView>,
+    /// The original's own HTTP paths on the admin address. Most protocols have none.
+    pub pages: Pages,
+}
+
+impl Serving {
+    /// A protocol without pages.
+    pub fn new(work: impl Future<Output = ()> + Send + 'static, view: Arc<dyn ProtocolView>) -> Serving {
+        Serving { work: Box::pin(work), view, pages: Pages::default() }
+    }
 }

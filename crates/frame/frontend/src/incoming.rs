@@ -1,11 +1,13 @@
 //! Connections of clients as they come: within the limits on their number, and encrypted where the port asks for it. Knows no
 //! request.
 
+use std::fmt;
 use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
@@ -13,14 +15,14 @@ use futures_core::Stream;
 use node::LogThrottle;
 use tls::{Acceptor, MaybeTls};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::{Sleep, sleep, timeout};
 use tracing::{debug, info, warn};
 
-use crate::Scope;
 use crate::limits::{ConnectionLimiter, ConnectionPermit};
+use crate::{Listener, Scope};
 
 /// The most TLS handshakes at a time on the ports of one [`Incoming`]. Further clients wait.
 const HANDSHAKES: usize = 1024;
@@ -65,14 +67,35 @@ impl Default for AcceptOptions {
     }
 }
 
+/// The identity of a connection. It is unique in the process, and later connections have higher ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ConnectionId(pub u64);
+
+impl ConnectionId {
+    fn next() -> ConnectionId {
+        static NEXT: AtomicU64 = AtomicU64::new(1);
+        ConnectionId(NEXT.fetch_add(1, Ordering::Relaxed))
+    }
+}
+
+impl fmt::Display for ConnectionId {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(formatter)
+    }
+}
+
 /// A client's connection, ready for its first request.
 #[derive(Debug)]
 pub struct Connection {
+    /// Its identity.
+    pub id: ConnectionId,
+    /// The name of the port that accepted it.
+    pub port: &'static str,
     /// The client's address. IPv4 addresses have their own form on every port.
     pub client: SocketAddr,
     /// The connection itself.
     pub wire: MaybeTls,
-    /// Its permit among the limits.
+    /// Its permit among the limits, to be kept as long as the connection. [`ConnectionPermit::closed`] is its close event.
     pub permit: ConnectionPermit,
 }
 
@@ -82,7 +105,7 @@ pub struct Connection {
 /// In a [`Scope`], a connection is handed out only once its client has sent a byte. So silent ones cost the protocol nothing.
 #[derive(Debug)]
 pub struct Incoming {
-    listeners: Vec<TcpListener>,
+    listeners: Vec<Listener>,
     options: AcceptOptions,
     handshakes: JoinSet<Option<Connection>>,
     handshake_permits: Arc<Semaphore>,
@@ -94,7 +117,7 @@ pub struct Incoming {
 impl Incoming {
     /// The connections that come to `listeners`.
     #[must_use]
-    pub fn new(listeners: Vec<TcpListener>, options: AcceptOptions) -> Incoming {
+    pub fn new(listeners: Vec<Listener>, options: AcceptOptions) -> Incoming {
         let handshake_permits = Arc::new(Semaphore::new(HANDSHAKES));
         let (scope, refusal_lines) = (Scope::current(), LogThrottle::default());
         Incoming {
@@ -124,12 +147,14 @@ impl Incoming {
                 ready!(pause.as_mut().poll(context));
                 self.pause = None;
             }
-            let mut accepted = self.listeners.iter().map(|listener| listener.poll_accept(context));
+            let mut accepted = self.listeners.iter().map(|listener| {
+                listener.socket.poll_accept(context).map_ok(|(socket, client)| (listener.name, socket, client))
+            });
             match ready!(accepted.find(Poll::is_ready).unwrap_or(Poll::Pending)) {
-                Ok((socket, client)) => {
+                Ok((port, socket, client)) => {
                     // A busy port keeps no other waiting.
                     self.listeners.rotate_left(1);
-                    if let Some(connection) = self.admit(socket, client) {
+                    if let Some(connection) = self.admit(port, socket, client) {
                         return Poll::Ready(connection);
                     }
                 }
@@ -161,22 +186,19 @@ impl Incoming {
     }
 
     /// The connection, if there is a permit for it and nothing to wait for. First bytes and handshakes are awaited in tasks.
-    fn admit(&mut self, socket: TcpStream, client: SocketAddr) -> Option<Connection> {
+    fn admit(&mut self, port: &'static str, socket: TcpStream, client: SocketAddr) -> Option<Connection> {
         let client = SocketAddr::new(client.ip().to_canonical(), client.port());
-        let permit = self.permit(client)?;
+        let (permit, id) = (self.permit(client)?, ConnectionId::next());
+        let connection = move |wire| Connection { id, port, client, wire, permit };
         // Small answers must not wait for the acknowledgement of earlier ones. A lost connection fails at its first read.
         let _ = socket.set_nodelay(true);
         let own = self.options.first_byte_timeout;
         let silence = self.scope.as_ref().map(|scope| scope.first_byte_timeout.min(own.unwrap_or(Duration::MAX)));
         let (acceptor, is_required) = match (&self.options.tls, silence) {
-            (TlsMode::Off, None) => return Some(Connection { client, wire: MaybeTls::Plain(socket), permit }),
+            (TlsMode::Off, None) => return Some(connection(MaybeTls::Plain(socket))),
             (TlsMode::Off, Some(silence)) => {
                 self.handshakes.spawn(async move {
-                    has_first_byte(&socket, client, silence).await.then(|| Connection {
-                        client,
-                        wire: MaybeTls::Plain(socket),
-                        permit,
-                    })
+                    has_first_byte(&socket, client, silence).await.then(|| connection(MaybeTls::Plain(socket)))
                 });
                 return None;
             }
@@ -190,7 +212,7 @@ impl Incoming {
             }
             // On the heap, so that a silent client does not cost the memory of a handshake.
             match Box::pin(encrypt(socket, &acceptor, is_required, handshake_timeout, &permits)).await {
-                Ok(wire) => return Some(Connection { client, wire, permit }),
+                Ok(wire) => return Some(connection(wire)),
                 Err(error) => match tls::certificate_refusal(&error) {
                     Some(reason) => warn!(%client, reason, "client certificate rejected"),
                     None if error.kind() == io::ErrorKind::TimedOut => {
@@ -278,16 +300,19 @@ mod tests {
     use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
     use tls::{ClientCertificates, MutualTls, Settings};
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::TcpListener;
 
     use super::*;
     use crate::limits::ConnectionLimits;
 
+    const PORTS: [&str; 2] = ["first", "second"];
+
     async fn ports(options: AcceptOptions) -> (Incoming, Vec<SocketAddr>) {
         let (mut listeners, mut addresses) = (Vec::new(), Vec::new());
-        for _ in 0..2 {
+        for name in PORTS {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             addresses.push(listener.local_addr().unwrap());
-            listeners.push(listener);
+            listeners.push(Listener { name, socket: listener });
         }
         (Incoming::new(listeners, options), addresses)
     }
@@ -322,6 +347,8 @@ mod tests {
             accepted.push(incoming.accept().await);
             assert_eq!(accepted.last().unwrap().client, clients.last().unwrap().local_addr().unwrap());
         }
+        assert_eq!([accepted[0].port, accepted[1].port], PORTS);
+        assert!(accepted[0].id < accepted[1].id);
         let mut refused = TcpStream::connect(addresses[0]).await.unwrap();
         tokio::select! {
             _ = incoming.accept() => panic!("there are two already"),

@@ -1,21 +1,23 @@
 //! The frame of all front ends: the description of a protocol, and the listeners, limits and imports that every protocol needs.
 //!
-//! | module | what it holds |
+//! | module | content |
 //! |---|---|
-//! | [`command`] | commands that a protocol adds to the command line |
-//! | [`connection_budget`] | the limit on connections for all protocols together |
-//! | [`explanation`] | the answer of a protocol to `conclave why` |
-//! | [`front_end`] | the description of a protocol: its names, settings, ports, pages and how it is served |
-//! | [`import`] | rows of another system, on their way into a backup |
+//! | [`front_end`] | the description of a protocol: its names, settings and ports, and its server |
+//! | [`register`] | the rules for the numbers of protocols and tables |
+//! | [`listen`] | named ports with offsets, and binding them |
+//! | [`listener_settings`], [`tls_files`] | the configuration keys for limits and TLS |
 //! | [`incoming`] | accepting connections, with limits and TLS |
-//! | [`limits`] | how many connections there may be |
-//! | [`listen`] | opening ports, with errors that say what to do |
-//! | [`live`] | data of another system, while it still runs |
-//! | [`metrics`] | metrics in the text format of Prometheus |
-//! | [`sample`] | sample requests, for the tests that every protocol gets |
-//! | [`scope`] | a protocol's threads, connections and panics |
+//! | [`limits`], [`connection_budget`] | the limits on connections, of one protocol and of all together |
+//! | [`scoped_runtime`] | a runtime whose threads are in one scope |
 //! | [`serving`] | serving connections until the member stops, and work of the leader |
-//! | [`tls_files`] | the configuration keys for certificates |
+//! | [`scope`] | a protocol's threads, connections and panics |
+//! | [`failure_detector`] | finds outside processes that died, before their leases end |
+//! | [`decisions`], [`explanation`], [`why`] | the record of decisions, and the answer and route of `conclave why` |
+//! | [`view`], [`pages`], [`metrics`] | a protocol on the admin address: typed data, the original's own paths, and Prometheus text |
+//! | [`command`] | commands that a protocol adds to the command line |
+//! | [`import`] | rows of another system, on their way into a backup |
+//! | [`live`] | imports from a running system, and loads of backups |
+//! | [`sample`] | sample requests, for the tests that every protocol gets |
 //!
 //! It knows no protocol.
 
@@ -23,7 +25,9 @@
 
 pub mod command;
 pub mod connection_budget;
+pub mod decisions;
 pub mod explanation;
+pub mod failure_detector;
 #[cfg(debug_assertions)]
 pub mod faults;
 pub mod front_end;
@@ -31,26 +35,38 @@ pub mod import;
 pub mod incoming;
 pub mod limits;
 pub mod listen;
+pub mod listener_settings;
 pub mod live;
 pub mod metrics;
+pub mod pages;
+pub mod register;
 pub mod sample;
 pub mod scope;
+pub mod scoped_runtime;
 pub mod serving;
 pub mod tls_files;
+pub mod view;
+pub mod why;
 
 pub use command::{
-    CommandAction, CommandError, CommandResult, ExportData, FollowData, Followed, ImportData, ImportResult, ImportRows,
-    Imported, ProtocolCommand,
+    CommandAction, CommandError, CommandResult, ExportData, FollowData, Followed, ImportResult, ImportRows,
+    ProtocolCommand,
 };
 pub use connection_budget::{ConnectionBudget, ConnectionShare};
-pub use explanation::{Explanation, ProtocolEvent};
+pub use decisions::{Decision, DecisionLog, DecisionRecord};
+pub use explanation::{Explanation, ProtocolEvent, SubjectForm, UnknownSubject};
 pub use external_sort::Scratch;
-pub use front_end::{BoxFuture, Ensemble, FrontEnd, FrontEndError, OpenContext, OpenedFrontEnd, Pages};
+pub use front_end::{BoxFuture, Ensemble, FrontEnd, FrontEndError, OpenContext, OpenedFrontEnd, Serving};
 pub use import::{Import, ImportError, ImportedRows};
-pub use incoming::{AcceptOptions, Connection, Incoming, TlsMode};
+pub use incoming::{AcceptOptions, Connection, ConnectionId, Incoming, TlsMode};
 pub use limits::{ConnectionLimiter, ConnectionLimits, ConnectionPermit, TooManyConnections};
-pub use listen::{Listen, ListenError, Port, bind, bind_each, listen_on};
+pub use listen::{
+    CLIENT_PORT, Listen, ListenError, Listener, NamedPort, Port, bind, bind_each, listen_on, offset_address,
+};
+pub use listener_settings::{ListenerSettings, TlsFilesError, TlsPolicy};
 pub use metrics::MetricsPage;
+pub use pages::Pages;
 pub use scope::{Scope, inherit_scope};
 pub use serving::{is_stopping, serve_connections, wait_for_shutdown, wait_until_caught_up, while_leading};
 pub use tls_files::TlsFiles;
+pub use view::ProtocolView;

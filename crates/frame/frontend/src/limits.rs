@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+
+use tokio::sync::watch;
 
 use crate::connection_budget::BudgetPermit;
 
@@ -37,6 +39,16 @@ pub struct ConnectionPermit {
     address: IpAddr,
     /// The connection in the budget of all protocols.
     pub(crate) budget: Option<BudgetPermit>,
+    /// Sends nothing: its end is the close event. It is the last field, so all limits are released by then.
+    open: OnceLock<watch::Sender<()>>,
+}
+
+impl ConnectionPermit {
+    /// The close event. It resolves once this permit is dropped, also by a panic or a cancelled task.
+    pub fn closed(&self) -> impl Future<Output = ()> + Send + use<> {
+        let mut open = self.open.get_or_init(|| watch::Sender::new(())).subscribe();
+        async move { while open.changed().await.is_ok() {} }
+    }
 }
 
 /// A connection has no permit.
@@ -72,7 +84,7 @@ impl ConnectionLimiter {
         }
         taken.count += 1;
         taken.by_address.insert(address, from_address + 1);
-        Ok(ConnectionPermit { limiter: Arc::clone(self), address, budget: None })
+        Ok(ConnectionPermit { limiter: Arc::clone(self), address, budget: None, open: OnceLock::new() })
     }
 
     /// How many connections were refused so far.
@@ -115,7 +127,7 @@ mod tests {
         let refusal = limiter.acquire(other).expect_err("there are three already").to_string();
         assert_eq!(refusal, "too many connections: connections = 3");
         drop(first);
-        let _again = limiter.acquire(one).expect("a place is free");
+        let _again = limiter.acquire(one).expect("a permit is free");
         assert_eq!(limiter.refused(), 2);
     }
 
@@ -126,5 +138,23 @@ mod tests {
         assert!(taken.iter().all(Result::is_ok));
         drop(taken);
         assert!(limiter.taken().by_address.is_empty(), "nothing is kept of addresses without connections");
+    }
+
+    #[tokio::test]
+    async fn the_close_event_comes_when_the_task_of_a_connection_is_cancelled() {
+        let limiter = ConnectionLimiter::new(ConnectionLimits { connections: 1, connections_per_address: 0 });
+        let address = IpAddr::from([10, 0, 0, 1]);
+        let permit = limiter.acquire(address).unwrap();
+        let (mut closed, late) = (std::pin::pin!(permit.closed()), permit.closed());
+        let task = tokio::spawn(async move {
+            let _permit = permit;
+            std::future::pending::<()>().await;
+        });
+        let mut context = std::task::Context::from_waker(std::task::Waker::noop());
+        assert!(closed.as_mut().poll(&mut context).is_pending(), "the connection is open");
+        task.abort();
+        closed.await;
+        assert!(limiter.acquire(address).is_ok(), "the limit is released before the event");
+        late.await;
     }
 }

@@ -162,7 +162,7 @@ mod tests {
             }
         };
         let serving = tokio::spawn(serve_connections(
-            Incoming::new(vec![listener], AcceptOptions::default()),
+            Incoming::new(vec![listener.into()], AcceptOptions::default()),
             stopped.clone(),
             serve,
         ));

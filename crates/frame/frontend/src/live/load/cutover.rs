@@ -187,9 +187,9 @@ impl<'s, 't> Cutover<'s, 't> {
             let Some(in_backup) = rows.next().map(|(key, _)| StagedLease::id_in(key)) else { return Ok(()) };
             self.spend(0)?;
             let mut lease = self.staged_lease(in_backup).expect(STAGED);
-            while lease.id == LeaseId::NONE || self.transaction.state().lease(lease.id).is_some() {
-                random = random.wrapping_add(2);
-                lease.id = LeaseId((random >> 1).cast_signed());
+            if lease.id == LeaseId::NONE || self.transaction.state().lease(lease.id).is_some() {
+                lease.id = self.transaction.state().unused_lease(random);
+                random = lease.id.0.cast_unsigned() + 1;
             }
             if lease.id != in_backup {
                 lease.put(self.transaction, self.protocol, in_backup);
