@@ -8,6 +8,7 @@ use super::cutover::Cutover;
 use super::record::{Load, Phase, StagedLease, row_key, staged_count};
 use super::request::{Item, Report, Request};
 use super::{DataUsage, NEEDS_UPGRADE};
+use crate::decisions::{ALL_DATA, Decision, DecisionLog};
 use crate::live::decide::{Importable, REVISIONS_AHEAD};
 use crate::live::request::{RequestId, UNREADABLE};
 use crate::live::{IMPORTS, ImportStatus, LiveImport, Stage};
@@ -65,6 +66,7 @@ pub(in crate::live) fn decide(
                 return Err(format!("the members have {staged} of {items} rows: load again. Nothing was changed"));
             }
             commit(imports, transaction, protocol, target, load.revision)?;
+            record_load(context, transaction, target, &load, items);
             (load.phase, load.staged_bytes) = (Phase::Holding, 0);
         }
         Request::Discard { run } if is_staging(run) => load.phase = Phase::Discarding,
@@ -84,6 +86,19 @@ impl Importable {
     fn data_usage(&self, state: &state::State, protocol: ProtocolId) -> DataUsage {
         DataUsage::of(state, protocol, self.tables, self.rules)
     }
+}
+
+/// One record stands for all leases and rows that the load ends.
+fn record_load(context: &Context, transaction: &mut Transaction<'_>, target: &Importable, load: &Load, items: u64) {
+    let Some(table) = target.tables.first() else { return };
+    let decision = Decision {
+        subject: ALL_DATA,
+        action: "replaced by a backup",
+        cause: "`conclave snapshot load` was run",
+        evidence: &format!("{items} rows and leases of revision {}", load.revision),
+        is_routine: false,
+    };
+    DecisionLog::of(table.id).record(context, transaction, decision);
 }
 
 fn check_replace(

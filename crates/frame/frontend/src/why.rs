@@ -1,0 +1,184 @@
+//! The route `/PROTOCOL/why` of the admin address, which `conclave why` reads. Knows no protocol.
+//!
+//! A member explains from the newest state if the leader confirms it in time. Otherwise it explains from its own state and says so,
+//! because people also ask while the cluster has no quorum.
+
+use std::fmt::Write as _;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::extract::Query;
+use axum::http::StatusCode;
+use axum::response::{IntoResponse as _, Json, Response};
+use axum::routing::get;
+use node::{DECISIONS_VERSION, Handle, ProtocolId, View};
+use serde::{Deserialize, Serialize};
+use state::State;
+use tokio::sync::Semaphore;
+
+use crate::decisions::{ALL_DATA, DecisionLog, EXPLAINED_RECORDS};
+use crate::live::load::generation;
+use crate::{Explanation, FrontEnd, ProtocolEvent, UnknownSubject};
+
+/// The line of the route in the index of the admin address.
+pub const INDEX: &str =
+    "/PROTOCOL/why  last decisions as JSON. ?of=SUBJECT: the causes of one subject, like `conclave why`\n";
+
+/// The longest subject, in bytes.
+pub const MAX_SUBJECT_BYTES: usize = 1024;
+
+/// The wait for the leader's confirmation that the member's state is the newest.
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Explanations of one protocol that run at once. Further requests wait.
+const PARALLEL_EXPLANATIONS: usize = 2;
+
+/// The JSON of the route.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WhyResponse {
+    /// The protocol's explanation, with the notes of the frame.
+    #[serde(flatten)]
+    pub explanation: Explanation,
+    /// Whether the leader confirmed that the member's state is the newest. Older members do not say.
+    #[serde(default)]
+    pub is_current: bool,
+    /// The last log entry in that state.
+    #[serde(default)]
+    pub index: u64,
+}
+
+#[derive(Deserialize)]
+struct Parameters {
+    #[serde(default)]
+    of: String,
+}
+
+/// The route of one protocol.
+#[derive(Clone)]
+struct Route {
+    front_end: &'static dyn FrontEnd,
+    protocol: ProtocolId,
+    /// `None` for a protocol without tables.
+    log: Option<DecisionLog>,
+    permits: Arc<Semaphore>,
+}
+
+/// The page `/NAME/why?of=SUBJECT` of one protocol. Without a subject it lists the newest decisions that are not routine.
+///
+/// `member` returns `None` while the member starts. The page shows users' data, so mount it as a private page.
+pub fn route(
+    front_end: &'static dyn FrontEnd,
+    member: impl Fn() -> Option<Handle> + Clone + Send + Sync + 'static,
+) -> Router {
+    let protocol = front_end.protocol(&front_end.settings());
+    let route = Route {
+        front_end,
+        protocol: protocol.id(),
+        log: protocol.tables().first().map(|table| DecisionLog::of(table.id)),
+        permits: Arc::new(Semaphore::new(PARALLEL_EXPLANATIONS)),
+    };
+    let page = move |Query(parameters): Query<Parameters>| route.respond(member(), parameters.of);
+    Router::new().route(&format!("/{}/why", front_end.name()), get(page))
+}
+
+/// The valid forms of subjects of these protocols, each on a line with its meaning.
+#[must_use]
+pub fn subject_forms(front_ends: &[&dyn FrontEnd]) -> String {
+    let forms = front_ends.iter().flat_map(|front_end| {
+        let own = front_end.subjects().iter();
+        own.map(|subject| (format!("{}/{}", front_end.name(), subject.form), subject.meaning))
+    });
+    let forms: Vec<_> = forms.chain([("PROTOCOL".to_owned(), "the last decisions of a protocol")]).collect();
+    let width = forms.iter().map(|(form, _)| form.len()).max().unwrap_or(0);
+    forms.iter().fold("Valid subjects:".to_owned(), |mut text, (form, meaning)| {
+        let _ = write!(text, "\n  {form:width$}  {meaning}");
+        text
+    })
+}
+
+impl Route {
+    async fn respond(self, member: Option<Handle>, subject: String) -> Response {
+        let Some(member) = member else { return unavailable("the member is starting: retry") };
+        if subject.len() > MAX_SUBJECT_BYTES {
+            let error = format!("the subject has {} bytes, the limit is {MAX_SUBJECT_BYTES}\n", subject.len());
+            return (StatusCode::URI_TOO_LONG, error).into_response();
+        }
+        let current = current_view(&member).await;
+        let permit = Arc::clone(&self.permits).acquire_owned().await.expect("the semaphore is never closed");
+        let explained = tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            self.explain(&member, current, &subject)
+        });
+        explained.await.unwrap_or_else(|_| {
+            (StatusCode::INTERNAL_SERVER_ERROR, "the explanation failed: see the member's log\n").into_response()
+        })
+    }
+
+    fn explain(&self, member: &Handle, current: Option<Arc<View>>, subject: &str) -> Response {
+        let (is_current, name) = (current.is_some(), self.front_end.name());
+        let view = current.unwrap_or_else(|| member.view());
+        if generation(&view, self.protocol).is_none() {
+            return unavailable(&format!("`conclave snapshot load` is replacing the data of {name}: retry"));
+        }
+        let notes = self.notes(member, &view, is_current, subject);
+        let explained = if subject.is_empty() { Ok(self.list(&view)) } else { self.front_end.explain(&view, subject) };
+        let (status, error) = match explained {
+            Ok(mut explanation) => {
+                explanation.answer.extend(notes);
+                return Json(WhyResponse { explanation, is_current, index: view.index }).into_response();
+            }
+            Err(UnknownSubject::Invalid) => {
+                (StatusCode::NOT_FOUND, format!("invalid subject {:?}", format!("{name}/{subject}")))
+            }
+            Err(UnknownSubject::NotFound(what)) => {
+                let limit = member.limits().decision_records;
+                let error = format!(
+                    "unknown {}: it does not exist, and no record has it (limits.decision_records = {limit}).",
+                    what.replace(char::is_control, "\u{fffd}")
+                );
+                // A newer state may have the subject.
+                let status = if is_current { StatusCode::NOT_FOUND } else { StatusCode::SERVICE_UNAVAILABLE };
+                (status, [vec![error], notes].concat().join(" "))
+            }
+        };
+        (status, format!("{error}\n{}\n", subject_forms(&[self.front_end]))).into_response()
+    }
+
+    fn list(&self, state: &State) -> Explanation {
+        let decisions = self.log.map(|log| log.newest(state, EXPLAINED_RECORDS, |decision| !decision.is_routine));
+        let (decisions, title) = (decisions.unwrap_or_default(), self.front_end.title());
+        let summary = match decisions.len() {
+            0 => format!("{title} has no recorded decision, routine ones aside."),
+            _ => format!("The last decisions of {title}, routine ones aside."),
+        };
+        Explanation { answer: vec![summary], events: decisions.iter().map(ProtocolEvent::from).collect(), decisions }
+    }
+
+    /// Sentences about the reasons why an explanation may be incomplete.
+    fn notes(&self, member: &Handle, view: &View, is_current: bool, subject: &str) -> Vec<String> {
+        let (status, mut notes) = (member.status(), Vec::new());
+        if !is_current {
+            notes.push(format!(
+                "This answer may be outdated: no leader confirmed the state of {} (log entry {}).",
+                status.name, view.index
+            ));
+        }
+        if status.peer_version < DECISIONS_VERSION {
+            notes.push("No decision is recorded before the upgrade is finished: see `conclave upgrade status`.".into());
+        }
+        let load = self.log.filter(|_| !subject.is_empty()).and_then(|log| log.about(view, ALL_DATA).pop());
+        notes.extend(load.map(|load| format!("A backup replaced the data of this protocol in term {}.", load.term)));
+        notes
+    }
+}
+
+/// The newest state, if a leader confirms it in time.
+async fn current_view(member: &Handle) -> Option<Arc<View>> {
+    member.status().leader?;
+    tokio::time::timeout(BARRIER_TIMEOUT, member.barrier()).await.ok()?.ok()
+}
+
+fn unavailable(error: &str) -> Response {
+    (StatusCode::SERVICE_UNAVAILABLE, format!("{error}\n")).into_response()
+}
