@@ -1,50 +1,50 @@
-//! The answer to "why did the leader change last?", in a few sentences. Knows no file, no address and no colour.
+//! Summary of the last leader change, in a few sentences. Knows no file, no address and no colour.
 
 use node::{DiaryEntry, DiaryKind, Facts};
 
-use super::sources::Witness;
+use super::sources::MemberDiary;
 use crate::time_format::{date, span, time_of_day};
 
 /// The answer, one sentence or two to a line, the most important first. `entries` are in one order, `now` is in
 /// milliseconds since 1970.
-pub(super) fn answer(witnesses: &[Witness], entries: &[DiaryEntry], now: u64) -> Vec<String> {
+pub(super) fn answer(diaries: &[MemberDiary], entries: &[DiaryEntry], now: u64) -> Vec<String> {
     let mut lines = Vec::new();
     let elections: Vec<&DiaryEntry> = entries.iter().filter(|entry| entry.kind == DiaryKind::Leader).collect();
     let Some(&last) = elections.iter().max_by_key(|entry| (entry.term, entry.unix_milliseconds)) else {
         lines.push("The diaries contain no election.".to_owned());
-        lines.extend(why_none(witnesses, entries, 0));
-        lines.extend(silent_ones(witnesses));
-        lines.extend(of_protocols(entries, now));
+        lines.extend(failed_elections(diaries, entries, 0));
+        lines.extend(unreachable_members(diaries));
+        lines.extend(protocol_events(entries, now));
         return lines;
     };
     let before = elections.iter().rev().find(|entry| entry.term < last.term).copied();
     let (name, term) = (&last.member, last.term);
     let since = moment(last.unix_milliseconds, now);
-    match present(witnesses, last) {
-        Present::Leads => {
+    match present(diaries, last) {
+        Leadership::Leads => {
             let long = span(now.saturating_sub(last.unix_milliseconds));
             let reason = reason(last, before, entries);
             lines.push(format!("{name} leads since {since} (term {term}, for {long}). {reason}"));
             lines.extend(election(last, before, entries));
         }
-        Present::Unknown => {
+        Leadership::Unknown => {
             let reason = reason(last, before, entries);
             lines.push(format!(
                 "{name} was elected last, at {since} (term {term}). No member answers, so the present leader is unknown. {reason}"
             ));
             lines.extend(election(last, before, entries));
         }
-        Present::Nobody => {
+        Leadership::NoLeader => {
             lines.push(format!("No leader. The last one was {name}, elected at {since} (term {term})."));
-            lines.extend(fate(last, None, entries));
-            lines.extend(why_none(witnesses, entries, last.unix_milliseconds));
+            lines.extend(end_of_leadership(last, None, entries));
+            lines.extend(failed_elections(diaries, entries, last.unix_milliseconds));
         }
-        Present::Another(leader, term) => {
+        Leadership::Another(leader, term) => {
             lines.push(format!("{leader} leads in term {term}. The diaries do not contain its election."));
         }
     }
-    lines.extend(silent_ones(witnesses));
-    lines.extend(of_protocols(entries, now));
+    lines.extend(unreachable_members(diaries));
+    lines.extend(protocol_events(entries, now));
     lines
 }
 
@@ -52,7 +52,7 @@ pub(super) fn answer(witnesses: &[Witness], entries: &[DiaryEntry], now: u64) ->
 const EVENTS: usize = 3;
 
 /// What protocols told last. Several members may tell of one event in the same words.
-fn of_protocols(entries: &[DiaryEntry], now: u64) -> Vec<String> {
+fn protocol_events(entries: &[DiaryEntry], now: u64) -> Vec<String> {
     let mut events: Vec<&DiaryEntry> = Vec::new();
     for entry in entries.iter().filter(|entry| entry.kind == DiaryKind::Protocol) {
         if events.iter().all(|event| event.text != entry.text) {
@@ -70,31 +70,31 @@ fn election(last: &DiaryEntry, before: Option<&DiaryEntry>, entries: &[DiaryEntr
     let mut lines: Vec<String> = votes(last).into_iter().collect();
     lines.extend(conditions(&last.facts).map(|conditions| format!("At that moment: {conditions}.")));
     let deposed = before.filter(|before| before.member != last.member);
-    lines.extend(deposed.and_then(|before| fate(before, Some(last), entries)));
+    lines.extend(deposed.and_then(|before| end_of_leadership(before, Some(last), entries)));
     lines
 }
 
 /// What the members that answered say of the present.
-enum Present {
+enum Leadership {
     /// The one elected last leads.
     Leads,
-    Nobody,
+    NoLeader,
     /// Somebody else, in a later term.
     Another(String, u64),
     /// Nobody answered.
     Unknown,
 }
 
-fn present(witnesses: &[Witness], last: &DiaryEntry) -> Present {
-    let reports = || witnesses.iter().filter_map(|witness| witness.report.as_ref());
+fn present(diaries: &[MemberDiary], last: &DiaryEntry) -> Leadership {
+    let reports = || diaries.iter().filter_map(|diary| diary.report.as_ref());
     let newest = reports().filter(|report| report.leader.is_some()).max_by_key(|report| report.term);
     match newest {
         Some(report) if report.term > last.term => {
-            Present::Another(report.leader.clone().unwrap_or_default(), report.term)
+            Leadership::Another(report.leader.clone().unwrap_or_default(), report.term)
         }
-        Some(report) if report.term == last.term => Present::Leads,
-        _ if reports().next().is_some() => Present::Nobody,
-        _ => Present::Unknown,
+        Some(report) if report.term == last.term => Leadership::Leads,
+        _ if reports().next().is_some() => Leadership::NoLeader,
+        _ => Leadership::Unknown,
     }
 }
 
@@ -110,7 +110,7 @@ fn reason(last: &DiaryEntry, before: Option<&DiaryEntry>, entries: &[DiaryEntry]
     let because = match (&facts.peer, facts.lost_milliseconds_ago, facts.silent_milliseconds) {
         (Some(peer), Some(lost), _) => format!("the connection to {peer} broke {lost} ms before"),
         (Some(peer), None, Some(silent)) => format!("{peer} sent nothing for {silent} ms"),
-        (Some(peer), None, None) => match handing_over(peer, last, entries) {
+        (Some(peer), None, None) => match transfer_reason(peer, last, entries) {
             Some(why) => format!("{peer} transferred leadership: {why}"),
             None => trigger(last),
         },
@@ -133,7 +133,7 @@ fn trigger(last: &DiaryEntry) -> String {
 
 /// Why the leader before handed over, in its own words. What it wrote of the end of it tells no cause: whoever was told
 /// to take over did.
-fn handing_over(peer: &str, last: &DiaryEntry, entries: &[DiaryEntry]) -> Option<String> {
+fn transfer_reason(peer: &str, last: &DiaryEntry, entries: &[DiaryEntry]) -> Option<String> {
     let began = entries.iter().rev().find(|entry| {
         entry.kind == DiaryKind::Transfer
             && entry.member == *peer
@@ -192,7 +192,7 @@ fn milliseconds(microseconds: u64) -> String {
 }
 
 /// What ended the time of the leader elected with `before`, by its own diary; `next` is the election after that.
-fn fate(before: &DiaryEntry, next: Option<&DiaryEntry>, entries: &[DiaryEntry]) -> Option<String> {
+fn end_of_leadership(before: &DiaryEntry, next: Option<&DiaryEntry>, entries: &[DiaryEntry]) -> Option<String> {
     let own = entries.iter().filter(|entry| entry.member == before.member);
     let end = own.skip_while(|entry| *entry != before).skip(1).find(|entry| match entry.kind {
         DiaryKind::Fatal | DiaryKind::Divergence | DiaryKind::Stopped | DiaryKind::Started | DiaryKind::StepDown => {
@@ -211,29 +211,29 @@ fn fate(before: &DiaryEntry, next: Option<&DiaryEntry>, entries: &[DiaryEntry]) 
 }
 
 /// Why nobody is elected: the newest attempts of those that answered.
-fn why_none(witnesses: &[Witness], entries: &[DiaryEntry], since: u64) -> Vec<String> {
-    let attempts = witnesses.iter().filter_map(|witness| {
+fn failed_elections(diaries: &[MemberDiary], entries: &[DiaryEntry], since: u64) -> Vec<String> {
+    let attempts = diaries.iter().filter_map(|diary| {
         let attempt = entries.iter().rev().find(|entry| {
-            entry.member == witness.name
+            entry.member == diary.name
                 && entry.unix_milliseconds >= since
                 && matches!(entry.kind, DiaryKind::PreVoteFailed | DiaryKind::ElectionFailed)
         })?;
         let at = time_of_day(attempt.unix_milliseconds);
-        Some(format!("{} is not elected: at {at} it {}.", witness.name, attempt.text))
+        Some(format!("{} is not elected: at {at} it {}.", diary.name, attempt.text))
     });
     attempts.collect()
 }
 
-fn silent_ones(witnesses: &[Witness]) -> Vec<String> {
-    let silent = witnesses.iter().filter(|witness| witness.report.is_none());
-    let lines = silent.map(|witness| {
-        let end = match witness.entries.last() {
+fn unreachable_members(diaries: &[MemberDiary]) -> Vec<String> {
+    let silent = diaries.iter().filter(|diary| diary.report.is_none());
+    let lines = silent.map(|diary| {
+        let end = match diary.entries.last() {
             Some(last) => {
                 format!("its diary on disk ends at {}", time_of_day(last.unix_milliseconds))
             }
             None => "its diary is not available".to_owned(),
         };
-        format!("{} is not reachable; {end}.", witness.name)
+        format!("{} is not reachable; {end}.", diary.name)
     });
     lines.collect()
 }

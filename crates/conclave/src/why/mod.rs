@@ -1,21 +1,22 @@
-//! `conclave why`: the members' election diaries as one story, and first of all its point: why did the leader change?
+//! `conclave why`: the cause of the last leader change from the members' election diaries, or the decisions about a protocol's subject.
 //!
-//! | module | what it does |
+//! | module | job |
 //! |---|---|
-//! | [`sources`] | which members there are, and their diaries: asked for, or read from their files |
-//! | [`timeline`] | from several diaries to one |
-//! | [`answer`] | the point, in a few sentences |
-//! | [`show`] | text and JSON |
-//! | [`subject`] | the same for something of a protocol |
+//! | [`sources`] | fetches the diaries, or reads their files |
+//! | [`timeline`] | merges the diaries |
+//! | [`answer`] | summarizes the last leader change |
+//! | [`show`] | prints text and JSON |
+//! | [`subject`] | asks the members about a subject of a protocol |
 
 mod answer;
 mod show;
-pub(crate) mod sources;
+mod sources;
 mod subject;
 #[cfg(test)]
 mod tests;
 mod timeline;
 
+use crate::cluster::Cluster;
 use crate::terminal::{self, Style};
 use crate::time_format;
 
@@ -26,7 +27,7 @@ pub(crate) struct Arguments {
     #[arg(value_name = "PROTOCOL/SUBJECT")]
     subject: Option<String>,
     #[command(flatten)]
-    cluster: sources::Cluster,
+    cluster: Cluster,
     /// Print JSON, with all details
     #[arg(long)]
     json: bool,
@@ -48,16 +49,16 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
         terminal::print(&shown);
         return Ok(());
     }
-    let witnesses = sources::hear(found).await;
-    let nobody = witnesses.iter().all(|witness| witness.origin == sources::Origin::Nothing);
+    let diaries = sources::collect_diaries(found).await;
+    let nobody = diaries.iter().all(|diary| diary.origin == sources::Origin::Nothing);
     if nobody {
-        let problems = witnesses.iter().filter_map(|witness| witness.problem.as_deref()).collect::<Vec<_>>();
+        let problems = diaries.iter().filter_map(|diary| diary.problem.as_deref()).collect::<Vec<_>>();
         anyhow::bail!("cannot read any diary:\n{}", problems.join("\n"));
     }
-    let entries = timeline::merge(witnesses.iter().map(|witness| witness.entries.clone()));
-    let answer = answer::answer(&witnesses, &entries, time_format::now());
+    let entries = timeline::merge(diaries.iter().map(|diary| diary.entries.clone()));
+    let answer = answer::answer(&diaries, &entries, time_format::now());
     if arguments.json {
-        terminal::print_line(&show::json(&answer, &witnesses, &entries, arguments.last));
+        terminal::print_line(&show::json(&answer, &diaries, &entries, arguments.last));
     } else {
         let moments = timeline::group(entries);
         terminal::print(&show::page(&answer, &moments, arguments.last, Style::for_output()));

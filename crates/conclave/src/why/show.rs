@@ -1,16 +1,16 @@
-//! The story as text for people, and as JSON for scripts.
+//! Output of the summary and the timeline: as text for people, and as JSON for scripts.
 
 use node::{DiaryEntry, DiaryKind};
 use serde::Serialize;
 
 use super::answer::conditions;
-use super::sources::{Origin, Witness};
-use super::timeline::Moment;
+use super::sources::{MemberDiary, Origin};
+use super::timeline::EventGroup;
 use crate::terminal::{Paint, Style};
 use crate::time_format::{date, time_of_day};
 
 /// The answer, and the newest `last` moments of the timeline.
-pub(super) fn page(answer: &[String], moments: &[Moment], last: usize, style: Style) -> String {
+pub(super) fn page(answer: &[String], moments: &[EventGroup], last: usize, style: Style) -> String {
     let mut text = format!("{}\n", style.paint(Paint::Strong, "Why did the leader change last?"));
     for (number, line) in answer.iter().enumerate() {
         let line = if number == 0 { style.paint(Paint::Strong, line) } else { line.clone() };
@@ -20,7 +20,7 @@ pub(super) fn page(answer: &[String], moments: &[Moment], last: usize, style: St
     if shown.is_empty() {
         return text;
     }
-    let members = |moment: &Moment| moment.members.join(", ");
+    let members = |moment: &EventGroup| moment.members.join(", ");
     let width = shown.iter().map(|moment| members(moment).chars().count()).max().unwrap_or(0);
     let kinds = shown.iter().map(|moment| moment.entry.kind.name().len()).max().unwrap_or(0);
     let number = if shown.len() < moments.len() {
@@ -67,7 +67,7 @@ fn shows_conditions(kind: DiaryKind) -> bool {
 }
 
 #[derive(Serialize)]
-struct Story<'a> {
+struct WhyReport<'a> {
     answer: &'a [String],
     members: Vec<Member<'a>>,
     entries: &'a [DiaryEntry],
@@ -83,16 +83,16 @@ struct Member<'a> {
 }
 
 impl Member<'_> {
-    fn of(witness: &Witness) -> Member<'_> {
-        Member { name: &witness.name, diary: witness.origin, problem: witness.problem.as_deref() }
+    fn of(diary: &MemberDiary) -> Member<'_> {
+        Member { name: &diary.name, diary: diary.origin, problem: diary.problem.as_deref() }
     }
 }
 
 /// The same for scripts: the answer, where each diary comes from, and the newest `last` entries as they were written.
-pub(super) fn json(answer: &[String], witnesses: &[Witness], entries: &[DiaryEntry], last: usize) -> String {
-    let story = Story {
+pub(super) fn json(answer: &[String], diaries: &[MemberDiary], entries: &[DiaryEntry], last: usize) -> String {
+    let story = WhyReport {
         answer,
-        members: witnesses.iter().map(Member::of).collect(),
+        members: diaries.iter().map(Member::of).collect(),
         entries: &entries[entries.len().saturating_sub(last)..],
     };
     serde_json::to_string_pretty(&story).expect("a story holds nothing that JSON cannot")

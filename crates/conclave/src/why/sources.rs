@@ -1,82 +1,16 @@
-//! Where the diaries are: which members there are, what each of them answers, and what stands in the files of those
-//! that do not.
+//! Sources of the diaries: the answers of the members, and the files of those that do not answer.
 
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
-
-use anyhow::{Context as _, bail};
-use node::{DiaryEntry, Encryption};
+use admin::Report;
+use node::DiaryEntry;
 use serde::Serialize;
-use settings::translation::{Address, THIS_MACHINE};
 
-use crate::admin::Report;
-use crate::admin_client::{ClientCertificate, get_json};
-use crate::config::{self, ADMIN, Configuration};
+use crate::admin_client::get_json;
+use crate::cluster::Source;
 
-/// The folder of a development ensemble if nobody names one; the same as that of `conclave dev`.
-const DEV_FOLDER: &str = "conclave-data";
 /// More than any diary holds.
 const WHOLE_DIARY: &str = "/diary?limit=1000000";
 
-/// What is known of a member before it is asked.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Source {
-    /// Its name, or its address if only that is known.
-    pub(crate) name: String,
-    /// Where it is asked.
-    pub(crate) admin: String,
-    /// Its address in the list of members, if it is asked at another one.
-    pub(super) listed: Option<String>,
-    /// Whether `--admin` names it.
-    pub(crate) is_named: bool,
-    /// The ensemble's name, if that is known.
-    pub(super) ensemble: Option<String>,
-    /// Its data folder, if it is on this machine.
-    pub(super) data: Option<PathBuf>,
-}
-
-impl Source {
-    /// What to show this member, if the members use TLS.
-    pub(crate) fn certified<'a>(&'a self, encryption: Option<&'a Encryption>) -> Option<ClientCertificate<'a>> {
-        encryption.map(|encryption| ClientCertificate { mutual: &encryption.mutual, listed: self.listed.as_deref() })
-    }
-
-    /// Its status. Another member at its address is an error.
-    pub(crate) async fn status(&self) -> anyhow::Result<Report> {
-        let report = get_json(&self.admin, "/status").await?;
-        is_who_was_asked(self, &report)?;
-        Ok(report)
-    }
-}
-
-// How commands find the members. A description here would replace that of the command.
-#[derive(clap::Args)]
-pub(crate) struct Cluster {
-    /// Admin address of a member (repeatable). The other members are found through it
-    #[arg(long, value_name = "HOST:PORT")]
-    admin: Vec<String>,
-    /// Configuration file of a member. Required with peers.tls_certificate, for the client certificate
-    #[arg(long, value_name = "FILE")]
-    config: Option<PathBuf>,
-    /// Folder of `conclave dev` [default: conclave-data, without --admin and --config]
-    #[arg(long, value_name = "DIR")]
-    data: Option<PathBuf>,
-}
-
-impl Cluster {
-    /// All members that the arguments lead to.
-    pub(crate) async fn find(&self) -> anyhow::Result<Vec<Source>> {
-        find(&self.admin, self.config.as_deref(), self.data.as_deref()).await
-    }
-
-    /// The certificate of the member of `--config`, if it has one.
-    pub(crate) fn encryption(&self) -> anyhow::Result<Option<Encryption>> {
-        let Some(path) = &self.config else { return Ok(None) };
-        config::load(path)?.configuration.encryption().context("peers.tls_*")
-    }
-}
-
-/// Where a member's entries come from.
+/// The source of a member's entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Origin {
@@ -90,7 +24,7 @@ pub(super) enum Origin {
 
 /// One member and its diary.
 #[derive(Clone, Debug)]
-pub(super) struct Witness {
+pub(super) struct MemberDiary {
     pub(super) name: String,
     pub(super) origin: Origin,
     /// Why it did not answer.
@@ -100,130 +34,21 @@ pub(super) struct Witness {
     pub(super) entries: Vec<DiaryEntry>,
 }
 
-/// All members that the arguments lead to.
-pub(crate) async fn find(admin: &[String], config: Option<&Path>, data: Option<&Path>) -> anyhow::Result<Vec<Source>> {
-    for address in admin {
-        if address.contains(',') {
-            bail!("--admin {address} has several addresses: repeat --admin for each");
-        }
-        settings::check_address(address).map_err(|problem| anyhow::anyhow!("--admin {address} {problem}"))?;
-    }
-    let mut sources = Vec::new();
-    // Addresses in the list of members, each with another one of the same member.
-    let mut further: Vec<(String, String)> = Vec::new();
-    if let Some(path) = config {
-        let configuration = config::load(path)?.configuration;
-        sources.extend(of_configuration(&configuration));
-        further.extend(listened(&configuration).map(|own| (configuration.own().addresses[ADMIN].clone(), own)));
-    }
-    let named = data.is_some() || config.is_some() || !admin.is_empty();
-    let folder = data.or_else(|| (!named).then_some(Path::new(DEV_FOLDER)));
-    if let Some(folder) = folder {
-        if !named && !folder.join("m1.toml").exists() {
-            bail!(
-                "missing cluster: set --admin HOST:PORT, --config FILE, or --data DIR for `conclave dev` (there is no \
-                 {DEV_FOLDER}/ here)"
-            );
-        }
-        sources.extend(of_dev_folder(folder)?);
-    }
-    for address in admin {
-        let others = match get_json::<Report>(address, "/status").await {
-            Ok(report) => of_report(&report),
-            Err(_) => Vec::new(),
-        };
-        let named = others.iter().find(|source| source.is_named);
-        further.extend(named.map(|named| (named.admin.clone(), address.clone())));
-        if named.is_none() {
-            sources.push(Source { name: address.clone(), admin: address.clone(), is_named: true, ..Source::default() });
-        }
-        sources.extend(others);
-    }
-    let mut sources = merged(sources);
-    for (listed, address) in further.into_iter().filter(|(listed, address)| listed != address) {
-        let Some(source) = sources.iter_mut().find(|source| source.admin == listed) else { continue };
-        let elsewhere = Source { admin: address, listed: Some(listed), ..source.clone() };
-        // The listed address comes first: a load balancer behind the other one may choose another member each time.
-        if source.status().await.is_err() && elsewhere.status().await.is_ok() {
-            *source = elsewhere;
-        }
-    }
-    Ok(sources)
-}
-
-/// Where a program on its machine reaches the member, if `listen.admin` is set.
-fn listened(configuration: &Configuration) -> Option<String> {
-    let address = Address::read(configuration.listen.get(ADMIN)?)?;
-    Some(if address.is_any() { Address::on(THIS_MACHINE, address.port) } else { address }.to_string())
-}
-
-/// One source for each address, with all that is known of it.
-fn merged(sources: Vec<Source>) -> Vec<Source> {
-    let mut by_address: BTreeMap<String, Source> = BTreeMap::new();
-    for source in sources {
-        let known = by_address.entry(source.admin.clone()).or_insert_with(|| source.clone());
-        known.is_named |= source.is_named;
-        known.data = known.data.take().or(source.data);
-        known.ensemble = known.ensemble.take().or(source.ensemble);
-        if known.name == known.admin {
-            known.name = source.name;
-        }
-    }
-    let mut merged: Vec<Source> = by_address.into_values().collect();
-    merged.sort_by(|one, other| one.name.cmp(&other.name));
-    merged
-}
-
-fn of_configuration(configuration: &Configuration) -> Vec<Source> {
-    let source = |member: &config::Member| Source {
-        name: member.name.clone(),
-        admin: member.addresses[ADMIN].clone(),
-        ensemble: Some(configuration.ensemble.clone()),
-        data: (member.name == configuration.member).then(|| configuration.data_folder()),
-        ..Source::default()
-    };
-    configuration.members.iter().map(source).collect()
-}
-
-fn of_dev_folder(folder: &Path) -> anyhow::Result<Vec<Source>> {
-    let shown = folder.display();
-    let mut sources = Vec::new();
-    for entry in std::fs::read_dir(folder).with_context(|| format!("cannot read folder {shown}"))? {
-        let path = entry?.path();
-        if path.extension().is_some_and(|extension| extension == "toml") {
-            sources.extend(of_configuration(&config::load(&path)?.configuration));
-        }
-    }
-    if sources.is_empty() {
-        bail!("{shown} is not a folder of `conclave dev`: it has no configuration files");
-    }
-    Ok(sources)
-}
-
-fn of_report(report: &Report) -> Vec<Source> {
-    let source = |member: &crate::admin::MemberReport| {
-        let admin = member.client.get(ADMIN)?.clone();
-        let (name, ensemble) = (member.name.clone(), Some(report.ensemble.clone()));
-        Some(Source { is_named: name == report.name, name, admin, ensemble, ..Source::default() })
-    };
-    report.members.iter().filter_map(source).collect()
-}
-
 /// Asks all members at once, and reads the files of those that do not answer.
-pub(super) async fn hear(sources: Vec<Source>) -> Vec<Witness> {
-    let asked: Vec<_> = sources.into_iter().map(|source| tokio::spawn(hear_one(source))).collect();
-    let mut witnesses = Vec::with_capacity(asked.len());
-    for witness in asked {
-        witnesses.push(witness.await.expect("asking a member does not panic and is not cancelled"));
+pub(super) async fn collect_diaries(sources: Vec<Source>) -> Vec<MemberDiary> {
+    let asked: Vec<_> = sources.into_iter().map(|source| tokio::spawn(collect_diary(source))).collect();
+    let mut diaries = Vec::with_capacity(asked.len());
+    for diary in asked {
+        diaries.push(diary.await.expect("asking a member does not panic and is not cancelled"));
     }
-    witnesses
+    diaries
 }
 
-async fn hear_one(source: Source) -> Witness {
-    let (name, problem) = match question(&source).await {
+async fn collect_diary(source: Source) -> MemberDiary {
+    let (name, problem) = match fetch_diary(&source).await {
         Ok((report, entries)) => {
             let name = report.name.clone();
-            return Witness { name, origin: Origin::Answer, problem: None, report: Some(report), entries };
+            return MemberDiary { name, origin: Origin::Answer, problem: None, report: Some(report), entries };
         }
         Err(problem) => (source.name, format!("{problem:#}")),
     };
@@ -233,44 +58,17 @@ async fn hear_one(source: Source) -> Witness {
         Some(Err(unreadable)) => (Origin::Nothing, Vec::new(), format!("{problem}; its files: {unreadable}")),
         None => (Origin::Nothing, Vec::new(), problem),
     };
-    Witness { name, origin, problem: Some(problem), report: None, entries }
+    MemberDiary { name, origin, problem: Some(problem), report: None, entries }
 }
 
-/// A member's standing and diary, in its own words.
-async fn question(source: &Source) -> anyhow::Result<(Report, Vec<DiaryEntry>)> {
+/// The status and the diary of a member that answers.
+async fn fetch_diary(source: &Source) -> anyhow::Result<(Report, Vec<DiaryEntry>)> {
     Ok((source.status().await?, get_json(&source.admin, WHOLE_DIARY).await?))
-}
-
-/// A port may belong to somebody else by now, of another ensemble, whose story must not be mixed into this one.
-pub(super) fn is_who_was_asked(source: &Source, report: &Report) -> anyhow::Result<()> {
-    let named = source.name != source.admin;
-    if named && source.name != report.name || source.ensemble.as_ref().is_some_and(|known| *known != report.ensemble) {
-        bail!("address mismatch: {} belongs to member {} of ensemble {}", source.admin, report.name, report.ensemble);
-    }
-    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn what_is_known_of_one_address_is_put_together() {
-        let source = |name: &str, admin: &str, data: Option<&str>| Source {
-            name: name.to_owned(),
-            admin: admin.to_owned(),
-            data: data.map(PathBuf::from),
-            ..Source::default()
-        };
-        let found = merged(vec![
-            source("h:2", "h:2", None),
-            source("m1", "h:1", Some("d1")),
-            source("m2", "h:2", None),
-            source("m1", "h:1", None),
-            source("m2", "h:2", Some("d2")),
-        ]);
-        assert_eq!(found, [source("m1", "h:1", Some("d1")), source("m2", "h:2", Some("d2"))]);
-    }
 
     #[tokio::test]
     async fn a_silent_member_is_heard_by_its_files() {
@@ -281,7 +79,7 @@ mod tests {
             data: Some(folder.path().into()),
             ..Source::default()
         };
-        let heard = hear(vec![lone.clone(), Source { data: None, name: "m2".to_owned(), ..lone }]).await;
+        let heard = collect_diaries(vec![lone.clone(), Source { data: None, name: "m2".to_owned(), ..lone }]).await;
         assert_eq!((heard[0].origin, heard[1].origin), (Origin::Files, Origin::Nothing));
         assert!(heard[1].problem.as_deref().is_some_and(|problem| problem.contains("cannot connect to 127.0.0.1:1")));
     }

@@ -5,8 +5,8 @@ use std::fmt::Write as _;
 use anyhow::{Context as _, bail};
 use frontend::{Explanation, ProtocolEvent};
 
-use super::sources::Source;
 use crate::admin_client::{get_json, get_json_slow};
+use crate::cluster::Source;
 use crate::protocols::FRONT_ENDS;
 use crate::terminal::{Paint, Style};
 use crate::time_format::date_and_time;

@@ -1,12 +1,13 @@
-//! What is told of the diaries of an ensemble: the merge, the answer and the page.
+//! Tests of the report on diaries: the merge, the answer and the page.
 
+use admin::Report;
 use node::{DiaryEntry, DiaryKind, DiskFacts, Facts, PeerFacts};
 
 use super::answer::answer;
 use super::show;
-use super::sources::{Origin, Source, Witness, is_who_was_asked};
-use super::timeline::{Moment, group, merge};
-use crate::admin::Report;
+use super::sources::{MemberDiary, Origin};
+use super::timeline::{EventGroup, group, merge};
+use crate::cluster::{Source, check_identity};
 use crate::terminal::Style;
 
 /// 2026-03-01 12:00:00 UTC.
@@ -43,7 +44,7 @@ fn report(name: &str, term: u64, leader: Option<&str>) -> Report {
         state_bytes: 0,
         diverged: false,
         transfers: Vec::new(),
-        scrub: crate::admin::ScrubReport::default(),
+        scrub: admin::ScrubReport::default(),
         backup: None,
         shortage: None,
         quota_soft_bytes: 200,
@@ -55,18 +56,18 @@ fn report(name: &str, term: u64, leader: Option<&str>) -> Report {
     }
 }
 
-fn answering(name: &str, term: u64, leader: Option<&str>, entries: Vec<DiaryEntry>) -> Witness {
+fn answering(name: &str, term: u64, leader: Option<&str>, entries: Vec<DiaryEntry>) -> MemberDiary {
     let report = Some(report(name, term, leader));
-    Witness { name: name.into(), origin: Origin::Answer, problem: None, report, entries }
+    MemberDiary { name: name.into(), origin: Origin::Answer, problem: None, report, entries }
 }
 
-fn silent(name: &str, entries: Vec<DiaryEntry>) -> Witness {
+fn silent(name: &str, entries: Vec<DiaryEntry>) -> MemberDiary {
     let problem = Some("cannot connect to 127.0.0.1:1".to_owned());
-    Witness { name: name.into(), origin: Origin::Files, problem, report: None, entries }
+    MemberDiary { name: name.into(), origin: Origin::Files, problem, report: None, entries }
 }
 
 /// m1 led and was killed; m2 took over with the vote of m3.
-fn after_a_kill() -> Vec<Witness> {
+fn after_a_kill() -> Vec<MemberDiary> {
     use DiaryKind as Kind;
     let names = |names: &[&str]| names.iter().map(|&name| name.to_owned()).collect::<Vec<_>>();
     let first = Facts { yes: names(&["m1", "m2", "m3"]), took_milliseconds: Some(9), ..Facts::default() };
@@ -136,19 +137,19 @@ fn after_a_kill() -> Vec<Witness> {
     ]
 }
 
-fn merged(witnesses: &[Witness]) -> Vec<DiaryEntry> {
-    merge(witnesses.iter().map(|witness| witness.entries.clone()))
+fn merged(diaries: &[MemberDiary]) -> Vec<DiaryEntry> {
+    merge(diaries.iter().map(|diary| diary.entries.clone()))
 }
 
-fn answered(witnesses: &[Witness], at: u64) -> Vec<String> {
-    answer(witnesses, &merged(witnesses), NOON + at)
+fn answered(diaries: &[MemberDiary], at: u64) -> Vec<String> {
+    answer(diaries, &merged(diaries), NOON + at)
 }
 
 #[test]
 fn the_page_after_a_kill() {
-    let witnesses = after_a_kill();
-    let entries = merged(&witnesses);
-    let answer = answer(&witnesses, &entries, NOON + 252_003);
+    let diaries = after_a_kill();
+    let entries = merged(&diaries);
+    let answer = answer(&diaries, &entries, NOON + 252_003);
     let page = show::page(&answer, &group(entries), 100, Style::for_stream(false));
     let golden = "\
 Why did the leader change last?
@@ -205,31 +206,31 @@ fn what_ended_the_time_of_the_leader_before_is_told_in_its_own_words() {
         ),
     ];
     for (kind, text, told) in cases {
-        let mut witnesses = after_a_kill();
-        witnesses[0].entries.push(entry(65_000, "m1", 1, kind, text));
-        witnesses[0].entries.push(entry(65_001, "m1", 2, Kind::StepDown, "lost leadership: later"));
+        let mut diaries = after_a_kill();
+        diaries[0].entries.push(entry(65_000, "m1", 1, kind, text));
+        diaries[0].entries.push(entry(65_001, "m1", 2, Kind::StepDown, "lost leadership: later"));
         let told = told.map_or_else(|| format!("Diary of m1 at 12:01:05.000: {text}."), str::to_owned);
-        assert!(answered(&witnesses, 70_000).contains(&told), "{told}\n{:#?}", answered(&witnesses, 70_000));
+        assert!(answered(&diaries, 70_000).contains(&told), "{told}\n{:#?}", answered(&diaries, 70_000));
     }
 }
 
 #[test]
 fn a_transfer_is_told_with_its_reason() {
-    let mut witnesses = after_a_kill();
+    let mut diaries = after_a_kill();
     let peer = |name: &str| Facts { peer: Some(name.to_owned()), ..Facts::default() };
     let because = |why: &str| Facts { because: Some(why.to_owned()), ..peer("m2") };
     let stalled = "slow disk: a write exceeded the election timeout";
     let text = format!("transfers leadership to m2: {stalled}; 2 times by now");
     let began = DiaryEntry { facts: because(stalled), ..entry(59_000, "m1", 1, DiaryKind::Transfer, &text) };
-    witnesses[0].entries.push(began);
+    diaries[0].entries.push(began);
     // Whoever hears of the later term by another than the successor gives the transfer up, though it succeeds.
     let lost = "it lost leadership";
     let text = format!("leadership transfer to m2 failed ({stalled}): {lost}");
     let given_up = DiaryEntry { facts: because(lost), ..entry(60_002, "m1", 1, DiaryKind::TransferFailed, &text) };
-    witnesses[0].entries.push(given_up);
-    let last = witnesses[1].entries.pop().expect("the election");
-    witnesses[1].entries.push(leader(60_003, "m2", 2, "leads term 2: m1 transferred leadership", peer("m1")));
-    let first = &answered(&witnesses, 70_000)[0];
+    diaries[0].entries.push(given_up);
+    let last = diaries[1].entries.pop().expect("the election");
+    diaries[1].entries.push(leader(60_003, "m2", 2, "leads term 2: m1 transferred leadership", peer("m1")));
+    let first = &answered(&diaries, 70_000)[0];
     assert!(
         first.ends_with(
             "It took over from m1. Cause: m1 transferred leadership: slow disk: a write exceeded the election timeout."
@@ -237,24 +238,24 @@ fn a_transfer_is_told_with_its_reason() {
         "{first}"
     );
     // Without the diary of m1 it is still told who handed over.
-    witnesses[0].entries.clear();
-    witnesses[1].entries.retain(|entry| entry.term != last.term || entry.kind == DiaryKind::Leader);
-    assert!(answered(&witnesses, 70_000)[0].ends_with("Cause: m1 transferred leadership."));
+    diaries[0].entries.clear();
+    diaries[1].entries.retain(|entry| entry.term != last.term || entry.kind == DiaryKind::Leader);
+    assert!(answered(&diaries, 70_000)[0].ends_with("Cause: m1 transferred leadership."));
 }
 
 #[test]
 fn without_a_leader_it_is_told_who_cannot_be_elected_and_who_is_silent() {
-    let mut witnesses = after_a_kill();
-    witnesses.remove(0);
-    witnesses.push(silent("m1", Vec::new()));
+    let mut diaries = after_a_kill();
+    diaries.remove(0);
+    diaries.push(silent("m1", Vec::new()));
     let cause = "lost leadership, term 2: lost the quorum: contact to 1 of 3 voters";
-    witnesses[0].entries.push(entry(63_000, "m2", 2, DiaryKind::StepDown, cause));
+    diaries[0].entries.push(entry(63_000, "m2", 2, DiaryKind::StepDown, cause));
     let failed = "timed out in the pre-vote for term 3; votes: m3; no answer: m1 and m2";
-    witnesses[1].entries.push(entry(64_000, "m3", 2, DiaryKind::PreVoteFailed, failed));
-    witnesses[1].report = Some(report("m3", 2, None));
-    witnesses[0].report = None;
+    diaries[1].entries.push(entry(64_000, "m3", 2, DiaryKind::PreVoteFailed, failed));
+    diaries[1].report = Some(report("m3", 2, None));
+    diaries[0].report = None;
     assert_eq!(
-        answered(&witnesses, 70_000),
+        answered(&diaries, 70_000),
         [
             "No leader. The last one was m2, elected at 12:01:00.003 (term 2).",
             "Diary of m2 at 12:01:03.000: lost leadership, term 2: lost the quorum: contact to 1 of 3 voters.",
@@ -267,9 +268,9 @@ fn without_a_leader_it_is_told_who_cannot_be_elected_and_who_is_silent() {
 
 #[test]
 fn a_leader_of_whom_no_diary_tells_is_named_all_the_same() {
-    let witnesses = [answering("m3", 7, Some("m9"), vec![leader(0, "m3", 5, "leads term 5: x", Facts::default())])];
+    let diaries = [answering("m3", 7, Some("m9"), vec![leader(0, "m3", 5, "leads term 5: x", Facts::default())])];
     let told = "m9 leads in term 7. The diaries do not contain its election.";
-    assert_eq!(answered(&witnesses, 10)[0], told);
+    assert_eq!(answered(&diaries, 10)[0], told);
     assert_eq!(answered(&[], 0), ["The diaries contain no election."]);
 }
 
@@ -296,15 +297,15 @@ fn nobodys_story_runs_backwards_and_causes_come_before_what_follows() {
 fn the_same_seen_by_several_is_one_line_the_same_seen_twice_is_two() {
     let lost = |at, member| entry(at, member, 1, DiaryKind::ConnectionLost, "lost the connection to m1");
     let moments = group(vec![lost(0, "m3"), lost(5, "m2"), lost(10, "m2"), lost(9_000, "m3")]);
-    let members = |moment: &Moment| moment.members.join(" ");
+    let members = |moment: &EventGroup| moment.members.join(" ");
     assert_eq!(moments.iter().map(members).collect::<Vec<_>>(), ["m2 m3", "m2", "m3"]);
 }
 
 #[test]
 fn scripts_get_the_answer_the_sources_and_the_facts() {
-    let witnesses = after_a_kill();
-    let entries = merged(&witnesses);
-    let json = show::json(&answered(&witnesses, 70_000), &witnesses, &entries, 2);
+    let diaries = after_a_kill();
+    let entries = merged(&diaries);
+    let json = show::json(&answered(&diaries, 70_000), &diaries, &entries, 2);
     let story: serde_json::Value = serde_json::from_str(&json).unwrap();
     assert!(story["answer"][0].as_str().unwrap().starts_with("m2 leads since"));
     assert_eq!(story["members"][0]["diary"], "files");
@@ -319,7 +320,7 @@ fn whoever_has_the_address_by_now_is_not_taken_for_the_member() {
     let asked = |name: &str, ensemble: Option<&str>| {
         let ensemble = ensemble.map(str::to_owned);
         let source = Source { name: name.into(), admin: "h:1".into(), ensemble, ..Source::default() };
-        is_who_was_asked(&source, &report("m2", 1, None)).map_err(|problem| problem.to_string())
+        check_identity(&source, &report("m2", 1, None)).map_err(|problem| problem.to_string())
     };
     assert_eq!(asked("m2", Some("e")), Ok(()));
     assert_eq!(asked("h:1", None), Ok(()), "only the address was known");

@@ -1,4 +1,4 @@
-//! From several diaries to one timeline. Knows no file, no address and no colour.
+//! Merges several diaries into one timeline. Knows no file, no address and no colour.
 
 use std::collections::VecDeque;
 
@@ -6,7 +6,7 @@ use node::{DiaryEntry, DiaryKind};
 
 /// One thing that happened, and who wrote it down.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Moment {
+pub(super) struct EventGroup {
     /// Who, by name.
     pub(super) members: Vec<String>,
     /// The first entry about it.
@@ -45,8 +45,8 @@ fn order(entry: &DiaryEntry) -> (u64, u64, u8) {
 }
 
 /// Puts together what several members wrote about the same thing.
-pub(super) fn group(entries: Vec<DiaryEntry>) -> Vec<Moment> {
-    let mut moments: Vec<Moment> = Vec::new();
+pub(super) fn group(entries: Vec<DiaryEntry>) -> Vec<EventGroup> {
+    let mut moments: Vec<EventGroup> = Vec::new();
     for entry in entries {
         let same = moments.iter_mut().rev().take(LOOK_BACK).find(|moment| {
             let first = &moment.entry;
@@ -59,7 +59,7 @@ pub(super) fn group(entries: Vec<DiaryEntry>) -> Vec<Moment> {
                 moment.members.push(entry.member);
                 moment.members.sort();
             }
-            None => moments.push(Moment { members: vec![entry.member.clone()], entry }),
+            None => moments.push(EventGroup { members: vec![entry.member.clone()], entry }),
         }
     }
     moments
