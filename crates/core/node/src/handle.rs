@@ -9,7 +9,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll};
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::Instant;
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -24,8 +24,7 @@ use crate::shell::inbox::{Class, Inbox, Posted};
 use crate::timings::Timings;
 use crate::traffic::Traffic;
 use crate::{
-    Diary, DiaryEntry, DiaryKind, Facts, Failure, Limits, Members, MembershipChange, NodeId, PeerTraffic, ProtocolId,
-    Reason, Refused, Status,
+    Diary, Failure, Limits, Members, MembershipChange, NodeId, PeerTraffic, ProtocolId, Reason, Refused, Status,
 };
 use member::{Answer, Archived, Event, Histogram, Remaining, RequestTag, StreamId};
 
@@ -342,20 +341,6 @@ impl Handle {
     pub async fn diary(&self) -> io::Result<Diary> {
         let shared = self.shared.clone();
         tokio::task::spawn_blocking(move || shared.diary.read()).await.map_err(io::Error::other)?
-    }
-
-    /// Writes an event of a protocol into this member's diary, for `conclave why`. The text is a sentence whose subject is the member.
-    pub fn tell(&self, text: String) {
-        let status = self.status();
-        let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        self.shared.diary.write(DiaryEntry {
-            unix_milliseconds: u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX),
-            member: status.name.clone(),
-            term: status.term,
-            kind: DiaryKind::Protocol,
-            text,
-            facts: Facts::default(),
-        });
     }
 
     /// A new ordered stream of requests, to be given back with [`Handle::forget`].
