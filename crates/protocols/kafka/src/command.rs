@@ -65,14 +65,8 @@ structure! {
     }
 }
 
-/// Why a broker is fenced without a request of its own.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum FenceReason {
-    /// Its connections closed and its port refuses new ones: the process is gone.
-    Refused,
-    /// Most members reach neither the broker nor its host.
-    Unreachable,
-}
+/// The last byte of a [`Command::Fence`] without evidence. The value 1 is reserved.
+const PORTS_REFUSED: u8 = 0;
 
 /// A command for the leader.
 #[derive(Clone, Debug, PartialEq)]
@@ -95,8 +89,9 @@ pub(crate) enum Command {
     /// This member leads now, or the members or their addresses changed. The first one begins the metadata log; each one in a new
     /// term begins an epoch. The same again changes nothing. A cluster without SCRAM users and topics gets `first_users`.
     Begin { leader: i32, voters: Vec<Voter>, cluster_id: String, first_users: Vec<UserScramCredentialRecord> },
-    /// Signs show that a broker is dead. Nothing happens if it has another epoch or is fenced already.
-    Fence { broker: i32, epoch: i64, reason: FenceReason },
+    /// The ports of a broker refuse connections. Nothing happens if it has another epoch or no session. Older leaders know the command
+    /// only without `evidence`, and reply [`Reply::Malformed`] otherwise.
+    Fence { broker: i32, epoch: i64, evidence: Option<String> },
     /// Drops the batches that end below an offset. The last batch always stays.
     Trim { before: i64 },
     /// Periodic work: preferred leaders, unclean elections where they are allowed.
@@ -148,14 +143,14 @@ impl Command {
                 };
                 begun.write(&mut out, 0);
             }
-            Command::Fence { broker, epoch, reason } => {
-                out.push(2);
+            Command::Fence { broker, epoch, evidence } => {
+                out.push(if evidence.is_some() { 6 } else { 2 });
                 broker.write(&mut out, 0);
                 epoch.write(&mut out, 0);
-                out.push(match reason {
-                    FenceReason::Refused => 0,
-                    FenceReason::Unreachable => 1,
-                });
+                match evidence {
+                    Some(evidence) => evidence.write(&mut out, 0),
+                    None => out.push(PORTS_REFUSED),
+                }
             }
             Command::Trim { before } => {
                 out.push(3);
@@ -185,14 +180,14 @@ impl Command {
                 let BeginFields { leader, voters, cluster_id, first_users } = BeginFields::read(input, 0)?;
                 Command::Begin { leader, voters, cluster_id, first_users }
             }
-            2 => {
+            kind @ (2 | 6) => {
                 let (broker, epoch) = (i32::read(input, 0)?, i64::read(input, 0)?);
-                let reason = match u8::read(input, 0)? {
-                    0 => FenceReason::Refused,
-                    1 => FenceReason::Unreachable,
+                let evidence = match kind {
+                    6 => Some(String::read(input, 0)?),
+                    _ if u8::read(input, 0)? == PORTS_REFUSED => None,
                     _ => return Err(Malformed),
                 };
-                Command::Fence { broker, epoch, reason }
+                Command::Fence { broker, epoch, evidence }
             }
             3 => Command::Trim { before: i64::read(input, 0)? },
             4 => Command::Tick,
@@ -241,6 +236,12 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_fence_without_evidence_has_the_bytes_that_all_versions_know() {
+        let bytes = Command::Fence { broker: 1, epoch: 30, evidence: None }.encode();
+        assert_eq!(bytes[..], [2, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 30, 0]);
+    }
+
+    #[test]
     fn commands_and_replies_survive_the_way() {
         let endpoint =
             Endpoint { name: "CONTROLLER".into(), host: "10.0.0.1".into(), port: 9093, security_protocol: 0 };
@@ -261,7 +262,8 @@ mod tests {
                 cluster_id: "cluster".into(),
                 first_users: vec![UserScramCredentialRecord::default()],
             },
-            Command::Fence { broker: 1, epoch: 30, reason: FenceReason::Unreachable },
+            Command::Fence { broker: 1, epoch: 30, evidence: None },
+            Command::Fence { broker: 1, epoch: 30, evidence: Some("refused".into()) },
             Command::Trim { before: 100 },
             Command::Tick,
             Command::Idle,

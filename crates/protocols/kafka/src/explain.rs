@@ -1,33 +1,115 @@
-//! The explanation of a partition: its leader, the replicas out of sync, and the remedy if it is offline. Reads the tables and the metadata
-//! log, and decides nothing.
+//! The answers to `conclave why`: the state of a broker or partition, the decisions behind it, and the remedy for an offline partition.
+//! Reads the tables, the metadata log and the decision log, and decides nothing.
 
-use frontend::{Explanation, ProtocolEvent};
+use std::collections::BTreeSet;
 
+use frontend::{DecisionRecord, Explanation, ProtocolEvent, SubjectForm, UnknownSubject};
+
+use crate::error::shown;
 use crate::records::{Batch, NO_LEADER, PartitionRecord, Record, RegisterBrokerRecord, SAME_LEADER, decode_batch};
-use crate::tables::Tables;
+use crate::tables::{DECISIONS, Tables};
 
-/// The most events that are told, the newest ones.
+/// The subjects of [`explain`].
+pub(crate) const SUBJECTS: &[SubjectForm] = &[
+    SubjectForm { form: "TOPIC-PARTITION", meaning: "a partition, such as orders-0" },
+    SubjectForm { form: "broker/ID", meaning: "a broker, by its node.id" },
+];
+
+/// The action of a decision that fences a broker.
+pub(crate) const FENCED: &str = "fenced";
+
+/// No topic name has a slash.
+const BROKER_PREFIX: &str = "broker/";
+
+/// The first word of the event that creates a partition.
+const CREATED: &str = "created";
+
+/// The most changes of a partition, and the most decisions, that are told.
 const EVENTS: usize = 40;
 
-/// Explains the partition that is named as in `orders-0`. `None`: there is none of this name.
-pub(crate) fn explain(tables: Tables<'_>, name: &str) -> Option<Explanation> {
-    let (topic, number) = name.rsplit_once('-')?;
-    let partition = tables.partition(tables.topic_id(topic)?, number.parse().ok()?)?;
-    let mut events = Vec::new();
-    for batch in tables.log_from(tables.quorum()?.start_offset) {
-        if let Ok(batch) = decode_batch(&mut &*batch.bytes) {
-            events.extend(event(&batch, &partition));
+/// The most bytes at the end of the metadata log that are searched for the changes of a partition.
+const SEARCHED_BYTES: usize = 64 << 20;
+
+/// The subject of a broker in the decision log.
+pub(crate) fn broker_subject(broker: i32) -> String {
+    format!("{BROKER_PREFIX}{broker}")
+}
+
+/// The state of a registered broker, in words.
+pub(crate) fn broker_state(broker: &RegisterBrokerRecord) -> &'static str {
+    match (broker.fenced, broker.in_controlled_shutdown) {
+        (true, _) => "fenced",
+        (false, true) => "in controlled shutdown",
+        (false, false) => "active",
+    }
+}
+
+/// Explains a subject of one of the forms in [`SUBJECTS`].
+pub(crate) fn explain(tables: Tables<'_>, subject: &str) -> Result<Explanation, UnknownSubject> {
+    if let Some(id) = subject.strip_prefix(BROKER_PREFIX) {
+        return explain_broker(tables, id.parse().map_err(|_| UnknownSubject::Invalid)?);
+    }
+    let (topic, number) = subject.rsplit_once('-').ok_or(UnknownSubject::Invalid)?;
+    let number: i32 = number.parse().map_err(|_| UnknownSubject::Invalid)?;
+    let name = format!("{}-{number}", shown(topic));
+    match tables.topic_id(topic).and_then(|topic| tables.partition(topic, number)) {
+        Some(partition) => Ok(explain_partition(tables, &partition, &name)),
+        None => Err(UnknownSubject::NotFound(format!("Kafka partition {name}"))),
+    }
+}
+
+fn explain_broker(tables: Tables<'_>, id: i32) -> Result<Explanation, UnknownSubject> {
+    let decisions = DECISIONS.about(tables.0, &broker_subject(id));
+    let summary = match tables.broker(id) {
+        Some(_) if tables.is_being_fenced(id) => format!("Broker {id} is being fenced: it leaves its partitions."),
+        Some(broker) => format!("Broker {id} is {}. Its epoch is {}.", broker_state(&broker), broker.broker_epoch),
+        None if decisions.is_empty() => return Err(UnknownSubject::NotFound(format!("Kafka broker {id}"))),
+        None => format!("Broker {id} is not registered."),
+    };
+    Ok(Explanation::new(summary, decisions))
+}
+
+fn explain_partition(tables: Tables<'_>, partition: &PartitionRecord, name: &str) -> Explanation {
+    let (changes, created) = changes(tables, partition);
+    // Decisions before the partition's creation or after its last change did not make it as it is.
+    let period = created..=changes.last().map_or(u64::MAX, |change| change.unix_milliseconds);
+    let replicas: BTreeSet<String> = partition.replicas.iter().copied().map(broker_subject).collect();
+    let all = DECISIONS.newest(tables.0, usize::MAX, |decision| replicas.contains(decision.subject));
+    let causes = all.iter().filter(|decision| period.contains(&decision.unix_milliseconds));
+    let mut causes: Vec<DecisionRecord> = causes.rev().take(EVENTS).cloned().collect();
+    causes.reverse();
+    let last_change = changes.last().map(|change| format!("Last change: {}.", change.text));
+    let mut explanation = Explanation::new(leader(partition, name), causes).with_events(changes);
+    explanation.answer.splice(1..1, last_change);
+    let missing = partition.replicas.iter().filter(|replica| !partition.isr.contains(replica));
+    explanation.answer.extend(missing.map(|&replica| absence(tables, replica, &all)));
+    if partition.leader == NO_LEADER {
+        explanation.answer.push(remedy(partition));
+    }
+    explanation
+}
+
+/// The newest changes of a partition, oldest first, and the time of its creation. That is 0 if the search ends before it.
+fn changes(tables: Tables<'_>, partition: &PartitionRecord) -> (Vec<ProtocolEvent>, u64) {
+    let (mut changes, mut created, mut searched) = (Vec::new(), 0, 0);
+    for batch in tables.log_newest_first() {
+        if changes.len() == EVENTS || searched >= SEARCHED_BYTES || created > 0 {
+            break;
+        }
+        searched += batch.bytes.len();
+        let has_topic = batch.bytes.windows(16).any(|bytes| bytes == partition.topic_id.as_bytes());
+        if has_topic
+            && let Ok(batch) = decode_batch(&mut &*batch.bytes)
+            && let Some(change) = event(&batch, partition)
+        {
+            if change.text.starts_with(CREATED) {
+                created = change.unix_milliseconds;
+            }
+            changes.push(change);
         }
     }
-    events.drain(..events.len().saturating_sub(EVENTS));
-    let mut answer = vec![leader(&partition, name)];
-    answer.extend(events.last().map(|event| format!("Last change: {}.", event.text)));
-    let missing = partition.replicas.iter().filter(|replica| !partition.isr.contains(replica));
-    answer.extend(missing.map(|&replica| absence(tables.broker(replica), replica)));
-    if partition.leader == NO_LEADER {
-        answer.push(remedy(&partition));
-    }
-    Some(Explanation { answer, events })
+    changes.reverse();
+    (changes, created)
 }
 
 fn leader(partition: &PartitionRecord, name: &str) -> String {
@@ -40,19 +122,23 @@ fn leader(partition: &PartitionRecord, name: &str) -> String {
     }
 }
 
-/// Why a replica is out of sync.
-fn absence(broker: Option<RegisterBrokerRecord>, replica: i32) -> String {
-    match broker {
-        None => format!("Broker {replica} is out of sync: it is not registered."),
-        Some(broker) if broker.fenced => {
-            format!("Broker {replica} is out of sync: it is fenced, so it does not run or is not reached.")
+/// The reason why a replica is out of sync. `decisions` are those of the partition's brokers.
+fn absence(tables: Tables<'_>, replica: i32, decisions: &[DecisionRecord]) -> String {
+    let subject = broker_subject(replica);
+    let fencing = decisions.iter().rfind(|decision| decision.subject == subject).filter(|last| last.action == FENCED);
+    let reason = match (tables.broker(replica), fencing) {
+        (None, _) => "it is not registered".to_owned(),
+        (Some(broker), Some(fencing)) if broker.fenced || tables.is_being_fenced(replica) => {
+            format!("it is fenced because {}", fencing.cause)
         }
-        Some(broker) if broker.in_controlled_shutdown => format!("Broker {replica} is out of sync: it is stopping."),
-        Some(_) => format!("Broker {replica} is out of sync: it runs, and has not caught up with the leader."),
-    }
+        (Some(broker), _) if broker.fenced => "it is fenced, so it does not run or is not reached".to_owned(),
+        (Some(broker), _) if broker.in_controlled_shutdown => "it is stopping".to_owned(),
+        (Some(_), _) => "it runs, and has not caught up with the leader".to_owned(),
+    };
+    format!("Broker {replica} is out of sync: {reason}.")
 }
 
-/// What would bring an offline partition back.
+/// The way to bring an offline partition back.
 fn remedy(partition: &PartitionRecord) -> String {
     let eligible = partition.eligible_leader_replicas.iter().flatten();
     let mut complete: Vec<i32> = partition.isr.iter().chain(eligible).copied().collect();
@@ -70,7 +156,7 @@ fn remedy(partition: &PartitionRecord) -> String {
     }
 }
 
-/// What a batch changed in the partition, and why.
+/// The changes of a batch in the partition, with the changes of brokers beside them.
 fn event(batch: &Batch, partition: &PartitionRecord) -> Option<ProtocolEvent> {
     if batch.is_control {
         return None;
@@ -92,7 +178,7 @@ fn change(record: &Record, partition: &PartitionRecord) -> Option<String> {
         Record::Partition(created)
             if (created.topic_id, created.partition_id) == (partition.topic_id, partition.partition_id) =>
         {
-            Some(format!("created on brokers {}, broker {} leads", list(&created.replicas), created.leader))
+            Some(format!("{CREATED} on brokers {}, broker {} leads", list(&created.replicas), created.leader))
         }
         Record::PartitionChange(change)
             if (change.topic_id, change.partition_id) == (partition.topic_id, partition.partition_id) =>

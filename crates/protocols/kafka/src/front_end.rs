@@ -3,19 +3,24 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use frontend::{BoxFuture, Ensemble, FrontEnd, FrontEndError, OpenContext, OpenedFrontEnd, ProtocolCommand, TlsMode};
+use frontend::{
+    BoxFuture, CLIENT_PORT, CommandError, Ensemble, Explanation, FrontEnd, FrontEndError, NamedPort, OpenContext,
+    OpenedFrontEnd, ProtocolCommand, SubjectForm, UnknownSubject,
+};
 use node::Protocol;
 use settings::Section;
-use tls::Acceptor;
+use state::State;
 
 use crate::auth::AuthConfig;
 use crate::auth::principal::PrincipalRules;
 use crate::auth::sasl::MECHANISM_NAMES;
+use crate::explain::{SUBJECTS, explain};
 use crate::ids;
 use crate::migration;
 use crate::prepare::{GroupLimits, Kafka};
 use crate::serve::{PROTOCOL_NAME, Service};
 use crate::settings::{KEYS, Settings};
+use crate::tables::Tables;
 use crate::translate::translate;
 
 /// The protocol, for the program's list.
@@ -34,8 +39,8 @@ impl FrontEnd for KafkaFrontEnd {
         "Kafka"
     }
 
-    fn port(&self) -> u16 {
-        9093
+    fn ports(&self) -> &'static [NamedPort] {
+        &[NamedPort { name: CLIENT_PORT, number: 9093 }]
     }
 
     fn sample_client(&self) -> Box<dyn frontend::sample::SampleClient> {
@@ -48,7 +53,7 @@ impl FrontEnd for KafkaFrontEnd {
 
     fn check(&self, settings: &Section) -> Vec<String> {
         let settings: &Settings = settings.values();
-        let mut found = settings.tls.check(self.name());
+        let mut found = settings.listener.check(self.name());
         found.extend(settings.cluster_id.as_deref().and_then(|id| ids::check(id).err()));
         found.extend(PrincipalRules::parse(settings.tls_principal_rules.as_deref()).err());
         found.extend(GroupLimits::parse(settings.rules.group_limits.as_deref()).err());
@@ -63,7 +68,7 @@ impl FrontEnd for KafkaFrontEnd {
     }
 
     fn largest_request(&self, settings: &Section) -> Option<(&'static str, usize)> {
-        Some(("kafka.request_bytes", settings.values::<Settings>().request_bytes))
+        Some(("kafka.max_request_bytes", settings.values::<Settings>().listener.max_request_bytes))
     }
 
     fn protocol(&self, settings: &Section) -> Arc<dyn Protocol> {
@@ -73,15 +78,9 @@ impl FrontEnd for KafkaFrontEnd {
     fn open<'a>(&'a self, opening: OpenContext<'a>) -> BoxFuture<'a, Result<Box<dyn OpenedFrontEnd>, FrontEndError>> {
         Box::pin(async move {
             let settings = opening.settings.values::<Settings>().clone();
-            let tls = match settings.tls.settings(opening.base) {
-                Some(files) => {
-                    let acceptor = Acceptor::new(files).map_err(|error| format!("kafka.tls_*: {error}"))?;
-                    TlsMode::Required(Arc::new(acceptor))
-                }
-                None => TlsMode::Off,
-            };
+            let options = settings.listener.open(self.name(), opening.base, &[])?;
             let auth = AuthConfig::read(&settings, opening.base)?;
-            Ok(Box::new(Service::new(opening.ports, tls, settings, auth)) as Box<dyn OpenedFrontEnd>)
+            Ok(Box::new(Service::new(opening.ports, options, settings, auth)) as Box<dyn OpenedFrontEnd>)
         })
     }
 
@@ -89,7 +88,7 @@ impl FrontEnd for KafkaFrontEnd {
     fn example(&self, ensemble: &Ensemble<'_>) -> String {
         let settings: &Settings = ensemble.settings.values();
         let (listener, addresses) = (&settings.listener_name, ensemble.addresses);
-        let (security, authentication) = match (settings.tls.certificate.is_some(), settings.has_sasl()) {
+        let (security, authentication) = match (settings.listener.tls.certificate.is_some(), settings.has_sasl()) {
             (false, false) => ("PLAINTEXT", String::new()),
             (true, false) => ("SSL", String::new()),
             (false, true) => ("SASL_PLAINTEXT", authentication(settings)),
@@ -108,8 +107,22 @@ impl FrontEnd for KafkaFrontEnd {
 
     fn commands(&self) -> Vec<ProtocolCommand> {
         let mut commands = migration::commands();
-        commands.push(ProtocolCommand::translation(translate));
+        commands.push(ProtocolCommand::translation(|arguments, schema| {
+            translate(arguments, schema).map_err(CommandError::Configuration)
+        }));
         commands
+    }
+
+    fn subjects(&self) -> &'static [SubjectForm] {
+        SUBJECTS
+    }
+
+    fn explain(&self, state: &State, subject: &str) -> Result<Explanation, UnknownSubject> {
+        explain(Tables(state), subject)
+    }
+
+    fn page_index(&self) -> &'static [(&'static str, &'static str)] {
+        crate::pages::INDEX
     }
 
     fn load_rules(&self) -> &'static dyn frontend::live::load::LoadRules {

@@ -22,6 +22,11 @@ pub(crate) fn directory_id(ensemble: &str, controller: i32) -> Uuid {
     Uuid::from_bytes(derived(&["directory", ensemble, &controller.to_string()]))
 }
 
+/// An ID as Kafka's tools print it.
+pub(crate) fn as_text(id: Uuid) -> String {
+    URL_SAFE_NO_PAD.encode(id.as_bytes())
+}
+
 /// Why this is no cluster ID, if it is none. Kafka formats folders with any text, so clusters have IDs that are no UUID.
 pub(crate) fn check(cluster_id: &str) -> Result<(), String> {
     if (1..=255).contains(&cluster_id.len())

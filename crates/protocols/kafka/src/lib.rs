@@ -1,5 +1,5 @@
-//! The KRaft controller quorum (KIP-500, KIP-631) of Kafka 4.x brokers: registration, heartbeats, topics, partitions, in-sync replicas and settings, as the
-//! metadata log that brokers read.
+//! The KRaft controller quorum (KIP-500, KIP-631) of Kafka 4.x brokers: registration, heartbeats, topics, partitions, in-sync
+//! replicas and settings, as the metadata log that brokers read.
 //!
 //! | module | content |
 //! |---|---|
@@ -12,7 +12,7 @@
 //! | [`auth`] | users, SASL, and the principals of certificates |
 //! | [`sample`] | sample requests, for the tests that every protocol gets |
 //! | [`java_regex`] | regular expressions as Java reads them |
-//! | [`pages`], [`explain`] | pages on the admin address |
+//! | [`view`], [`metrics`], [`explain`], [`pages`] | data for the admin address, `conclave status` and `conclave why` |
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
 
@@ -23,6 +23,7 @@ mod explain;
 mod front_end;
 mod ids;
 mod java_regex;
+mod metrics;
 mod migration;
 #[cfg(any(test, feature = "oracle"))]
 pub mod oracle;
@@ -36,6 +37,7 @@ mod tables;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 mod translate;
+mod view;
 mod wire;
 
 pub use front_end::{FRONT_END, KafkaFrontEnd};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use frontend::TlsFiles;
+use frontend::ListenerSettings;
 use settings::{GIB, KIB, Keys, Kind, MIB, Number, Presence, SettingKey, key, milliseconds, seconds};
 
 use crate::auth::sasl::MECHANISM_NAMES;
@@ -19,13 +19,9 @@ pub(crate) struct Settings {
     pub(crate) listener_name: String,
     /// The `node.id` of the member with ID 0. That of the others is higher by their IDs.
     pub(crate) first_controller_id: u32,
-    /// The most connections at a time.
-    pub(crate) connections: usize,
-    /// The most connections from one address.
-    pub(crate) connections_per_address: usize,
-    /// The largest request.
-    pub(crate) request_bytes: usize,
-    /// The largest AlterPartition, if that is more.
+    /// Limits and TLS of the port.
+    pub(crate) listener: ListenerSettings,
+    /// The largest AlterPartition, if that is more than the largest request.
     pub(crate) alter_partition_bytes: usize,
     /// How long a client may take to finish a request or to read an answer.
     pub(crate) transfer_timeout: Duration,
@@ -41,8 +37,6 @@ pub(crate) struct Settings {
     pub(crate) sasl_mechanisms: BTreeSet<String>,
     /// The file with the SCRAM users that a new cluster begins with.
     pub(crate) first_scram_users: Option<String>,
-    /// The files for encryption.
-    pub(crate) tls: TlsFiles,
     /// `ssl.principal.mapping.rules`
     pub(crate) tls_principal_rules: Option<String>,
     /// `metadata.max.idle.interval.ms`. Zero: a quiet log gets no records.
@@ -132,7 +126,7 @@ impl Settings {
             ("metadata.max.idle.interval.ms", self.idle_interval.as_millis().to_string()),
             ("min.insync.replicas", rules.min_in_sync.to_string()),
             ("num.partitions", rules.partitions.to_string()),
-            ("socket.request.max.bytes", self.request_bytes.to_string()),
+            ("socket.request.max.bytes", self.listener.max_request_bytes.to_string()),
             ("unclean.leader.election.enable", rules.unclean_elections.to_string()),
         ]
     }
@@ -163,9 +157,7 @@ impl Default for Settings {
             cluster_id: None,
             listener_name: "CONTROLLER".to_owned(),
             first_controller_id: 3000,
-            connections: 10_000,
-            connections_per_address: 0,
-            request_bytes: 2 << 20,
+            listener: ListenerSettings { connections: 10_000, ..ListenerSettings::new(2 << 20) },
             alter_partition_bytes: 16 << 20,
             transfer_timeout: Duration::from_secs(30),
             log_bytes: 64 << 20,
@@ -174,7 +166,6 @@ impl Default for Settings {
             sasl_users: None,
             sasl_mechanisms: BTreeSet::new(),
             first_scram_users: None,
-            tls: TlsFiles::default(),
             tls_principal_rules: None,
             idle_interval: Duration::ZERO,
             mutation_quota_window: Duration::from_secs(1),
@@ -184,7 +175,17 @@ impl Default for Settings {
 }
 
 /// All keys.
-pub(crate) const KEYS: Keys<Settings> = &[PORT, RULES];
+pub(crate) const KEYS: Keys<Settings> = &[PORT, LISTENER, RULES];
+
+const LISTENER: &[SettingKey<Settings>] = frontend::listener_keys!("kafka", listener, {
+    connections: "A broker has about five.",
+    connections_per_address: "Kafka: `max.connections.per.ip`.",
+    max_request_bytes(64 * KIB, 64 * MIB) or "request_bytes": "Beyond it the connection is closed. Kafka: `socket.request.max.bytes`.",
+    tls_certificate: "Brokers then map the controller listener to `SSL`.",
+    tls_key: "",
+    tls_client_authorities: "Kafka: `ssl.client.auth=required`.",
+    tls_client_optional: "Kafka: `ssl.client.auth=requested`.",
+});
 
 const PORT: &[SettingKey<Settings>] = &[
     key(
@@ -206,28 +207,10 @@ const PORT: &[SettingKey<Settings>] = &[
         "Controller IDs are this number plus the ID of the member. They must differ from each `node.id` of a broker.",
     ),
     key(
-        "kafka.connections",
-        Kind::Count(Number::Word(|s| &mut s.connections), 0, 10_000_000),
-        Presence::Default,
-        "Maximum number of connections. 0 means no limit. A broker has about five.",
-    ),
-    key(
-        "kafka.connections_per_address",
-        Kind::Count(Number::Word(|s| &mut s.connections_per_address), 0, 10_000_000),
-        Presence::Default,
-        "Maximum number of connections from one address (`max.connections.per.ip`). 0 means no limit.",
-    ),
-    key(
-        "kafka.request_bytes",
-        Kind::Bytes(Number::Word(|s| &mut s.request_bytes), 64 * KIB, 64 * MIB),
-        Presence::Default,
-        "Maximum size of a request (`socket.request.max.bytes`). Beyond it the connection is closed.",
-    ),
-    key(
         "kafka.alter_partition_bytes",
         Kind::Bytes(Number::Word(|s| &mut s.alter_partition_bytes), 64 * KIB, GIB),
         Presence::Default,
-        "Maximum size of a broker's changes of in-sync sets, if above `kafka.request_bytes`. A partition with three replicas takes 54 bytes.",
+        "Maximum size of a broker's changes of in-sync sets, if above `kafka.max_request_bytes`. A partition with three replicas takes 54 bytes.",
     ),
     key(
         "kafka.transfer_timeout",
@@ -270,25 +253,6 @@ const PORT: &[SettingKey<Settings>] = &[
         Kind::Flag(|s| &mut s.fast_fencing),
         Presence::Default,
         "Fence a broker as soon as its connections are closed and its port refuses connections, without waiting for the session timeout.",
-    ),
-    key(
-        "kafka.tls_certificate",
-        Kind::OptionalText(|s| &mut s.tls.certificate),
-        Presence::Default,
-        "Certificate file with its chain (PEM). Brokers then map the controller listener to `SSL`. Reloaded when it changes.",
-    ),
-    key("kafka.tls_key", Kind::OptionalText(|s| &mut s.tls.key), Presence::Default, "Private key file (PEM)."),
-    key(
-        "kafka.tls_client_authorities",
-        Kind::OptionalText(|s| &mut s.tls.client_authorities),
-        Presence::Default,
-        "CA file (PEM) for certificates of brokers and tools (`ssl.client.auth=required`). Without it, they present none.",
-    ),
-    key(
-        "kafka.tls_client_optional",
-        Kind::Flag(|s| &mut s.tls.client_optional),
-        Presence::Default,
-        "Client certificates are optional (`ssl.client.auth=requested`).",
     ),
     key(
         "kafka.tls_principal_rules",

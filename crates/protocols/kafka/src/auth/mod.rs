@@ -28,7 +28,9 @@ impl AuthConfig {
     /// # Errors
     /// A sentence that names the key.
     pub(crate) fn read(settings: &Settings, base: &Path) -> Result<AuthConfig, String> {
-        let read = |key: &str, file: Option<&String>| file.map(|file| Users::read(key, &base.join(file))).transpose();
+        let read = |key: &str, file: Option<&String>| {
+            file.map(|file| Users::read(key, &base.join(file))).transpose().map_err(|error| error.to_string())
+        };
         let users = read("kafka.sasl_users", settings.sasl_users.as_ref())?;
         let first = read("kafka.first_scram_users", settings.first_scram_users.as_ref())?.unwrap_or_default();
         if first.len() > FIRST_USERS {

@@ -21,13 +21,11 @@ mod tests;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::SystemTime;
 
-use clap::{CommandFactory as _, FromArgMatches as _, Parser};
-use frontend::{CommandAction, Imported, ProtocolCommand};
-use node::Protocol;
-use state::{LeaseId, State};
+use clap::Parser;
+use frontend::{CommandError, Import, ImportError, ImportedRows, ProtocolCommand};
+use state::{LeaseId, RowNumbers, State};
 
 use self::export::{ExportArguments, export};
 use self::folder::Folder;
@@ -55,22 +53,45 @@ struct ImportArguments {
 
 /// The commands `conclave import kafka` and `conclave export kafka`.
 pub(crate) fn commands() -> Vec<ProtocolCommand> {
-    let import = CommandAction::Import(Box::new(|matches, protocols| {
-        let wanted = ImportArguments::from_arg_matches(matches).map_err(|error| error.to_string())?;
-        import(&wanted, protocols, SystemTime::now())
-    }));
-    vec![
-        ProtocolCommand { description: ImportArguments::command(), action: import },
-        ProtocolCommand::export::<ExportArguments>(export),
-    ]
+    let import = ProtocolCommand::import::<ImportArguments>(|wanted, rows| {
+        let Metadata { state, report } = read(wanted, SystemTime::now()).map_err(CommandError::Data)?;
+        Ok((copy_rows(&state, rows)?, report))
+    });
+    let export = ProtocolCommand::export::<ExportArguments>(|wanted, state, folder| {
+        export(wanted, state, folder).map_err(CommandError::Data)
+    });
+    vec![import, export]
 }
 
-fn import(wanted: &ImportArguments, protocols: &[Arc<dyn Protocol>], now: SystemTime) -> Result<Imported, String> {
-    let tables: Vec<_> = protocols.iter().flat_map(|protocol| protocol.tables()).copied().collect();
+/// The metadata of controllers, as the ensemble can serve it.
+struct Metadata {
+    state: State,
+    /// Lines for people.
+    report: String,
+}
+
+/// The records of a log change rows that earlier ones made, so the metadata is put together in memory first. It has no leases.
+fn copy_rows(state: &State, mut import: Import) -> Result<ImportedRows, ImportError> {
+    for table in &SPECS {
+        let mut rows = state.prefix(table.id, &[]);
+        while let Some((key, row)) = rows.next() {
+            let (created, modified, version) = (row.created(), row.modified(), row.version());
+            import.put(
+                table.id,
+                key,
+                &[row.value()],
+                RowNumbers { created, modified, version, lease: LeaseId::NONE },
+            )?;
+        }
+    }
+    import.finish(state.revision(), state.time_milliseconds())
+}
+
+fn read(wanted: &ImportArguments, now: SystemTime) -> Result<Metadata, String> {
     let folders = wanted.folders.iter().map(|path| Folder::open(path)).collect::<Result<Vec<_>, _>>()?;
     let _locks = folders.iter().map(Folder::lock).collect::<Result<Vec<_>, _>>()?;
     let cluster_id = cluster_id(&folders, wanted.cluster_id.as_deref())?;
-    let replicas = folders.iter().map(|folder| Replica::read(folder, State::new(&tables)));
+    let replicas = folders.iter().map(|folder| Replica::read(folder, State::new(&SPECS)));
     let mut replicas = replicas.collect::<Result<Vec<_>, _>>()?;
     // As in an election: the later epoch wins, and then the longer log.
     replicas.sort_by_key(|replica| (replica.epoch, replica.end_offset, replica.has_led()));
@@ -87,7 +108,7 @@ fn import(wanted: &ImportArguments, protocols: &[Arc<dyn Protocol>], now: System
     transaction.put(QUORUM, &[], &row_value(&quorum), LeaseId::NONE);
     transaction.finish();
     lines.extend(report::report(Tables(&state), &quorum, &newest.voters));
-    Ok(Imported { state, report: lines.join("\n") + "\n" })
+    Ok(Metadata { state, report: lines.join("\n") + "\n" })
 }
 
 /// The one ID that the command line and all folders name.

@@ -2,21 +2,21 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use frontend::Imported;
+use frontend::{Import, Scratch};
 use kafka_protocol::messages::leader_change_message::Voter as ChangeVoter;
 use kafka_protocol::messages::{ApiKey, IncrementalAlterConfigsRequest, LeaderChangeMessage};
 use kafka_protocol::protocol::Message as _;
 use state::State;
+use state::snapshot::Restore;
 use tempfile::TempDir;
 use uuid::Uuid;
 
 use super::export::{ExportArguments, ahead, controller, export};
-use super::{ImportArguments, METADATA_FOLDER, import, voters_in};
+use super::{ImportArguments, METADATA_FOLDER, Metadata, copy_rows, read, voters_in};
 use crate::command::{Reply, Voter};
-use crate::prepare::{Kafka, control, voters};
+use crate::prepare::{control, voters};
 use crate::records::{
     AccessControlEntryRecord, Batch, BatchRecord, BeginTransactionRecord, ConfigRecord, DelegationTokenRecord,
     EndTransactionRecord, FeatureLevelRecord, FeatureRange, Record, RegisterBrokerRecord, TopicRecord, decode_batch,
@@ -24,7 +24,7 @@ use crate::records::{
 };
 use crate::settings::Rules;
 use crate::tables::snapshot::{for_each_record, snapshot, snapshot_for};
-use crate::tables::{METADATA_VERSION, Tables};
+use crate::tables::{METADATA_VERSION, SPECS, Tables};
 use crate::testing::requests::configure;
 use crate::testing::{CAUGHT_UP, Leader, decoded, encoded};
 
@@ -105,11 +105,16 @@ fn setting(resource_type: i8, resource: &str, name: &str, value: &str) -> Config
     ConfigRecord { resource_type, resource_name: resource.into(), name: name.into(), value: Some(value.into()) }
 }
 
-fn run(wanted: &ImportArguments) -> Result<Imported, String> {
-    import(wanted, &[Arc::new(Kafka::new(Rules::default()))], SystemTime::UNIX_EPOCH + Duration::from_secs(7))
+/// The metadata as a member finds it in the backup.
+fn run(wanted: &ImportArguments) -> Result<Metadata, String> {
+    let Metadata { state, report } = read(wanted, SystemTime::UNIX_EPOCH + Duration::from_secs(7))?;
+    let rows = copy_rows(&state, Import::new(&SPECS, &Scratch::new(&std::env::temp_dir())).unwrap()).unwrap();
+    let mut restore = Restore::new(&SPECS);
+    rows.write(|block| restore.push(block).map_err(std::io::Error::other)).unwrap();
+    Ok(Metadata { state: restore.finish().unwrap(), report })
 }
 
-fn attempt(nodes: &[&Node], allow_incomplete: bool) -> Result<Imported, String> {
+fn attempt(nodes: &[&Node], allow_incomplete: bool) -> Result<Metadata, String> {
     run(&ImportArguments {
         folders: nodes.iter().map(|node| node.folder()).collect(),
         cluster_id: None,
@@ -117,7 +122,7 @@ fn attempt(nodes: &[&Node], allow_incomplete: bool) -> Result<Imported, String> 
     })
 }
 
-fn import_from(folder: &Path) -> Result<Imported, String> {
+fn import_from(folder: &Path) -> Result<Metadata, String> {
     run(&ImportArguments {
         folders: vec![folder.to_owned()],
         cluster_id: Some("cluster".into()),
@@ -132,11 +137,11 @@ fn assert_refused(nodes: &[&Node], words: &str) {
 }
 
 #[track_caller]
-fn assert_says(imported: &Imported, words: &str) {
+fn assert_says(imported: &Metadata, words: &str) {
     assert!(imported.report.contains(words), "{}", imported.report);
 }
 
-fn topics(imported: &Imported) -> Vec<String> {
+fn topics(imported: &Metadata) -> Vec<String> {
     Tables(&imported.state).topics().into_iter().map(|(name, _)| name).collect()
 }
 

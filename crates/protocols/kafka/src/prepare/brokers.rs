@@ -10,6 +10,7 @@ use kafka_protocol::messages::{
 use uuid::Uuid;
 
 use super::Decision;
+use super::broker_events::{BrokerChange, FenceCause, Start};
 use super::cluster::is_reserved;
 use super::features::{KRAFT_LEVEL, KRAFT_VERSION};
 use super::sessions::SessionChange;
@@ -73,7 +74,7 @@ impl Decision<'_, '_> {
         }
         if self.cluster.tables.is_being_fenced(id) {
             // The next step finds the ID free.
-            self.end_session(id)?;
+            self.end_session(id, None)?;
             return Err(self.pause());
         }
         let known = self.cluster.brokers().get(&id).cloned();
@@ -91,7 +92,7 @@ impl Decision<'_, '_> {
             record.broker_epoch = again.broker_epoch;
             (record.fenced, record.in_controlled_shutdown) = (again.fenced, again.in_controlled_shutdown);
         } else {
-            let last_epoch = known.map_or(-2, |known| known.broker_epoch);
+            let last_epoch = known.as_ref().map_or(-2, |known| known.broker_epoch);
             let is_clean = self.request.version >= KNOWS_CLEAN_STOP && request.previous_broker_epoch == last_epoch;
             if self.cluster.has_eligible_replicas && !is_clean {
                 self.leave_uncleanly(id)?;
@@ -99,6 +100,12 @@ impl Decision<'_, '_> {
                 self.leave_partitions(id)?;
             }
             record.broker_epoch = self.next_offset();
+            let start = match known {
+                None => Start::First,
+                Some(_) if is_clean => Start::AfterCleanShutdown,
+                Some(_) => Start::AfterCrash,
+            };
+            self.note_event(id, record.broker_epoch, BrokerChange::Registered(start));
         }
         let epoch = record.broker_epoch;
         self.records.push(record.into());
@@ -159,7 +166,7 @@ impl Decision<'_, '_> {
         request: &BrokerHeartbeatRequest,
         is_caught_up: bool,
     ) -> Result<Next, ApiError> {
-        let id = broker.broker_id;
+        let (id, offset) = (broker.broker_id, request.current_metadata_offset);
         let session = self.cluster.tables.session_state(id);
         let next = self.next_state(broker, session.as_ref(), request, is_caught_up)?;
         let present = match session {
@@ -170,13 +177,13 @@ impl Decision<'_, '_> {
         // Invariant: a broker that is not fenced has a session, also between two steps.
         self.session = matches!(session, None | Some(Session::Fencing(_))).then_some(SessionChange::Begin(id));
         match next {
-            Next::Unfenced if self.progress.is_at(Walk::Unfence) => self.unfence(id)?,
+            Next::Unfenced if self.progress.is_at(Walk::Unfence) => self.unfence(id, offset)?,
             _ if next == present => {}
-            Next::Unfenced => self.unfence(id)?,
-            Next::Fenced => self.write_fence(id)?,
+            Next::Unfenced => self.unfence(id, offset)?,
+            Next::Fenced => self.write_fence(id, Some(FenceCause::Requested))?,
             Next::Stopping => self.stop(broker)?,
             Next::Stopped => {
-                self.write_fence(id)?;
+                self.write_fence(id, Some(FenceCause::Shutdown))?;
                 // It leaves in order, so its next start need not wait for the end of its session.
                 self.session = Some(SessionChange::End(id));
             }
@@ -227,6 +234,7 @@ impl Decision<'_, '_> {
                 ..Default::default()
             };
             self.records.push(change.into());
+            self.note_event(id, broker.broker_epoch, BrokerChange::ControlledShutdown);
         }
         self.session = Some(SessionChange::HandOver(id));
         self.hand_over_partitions(id)?;
@@ -253,6 +261,7 @@ impl Decision<'_, '_> {
                 ..Default::default()
             };
             self.records.push(change.into());
+            self.note_event(broker.broker_id, broker.broker_epoch, BrokerChange::LostDirectories(lost.len()));
         }
         let offline = request.offline_log_dirs.iter().copied().filter(|&directory| !is_reserved(directory));
         self.leave_directories_again(broker.broker_id, &offline.collect())
@@ -285,6 +294,7 @@ impl Decision<'_, '_> {
         };
         self.leave_for_good(id)?;
         self.records.push(UnregisterBrokerRecord { broker_id: id, broker_epoch }.into());
+        self.note_event(id, broker_epoch, BrokerChange::Unregistered);
         self.session = Some(SessionChange::End(id));
         Ok(UnregisterBrokerResponse::default())
     }

@@ -8,28 +8,32 @@ use std::collections::BTreeSet;
 use uuid::Uuid;
 
 use super::Decision;
+use super::broker_events::{BrokerChange, FenceCause};
 use super::cluster::directory_of;
 use super::partition::{BrokerTransition, Change};
 use super::sessions::SessionChange;
 use super::steps::Walk;
 use crate::error::ApiError;
-use crate::records::{BrokerRegistrationChangeRecord, NO_LEADER, PartitionRecord};
+use crate::records::{BrokerRegistrationChangeRecord, NO_LEADER, PartitionRecord, RegisterBrokerRecord};
 use crate::tables::{Fencing, Session};
 
 impl Decision<'_, '_> {
-    /// Ends the session of a broker, and fences the broker unless it is fenced.
-    pub(super) fn end_session(&mut self, broker: i32) -> Result<(), ApiError> {
+    /// Ends the session of a broker, and fences the broker unless it is fenced. `cause` is `None` if the fencing is under way.
+    pub(super) fn end_session(&mut self, broker: i32, cause: Option<FenceCause>) -> Result<(), ApiError> {
         if self.cluster.tables.broker(broker).is_some_and(|known| !known.fenced) {
-            self.write_fence(broker)?;
+            self.write_fence(broker, cause)?;
         }
         self.session = Some(SessionChange::End(broker));
         Ok(())
     }
 
     /// Writes the record also for a broker that is fenced, as Kafka does for one that stops.
-    pub(super) fn write_fence(&mut self, broker: i32) -> Result<(), ApiError> {
+    pub(super) fn write_fence(&mut self, broker: i32, cause: Option<FenceCause>) -> Result<(), ApiError> {
+        let &RegisterBrokerRecord { broker_epoch, fenced, .. } = &self.cluster.brokers()[&broker];
+        if let Some(cause) = cause.filter(|_| !fenced && !self.cluster.tables.is_being_fenced(broker)) {
+            self.note_event(broker, broker_epoch, BrokerChange::Fenced(cause));
+        }
         self.leave_partitions(broker)?;
-        let broker_epoch = self.cluster.brokers()[&broker].broker_epoch;
         let change =
             BrokerRegistrationChangeRecord { broker_id: broker, broker_epoch, fenced: 1, ..Default::default() };
         self.records.push(change.into());
@@ -37,14 +41,15 @@ impl Decision<'_, '_> {
     }
 
     /// Lets a broker lead again. Partitions without a leader may get one. If the leader changes meanwhile, the periodic work of the
-    /// next one elects the rest.
-    pub(super) fn unfence(&mut self, broker: i32) -> Result<(), ApiError> {
+    /// next one elects the rest. `offset` is that of its heartbeat.
+    pub(super) fn unfence(&mut self, broker: i32, offset: i64) -> Result<(), ApiError> {
         let known = &self.cluster.brokers()[&broker];
         if known.fenced {
             let broker_epoch = known.broker_epoch;
             let change =
                 BrokerRegistrationChangeRecord { broker_id: broker, broker_epoch, fenced: -1, ..Default::default() };
             self.records.push(change.into());
+            self.note_event(broker, broker_epoch, BrokerChange::Unfenced(offset));
         }
         let transition = BrokerTransition { coming: Some(broker), ..BrokerTransition::default() };
         self.move_partitions(Walk::Unfence, transition, |partition| partition.leader == NO_LEADER)

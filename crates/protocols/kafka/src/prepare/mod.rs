@@ -6,6 +6,7 @@
 mod acls;
 mod alter_partition;
 mod authorize;
+mod broker_events;
 mod brokers;
 mod cluster;
 mod configs;
@@ -56,6 +57,7 @@ pub(crate) use self::replay::replay;
 
 pub(crate) use self::permissions::{is_allowed_on_cluster, may_forward};
 
+use self::broker_events::{BrokerEvent, FenceCause};
 use self::cluster::Cluster;
 use self::log_writer::LogWriter;
 use self::mutations::Mutations;
@@ -131,9 +133,12 @@ impl Protocol for Kafka {
         }
         match sessions::broker_of(transaction.state(), lease) {
             // The session's row says where the next step goes on.
-            Some(broker) => drop(
-                self.change(context, transaction, Request::default(), &[], |decision| decision.end_session(broker)),
-            ),
+            Some(broker) => {
+                let cause = FenceCause::SessionExpired(self.rules.session_timeout);
+                drop(self.change(context, transaction, Request::default(), &[], |decision| {
+                    decision.end_session(broker, Some(cause))
+                }));
+            }
             None => drop(transaction.revoke(lease)),
         }
     }
@@ -194,7 +199,7 @@ impl Kafka {
                     }
                 });
             }
-            Command::Fence { broker, epoch, reason: _ } => {
+            Command::Fence { broker, epoch, evidence } => {
                 let tables = Tables(transaction.state());
                 let is_known = tables.broker(broker).is_some_and(|known| known.broker_epoch == epoch);
                 // The expiry of the session shares the work, and may have finished it.
@@ -203,7 +208,7 @@ impl Kafka {
                 if is_known && is_due {
                     // The end of its session fences the broker, and frees its ID for the next start.
                     self.change(context, transaction, Request::default(), &[], |decision| {
-                        drop(decision.end_session(broker));
+                        drop(decision.end_session(broker, Some(FenceCause::PortsRefused(evidence))));
                     })?;
                 }
             }
@@ -257,7 +262,7 @@ impl Kafka {
         decision.writer = Some(LogWriter::new(transaction, quorum));
         let decided = decide(&mut decision);
         let cursor = decision.is_paused.then(|| decision.cursor());
-        let Decision { records, session, writer, .. } = decision;
+        let Decision { records, session, events, writer, .. } = decision;
         let mut writer = writer.expect("the decision keeps its writer");
         records.iter().for_each(|record| writer.append(record));
         writer.close_batch();
@@ -265,6 +270,7 @@ impl Kafka {
             let last_offset = writer.next_offset() - 1;
             sessions::change(context, writer.transaction, change, self.rules.session_timeout, last_offset);
         }
+        events.into_iter().for_each(|event| event.record(context, writer.transaction));
         cursor.map_or(Ok(decided), |cursor| Err(Unfinished(cursor)))
     }
 }
@@ -293,6 +299,8 @@ struct Decision<'s, 't> {
     /// The records that are not in the writer yet.
     records: Vec<Record>,
     session: Option<SessionChange>,
+    /// The changes of brokers in this step, for the decision log.
+    events: Vec<BrokerEvent>,
     mutations: Mutations,
     /// The first right that the request needed and did not have.
     denied: RefCell<Option<String>>,
@@ -321,6 +329,7 @@ impl<'s, 't> Decision<'s, 't> {
             writer: None,
             records: Vec::new(),
             session: None,
+            events: Vec::new(),
             denied: RefCell::new(Some(progress.report.denied.clone()).filter(|denied| !denied.is_empty())),
             progress,
             results: Vec::new(),
@@ -403,6 +412,7 @@ impl<'s, 't> Decision<'s, 't> {
         });
         let answer = decided.unwrap_or_else(|refusal| {
             self.records.clear();
+            self.events.clear();
             self.session = None;
             A::refused(&message, &refusal)
         });

@@ -43,7 +43,7 @@ pub(super) fn change(
         }
     };
     let lease = Tables(transaction.state()).session(broker);
-    let lease = lease.unwrap_or_else(|| unused_lease(transaction.state(), context.random));
+    let lease = lease.unwrap_or_else(|| transaction.state().unused_lease(context.random));
     transaction.grant(lease, milliseconds(time), PROTOCOL.0);
     transaction.put(SESSIONS, &broker.to_be_bytes(), &session.encode(), lease);
 }
@@ -59,15 +59,4 @@ pub(super) fn broker_of(state: &State, lease: LeaseId) -> Option<i32> {
     let (table, key) = rows.next()?;
     debug_assert_eq!(table, SESSIONS, "nothing else is attached to leases");
     key.try_into().ok().map(i32::from_be_bytes)
-}
-
-/// A lease that no protocol uses.
-fn unused_lease(state: &State, mut random: u64) -> LeaseId {
-    loop {
-        let lease = LeaseId((random >> 1).cast_signed());
-        if lease != LeaseId::NONE && state.lease(lease).is_none() {
-            return lease;
-        }
-        random = random.wrapping_add(2);
-    }
 }

@@ -31,7 +31,7 @@ pub(super) async fn serve(shared: Arc<Shared>, connection: Connection, shutdown:
 }
 
 async fn serve_until_closed(shared: &Arc<Shared>, connection: Connection, shutdown: Receiver<bool>) -> io::Result<()> {
-    let client = connection.client;
+    let (id, client) = (connection.id, connection.client);
     let Some(mut caller) = ClientInfo::new(shared, &connection) else { return Ok(()) };
     let mut transport = Transport::new(connection, caller.member.share().clone(), shared.settings.transfer_timeout);
     if let Some(users) = &shared.auth.users {
@@ -46,6 +46,7 @@ async fn serve_until_closed(shared: &Arc<Shared>, connection: Connection, shutdo
         let Some(user) = user else { return Ok(()) };
         caller.principal = format!("User:{user}");
     }
+    caller.entry = Some(shared.clients.add(id, client, caller.principal.clone()));
     loop {
         let received = tokio::select! {
             received = transport.receive(|key| limit(&shared.settings, key)) => received?,
@@ -82,10 +83,10 @@ async fn serve_until_closed(shared: &Arc<Shared>, connection: Connection, shutdo
 }
 
 fn limit(settings: &Settings, key: Option<ApiKey>) -> Limit {
-    if key == Some(ApiKey::AlterPartition) && settings.alter_partition_bytes > settings.request_bytes {
+    if key == Some(ApiKey::AlterPartition) && settings.alter_partition_bytes > settings.listener.max_request_bytes {
         return ("kafka.alter_partition_bytes", settings.alter_partition_bytes);
     }
-    ("kafka.request_bytes", settings.request_bytes)
+    ("kafka.max_request_bytes", settings.listener.max_request_bytes)
 }
 
 /// The request in these bytes, or the answer for a client that is too new. `None`: they are none, and the connection closes.

@@ -63,7 +63,8 @@ pub(super) async fn lead(shared: &Arc<Shared>) {
                 shared.unfinished.notify_one();
             }
             if leading.is_none() {
-                shared.presences.forget_gone();
+                // A new epoch keeps no suspicion.
+                shared.detector.forget_disconnected();
                 shared.observers().clear();
                 leading = Some(ActiveGuard::new(shared));
             }

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use bytes::{Buf as _, Bytes};
 use frontend::Connection;
+use frontend::failure_detector::ConnectionGuard;
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::{
     AllocateProducerIdsResponse, AlterPartitionResponse, ApiKey, AssignReplicasToDirsResponse, BrokerHeartbeatRequest,
@@ -19,10 +20,10 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::{debug, info, warn};
 
+use super::clients::ClientGuard;
 use super::fetch::{broker_of, fetch};
 use super::heartbeat::heartbeat;
 use super::memory::{RequestMemory, SMALL_REQUEST_BYTES};
-use super::presence::Presence;
 use super::quorum::{api_versions, describe_cluster, describe_quorum};
 use super::registration::explain_refusal;
 use super::shared::{Shared, SubmitError, submit};
@@ -56,7 +57,9 @@ pub(super) struct ClientInfo {
     pub(super) principal: String,
     pub(super) address: IpAddr,
     /// The broker, once it has said which one it is.
-    presence: Option<Presence>,
+    broker: Option<ConnectionGuard<i32>>,
+    /// Its entry in the list of clients, once it is authenticated.
+    pub(super) entry: Option<ClientGuard>,
     /// Whether it was told that it belongs to another cluster.
     has_wrong_cluster_id: bool,
     /// Whether the log has a denial for this connection. A broker without rights asks again without a pause.
@@ -79,7 +82,8 @@ impl ClientInfo {
             member: shared.member.connection(PROTOCOL),
             principal: format!("User:{user}"),
             address: connection.client.ip(),
-            presence: None,
+            broker: None,
+            entry: None,
             has_wrong_cluster_id: false,
             was_denied: false,
         })
@@ -106,9 +110,12 @@ impl ClientInfo {
     }
 
     /// Remembers that this connection is one of a registered broker.
-    fn is_broker(&mut self, shared: &Shared, broker: i32) {
-        if self.presence.is_none() && Tables(&shared.member.view()).broker(broker).is_some() {
-            self.presence = Some(shared.presences.connect(broker, self.address));
+    fn note_broker(&mut self, shared: &Shared, broker: i32) {
+        if self.broker.is_none() && Tables(&shared.member.view()).broker(broker).is_some() {
+            self.broker = Some(shared.detector.connect(broker, Some(self.address)));
+            if let Some(entry) = &self.entry {
+                entry.set_broker(broker);
+            }
         }
     }
 }
@@ -132,7 +139,7 @@ pub(super) async fn answer(
                 // No broker sends such a fetch. It must not keep its permit while it waits for records.
                 request.max_wait_ms = 0;
             }
-            caller.is_broker(shared, broker_of(&request));
+            caller.note_broker(shared, broker_of(&request));
             let answer = fetch(shared, &request, held).await;
             if answer.error_code == ResponseError::InconsistentClusterId.code() {
                 caller.reject_cluster_id(shared, &request).await;
@@ -163,7 +170,7 @@ pub(super) async fn answer(
             let answered = match frame.key {
                 ApiKey::BrokerHeartbeat => {
                     let request: BrokerHeartbeatRequest = body(frame);
-                    caller.is_broker(shared, request.broker_id.0);
+                    caller.note_broker(shared, request.broker_id.0);
                     heartbeat(shared, &sender, frame, &request).await
                 }
                 ApiKey::AlterPartition => decide_in_parts(shared, &sender, frame).await,
@@ -183,11 +190,12 @@ fn may_ask(shared: &Shared, caller: &mut ClientInfo, key: ApiKey) -> bool {
         _ => return true,
     };
     let (settings, host) = (&shared.settings, caller.address.to_string());
-    let is_allowed = if key == ApiKey::Envelope && (settings.has_sasl() || settings.tls.client_authorities.is_some()) {
-        may_forward(Tables(&shared.member.view()), &settings.rules, &caller.principal, &host)
-    } else {
-        has_right(shared, &caller.principal, &host, operation)
-    };
+    let is_allowed =
+        if key == ApiKey::Envelope && (settings.has_sasl() || settings.listener.tls.client_authorities.is_some()) {
+            may_forward(Tables(&shared.member.view()), &settings.rules, &caller.principal, &host)
+        } else {
+            has_right(shared, &caller.principal, &host, operation)
+        };
     if !is_allowed && !std::mem::replace(&mut caller.was_denied, true) {
         log_denial(shared, &caller.principal, &host, key, &format!("{operation:?} on the cluster"));
     }

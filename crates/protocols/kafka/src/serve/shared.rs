@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use frontend::failure_detector::FailureDetector;
 use kafka_protocol::messages::BrokerId;
 use kafka_protocol::messages::fetch_response::NodeEndpoint;
 use kafka_protocol::protocol::StrBytes;
@@ -11,9 +12,10 @@ use node::{Failure, Handle, NodeId, StreamId};
 use tokio::sync::{Notify, watch};
 use uuid::Uuid;
 
+use super::clients::Clients;
+use super::fast_fencing::policy;
 use super::fencing_log::Causes;
 use super::memory::MemoryPools;
-use super::presence::Presences;
 use super::snapshots::Snapshots;
 use super::throttle::Buckets;
 use crate::auth::AuthConfig;
@@ -28,7 +30,9 @@ pub(super) struct Shared {
     pub(super) auth: AuthConfig,
     /// Whether this member is the active controller: its epoch has begun and another one has not.
     pub(super) active: watch::Sender<bool>,
-    pub(super) presences: Arc<Presences>,
+    /// Knows the connections of registered brokers, by broker ID.
+    pub(super) detector: FailureDetector<i32>,
+    pub(super) clients: Arc<Clients>,
     pub(super) snapshots: Snapshots,
     pub(super) pools: MemoryPools,
     /// Told when a decision left elections for periodic work.
@@ -67,11 +71,12 @@ impl Shared {
     pub(super) fn new(member: Handle, settings: Settings, auth: AuthConfig) -> Shared {
         Shared {
             pools: MemoryPools::new(member.limits().client_memory_bytes),
+            detector: FailureDetector::new(policy(&settings)),
             member,
             settings,
             auth,
             active: watch::Sender::new(false),
-            presences: Arc::default(),
+            clients: Arc::default(),
             snapshots: Snapshots::default(),
             unfinished: Notify::new(),
             buckets: Arc::default(),

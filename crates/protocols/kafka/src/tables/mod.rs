@@ -25,6 +25,7 @@ pub(crate) mod snapshot;
 use std::ops::Bound;
 
 use bytes::Bytes;
+use frontend::DecisionLog;
 use node::ProtocolId;
 use state::{History, LeaseId, State, TableId, TableSpec};
 use uuid::Uuid;
@@ -53,6 +54,9 @@ pub(crate) const QUOTAS: TableId = TableId(0x8a);
 pub(crate) const SCRAM: TableId = TableId(0x8b);
 pub(crate) const PRODUCERS: TableId = TableId(0x8c);
 pub(crate) const TOKENS: TableId = TableId(0x8d);
+
+/// The records of decisions about brokers.
+pub(crate) const DECISIONS: DecisionLog = DecisionLog::of(LOG);
 
 /// Only the log is watched. The other tables follow from it, so their changes are no news.
 pub(crate) const SPECS: [TableSpec; 14] = [
@@ -245,6 +249,14 @@ impl<'s> Tables<'s> {
         .filter(move |batch| batch.last_offset() >= offset)
     }
 
+    /// All batches, from the last one backwards.
+    pub(crate) fn log_newest_first(self) -> impl Iterator<Item = LogBatch> + use<'s> {
+        let mut range = self.0.prefix(LOG, &[]);
+        std::iter::from_fn(move || {
+            range.next_back().map(|(key, row)| LogBatch { base_offset: read_row(key), bytes: row.value_bytes() })
+        })
+    }
+
     /// What the log takes, in bytes.
     pub(crate) fn log_bytes(self) -> u64 {
         self.0.table_bytes(LOG)
@@ -283,12 +295,15 @@ impl<'s> Tables<'s> {
 
     /// All topics by their names.
     pub(crate) fn topics(self) -> Vec<(String, Uuid)> {
-        let mut topics = Vec::with_capacity(self.0.len(TOPIC_NAMES));
-        let mut range = self.0.prefix(TOPIC_NAMES, &[]);
-        while let Some((name, row)) = range.next() {
-            topics.push((String::from_utf8_lossy(name).into_owned(), read_row(row.value())));
-        }
-        topics
+        self.topics_from(&[]).collect()
+    }
+
+    /// The topics whose names are at least `first`, in order.
+    pub(crate) fn topics_from(self, first: &[u8]) -> impl Iterator<Item = (String, Uuid)> + use<'s> {
+        let mut range = self.0.range(TOPIC_NAMES, Bound::Included(first), Bound::Unbounded);
+        std::iter::from_fn(move || {
+            range.next().map(|(name, row)| (String::from_utf8_lossy(name).into_owned(), read_row(row.value())))
+        })
     }
 
     pub(crate) fn partition(self, topic: Uuid, partition: i32) -> Option<PartitionRecord> {
@@ -298,6 +313,14 @@ impl<'s> Tables<'s> {
     /// The partitions of a topic by their numbers.
     pub(crate) fn partitions(self, topic: Uuid) -> Vec<PartitionRecord> {
         self.rows(PARTITIONS, topic.as_bytes())
+    }
+
+    /// The partitions of a topic from the number `first` on.
+    pub(crate) fn partitions_from(self, topic: Uuid, first: i32) -> impl Iterator<Item = PartitionRecord> + use<'s> {
+        let mut range = self.0.range(PARTITIONS, Bound::Included(&partition_key(topic, first)), Bound::Unbounded);
+        std::iter::from_fn(move || {
+            range.next().filter(|(key, _)| key.starts_with(topic.as_bytes())).map(|(_, row)| read_row(row.value()))
+        })
     }
 
     /// How many partitions a topic has.

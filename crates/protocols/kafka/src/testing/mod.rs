@@ -13,7 +13,7 @@ use node::{Context, NodeId, Protocol as _, Step};
 use state::{State, Transaction, Work};
 use uuid::Uuid;
 
-use crate::command::{Command, FenceReason, Reply, RequestOptions, Voter};
+use crate::command::{Command, Reply, RequestOptions, Voter};
 use crate::prepare::{Kafka, SUPPORTED_FEATURES};
 use crate::settings::Rules;
 use crate::tables::{SPECS, Tables};
@@ -102,10 +102,10 @@ impl Leader {
         })
     }
 
-    /// Fences a broker by signs of its death.
+    /// Fences a broker as the failure detector does.
     pub(crate) fn kill(&mut self, broker: i32) {
         if let Some(known) = self.tables().broker(broker) {
-            self.command(&Command::Fence { broker, epoch: known.broker_epoch, reason: FenceReason::Refused });
+            self.command(&Command::Fence { broker, epoch: known.broker_epoch, evidence: None });
         }
     }
 }

@@ -64,7 +64,7 @@ pub(super) const KEYS: &[(&str, Translation)] = &[
     ),
     ("max.connections", Limit("kafka.connections")),
     ("max.connections.per.ip", Limit("kafka.connections_per_address")),
-    ("socket.request.max.bytes", Elsewhere(&["kafka.request_bytes"])),
+    ("socket.request.max.bytes", Elsewhere(&["kafka.max_request_bytes"])),
     ("authorizer.class.name", Elsewhere(&["kafka.authorization"])),
     ("super.users", Text("kafka.super_users")),
     ("allow.everyone.if.no.acl.found", Flag("kafka.allow_without_acl")),

@@ -182,13 +182,13 @@ fn number(setting: &SourceSetting, document: &mut Document<'_>) -> Option<u64> {
 fn request_bytes(setting: &SourceSetting, document: &mut Document<'_>) {
     match number(setting, document) {
         Some(KAFKA_REQUEST_BYTES) => {
-            document.remark(setting, "Kafka's default, so kafka.request_bytes keeps its own, which is lower");
+            document.remark(setting, "Kafka's default, so kafka.max_request_bytes keeps its own, which is lower");
         }
         Some(bytes) => {
             if bytes > REQUEST_BYTES_MAX {
                 document.remark(setting, &format!("the maximum request size is {REQUEST_BYTES_MAX} bytes"));
             }
-            document.set("kafka.request_bytes", &format!("{}B", bytes.min(REQUEST_BYTES_MAX)), setting);
+            document.set("kafka.max_request_bytes", &format!("{}B", bytes.min(REQUEST_BYTES_MAX)), setting);
             raise_request_limits(document, bytes);
         }
         None => {}

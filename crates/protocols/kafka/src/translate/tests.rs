@@ -30,7 +30,7 @@ fn attempt(lines: &str, arguments: Arguments) -> Result<Translated, String> {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("server.properties");
     fs::write(&file, format!("{CONTROLLER}{lines}")).unwrap();
-    let port = ClientPort { name: FRONT_END.name(), title: FRONT_END.title(), port: FRONT_END.port() };
+    let port = ClientPort { name: FRONT_END.name(), title: FRONT_END.title(), port: FRONT_END.ports()[0].number };
     let schema = OneProtocol { port, section: FRONT_END.settings() };
     let translated = translate(&Arguments { file, ..arguments }, &schema);
     let (Ok(text) | Err(text)) = &translated;
@@ -85,7 +85,8 @@ fn a_controller_keeps_its_address_and_its_rules() {
         group_limits: Some("group.consumer.max.session.timeout.ms=90000".into()),
     };
     assert_eq!(settings.rules, rules);
-    assert_eq!((settings.connections, settings.connections_per_address, settings.request_bytes), (500, 0, 4 << 20));
+    let listener = &settings.listener;
+    assert_eq!((listener.connections, listener.connections_per_address, listener.max_request_bytes), (500, 0, 4 << 20));
 }
 
 #[test]

@@ -11,7 +11,7 @@ use crate::client::{Member, TEST_TIMEOUT, creation};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn changes_of_in_sync_sets_may_be_larger_than_other_requests() {
-    let member = Member::start(&[("kafka.request_bytes", "64KiB"), ("kafka.session_timeout", "10m")]).await;
+    let member = Member::start(&[("kafka.max_request_bytes", "64KiB"), ("kafka.session_timeout", "10m")]).await;
     let mut broker = member.connect().await;
     let epoch = broker.start_broker(1, member.address).await;
     let topic_id = broker.ask(&creation("orders", 3), 7).await.topics[0].topic_id;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
 use conclave_kafka::FRONT_END;
-use frontend::{FrontEnd as _, Listen, OpenContext, Port, bind};
+use frontend::{FrontEnd as _, Listen, OpenContext, Port, ProtocolView, bind};
 use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
@@ -43,6 +43,8 @@ pub(crate) struct Member {
     pub(crate) address: SocketAddr,
     peer: String,
     pub(crate) running: Running,
+    /// `None` if it serves no brokers.
+    pub(crate) view: Option<Arc<dyn ProtocolView>>,
     shutdown: watch::Sender<bool>,
     folder: TempDir,
 }
@@ -56,6 +58,13 @@ impl Member {
     /// The same with these limits.
     pub(crate) async fn limited(further: &[(&str, &str)], limits: Limits) -> Member {
         Member::start_in(tempfile::tempdir().unwrap(), test_ports::free_address(), further, limits).await
+    }
+
+    /// The same with this protocol in the place of Kafka's.
+    pub(crate) async fn deciding_by(further: &[(&str, &str)], protocol: Arc<dyn Protocol>) -> Member {
+        let (folder, port) = (tempfile::tempdir().unwrap(), bind(&Listen::at("127.0.0.1:0")).await.unwrap());
+        let all = [listed(1, test_ports::free_address(), &port)];
+        Member::start_among(folder, (&all, 0), port, further, Some(protocol), Limits::default()).await
     }
 
     /// Stops the member, and starts it on its data with other settings.
@@ -134,12 +143,17 @@ impl Member {
         let (base, data) = (folder.path(), folder.path());
         let opening = OpenContext { settings: &settings, base, data, ports: vec![port], encrypted_peers: false };
         let opened = FRONT_END.open(opening).await.unwrap();
-        let running = start(options, other.into_iter().chain([FRONT_END.protocol(&settings)]).collect()).await.unwrap();
+        let own =
+            Some(FRONT_END.protocol(&settings)).filter(|own| other.as_ref().is_none_or(|other| other.id() != own.id()));
+        let protocols = other.into_iter().chain(own).collect();
+        let running = start(options, protocols).await.unwrap();
         let shutdown = watch::Sender::new(false);
-        if !all[place].client.is_empty() {
-            tokio::spawn(opened.serve(running.handle(), shutdown.subscribe()).unwrap());
-        }
-        Member { address, peer, running, shutdown, folder }
+        let view = (!all[place].client.is_empty()).then(|| {
+            let serving = opened.serve(running.handle(), shutdown.subscribe()).unwrap();
+            tokio::spawn(serving.work);
+            serving.view
+        });
+        Member { address, peer, running, view, shutdown, folder }
     }
 
     pub(crate) async fn wait_until_it_leads(&self) {

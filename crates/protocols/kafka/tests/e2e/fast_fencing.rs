@@ -1,40 +1,95 @@
 //! A dead broker is fenced at once. One that lives never is, whatever happens to its connections.
 
-use std::time::Duration;
+use std::sync::Arc;
 
-use tokio::net::TcpListener;
-use tokio::time::sleep;
+use bytes::Bytes;
+use conclave_kafka::FRONT_END;
+use frontend::view::Page;
+use frontend::{DecisionRecord, FrontEnd as _};
+use node::{Context, Protocol, ProtocolId};
+use state::{LeaseId, TableSpec, Transaction};
+use tokio::net::{TcpListener, TcpSocket};
+use tokio::time::{sleep, timeout};
 
-use crate::client::{Client, Member};
+use crate::client::{Client, Member, TEST_TIMEOUT};
+use crate::stalled::PAUSE;
 
 /// No session ends during a test.
 const LONG_SESSION: (&str, &str) = ("kafka.session_timeout", "10m");
 
-/// Two brokers on ports of this process: the second one, which is tried, and its port.
-async fn brokers(member: &Member) -> (Client, Client, TcpListener, i64) {
-    let (mut witness, mut tried) = (member.connect().await, member.connect().await);
-    let port = TcpListener::bind("127.0.0.1:0").await.unwrap();
+/// Kills broker 2 while broker 1 lives. Returns the decision that fences it, its address, and the connection of broker 1.
+async fn kill_second_broker(member: &Member) -> (DecisionRecord, String, Client) {
+    let (mut witness, mut killed) = (member.connect().await, member.connect().await);
+    // A bound port that does not listen refuses connections, and no other test can take it.
+    let port = TcpSocket::new_v4().unwrap();
+    port.bind(([127, 0, 0, 1], 0).into()).unwrap();
     witness.start_broker(1, member.address).await;
-    let epoch = tried.start_broker(2, port.local_addr().unwrap()).await;
-    (witness, tried, port, epoch)
+    killed.start_broker(2, port.local_addr().unwrap()).await;
+    drop(killed);
+    let fenced = async {
+        loop {
+            let mut explanation = FRONT_END.explain(&member.running.handle().view(), "broker/2").ok();
+            match explanation.take_if(|explanation| explanation.answer[0].starts_with("Broker 2 is fenced")) {
+                Some(mut explanation) => return explanation.decisions.pop().unwrap(),
+                None => sleep(PAUSE).await,
+            }
+        }
+    };
+    (timeout(TEST_TIMEOUT, fenced).await.unwrap(), port.local_addr().unwrap().to_string(), witness)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_broker_without_connections_whose_port_refuses_is_fenced() {
     let member = Member::start(&[LONG_SESSION]).await;
-    let (mut witness, tried, port, _) = brokers(&member).await;
-    let before = witness.fetch(1, 0).await.high_watermark;
-    drop((tried, port));
-    // The log grows by the fencing, and by nothing else.
-    while witness.fetch(1, 0).await.high_watermark == before {
-        sleep(Duration::from_millis(10)).await;
+    let (decision, address, _witness) = kill_second_broker(&member).await;
+    assert!(decision.evidence.starts_with(&format!("{address} refused 3 connections in a row")), "{decision:?}");
+
+    let view = member.view.as_ref().unwrap();
+    assert_eq!(view.summary().count("fenced_brokers"), 1);
+    let mut clients = Page::new(Vec::new(), 10);
+    view.clients(&mut clients);
+    let clients = serde_json::to_string(clients.items()).unwrap();
+    assert!(clients.contains("User:ANONYMOUS") && clients.contains(r#""broker":1"#), "{clients}");
+    assert!(!clients.contains(r#""broker":2"#), "{clients}");
+}
+
+/// The decisions of a version whose commands end at the number 5.
+struct OlderLeader(Arc<dyn Protocol>);
+
+impl Protocol for OlderLeader {
+    fn id(&self) -> ProtocolId {
+        self.0.id()
     }
+
+    fn tables(&self) -> &'static [TableSpec] {
+        self.0.tables()
+    }
+
+    fn prepare(&self, context: &Context, transaction: &mut Transaction<'_>, request: &[u8]) -> Bytes {
+        self.0.prepare(context, transaction, if request[0] > 5 { &[u8::MAX] } else { request })
+    }
+
+    fn expire(&self, context: &Context, transaction: &mut Transaction<'_>, lease: LeaseId) {
+        self.0.expire(context, transaction, lease);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_that_cannot_read_the_evidence_fences_a_dead_broker_too() {
+    let mut settings = FRONT_END.settings();
+    settings.read(LONG_SESSION.0, LONG_SESSION.1).unwrap();
+    let member = Member::deciding_by(&[LONG_SESSION], Arc::new(OlderLeader(FRONT_END.protocol(&settings)))).await;
+    let (decision, ..) = kill_second_broker(&member).await;
+    assert!(decision.cause.contains("refused") && decision.evidence.starts_with("broker epoch"), "{decision:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_broker_that_lives_is_not_fenced_when_it_loses_its_connections() {
     let member = Member::start(&[LONG_SESSION]).await;
-    let (mut witness, tried, port, epoch) = brokers(&member).await;
+    let (mut witness, mut tried) = (member.connect().await, member.connect().await);
+    let port = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    witness.start_broker(1, member.address).await;
+    let epoch = tried.start_broker(2, port.local_addr().unwrap()).await;
     let before = witness.fetch(1, 0).await.high_watermark;
     drop(tried);
     // Its port is tried, and accepts.

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::OnceLock;
 
 use ring::rand::{SecureRandom as _, SystemRandom};
+use settings::users::{UsersError, passwords};
 
 use super::Hash;
 use crate::records::UserScramCredentialRecord;
@@ -26,9 +27,8 @@ impl Users {
     ///
     /// # Errors
     /// A sentence with key, file and line. It has no password.
-    pub(crate) fn read(key: &str, file: &Path) -> Result<Users, String> {
-        let users = settings::users::passwords(file).and_then(Users::new);
-        users.map_err(|cause| format!("{key} = {}: {cause}", file.display()))
+    pub(crate) fn read(key: &str, file: &Path) -> Result<Users, UsersError> {
+        Users::new(passwords(key, file)?).map_err(|cause| UsersError::new(key, file, cause))
     }
 
     /// The users with these passwords.
@@ -85,7 +85,7 @@ mod tests {
     fn a_file_without_users_is_refused_and_the_error_names_the_other_key() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, "# bob:secret\n").unwrap();
-        let error = Users::read("kafka.sasl_users", file.path()).err().unwrap();
+        let error = Users::read("kafka.sasl_users", file.path()).err().unwrap().to_string();
         assert!(error.starts_with("kafka.sasl_users = ") && error.contains("has no user"), "{error}");
         assert!(error.ends_with("replace kafka.sasl_users by kafka.sasl_mechanisms"), "{error}");
     }

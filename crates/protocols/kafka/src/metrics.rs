@@ -1,0 +1,38 @@
+//! Metrics under the names of Kafka's controllers: those that the JMX exporter makes of `kafka.controller:type=KafkaController`, in
+//! lower case.
+
+use frontend::MetricsPage;
+
+use crate::records::NO_LEADER;
+use crate::tables::{TOPICS, Tables};
+
+/// Writes all metrics. `is_active`: this member is the active controller.
+pub(crate) fn write(page: &mut MetricsPage, tables: Tables<'_>, is_active: bool) {
+    let brokers = tables.brokers();
+    let fenced = brokers.iter().filter(|broker| broker.fenced).count();
+    let (mut partitions, mut offline, mut misled) = (0, 0, 0);
+    for partition in tables.partitions_under(&[]) {
+        partitions += 1;
+        offline += usize::from(partition.leader == NO_LEADER);
+        misled += usize::from(partition.replicas.first() != Some(&partition.leader));
+    }
+    let quorum = tables.quorum().unwrap_or_default();
+    let mut gauge = |name: &str, help: &str, value: i64| page.gauge(&format!("kafka_{name}"), help, value);
+    let count = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
+    gauge("controller_kafkacontroller_activecontrollercount", "1 on the active controller", i64::from(is_active));
+    gauge("controller_kafkacontroller_activebrokercount", "Brokers that are not fenced", count(brokers.len() - fenced));
+    gauge("controller_kafkacontroller_fencedbrokercount", "Fenced brokers", count(fenced));
+    gauge("controller_kafkacontroller_globaltopiccount", "Topics", count(tables.0.len(TOPICS)));
+    gauge("controller_kafkacontroller_globalpartitioncount", "Partitions", count(partitions));
+    gauge("controller_kafkacontroller_offlinepartitionscount", "Partitions without a leader", count(offline));
+    gauge(
+        "controller_kafkacontroller_preferredreplicaimbalancecount",
+        "Partitions that are not led by their first replica",
+        count(misled),
+    );
+    let applied = quorum.end_offset - 1;
+    gauge("controller_kafkacontroller_lastappliedrecordoffset", "Last offset of the metadata log", applied);
+    gauge("server_raftmetrics_current_leader", "Controller ID of the leader", quorum.leader.into());
+    gauge("server_raftmetrics_current_epoch", "Epoch of the leader", quorum.epoch.into());
+    gauge("server_raftmetrics_high_watermark", "End of the metadata log", quorum.end_offset);
+}

@@ -1,0 +1,152 @@
+//! The typed view for the admin address: figures, problems, brokers, topics and partitions. Reads the tables, and knows no HTTP.
+
+use std::sync::Arc;
+
+use frontend::view::{Client, Page, Problem, Resource, ResourceKind, Summary};
+use frontend::{MetricsPage, ProtocolView};
+use node::Handle;
+use tokio::sync::watch::Receiver;
+
+use crate::explain::{broker_state, broker_subject};
+use crate::metrics;
+use crate::records::{NO_LEADER, PartitionRecord};
+use crate::serve::Clients;
+use crate::tables::{BROKERS, PARTITIONS, TOPICS, Tables};
+
+const KINDS: &[ResourceKind] = &[
+    ResourceKind { name: "brokers", about: "registered brokers with their states and listeners" },
+    ResourceKind { name: "topics", about: "topics with their partition counts" },
+    ResourceKind { name: "partitions", about: "partitions with their leaders and replicas" },
+];
+
+/// The view of one member.
+pub(crate) struct KafkaView {
+    pub(crate) member: Handle,
+    /// Whether this member is the active controller.
+    pub(crate) active: Receiver<bool>,
+    pub(crate) clients: Arc<Clients>,
+}
+
+impl ProtocolView for KafkaView {
+    fn summary(&self) -> Summary {
+        summary(Tables(&self.member.view()))
+    }
+
+    fn metrics(&self, page: &mut MetricsPage) {
+        let is_active = *self.active.borrow();
+        metrics::write(page, Tables(&self.member.view()), is_active);
+    }
+
+    fn kinds(&self) -> &'static [ResourceKind] {
+        KINDS
+    }
+
+    fn resources(&self, kind: &str, page: &mut Page<Resource>) {
+        resources(Tables(&self.member.view()), kind, page);
+    }
+
+    fn clients(&self, page: &mut Page<Client>) {
+        self.clients.list(page);
+    }
+}
+
+pub(crate) fn summary(tables: Tables<'_>) -> Summary {
+    let mut offline =
+        Problem::critical("offline_partitions", "partitions without a leader", "Start a broker that has all records.");
+    let mut under_replicated = Problem::warning(
+        "under_replicated_partitions",
+        "partitions with replicas out of sync",
+        "Start their fenced brokers, or wait until the replicas catch up.",
+    );
+    let mut fenced = Problem::warning(
+        "fenced_brokers",
+        "fenced brokers",
+        "Start them, or unregister them with `kafka-cluster.sh unregister`.",
+    );
+    for partition in tables.partitions_under(&[]) {
+        let name =
+            || format!("{}-{}", tables.topic_name(partition.topic_id).unwrap_or_default(), partition.partition_id);
+        if partition.leader == NO_LEADER {
+            offline.add(name);
+        } else if is_under_replicated(&partition) {
+            under_replicated.add(name);
+        }
+    }
+    for broker in tables.brokers().iter().filter(|broker| broker.fenced) {
+        fenced.add(|| broker_subject(broker.broker_id));
+    }
+    Summary::default()
+        .figure("brokers", tables.0.len(BROKERS))
+        .figure("topics", tables.0.len(TOPICS))
+        .figure("partitions", tables.0.len(PARTITIONS))
+        .problem(offline)
+        .problem(under_replicated)
+        .problem(fenced)
+}
+
+/// As in Kafka, replicas that a reassignment adds are not missed.
+fn is_under_replicated(partition: &PartitionRecord) -> bool {
+    partition.isr.len() + partition.adding_replicas.len() < partition.replicas.len()
+}
+
+pub(crate) fn resources(tables: Tables<'_>, kind: &str, page: &mut Page<Resource>) {
+    match kind {
+        "brokers" => brokers(tables, page),
+        "topics" => topics(tables, page),
+        "partitions" => partitions(tables, page),
+        _ => {}
+    }
+}
+
+fn brokers(tables: Tables<'_>, page: &mut Page<Resource>) {
+    _ = tables.brokers().iter().try_for_each(|broker| {
+        page.offer(&broker.broker_id.to_be_bytes(), || {
+            let listeners = broker.endpoints.iter().map(|end| format!("{}://{}:{}", end.name, end.host, end.port));
+            Resource::new(broker.broker_id.to_string())
+                .field("state", broker_state(broker))
+                .field("epoch", broker.broker_epoch)
+                .field("rack", broker.rack.as_deref())
+                .field("listeners", listeners.collect::<Vec<_>>())
+                .subject(broker_subject(broker.broker_id))
+        })
+    });
+}
+
+fn topics(tables: Tables<'_>, page: &mut Page<Resource>) {
+    _ = tables.topics_from(page.start()).try_for_each(|(name, id)| {
+        page.offer(name.as_bytes(), || {
+            Resource::new(&name)
+                .field("id", crate::ids::as_text(id))
+                .field("partitions", tables.partition_count(id))
+                .field("replication_factor", tables.partition(id, 0).map(|first| replication_factor(&first)))
+        })
+    });
+}
+
+fn replication_factor(partition: &PartitionRecord) -> usize {
+    partition.replicas.len().saturating_sub(partition.adding_replicas.len())
+}
+
+/// A cursor is the name of the topic, a zero byte, and the number of the partition.
+fn partitions(tables: Tables<'_>, page: &mut Page<Resource>) {
+    let start = page.start().to_vec();
+    let mut parts = start.splitn(2, |byte| *byte == 0);
+    let first_topic = parts.next().unwrap_or_default();
+    let first_number = parts.next().and_then(<[u8]>::first_chunk).map_or(0, |number| u32::from_be_bytes(*number));
+    _ = tables.topics_from(first_topic).try_for_each(|(topic, id)| {
+        let first = if topic.as_bytes() == first_topic { first_number } else { 0 };
+        tables.partitions_from(id, i32::try_from(first).unwrap_or(i32::MAX)).try_for_each(|partition| {
+            let cursor = [topic.as_bytes(), &[0], &partition.partition_id.to_be_bytes()].concat();
+            page.offer(&cursor, || {
+                let name = format!("{topic}-{}", partition.partition_id);
+                Resource::new(&name)
+                    .field("leader", Some(partition.leader).filter(|leader| *leader != NO_LEADER))
+                    .field("leader_epoch", partition.leader_epoch)
+                    .field("replicas", partition.replicas)
+                    .field("in_sync_replicas", partition.isr)
+                    .field("eligible_leader_replicas", partition.eligible_leader_replicas.unwrap_or_default())
+                    .subject(name)
+            })
+        })
+    });
+}
