@@ -253,7 +253,9 @@ pub(super) fn open(data: &Path) -> (DiaryStore, DiarySender, Orders) {
 impl DiarySender {
     /// Writes this down soon, if there is room for it.
     pub(super) fn write(&self, entry: DiaryEntry) {
-        write(&self.orders, entry);
+        if self.orders.try_send(Order::Entry(entry.into())).is_err() {
+            warn!("diary entry dropped: {WAITING_MAX} entries wait for the disk");
+        }
     }
 
     /// Returns when all is written, or not in time.
@@ -266,13 +268,6 @@ impl Drop for DiarySender {
     fn drop(&mut self) {
         // Its thread may have ended before.
         let _ = self.orders.send(Order::End);
-    }
-}
-
-/// Writes this down soon, if there is room for it.
-fn write(orders: &SyncSender<Order>, entry: DiaryEntry) {
-    if orders.try_send(Order::Entry(entry.into())).is_err() {
-        warn!("diary entry dropped: {WAITING_MAX} entries wait for the disk");
     }
 }
 
@@ -290,11 +285,6 @@ impl DiaryStore {
     pub(super) fn keep(&self, orders: &Orders) {
         let Some(files) = &self.files else { return };
         keep(files, orders, SYNC_AFTER);
-    }
-
-    /// Writes this down soon, if there is room for it.
-    pub(crate) fn write(&self, entry: DiaryEntry) {
-        write(&self.orders, entry);
     }
 
     /// Reads the whole diary, up to this moment. Waits for the disk.
