@@ -80,7 +80,7 @@ impl<K: Ord + Hash + Copy, T> FairQueue<K, T> {
         self.now = self.now.max(start).saturating_add((cost / self.slots.len() as u64).max(1));
         if flow.items.is_empty() {
             PeekMut::pop(first);
-            self.release(slot);
+            self.free_slot(slot);
         } else {
             self.placed += 1;
             flow.place = (start.saturating_add(cost), self.placed);
@@ -113,7 +113,7 @@ impl<K: Ord + Hash + Copy, T> FairQueue<K, T> {
             gone.extend(taken);
             self.flows[slot].items = kept;
             if self.flows[slot].items.is_empty() {
-                self.release(slot);
+                self.free_slot(slot);
             }
         }
         self.order.retain(|Reverse((_, slot))| !self.flows[*slot].items.is_empty());
@@ -157,7 +157,7 @@ impl<K: Ord + Hash + Copy, T> FairQueue<K, T> {
     }
 
     /// Frees the slot of a flow that is empty.
-    fn release(&mut self, slot: usize) {
+    fn free_slot(&mut self, slot: usize) {
         let flow = &mut self.flows[slot];
         self.slots.remove(&flow.key);
         if flow.items.capacity() > KEPT_ITEMS {
