@@ -3,7 +3,7 @@
 use std::fmt::{self, Display, Formatter};
 
 use raft::testing::{Cluster, SafetyProperty};
-use raft::{Config, Learner, Membership, NodeId, Raft};
+use raft::{Config, Learner, Membership};
 use stateright::{Model, Property};
 
 use super::initial_states::{FIRST, SECOND, THIRD, buried, diverged, led, outlived};
