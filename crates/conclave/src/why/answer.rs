@@ -51,7 +51,7 @@ pub(super) fn answer(diaries: &[MemberDiary], entries: &[DiaryEntry], now: u64) 
 /// The newest events of protocols that are told.
 const EVENTS: usize = 3;
 
-/// What protocols told last. Several members may tell of one event in the same words.
+/// The last panics of protocols, and the events that older versions wrote. Several members may have one event in the same words.
 fn protocol_events(entries: &[DiaryEntry], now: u64) -> Vec<String> {
     let mut events: Vec<&DiaryEntry> = Vec::new();
     for entry in entries.iter().filter(|entry| entry.kind == DiaryKind::Protocol) {

@@ -20,10 +20,11 @@ use crate::cluster::Cluster;
 use crate::terminal::{self, Style};
 use crate::time_format;
 
-/// Shows why the leader changed.
+/// Shows why the leader changed, or the causes of a protocol's decisions.
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
-    /// Something of a protocol to explain instead, such as the Kafka partition `kafka/orders-0`
+    /// Subject to explain instead of the leader change, such as `kafka/orders-0` or `etcd/lease/ID`. A protocol alone lists
+    /// its last decisions
     #[arg(value_name = "PROTOCOL/SUBJECT")]
     subject: Option<String>,
     #[command(flatten)]
@@ -36,27 +37,33 @@ pub(crate) struct Arguments {
     last: usize,
 }
 
-/// Collects the diaries and tells the story.
+/// Explains the subject, or else the last leader change.
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
-    let found = arguments.cluster.find().await?;
-    if let Some(subject) = &arguments.subject {
-        let explanation = subject::explain(&found, subject, || arguments.cluster.encryption()).await?;
+    let subject = arguments.subject.as_deref().map(subject::Subject::parse).transpose()?;
+    let members = arguments.cluster.find().await?;
+    if let Some(subject) = &subject {
+        let response = subject::explain(&members, subject, || arguments.cluster.encryption()).await?;
         let shown = if arguments.json {
-            format!("{}\n", serde_json::to_string(&explanation)?)
+            format!("{}\n", serde_json::to_string(&response)?)
         } else {
-            subject::page(&explanation, Style::for_output())
+            subject::page(&response.explanation, arguments.last, Style::for_output())
         };
         terminal::print(&shown);
         return Ok(());
     }
-    let diaries = sources::collect_diaries(found).await;
+    let diaries = sources::collect_diaries(members.clone()).await;
     let nobody = diaries.iter().all(|diary| diary.origin == sources::Origin::Nothing);
     if nobody {
         let problems = diaries.iter().filter_map(|diary| diary.problem.as_deref()).collect::<Vec<_>>();
         anyhow::bail!("cannot read any diary:\n{}", problems.join("\n"));
     }
     let entries = timeline::merge(diaries.iter().map(|diary| diary.entries.clone()));
-    let answer = answer::answer(&diaries, &entries, time_format::now());
+    let mut answer = answer::answer(&diaries, &entries, time_format::now());
+    let reachable = members.into_iter().zip(&diaries).filter(|(_, diary)| diary.report.is_some());
+    let reachable: Vec<_> = reachable.map(|(member, _)| member).collect();
+    // The diaries need no certificate, so an unreadable one costs only these lines.
+    let encryption = arguments.cluster.encryption().ok().flatten();
+    answer.extend(subject::last_decisions(&reachable, encryption.as_ref()).await);
     if arguments.json {
         terminal::print_line(&show::json(&answer, &diaries, &entries, arguments.last));
     } else {

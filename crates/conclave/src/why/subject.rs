@@ -1,68 +1,158 @@
-//! `conclave why PROTOCOL/SUBJECT`: the members that answer ask their protocol. Knows no protocol but by its name.
+//! `conclave why PROTOCOL/SUBJECT`: asks all members at once, and shows the explanation from the newest state. Knows protocols only by
+//! their descriptions.
 
 use std::fmt::Write as _;
+use std::time::Duration;
 
-use anyhow::{Context as _, bail};
-use frontend::{Explanation, ProtocolEvent};
+use anyhow::{Context as _, anyhow, bail};
+use frontend::why::{MAX_SUBJECT_BYTES, WhyResponse, subject_forms};
+use frontend::{Explanation, FrontEnd, ProtocolEvent};
+use hyper::StatusCode;
+use node::Encryption;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
 
-use crate::admin_client::{get_json, get_json_slow};
+use crate::admin_client::{HttpError, get_json_slow};
 use crate::cluster::Source;
 use crate::protocols::FRONT_ENDS;
-use crate::terminal::{Paint, Style};
+use crate::terminal::{Paint, Style, printable};
 use crate::time_format::date_and_time;
 
-/// The explanation of the first member that answers. The certificate is read only if no member answers without it.
-pub(super) async fn explain(
-    members: &[Source],
-    subject: &str,
-    encryption: impl FnOnce() -> anyhow::Result<Option<node::Encryption>>,
-) -> anyhow::Result<Explanation> {
-    let names: Vec<&str> = FRONT_ENDS.iter().map(|front_end| front_end.name()).collect();
-    let (protocol, of) =
-        subject.split_once('/').filter(|(protocol, _)| names.contains(protocol)).with_context(|| {
-            format!(
-                "invalid subject {subject:?}: use PROTOCOL/SUBJECT, as in kafka/orders-0. Protocols: {}",
-                names.join(", ")
-            )
-        })?;
-    let path = format!("/{protocol}/why?of={}", encoded(of));
-    let mut problems = Vec::new();
-    for member in members {
-        match get_json(&member.admin, &path).await {
-            Ok(explanation) => return Ok(explanation),
-            Err(problem) => problems.push(format!("{problem:#}")),
-        }
-    }
-    if let Some(encryption) = encryption()? {
-        problems.clear();
-        for member in members {
-            match get_json_slow(&member.admin, member.certified(Some(&encryption)), &path).await {
-                Ok(explanation) => return Ok(explanation),
-                Err(problem) => problems.push(format!("{problem:#}")),
-            }
-        }
-    }
-    bail!("no member explains {subject}:\n{}", problems.join("\n"));
+/// The wait for a member's answer. It ends earlier when another member has a current one.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The decisions of each protocol that `conclave why` without a subject shows.
+const LAST_DECISIONS: usize = 3;
+
+/// The result of asking the members.
+enum Reply {
+    Explained(WhyResponse),
+    /// A member with the newest state does not know the subject. This is its error.
+    Unknown(String),
+    /// The error of each member.
+    Failed(Vec<String>),
 }
 
-/// The answer, and the events below it.
-pub(super) fn page(explanation: &Explanation, style: Style) -> String {
+/// Explains `PROTOCOL/SUBJECT`, or lists the last decisions of `PROTOCOL`. The certificate is read only if no member answers without it.
+pub(super) async fn explain(
+    members: &[Source],
+    subject: &Subject,
+    encryption: impl FnOnce() -> anyhow::Result<Option<Encryption>>,
+) -> anyhow::Result<WhyResponse> {
+    let mut reply = ask_all(members.to_vec(), subject.path(), None).await;
+    if matches!(reply, Reply::Failed(_))
+        && let Some(encryption) = encryption()?
+    {
+        reply = ask_all(members.to_vec(), subject.path(), Some(encryption)).await;
+    }
+    let forms = subject_forms(&[subject.front_end]);
+    match reply {
+        Reply::Explained(response) => Ok(response),
+        Reply::Unknown(error) => bail!("{error}\n{forms}"),
+        Reply::Failed(errors) => bail!("no member explains {subject}:\n{}\n{forms}", errors.join("\n")),
+    }
+}
+
+/// A line for each of the newest decisions of all protocols, routine ones aside. A protocol that no member explains has none.
+pub(super) async fn last_decisions(members: &[Source], encryption: Option<&Encryption>) -> Vec<String> {
+    let asked = FRONT_ENDS.iter().map(|&front_end| {
+        let path = Subject { front_end, name: String::new() }.path();
+        (front_end.name(), tokio::spawn(ask_all(members.to_vec(), path, encryption.cloned())))
+    });
+    let mut lines = Vec::new();
+    for (protocol, reply) in asked.collect::<Vec<_>>() {
+        let Ok(Reply::Explained(response)) = reply.await else { continue };
+        let newest = response.explanation.decisions.into_iter().rev().take(LAST_DECISIONS);
+        lines.extend(newest.map(|record| {
+            printable(&format!("Decision of {protocol} at {}: {record}.", date_and_time(record.unix_milliseconds)))
+        }));
+    }
+    lines
+}
+
+/// Returns with the first answer from the newest state. Without one, the member that has applied the most entries wins.
+async fn ask_all(members: Vec<Source>, path: String, encryption: Option<Encryption>) -> Reply {
+    let mut asked = JoinSet::new();
+    for member in members {
+        let (path, encryption) = (path.clone(), encryption.clone());
+        asked.spawn(async move {
+            let response = get_json_slow::<WhyResponse>(&member.admin, member.certified(encryption.as_ref()), &path);
+            let response = timeout(ANSWER_TIMEOUT, response).await;
+            response.with_context(|| format!("{}: timed out after {ANSWER_TIMEOUT:?}", member.admin))?
+        });
+    }
+    let (mut outdated, mut errors) = (Vec::new(), Vec::new());
+    while let Some(response) = asked.join_next().await {
+        match response.expect("asking a member does not panic and is not cancelled") {
+            Ok(response) if response.is_current => return Reply::Explained(response),
+            Ok(response) => outdated.push(response),
+            Err(error) => match error.downcast_ref::<HttpError>() {
+                // An older member without the route gives no reason.
+                Some(HttpError { status: StatusCode::NOT_FOUND, reason, .. }) if !reason.is_empty() => {
+                    return Reply::Unknown(first_line(reason));
+                }
+                _ => errors.push(first_line(&format!("{error:#}"))),
+            },
+        }
+    }
+    errors.sort();
+    outdated.into_iter().max_by_key(|response| response.index).map_or(Reply::Failed(errors), Reply::Explained)
+}
+
+/// The error of a member without its list of forms.
+fn first_line(error: &str) -> String {
+    printable(error.lines().next().unwrap_or_default())
+}
+
+/// A protocol, and the name of one of its subjects. The name is empty for the protocol itself.
+pub(super) struct Subject {
+    front_end: &'static dyn FrontEnd,
+    name: String,
+}
+
+impl Subject {
+    /// Reads `PROTOCOL/SUBJECT` or `PROTOCOL`. The error lists the valid forms.
+    pub(super) fn parse(text: &str) -> anyhow::Result<Subject> {
+        let (protocol, name) = text.split_once('/').unwrap_or((text, ""));
+        if name.len() > MAX_SUBJECT_BYTES {
+            bail!("the subject has {} bytes, the limit is {MAX_SUBJECT_BYTES}", name.len());
+        }
+        let front_end = FRONT_ENDS.iter().copied().find(|front_end| front_end.name() == protocol);
+        let invalid = || anyhow!("invalid subject {text:?}: use PROTOCOL/SUBJECT.\n{}", subject_forms(FRONT_ENDS));
+        Ok(Subject { front_end: front_end.ok_or_else(invalid)?, name: name.to_owned() })
+    }
+
+    fn path(&self) -> String {
+        format!("/{}/why?of={}", self.front_end.name(), percent_encoded(&self.name))
+    }
+}
+
+impl std::fmt::Display for Subject {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let separator = if self.name.is_empty() { "" } else { "/" };
+        write!(formatter, "{}{separator}{}", self.front_end.name(), printable(&self.name))
+    }
+}
+
+/// The answer, and the newest `last` events below it.
+pub(super) fn page(explanation: &Explanation, last: usize, style: Style) -> String {
     let mut text = String::new();
     for (number, line) in explanation.answer.iter().enumerate() {
-        let line = if number == 0 { style.paint(Paint::Strong, line) } else { line.clone() };
-        let _ = writeln!(text, "{line}");
+        let line = printable(line);
+        let _ = writeln!(text, "{}", if number == 0 { style.paint(Paint::Strong, &line) } else { line });
     }
-    if !explanation.events.is_empty() {
+    let events = &explanation.events[explanation.events.len().saturating_sub(last)..];
+    if !events.is_empty() {
         text += "\nEvents (times in UTC)\n";
     }
-    for ProtocolEvent { unix_milliseconds, text: event } in &explanation.events {
-        let _ = writeln!(text, "  {}  {event}", style.paint(Paint::Faint, &date_and_time(*unix_milliseconds)));
+    for ProtocolEvent { unix_milliseconds, text: event } in events {
+        let time = style.paint(Paint::Faint, &date_and_time(*unix_milliseconds));
+        let _ = writeln!(text, "  {time}  {}", printable(event));
     }
     text
 }
 
-/// As a value in a query.
-fn encoded(text: &str) -> String {
+fn percent_encoded(text: &str) -> String {
     text.bytes().fold(String::new(), |mut encoded, byte| {
         let is_plain = byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
         let _ = if is_plain { write!(encoded, "{}", char::from(byte)) } else { write!(encoded, "%{byte:02X}") };
@@ -76,13 +166,25 @@ mod tests {
 
     #[test]
     fn any_text_can_be_asked_for() {
-        assert_eq!(encoded("orders.eu-0"), "orders.eu-0");
-        assert_eq!(encoded("a b&c=ü"), "a%20b%26c%3D%C3%BC");
+        assert_eq!(percent_encoded("orders.eu-0"), "orders.eu-0");
+        assert_eq!(percent_encoded("a b&c=ü"), "a%20b%26c%3D%C3%BC");
     }
 
-    #[tokio::test]
-    async fn a_subject_without_a_protocol_is_refused() {
-        let refused = explain(&[], "orders-0", || Ok(None)).await.unwrap_err().to_string();
+    #[test]
+    fn a_subject_without_a_protocol_is_refused_with_the_forms_of_all() {
+        let refused = Subject::parse("orders-0").err().unwrap().to_string();
         assert!(refused.starts_with("invalid subject \"orders-0\": use PROTOCOL/SUBJECT"), "{refused}");
+        for front_end in FRONT_ENDS {
+            assert!(refused.contains(&format!("\n  {}/", front_end.name())), "{refused}");
+        }
+    }
+
+    #[test]
+    fn the_answer_of_an_older_member_is_shown_without_its_control_characters() {
+        let json = r#"{"answer":["set \u001b[2J\nx has a master."],"events":[{"unix_milliseconds":0,"text":"\r"}]}"#;
+        let response: WhyResponse = serde_json::from_str(json).unwrap();
+        let page = page(&response.explanation, 40, Style::for_stream(false));
+        assert!(page.starts_with("set \\u{1b}[2J\\nx has a master.\n") && page.ends_with("  \\r\n"), "{page}");
+        assert!(!response.is_current);
     }
 }

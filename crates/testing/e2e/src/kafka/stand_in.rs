@@ -103,6 +103,25 @@ impl ControllerClient {
         Ok(())
     }
 
+    /// Registers a broker, unfences it, and returns its epoch. Nothing listens at the address that the broker advertises.
+    ///
+    /// # Errors
+    /// Fails if the controller refuses it.
+    pub fn register(&mut self, cluster_id: &str, broker: i32) -> anyhow::Result<i64> {
+        let (request, begin) = (registration(cluster_id, broker)?, Instant::now());
+        // Kafka's controller leads its log before it takes registrations.
+        let epoch = loop {
+            let answer = self.ask(&request, 4)?;
+            if answer.error_code == 0 {
+                break answer.broker_epoch;
+            }
+            ensure!(begin.elapsed() < WAIT_TIMEOUT, "registration of broker {broker}: error {}", answer.error_code);
+            sleep(PAUSE);
+        };
+        ensure!(!self.heartbeat(broker, epoch, i64::MAX)?, "broker {broker} stays fenced");
+        Ok(epoch)
+    }
+
     /// Whether a broker is fenced. A broker that is not fenced gets a sign of life by this.
     ///
     /// # Errors
@@ -134,17 +153,7 @@ impl StandInBroker {
     /// Fails if the controller refuses it.
     pub fn start(address: &str, cluster_id: &str, broker: i32) -> anyhow::Result<StandInBroker> {
         let mut client = ControllerClient::connect(address)?;
-        let (request, begin) = (registration(cluster_id, broker)?, Instant::now());
-        // Kafka's controller leads its log before it takes registrations.
-        let epoch = loop {
-            let answer = client.ask(&request, 4)?;
-            if answer.error_code == 0 {
-                break answer.broker_epoch;
-            }
-            ensure!(begin.elapsed() < WAIT_TIMEOUT, "registration of broker {broker}: error {}", answer.error_code);
-            sleep(PAUSE);
-        };
-        ensure!(!client.heartbeat(broker, epoch, i64::MAX)?, "broker {broker} stays fenced");
+        let epoch = client.register(cluster_id, broker)?;
         let ((stop, stopped), address) = (channel(), address.to_owned());
         let thread = std::thread::spawn(move || {
             let mut connected = None;

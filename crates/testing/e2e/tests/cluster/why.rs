@@ -1,5 +1,6 @@
-//! `conclave why` after a kill of the leader, answered by the members and from their files. Asked after a kill, of the members and
-//! of their files.
+//! `conclave why` after a change of the leader, answered by the members and from their files.
+
+pub(crate) mod subjects;
 
 use std::path::Path;
 use std::process::Command;
