@@ -1,0 +1,61 @@
+//! The protocol and table numbers that data folders and backups hold. They never change, so this list only grows.
+//!
+//! `frontend::register` has the rules for new numbers.
+
+use crate::protocols;
+
+/// One line for each table: its protocol's number, its own number, its history and its name.
+const PINNED: &str = "\
+1 0x10 Kept etcd.keys
+1 0x11 Unversioned etcd.auth
+1 0x12 Unversioned etcd.alarms
+2 0x20 EventsOnly zookeeper nodes
+2 0x21 EventsOnly zookeeper children
+2 0x22 Kept zookeeper access
+2 0x23 EventsOnly zookeeper sessions
+2 0x24 EventsOnly zookeeper passing nodes
+2 0x25 EventsOnly zookeeper quotas
+8 0x80 EventsOnly kafka.log
+8 0x81 Unversioned kafka.quorum
+8 0x82 Unversioned kafka.brokers
+8 0x83 Unversioned kafka.sessions
+8 0x84 Unversioned kafka.topics
+8 0x85 Unversioned kafka.topic_names
+8 0x86 Unversioned kafka.partitions
+8 0x87 Unversioned kafka.settings
+8 0x88 Unversioned kafka.features
+8 0x89 Unversioned kafka.access
+8 0x8a Unversioned kafka.quotas
+8 0x8b Unversioned kafka.scram
+8 0x8c Unversioned kafka.producers
+8 0x8d Unversioned kafka.tokens
+9 0x90 Unversioned brokers
+9 0x91 Unversioned topics
+9 0x92 Unversioned static topics
+9 0x93 Unversioned changes of routes
+9 0x94 Unversioned settings
+9 0x98 EventsOnly replicas
+9 0x99 Unversioned living replicas
+10 0xa0 Unversioned live imports
+";
+
+#[test]
+fn the_numbers_of_all_protocols_follow_the_register() {
+    assert_eq!(frontend::register::check(&protocols::all()), Ok(()));
+}
+
+#[test]
+fn pinned_numbers_keep_their_meaning() {
+    let declared: Vec<String> = protocols::all()
+        .iter()
+        .flat_map(|protocol| {
+            let owner = protocol.id().0;
+            protocol
+                .tables()
+                .iter()
+                .map(move |table| format!("{owner} {} {:?} {}", table.id, table.history, table.name))
+        })
+        .collect();
+    let changed: Vec<&str> = PINNED.lines().filter(|line| !declared.iter().any(|table| table == line)).collect();
+    assert!(changed.is_empty(), "data on disk has these tables: {changed:#?}\nthe program has: {declared:#?}");
+}
