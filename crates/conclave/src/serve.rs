@@ -5,15 +5,15 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use admin::{Admin, Role};
 use anyhow::Context as _;
-use frontend::{ListenError, bind};
+use frontend::{FrontEnd, ListenError, bind};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tracing::{info, warn};
 
-use crate::admin::Admin;
 use crate::config::{self, ADMIN, Configuration, PEER, ports};
 use crate::logging::Logging;
 use crate::open_files::{self, OpenFiles};
@@ -21,7 +21,7 @@ use crate::parent_death::ParentDeath;
 use crate::protocols::{FRONT_ENDS, with_imports};
 use crate::scopes::Scopes;
 use crate::supervisor::{Supervisor, finish_loads};
-use crate::{admin, deferred_start, logging, panics};
+use crate::{deferred_start, logging, panics};
 
 /// Runs one member.
 #[derive(clap::Args)]
@@ -140,7 +140,7 @@ async fn start(
 ) -> anyhow::Result<node::Running> {
     let admin_listener = bind(&configuration.listen_on(ADMIN).expect(REQUIRED)).await?.listen()?;
     let encryption = configuration.encryption().context("peers.tls_*")?;
-    let admin = Arc::new(Admin::new(configuration, Arc::clone(scopes)));
+    let admin = Arc::new(Admin::new(admin_options(configuration, scopes)));
     let mut served = Vec::new();
     for front_end in deferred_start::served(configuration) {
         let supervisor = Supervisor {
@@ -158,6 +158,7 @@ async fn start(
 
     let protocols = FRONT_ENDS.iter().map(|front_end| front_end.protocol(configuration.protocols.of(*front_end)));
     let protocols = with_imports(protocols.collect());
+    frontend::register::check(&protocols).context("the protocols of this program do not fit together")?;
     #[cfg(debug_assertions)]
     let protocols: Vec<_> =
         protocols.iter().map(|one| frontend::faults::with_decision_fault(one, scopes.of(one.id()))).collect();
@@ -195,8 +196,9 @@ async fn start(
     servers.admin.spawn(finish_loads(handle.clone(), told_to_stop.clone()));
     admin.attach(&member);
 
-    let ports =
-        ports().filter_map(|port| Some(format!("{} {}", port.name, configuration.listen_on(port.name)?.address)));
+    let ports = ports()
+        .flat_map(|port| configuration.bindings(port))
+        .map(|port| format!("{} {}", port.full_name, port.address));
     info!(
         member = configuration.member,
         ensemble = configuration.ensemble,
@@ -204,6 +206,35 @@ async fn start(
         "started"
     );
     Ok(member)
+}
+
+fn admin_options(configuration: &Configuration, scopes: &Scopes) -> admin::Options {
+    let addresses = configuration.members.iter().map(|member| &member.addresses).chain([&configuration.listen]);
+    let hosts = addresses.flat_map(|addresses| addresses.values()).chain(&configuration.admin_hosts);
+    let protocol = |front_end: &&'static dyn FrontEnd| {
+        let id = deferred_start::protocol_id(*front_end);
+        admin::ProtocolOptions {
+            front_end: *front_end,
+            id,
+            scope: Arc::clone(scopes.of(id)),
+            is_served: deferred_start::served(configuration).any(|served| served.name() == front_end.name()),
+            awaits_import: deferred_start::awaits(configuration, *front_end),
+        }
+    };
+    let by_default = if configuration.requires_peer_tls() { Role::Monitor } else { Role::Operator };
+    admin::Options {
+        member: configuration.member.clone(),
+        hosts: hosts.cloned().collect(),
+        anonymous_role: configuration.anonymous_role.unwrap_or(by_default),
+        timeout: configuration.clients.first_byte_timeout,
+        protocols: FRONT_ENDS.iter().map(protocol).collect(),
+        import_scope: Arc::clone(&scopes.import),
+        connection_limit: scopes.connection_limit,
+        open_files: || {
+            let OpenFiles { open, limit } = OpenFiles::now();
+            (open, limit)
+        },
+    }
 }
 
 /// Waits until the member has caught up with its leader, unless that takes long.

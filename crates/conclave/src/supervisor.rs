@@ -6,18 +6,18 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use admin::{Admin, Registration};
 use anyhow::{Context as _, Error};
 use frontend::live::load::{self, generation};
-use frontend::{BoxFuture, FrontEnd, OpenContext, OpenedFrontEnd, Scope, bind_each, is_stopping, wait_for_shutdown};
+use frontend::scoped_runtime::ScopedRuntime;
+use frontend::{FrontEnd, OpenContext, OpenedFrontEnd, Scope, is_stopping, wait_for_shutdown};
 use node::Handle;
-use tokio::runtime::{self, Runtime};
 use tokio::sync::watch::Receiver;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 use tracing::{error, info, warn};
 
-use crate::admin::Admin;
-use crate::config::Configuration;
+use crate::config::{Configuration, Port};
 use crate::deferred_start;
 use crate::protocols::FRONT_ENDS;
 
@@ -38,67 +38,42 @@ pub(crate) struct Supervisor {
 
 /// A protocol whose ports are bound.
 pub(crate) struct Opened {
-    threads: Threads,
+    threads: ScopedRuntime,
     front_end: Box<dyn OpenedFrontEnd>,
 }
 
 /// A protocol that serves clients.
-pub(crate) struct Serving {
-    _threads: Threads,
+pub(crate) struct Server {
+    /// It ends before the threads, which the admin address calls.
+    _registration: Registration,
+    _threads: ScopedRuntime,
     task: JoinHandle<()>,
     /// It is cut off when a load closes the protocol.
     member: Handle,
 }
 
-/// A runtime whose tasks end when this value is dropped. That does not wait for a blocked thread.
-struct Threads(Option<Runtime>);
-
-impl Threads {
-    fn start(scope: &Arc<Scope>) -> anyhow::Result<Threads> {
-        let entered = Arc::clone(scope);
-        let mut builder = runtime::Builder::new_multi_thread();
-        builder.enable_all().thread_name(scope.name).on_thread_start(move || entered.enter());
-        Ok(Threads(Some(builder.build().with_context(|| format!("cannot start the threads for {}", scope.name))?)))
-    }
-
-    fn handle(&self) -> &runtime::Handle {
-        self.0.as_ref().expect("only the drop takes the runtime").handle()
-    }
-}
-
-impl Drop for Threads {
-    fn drop(&mut self) {
-        if let Some(runtime) = self.0.take() {
-            runtime.shutdown_background();
-        }
-    }
-}
-
 impl Supervisor {
-    /// Starts the protocol's threads, binds its ports and adds its pages to the admin address.
+    /// Starts the protocol's threads, and binds its ports.
     pub(crate) async fn open(&self) -> anyhow::Result<Opened> {
-        let threads = Threads::start(&self.scope)?;
+        let threads = ScopedRuntime::start(&self.scope, None)
+            .with_context(|| format!("cannot start the threads for {}", self.scope.name))?;
         let (front_end, configuration) = (self.front_end, Arc::clone(&self.configuration));
         let opening = threads.handle().spawn(async move {
-            let listen =
-                configuration.listen_on(front_end.name()).context("a protocol without an address is not served")?;
             let opening = OpenContext {
                 settings: configuration.protocols.of(front_end),
                 base: &configuration.base,
                 data: &configuration.data_folder(),
-                ports: bind_each(&listen).await?,
+                ports: configuration.bind_ports(Port::of(front_end)).await?,
                 encrypted_peers: configuration.peers_tls.certificate.is_some(),
             };
-            let opened = front_end.open(opening).await.map_err(Error::from_boxed)?;
-            anyhow::Ok((opened.pages(), opened))
+            front_end.open(opening).await.map_err(Error::from_boxed)
         });
-        let (pages, front_end) = opening.await.with_context(|| format!("cannot open {}", self.scope.name))??;
-        self.admin.set_pages(self.scope.name, pages, threads.handle());
+        let front_end = opening.await.with_context(|| format!("cannot open {}", self.scope.name))??;
         Ok(Opened { threads, front_end })
     }
 
-    /// Listens on the protocol's ports, and serves them. `None`: a load has closed the protocol.
-    pub(crate) async fn listen(&self, opened: Opened, member: &Handle) -> anyhow::Result<Option<Serving>> {
+    /// Serves the protocol's ports, and its view on the admin address. `None`: a load has closed the protocol.
+    pub(crate) async fn listen(&self, opened: Opened, member: &Handle) -> anyhow::Result<Option<Server>> {
         let (Opened { threads, front_end }, protocol) = (opened, deferred_start::protocol_id(self.front_end));
         let Some(served) = generation(&member.view(), protocol) else { return Ok(None) };
         let Some(member) = member.until(move |state| generation(state, protocol) != Some(served)) else {
@@ -107,15 +82,16 @@ impl Supervisor {
         let (connection, stop) = (member.connection(protocol), self.stop.clone());
         // A socket belongs to the runtime on which it begins to listen.
         let listening = threads.handle().spawn(async move { front_end.serve(connection, stop) });
-        let work: BoxFuture<'static, ()> =
+        let frontend::Serving { work, view, pages } =
             listening.await.with_context(|| format!("cannot serve {}", self.scope.name))??;
+        let registration = self.admin.register(self.scope.name, view, pages, threads.handle());
         #[cfg(debug_assertions)]
         let work = frontend::faults::with_serving_fault(work, Arc::clone(&self.scope));
-        Ok(Some(Serving { task: threads.handle().spawn(work), _threads: threads, member }))
+        Ok(Some(Server { task: threads.handle().spawn(work), _registration: registration, _threads: threads, member }))
     }
 
     /// Keeps the protocol served until the member stops. Without `first`, it opens the ports when the protocol's data are ready.
-    pub(crate) async fn run(self, member: Handle, mut first: Option<Serving>) {
+    pub(crate) async fn run(self, member: Handle, mut first: Option<Server>) {
         let mut pause = Duration::ZERO;
         loop {
             let serving = match first.take() {
@@ -157,7 +133,7 @@ impl Supervisor {
     }
 
     /// Waits until the server ends or must start again, and says whether it has failed. Its connections close then.
-    async fn until_ended(&self, mut serving: Serving) -> bool {
+    async fn until_ended(&self, mut serving: Server) -> bool {
         tokio::select! {
             biased;
             () = serving.member.cut_off() => false,
@@ -168,7 +144,7 @@ impl Supervisor {
     }
 
     /// Tries until the protocol is served. The system that it replaces may still hold the ports, and so may its own last threads.
-    async fn start(&self, member: &Handle) -> Serving {
+    async fn start(&self, member: &Handle) -> Server {
         let mut is_logged = false;
         loop {
             match async { self.listen(self.open().await?, member).await }.await {

@@ -10,7 +10,7 @@ const KEYS: &str = "docs/configuration.md";
 /// The page with errors by their text, and the heading above them.
 const ERRORS: (&str, &str) = ("docs/operations.md", "## Errors");
 /// The source with the names of the metrics.
-const METRICS: &str = "crates/conclave/src/admin/metrics.rs";
+const METRICS: &str = "crates/frame/admin/src/metrics.rs";
 /// Sections of the configuration.
 const SECTIONS: [&str; 12] = [
     "admin",
@@ -120,7 +120,7 @@ mod tests {
         let file = |path: &str, text: &str| File { path: path.to_owned(), text: text.to_owned() };
         let files = [
             file("docs/configuration.md", "| `quota.hard_bytes` | 1 | 2 | 3 |\n"),
-            file("crates/conclave/src/admin/metrics.rs", "(\"leader_changes\", 1)\n"),
+            file("crates/frame/admin/src/metrics.rs", "(\"leader_changes\", 1)\n"),
             file("crates/core/log/src/a.rs", "\"the disk {name} is \\\n        full\"\n"),
         ];
         let facts = Facts::collect(&files, BTreeSet::from(["tidy".to_owned()]));

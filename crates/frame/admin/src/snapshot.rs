@@ -1,5 +1,5 @@
-//! `/snapshot`: a backup of what is committed here, piece by piece as its reader takes it. Each reader holds a thread and the
-//! state as it was when he came, so there are few, and none may hang. Knows nothing of what stands in a backup.
+//! `/snapshot`: a backup of the committed state, streamed at the pace of its reader. Each reader holds a thread and a version of
+//! the state, so their number and their pauses are limited. Knows no content of a backup.
 
 use std::io;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use tokio::sync::mpsc::error::SendTimeoutError;
 use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 
-use super::{Shared, starting};
+use crate::{Shared, starting};
 
 /// Backups that are read at a time; whoever wants one more is sent away.
 const READERS: usize = 2;
@@ -26,20 +26,20 @@ const PIECES: usize = 8;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Places for those who read.
-pub(super) fn permits() -> Arc<Semaphore> {
+pub(crate) fn permits() -> Arc<Semaphore> {
     Arc::new(Semaphore::new(READERS))
 }
 
 /// The query of `/snapshot`.
 #[derive(serde::Deserialize)]
-pub(super) struct SnapshotQuery {
+pub(crate) struct SnapshotQuery {
     /// The member's own state will do, without a word of its leader.
     #[serde(default)]
     stale: bool,
 }
 
 /// The state with all writes that were acknowledged so far; writes go on meanwhile.
-pub(super) async fn send(State(shared): State<Arc<Shared>>, Query(query): Query<SnapshotQuery>) -> Response {
+pub(crate) async fn send(State(shared): State<Arc<Shared>>, Query(query): Query<SnapshotQuery>) -> Response {
     let Some(handle) = shared.admin.handle.get() else {
         return starting(&shared.admin);
     };

@@ -1,26 +1,49 @@
-//! Selection of the entries that `/diary` answers. Knows no transport.
+//! `/diary`: the entries of the election diary, selected by time and number.
 
+use std::sync::Arc;
+
+use axum::extract::{Query, State};
+use axum::http::StatusCode;
+use axum::response::{IntoResponse as _, Json, Response};
 use node::DiaryEntry;
 use serde::Deserialize;
 
-/// The header that says how many lines of the diary were damaged and left out.
-pub(super) const DAMAGED: &str = "conclave-diary-damaged";
+use crate::{Shared, starting};
 
-/// What somebody wants to read.
+/// The header that says how many lines of the diary were damaged and left out.
+const DAMAGED: &str = "conclave-diary-damaged";
+
+/// The query of `/diary`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
-pub(super) struct DiaryQuery {
+pub(crate) struct DiaryQuery {
     /// Only what was written after this moment, in milliseconds since 1970.
     after: Option<u64>,
     /// How many entries.
     limit: Option<usize>,
 }
 
-/// Entries that are answered if nobody says how many.
+/// Entries that are answered without `limit`.
 const LIMIT: usize = 1000;
+
+pub(crate) async fn show(State(shared): State<Arc<Shared>>, Query(query): Query<DiaryQuery>) -> Response {
+    let Some(handle) = shared.admin.handle.get() else {
+        return starting(&shared.admin);
+    };
+    match handle.diary().await {
+        Ok(found) => {
+            let damaged = [(DAMAGED, found.damaged.to_string())];
+            (damaged, Json(select(found.entries, &query))).into_response()
+        }
+        Err(problem) => {
+            let message = format!("cannot read the diary: {problem}\n");
+            (StatusCode::INTERNAL_SERVER_ERROR, message).into_response()
+        }
+    }
+}
 
 /// Without `after` the newest entries. With it the oldest ones behind it, so that the time of the last entry is where
 /// to go on; for the sake of that, entries of the same millisecond are never torn apart.
-pub(super) fn select(mut entries: Vec<DiaryEntry>, query: &DiaryQuery) -> Vec<DiaryEntry> {
+fn select(mut entries: Vec<DiaryEntry>, query: &DiaryQuery) -> Vec<DiaryEntry> {
     let limit = query.limit.unwrap_or(LIMIT);
     let Some(after) = query.after else {
         return entries.split_off(entries.len().saturating_sub(limit));

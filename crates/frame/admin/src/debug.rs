@@ -7,9 +7,9 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
 
-use super::Shared;
+use crate::Shared;
 
-pub(super) async fn damage(State(shared): State<Arc<Shared>>) -> StatusCode {
+pub(crate) async fn damage(State(shared): State<Arc<Shared>>) -> StatusCode {
     match shared.admin.handle.get() {
         Some(handle) => {
             handle.damage();
@@ -20,7 +20,7 @@ pub(super) async fn damage(State(shared): State<Arc<Shared>>) -> StatusCode {
 }
 
 /// The body is the site: `NAME`, or `NAME:N`.
-pub(super) async fn crash(site: String) -> Response {
+pub(crate) async fn crash(site: String) -> Response {
     match node::crash_sites::arm(&site) {
         Ok(()) => StatusCode::NO_CONTENT.into_response(),
         Err(problem) => (StatusCode::BAD_REQUEST, problem).into_response(),
@@ -28,10 +28,11 @@ pub(super) async fn crash(site: String) -> Response {
 }
 
 /// The body is `PROTOCOL:SITE` with a site of [`frontend::faults::Faults`], or `member:task`. The site `threads` blocks them instead.
-pub(super) async fn panic(State(shared): State<Arc<Shared>>, site: String) -> StatusCode {
+pub(crate) async fn panic(State(shared): State<Arc<Shared>>, site: String) -> StatusCode {
     assert!(site != "member:task", "a test asked for this panic");
     let (name, site) = site.split_once(':').unwrap_or_default();
-    let Some((_, scope)) = shared.admin.scopes.front_ends().find(|(_, scope)| scope.name == name) else {
+    let Some(scope) = shared.admin.protocols.iter().map(|slot| &slot.options.scope).find(|scope| scope.name == name)
+    else {
         return StatusCode::BAD_REQUEST;
     };
     match site {

@@ -1,5 +1,4 @@
-//! `/members`: who belongs to the ensemble, and orders to change that. Orders name members as people do; what may be
-//! changed, the leader decides.
+//! `/members`: the list of members, and orders to change it. Orders name members by name or ID; the leader decides them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,50 +9,62 @@ use axum::response::{IntoResponse, Json, Response};
 use node::{Handle, MemberAddress, Members, MembershipChange, NodeId};
 use serde::{Deserialize, Serialize};
 
-use super::{Shared, starting};
+use crate::{Shared, starting};
 
 /// The answer of `/members`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct MembersReport {
-    pub(crate) ensemble: String,
+pub struct MembersReport {
+    /// The ensemble's name.
+    pub ensemble: String,
     /// The ensemble's number, which tells it from others of the same name.
-    pub(crate) ensemble_id: String,
+    pub ensemble_id: String,
     /// Counts the changes of the membership.
-    pub(crate) version: u64,
+    pub version: u64,
     /// A change of voters is half way.
-    pub(crate) changing: bool,
+    pub changing: bool,
     /// The leader's name, if one is known.
-    pub(crate) leader: Option<String>,
+    pub leader: Option<String>,
     /// After an order: the id of the member that it was about.
-    pub(crate) about: Option<u64>,
-    pub(crate) members: Vec<MemberLine>,
+    pub about: Option<u64>,
+    /// All members.
+    pub members: Vec<MemberLine>,
 }
 
 /// One member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct MemberLine {
-    pub(crate) id: u64,
-    pub(crate) name: String,
+pub struct MemberLine {
+    /// The member's ID.
+    pub id: u64,
+    /// The member's name.
+    pub name: String,
     /// `voter`, `learner`, or `joining` for a learner that becomes a voter by itself.
-    pub(crate) standing: String,
-    pub(crate) priority: u8,
-    pub(crate) peer: String,
-    pub(crate) client: BTreeMap<String, String>,
+    pub standing: String,
+    /// Leader preference; higher wins.
+    pub priority: u8,
+    /// Its address for the other members.
+    pub peer: String,
+    /// Its other addresses, by the name of the port.
+    pub client: BTreeMap<String, String>,
     /// 0 for those who founded the ensemble.
-    pub(crate) added_unix_milliseconds: u64,
+    pub added_unix_milliseconds: u64,
 }
 
 /// What is to be done. Members are named by name or id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase", deny_unknown_fields)]
-pub(crate) enum Order {
+pub enum Order {
     /// Add a member.
     Add {
+        /// The member's name.
         name: String,
+        /// Its address for the other members.
         peer: String,
+        /// Its other addresses, by the name of the port.
         client: BTreeMap<String, String>,
+        /// The member's ID.
         #[serde(default)]
         id: u64,
+        /// Leader preference; higher wins.
         #[serde(default)]
         priority: u8,
         /// It stays a learner.
@@ -61,27 +72,41 @@ pub(crate) enum Order {
         learner: bool,
     },
     /// Make a learner a voter.
-    Promote { member: String },
+    Promote {
+        /// The member's name or ID.
+        member: String,
+    },
     /// Remove a member.
-    Remove { member: String },
+    Remove {
+        /// The member's name or ID.
+        member: String,
+    },
     /// Change what is known of a member; what is not named stays.
     Update {
+        /// The member's name or ID.
         member: String,
+        /// The member's name.
         #[serde(default)]
         name: Option<String>,
+        /// Its address for the other members.
         #[serde(default)]
         peer: Option<String>,
+        /// Its other addresses, by the name of the port.
         #[serde(default)]
         client: BTreeMap<String, String>,
+        /// Leader preference; higher wins.
         #[serde(default)]
         priority: Option<u8>,
     },
     /// Hand leadership over, to this member or to whoever is best placed.
-    Lead { member: Option<String> },
+    Lead {
+        /// The member's name or ID.
+        member: Option<String>,
+    },
 }
 
 /// Why an order was not carried out.
-pub(super) enum Failed {
+pub(crate) enum Failed {
     /// No such member.
     Unknown(String),
     /// The leader refused; nothing was changed.
@@ -113,7 +138,7 @@ impl From<node::Refused> for Failed {
     }
 }
 
-pub(super) async fn list(State(shared): State<Arc<Shared>>) -> Response {
+pub(crate) async fn list(State(shared): State<Arc<Shared>>) -> Response {
     let Some(handle) = shared.admin.handle.get() else { return starting(&shared.admin) };
     match handle.members().await {
         Ok(members) => Json(report(handle, &members, None)).into_response(),
@@ -121,7 +146,7 @@ pub(super) async fn list(State(shared): State<Arc<Shared>>) -> Response {
     }
 }
 
-pub(super) async fn order(State(shared): State<Arc<Shared>>, Json(order): Json<Order>) -> Response {
+pub(crate) async fn order(State(shared): State<Arc<Shared>>, Json(order): Json<Order>) -> Response {
     let Some(handle) = shared.admin.handle.get() else { return starting(&shared.admin) };
     match carry_out(handle, order).await {
         Ok(report) => Json(report).into_response(),

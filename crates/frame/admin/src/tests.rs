@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 
 use node::{Counters, MemberRole, MemberStatus, NodeId, RoleChange, Status};
 
-use super::{Health, Report, metrics};
-use crate::open_files::OpenFiles;
+use crate::clients::ClientsReport;
+use crate::problems::mixed_versions;
+use crate::report::Health;
+use crate::{Report, ViewReport, member_problems, metrics};
 
 fn member(id: u64, connected: bool, matched: Option<u64>) -> MemberStatus {
     MemberStatus {
@@ -120,7 +122,12 @@ fn a_report_names_members_instead_of_numbers_and_survives_json() {
 
 #[test]
 fn metrics_are_open_metrics_text() {
-    let text = metrics::text(&leading(), OpenFiles { open: 12, limit: 1024 }, super::ClientsReport::default());
+    let view = ViewReport {
+        member: "m2".to_owned(),
+        problems: member_problems(&Report::of(&leading())),
+        protocols: Vec::new(),
+    };
+    let text = metrics::text(&leading(), (12, 1024), &ClientsReport::default(), &view);
     for line in [
         "conclave_open_files 12",
         "conclave_open_files_limit 1024",
@@ -136,8 +143,34 @@ fn metrics_are_open_metrics_text() {
         "conclave_peer_entries_behind{member=\"m3\"} 0",
         "conclave_protocol_bytes{protocol=\"one\"} 123",
         "conclave_protocol_quota_bytes{protocol=\"one\"} 300",
+        "conclave_problems{protocol=\"\",kind=\"disconnected_members\",severity=\"warning\"} 1",
         "# EOF",
     ] {
         assert!(text.lines().any(|candidate| candidate == line), "{line:?} is missing in\n{text}");
     }
+}
+
+#[test]
+fn each_trouble_in_a_status_is_an_open_problem() {
+    let check = |change: fn(&mut Status)| {
+        let mut status = leading();
+        status.members[0].connected = true;
+        change(&mut status);
+        let problems = member_problems(&Report::of(&status)).into_iter().chain(mixed_versions(&status));
+        problems.map(|problem| format!("{} {}", problem.kind, problem.subjects.join(" "))).collect::<String>()
+    };
+    assert_eq!(check(|_| ()), "");
+    assert_eq!(check(|status| status.can_commit = false), "no_quorum ");
+    assert_eq!(check(|status| status.members[2].connected = false), "disconnected_members m3");
+    assert_eq!(check(|status| status.diverged = true), "state_diverged ");
+    assert_eq!(check(|status| status.scrub.damaged.push(String::new())), "damaged_log ");
+    assert_eq!(check(|status| status.backup.get_or_insert_default().failing = Some(String::new())), "backup_failing ");
+    assert_eq!(check(|status| status.state_bytes = 201), "soft_quota_exceeded quota.soft_bytes");
+    assert_eq!(check(|status| status.state_bytes = 396), "quota_full quota.hard_bytes");
+    assert_eq!(check(|status| status.usage.0[0].bytes = 297), "quota_full one.quota_bytes");
+    let upgrade = |status: &mut Status| {
+        status.members[0].release = Some(("0.1.0".to_owned(), 7));
+        status.members[1].release = Some(("0.1.0".to_owned(), 8));
+    };
+    assert_eq!(check(upgrade), "mixed_versions ");
 }

@@ -1,5 +1,4 @@
-//! Readiness probe: a linearizable read through the member. Whoever wants to know while somebody asks shares the answer, so that
-//! any number of probes cost no more than one. Knows no HTTP.
+//! Readiness probe: a linearizable read through the member. Concurrent probes share one read. Knows no HTTP.
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -12,15 +11,15 @@ use tokio::time::timeout;
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// In words, why there was no answer.
-pub(super) type Answer = Result<(), String>;
+pub(crate) type Answer = Result<(), String>;
 
 /// The last question: its answer, once that is there.
 #[derive(Default)]
-pub(super) struct Probe(Mutex<Option<watch::Receiver<Option<Answer>>>>);
+pub(crate) struct Probe(Mutex<Option<watch::Receiver<Option<Answer>>>>);
 
 impl Probe {
     /// The answer to the question that is under way, or to this one if there is none.
-    pub(super) async fn ask<T, Q>(&self, question: impl FnOnce() -> Q) -> Answer
+    pub(crate) async fn ask<T, Q>(&self, question: impl FnOnce() -> Q) -> Answer
     where
         Q: Future<Output = Result<T, Failure>> + Send + 'static,
     {

@@ -7,44 +7,49 @@ use axum::response::{IntoResponse, Json, Response};
 use node::{Handle, Status};
 use serde::{Deserialize, Serialize};
 
-use super::members::Failed;
-use super::{Shared, starting};
+use crate::members::Failed;
+use crate::{Shared, starting};
 
 /// The answer of `/upgrade`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct UpgradeReport {
-    pub(crate) ensemble: String,
+pub struct UpgradeReport {
+    /// The ensemble's name.
+    pub ensemble: String,
     /// The peer protocol that all members use. Members with an older version are refused.
-    pub(crate) peer_protocol: u16,
+    pub peer_protocol: u16,
     /// The upgrade is finished: the members use everything that the version of this member offers.
-    pub(crate) finished: bool,
+    pub finished: bool,
     /// Why the upgrade cannot be finished at present.
-    pub(crate) waits: Option<String>,
-    pub(crate) members: Vec<VersionLine>,
+    pub waits: Option<String>,
+    /// All members.
+    pub members: Vec<VersionLine>,
 }
 
 /// One member, as known by the member that answers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct VersionLine {
-    pub(crate) id: u64,
-    pub(crate) name: String,
-    pub(crate) connected: bool,
+pub struct VersionLine {
+    /// The member's ID.
+    pub id: u64,
+    /// The member's name.
+    pub name: String,
+    /// The member that answers has a connection to it.
+    pub connected: bool,
     /// Empty for the first version, which does not tell it.
-    pub(crate) version: Option<String>,
+    pub version: Option<String>,
     /// The newest peer protocol that it supports.
-    pub(crate) newest_peer_protocol: Option<u16>,
+    pub newest_peer_protocol: Option<u16>,
 }
 
 /// An order that is posted to `/upgrade`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum UpgradeOrder {
+pub enum UpgradeOrder {
     /// Use everything that the new version offers, and refuse older ones.
     Finish,
 }
 
 impl UpgradeReport {
-    pub(super) fn of(status: &Status) -> UpgradeReport {
+    fn of(status: &Status) -> UpgradeReport {
         let line = |member: &node::MemberStatus| VersionLine {
             id: node::id_of(member.id),
             name: member.name.clone(),
@@ -64,14 +69,14 @@ impl UpgradeReport {
     }
 }
 
-pub(super) async fn show(State(shared): State<Arc<Shared>>) -> Response {
+pub(crate) async fn show(State(shared): State<Arc<Shared>>) -> Response {
     match shared.admin.status() {
         Some(status) => Json(UpgradeReport::of(&status)).into_response(),
         None => starting(&shared.admin),
     }
 }
 
-pub(super) async fn order(State(shared): State<Arc<Shared>>, Json(order): Json<UpgradeOrder>) -> Response {
+pub(crate) async fn order(State(shared): State<Arc<Shared>>, Json(order): Json<UpgradeOrder>) -> Response {
     let Some(handle) = shared.admin.handle.get() else { return starting(&shared.admin) };
     let UpgradeOrder::Finish = order;
     match finish(handle).await {

@@ -4,7 +4,7 @@
 //! takes the answers for that site's own. So the `Host` header must name this member, and `Origin` must agree with it.
 //! Monitoring pages do not ask: a probe or a load balancer may use any name.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -13,8 +13,6 @@ use axum::http::uri::Authority;
 use axum::http::{HeaderMap, StatusCode, Version, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-
-use crate::config::Configuration;
 
 /// Domains that nobody can register, so that no page of another site has a name in them.
 const PRIVATE_DOMAINS: [&str; 6] = [".localhost", ".local", ".internal", ".home.arpa", ".svc", ".test"];
@@ -25,16 +23,13 @@ const OWN_SITE: [&[u8]; 2] = [b"same-origin", b"none"];
 
 /// The host names of this ensemble, in lower case.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Hosts(Arc<BTreeSet<String>>);
+pub(crate) struct Hosts(Arc<BTreeSet<String>>);
 
 impl Hosts {
-    /// The hosts in the addresses of all members, where this member listens, and those of `admin.hosts`.
-    pub(super) fn of(configuration: &Configuration) -> Hosts {
-        let members = configuration.members.iter().map(|member| &member.addresses);
-        let addresses = members.chain([&configuration.listen]);
-        let named = addresses.flat_map(BTreeMap::values).flat_map(|listed| listed.split(',')).map(host_of);
-        let further = configuration.admin_hosts.iter().flat_map(|hosts| hosts.split(',')).map(host_of);
-        Hosts(Arc::new(named.chain(further).filter(|host| !host.is_empty()).collect()))
+    /// The hosts of these addresses. Each text may list several, separated by commas.
+    pub(crate) fn new(addresses: &[String]) -> Hosts {
+        let hosts = addresses.iter().flat_map(|listed| listed.split(',')).map(host_of);
+        Hosts(Arc::new(hosts.filter(|host| !host.is_empty()).collect()))
     }
 
     /// Whether `host` can only be this member: no page of another site can have that name.
@@ -73,7 +68,7 @@ fn host_of(address: &str) -> String {
 }
 
 /// Refuses what may come from a web page of another site.
-pub(super) async fn guard(State(hosts): State<Hosts>, request: Request, next: Next) -> Response {
+pub(crate) async fn guard(State(hosts): State<Hosts>, request: Request, next: Next) -> Response {
     match hosts.objection(request.version(), request.headers()) {
         None => next.run(request).await,
         Some(why) => (StatusCode::FORBIDDEN, format!("request refused: {why}\n")).into_response(),
@@ -85,13 +80,9 @@ mod tests {
     use axum::http::HeaderValue;
 
     use super::*;
-    use crate::config::{ADMIN, Member};
 
     fn hosts() -> Hosts {
-        let addresses = [(ADMIN, "M1.example.com:7281".to_owned())].into();
-        let members = vec![Member { addresses, ..Member::default() }];
-        let admin_hosts = Some("conclave.example.org , ops.example.org.".to_owned());
-        Hosts::of(&Configuration { members, admin_hosts, ..Configuration::default() })
+        Hosts::new(&["M1.example.com:7281".to_owned(), "conclave.example.org , ops.example.org.".to_owned()])
     }
 
     fn is_answered(headers: &[(&'static str, &str)]) -> bool {

@@ -5,35 +5,34 @@ use std::collections::BTreeMap;
 use node::{Handle, ProtocolId, Slots};
 use serde::Serialize;
 
-use super::Admin;
-use crate::config::{ADMIN, PEER};
+use crate::{ADMIN, Admin, PEER, ProtocolOptions};
 
 /// The part of `/status` about clients.
 #[derive(Clone, Debug, Default, Serialize)]
-pub(super) struct ClientsReport {
+pub(crate) struct ClientsReport {
     /// By protocol, and for `admin`, `peer` and `import`.
-    pub(super) clients: BTreeMap<&'static str, Usage>,
+    pub(crate) clients: BTreeMap<&'static str, Usage>,
     /// The most connections of all protocols: the configured limit, or what the open files allow.
-    pub(super) client_connections_limit: u64,
-    pub(super) client_memory_limit_bytes: u64,
+    pub(crate) client_connections_limit: u64,
+    pub(crate) client_memory_limit_bytes: u64,
 }
 
 /// One protocol or port. Counters run since the start.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
-pub(super) struct Usage {
-    pub(super) connections: u64,
-    pub(super) connections_refused: u64,
-    pub(super) memory_bytes: u64,
-    pub(super) memory_waits: u64,
-    pub(super) panics: u64,
+pub(crate) struct Usage {
+    pub(crate) connections: u64,
+    pub(crate) connections_refused: u64,
+    pub(crate) memory_bytes: u64,
+    pub(crate) memory_waits: u64,
+    pub(crate) panics: u64,
     /// What its decisions cost this member as leader: see [`node::ProtocolWork`].
-    pub(super) work: u64,
-    pub(super) steps: u64,
-    pub(super) background_decisions: u64,
+    pub(crate) work: u64,
+    pub(crate) steps: u64,
+    pub(crate) background_decisions: u64,
 }
 
 impl ClientsReport {
-    pub(super) fn of(admin: &Admin, member: &Handle) -> ClientsReport {
+    pub(crate) fn of(admin: &Admin, member: &Handle) -> ClientsReport {
         let uses = member.memory().uses();
         let with_memory = |protocol, usage| match uses.get(&protocol) {
             Some(used) => Usage { memory_bytes: used.bytes as u64, memory_waits: used.waits, ..usage },
@@ -50,12 +49,12 @@ impl ClientsReport {
             ..Usage::default()
         };
         let mut clients = BTreeMap::new();
-        for (protocol, scope) in admin.scopes.front_ends() {
+        for ProtocolOptions { id: protocol, scope, .. } in admin.protocols.iter().map(|slot| &slot.options) {
             let (connections, connections_refused) = (scope.connections.open() as u64, scope.connections.refused());
             let usage = Usage { connections, connections_refused, panics: scope.panic_count(), ..Usage::default() };
             clients.insert(scope.name, with_work(*protocol, with_memory(*protocol, usage)));
         }
-        let import = &admin.scopes.import;
+        let import = &admin.import_scope;
         let usage = Usage { panics: import.panic_count(), ..Usage::default() };
         clients.insert(import.name, with_work(frontend::live::PROTOCOL, usage));
         // The admin address charges the share of the member's first handle, which belongs to no protocol.
@@ -63,7 +62,7 @@ impl ClientsReport {
         clients.extend(admin.peer_handshakes.get().map(|slots| (PEER, of_port(slots))));
         ClientsReport {
             clients,
-            client_connections_limit: admin.scopes.connection_limit as u64,
+            client_connections_limit: admin.connection_limit as u64,
             client_memory_limit_bytes: member.limits().client_memory_bytes as u64,
         }
     }

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::body::{Body, Bytes, HttpBody as _, to_bytes};
-use axum::extract::ConnectInfo;
 use axum::http::{Request, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use frontend::wait_for_shutdown;
@@ -25,8 +24,8 @@ use tokio::time::{sleep, timeout};
 use tower_service::Service as _;
 use tracing::debug;
 
-use super::access::IsTrusted;
-use super::{Admin, starting};
+use crate::access::Role;
+use crate::{Admin, starting};
 
 /// The pause after the system refuses to hand over a connection.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
@@ -40,15 +39,15 @@ const BODY_BYTES: usize = 2 * 1024 * 1024;
 const UNREAD_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What all connections serve.
-pub(super) struct Server {
-    pub(super) admin: Arc<Admin>,
-    pub(super) router: Router,
-    pub(super) encryption: Option<Encryption>,
-    pub(super) stop: Receiver<bool>,
+pub(crate) struct Server {
+    pub(crate) admin: Arc<Admin>,
+    pub(crate) router: Router,
+    pub(crate) encryption: Option<Encryption>,
+    pub(crate) stop: Receiver<bool>,
 }
 
 /// Serves until told to stop, and then until the requests under way are answered.
-pub(super) async fn serve(listener: TcpListener, server: Server) {
+pub(crate) async fn serve(listener: TcpListener, server: Server) {
     let (server, mut connections) = (Arc::new(server), JoinSet::new());
     let accept = async {
         loop {
@@ -80,11 +79,12 @@ impl Server {
             wire = timeout(self.admin.timeout, self.handshake(socket)) => wire??,
             () = wait_for_shutdown(self.stop.clone()) => return Ok(()),
         };
-        let is_trusted = IsTrusted(matches!(wire, MaybeTls::Encrypted(_)));
+        // The handshake has checked the certificate.
+        let role = if matches!(wire, MaybeTls::Encrypted(_)) { Role::Operator } else { self.admin.anonymous_role };
         let service = hyper::service::service_fn(|mut request: Request<Incoming>| async move {
             slot.touch();
-            request.extensions_mut().insert(ConnectInfo(is_trusted));
-            let response = self.answer(request, is_trusted).await;
+            request.extensions_mut().insert(role);
+            let response = self.answer(request, role).await;
             Ok::<_, Infallible>(self.charged(response, slot).await)
         });
         let mut builder = http1::Builder::new();
@@ -108,11 +108,11 @@ impl Server {
     }
 
     /// Reads the whole body within the budget and the deadline, and calls the page.
-    async fn answer(&self, request: Request<Incoming>, IsTrusted(is_trusted): IsTrusted) -> Response {
+    async fn answer(&self, request: Request<Incoming>, role: Role) -> Response {
         let (head, body) = request.into_parts();
         let member = self.admin.handle.get();
         // A client that may give no order must not hold the memory that imports and loads wait for.
-        let limit = if self.admin.needs_certificate && !is_trusted {
+        let limit = if role < Role::Operator {
             UNCHARGED_BYTES
         } else {
             member.map_or(0, |member| member.limits().request_bytes).max(BODY_BYTES)

@@ -12,32 +12,32 @@ use frontend::live::refusal;
 use node::{Handle, ProtocolId, Reason, StreamId};
 use serde::{Deserialize, Serialize};
 
-use super::{Shared, starting};
-use crate::protocols::FRONT_ENDS;
+use crate::{Shared, starting};
 
 /// The answer of `/load`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct LoadReport {
+pub struct LoadReport {
     /// The data of all protocols.
-    pub(crate) state_bytes: u64,
-    pub(crate) quota_hard_bytes: u64,
+    pub state_bytes: u64,
+    /// `quota.hard_bytes`.
+    pub quota_hard_bytes: u64,
     /// Bytes that each protocol may hold although the quota is full.
-    pub(crate) quota_reserve_bytes: u64,
+    pub quota_reserve_bytes: u64,
     /// `NAME.quota_bytes` by the name, where it is set.
-    pub(crate) protocol_quotas: BTreeMap<String, u64>,
+    pub protocol_quotas: BTreeMap<String, u64>,
     /// `limits.request_bytes`.
-    pub(crate) request_bytes: usize,
+    pub request_bytes: usize,
     /// The data of each protocol, by its name.
-    pub(crate) protocols: BTreeMap<String, DataUsage>,
+    pub protocols: BTreeMap<String, DataUsage>,
 }
 
-pub(super) async fn show(State(shared): State<Arc<Shared>>) -> Response {
+pub(crate) async fn show(State(shared): State<Arc<Shared>>) -> Response {
     let Some(handle) = shared.admin.handle.get() else { return starting(&shared.admin) };
     let view = match handle.confirmed_view().await {
         Ok(view) => view,
         Err(unconfirmed) => return (StatusCode::SERVICE_UNAVAILABLE, format!("{unconfirmed}\n")).into_response(),
     };
-    let holdings = |front_end: &&dyn frontend::FrontEnd| {
+    let holdings = |front_end: &dyn frontend::FrontEnd| {
         let protocol = front_end.protocol(&front_end.settings());
         (front_end.name().to_owned(), DataUsage::of(&view, protocol.id(), protocol.tables(), front_end.load_rules()))
     };
@@ -48,13 +48,13 @@ pub(super) async fn show(State(shared): State<Arc<Shared>>) -> Response {
         state_bytes: view.bytes(),
         quota_hard_bytes: handle.limits().quota_hard_bytes,
         request_bytes: handle.limits().request_bytes,
-        protocols: FRONT_ENDS.iter().map(holdings).collect(),
+        protocols: shared.admin.protocols.iter().map(|slot| holdings(slot.options.front_end)).collect(),
     };
     Json(report).into_response()
 }
 
 /// Makes sure that all members can take the rows of a protocol before its load begins. The error is the answer to the order.
-pub(super) async fn admit(handle: &Handle, protocol: ProtocolId) -> Result<(), Response> {
+pub(crate) async fn admit(handle: &Handle, protocol: ProtocolId) -> Result<(), Response> {
     // The first order would end an upgrade, so the leader is not asked.
     if handle.status().peer_version < PEER_VERSION {
         return Err(refusal(NEEDS_UPGRADE).into_response());

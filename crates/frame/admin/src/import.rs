@@ -10,30 +10,29 @@ use frontend::live::{self, Stage, import_status, refusal};
 use node::{Reason, StreamId};
 use serde::{Deserialize, Serialize};
 
-use super::{Shared, starting};
-use crate::deferred_start;
-use crate::protocols::FRONT_ENDS;
+use crate::{ProtocolOptions, Shared, starting};
 
 /// A protocol in the answer of `/import`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ImportLine {
-    pub(crate) protocol: String,
+pub struct ImportLine {
+    /// The protocol's name.
+    pub protocol: String,
     /// The configuration of this member keeps the port closed until the import is over.
-    pub(crate) awaits_import: bool,
+    pub awaits_import: bool,
     /// `none`, `following`, `equal` once both sides were compared, or `open`.
-    pub(crate) stage: String,
+    pub stage: String,
     /// The revision that the data have reached.
-    pub(crate) revision: u64,
+    pub revision: u64,
 }
 
-pub(super) async fn show(State(shared): State<Arc<Shared>>) -> Response {
+pub(crate) async fn show(State(shared): State<Arc<Shared>>) -> Response {
     let Some(handle) = shared.admin.handle.get() else { return starting(&shared.admin) };
     if let Err(unconfirmed) = handle.caught_up_soon().await {
         return (StatusCode::SERVICE_UNAVAILABLE, format!("{unconfirmed}\n")).into_response();
     }
     let view = handle.view();
-    let line = |front_end: &&dyn frontend::FrontEnd| {
-        let found = import_status(&view, deferred_start::protocol_id(*front_end));
+    let line = |protocol: &ProtocolOptions| {
+        let found = import_status(&view, protocol.id);
         let stage = match found.as_ref().map(|found| found.stage) {
             None => "none",
             Some(Stage::Following) => "following",
@@ -41,16 +40,16 @@ pub(super) async fn show(State(shared): State<Arc<Shared>>) -> Response {
             Some(Stage::Open) => "open",
         };
         ImportLine {
-            protocol: front_end.name().to_owned(),
-            awaits_import: shared.admin.awaiting.contains(&front_end.name()),
+            protocol: protocol.front_end.name().to_owned(),
+            awaits_import: protocol.awaits_import,
             stage: stage.to_owned(),
             revision: found.map_or(0, |found| found.revision),
         }
     };
-    Json(FRONT_ENDS.iter().map(line).collect::<Vec<_>>()).into_response()
+    Json(shared.admin.protocols.iter().map(|slot| line(&slot.options)).collect::<Vec<_>>()).into_response()
 }
 
-pub(super) async fn order(State(shared): State<Arc<Shared>>, request: Request) -> Response {
+pub(crate) async fn order(State(shared): State<Arc<Shared>>, request: Request) -> Response {
     let Some(handle) = shared.admin.handle.get() else { return starting(&shared.admin) };
     let limit = handle.limits().request_bytes;
     let Ok(order) = to_bytes(request.into_body(), limit).await else {
@@ -58,7 +57,7 @@ pub(super) async fn order(State(shared): State<Arc<Shared>>, request: Request) -
             .into_response();
     };
     if let Some(protocol) = live::load::begun_by(&order)
-        && let Err(answer) = super::load::admit(handle, protocol).await
+        && let Err(answer) = crate::load::admit(handle, protocol).await
     {
         return answer;
     }

@@ -7,137 +7,176 @@ use serde::{Deserialize, Serialize};
 
 /// The answer of `/status`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Report {
-    pub(crate) ensemble: String,
-    pub(crate) name: String,
-    pub(crate) id: u64,
+pub struct Report {
+    /// The ensemble's name.
+    pub ensemble: String,
+    /// The member's name.
+    pub name: String,
+    /// The member's ID.
+    pub id: u64,
     /// The operating system's number of the process.
-    pub(crate) pid: u32,
-    pub(crate) version: String,
-    pub(crate) role: String,
-    pub(crate) term: u64,
+    pub pid: u32,
+    /// The version of the program.
+    pub version: String,
+    /// `leader`, `follower`, `learner`, `candidate` or `pre-candidate`.
+    pub role: String,
+    /// The term.
+    pub term: u64,
     /// The leader's name, if one is known.
-    pub(crate) leader: Option<String>,
-    pub(crate) can_read: bool,
-    pub(crate) can_commit: bool,
-    pub(crate) commit: u64,
-    pub(crate) applied: u64,
-    pub(crate) revision: u64,
-    pub(crate) compacted: u64,
+    pub leader: Option<String>,
+    /// Reads are answered here.
+    pub can_read: bool,
+    /// Writes through this member reach a quorum.
+    pub can_commit: bool,
+    /// The last committed entry.
+    pub commit: u64,
+    /// The last applied entry.
+    pub applied: u64,
+    /// The revision after that entry.
+    pub revision: u64,
+    /// The highest compacted revision.
+    pub compacted: u64,
     /// The running hash over all rows, and the index at which it holds.
-    pub(crate) hash: String,
-    pub(crate) hash_at: u64,
-    pub(crate) state_bytes: u64,
+    pub hash: String,
+    /// The entry at which `hash` holds.
+    pub hash_at: u64,
+    /// Bytes of all data.
+    pub state_bytes: u64,
     /// Its rows were found not to be the leader's: it serves nobody until it has got others.
     #[serde(default)]
-    pub(crate) diverged: bool,
+    pub diverged: bool,
     /// Snapshots on their way from and to this member.
     #[serde(default)]
-    pub(crate) transfers: Vec<TransferReport>,
+    pub transfers: Vec<TransferReport>,
+    /// The results of scrubbing.
     #[serde(default)]
-    pub(crate) scrub: ScrubReport,
+    pub scrub: ScrubReport,
     /// How the continuous backup gets on, if this member keeps one.
     #[serde(default)]
-    pub(crate) backup: Option<BackupReport>,
+    pub backup: Option<BackupReport>,
     /// Its disk is full.
     #[serde(default)]
-    pub(crate) shortage: Option<ShortageReport>,
-    pub(crate) quota_soft_bytes: u64,
-    pub(crate) quota_hard_bytes: u64,
+    pub shortage: Option<ShortageReport>,
+    /// `quota.soft_bytes`.
+    pub quota_soft_bytes: u64,
+    /// `quota.hard_bytes`.
+    pub quota_hard_bytes: u64,
     /// The part of `state_bytes` that each protocol holds.
     #[serde(default)]
-    pub(crate) protocol_bytes: BTreeMap<String, u64>,
+    pub protocol_bytes: BTreeMap<String, u64>,
     /// `NAME.quota_bytes` of the protocols that have one.
     #[serde(default)]
-    pub(crate) protocol_quota_bytes: BTreeMap<String, u64>,
-    pub(crate) members: Vec<MemberReport>,
+    pub protocol_quota_bytes: BTreeMap<String, u64>,
+    /// All members.
+    pub members: Vec<MemberReport>,
     /// Changes of role, term or leader; the newest last.
-    pub(crate) changes: Vec<ChangeReport>,
+    pub changes: Vec<ChangeReport>,
 }
 
 /// One member as seen from the one that answers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct MemberReport {
-    pub(crate) id: u64,
-    pub(crate) name: String,
-    pub(crate) peer: String,
-    pub(crate) client: BTreeMap<String, String>,
-    pub(crate) voter: bool,
+pub struct MemberReport {
+    /// The member's ID.
+    pub id: u64,
+    /// The member's name.
+    pub name: String,
+    /// Its address for the other members.
+    pub peer: String,
+    /// Its other addresses, by the name of the port.
+    pub client: BTreeMap<String, String>,
+    /// It has a vote.
+    pub voter: bool,
+    /// Leader preference; higher wins.
     #[serde(default)]
-    pub(crate) priority: u8,
-    pub(crate) connected: bool,
+    pub priority: u8,
+    /// The member that answers has a connection to it.
+    pub connected: bool,
     /// The last entry it is known to hold; only a leader knows.
-    pub(crate) matched: Option<u64>,
+    pub matched: Option<u64>,
     /// Its disk is full.
     #[serde(default)]
-    pub(crate) disk_full: bool,
+    pub disk_full: bool,
 }
 
 /// A full disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ShortageReport {
-    pub(crate) since_unix_milliseconds: u64,
+pub struct ShortageReport {
+    /// The time at which the disk became full.
+    pub since_unix_milliseconds: u64,
     /// Bytes of the log's reserve that are left.
-    pub(crate) bytes_left: u64,
+    pub bytes_left: u64,
     /// Bytes that the reserve should have.
-    pub(crate) reserve_bytes: u64,
+    pub reserve_bytes: u64,
     /// The reserve is used up: it acknowledges nothing until there is room.
-    pub(crate) waits: bool,
+    pub waits: bool,
     /// What the system said.
-    pub(crate) why: String,
+    pub why: String,
 }
 
 /// A snapshot on its way.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct TransferReport {
+pub struct TransferReport {
     /// From or to whom.
-    pub(crate) peer: String,
+    pub peer: String,
     /// It is sent from the member that answers.
-    pub(crate) sending: bool,
-    pub(crate) bytes: u64,
-    pub(crate) total: u64,
+    pub sending: bool,
+    /// Bytes so far.
+    pub bytes: u64,
+    /// Bytes in all.
+    pub total: u64,
     /// How often it went on after its connection had broken.
-    pub(crate) resumed: u64,
+    pub resumed: u64,
 }
 
 /// What was read again of what lies on the disk, since the start.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ScrubReport {
-    pub(crate) rounds: u64,
-    pub(crate) bytes: u64,
+pub struct ScrubReport {
+    /// Completed checks of all files.
+    pub rounds: u64,
+    /// Bytes so far.
+    pub bytes: u64,
     /// Files that were read in the last round.
-    pub(crate) files: u64,
-    pub(crate) last_unix_milliseconds: u64,
+    pub files: u64,
+    /// The end of the last round.
+    pub last_unix_milliseconds: u64,
     /// Files that were found damaged.
-    pub(crate) found: u64,
+    pub found: u64,
     /// Damaged segments that were let go since.
-    pub(crate) healed: u64,
+    pub healed: u64,
     /// Segments that are damaged at present, with file and offset.
-    pub(crate) damaged: Vec<String>,
+    pub damaged: Vec<String>,
 }
 
 /// How a continuous backup gets on, since the start.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct BackupReport {
+pub struct BackupReport {
     /// It reaches up to this entry, since this moment.
-    pub(crate) reached: u64,
-    pub(crate) unix_milliseconds: u64,
+    pub reached: u64,
+    /// The time of it.
+    pub unix_milliseconds: u64,
     /// Whole states that were put there.
-    pub(crate) snapshots: u64,
-    pub(crate) bytes: u64,
-    pub(crate) failures: u64,
+    pub snapshots: u64,
+    /// Bytes so far.
+    pub bytes: u64,
+    /// Attempts that failed.
+    pub failures: u64,
     /// Why the last attempt failed, if it did.
-    pub(crate) failing: Option<String>,
+    pub failing: Option<String>,
 }
 
 /// A change of role, term or leader, with its cause.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ChangeReport {
-    pub(crate) unix_milliseconds: u64,
-    pub(crate) role: String,
-    pub(crate) term: u64,
-    pub(crate) leader: Option<String>,
-    pub(crate) cause: String,
+pub struct ChangeReport {
+    /// The time of it.
+    pub unix_milliseconds: u64,
+    /// `leader`, `follower`, `learner`, `candidate` or `pre-candidate`.
+    pub role: String,
+    /// The term.
+    pub term: u64,
+    /// The leader's name, if one is known.
+    pub leader: Option<String>,
+    /// The cause, in words.
+    pub cause: String,
 }
 
 impl Report {

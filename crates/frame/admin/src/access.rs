@@ -1,0 +1,67 @@
+//! Roles of the admin address. A client with a certificate of the members is an operator; others have the configured role. Knows no
+//! route.
+
+use axum::extract::{Request, State};
+use axum::http::StatusCode;
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::{IntoResponse, Response};
+use axum::{Extension, Router};
+use frontend::Pages;
+
+use crate::host_check::{self, Hosts};
+
+/// The rights of a client. Each role includes the ones before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Role {
+    /// Reads health, metrics, status and counts.
+    Monitor,
+    /// Also reads the names of users' data, the clients, and explanations.
+    Reader,
+    /// Also changes the cluster and saves backups, which hold all values and password hashes.
+    Operator,
+}
+
+impl Role {
+    /// All roles, the weakest first.
+    pub const ALL: [Role; 3] = [Role::Monitor, Role::Reader, Role::Operator];
+
+    /// Its name in the configuration and in errors.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Role::Monitor => "monitor",
+            Role::Reader => "reader",
+            Role::Operator => "operator",
+        }
+    }
+}
+
+/// These routes, for clients that have the role and use one of the member's host names.
+pub(crate) fn require<S: Clone + Send + Sync + 'static>(role: Role, hosts: &Hosts, routes: Router<S>) -> Router<S> {
+    if !routes.has_routes() {
+        return routes;
+    }
+    routes
+        .route_layer(from_fn_with_state(role, guard))
+        .route_layer(from_fn_with_state(hosts.clone(), host_check::guard))
+}
+
+/// The pages of a protocol, each behind its role.
+pub(crate) fn restrict(pages: Pages, hosts: &Hosts) -> Router {
+    let Pages { anywhere, guarded, private, changing } = pages;
+    let by_role = [(Role::Monitor, guarded), (Role::Reader, private), (Role::Operator, changing)];
+    by_role.into_iter().fold(anywhere, |all, (role, routes)| all.merge(require(role, hosts, routes)))
+}
+
+async fn guard(State(needed): State<Role>, Extension(role): Extension<Role>, request: Request, next: Next) -> Response {
+    if role >= needed {
+        return next.run(request).await;
+    }
+    let why = format!(
+        "client certificate required: use `--config FILE` with the configuration of a member, or HTTPS with its \
+         peers.tls_certificate. The request needs the role {}, and admin.anonymous_role gives {}\n",
+        needed.name(),
+        role.name()
+    );
+    (StatusCode::FORBIDDEN, why).into_response()
+}

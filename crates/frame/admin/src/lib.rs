@@ -1,0 +1,189 @@
+//! The admin address of a member: its HTTP server, its routes, and the types of their JSON, which the commands read back.
+//!
+//! | module | job |
+//! |---|---|
+//! | `connections` | accepts connections, with limits on their number, time and memory |
+//! | `access`, `host_check` | the role of a client; the refusal of other sites' web pages |
+//! | `routes` | the table of all routes, by role, and the index |
+//! | `status`, `report`, `clients`, `probe` | `/status` and `/health` |
+//! | `metrics` | `/metrics` |
+//! | `view`, `problems` | `/view`: the data of the protocols, and the member's own problems |
+//! | `protocols`, `summary` | calls into a protocol, on its own threads |
+//! | `members`, `upgrade`, `snapshot`, `diary`, `import`, `load` | the routes of these names |
+//!
+//! It knows no protocol and no configuration file.
+
+#![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
+
+mod access;
+mod clients;
+mod connections;
+#[cfg(debug_assertions)]
+mod debug;
+mod diary;
+mod host_check;
+mod import;
+mod load;
+mod members;
+mod metrics;
+mod probe;
+mod problems;
+mod protocols;
+mod report;
+mod routes;
+mod snapshot;
+mod status;
+mod summary;
+#[cfg(test)]
+mod tests;
+mod upgrade;
+mod view;
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use axum::http::StatusCode;
+use axum::response::{IntoResponse as _, Response};
+use frontend::{Pages, ProtocolView, Scope};
+use node::{Encryption, FileBudget, Handle, Running, Slots, Status};
+use tokio::net::TcpListener;
+use tokio::sync::{Semaphore, watch};
+
+pub use access::Role;
+use host_check::Hosts;
+pub use import::ImportLine;
+pub use load::LoadReport;
+pub use members::{MemberLine, MembersReport, Order};
+use probe::Probe;
+pub use problems::member_problems;
+use protocols::ProtocolSlot;
+pub use protocols::{ProtocolOptions, Registration};
+pub use report::{BackupReport, ChangeReport, MemberReport, Report, ScrubReport, ShortageReport, TransferReport};
+pub use upgrade::{UpgradeOrder, UpgradeReport, VersionLine};
+pub use view::{ProtocolReport, ProtocolState, ViewReport};
+
+/// The name of the admin address, in configuration keys, the list of members and metrics.
+pub const ADMIN: &str = "admin";
+/// The name of the port for the other members, in the same places.
+pub const PEER: &str = "peer";
+
+/// The settings of an admin address.
+pub struct Options {
+    /// The member's name.
+    pub member: String,
+    /// Host names or addresses under which it answers. It also answers under IP addresses and private domains.
+    pub hosts: Vec<String>,
+    /// The role of a client without a certificate of the members.
+    pub anonymous_role: Role,
+    /// The time that a client has for its first byte, for each head and for each body.
+    pub timeout: Duration,
+    /// All protocols of the program, in the order in which they are shown.
+    pub protocols: Vec<ProtocolOptions>,
+    /// The scope of the decisions of live imports and loads.
+    pub import_scope: Arc<Scope>,
+    /// The limit on the connections of all protocols.
+    pub connection_limit: usize,
+    /// Counts the open files of the process, and gives their limit second.
+    pub open_files: fn() -> (u64, u64),
+}
+
+/// The admin address of one start of a member.
+pub struct Admin {
+    member: String,
+    hosts: Hosts,
+    anonymous_role: Role,
+    timeout: Duration,
+    protocols: Vec<Arc<ProtocolSlot>>,
+    import_scope: Arc<Scope>,
+    connection_limit: usize,
+    open_files: fn() -> (u64, u64),
+    /// Empty until the member has recovered its log and is running.
+    handle: OnceLock<Handle>,
+    connections: Arc<Slots>,
+    peer_handshakes: OnceLock<Arc<Slots>>,
+}
+
+impl Admin {
+    /// An admin address whose member still starts: it answers probes only.
+    #[must_use]
+    pub fn new(options: Options) -> Admin {
+        Admin {
+            member: options.member,
+            hosts: Hosts::new(&options.hosts),
+            anonymous_role: options.anonymous_role,
+            timeout: options.timeout,
+            protocols: options.protocols.into_iter().map(ProtocolSlot::new).collect(),
+            import_scope: options.import_scope,
+            connection_limit: options.connection_limit,
+            open_files: options.open_files,
+            handle: OnceLock::new(),
+            connections: Slots::new(ADMIN, FileBudget::of_process().admin),
+            peer_handshakes: OnceLock::new(),
+        }
+    }
+
+    /// The member is running from now on.
+    ///
+    /// # Panics
+    /// At the second call.
+    pub fn attach(&self, member: &Running) {
+        self.peer_handshakes.get_or_init(|| member.peer_handshakes());
+        assert!(self.handle.set(member.handle()).is_ok(), "a member is started once");
+    }
+
+    /// Answers with this view and these pages of a protocol until the result is dropped. They run on `runtime`.
+    ///
+    /// # Panics
+    /// [`Options::protocols`] does not list it as served.
+    pub fn register(
+        &self,
+        protocol: &str,
+        view: Arc<dyn ProtocolView>,
+        pages: Pages,
+        runtime: &tokio::runtime::Handle,
+    ) -> Registration {
+        let slot = self.served().find(|slot| slot.name() == protocol).expect("only served protocols are started");
+        slot.register(view, access::restrict(pages, &self.hosts), runtime)
+    }
+
+    /// The protocols for which the member has an address.
+    fn served(&self) -> impl Iterator<Item = &Arc<ProtocolSlot>> {
+        self.protocols.iter().filter(|slot| slot.options.is_served)
+    }
+
+    fn status(&self) -> Option<Arc<Status>> {
+        self.handle.get().map(Handle::status)
+    }
+}
+
+/// Answers until `shutdown` becomes true. With `encryption`, it takes TLS beside plain text.
+pub async fn serve(
+    listener: TcpListener,
+    encryption: Option<Encryption>,
+    admin: Arc<Admin>,
+    shutdown: watch::Receiver<bool>,
+) {
+    let shared = Shared {
+        admin: Arc::clone(&admin),
+        shutdown: shutdown.clone(),
+        probe: Probe::default(),
+        snapshots: snapshot::permits(),
+    };
+    let router = routes::router(&Arc::new(shared));
+    connections::serve(listener, connections::Server { admin, router, encryption, stop: shutdown }).await;
+}
+
+/// The state of all routes.
+struct Shared {
+    admin: Arc<Admin>,
+    shutdown: watch::Receiver<bool>,
+    probe: Probe,
+    /// Permits for the readers of backups.
+    snapshots: Arc<Semaphore>,
+}
+
+/// The answer while the member recovers its log.
+fn starting(admin: &Admin) -> Response {
+    let message = format!("starting: {} is reading its log\n", admin.member);
+    (StatusCode::SERVICE_UNAVAILABLE, message).into_response()
+}

@@ -1,0 +1,71 @@
+//! Open problems that belong to no protocol: quorum, peers, disks, backups, quotas and versions. Knows no HTTP.
+
+use std::collections::BTreeSet;
+
+use frontend::view::Problem;
+use node::Status;
+
+use crate::Report;
+
+/// A quota is full with less than this part of it left: it refuses a write that does not fit, so the data stay below it.
+const QUOTA_LEFT: u64 = 32;
+
+/// The problems in a member's status. `conclave status` finds them with this also for a member of an older version.
+#[must_use]
+pub fn member_problems(report: &Report) -> Vec<Problem> {
+    let own = |problem: Problem, holds: bool| problem.with_count(holds.into()).local();
+    let mut disconnected =
+        Problem::warning("disconnected_members", "members that are not connected", "Start them, or check the network.");
+    for member in report.members.iter().filter(|member| !member.connected) {
+        disconnected.add(|| member.name.clone());
+    }
+    let mut problems = vec![
+        own(
+            Problem::critical("no_quorum", "members without a quorum for writes", "`/health` names the reason."),
+            !report.can_commit,
+        ),
+        own(Problem::critical("disk_full", "members with a full disk", "Free space."), report.shortage.is_some()),
+        own(
+            Problem::warning("state_diverged", "members that repair a diverged state", "Test the machine's memory."),
+            report.diverged,
+        ),
+        own(
+            Problem::warning("damaged_log", "members with damaged log files", "Replace the disk."),
+            !report.scrub.damaged.is_empty(),
+        ),
+        own(
+            Problem::warning("backup_failing", "members whose backup fails", "Read `backup` in `/status`."),
+            report.backup.as_ref().is_some_and(|backup| backup.failing.is_some()),
+        ),
+        disconnected,
+    ];
+    problems.extend(quotas(report));
+    problems.retain(|problem| problem.count > 0);
+    problems
+}
+
+fn quotas(report: &Report) -> [Problem; 2] {
+    let is_full = |bytes: u64, quota: u64| bytes > quota - quota / QUOTA_LEFT;
+    let advice = "Delete data, or raise the quota.";
+    let mut full = Problem::critical("quota_full", "quotas that are full", advice);
+    let mut soft = Problem::warning("soft_quota_exceeded", "soft quotas that are exceeded", advice);
+    if is_full(report.state_bytes, report.quota_hard_bytes) {
+        full.add(|| "quota.hard_bytes".to_owned());
+    } else if report.state_bytes > report.quota_soft_bytes {
+        soft.add(|| "quota.soft_bytes".to_owned());
+    }
+    for (name, quota) in &report.protocol_quota_bytes {
+        if report.protocol_bytes.get(name).is_some_and(|bytes| is_full(*bytes, *quota)) {
+            full.add(|| format!("{name}.quota_bytes"));
+        }
+    }
+    [full, soft]
+}
+
+/// The problem of a rolling upgrade that has not reached all members.
+pub(crate) fn mixed_versions(status: &Status) -> Option<Problem> {
+    let releases: BTreeSet<_> = status.members.iter().filter_map(|member| member.release.as_ref()).collect();
+    let advice = "Upgrade all members: `conclave upgrade status` lists them.";
+    let problem = Problem::warning("mixed_versions", "versions in the cluster", advice);
+    (releases.len() > 1).then(|| problem.with_count(releases.len() as u64))
+}

@@ -1,0 +1,217 @@
+//! Calls into protocols. Each runs on its protocol's threads, so one that blocks or panics hurts no other route. Knows no protocol.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use axum::Router;
+use axum::body::{Body, to_bytes};
+use axum::extract::{Request, State};
+use axum::http::StatusCode;
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::{IntoResponse, Response};
+use frontend::scoped_runtime::ScopedRuntime;
+use frontend::view::ResourceKind;
+use frontend::{FrontEnd, ProtocolView, Scope};
+use node::ProtocolId;
+use tokio::runtime::Handle;
+use tokio::sync::Semaphore;
+use tokio::task::{JoinError, JoinSet};
+use tokio::time::timeout;
+use tower_service::Service as _;
+
+use crate::summary::{PendingSummary, Summaries};
+
+/// The lists and metrics of one protocol that are made at a time.
+const CALLS_MAX: usize = 4;
+/// A further request waits this long for its turn.
+const TURN_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// One protocol of the program.
+pub struct ProtocolOptions {
+    /// Its description.
+    pub front_end: &'static dyn FrontEnd,
+    /// Its number.
+    pub id: ProtocolId,
+    /// Its counters of connections and panics.
+    pub scope: Arc<Scope>,
+    /// The member has an address for it.
+    pub is_served: bool,
+    /// Its ports open after a live import.
+    pub awaits_import: bool,
+}
+
+/// One protocol, and its server while that runs.
+pub(crate) struct ProtocolSlot {
+    pub(crate) options: ProtocolOptions,
+    server: Mutex<Option<Arc<Server>>>,
+    /// For routes that need no server. The first request starts it.
+    runtime: Mutex<Option<ScopedRuntime>>,
+}
+
+/// One run of a protocol's server.
+pub(crate) struct Server {
+    pub(crate) kinds: &'static [ResourceKind],
+    view: Arc<dyn ProtocolView>,
+    pages: Router,
+    runtime: Handle,
+    calls: Arc<Semaphore>,
+    summaries: Summaries,
+}
+
+/// The admin address answers with a protocol's view and pages until this is dropped.
+#[must_use]
+pub struct Registration(Arc<ProtocolSlot>);
+
+impl Drop for Registration {
+    fn drop(&mut self) {
+        lock(&self.0.server).take();
+    }
+}
+
+/// The reason why a protocol gives no answer.
+pub(crate) enum Unavailable {
+    /// The ports of the protocol with this title are closed.
+    Starting(&'static str),
+    Busy,
+    Stopped,
+    Panicked,
+}
+
+impl From<JoinError> for Unavailable {
+    fn from(error: JoinError) -> Unavailable {
+        if error.is_cancelled() { Unavailable::Stopped } else { Unavailable::Panicked }
+    }
+}
+
+impl IntoResponse for Unavailable {
+    fn into_response(self) -> Response {
+        let message = match self {
+            Unavailable::Starting(title) => format!("starting: {title} clients are not served yet\n"),
+            Unavailable::Busy => format!("too many concurrent requests to one protocol (limit {CALLS_MAX}): retry\n"),
+            Unavailable::Stopped => "the protocol's server is not running: retry\n".to_owned(),
+            Unavailable::Panicked => {
+                return (StatusCode::INTERNAL_SERVER_ERROR, "the page failed: see the member's log\n").into_response();
+            }
+        };
+        (StatusCode::SERVICE_UNAVAILABLE, message).into_response()
+    }
+}
+
+impl ProtocolSlot {
+    pub(crate) fn new(options: ProtocolOptions) -> Arc<ProtocolSlot> {
+        Arc::new(ProtocolSlot { options, server: Mutex::new(None), runtime: Mutex::new(None) })
+    }
+
+    pub(crate) fn name(&self) -> &'static str {
+        self.options.front_end.name()
+    }
+
+    /// The last registration must be dropped by now.
+    pub(crate) fn register(
+        self: &Arc<Self>,
+        view: Arc<dyn ProtocolView>,
+        pages: Router,
+        runtime: &Handle,
+    ) -> Registration {
+        let (kinds, runtime, calls) = (view.kinds(), runtime.clone(), Arc::new(Semaphore::new(CALLS_MAX)));
+        let server = Server { kinds, view, pages, runtime, calls, summaries: Summaries::default() };
+        *lock(&self.server) = Some(Arc::new(server));
+        Registration(Arc::clone(self))
+    }
+
+    pub(crate) fn server(&self) -> Result<Arc<Server>, Unavailable> {
+        lock(&self.server).clone().ok_or(Unavailable::Starting(self.options.front_end.title()))
+    }
+
+    /// Whether the path is one of the protocol's own, or below one.
+    pub(crate) fn has_page(&self, path: &str) -> bool {
+        let mut rests = self.options.front_end.page_index().iter().filter_map(|(own, _)| path.strip_prefix(own));
+        rests.any(|rest| rest.is_empty() || rest.starts_with('/'))
+    }
+
+    /// One of the protocol's own pages.
+    pub(crate) async fn page(&self, request: Request) -> Response {
+        let server = match self.server() {
+            Ok(server) => server,
+            Err(starting) => return starting.into_response(),
+        };
+        let mut pages = server.pages.clone();
+        let page = async move {
+            let Ok(response) = pages.call(request).await;
+            response
+        };
+        run_on(&server.runtime, page).await
+    }
+
+    /// These routes, run in the protocol's scope whether it is served or not.
+    pub(crate) fn in_scope(self: &Arc<Self>, routes: Router) -> Router {
+        routes.route_layer(from_fn_with_state(Arc::clone(self), run_in_scope))
+    }
+
+    fn runtime(&self) -> std::io::Result<Handle> {
+        let mut runtime = lock(&self.runtime);
+        let started = runtime.take().map_or_else(|| ScopedRuntime::start(&self.options.scope, Some(1)), Ok)?;
+        Ok(runtime.insert(started).handle().clone())
+    }
+}
+
+impl Server {
+    /// Reads the view on a blocking thread. The call keeps its turn until it ends, also if the client leaves.
+    pub(crate) async fn call<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&dyn ProtocolView) -> T + Send + 'static,
+    ) -> Result<T, Unavailable> {
+        let Ok(Ok(permit)) = timeout(TURN_TIMEOUT, Arc::clone(&self.calls).acquire_owned()).await else {
+            return Err(Unavailable::Busy);
+        };
+        let view = Arc::clone(&self.view);
+        let call = move || {
+            let _permit = permit;
+            page_fault();
+            read(&*view)
+        };
+        Ok(self.runtime.spawn_blocking(call).await?)
+    }
+
+    /// Begins a summary, or joins the one that is being made.
+    pub(crate) fn summary(&self) -> PendingSummary {
+        let view = Arc::clone(&self.view);
+        self.summaries.request(&self.runtime, move || view.summary())
+    }
+}
+
+async fn run_in_scope(State(slot): State<Arc<ProtocolSlot>>, request: Request, next: Next) -> Response {
+    match slot.runtime() {
+        Ok(runtime) => run_on(&runtime, next.run(request)).await,
+        Err(error) => {
+            let message = format!("cannot start the threads for {}: {error}\n", slot.name());
+            (StatusCode::SERVICE_UNAVAILABLE, message).into_response()
+        }
+    }
+}
+
+/// Makes the whole page on this runtime. The task is cancelled if the client leaves.
+async fn run_on(runtime: &Handle, page: impl Future<Output = Response> + Send + 'static) -> Response {
+    let whole = async move {
+        page_fault();
+        let (head, body) = page.await.into_parts();
+        to_bytes(body, usize::MAX).await.map(|bytes| Response::from_parts(head, Body::from(bytes)))
+    };
+    let mut task = JoinSet::new();
+    task.spawn_on(whole, runtime);
+    match task.join_next().await {
+        Some(Ok(Ok(response))) => response,
+        Some(Err(error)) => Unavailable::from(error).into_response(),
+        _ => Unavailable::Panicked.into_response(),
+    }
+}
+
+/// Panics if a test has asked for it.
+fn page_fault() {
+    #[cfg(debug_assertions)]
+    Scope::current().inspect(|scope| scope.faults.page.trigger());
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,108 @@
+//! Table of the routes of the admin address, by the role that they need, and the index page.
+
+use std::fmt::Write as _;
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::{Request, State};
+use axum::http::StatusCode;
+use axum::response::{IntoResponse as _, Response};
+use axum::routing::{get, post};
+
+use crate::access::{Role, require};
+use crate::{Shared, diary, import, load, members, metrics, snapshot, status, upgrade, view};
+
+const INDEX: &str = "\
+conclave admin address
+  /health          readiness: 200 if the member serves reads and writes, else 503; tested by a read, within one second
+  /health/alive    liveness: 200 while the process runs
+  /health/read     200 if the member serves reads, else 503
+  /health/commit   200 if the member serves writes, else 503
+  /members         members as JSON; POST changes them, like `conclave member`
+  /metrics         metrics (OpenMetrics)
+  /diary           log of elections and failures as JSON, the newest last. ?limit=N: the newest N (1000).
+                   ?after=UNIX_MILLISECONDS: the first ones after this time
+  /import          live imports as JSON, with the revision that each has reached
+  /load            rows and bytes of each protocol as JSON, and the room for `conclave snapshot load`
+  /snapshot        backup, like `conclave snapshot save`
+  /status          status as JSON
+  /status/follow   status as JSON lines: now, and at each change of role, term, leader or members
+  /upgrade         versions of the members as JSON; POST finishes an upgrade, like `conclave upgrade finish`
+  /view            open problems and the summary of each protocol as JSON, like `conclave status`
+  /view/PROTOCOL   summary of one protocol, and its kinds of resources. Below it, in pages (?limit=N&start=CURSOR):
+                   /view/PROTOCOL/clients and /view/PROTOCOL/resources/KIND
+";
+
+pub(crate) fn router(shared: &Arc<Shared>) -> Router {
+    let monitor = Router::new()
+        .route("/diary", get(diary::show))
+        .route("/import", get(import::show))
+        .route("/load", get(load::show))
+        .route("/members", get(members::list))
+        .route("/status", get(status::show))
+        .route("/status/follow", get(status::follow))
+        .route("/upgrade", get(upgrade::show))
+        .route("/view", get(view::overview))
+        .route("/view/{protocol}", get(view::protocol));
+    let reader = Router::new()
+        .route("/view/{protocol}/clients", get(view::clients))
+        .route("/view/{protocol}/resources/{kind}", get(view::resources));
+    let operator = Router::new()
+        .route("/import", post(import::order))
+        .route("/members", post(members::order))
+        .route("/snapshot", get(snapshot::send))
+        .route("/upgrade", post(upgrade::order));
+    #[cfg(debug_assertions)]
+    let operator = operator
+        .route("/debug/crash", post(crate::debug::crash))
+        .route("/debug/damage", post(crate::debug::damage))
+        .route("/debug/panic", post(crate::debug::panic));
+    let hosts = &shared.admin.hosts;
+    // Probes and scrapes may use any host name.
+    Router::new()
+        .route("/", get(index))
+        .route("/health", get(status::health))
+        .route("/health/alive", get(status::alive))
+        .route("/health/read", get(status::can_read))
+        .route("/health/commit", get(status::can_commit))
+        .route("/metrics", get(metrics::show))
+        .route("/metrics/{protocol}", get(view::metrics))
+        .merge(require(Role::Monitor, hosts, monitor))
+        .merge(require(Role::Reader, hosts, reader))
+        .merge(require(Role::Operator, hosts, operator))
+        .fallback(protocol_page)
+        .with_state(Arc::clone(shared))
+        .merge(require(Role::Reader, hosts, explanations(shared)))
+}
+
+/// `/NAME/why` of every protocol. They read the state, so they answer also where the protocol is not served.
+fn explanations(shared: &Shared) -> Router {
+    shared.admin.protocols.iter().fold(Router::new(), |all, slot| {
+        let admin = Arc::clone(&shared.admin);
+        let route = frontend::why::route(slot.options.front_end, move || admin.handle.get().cloned());
+        all.merge(slot.in_scope(route))
+    })
+}
+
+async fn index(State(shared): State<Arc<Shared>>) -> String {
+    let mut index = INDEX.to_owned();
+    let mut line = |path: &str, about: &str| {
+        let _ = writeln!(index, "  {path:<16} {about}");
+    };
+    let (path, about) = frontend::why::INDEX.trim().split_once("  ").unwrap_or_default();
+    line(path, about.trim());
+    for front_end in shared.admin.served().map(|slot| slot.options.front_end) {
+        line(&format!("/metrics/{}", front_end.name()), &format!("metrics of {}", front_end.title()));
+        for (path, about) in front_end.page_index() {
+            line(path, about);
+        }
+    }
+    index
+}
+
+async fn protocol_page(State(shared): State<Arc<Shared>>, request: Request) -> Response {
+    let Some(slot) = shared.admin.served().find(|slot| slot.has_page(request.uri().path())) else {
+        return StatusCode::NOT_FOUND.into_response();
+    };
+    slot.page(request).await
+}

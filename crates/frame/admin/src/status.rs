@@ -1,0 +1,109 @@
+//! `/health`, `/status` and `/status/follow`: the member's own state.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use axum::body::{Body, Bytes};
+use axum::extract::State;
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse as _, Json, Response};
+use node::Status;
+use tokio::sync::{mpsc, watch};
+use tokio_stream::wrappers::ReceiverStream;
+
+use crate::clients::ClientsReport;
+use crate::report::{Health, Report};
+use crate::{Shared, starting};
+
+impl Shared {
+    /// The member's health, proven by a read. Its status is not enough: it may be far behind, or its leader may have no quorum.
+    async fn health(&self) -> Health {
+        let Some(handle) = self.admin.handle.get() else { return Health::of(None) };
+        let answer = self.probe.ask(|| handle.barrier()).await;
+        Health::proven(&handle.status(), &answer)
+    }
+}
+
+/// The answer to a probe: the health in full, and a status code that says whether what was asked for holds.
+fn answer(health: Health, holds: bool) -> Response {
+    let code = if holds { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
+    (code, Json(health)).into_response()
+}
+
+pub(crate) async fn health(State(shared): State<Arc<Shared>>) -> Response {
+    let health = shared.health().await;
+    let all = health.alive && health.can_read && health.can_commit;
+    answer(health, all)
+}
+
+pub(crate) async fn alive(State(shared): State<Arc<Shared>>) -> Response {
+    let health = Health::of(shared.admin.status().as_deref());
+    let holds = health.alive;
+    answer(health, holds)
+}
+
+pub(crate) async fn can_read(State(shared): State<Arc<Shared>>) -> Response {
+    let health = shared.health().await;
+    let holds = health.can_read;
+    answer(health, holds)
+}
+
+pub(crate) async fn can_commit(State(shared): State<Arc<Shared>>) -> Response {
+    let health = shared.health().await;
+    let holds = health.can_commit;
+    answer(health, holds)
+}
+
+/// The answer of `/status`.
+#[derive(serde::Serialize)]
+struct StatusPage {
+    #[serde(flatten)]
+    member: Report,
+    #[serde(flatten)]
+    clients: ClientsReport,
+}
+
+pub(crate) async fn show(State(shared): State<Arc<Shared>>) -> Response {
+    let Some(handle) = shared.admin.handle.get() else { return starting(&shared.admin) };
+    let (member, clients) = (Report::of(&handle.status()), ClientsReport::of(&shared.admin, handle));
+    Json(StatusPage { member, clients }).into_response()
+}
+
+/// Lines that wait for one reader; it is served from the newest status, so a slow reader misses nothing but repetition.
+const FOLLOW_LINES: usize = 4;
+
+pub(crate) async fn follow(State(shared): State<Arc<Shared>>) -> Response {
+    let Some(handle) = shared.admin.handle.get() else {
+        return starting(&shared.admin);
+    };
+    let (lines, reader) = mpsc::channel::<Result<Bytes, Infallible>>(FOLLOW_LINES);
+    tokio::spawn(send_changes(handle.status_changes(), shared.shutdown.clone(), lines));
+    ([(header::CONTENT_TYPE, "application/x-ndjson")], Body::from_stream(ReceiverStream::new(reader))).into_response()
+}
+
+/// Sends the status now and after every change of role, term, leader or members, until the reader or the member is gone.
+async fn send_changes(
+    mut changes: watch::Receiver<Arc<Status>>,
+    mut shutdown: watch::Receiver<bool>,
+    lines: mpsc::Sender<Result<Bytes, Infallible>>,
+) {
+    let mut sent = None;
+    loop {
+        let status = Arc::clone(&changes.borrow_and_update());
+        let members: Vec<_> = status.members.iter().map(|member| (member.id, member.voter)).collect();
+        let standing = (status.role, status.term, status.leader, status.can_commit, status.changes.len(), members);
+        if sent.as_ref() != Some(&standing) {
+            let mut line = serde_json::to_vec(&Report::of(&status)).expect("a report holds nothing that JSON cannot");
+            line.push(b'\n');
+            if lines.send(Ok(line.into())).await.is_err() {
+                return;
+            }
+            sent = Some(standing);
+        }
+        tokio::select! {
+            changed = changes.changed() => if changed.is_err() { return },
+            _ = shutdown.wait_for(|stop| *stop) => return,
+            () = lines.closed() => return,
+        }
+    }
+}

@@ -1,0 +1,281 @@
+//! `/view` and `/metrics/NAME`: the typed views of the protocols, as JSON and as metrics. They need no quorum. Knows no protocol.
+
+use std::fmt::Write as _;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Extension;
+use axum::extract::{Path, Query, State};
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Json, Response};
+use frontend::live::{Stage, import_status};
+use frontend::view::{Item, Page, Problem, ResourceKind, Summary};
+use frontend::{MetricsPage, ProtocolView};
+use node::Handle;
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use crate::access::Role;
+use crate::problems::{member_problems, mixed_versions};
+use crate::protocols::{ProtocolSlot, Server, Unavailable};
+use crate::{Admin, Report, Shared, starting};
+
+/// `/view` waits this long for the summaries.
+const SUMMARY_TIMEOUT: Duration = Duration::from_secs(5);
+/// The items of a page without `limit`, and the most.
+const ITEMS_DEFAULT: usize = 200;
+const ITEMS_MAX: usize = 1000;
+
+/// The answer of `/view`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ViewReport {
+    /// The member that answers.
+    pub member: String,
+    /// Open problems that belong to no protocol.
+    pub problems: Vec<Problem>,
+    /// The protocols for which the member has an address.
+    pub protocols: Vec<ProtocolReport>,
+}
+
+/// One protocol on one member: the answer of `/view/NAME`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ProtocolReport {
+    /// Its name in keys and paths.
+    pub name: String,
+    /// Its name for people.
+    pub title: String,
+    /// The state of its server.
+    pub state: ProtocolState,
+    /// Its open connections to this member.
+    pub connections: u64,
+    /// Its figures and problems.
+    #[serde(flatten)]
+    pub summary: Summary,
+    /// The kinds of its resources.
+    #[serde(skip_deserializing)]
+    pub kinds: &'static [ResourceKind],
+}
+
+/// The state of a protocol's server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ProtocolState {
+    /// Its ports are open.
+    Serving,
+    /// Its ports open with `conclave import open`.
+    AwaitingImport,
+    /// Its ports are closed for a load or a restart, or cannot be opened.
+    Closed,
+}
+
+impl ViewReport {
+    /// Waits at most `wait` for the summaries of these protocols.
+    pub(crate) async fn of(member: &Handle, slots: Vec<&Arc<ProtocolSlot>>, wait: Duration) -> ViewReport {
+        let deadline = Instant::now() + wait;
+        let mut requested = Vec::new();
+        for slot in slots {
+            requested.push((slot, slot.server().ok().map(|server| (server.kinds, server.summary()))));
+        }
+        let mut protocols = Vec::new();
+        for (slot, server) in requested {
+            let (state, kinds, summary) = match server {
+                Some((kinds, summary)) => {
+                    (ProtocolState::Serving, kinds, summary.until(deadline).await.unwrap_or_else(no_summary))
+                }
+                None if awaits_import(member, slot) => (ProtocolState::AwaitingImport, &[][..], Summary::default()),
+                None => (ProtocolState::Closed, &[][..], closed()),
+            };
+            let (name, title) = (slot.name().to_owned(), slot.options.front_end.title().to_owned());
+            let connections = slot.options.scope.connections.open() as u64;
+            protocols.push(ProtocolReport { name, title, state, connections, summary, kinds });
+        }
+        let status = member.status();
+        let mut problems = member_problems(&Report::of(&status));
+        problems.extend(mixed_versions(&status));
+        ViewReport { member: status.name.clone(), problems, protocols }
+    }
+
+    /// The subjects of a protocol's problems are names of users' data.
+    fn for_role(mut self, role: Role) -> ViewReport {
+        if role < Role::Reader {
+            for problem in self.protocols.iter_mut().flat_map(|protocol| &mut protocol.summary.problems) {
+                problem.subjects.clear();
+            }
+        }
+        self
+    }
+}
+
+fn awaits_import(member: &Handle, slot: &ProtocolSlot) -> bool {
+    let is_over = || import_status(&member.view(), slot.options.id).is_some_and(|import| import.stage == Stage::Open);
+    slot.options.awaits_import && !is_over()
+}
+
+fn no_summary() -> Summary {
+    let text = "members on which the summary fails or takes too long";
+    let problem = Problem::warning("summary_unavailable", text, "Look for a panic in the member's log.");
+    Summary::default().problem(problem.with_count(1).local())
+}
+
+fn closed() -> Summary {
+    let advice = "Wait for the end of a load, or read the member's log.";
+    let problem = Problem::warning("ports_closed", "members on which the ports are closed", advice);
+    Summary::default().problem(problem.with_count(1).local())
+}
+
+/// A request that is not answered.
+pub(crate) enum Refusal {
+    NotFound(String),
+    Invalid(String),
+    Unavailable(Unavailable),
+}
+
+impl From<Unavailable> for Refusal {
+    fn from(reason: Unavailable) -> Refusal {
+        Refusal::Unavailable(reason)
+    }
+}
+
+impl IntoResponse for Refusal {
+    fn into_response(self) -> Response {
+        match self {
+            Refusal::NotFound(why) => (StatusCode::NOT_FOUND, format!("{why}\n")).into_response(),
+            Refusal::Invalid(why) => (StatusCode::BAD_REQUEST, format!("{why}\n")).into_response(),
+            Refusal::Unavailable(reason) => reason.into_response(),
+        }
+    }
+}
+
+fn find<'a>(admin: &'a Admin, name: &str) -> Result<&'a Arc<ProtocolSlot>, Refusal> {
+    admin.served().find(|slot| slot.name() == name).ok_or_else(|| {
+        let names: Vec<&str> = admin.served().map(|slot| slot.name()).collect();
+        Refusal::NotFound(format!("unknown protocol {name:?}: this member serves {}", names.join(", ")))
+    })
+}
+
+pub(crate) async fn overview(State(shared): State<Arc<Shared>>, Extension(role): Extension<Role>) -> Response {
+    let Some(member) = shared.admin.handle.get() else { return starting(&shared.admin) };
+    let slots = shared.admin.served().collect();
+    Json(ViewReport::of(member, slots, SUMMARY_TIMEOUT).await.for_role(role)).into_response()
+}
+
+pub(crate) async fn protocol(
+    State(shared): State<Arc<Shared>>,
+    Extension(role): Extension<Role>,
+    Path(name): Path<String>,
+) -> Result<Response, Refusal> {
+    let slot = find(&shared.admin, &name)?;
+    let Some(member) = shared.admin.handle.get() else { return Ok(starting(&shared.admin)) };
+    let report = ViewReport::of(member, vec![slot], SUMMARY_TIMEOUT).await.for_role(role);
+    Ok(Json(&report.protocols[0]).into_response())
+}
+
+pub(crate) async fn metrics(State(shared): State<Arc<Shared>>, Path(name): Path<String>) -> Result<Response, Refusal> {
+    let write = |view: &dyn ProtocolView| {
+        let mut page = MetricsPage::default();
+        view.metrics(&mut page);
+        page.into_text()
+    };
+    let text = find(&shared.admin, &name)?.server()?.call(write).await?;
+    Ok(([(header::CONTENT_TYPE, frontend::metrics::CONTENT_TYPE)], text).into_response())
+}
+
+pub(crate) async fn clients(
+    State(shared): State<Arc<Shared>>,
+    Path(name): Path<String>,
+    Query(query): Query<PageQuery>,
+) -> Result<Response, Refusal> {
+    let server = find(&shared.admin, &name)?.server()?;
+    list(&server, &query, |view, page| view.clients(page)).await
+}
+
+pub(crate) async fn resources(
+    State(shared): State<Arc<Shared>>,
+    Path((name, kind)): Path<(String, String)>,
+    Query(query): Query<PageQuery>,
+) -> Result<Response, Refusal> {
+    let server = find(&shared.admin, &name)?.server()?;
+    if !server.kinds.iter().any(|known| known.name == kind) {
+        let kinds: Vec<&str> = server.kinds.iter().map(|known| known.name).collect();
+        return Err(Refusal::NotFound(format!("unknown kind of resource {kind:?}: {name} has {}", kinds.join(", "))));
+    }
+    list(&server, &query, move |view, page| view.resources(&kind, page)).await
+}
+
+/// The query of a list.
+#[derive(Deserialize)]
+pub(crate) struct PageQuery {
+    limit: Option<usize>,
+    /// The `next` of the page before.
+    #[serde(default)]
+    start: String,
+}
+
+/// One page of a list.
+#[derive(Serialize)]
+struct PageReport<'a, T> {
+    items: &'a [T],
+    /// The cursor of the next page, in hexadecimal.
+    next: Option<String>,
+}
+
+async fn list<T: Item + Send + 'static>(
+    server: &Server,
+    query: &PageQuery,
+    fill: impl FnOnce(&dyn ProtocolView, &mut Page<T>) + Send + 'static,
+) -> Result<Response, Refusal> {
+    let limit = query.limit.unwrap_or(ITEMS_DEFAULT);
+    if !(1..=ITEMS_MAX).contains(&limit) {
+        return Err(Refusal::Invalid(format!("invalid limit {limit}: use 1 to {ITEMS_MAX}")));
+    }
+    let invalid = || Refusal::Invalid("invalid start: use `next` of the page before".to_owned());
+    let mut page = Page::new(from_hexadecimal(&query.start).ok_or_else(invalid)?, limit);
+    let answer = move |view: &dyn ProtocolView| {
+        fill(view, &mut page);
+        Json(PageReport { items: page.items(), next: page.next().map(to_hexadecimal) }).into_response()
+    };
+    Ok(server.call(answer).await?)
+}
+
+fn to_hexadecimal(bytes: &[u8]) -> String {
+    bytes.iter().fold(String::new(), |mut text, byte| {
+        let _ = write!(text, "{byte:02x}");
+        text
+    })
+}
+
+fn from_hexadecimal(text: &str) -> Option<Vec<u8>> {
+    let digit = |byte: Option<&u8>| char::from(*byte?).to_digit(16);
+    text.as_bytes().chunks(2).map(|pair| u8::try_from(digit(pair.first())? * 16 + digit(pair.get(1))?).ok()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cursor_is_any_bytes_in_hexadecimal() {
+        assert_eq!(to_hexadecimal(b"\0a\xff"), "0061ff");
+        assert_eq!(from_hexadecimal("0061fF").unwrap(), b"\0a\xff");
+        assert_eq!(["6", "+1", "zz", "ü"].map(from_hexadecimal), [None, None, None, None]);
+    }
+
+    #[test]
+    fn a_report_survives_json_and_a_monitor_gets_no_subjects() {
+        let mut problem = Problem::critical("lost", "lost things", "Look.");
+        problem.add(|| "secret".to_owned());
+        let protocol = ProtocolReport {
+            name: "one".to_owned(),
+            title: "One".to_owned(),
+            state: ProtocolState::Serving,
+            connections: 2,
+            summary: Summary::default().figure("z", 1_u64).figure("a", None::<bool>).problem(problem),
+            kinds: &[],
+        };
+        let report = ViewReport { member: "m1".to_owned(), problems: Vec::new(), protocols: vec![protocol] };
+        let json = |role| serde_json::to_string(&report.clone().for_role(role)).unwrap();
+        assert!(json(Role::Reader).contains(r#""figures":{"z":1,"a":null}"#), "{}", json(Role::Reader));
+        assert_eq!(serde_json::from_str::<ViewReport>(&json(Role::Reader)).unwrap(), report);
+        assert_eq!(json(Role::Monitor), json(Role::Reader).replace("\"secret\"", ""));
+    }
+}
