@@ -56,6 +56,19 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
+    /// The one set whose master this command can change.
+    pub(crate) fn replica_set(&self) -> Option<&str> {
+        match self {
+            Kind::ElectMaster(ElectMaster { set, .. })
+            | Kind::CleanMetadata(CleanMetadata { set, .. })
+            | Kind::ReplicaUp(ReplicaUp { set, .. })
+            | Kind::Import(Import { set, .. })
+            | Kind::AdoptReplica(AdoptReplica { join: RegisterReplica { set, .. }, .. })
+            | Kind::ReportPosition(ReportPosition { heard: Candidate { set, .. }, .. }) => Some(set),
+            _ => None,
+        }
+    }
+
     /// The encoded command.
     pub(crate) fn into_request(self) -> Bytes {
         Command { kind: Some(self) }.encode_to_vec().into()
@@ -176,6 +189,9 @@ pub(crate) struct BrokerDown {
     /// The other replicas of its sets.
     #[prost(message, repeated, tag = "3")]
     pub(crate) candidates: Vec<Candidate>,
+    /// The results of its probes, for people. Older members send none.
+    #[prost(string, tag = "4")]
+    pub(crate) evidence: String,
 }
 
 /// What a replica says of itself in its heartbeats. Deadlines and offsets are in no log: the asking member tells what it heard.
@@ -237,6 +253,9 @@ pub(crate) struct ElectMaster {
     /// Why there is an election, for people.
     #[prost(string, tag = "5")]
     pub(crate) cause: String,
+    /// The observations of the asking member, for people. It may be empty.
+    #[prost(string, tag = "6")]
+    pub(crate) evidence: String,
 }
 
 /// The master tells which replicas have all its messages: code 1001.

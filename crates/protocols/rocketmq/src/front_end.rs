@@ -1,18 +1,17 @@
-//! RocketMQ as the program sees it: its names, settings, ports and pages. Knows no request.
+//! RocketMQ as the program sees it: its names, settings and port. Knows no request.
 
 use std::sync::Arc;
 
 use frontend::{
-    BoxFuture, Ensemble, FrontEnd, FrontEndError, ListenError, OpenContext, OpenedFrontEnd, Pages, Port,
-    ProtocolCommand, TlsMode, listen_on,
+    AcceptOptions, BoxFuture, CLIENT_PORT, CommandError, Ensemble, Explanation, FrontEnd, FrontEndError, ListenError,
+    NamedPort, OpenContext, OpenedFrontEnd, Port, ProtocolCommand, Serving, SubjectForm, UnknownSubject, listen_on,
 };
 use node::{Handle, Protocol};
 use settings::Section;
 use settings::translation::Address;
-use tls::{Acceptor, TlsError};
+use state::State;
 use tokio::sync::watch::Receiver;
 
-use crate::pages::{Served, pages};
 use crate::prepare::RocketMq;
 use crate::serve::{PROTOCOL_NAME, serve};
 use crate::settings::{KEYS, RocketMqSettings};
@@ -24,11 +23,6 @@ pub static FRONT_END: RocketMqFrontEnd = RocketMqFrontEnd;
 #[derive(Clone, Copy, Debug)]
 pub struct RocketMqFrontEnd;
 
-/// A file of the settings cannot be used.
-#[derive(Debug, thiserror::Error)]
-#[error("rocketmq.tls_*: {0}")]
-struct FileError(TlsError);
-
 impl FrontEnd for RocketMqFrontEnd {
     fn name(&self) -> &'static str {
         PROTOCOL_NAME
@@ -38,8 +32,8 @@ impl FrontEnd for RocketMqFrontEnd {
         "RocketMQ"
     }
 
-    fn port(&self) -> u16 {
-        9876
+    fn ports(&self) -> &'static [NamedPort] {
+        &[NamedPort { name: CLIENT_PORT, number: 9876 }]
     }
 
     fn sample_client(&self) -> Box<dyn frontend::sample::SampleClient> {
@@ -52,9 +46,11 @@ impl FrontEnd for RocketMqFrontEnd {
 
     fn check(&self, settings: &Section) -> Vec<String> {
         let settings: &RocketMqSettings = settings.values();
-        let mut found = settings.tls.check(self.name());
-        if settings.tls_required && settings.tls.certificate.is_none() {
-            found.push("rocketmq.tls_certificate is missing: rocketmq.tls_required requires it".to_owned());
+        let mut found = settings.listener.check(self.name());
+        if !settings.fast_failover && !settings.probe_after.is_zero() {
+            found.push(
+                "rocketmq.probe_after has no effect with rocketmq.fast_failover = false: remove one of them".to_owned(),
+            );
         }
         for address in settings.previous_controllers().filter(|address| Address::read(address).is_none()) {
             found.push(format!("rocketmq.previous_controllers has the invalid address {address:?}: write host:port"));
@@ -63,7 +59,9 @@ impl FrontEnd for RocketMqFrontEnd {
     }
 
     fn commands(&self) -> Vec<ProtocolCommand> {
-        vec![ProtocolCommand::translation(crate::translate::translate)]
+        vec![ProtocolCommand::translation::<crate::translate::Arguments>(|arguments, schema| {
+            crate::translate::translate(arguments, schema).map_err(CommandError::Configuration)
+        })]
     }
 
     fn load_rules(&self) -> &'static dyn frontend::live::load::LoadRules {
@@ -77,18 +75,17 @@ impl FrontEnd for RocketMqFrontEnd {
     fn open<'a>(&'a self, opening: OpenContext<'a>) -> BoxFuture<'a, Result<Box<dyn OpenedFrontEnd>, FrontEndError>> {
         Box::pin(async move {
             let settings = opening.settings.values::<RocketMqSettings>().clone();
-            let acceptor = match settings.tls.settings(opening.base) {
-                Some(files) => Some(Arc::new(Acceptor::new(files).map_err(FileError)?)),
-                None => None,
-            };
-            let tls = match acceptor {
-                Some(acceptor) if settings.tls_required => TlsMode::Required(acceptor),
-                Some(acceptor) => TlsMode::Optional(acceptor),
-                None => TlsMode::Off,
-            };
-            Ok(Box::new(OpenPorts { ports: opening.ports, settings, tls, served: Served::default() })
-                as Box<dyn OpenedFrontEnd>)
+            let options = settings.listener.open(self.name(), opening.base, &[])?;
+            Ok(Box::new(OpenPorts { ports: opening.ports, settings, options }) as Box<dyn OpenedFrontEnd>)
         })
+    }
+
+    fn subjects(&self) -> &'static [SubjectForm] {
+        crate::explain::SUBJECTS
+    }
+
+    fn explain(&self, state: &State, subject: &str) -> Result<Explanation, UnknownSubject> {
+        crate::explain::explain(state, subject)
     }
 
     fn example(&self, ensemble: &Ensemble<'_>) -> String {
@@ -104,18 +101,12 @@ impl FrontEnd for RocketMqFrontEnd {
 struct OpenPorts {
     ports: Vec<Port>,
     settings: RocketMqSettings,
-    tls: TlsMode,
-    served: Served,
+    options: AcceptOptions,
 }
 
 impl OpenedFrontEnd for OpenPorts {
-    fn pages(&self) -> Pages {
-        pages(&self.served)
-    }
-
-    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<BoxFuture<'static, ()>, ListenError> {
-        let OpenPorts { ports, settings, tls, served } = *self;
-        let listeners = listen_on(ports)?;
-        Ok(Box::pin(async move { serve(listeners, settings, tls, member, shutdown, &served).await }))
+    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<Serving, ListenError> {
+        let OpenPorts { ports, settings, options } = *self;
+        Ok(serve(listen_on(ports)?, settings, options, &member, shutdown))
     }
 }

@@ -3,12 +3,13 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | `front_end`, `settings`, `pages` | the description of the protocol for the program |
+//! | `front_end`, `settings` | the description of the protocol for the program |
 //! | `wire`, `error`, `registration` | frames and their bodies, response codes, and the registration of a broker |
 //! | `command` | requests to the leader |
 //! | `tables`, `query` | the rows, and the responses that are read from them |
 //! | `prepare` | the decisions, as functions of state and request |
 //! | `serve` | connections, liveness of brokers, and requests to them |
+//! | `view`, `metrics`, `explain` | data for the admin address, `conclave status` and `conclave why` |
 //! | `migration`, `translate` | broker sets that come from other controllers, and `conclave config from-rocketmq` |
 //! | `sample` | sample requests, for the tests that every protocol gets |
 
@@ -16,9 +17,10 @@
 
 mod command;
 mod error;
+mod explain;
 mod front_end;
+mod metrics;
 mod migration;
-mod pages;
 mod prepare;
 mod query;
 mod registration;
@@ -27,6 +29,7 @@ mod serve;
 mod settings;
 mod tables;
 mod translate;
+mod view;
 mod wire;
 
 pub use front_end::{FRONT_END, RocketMqFrontEnd};

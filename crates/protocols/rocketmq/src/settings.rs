@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use frontend::TlsFiles;
-use settings::{KIB, Keys, Kind, MIB, Number, Presence, key, seconds};
+use frontend::{ListenerSettings, TlsPolicy};
+use settings::{KIB, Keys, Kind, MIB, Number, Presence, SettingKey, key, seconds};
 
 use crate::prepare::Limits;
 
@@ -11,9 +11,7 @@ use crate::prepare::Limits;
 #[derive(Clone, Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a key of its own")]
 pub(crate) struct RocketMqSettings {
-    pub(crate) connections: usize,
-    pub(crate) connections_per_address: usize,
-    pub(crate) frame_bytes: usize,
+    pub(crate) listener: ListenerSettings,
     pub(crate) frame_timeout: Duration,
     pub(crate) limits: Limits,
     pub(crate) idle_timeout: Duration,
@@ -26,16 +24,13 @@ pub(crate) struct RocketMqSettings {
     pub(crate) list_topics: bool,
     pub(crate) previous_controllers: Option<String>,
     pub(crate) probe_after: Duration,
-    pub(crate) tls: TlsFiles,
-    pub(crate) tls_required: bool,
+    pub(crate) fast_failover: bool,
 }
 
 impl Default for RocketMqSettings {
     fn default() -> RocketMqSettings {
         RocketMqSettings {
-            connections: 0,
-            connections_per_address: 0,
-            frame_bytes: 16 << 20,
+            listener: ListenerSettings { default_tls_mode: TlsPolicy::Optional, ..ListenerSettings::new(16 << 20) },
             frame_timeout: Duration::from_secs(30),
             limits: Limits::default(),
             idle_timeout: Duration::from_secs(120),
@@ -48,8 +43,7 @@ impl Default for RocketMqSettings {
             list_topics: true,
             previous_controllers: None,
             probe_after: Duration::ZERO,
-            tls: TlsFiles::default(),
-            tls_required: false,
+            fast_failover: true,
         }
     }
 }
@@ -62,26 +56,22 @@ impl RocketMqSettings {
     }
 }
 
+const LISTENER_KEYS: &[SettingKey<RocketMqSettings>] = frontend::listener_keys!("rocketmq", listener, {
+    connections: "",
+    connections_per_address: "",
+    max_request_bytes(64 * KIB, 64 * MIB) or "frame_bytes": "Beyond it the connection is closed. RocketMQ: `com.rocketmq.remoting.frameMaxLength`.",
+    tls_certificate: "RocketMQ: `tls.server.certPath`.",
+    tls_key: "RocketMQ: `tls.server.keyPath`.",
+    tls_client_authorities: "RocketMQ: `tls.server.trustCertPath`.",
+    tls_client_optional: "RocketMQ: `tls.server.need.client.auth=optional`.",
+    tls_mode: "With a certificate, the default is `optional`. RocketMQ: `tls.server.mode`.",
+    tls_required: "",
+});
+
 /// All keys.
-pub(crate) const KEYS: Keys<RocketMqSettings> = &[&[
-    key(
-        "rocketmq.connections",
-        Kind::Count(Number::Word(|s| &mut s.connections), 0, 10_000_000),
-        Presence::Default,
-        "Maximum number of connections. 0 means no limit.",
-    ),
-    key(
-        "rocketmq.connections_per_address",
-        Kind::Count(Number::Word(|s| &mut s.connections_per_address), 0, 1_000_000),
-        Presence::Default,
-        "Maximum number of connections from one address. 0 means no limit.",
-    ),
-    key(
-        "rocketmq.frame_bytes",
-        Kind::Bytes(Number::Word(|s| &mut s.frame_bytes), 64 * KIB, 64 * MIB),
-        Presence::Default,
-        "Maximum size of a request (`com.rocketmq.remoting.frameMaxLength`). Beyond it the connection is closed.",
-    ),
+pub(crate) const KEYS: Keys<RocketMqSettings> = &[LISTENER_KEYS, OWN_KEYS];
+
+const OWN_KEYS: &[SettingKey<RocketMqSettings>] = &[
     key(
         "rocketmq.frame_timeout",
         Kind::Time(|s| &mut s.frame_timeout, seconds(1), seconds(3600)),
@@ -167,33 +157,9 @@ pub(crate) const KEYS: Keys<RocketMqSettings> = &[&[
         "Time without a heartbeat after which a broker must answer within 1 s. 0 waits for its `controllerHeartBeatTimeoutMills`.",
     ),
     key(
-        "rocketmq.tls_certificate",
-        Kind::OptionalText(|s| &mut s.tls.certificate),
+        "rocketmq.fast_failover",
+        Kind::Flag(|s| &mut s.fast_failover),
         Presence::Default,
-        "Certificate file with its chain (PEM; `tls.server.certPath`). Reloaded when it changes.",
+        "Probe a broker whose connections are closed, and replace it without waiting for its timeouts if its port refuses connections.",
     ),
-    key(
-        "rocketmq.tls_key",
-        Kind::OptionalText(|s| &mut s.tls.key),
-        Presence::Default,
-        "Private key file (PEM; `tls.server.keyPath`).",
-    ),
-    key(
-        "rocketmq.tls_client_authorities",
-        Kind::OptionalText(|s| &mut s.tls.client_authorities),
-        Presence::Default,
-        "CA file (PEM) for client certificates (`tls.server.trustCertPath`). Without it, clients present none.",
-    ),
-    key(
-        "rocketmq.tls_client_optional",
-        Kind::Flag(|s| &mut s.tls.client_optional),
-        Presence::Default,
-        "Client certificates are optional (`tls.server.need.client.auth=optional`).",
-    ),
-    key(
-        "rocketmq.tls_required",
-        Kind::Flag(|s| &mut s.tls_required),
-        Presence::Default,
-        "Refuse connections without TLS (`tls.server.mode=enforcing`). By default, each client chooses.",
-    ),
-]];
+];

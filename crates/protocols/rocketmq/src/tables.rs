@@ -1,8 +1,9 @@
 //! The rows, and how they are read. Numbers of tables and fields are in the log, so they never change. Decides nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
+use frontend::DecisionLog;
 use prost::Message;
 use state::{History, LeaseId, Row, State, TableId, TableSpec, Transaction};
 
@@ -34,6 +35,9 @@ pub(crate) const SPECS: [TableSpec; 7] = [
     TableSpec { id: SETS, name: "replicas", history: History::EventsOnly },
     TableSpec { id: ALIVE, name: "living replicas", history: History::Unversioned },
 ];
+
+/// The record of decisions, for `conclave why`.
+pub(crate) const DECISIONS: DecisionLog = DecisionLog::of(BROKERS);
 
 /// The key of the row of [`CHANGES`] that counts them.
 const COUNTER: &[u8] = b"routes";
@@ -255,12 +259,12 @@ pub(crate) fn broker_at(state: &State, set: &str, address: &str) -> Option<(u64,
         .find(|(_, _, broker)| broker.address == address)
 }
 
-/// The brokers in routes that end with a lease, by set and ID.
-pub(crate) fn brokers_of(state: &State, lease: LeaseId) -> Vec<(String, u64)> {
+/// The rows of [`BROKERS`] or [`ALIVE`] that end with a lease, by set and ID.
+pub(crate) fn attached(state: &State, lease: LeaseId, table: TableId) -> Vec<(String, u64)> {
     let mut rows = state.lease_rows(lease);
     let mut brokers = Vec::new();
-    while let Some((table, key)) = rows.next() {
-        if table == BROKERS {
+    while let Some((of_row, key)) = rows.next() {
+        if of_row == table {
             let (set, part) = parts(key);
             brokers.push((set.to_owned(), id(part)));
         }
@@ -268,10 +272,20 @@ pub(crate) fn brokers_of(state: &State, lease: LeaseId) -> Vec<(String, u64)> {
     brokers
 }
 
-/// Whether a broker with this address is in a route, or is a living replica.
-pub(crate) fn is_known(state: &State, address: &str) -> bool {
-    let is_replica = || live_replicas(state).iter().any(|(_, _, known, _)| known == address);
-    all_brokers(state).iter().any(|(_, _, broker)| broker.address == address) || is_replica()
+/// The addresses of the brokers in routes and of the live replicas.
+pub(crate) fn live_addresses(state: &State) -> BTreeSet<String> {
+    let replicas = live_replicas(state).into_iter().map(|(_, _, address, _)| address);
+    all_brokers(state).into_iter().map(|(_, _, broker)| broker.address).chain(replicas).collect()
+}
+
+/// The names of the sets in routes and of the controller's sets, in order, from `first` on.
+pub(crate) fn set_names<'a>(state: &'a State, first: &[u8]) -> impl Iterator<Item = String> + use<'a> {
+    let from = move |first: &[u8]| {
+        let mut controlled = state.range(SETS, Bound::Included(first), Bound::Unbounded);
+        let controlled = controlled.next().map(|(key, _)| text(key).to_owned());
+        controlled.into_iter().chain(set_from(state, first)).min()
+    };
+    std::iter::successors(from(first), move |name| from(&end_of(name)))
 }
 
 /// The names of all broker sets with a broker, in order.

@@ -13,7 +13,7 @@ use serde_json::json;
 use state::{LeaseId, State, Transaction};
 
 use super::takeover::{begin, forget_former_id, note_position};
-use super::{PROTOCOL, unused_lease};
+use super::{PROTOCOL, decisions};
 use crate::command::{
     AlterInSync, ApplyId, BrokerDown, Candidate, CleanMetadata, ElectMaster, RegisterReplica, ReplicaUp,
 };
@@ -104,7 +104,7 @@ pub(super) fn mark_alive(
     let key = key(set, &id.to_be_bytes());
     let row = transaction.state().get(ALIVE, &key);
     let known = row.map(|row| (row.lease(), row.value() == address.as_bytes()));
-    let lease = known.map_or_else(|| unused_lease(transaction, context.random), |(lease, _)| lease);
+    let lease = known.map_or_else(|| transaction.state().unused_lease(context.random), |(lease, _)| lease);
     if transaction.state().lease(lease).is_none_or(|lease| lease.ttl_milliseconds != timeout) {
         transaction.grant(lease, timeout, PROTOCOL.0);
     }
@@ -128,12 +128,14 @@ pub(super) fn replica_up(context: &Context, transaction: &mut Transaction<'_>, r
 }
 
 /// A broker is dead. Sets that had it as master get another one.
-pub(super) fn broker_down(transaction: &mut Transaction<'_>, lost: &BrokerDown) {
+pub(super) fn broker_down(context: &Context, transaction: &mut Transaction<'_>, down: &BrokerDown) {
     let living = tables::live_replicas(transaction.state());
-    for (name, id, _, lease) in living.into_iter().filter(|(_, _, address, _)| *address == lost.address) {
+    for (name, id, _, lease) in living.into_iter().filter(|(_, _, address, _)| *address == down.address) {
         transaction.revoke(lease);
         if let Some(set) = tables::replica_set(transaction.state(), &name).filter(|set| set.master == Some(id)) {
-            choose(transaction, &name, set, Requester::Member, &lost.candidates, &lost.cause);
+            decisions::watch_master(context, transaction, &name, (&down.evidence, &down.candidates), |transaction| {
+                choose(transaction, &name, set, Requester::Member, &down.candidates, &down.cause)
+            });
         }
     }
 }
@@ -284,7 +286,7 @@ fn preferred(
 
 /// A broker, a tool or a member asks for a master.
 pub(super) fn elect(transaction: &mut Transaction<'_>, elect: &ElectMaster) -> Response {
-    let ElectMaster { set: name, id, is_designated, candidates, cause } = elect;
+    let ElectMaster { set: name, id, is_designated, candidates, cause, .. } = elect;
     let known = tables::replica_set(transaction.state(), name);
     let Some(mut set) = known.filter(|set| *is_designated || id.is_none_or(|id| set.replicas.contains_key(&id))) else {
         return Response::refused(code::CONTROLLER_BROKER_NEED_TO_BE_REGISTERED, "Broker hasn't been registered");
@@ -309,7 +311,13 @@ pub(super) fn elect(transaction: &mut Transaction<'_>, elect: &ElectMaster) -> R
         let answer = Response::body(&json!({"brokerMemberGroup": group, "syncStateSet": set.in_sync}));
         Response { fields: master_fields(set), ..answer }
     };
-    match (choose(transaction, name, set, requester, candidates, cause), id) {
+    // A replica may ask before a member has noticed that the master's lease ended.
+    let silent = set.master.filter(|master| replica_lease(transaction.state(), name, *master).is_none());
+    let cause = match silent.filter(|_| id.is_some()) {
+        Some(master) => format!("the heartbeats of master {master} ended, and {cause}"),
+        None => cause.clone(),
+    };
+    match (choose(transaction, name, set, requester, candidates, &cause), id) {
         (Elected::New(set), _) => described(&set),
         (Elected::Same(set), _) => {
             let master = set.master.unwrap_or_default();

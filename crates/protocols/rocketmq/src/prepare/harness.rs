@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use node::{Context, NodeId, Protocol as _, Step};
 use prost::Message as _;
-use state::{IncrementalApply, State, Transaction, Work};
+use state::{IncrementalApply, LeaseId, State, Transaction, Work};
 
 use super::{Limits, RocketMq};
 use crate::command::Kind;
@@ -52,8 +52,12 @@ impl Ensemble {
 
     /// Lets the lease of a broker of the set `b` run out.
     pub(crate) fn expire(&mut self, address: &str) {
-        self.steps.clear();
         let (_, lease, _) = tables::broker_at(&self.state, "b", address).unwrap();
+        self.expire_lease(lease);
+    }
+
+    pub(crate) fn expire_lease(&mut self, lease: LeaseId) {
+        self.steps.clear();
         self.transact(|protocol, context, transaction| protocol.expire(context, transaction, lease));
     }
 

@@ -69,6 +69,14 @@ impl Limits {
         Response::refused(code::SYSTEM_ERROR, remark).with(super::IS_PARTLY_TAKEN, true)
     }
 
+    /// The number of these limits that the state has reached.
+    pub(crate) fn reached(self, state: &State) -> u64 {
+        let route_bytes = state.table_bytes(TOPICS) + state.table_bytes(MAPPINGS);
+        u64::from(state.len(BROKERS).max(state.len(SETS)) >= self.brokers)
+            + u64::from(state.len(TOPICS) >= self.topics)
+            + u64::from(route_bytes >= self.route_bytes as u64)
+    }
+
     /// Refuses a further broker of a set that has `known` ones, if there is no room for it.
     pub(super) fn admit_broker(self, state: &State, set: &str, known: usize) -> Result<(), Response> {
         if known >= REPLICAS_MAX {

@@ -3,6 +3,9 @@
 #[cfg(test)]
 mod bounds_tests;
 mod controller;
+mod decisions;
+#[cfg(test)]
+mod explained_tests;
 #[cfg(test)]
 pub(crate) mod harness;
 mod limits;
@@ -21,9 +24,10 @@ use state::{LeaseId, MAX_ROW_BYTES, TableSpec, Transaction, Work};
 
 use crate::command::{self, Command, HEARTBEAT_TAGS, Kind, QUOTA_TAGS};
 use crate::error::code;
-use crate::tables::SPECS;
+use crate::tables::{self, BROKERS, SPECS};
 use crate::wire::Response;
 pub(crate) use controller::REPLICAS_MAX;
+use decisions::Departure;
 pub(crate) use limits::Limits;
 pub(crate) use name_server::{defines_topics, is_new};
 
@@ -99,7 +103,7 @@ impl Protocol for RocketMq {
             _ if request.len() > MAX_ROW_BYTES / 2 => {
                 refused(format!("the request has {} bytes, the limit is {}", request.len(), MAX_ROW_BYTES / 2))
             }
-            Ok(Some(kind)) => decide(self.limits, context, transaction, kind, crate::tables::decode(cursor)),
+            Ok(Some(kind)) => decide_and_record(self.limits, context, transaction, kind, tables::decode(cursor)),
             _ => refused("the leader does not know this request: it runs another version".to_owned()),
         };
         match outcome {
@@ -117,13 +121,34 @@ impl Protocol for RocketMq {
         command::tag(request).is_some_and(|tag| !QUOTA_TAGS.contains(&tag))
     }
 
-    fn expire(&self, _: &Context, transaction: &mut Transaction<'_>, lease: LeaseId) {
+    fn expire(&self, context: &Context, transaction: &mut Transaction<'_>, lease: LeaseId) {
         // A set that loses its master by this gets another one from the member that watches over replicas. It has heard their
         // offsets, which are in no log.
-        let brokers = crate::tables::brokers_of(transaction.state(), lease);
+        let brokers = tables::attached(transaction.state(), lease, BROKERS);
+        decisions::record_departures(context, transaction, &brokers, Departure::Expired);
+        decisions::record_silent_replica(context, transaction, lease);
         transaction.revoke(lease);
         name_server::remove(self.limits, transaction, &brokers);
     }
+}
+
+/// Decides a command, and records a change of its set's master.
+fn decide_and_record(
+    limits: Limits,
+    context: &Context,
+    transaction: &mut Transaction<'_>,
+    kind: Kind,
+    cursor: Cursor,
+) -> Outcome {
+    let Some(set) = kind.replica_set() else { return decide(limits, context, transaction, kind, cursor) };
+    let observed = match &kind {
+        Kind::ElectMaster(elect) => (elect.evidence.as_str(), &elect.candidates[..]),
+        Kind::ReplicaUp(replica_up) => ("", &replica_up.candidates[..]),
+        _ => ("", &[][..]),
+    };
+    decisions::watch_master(context, transaction, set, observed, |transaction| {
+        decide(limits, context, transaction, kind.clone(), cursor)
+    })
 }
 
 fn decide(limits: Limits, context: &Context, transaction: &mut Transaction<'_>, kind: Kind, cursor: Cursor) -> Outcome {
@@ -141,15 +166,15 @@ fn decide(limits: Limits, context: &Context, transaction: &mut Transaction<'_>, 
         Kind::RegisterTopic(topic) => return name_server::register_topic(limits, transaction, &topic, cursor),
         Kind::DeleteTopic(topic) => return name_server::delete_topic(transaction, &topic, cursor),
         Kind::SetWritePermission(permit) => return name_server::permit(transaction, &permit, cursor),
-        Kind::Unregister(unregister) => name_server::unregister(limits, transaction, &unregister),
+        Kind::Unregister(unregister) => name_server::unregister(limits, context, transaction, &unregister),
         Kind::UpdateKvConfig(setting) => name_server::configure(transaction, &setting),
         Kind::Suspect(suspect) => {
             name_server::suspect(transaction, &suspect.address, Some(suspect.timeout_milliseconds))
         }
-        Kind::Refute(trust) => name_server::suspect(transaction, &trust.address, None),
-        Kind::BrokerDown(lost) => {
-            controller::broker_down(transaction, &lost);
-            name_server::broker_down(limits, transaction, &lost.address);
+        Kind::Refute(refute) => name_server::suspect(transaction, &refute.address, None),
+        Kind::BrokerDown(down) => {
+            controller::broker_down(context, transaction, &down);
+            name_server::broker_down(limits, context, transaction, &down);
             Response::default()
         }
         Kind::ApplyId(apply) => controller::apply_id(transaction, apply),
@@ -162,13 +187,4 @@ fn decide(limits: Limits, context: &Context, transaction: &mut Transaction<'_>, 
         Kind::AdoptReplica(adopt) => takeover::adopt(context, transaction, adopt),
         Kind::ReportPosition(report) => takeover::report(context, transaction, &report),
     })
-}
-
-/// A free lease ID.
-fn unused_lease(transaction: &Transaction<'_>, random: u64) -> LeaseId {
-    let mut candidate = LeaseId(random.cast_signed());
-    while candidate == LeaseId::NONE || transaction.state().lease(candidate).is_some() {
-        candidate = LeaseId(candidate.0.wrapping_add(1));
-    }
-    candidate
 }

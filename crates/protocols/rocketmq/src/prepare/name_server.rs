@@ -9,9 +9,12 @@ use node::Context;
 use prost::Message as _;
 use state::{LeaseId, Transaction};
 
+use super::decisions::{Departure, record_departures};
 use super::limits::TopicBudget;
-use super::{Cursor, Limits, Outcome, PROTOCOL, unused_lease};
-use crate::command::{DeleteTopic, Register, RegisterTopic, SetWritePermission, Unregister, UpdateKvConfig};
+use super::{Cursor, Limits, Outcome, PROTOCOL};
+use crate::command::{
+    BrokerDown, DeleteTopic, Register, RegisterTopic, SetWritePermission, Unregister, UpdateKvConfig,
+};
 use crate::error::code;
 use crate::tables::{
     self, BROKERS, Broker, DataVersion, MAPPINGS, MASTER, Queues, READ, SETTINGS, TOPICS, WRITE, key, note_change,
@@ -38,7 +41,9 @@ pub(super) fn register(
     if of_id.is_some_and(is_outdated) {
         // The former master does not know its successor yet. It is no longer a broker of this route.
         if let Some((former, _)) = of_address {
-            remove(limits, transaction, &[(set, *former)]);
+            let gone = [(set, *former)];
+            record_departures(context, transaction, &gone, Departure::Superseded);
+            remove(limits, transaction, &gone);
         }
         return Outcome::Done(Response::default());
     }
@@ -155,7 +160,7 @@ fn put_queues(transaction: &mut Transaction<'_>, set: &str, topic: &str, queues:
 fn put_broker(context: &Context, transaction: &mut Transaction<'_>, set: &str, id: u64, broker: &Broker) {
     let key = key(set, &id.to_be_bytes());
     let former = transaction.state().get(BROKERS, &key).map(state::Row::lease);
-    let lease = former.unwrap_or_else(|| unused_lease(transaction, context.random));
+    let lease = former.unwrap_or_else(|| transaction.state().unused_lease(context.random));
     transaction.grant(lease, broker.timeout_milliseconds, PROTOCOL.0);
     transaction.put(BROKERS, &key, &broker.encode_to_vec(), lease);
     note_change(transaction);
@@ -179,17 +184,27 @@ pub(super) fn suspect(transaction: &mut Transaction<'_>, address: &str, timeout_
 }
 
 /// A broker leaves.
-pub(super) fn unregister(limits: Limits, transaction: &mut Transaction<'_>, unregister: &Unregister) -> Response {
+pub(super) fn unregister(
+    limits: Limits,
+    context: &Context,
+    transaction: &mut Transaction<'_>,
+    unregister: &Unregister,
+) -> Response {
     let known = tables::brokers(transaction.state(), &unregister.set);
     let gone = known.iter().filter(|(_, broker)| broker.address == unregister.address);
-    remove(limits, transaction, &gone.map(|(id, _)| (unregister.set.clone(), *id)).collect::<Vec<_>>());
+    let gone: Vec<_> = gone.map(|(id, _)| (unregister.set.clone(), *id)).collect();
+    record_departures(context, transaction, &gone, Departure::Unregistered);
+    remove(limits, transaction, &gone);
     Response::default()
 }
 
 /// A broker is dead: it leaves every set. As [`remove`], this is the end of its transaction.
-pub(super) fn broker_down(limits: Limits, transaction: &mut Transaction<'_>, address: &str) {
-    let gone = tables::all_brokers(transaction.state()).into_iter().filter(|(_, _, broker)| broker.address == address);
-    remove(limits, transaction, &gone.map(|(set, id, _)| (set, id)).collect::<Vec<_>>());
+pub(super) fn broker_down(limits: Limits, context: &Context, transaction: &mut Transaction<'_>, down: &BrokerDown) {
+    let BrokerDown { address, cause, evidence, .. } = down;
+    let gone = tables::all_brokers(transaction.state()).into_iter().filter(|(_, _, broker)| broker.address == *address);
+    let gone: Vec<_> = gone.map(|(set, id, _)| (set, id)).collect();
+    record_departures(context, transaction, &gone, Departure::Down { cause, evidence });
+    remove(limits, transaction, &gone);
 }
 
 /// Takes brokers out of their sets. A set without brokers loses its topics, in the same change.

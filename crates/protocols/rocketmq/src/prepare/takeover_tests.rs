@@ -102,6 +102,7 @@ impl Ensemble {
             is_designated,
             candidates,
             cause: "a test".to_owned(),
+            evidence: String::new(),
         }))
     }
 

@@ -29,7 +29,7 @@ impl Ensemble {
     }
 
     /// Two replicas with the addresses `one` and `two`; the first is master, and both are in sync.
-    fn with_replicas() -> Ensemble {
+    pub(super) fn with_replicas() -> Ensemble {
         let mut ensemble = Ensemble::new();
         for (id, address) in [(1, "one"), (2, "two")] {
             assert_eq!(ensemble.code(apply(id, &format!("{address};0"))), code::SUCCESS);
@@ -69,8 +69,15 @@ fn join(id: u64, address: &str) -> Kind {
     Kind::RegisterReplica(RegisterReplica { set: "b".to_owned(), id, address: address.to_owned() })
 }
 
-fn elect(id: Option<u64>, is_designated: bool, candidates: Vec<Candidate>) -> Kind {
-    Kind::ElectMaster(ElectMaster { set: "b".to_owned(), id, is_designated, candidates, cause: "a test".to_owned() })
+pub(super) fn elect(id: Option<u64>, is_designated: bool, candidates: Vec<Candidate>) -> Kind {
+    Kind::ElectMaster(ElectMaster {
+        set: "b".to_owned(),
+        id,
+        is_designated,
+        candidates,
+        cause: "a test".to_owned(),
+        evidence: String::new(),
+    })
 }
 
 fn alter(master: u64, master_epoch: i32, in_sync: &[u64], in_sync_epoch: i32) -> Kind {
@@ -78,15 +85,20 @@ fn alter(master: u64, master_epoch: i32, in_sync: &[u64], in_sync_epoch: i32) ->
     Kind::AlterInSync(AlterInSync { set: "b".to_owned(), master, master_epoch, in_sync, in_sync_epoch })
 }
 
-fn heard(id: u64, epoch: i32, max_offset: i64) -> Candidate {
+pub(super) fn heard(id: u64, epoch: i32, max_offset: i64) -> Candidate {
     Candidate { set: "b".to_owned(), id, epoch, max_offset, priority: 0 }
 }
 
-fn broker_down(address: &str, candidates: Vec<Candidate>) -> Kind {
-    Kind::BrokerDown(BrokerDown { address: address.to_owned(), cause: "a test".to_owned(), candidates })
+pub(super) fn broker_down(address: &str, candidates: Vec<Candidate>) -> Kind {
+    Kind::BrokerDown(BrokerDown {
+        address: address.to_owned(),
+        cause: "a test".to_owned(),
+        candidates,
+        evidence: String::new(),
+    })
 }
 
-fn replica_up(id: u64, address: &str) -> Kind {
+pub(super) fn replica_up(id: u64, address: &str) -> Kind {
     let (set, address) = ("b".to_owned(), address.to_owned());
     Kind::ReplicaUp(ReplicaUp { set, id, address, timeout_milliseconds: 10_000, candidates: Vec::new() })
 }

@@ -80,7 +80,7 @@ pub(super) async fn notify_of_masters(shared: &Arc<Shared>) {
             if told.insert(name.clone(), set.master_epoch) == Some(set.master_epoch) || set.master_epoch == 0 {
                 continue;
             }
-            describe(shared, &name, &set);
+            log_change(&name, &set);
             let message = message(&set);
             for address in recipients(&shared.member.view(), &name, &set, former) {
                 while messages.len() >= MESSAGES_MAX {
@@ -108,7 +108,7 @@ impl Master {
     /// Whether this member heard it, and it lost its office only now. Otherwise it may be starting again, and a broker that is told of a
     /// master before it has read its own ID never connects to that master.
     fn may_hang(&self, shared: &Shared, name: &str, set: &ReplicaSet) -> bool {
-        self.epoch.saturating_add(1) == set.master_epoch && shared.heartbeats.is_recent(name, self.id, Duration::MAX)
+        self.epoch.saturating_add(1) == set.master_epoch && shared.heartbeats.silence(name, self.id).is_some()
     }
 }
 
@@ -126,19 +126,13 @@ fn recipients(state: &state::State, name: &str, set: &ReplicaSet, former: Option
     living.map(|(_, _, address, _)| address).chain(former.filter(|former| !is_taken(former))).collect()
 }
 
-/// Tells people of the change: in the log of the program, and in the diary.
-fn describe(shared: &Shared, name: &str, set: &ReplicaSet) {
+fn log_change(name: &str, set: &ReplicaSet) {
     let (epoch, cause) = (set.master_epoch, &set.cause);
-    let text = match set.master_address() {
-        Some((id, address)) => {
-            format!(
-                "tells the RocketMQ brokers of set {name} their new master: replica {id}, {address}, epoch {epoch}. Cause: {cause}"
-            )
-        }
-        None => format!("sees the RocketMQ brokers of set {name} without a master since epoch {epoch}. Cause: {cause}"),
-    };
-    info!("{text}");
-    shared.member.tell(text);
+    if let Some((id, address)) = set.master_address() {
+        info!("RocketMQ broker set {name} has a new master: replica {id}, {address}, epoch {epoch}. Cause: {cause}");
+    } else {
+        info!("RocketMQ broker set {name} has no master since epoch {epoch}. Cause: {cause}");
+    }
 }
 
 /// None without a master: replicas then ask for an election by themselves.

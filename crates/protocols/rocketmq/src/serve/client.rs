@@ -11,6 +11,7 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::Shared;
+use super::client_list::ClientInfo;
 use crate::error::code;
 use crate::prepare::PROTOCOL;
 use crate::wire::Response;
@@ -66,6 +67,7 @@ impl Reply {
 /// A broker, client or tool on one connection.
 pub(super) struct Client {
     pub(super) shared: Arc<Shared>,
+    pub(super) info: Arc<ClientInfo>,
     /// Has the connection's share of the memory.
     pub(super) member: Handle,
     /// One request of a connection at a time waits for a thread, so connections take turns.
@@ -75,9 +77,9 @@ pub(super) struct Client {
 }
 
 impl Client {
-    pub(super) fn new(shared: Arc<Shared>) -> Arc<Client> {
+    pub(super) fn new(shared: Arc<Shared>, info: Arc<ClientInfo>) -> Arc<Client> {
         let member = shared.member.connection(PROTOCOL);
-        Arc::new(Client { shared, member, turn: Semaphore::new(1), leases: Mutex::default() })
+        Arc::new(Client { shared, info, member, turn: Semaphore::new(1), leases: Mutex::default() })
     }
 
     /// A sign of life of a broker on this connection.

@@ -12,7 +12,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
-use frontend::{Connection, is_stopping, wait_for_shutdown};
+use frontend::{Connection, wait_for_shutdown};
 use node::{Charge, Reason};
 use tokio::io::AsyncWriteExt as _;
 use tokio::task::{JoinError, JoinSet};
@@ -22,7 +22,7 @@ use tracing::info;
 use super::Shared;
 use super::client::{Client, INLINE_BYTES, Reply, WAITING_BYTES, blocking};
 use super::input::{Input, Progress, Received};
-use super::liveness::{self, ConnectedBrokers};
+use super::liveness::ConnectedBrokers;
 use super::requests::reply;
 use crate::wire::{Frame, FrameError, Response, put_head};
 
@@ -53,14 +53,21 @@ enum End {
 /// The answer to a request that waited, with the request's number. A one-way request has none.
 type Answered = Option<(i32, Response, Charge)>;
 
-/// Serves a connection to its end. If it was a broker's last one, finds out whether the broker is dead.
+/// Serves a connection to its end.
 pub(super) async fn serve(shared: Arc<Shared>, connection: Connection) {
     let address = connection.client;
     if !frontend::wait_until_caught_up(address, &shared.member, &shared.stopping).await {
         return;
     }
-    let client = Client::new(Arc::clone(&shared));
-    let mut served = Served { client, connection, sign: None, output: BytesMut::new(), waiting: JoinSet::new() };
+    let listed = shared.clients.add(&connection);
+    let client = Client::new(Arc::clone(&shared), Arc::clone(&listed.info));
+    let mut served = Served {
+        client,
+        connection,
+        brokers: ConnectedBrokers::default(),
+        output: BytesMut::new(),
+        waiting: JoinSet::new(),
+    };
     match served.run().await {
         Ok(()) | Err(End::Lost(_)) => {}
         Err(end) => {
@@ -68,22 +75,13 @@ pub(super) async fn serve(shared: Arc<Shared>, connection: Connection) {
             info!(client = %address, "connection closed: {end}");
         }
     }
-    let sign = served.sign.take();
-    // The port closes, and the place is free, before the broker is looked for.
-    drop(served);
-    let mut examinations = JoinSet::new();
-    for address in sign.filter(|_| !is_stopping(&shared.stopping)).map(ConnectedBrokers::end).unwrap_or_default() {
-        let shared = Arc::clone(&shared);
-        examinations.spawn(async move { liveness::examine(&shared, &address).await });
-    }
-    examinations.join_all().await;
 }
 
 struct Served {
     client: Arc<Client>,
     connection: Connection,
-    /// The broker on the other side, if it is one.
-    sign: Option<ConnectedBrokers>,
+    /// It is dropped after the connection, so the socket and the permit are free before a probe begins.
+    brokers: ConnectedBrokers,
     output: BytesMut,
     waiting: JoinSet<Answered>,
 }
@@ -97,7 +95,9 @@ impl Served {
         let mut whole_at = None;
         loop {
             while self.waiting.len() < WAITING_MAX {
-                let Some(received) = input.take(settings.frame_bytes, client.member.share())? else { break };
+                let Some(received) = input.take(settings.listener.max_request_bytes, client.member.share())? else {
+                    break;
+                };
                 whole_at = None;
                 self.take(received).await?;
             }
@@ -150,7 +150,7 @@ impl Served {
             frame.body = Bytes::copy_from_slice(&frame.body);
         }
         let (opaque, is_answered) = (frame.opaque, frame.wants_answer());
-        let answer = match reply(&self.client, frame, &mut self.sign) {
+        let answer = match reply(&self.client, frame, &mut self.brokers) {
             Reply::Now(answer) => answer,
             later => {
                 let share = self.client.member.share();

@@ -250,7 +250,12 @@ fn elect(client: &Arc<Client>, frame: &Frame) -> Result<Reply, Response> {
             return logged(shared, &format!("{id} of set {set}"), refusal);
         }
         let candidates = shared.heartbeats.candidates(&shared.member.view(), &set);
-        decide(&client.member, Kind::ElectMaster(ElectMaster { set, id, is_designated, candidates, cause })).await.0
+        decide(
+            &client.member,
+            Kind::ElectMaster(ElectMaster { set, id, is_designated, candidates, cause, evidence: String::new() }),
+        )
+        .await
+        .0
     }))
 }
 

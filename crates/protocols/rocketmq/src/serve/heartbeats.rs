@@ -67,9 +67,9 @@ impl HeartbeatTable {
         is_news
     }
 
-    /// Whether this member heard a replica within this time.
-    pub(super) fn is_recent(&self, set: &str, id: u64, time: Duration) -> bool {
-        self.lock().get(&(set.to_owned(), id)).is_some_and(|heard| heard.last.elapsed() < time)
+    /// The time since this member heard a replica last; none if it never did.
+    pub(super) fn silence(&self, set: &str, id: u64) -> Option<Duration> {
+        self.lock().get(&(set.to_owned(), id)).map(|heard| heard.last.elapsed())
     }
 
     /// What the living replicas of a set said last.

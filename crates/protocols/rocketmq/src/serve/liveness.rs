@@ -1,26 +1,33 @@
-//! Liveness of brokers after their connections close. A closed connection is no proof: the network may have reset it. A port that
-//! refuses connections is one, and every member finds that out by itself.
+//! Liveness of brokers: the policy, the probe and the actions for [`frontend::failure_detector`]. Every member runs it.
 //!
-//! A port that answers nothing may be cut off from this member alone. So the member only suspects the broker, which shortens the lease
-//! of its route. A member that has a connection of the broker objects, and the lease has its full time again.
+//! A broker whose port refuses connections is dead. A port that answers nothing may be cut off from this member alone. So the member
+//! only suspects the broker, which shortens the lease of its route. A member that has a connection of the broker refutes the suspicion,
+//! and the lease has its full time again.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::ErrorKind;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use tokio::net::TcpStream;
+use frontend::failure_detector::{
+    ConnectionGuard, Evidence, FailureDetector, Finding, Monitor, Outcome, Policy, Probe, ProbeResult, Trigger,
+    Verdict, probe_port,
+};
+use frontend::is_stopping;
+use state::LeaseId;
+use tokio::sync::{RwLock, Semaphore};
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use tracing::info;
 
 use super::requests::decide;
 use super::{Shared, brokers};
 use crate::command::{BrokerDown, Kind, Refute, Suspect};
+use crate::settings::RocketMqSettings;
 use crate::tables;
 
 /// How long a broker may take to accept a connection, and again to answer.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The most probes under way after a mass loss.
+const PROBES_MAX: usize = 256;
 
 /// How often the leader is told of a dead broker, and the time between. Afterwards, missing heartbeats tell it.
 const ATTEMPTS: usize = 20;
@@ -29,113 +36,139 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// The most brokers that are noted for one connection. The brokers of a container share theirs. Further ones are left to their leases.
 const BROKERS_MAX: usize = 64;
 
-/// The brokers that are connected to this member.
-#[derive(Clone, Default)]
-pub(super) struct Presence {
-    /// The number of connections, by the address of the broker.
-    connected: Arc<Mutex<BTreeMap<String, usize>>>,
-    /// Suspicions share it and objections hold it alone, so that an objection never overtakes the later suspicion of the same member.
-    telling: Arc<tokio::sync::RwLock<()>>,
+/// The brokers that this member watches, by their addresses.
+pub(super) struct Liveness {
+    pub(super) detector: FailureDetector<String>,
+    /// Suspicions share it and refutations hold it alone, so that a refutation never overtakes a later suspicion of the same member.
+    order: RwLock<()>,
+    probes: Semaphore,
 }
 
-/// A connection that brokers use.
-pub(super) struct ConnectedBrokers {
-    presence: Presence,
-    addresses: BTreeSet<String>,
-}
+/// The brokers that use one connection.
+#[derive(Default)]
+pub(super) struct ConnectedBrokers(BTreeMap<String, ConnectionGuard<String>>);
 
-impl Presence {
-    /// The connection that has `sign` so far is one of the broker with this address.
-    pub(super) fn note(&self, sign: &mut Option<ConnectedBrokers>, address: &str) {
-        let ConnectedBrokers { addresses, .. } =
-            sign.get_or_insert_with(|| ConnectedBrokers { presence: self.clone(), addresses: BTreeSet::new() });
-        if !addresses.contains(address) && addresses.len() < BROKERS_MAX && tables::is_name(address) {
-            addresses.insert(address.to_owned());
-            *self.connected().entry(address.to_owned()).or_default() += 1;
+impl Liveness {
+    pub(super) fn new(settings: &RocketMqSettings) -> Liveness {
+        let policy = Policy {
+            is_enabled: settings.fast_failover,
+            refusals: 3,
+            timeouts: Some(1),
+            interval: Duration::from_millis(50),
+            // The probe asks for an answer, which a dying process does not give although its port is still open.
+            window: Duration::ZERO,
+            // A single broker is always the majority.
+            mass_loss: Some(2),
+            repeat_after: settings.probe_after.max(PROBE_TIMEOUT),
+        };
+        Liveness { detector: FailureDetector::new(policy), order: RwLock::new(()), probes: Semaphore::new(PROBES_MAX) }
+    }
+
+    /// Counts the connection that has `brokers` as one of the broker with this address.
+    pub(super) fn note(&self, ConnectedBrokers(brokers): &mut ConnectedBrokers, address: &str) {
+        if !brokers.contains_key(address) && brokers.len() < BROKERS_MAX && tables::is_name(address) {
+            brokers.insert(address.to_owned(), self.detector.connect(address.to_owned(), None));
         }
     }
-
-    fn is_connected(&self, address: &str) -> bool {
-        self.connected().contains_key(address)
-    }
-
-    fn connected(&self) -> std::sync::MutexGuard<'_, BTreeMap<String, usize>> {
-        self.connected.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
-impl ConnectedBrokers {
-    /// The connection ended. Returns the addresses of the brokers without any other.
-    pub(super) fn end(self) -> BTreeSet<String> {
-        let (presence, mut addresses) = (self.presence.clone(), self.addresses.clone());
-        drop(self);
-        addresses.retain(|address| !presence.is_connected(address));
-        addresses
-    }
-}
+impl Monitor for Shared {
+    type Key = String;
 
-impl Drop for ConnectedBrokers {
-    fn drop(&mut self) {
-        let mut connected = self.presence.connected();
-        for address in std::mem::take(&mut self.addresses) {
-            let left = connected.get(&address).map_or(0, |count| count - 1);
-            if left == 0 {
-                connected.remove(&address);
-            } else {
-                connected.insert(address, left);
+    fn live(&self) -> BTreeSet<String> {
+        if is_stopping(&self.stopping) { BTreeSet::new() } else { tables::live_addresses(&self.member.view()) }
+    }
+
+    async fn probe(&self, request: &Probe<String>) -> ProbeResult {
+        ProbeResult { outcome: probe(&request.key).await, target: request.key.clone() }
+    }
+
+    async fn conclude(&self, verdict: Verdict<String>) {
+        let Verdict { key: address, finding, evidence } = verdict;
+        match (finding, evidence.trigger) {
+            (Finding::Inconclusive, _) => {}
+            (_, Trigger::MissedHeartbeats) => report_silent(self, &address, &evidence).await,
+            (Finding::Refused, Trigger::Disconnected) => {
+                let cause = format!("the connection of broker {address} closed, and its port refused connections");
+                report(self, &address, broker_down(self, &address, cause, &evidence)).await;
+            }
+            (Finding::Unresponsive, Trigger::Disconnected) => suspect(self, &address).await,
+            // Masters keep their heartbeat timeouts. A suspicion is safe, since each other member can refute it.
+            (Finding::MassLoss { lost, connected }, Trigger::Disconnected) => {
+                info!(broker = ?address, lost, connected, "most brokers lost their connections: heartbeat timeouts decide on masters");
+                let permit = self.liveness.probes.acquire().await;
+                let outcome = probe(&address).await;
+                drop(permit);
+                if outcome != Outcome::Answered {
+                    suspect(self, &address).await;
+                }
             }
         }
     }
 }
 
-/// A broker's last connection ended. If its port refuses connections, the broker is dead. If it does not answer, it is suspected.
-pub(super) async fn examine(shared: &Shared, address: &str) {
-    if !tables::is_known(&shared.member.view(), address) {
-        return;
-    }
-    // The connection closes at once: a broker with few threads must be free for the question.
-    let connected = timeout(CONNECT_TIMEOUT, async { TcpStream::connect(address).await.map(drop) }).await;
-    match connected {
-        Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => lose(shared, address).await,
-        Ok(Ok(())) if brokers::responds(address, CONNECT_TIMEOUT).await => {}
-        _ => suspect(shared, address).await,
+/// The system accepts connections for a stopped process, so only an answer proves that a broker works.
+async fn probe(address: &str) -> Outcome {
+    // The first connection closes at once: a broker with few threads must be free for the request.
+    match probe_port(address, PROBE_TIMEOUT).await {
+        Outcome::Answered if brokers::responds(address, PROBE_TIMEOUT).await => Outcome::Answered,
+        // The system may have closed the port of a dead process meanwhile.
+        Outcome::Answered if probe_port(address, PAUSE).await == Outcome::Refused => Outcome::Refused,
+        Outcome::Answered | Outcome::Unanswered => Outcome::Unanswered,
+        Outcome::Refused => Outcome::Refused,
     }
 }
 
-async fn lose(shared: &Shared, address: &str) {
-    if shared.presence.is_connected(address) {
-        return;
-    }
-    let cause = format!("the connection of broker {address} broke, and its port refuses connections");
-    info!("broker is dead: {cause}");
+/// Logs the death of a broker, and returns the command for the leader.
+fn broker_down(shared: &Shared, address: &str, cause: String, evidence: &Evidence) -> Kind {
+    info!("broker is dead: {cause} ({evidence})");
     let view = shared.member.view();
-    let living = tables::live_replicas(&view);
-    let sets = living.iter().filter(|(_, _, known, _)| known == address).map(|(set, ..)| set);
+    let replicas = tables::live_replicas(&view);
+    let sets = replicas.iter().filter(|(_, _, known, _)| known == address).map(|(set, ..)| set);
     let candidates = sets.flat_map(|set| shared.heartbeats.candidates(&view, set)).collect();
-    report(shared, address, Kind::BrokerDown(BrokerDown { address: address.to_owned(), cause, candidates })).await;
+    Kind::BrokerDown(BrokerDown { address: address.to_owned(), cause, candidates, evidence: evidence.to_string() })
+}
+
+/// The time since any member heard a replica, if it is `rocketmq.probe_after` or longer. The leader knows it.
+pub(super) async fn overdue(shared: &Shared, lease: LeaseId) -> Option<Duration> {
+    let left = shared.member.remaining(lease).await.ok()??;
+    let silence = Duration::from_millis(left.granted_milliseconds.saturating_sub(left.ttl_milliseconds));
+    (silence >= shared.settings.probe_after).then_some(silence)
+}
+
+/// A silent broker failed its probe. It is dead, unless a member has heard it meanwhile.
+async fn report_silent(shared: &Shared, address: &str, evidence: &Evidence) {
+    let replicas = tables::live_replicas(&shared.member.view());
+    let Some((.., lease)) = replicas.into_iter().find(|(_, _, known, _)| known == address) else { return };
+    if overdue(shared, lease).await.is_some() {
+        let seconds = shared.settings.probe_after.as_secs_f64();
+        let cause = format!("broker {address} sent no heartbeat for {seconds} seconds and does not answer");
+        decide(&shared.member, broker_down(shared, address, cause, evidence)).await;
+    }
 }
 
 async fn suspect(shared: &Shared, address: &str) {
     let time = shared.settings.disconnect_timeout;
     info!(
-        "the connection of broker {address} broke, and it does not answer: its route ends in {time:?} unless a member has another"
+        "the connection of broker {address} closed, and it does not answer: its route ends in {time:?} unless a member has another"
     );
     let timeout_milliseconds = u64::try_from(time.as_millis()).expect("the key has a limit");
-    let _turn = shared.presence.telling.read().await;
+    let _turn = shared.liveness.order.read().await;
     report(shared, address, Kind::Suspect(Suspect { address: address.to_owned(), timeout_milliseconds })).await;
 }
 
 /// Tells the leader. It may have died with the broker: then the next one hears of it, unless the broker comes back first.
 async fn report(shared: &Shared, address: &str, kind: Kind) {
+    let key = address.to_owned();
     for _ in 0..ATTEMPTS {
-        if shared.presence.is_connected(address) || decide(&shared.member, kind.clone()).await.1.is_some() {
+        if shared.liveness.detector.is_connected(&key) || decide(&shared.member, kind.clone()).await.1.is_some() {
             return;
         }
         sleep(PAUSE).await;
     }
 }
 
-/// Objects whenever a suspected broker has a connection to this member. Runs on every member.
+/// Refutes each suspicion of a broker that has a connection to this member.
 pub(super) async fn refute_suspicions(shared: &Shared) {
     let (mut changes, mut suspected) = (0, Vec::<String>::new());
     loop {
@@ -147,19 +180,19 @@ pub(super) async fn refute_suspicions(shared: &Shared) {
             suspected = brokers.filter(|broker| broker.is_suspected).map(|broker| broker.address).collect();
         }
         drop(view);
-        if suspected.iter().any(|address| shared.presence.is_connected(address)) {
-            object(shared, &suspected).await;
+        if suspected.iter().any(|address| shared.liveness.detector.is_connected(address)) {
+            refute(shared, &suspected).await;
         }
     }
 }
 
-/// All objections go at once. One after the other, the last of many would come after the end of its lease.
-async fn object(shared: &Shared, suspected: &[String]) {
-    let _turn = shared.presence.telling.write().await;
-    let mut objections = JoinSet::new();
-    for address in suspected.iter().filter(|address| shared.presence.is_connected(address)) {
-        let (member, objection) = (shared.member.clone(), Kind::Refute(Refute { address: address.clone() }));
-        objections.spawn(async move { decide(&member, objection).await.0 });
+/// All refutations go at once. One after the other, the last of many would come after the end of its lease.
+async fn refute(shared: &Shared, suspected: &[String]) {
+    let _turn = shared.liveness.order.write().await;
+    let mut refutations = JoinSet::new();
+    for address in suspected.iter().filter(|address| shared.liveness.detector.is_connected(address)) {
+        let (member, refutation) = (shared.member.clone(), Kind::Refute(Refute { address: address.clone() }));
+        refutations.spawn(async move { decide(&member, refutation).await.0 });
     }
-    objections.join_all().await;
+    refutations.join_all().await;
 }

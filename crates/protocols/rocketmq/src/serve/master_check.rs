@@ -1,60 +1,65 @@
-//! Finds masters that are dead or missing, on one member at a time. A silent broker has the time that it names in its heartbeats. With
-//! `rocketmq.probe_after` it is asked earlier, and stays if it answers: heartbeats may have been lost on their way.
+//! Periodic checks of the masters, on one member at a time. A silent broker has the time that it names in its heartbeats. With
+//! `rocketmq.probe_after` it is probed earlier, and stays if it answers: heartbeats may have been lost on their way.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use state::{LeaseId, State};
+use state::State;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
-use tracing::info;
 
+use super::Shared;
+use super::liveness::overdue;
 use super::requests::decide;
-use super::{Shared, brokers};
-use crate::command::{BrokerDown, Candidate, ElectMaster, Kind};
+use crate::command::{Candidate, ElectMaster, Kind};
 use crate::migration;
 use crate::tables::{self, ReplicaSet, replica_lease};
 
 /// How often the state is looked at.
 const PAUSE: Duration = Duration::from_millis(250);
-/// How long a working broker may take to answer.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Watches over all replicas. Runs on the leader.
+/// Asks for an election in each set that needs one, and passes silent replicas to the failure detector. Runs on the leader.
 pub(super) async fn watch(shared: Arc<Shared>) {
-    let mut examined: BTreeMap<LeaseId, Instant> = BTreeMap::new();
-    let mut examinations = JoinSet::new();
-    let silence = shared.settings.probe_after;
+    let mut checks = JoinSet::new();
     loop {
         sleep(PAUSE).await;
         if shared.is_unconfirmed_leader() {
             continue;
         }
         let view = shared.member.view();
-        examined.retain(|_, since| since.elapsed() < silence.max(REQUEST_TIMEOUT));
-        while examinations.try_join_next().is_some() {}
-        for (set, id, address, lease) in tables::live_replicas(&view) {
-            if !silence.is_zero() && !shared.heartbeats.is_recent(&set, id, silence) && !examined.contains_key(&lease) {
-                examined.insert(lease, Instant::now());
-                examinations.spawn(examine(Arc::clone(&shared), set, address, lease));
-            }
+        while checks.try_join_next().is_some() {}
+        if checks.is_empty() && !shared.settings.probe_after.is_zero() {
+            check_heartbeats(&shared, &view, &mut checks);
         }
         for (name, set) in tables::replica_sets(&view) {
             let candidates = shared.heartbeats.candidates(&view, &name);
-            if let Some(cause) = reason(&view, &name, &set, &candidates) {
-                decide(
-                    &shared.member,
-                    Kind::ElectMaster(ElectMaster { set: name, id: None, is_designated: false, candidates, cause }),
-                )
-                .await;
+            if let Some(cause) = election_cause(&view, &name, &set, &candidates) {
+                let silence = set.master.and_then(|master| shared.heartbeats.silence(&name, master));
+                let evidence = silence.map(|silence| format!("last heartbeat {} ms before", silence.as_millis()));
+                let evidence = evidence.unwrap_or_default();
+                let elect = ElectMaster { set: name, id: None, is_designated: false, candidates, cause, evidence };
+                decide(&shared.member, Kind::ElectMaster(elect)).await;
             }
         }
     }
 }
 
-/// Why a set needs an election; none if it needs none.
-fn reason(state: &State, name: &str, set: &ReplicaSet, candidates: &[Candidate]) -> Option<String> {
+/// Asks the leader about each replica that this member does not hear. Other members may hear it.
+fn check_heartbeats(shared: &Arc<Shared>, state: &State, checks: &mut JoinSet<()>) {
+    for (set, id, address, lease) in tables::live_replicas(state) {
+        if shared.heartbeats.silence(&set, id).is_none_or(|silence| silence >= shared.settings.probe_after) {
+            let shared = Arc::clone(shared);
+            checks.spawn(async move {
+                if let Some(silence) = overdue(&shared, lease).await {
+                    shared.liveness.detector.missed_heartbeats(address, silence);
+                }
+            });
+        }
+    }
+}
+
+/// The cause of an election; none if the set needs none.
+fn election_cause(state: &State, name: &str, set: &ReplicaSet, candidates: &[Candidate]) -> Option<String> {
     if set.takeover.is_some() {
         return migration::choose_master(state, name, set, None).ok().map(|_| "all replicas are there".to_owned());
     }
@@ -66,26 +71,4 @@ fn reason(state: &State, name: &str, set: &ReplicaSet, candidates: &[Candidate])
         Some(master) => (!is_alive(&master)).then(|| format!("the heartbeats of master {master} ended")),
         None => set.in_sync.iter().find(|id| is_alive(id)).map(|id| format!("replica {id} is back")),
     }
-}
-
-/// Whether no member hears a broker. The leader knows when any of them did last.
-async fn is_silent(shared: &Shared, lease: LeaseId) -> bool {
-    let Ok(Some(left)) = shared.member.remaining(lease).await else { return false };
-    let silence = left.granted_milliseconds.saturating_sub(left.ttl_milliseconds);
-    Duration::from_millis(silence) >= shared.settings.probe_after
-}
-
-/// This member does not hear a broker. Others may.
-async fn examine(shared: Arc<Shared>, set: String, address: String, lease: LeaseId) {
-    if !is_silent(&shared, lease).await
-        || brokers::responds(&address, REQUEST_TIMEOUT).await
-        || !is_silent(&shared, lease).await
-    {
-        return;
-    }
-    let seconds = shared.settings.probe_after.as_secs_f64();
-    let cause = format!("broker {address} sent no heartbeat for {seconds} seconds and does not answer");
-    info!(set, "broker is dead: {cause}");
-    let candidates = shared.heartbeats.candidates(&shared.member.view(), &set);
-    decide(&shared.member, Kind::BrokerDown(BrokerDown { address, cause, candidates })).await;
 }

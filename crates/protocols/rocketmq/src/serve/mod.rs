@@ -2,13 +2,13 @@
 
 mod brokers;
 mod client;
+mod client_list;
 mod connection;
 mod controller;
 mod heartbeats;
 mod input;
 mod liveness;
 mod master_check;
-mod metrics;
 mod previous_controllers;
 mod register;
 mod requests;
@@ -16,22 +16,19 @@ mod requests;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use frontend::{
-    AcceptOptions, ConnectionLimiter, ConnectionLimits, Incoming, TlsMode, serve_connections, while_leading,
-};
+use frontend::{AcceptOptions, ConnectionLimiter, Incoming, Listener, Serving, serve_connections, while_leading};
 use node::{Handle, MemberRole};
-use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio::sync::watch::Receiver;
 
-use crate::pages::Served;
+use crate::metrics::Counters;
 use crate::prepare::PROTOCOL;
 use crate::query::routes::Routes;
 use crate::registration::Repetitions;
 use crate::settings::RocketMqSettings;
+use client_list::ClientList;
 use heartbeats::HeartbeatTable;
-use liveness::Presence;
-use metrics::Counters;
+use liveness::Liveness;
 
 /// The key under which the addresses of members for this protocol stand.
 pub(crate) const PROTOCOL_NAME: &str = "rocketmq";
@@ -43,16 +40,17 @@ const ENCODERS: usize = 4;
 
 /// What all connections share.
 pub(crate) struct Shared {
-    member: Handle,
-    settings: RocketMqSettings,
+    pub(crate) member: Handle,
+    pub(crate) settings: RocketMqSettings,
     routes: Routes,
     repetitions: Repetitions,
     readers: Arc<Semaphore>,
     encoders: Arc<Semaphore>,
-    presence: Presence,
+    liveness: Liveness,
     heartbeats: HeartbeatTable,
-    counters: Counters,
-    places: Arc<ConnectionLimiter>,
+    pub(crate) counters: Counters,
+    pub(crate) limiter: Arc<ConnectionLimiter>,
+    pub(crate) clients: ClientList,
     /// The first port.
     address: SocketAddr,
     /// Becomes true when the member stops.
@@ -66,21 +64,17 @@ impl Shared {
     }
 }
 
-/// Serves clients until `shutdown` becomes true. `served` gets what the pages read.
-pub(crate) async fn serve(
-    listeners: Vec<TcpListener>,
+/// The work that serves clients until `shutdown` becomes true, and its view.
+pub(crate) fn serve(
+    listeners: Vec<Listener>,
     settings: RocketMqSettings,
-    tls: TlsMode,
-    member: Handle,
+    options: AcceptOptions,
+    member: &Handle,
     shutdown: Receiver<bool>,
-    served: &Served,
-) {
+) -> Serving {
     let address = listeners.first().and_then(|listener| listener.local_addr().ok());
     let address = address.expect("the program opens a port at least, and an open port has an address");
-    let RocketMqSettings { connections, connections_per_address, .. } = settings;
-    let places = ConnectionLimiter::new(ConnectionLimits { connections, connections_per_address });
-    let options = AcceptOptions { tls, limiter: Arc::clone(&places), ..AcceptOptions::default() };
-    let routes = Routes::new(&settings);
+    let (routes, liveness) = (Routes::new(&settings), Liveness::new(&settings));
     // The member's own requests, such as elections, take turns with those of connections.
     let member = member.connection(PROTOCOL);
     let shared = Arc::new(Shared {
@@ -90,29 +84,34 @@ pub(crate) async fn serve(
         repetitions: Repetitions::default(),
         readers: Arc::new(Semaphore::new(READERS)),
         encoders: Arc::new(Semaphore::new(ENCODERS)),
-        presence: Presence::default(),
+        liveness,
         heartbeats: HeartbeatTable::default(),
         counters: Counters::default(),
-        places,
+        limiter: Arc::clone(&options.limiter),
+        clients: ClientList::default(),
         address,
-        stopping: shutdown.clone(),
+        stopping: shutdown,
     });
-    assert!(served.set(Arc::clone(&shared)).is_ok(), "a front end is started once");
-    let served = serve_connections(Incoming::new(listeners, options), shutdown, |connection| {
+    Serving::new(run(Arc::clone(&shared), listeners, options), shared)
+}
+
+async fn run(shared: Arc<Shared>, listeners: Vec<Listener>, options: AcceptOptions) {
+    let served = serve_connections(Incoming::new(listeners, options), shared.stopping.clone(), |connection| {
         connection::serve(Arc::clone(&shared), connection)
     });
-    let chores = async {
+    let background = async {
         shared.member.clone().until_caught_up().await;
         tokio::join!(
             while_leading(&shared.member, PROTOCOL_NAME, || master_check::watch(Arc::clone(&shared))),
             while_leading(&shared.member, PROTOCOL_NAME, || previous_controllers::follow(Arc::clone(&shared))),
             brokers::notify_of_masters(&shared),
+            shared.liveness.detector.run(Arc::clone(&shared)),
             liveness::refute_suspicions(&shared),
             previous_controllers::log_blocked_sets(&shared),
         )
     };
     tokio::select! {
         () = served => {}
-        _ = chores => {}
+        _ = background => {}
     }
 }

@@ -1,5 +1,5 @@
-//! Reads the broker sets of RocketMQ's own controllers (`rocketmq.previous_controllers`), and tells people why a set waits. Changes
-//! nothing at those controllers, and elects nobody.
+//! Reads the broker sets of RocketMQ's own controllers (`rocketmq.previous_controllers`), and logs why a set waits. Changes
+//! nothing at those controllers, and elects no master.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -120,7 +120,8 @@ async fn ask_all(shared: &Shared, names: &[String]) -> Result<Option<Sets>, Stri
     request.body = json::write(&names);
     let mut questions = JoinSet::new();
     for address in shared.settings.previous_controllers() {
-        let (address, request, limit) = (address.to_owned(), request.clone(), shared.settings.frame_bytes);
+        let (address, request, limit) =
+            (address.to_owned(), request.clone(), shared.settings.listener.max_request_bytes);
         questions.spawn(async move {
             let answer = timeout(REQUEST_TIMEOUT, ask(&address, &request, limit)).await;
             let answer = answer.unwrap_or_else(|_| Err("the request timed out".into()));
@@ -159,7 +160,7 @@ async fn ask(address: &str, request: &Frame, limit: usize) -> Result<Sets, Box<d
     }
 }
 
-/// Tells why each set waits and what to do, whenever that changes: in the log of the program, and in the diary.
+/// Logs why each set waits and what to do, whenever that changes.
 pub(super) async fn log_blocked_sets(shared: &Shared) {
     let mut told: BTreeMap<String, String> = BTreeMap::new();
     loop {
@@ -170,9 +171,7 @@ pub(super) async fn log_blocked_sets(shared: &Shared) {
             .filter_map(|(name, set)| Some((name.clone(), migration::choose_master(&view, &name, &set, None).err()?)));
         let causes: BTreeMap<String, String> = causes.collect();
         for (name, cause) in causes.iter().filter(|(name, cause)| told.get(*name) != Some(cause)) {
-            let text = format!("elects no master for the RocketMQ brokers of set {name} yet: {cause}");
-            warn!("{text}");
-            shared.member.tell(text);
+            warn!("RocketMQ broker set {name} gets no master yet: {cause}");
         }
         told = causes;
     }

@@ -51,16 +51,20 @@ mod request {
 /// The first release whose clients read routes in strict JSON: 4.9.4.
 const STRICT_JSON_VERSION: i32 = 401;
 
-/// Answers a request. `sign` is the broker on the connection, if it is known to be one.
-pub(super) fn reply(client: &Arc<Client>, frame: Frame, sign: &mut Option<ConnectedBrokers>) -> Reply {
+/// Answers a request. `brokers` are those that have used the connection.
+pub(super) fn reply(client: &Arc<Client>, frame: Frame, brokers: &mut ConnectedBrokers) -> Reply {
     let shared = &client.shared;
     shared.counters.requests.fetch_add(1, Ordering::Relaxed);
+    client.info.requests.fetch_add(1, Ordering::Relaxed);
     if frame.code == request::GET_ROUTEINFO_BY_TOPIC {
         shared.counters.routes.fetch_add(1, Ordering::Relaxed);
         return route(client, &frame);
     }
     if let Some(address) = frame.field("brokerAddr").filter(|_| is_heartbeat(frame.code)) {
-        shared.presence.note(sign, address);
+        shared.liveness.note(brokers, address);
+        if is_name(address) {
+            client.info.broker.get_or_init(|| address.to_owned());
+        }
     }
     if frame.body.len() <= INLINE_BYTES || frame.code == request::REGISTER_BROKER {
         return decode(client, &frame);

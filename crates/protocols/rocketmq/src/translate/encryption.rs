@@ -53,7 +53,7 @@ pub(super) fn translate(settings: &SourceSettings, document: &mut Document<'_>) 
     document.put("rocketmq.tls_certificate", certificate);
     document.put("rocketmq.tls_key", key);
     if mode == "enforcing" {
-        document.put("rocketmq.tls_required", "true");
+        document.put("rocketmq.tls_mode", "required");
     }
     if !settings.value("tls.test.mode.enable").is_some_and(|value| value.eq_ignore_ascii_case("false")) {
         document.remarks.push(

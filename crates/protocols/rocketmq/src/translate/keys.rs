@@ -51,7 +51,7 @@ const NAME_SERVER: &[Row] = &[
     ("enableAllTopicList", Permission("rocketmq.list_all_topics")),
     ("enableTopicList", Permission("rocketmq.list_topics")),
     ("serverChannelMaxIdleTimeSeconds", IdleSeconds("rocketmq.idle_timeout")),
-    ("com.rocketmq.remoting.frameMaxLength", Bytes("rocketmq.frame_bytes")),
+    ("com.rocketmq.remoting.frameMaxLength", Bytes("rocketmq.max_request_bytes")),
     ("enableControllerInNamesrv", Elsewhere("not needed: each member is name server and controller, on one port")),
     ("kvConfigPath", Unsupported("the file is not read. Put its entries again with `mqadmin updateKvConfig`")),
     (
@@ -143,7 +143,7 @@ const BOTH: &[Row] = &[
 
 const TLS: &[Row] = &[
     ("tls.config.file", Elsewhere("the translation reads this file too")),
-    ("tls.server.mode", Elsewhere("`rocketmq.tls_required` for `enforcing`; no certificate for `disabled`")),
+    ("tls.server.mode", Elsewhere("`rocketmq.tls_mode` is `required` for `enforcing`; no certificate for `disabled`")),
     ("tls.server.certPath tls.server.keyPath", Elsewhere("`rocketmq.tls_certificate`, `rocketmq.tls_key`")),
     (
         "tls.server.need.client.auth tls.server.trustCertPath",

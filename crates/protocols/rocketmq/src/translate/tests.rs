@@ -22,7 +22,7 @@ fn attempt(files: &[&str], options: &[&str]) -> Result<Translated, String> {
         line.push(file.display().to_string());
     }
     line.extend(options.iter().map(|option| (*option).to_owned()));
-    let port = ClientPort { name: FRONT_END.name(), title: FRONT_END.title(), port: FRONT_END.port() };
+    let port = ClientPort { name: FRONT_END.name(), title: FRONT_END.title(), port: FRONT_END.ports()[0].number };
     let schema = OneProtocol { port, section: FRONT_END.settings() };
     let translated = schema.read(&translate(&Arguments::parse_from(line), &schema)?)?;
     assert_eq!(FRONT_END.check(&translated.section), [""; 0]);
@@ -76,12 +76,12 @@ fn demanded_certificates_stay_demanded_on_all_ports() {
     let tls = format!("{CERTIFICATES}tls.server.need.client.auth=require\ntls.server.trustCertPath=/ca.pem\n");
     let translated = attempt(&[DLEDGER, &tls], &["-Dtls.server.mode=enforcing"]).unwrap();
     let keys = [
-        "rocketmq.tls_required",
+        "rocketmq.tls_mode",
         "rocketmq.tls_client_authorities",
         "rocketmq.tls_client_optional",
         "peers.tls_authorities",
     ];
-    assert_eq!(stated(&translated, keys), ["true", "/ca.pem", "", "/ca.pem"]);
+    assert_eq!(stated(&translated, keys), ["required", "/ca.pem", "", "/ca.pem"]);
 }
 
 #[test]

@@ -23,7 +23,7 @@ const LEASE_MILLISECONDS: u64 = 110_000;
 
 pub(crate) struct Broker {
     id: u64,
-    address: String,
+    pub(crate) address: String,
     lease_milliseconds: u64,
     client: Option<Client>,
     heartbeats: Vec<JoinHandle<()>>,

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_rocketmq::FRONT_END;
-use frontend::{FrontEnd as _, Listen, OpenContext, bind};
+use frontend::{FrontEnd as _, Listen, OpenContext, ProtocolView, Serving, bind};
 use node::{Handle, Limits, MemberAddress, NodeId, Options, Running, Timing, start};
 use settings::Section;
 use tempfile::TempDir;
@@ -29,6 +30,7 @@ struct Member {
     running: Running,
     shutdown: watch::Sender<bool>,
     served: JoinHandle<()>,
+    view: Arc<dyn ProtocolView>,
 }
 
 pub(crate) struct Ensemble {
@@ -88,6 +90,11 @@ impl Ensemble {
     /// The first member.
     pub(crate) fn handle(&self) -> Handle {
         self.members[0].running.handle()
+    }
+
+    /// The typed view of the first member.
+    pub(crate) fn view(&self) -> &dyn ProtocolView {
+        &*self.members[0].view
     }
 
     /// Where brokers and clients reach the members.
@@ -164,8 +171,8 @@ async fn member(
     let opened = FRONT_END.open(opening).await.unwrap();
     let running = start(options, vec![FRONT_END.protocol(settings)]).await.unwrap();
     let shutdown = watch::Sender::new(false);
-    let served = tokio::spawn(opened.serve(running.handle(), shutdown.subscribe()).unwrap());
-    Member { running, shutdown, served }
+    let Serving { work, view, .. } = opened.serve(running.handle(), shutdown.subscribe()).unwrap();
+    Member { running, shutdown, served: tokio::spawn(work), view }
 }
 
 async fn end(member: Member) {

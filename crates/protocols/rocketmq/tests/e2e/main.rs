@@ -5,6 +5,7 @@
 mod broker;
 mod controller;
 mod ensemble;
+mod liveness;
 mod memory;
 mod name_server;
 mod recorded;

@@ -5,7 +5,7 @@ use conclave_e2e::rocketmq::{BrokerSet, JavaProgram, mqadmin, wait_for_messages}
 use conclave_e2e::rocketmq_jars;
 use rustix::process::Signal;
 
-use crate::why::why;
+use crate::why::subjects::last_decision;
 
 #[test]
 fn rocketmq_loses_no_message_while_masters_and_members_die() {
@@ -37,8 +37,7 @@ fn rocketmq_loses_no_message_while_masters_and_members_die() {
 
     messages.write_line("enough").unwrap();
     messages.wait_for_line("the end without a lost message", |line| line == "all well").unwrap();
-    let told = why(&ensemble.data(), &[]);
-    assert!(told.contains("tells the RocketMQ brokers of set bset their new master: replica "), "{told}");
+    last_decision(&ensemble, "rocketmq/bset", "master");
     let clusters = mqadmin(folder.path(), &["clusterList", "-n", &survivor]).unwrap();
     assert!(clusters.contains("bset"), "{clusters}");
     ensemble.stop().unwrap();

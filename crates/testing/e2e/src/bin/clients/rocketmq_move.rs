@@ -77,7 +77,7 @@ impl Cluster {
         let deadline = Instant::now() + WAIT_TIMEOUT;
         loop {
             let told =
-                run(Command::new(binary()).args(["why", "--last", "1000", "--data"]).arg(self.ensemble.data()), "")?;
+                run(Command::new(binary()).args(["why", "rocketmq/bset", "--data"]).arg(self.ensemble.data()), "")?;
             if told.output.contains(cause) {
                 break;
             }
