@@ -1,8 +1,11 @@
-//! `cargo xtask example`: the protocol of `crates/protocols/example-protocol` becomes a part of the program by two lines, and clients use it. They
-//! can as soon as the last member has such a program. All of that happens in a copy of the tree below `target`.
+//! `cargo xtask example`: the example protocol becomes a part of the program by two lines, and gets all that the frame offers. That
+//! happens in a copy of the tree below `target`.
+
+mod client;
+mod ports;
 
 use std::fs;
-use std::io::{BufRead as _, BufReader, Write as _};
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode, Stdio};
@@ -12,26 +15,31 @@ use anyhow::{Context as _, bail, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
+use self::client::Client;
 use crate::long::must_succeed;
 use crate::screen::say;
 
-/// The lines that add a protocol: the file, a text in it, and what takes the text's place.
+/// The lines that add a protocol: the file, a text in it, and its replacement.
 const LINES: [(&str, &str, &str); 2] = [
     (
         "crates/conclave/Cargo.toml",
         "[dependencies]\n",
         "[dependencies]\nexample-protocol = { package = \"conclave-example-protocol\", path = \"../protocols/example-protocol\" }\n",
     ),
-    ("crates/conclave/src/protocols.rs", "&etcd::FRONT_END,", "&example_protocol::FRONT_END, &etcd::FRONT_END,"),
+    ("crates/conclave/src/protocols.rs", "&rocketmq::FRONT_END", "&rocketmq::FRONT_END, &example_protocol::FRONT_END"),
 ];
 
 /// How long a client waits for anything.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(50);
 
 pub(crate) fn run(root: &Path) -> anyhow::Result<ExitCode> {
+    let search = ["grep", "-l", "-E", "example[-_]protocol", "--", "crates/core", "crates/frame", "crates/conclave"];
+    let naming = Command::new("git").args(search).current_dir(root).output()?.stdout;
+    ensure!(naming.is_empty(), "these files name the example protocol:\n{}", String::from_utf8_lossy(&naming));
+
     let folder = root.join("target/example");
     let tree = folder.join("tree");
     fs::create_dir_all(&tree)?;
@@ -39,10 +47,15 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<ExitCode> {
     let copy = "git ls-files -z --cached --others --exclude-standard | tar -c --null -T - | tar -x -C \"$0\"";
     must_succeed(Command::new("sh").args(["-c", copy]).arg(&tree).current_dir(root))?;
     let target = folder.join("target");
-    let build = || must_succeed(Command::new("cargo").args(BUILD).arg(&target).current_dir(&tree));
+    // Cargo builds the program for the tests of the kit, so all steps share one build of the dependencies.
+    let kit = |arguments: &[&str]| {
+        let mut cargo = Command::new("cargo");
+        cargo.args(["test", "--package", "conclave", "--test", "kit", "--target-dir"]).arg(&target);
+        must_succeed(cargo.args(arguments).current_dir(&tree))
+    };
     let program = target.join("debug/conclave");
     let without = folder.join("conclave-without-counter");
-    build()?;
+    kit(&["--no-run"])?;
     fs::copy(&program, &without)?;
     for (file, before, after) in LINES {
         let path = tree.join(file);
@@ -50,21 +63,23 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<ExitCode> {
         ensure!(text.matches(before).count() == 1, "{file} has {before:?} not once: adapt xtask/src/example.rs");
         fs::write(&path, text.replace(before, after))?;
     }
-    build()?;
+    kit(&["--no-run"])?;
 
-    let data = folder.join("data");
-    let members = configured(&program, &data)?;
-    try_it(&members, &program, &without)?;
-    say("example: the counter works after two added lines, once all members have them");
+    check_ensemble(&configured(&program, &folder.join("data"))?, &program, &without)?;
+    ports::check(&program, &folder.join("ports"))?;
+    kit(&[])?;
+    say(
+        "example: after two added lines, the counter has two ports, TLS, leases, why, status, metrics and the kit of tests",
+    );
     Ok(ExitCode::SUCCESS)
 }
 
-const BUILD: [&str; 4] = ["build", "--package", "conclave", "--target-dir"];
-
-/// A member with the counter: its configuration file, and the counter's address.
+/// A member with the counter: its configuration file and its addresses.
 struct Configured {
     configuration: PathBuf,
     counter: String,
+    watch: String,
+    admin: String,
 }
 
 /// Lets `conclave dev` choose ports and write the configuration files, and takes away the data of that start.
@@ -77,19 +92,22 @@ fn configured(program: &Path, data: &Path) -> anyhow::Result<Vec<Configured>> {
     BufReader::new(dev.0.stdout.take().context("its output is piped")?).read_line(&mut ready)?;
     drop(dev);
     let ready: Value = serde_json::from_str(&ready).with_context(|| format!("conclave dev printed {ready:?}"))?;
-    let text = |value: &Value| value.as_str().map(str::to_owned).context("conclave dev did not print it");
     let members = ready["members"].as_array().context("conclave dev printed no members")?;
     let configured = members.iter().map(|member| {
-        fs::remove_dir_all(text(&member["data"])?)?;
-        Ok(Configured { configuration: text(&member["config"])?.into(), counter: text(&member["counter"])? })
+        let text = |key: &str| {
+            member[key].as_str().map(str::to_owned).with_context(|| format!("conclave dev printed no {key}"))
+        };
+        fs::remove_dir_all(text("data")?)?;
+        let (counter, watch, admin) = (text("counter")?, text("counter_watch")?, text("admin")?);
+        Ok(Configured { configuration: text("config")?.into(), counter, watch, admin })
     });
     configured.collect()
 }
 
-/// Two members have the counter, and a third one has not: additions are refused. Once it has, a client of one member counts, and
-/// a client of another one hears of it.
-fn try_it(members: &[Configured], program: &Path, without: &Path) -> anyhow::Result<()> {
+/// Two members have the counter, and a third one has not: additions are refused. Once it has, the counter works.
+fn check_ensemble(members: &[Configured], program: &Path, without: &Path) -> anyhow::Result<()> {
     let [first, second, third] = members else { bail!("{} members instead of 3", members.len()) };
+    let certificate = enable_tls(&first.configuration)?;
     let _first = serve(program, &first.configuration)?;
     let _second = serve(program, &second.configuration)?;
     let text = fs::read_to_string(&third.configuration)?;
@@ -97,18 +115,85 @@ fn try_it(members: &[Configured], program: &Path, without: &Path) -> anyhow::Res
     fs::write(&unaware, text.lines().filter(|line| !line.starts_with("counter")).collect::<Vec<_>>().join("\n"))?;
     let old = serve(without, &unaware)?;
 
-    let (mut adder, mut watcher) = (Client::of(&first.counter)?, Client::of(&second.counter)?);
+    let (mut adder, mut watcher) = (Client::of(&first.counter)?, Client::of(&second.watch)?);
     ensure!(watcher.ask("watch visits")? == "watching visits", "the watch was refused");
-    let refusal = adder.add_until(|answer| !answer.contains("no leader"))?;
+    let refusal = ask_while(&mut adder, "add visits 3", "no leader")?;
     ensure!(refusal.contains("does not support protocol"), "beside a member without the counter, add gave {refusal}");
     drop(old);
     let _third = serve(program, &third.configuration)?;
     // The leader has yet to hear of the third member's new program.
-    let total = adder.add_until(|answer| !answer.starts_with("error: not applied"))?;
+    let total = ask_while(&mut adder, "add visits 3", "error: not applied")?;
     ensure!(total == "3", "the total is {total}, not 3");
     let heard = watcher.hear()?;
     ensure!(heard == "changed visits 3", "the watcher heard {heard:?}");
+
+    let total = Client::encrypted(&first.counter, &certificate)?.ask("get visits")?;
+    ensure!(total == "3", "over TLS, the total is {total:?}");
+    check_view(program, &second.admin)?;
+
+    let answer = ask_while(&mut adder, "expire visits 1000", "error: not applied")?;
+    let heard = [watcher.hear()?, watcher.hear()?];
+    ensure!(
+        heard == ["changed visits 3", "changed visits 0"],
+        "expire gave {answer:?}, and the watcher heard {heard:?}"
+    );
+    let why = output(program, &["why", "counter/visits", "--admin", &second.admin])?;
+    ensure!(why.contains("no renew within the TTL") && why.contains("TTL 1000 ms, total 3"), "why printed {why}");
     Ok(())
+}
+
+/// The member has applied the first counter: `conclave status`, the metrics and the list of resources show it.
+fn check_view(program: &Path, admin: &str) -> anyhow::Result<()> {
+    let status: Value = serde_json::from_str(&output(program, &["status", "--json", "--admin", admin])?)?;
+    let counter = status["protocols"].as_array().into_iter().flatten().find(|protocol| protocol["name"] == "counter");
+    ensure!(counter.is_some_and(|counter| counter["figures"]["counters"] == 1), "status printed {status}");
+    for (path, expected) in
+        [("/metrics/counter", "\ncounter_counters 1\n"), ("/view/counter/resources/counters", "\"visits\"")]
+    {
+        let mut stream = TcpStream::connect(admin)?;
+        stream.set_read_timeout(Some(TIMEOUT))?;
+        write!(stream, "GET {path} HTTP/1.1\r\nHost: {admin}\r\nConnection: close\r\n\r\n")?;
+        let mut page = String::new();
+        stream.read_to_string(&mut page)?;
+        ensure!(page.contains(expected), "{path} lacks {expected:?}: {page}");
+    }
+    Ok(())
+}
+
+/// Makes a certificate, and adds it to a configuration file. Returns the certificate's file.
+fn enable_tls(configuration: &Path) -> anyhow::Result<PathBuf> {
+    let folder = configuration.parent().context("a file is in a folder")?;
+    let request = "req -x509 -newkey ed25519 -nodes -subj /CN=localhost -keyout counter.key -out counter.pem";
+    must_succeed(Command::new("openssl").args(request.split(' ')).current_dir(folder))?;
+    let section =
+        "\n[counter]\ntls_certificate = \"counter.pem\"\ntls_key = \"counter.key\"\ntls_mode = \"optional\"\n";
+    fs::write(configuration, fs::read_to_string(configuration)? + section)?;
+    Ok(folder.join("counter.pem"))
+}
+
+/// Sends a line again for as long as the answer contains `refusal`.
+fn ask_while(client: &mut Client, line: &str, refusal: &str) -> anyhow::Result<String> {
+    wait_for(|| match client.ask(line) {
+        Ok(answer) if answer.contains(refusal) => bail!("{line} gave {answer}"),
+        answer => Ok(answer),
+    })?
+}
+
+/// Repeats an attempt until it succeeds. After [`TIMEOUT`], its error counts.
+fn wait_for<T>(mut attempt: impl FnMut() -> anyhow::Result<T>) -> anyhow::Result<T> {
+    let deadline = Instant::now() + TIMEOUT;
+    loop {
+        match attempt() {
+            Err(_) if Instant::now() < deadline => std::thread::sleep(PAUSE),
+            result => return result,
+        }
+    }
+}
+
+/// The output of a command of the program.
+fn output(program: &Path, arguments: &[&str]) -> anyhow::Result<String> {
+    let output = Command::new(program).args(arguments).stderr(Stdio::inherit()).output()?;
+    Ok(String::from_utf8(output.stdout)?)
 }
 
 fn serve(program: &Path, configuration: &Path) -> anyhow::Result<Running> {
@@ -125,47 +210,5 @@ impl Drop for Running {
         // It may have ended by itself.
         let _ = kill_process(Pid::from_child(&self.0), Signal::TERM);
         let _ = self.0.wait();
-    }
-}
-
-struct Client(BufReader<TcpStream>);
-
-impl Client {
-    /// Connects to a member, which may be starting.
-    fn of(address: &str) -> anyhow::Result<Client> {
-        let deadline = Instant::now() + PATIENCE;
-        loop {
-            match TcpStream::connect(address) {
-                Ok(stream) => {
-                    stream.set_read_timeout(Some(PATIENCE))?;
-                    return Ok(Client(BufReader::new(stream)));
-                }
-                Err(_) if Instant::now() < deadline => std::thread::sleep(PAUSE),
-                Err(error) => return Err(error).with_context(|| format!("cannot connect to {address}")),
-            }
-        }
-    }
-
-    /// Adds 3 to the counter until the answer is the expected kind of answer, or time is up.
-    fn add_until(&mut self, is_expected: impl Fn(&str) -> bool) -> anyhow::Result<String> {
-        let deadline = Instant::now() + PATIENCE;
-        loop {
-            let answer = self.ask("add visits 3")?;
-            if is_expected(&answer) || Instant::now() > deadline {
-                return Ok(answer);
-            }
-            std::thread::sleep(PAUSE);
-        }
-    }
-
-    fn hear(&mut self) -> anyhow::Result<String> {
-        let mut line = String::new();
-        self.0.read_line(&mut line)?;
-        Ok(line.trim_end().to_owned())
-    }
-
-    fn ask(&mut self, line: &str) -> anyhow::Result<String> {
-        writeln!(self.0.get_mut(), "{line}")?;
-        self.hear()
     }
 }

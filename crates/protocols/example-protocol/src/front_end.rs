@@ -1,54 +1,24 @@
-//! The description of this protocol for the program: its names, its settings, and its start. Knows no line that clients send.
+//! The description of this protocol for the program: its names, ports and settings, and its start. Knows no line that clients send.
 
 use std::sync::Arc;
 
-use frontend::{BoxFuture, Ensemble, FrontEnd, FrontEndError, OpenContext, OpenedFrontEnd};
+use frontend::{
+    BoxFuture, CLIENT_PORT, Ensemble, Explanation, FrontEnd, FrontEndError, NamedPort, OpenContext, OpenedFrontEnd,
+    SubjectForm, UnknownSubject,
+};
 use node::Protocol;
-use settings::{KIB, Keys, Kind, Number, Presence, Section, key};
+use settings::Section;
+use state::State;
 
 use crate::prepare::Counter;
-use crate::serve::Service;
+use crate::serve::OpenPorts;
+use crate::settings::{KEYS, Settings};
 
 /// The protocol, for the program's list.
 pub static FRONT_END: CounterFrontEnd = CounterFrontEnd;
 
 /// Describes this protocol.
 pub struct CounterFrontEnd;
-
-/// The section `[counter]`.
-#[derive(Clone)]
-pub(crate) struct Settings {
-    pub(crate) connections: usize,
-    pub(crate) line_bytes: usize,
-    pub(crate) watches: usize,
-}
-
-impl Default for Settings {
-    fn default() -> Settings {
-        Settings { connections: 10_000, line_bytes: 1024, watches: 1000 }
-    }
-}
-
-const KEYS: Keys<Settings> = &[&[
-    key(
-        "counter.connections",
-        Kind::Count(Number::Word(|settings| &mut settings.connections), 1, 1_000_000),
-        Presence::Default,
-        "Connections of clients at a time.",
-    ),
-    key(
-        "counter.line_bytes",
-        Kind::Bytes(Number::Word(|settings| &mut settings.line_bytes), 64, 64 * KIB),
-        Presence::Default,
-        "Longest line of a client.",
-    ),
-    key(
-        "counter.watches",
-        Kind::Count(Number::Word(|settings| &mut settings.watches), 1, 1_000_000),
-        Presence::Default,
-        "Watches of one connection.",
-    ),
-]];
 
 impl FrontEnd for CounterFrontEnd {
     fn name(&self) -> &'static str {
@@ -59,8 +29,8 @@ impl FrontEnd for CounterFrontEnd {
         "Counter"
     }
 
-    fn port(&self) -> u16 {
-        7290
+    fn ports(&self) -> &'static [NamedPort] {
+        &[NamedPort { name: CLIENT_PORT, number: 7290 }, NamedPort { name: "watch", number: 8290 }]
     }
 
     fn sample_client(&self) -> Box<dyn frontend::sample::SampleClient> {
@@ -71,15 +41,28 @@ impl FrontEnd for CounterFrontEnd {
         Section::new(KEYS)
     }
 
+    fn check(&self, settings: &Section) -> Vec<String> {
+        settings.values::<Settings>().listener.check(self.name())
+    }
+
     fn protocol(&self, _: &Section) -> Arc<dyn Protocol> {
         Arc::new(Counter)
     }
 
-    fn open<'a>(&'a self, opening: OpenContext<'a>) -> BoxFuture<'a, Result<Box<dyn OpenedFrontEnd>, FrontEndError>> {
-        Box::pin(async {
-            let settings = opening.settings.values::<Settings>().clone();
-            Ok(Box::new(Service { ports: opening.ports, settings }) as Box<dyn OpenedFrontEnd>)
+    fn open<'a>(&'a self, context: OpenContext<'a>) -> BoxFuture<'a, Result<Box<dyn OpenedFrontEnd>, FrontEndError>> {
+        Box::pin(async move {
+            let settings = context.settings.values::<Settings>().clone();
+            let options = settings.listener.open(self.name(), context.base, &[])?;
+            Ok(Box::new(OpenPorts { ports: context.ports, settings, options }) as Box<dyn OpenedFrontEnd>)
         })
+    }
+
+    fn subjects(&self) -> &'static [SubjectForm] {
+        crate::explain::SUBJECTS
+    }
+
+    fn explain(&self, state: &State, subject: &str) -> Result<Explanation, UnknownSubject> {
+        crate::explain::explain(state, subject)
     }
 
     fn example(&self, ensemble: &Ensemble<'_>) -> String {

@@ -1,26 +1,28 @@
-//! An example of a protocol: it counts and notifies. It is the model for further protocols, and no part of
-//! the program.
+//! An example of a protocol: it counts and notifies. It is the model for further protocols, and no part of the program.
 //!
-//! Clients connect by TCP and send lines:
+//! Clients connect by TCP or TLS and send lines. The port `client` takes all of them, and the port `watch` only the last three:
 //!
 //! | line | answer |
 //! |---|---|
 //! | `add NAME NUMBER` | the new total |
+//! | `expire NAME MILLISECONDS` | `ok`. The counter is deleted after this time without a `renew` |
+//! | `renew NAME` | `ok` |
 //! | `get NAME` | the total |
 //! | `watch NAME` | `watching NAME`, and from then on `changed NAME TOTAL` at every change |
+//! | `info` | `connection ID on port NAME` |
 //!
-//! Any other answer begins with `error:`.
-//!
-//! | module | what it holds |
-//! |---|---|
-//! | [`front_end`] | the description of the protocol for the program |
-//! | [`prepare`] | the decisions, as functions of state and request |
-//! | [`sample`] | sample requests, for the tests that every protocol gets |
-//! | [`serve`] | the connections of clients |
+//! Any other answer begins with `error:`. `docs/protocols.md` has the job of each module.
 
+#![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
+
+mod command;
+mod explain;
 mod front_end;
 mod prepare;
 mod sample;
 mod serve;
+mod settings;
+mod tables;
+mod view;
 
 pub use front_end::{CounterFrontEnd, FRONT_END};

@@ -1,29 +1,18 @@
 //! Decisions of the leader. Knows no connection, clock or file.
 
+use std::ops::RangeInclusive;
+
 use bytes::Bytes;
+use frontend::Decision;
 use node::{Context, Protocol, ProtocolId};
-use state::{History, LeaseId, State, TableId, TableSpec, Transaction};
+use prost::Message as _;
+use state::{LeaseId, TableSpec, Transaction};
 
-/// The protocol's number. The log holds it, so it never changes, and no other protocol gets it.
-pub(crate) const PROTOCOL: ProtocolId = ProtocolId(0xf0);
+use crate::command::{Command, Kind};
+use crate::tables::{self, DECISIONS, PROTOCOL, SPECS, TOTALS};
 
-/// One row for each counter: its name, and its total in eight bytes. This number is in the log and in snapshots as well.
-pub(crate) const TOTALS: TableId = TableId(0xf0);
-
-/// The total of a counter. One that nobody has added to is 0.
-pub(crate) fn total(state: &State, name: &str) -> i64 {
-    state.get(TOTALS, name.as_bytes()).map_or(0, |row| decode(row.value()))
-}
-
-/// A total as its row has it.
-pub(crate) fn decode(value: &[u8]) -> i64 {
-    i64::from_be_bytes(value.try_into().expect("only this file writes rows, with eight bytes each"))
-}
-
-/// The request to add a number to a counter.
-pub(crate) fn addition(name: &str, number: i64) -> Bytes {
-    [&number.to_be_bytes(), name.as_bytes()].concat().into()
-}
+/// The TTL of a counter: from a second to a day.
+const TTL_MILLISECONDS: RangeInclusive<u64> = 1000..=86_400_000;
 
 /// The decisions.
 pub(crate) struct Counter;
@@ -34,25 +23,47 @@ impl Protocol for Counter {
     }
 
     fn tables(&self) -> &'static [TableSpec] {
-        // Nobody reads old totals: watchers need the changes alone.
-        &[TableSpec { id: TOTALS, name: "totals", history: History::EventsOnly }]
+        &SPECS
     }
 
     /// The reply is the line for the client.
-    fn prepare(&self, _: &Context, transaction: &mut Transaction<'_>, request: &[u8]) -> Bytes {
-        let Some((number, name)) = request.split_first_chunk() else {
-            return Bytes::from_static(b"error: invalid request");
+    fn prepare(&self, context: &Context, transaction: &mut Transaction<'_>, request: &[u8]) -> Bytes {
+        let Ok(Command { name, kind: Some(kind) }) = Command::decode(request) else {
+            return "error: the leader does not know this request: it runs another version".into();
         };
-        let before = transaction.state().get(TOTALS, name).map_or(0, |row| decode(row.value()));
-        let Some(total) = before.checked_add(i64::from_be_bytes(*number)) else {
-            return format!("error: the total {before} cannot grow by this number: the limit is 64 bits").into();
-        };
-        transaction.put(TOTALS, name, &total.to_be_bytes(), LeaseId::NONE);
-        total.to_string().into()
+        let (total, lease) = tables::counter(transaction.state(), &name);
+        match kind {
+            Kind::Add(number) => {
+                let Some(total) = total.checked_add(number) else {
+                    return format!("error: the total {total} cannot grow by {number}: the limit is 64 bits").into();
+                };
+                transaction.put(TOTALS, name.as_bytes(), &total.to_be_bytes(), lease);
+                total.to_string().into()
+            }
+            Kind::Expire(ttl_milliseconds) if TTL_MILLISECONDS.contains(&ttl_milliseconds) => {
+                let lease =
+                    if lease == LeaseId::NONE { transaction.state().unused_lease(context.random) } else { lease };
+                transaction.grant(lease, ttl_milliseconds, PROTOCOL.0);
+                transaction.put(TOTALS, name.as_bytes(), &total.to_be_bytes(), lease);
+                "ok".into()
+            }
+            Kind::Expire(ttl_milliseconds) => {
+                let (least, most) = TTL_MILLISECONDS.into_inner();
+                format!("error: invalid TTL {ttl_milliseconds}: use {least} to {most} milliseconds").into()
+            }
+        }
     }
 
-    /// Counters are attached to no lease. A protocol with sessions deletes here what a client leaves behind.
-    fn expire(&self, _: &Context, transaction: &mut Transaction<'_>, lease: LeaseId) {
+    /// Takes the evidence first: the end of the lease deletes its counter.
+    fn expire(&self, context: &Context, transaction: &mut Transaction<'_>, lease: LeaseId) {
+        let state = transaction.state();
+        let name = state.lease_rows(lease).next().map(|(_, key)| String::from_utf8_lossy(key).into_owned());
+        if let (Some(name), Some(granted)) = (name, state.lease(lease)) {
+            let evidence = format!("TTL {} ms, total {}", granted.ttl_milliseconds, tables::counter(state, &name).0);
+            let (action, cause) = ("expired", "no renew within the TTL");
+            let decision = Decision { subject: &name, action, cause, evidence: &evidence, is_routine: false };
+            DECISIONS.record(context, transaction, decision);
+        }
         transaction.revoke(lease);
     }
 }
@@ -60,23 +71,38 @@ impl Protocol for Counter {
 #[cfg(test)]
 mod tests {
     use node::NodeId;
+    use state::State;
 
     use super::*;
 
-    fn add(state: &mut State, number: i64) -> Bytes {
+    fn decide(state: &mut State, request: &[u8]) -> Bytes {
         let mut transaction = state.begin(0);
-        let context = Context { random: 0, origin: NodeId(1), term: 1 };
-        let reply = Counter.prepare(&context, &mut transaction, &addition("apples", number));
+        let reply = Counter.prepare(&Context { random: 0, origin: NodeId(1), term: 1 }, &mut transaction, request);
         transaction.finish();
         reply
     }
 
     #[test]
     fn numbers_add_up_and_a_refusal_changes_nothing() {
-        let mut state = State::new(Counter.tables());
-        assert_eq!(add(&mut state, 3), "3");
-        assert_eq!(add(&mut state, -5), "-2");
-        assert!(add(&mut state, i64::MIN).starts_with(b"error: the total -2 cannot"));
-        assert_eq!((total(&state, "apples"), total(&state, "pears")), (-2, 0));
+        let mut state = State::new(&SPECS);
+        assert_eq!(decide(&mut state, &Kind::Add(3).request("apples")), "3");
+        assert_eq!(decide(&mut state, &Kind::Add(-5).request("apples")), "-2");
+        let before = state.hash();
+        for request in [Kind::Add(i64::MIN).request("apples"), Kind::Expire(0).request("apples"), "garbage".into()] {
+            assert!(decide(&mut state, &request).starts_with(b"error: "));
+        }
+        assert_eq!(state.hash(), before);
+    }
+
+    #[test]
+    fn each_counter_keeps_one_lease_of_its_own() {
+        let mut state = State::new(&SPECS);
+        for (kind, name) in
+            [(Kind::Expire(1000), "a"), (Kind::Expire(1000), "b"), (Kind::Expire(2000), "a"), (Kind::Add(1), "a")]
+        {
+            decide(&mut state, &kind.request(name));
+        }
+        let ttl = |name| state.lease(tables::counter(&state, name).1).unwrap().ttl_milliseconds;
+        assert_eq!((ttl("a"), ttl("b"), state.lease_count()), (2000, 1000, 2));
     }
 }

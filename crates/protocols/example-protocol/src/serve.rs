@@ -1,12 +1,15 @@
-//! The connections of clients: lines in, lines out. Decides nothing: additions go to the leader, wherever it is.
+//! The connections of clients: lines in, lines out. Decides nothing: changes go to the leader, wherever it is.
 
+use std::collections::BTreeMap;
 use std::io;
-use std::sync::Arc;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use frontend::{
-    AcceptOptions, BoxFuture, Connection, ConnectionLimiter, ConnectionLimits, Incoming, ListenError, OpenedFrontEnd,
-    Port, listen_on, serve_connections, wait_for_shutdown, wait_until_caught_up,
+    AcceptOptions, CLIENT_PORT, Connection, ConnectionId, Incoming, ListenError, OpenedFrontEnd, Port, Serving,
+    listen_on, serve_connections, wait_for_shutdown, wait_until_caught_up,
 };
 use node::{Charge, Delivery, Failure, Handle, Interest, Mailbox, StreamId, View};
 use tokio::io::{AsyncWriteExt as _, ReadHalf, WriteHalf, split};
@@ -14,44 +17,74 @@ use tokio::sync::watch::Receiver;
 use tokio_stream::StreamExt as _;
 use tokio_util::codec::{FramedRead, LinesCodec, LinesCodecError};
 
-use crate::front_end::Settings;
-use crate::prepare::{PROTOCOL, TOTALS, addition, decode, total};
+use crate::command::Kind;
+use crate::settings::Settings;
+use crate::tables::{PROTOCOL, TOTALS, counter, decode};
 
 /// The copies of a line that a connection holds at most: as read, as words, as request and as answer.
 const LINE_COPIES: usize = 4;
 /// What a watch takes besides two copies of its name.
 const WATCH_BYTES: usize = 256;
 
-/// The protocol with its ports open.
-pub(crate) struct Service {
+const USAGE: &str = "use add NAME NUMBER, expire NAME MILLISECONDS, renew NAME, get NAME, watch NAME or info";
+
+/// The ports, before clients are served.
+pub(crate) struct OpenPorts {
     pub(crate) ports: Vec<Port>,
     pub(crate) settings: Settings,
+    pub(crate) options: AcceptOptions,
 }
 
-impl OpenedFrontEnd for Service {
-    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<BoxFuture<'static, ()>, ListenError> {
-        let Service { ports, settings } = *self;
-        let limits = ConnectionLimits { connections: settings.connections, ..ConnectionLimits::default() };
-        let options = AcceptOptions { limiter: ConnectionLimiter::new(limits), ..AcceptOptions::default() };
-        let stopping = shutdown.clone();
-        Ok(Box::pin(serve_connections(Incoming::new(listen_on(ports)?, options), shutdown, move |connection| {
-            // Each connection has its own share of the memory, and its own turns at the leader.
-            let (settings, member, stopping) = (settings.clone(), member.connection(PROTOCOL), stopping.clone());
-            async move {
-                if wait_until_caught_up(connection.client, &member, &stopping).await {
-                    // An error is a lost connection, which the client notices.
-                    let _ = Client::run(connection, settings, member, stopping).await;
-                }
-            }
-        })))
+/// The state that all connections and the view share.
+pub(crate) struct Shared {
+    pub(crate) member: Handle,
+    pub(crate) settings: Settings,
+    pub(crate) requests: AtomicU64,
+    /// The address and the port's name of each open connection.
+    clients: Mutex<BTreeMap<ConnectionId, (SocketAddr, &'static str)>>,
+    shutdown: Receiver<bool>,
+}
+
+impl OpenedFrontEnd for OpenPorts {
+    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<Serving, ListenError> {
+        let OpenPorts { ports, settings, options } = *self;
+        let incoming = Incoming::new(listen_on(ports)?, options);
+        let (requests, clients) = (AtomicU64::new(0), Mutex::default());
+        let shared = Arc::new(Shared { member, settings, requests, clients, shutdown: shutdown.clone() });
+        let view = Arc::clone(&shared);
+        let work = serve_connections(incoming, shutdown, move |connection| Arc::clone(&shared).serve(connection));
+        Ok(Serving::new(work, view))
+    }
+}
+
+impl Shared {
+    async fn serve(self: Arc<Self>, connection: Connection) {
+        let (id, closed, shared) = (connection.id, connection.permit.closed(), Arc::clone(&self));
+        self.lock_clients().insert(id, (connection.client, connection.port));
+        // The close event also comes after a panic.
+        tokio::spawn(async move {
+            closed.await;
+            shared.lock_clients().remove(&id);
+        });
+        if wait_until_caught_up(connection.client, &self.member, &self.shutdown).await {
+            // An error is a lost connection, which the client notices.
+            let _ = Client::run(self, connection).await;
+        }
+    }
+
+    pub(crate) fn lock_clients(&self) -> MutexGuard<'_, BTreeMap<ConnectionId, (SocketAddr, &'static str)>> {
+        self.clients.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// One connection.
 struct Client {
+    id: ConnectionId,
+    port: &'static str,
     input: FramedRead<ReadHalf<Connection>, LinesCodec>,
     output: WriteHalf<Connection>,
-    settings: Settings,
+    shared: Arc<Shared>,
+    /// Has the connection's share of the memory, and its turns at the leader.
     member: Handle,
     /// Changes of the counters that this client watches.
     mailbox: Mailbox,
@@ -61,31 +94,27 @@ struct Client {
 
 impl Client {
     /// Charges the memory for one line before it reads any. A protocol with large requests charges each one once it knows the length.
-    async fn run(
-        connection: Connection,
-        settings: Settings,
-        member: Handle,
-        shutdown: Receiver<bool>,
-    ) -> io::Result<()> {
-        let (input, mut output) = split(connection);
-        let _lines = match member.share().try_reserve(LINE_COPIES * settings.line_bytes) {
+    async fn run(shared: Arc<Shared>, connection: Connection) -> io::Result<()> {
+        let (id, port, line_bytes) = (connection.id, connection.port, shared.settings.listener.max_request_bytes);
+        let (member, (input, mut output)) = (shared.member.connection(PROTOCOL), split(connection));
+        let _lines = match member.share().try_reserve(LINE_COPIES * line_bytes) {
             Ok(charge) => charge,
             Err(reason) => return output.write_all(format!("error: {reason}\n").as_bytes()).await,
         };
-        let codec = LinesCodec::new_with_max_length(settings.line_bytes);
-        let input = FramedRead::with_capacity(input, codec, settings.line_bytes);
-        Client { input, output, settings, mailbox: member.mailbox(), member, watched: Vec::new() }.serve(shutdown).await
+        let input = FramedRead::with_capacity(input, LinesCodec::new_with_max_length(line_bytes), line_bytes);
+        Client { id, port, input, output, shared, mailbox: member.mailbox(), member, watched: Vec::new() }.serve().await
     }
 
     /// Answers one line after the other until the client or the member stops. A request under way is answered first.
-    async fn serve(mut self, shutdown: Receiver<bool>) -> io::Result<()> {
+    async fn serve(mut self) -> io::Result<()> {
         loop {
             tokio::select! {
                 line = self.input.next() => {
                     let answer = match line {
                         Some(Ok(line)) => self.answer(&line).await?,
                         Some(Err(LinesCodecError::MaxLineLengthExceeded)) => {
-                            format!("error: line too long: the limit is counter.line_bytes = {}", self.settings.line_bytes)
+                            let limit = self.shared.settings.listener.max_request_bytes;
+                            format!("error: line too long: the limit is counter.max_request_bytes = {limit}")
                         }
                         Some(Err(LinesCodecError::Io(error))) => return Err(error),
                         None => return Ok(()),
@@ -93,26 +122,39 @@ impl Client {
                     self.say(answer).await?;
                 }
                 delivery = self.mailbox.recv() => self.notify(delivery).await?,
-                () = wait_for_shutdown(shutdown.clone()) => return Ok(()),
+                () = wait_for_shutdown(self.shared.shutdown.clone()) => return Ok(()),
             }
         }
     }
 
     async fn say(&mut self, mut line: String) -> io::Result<()> {
         line.push('\n');
-        self.output.write_all(line.as_bytes()).await
+        self.output.write_all(line.as_bytes()).await?;
+        // TLS may keep the end of a line.
+        self.output.flush().await
     }
 
     async fn answer(&mut self, line: &str) -> io::Result<String> {
+        self.shared.requests.fetch_add(1, Ordering::Relaxed);
         let words: Vec<&str> = line.split_whitespace().take(4).collect();
+        let invalid = |number: &str| Ok(format!("error: invalid number {number}: use a whole number of 64 bits"));
         let answered = match words[..] {
-            ["add", name, number] => match number.parse() {
-                Ok(number) => self.add(name, number).await,
-                Err(_) => return Ok(format!("error: invalid number {number}: use a whole number of 64 bits")),
-            },
-            ["get", name] => self.member.barrier().await.map(|view| (total(&view, name).to_string(), view)),
+            ["get", name] => self.member.barrier().await.map(|view| (counter(&view, name).0.to_string(), view)),
             ["watch", name] => return Ok(self.watch(name)),
-            _ => return Ok("error: invalid command: use add NAME NUMBER, get NAME or watch NAME".to_owned()),
+            ["info"] => return Ok(format!("connection {} on port {}", self.id, self.port)),
+            _ if self.port != CLIENT_PORT => {
+                return Ok("error: this port is read-only: use get, watch or info".to_owned());
+            }
+            ["add", name, number] => match number.parse() {
+                Ok(number) => self.submit(Kind::Add(number), name).await,
+                Err(_) => return invalid(number),
+            },
+            ["expire", name, number] => match number.parse() {
+                Ok(ttl_milliseconds) => self.submit(Kind::Expire(ttl_milliseconds), name).await,
+                Err(_) => return invalid(number),
+            },
+            ["renew", name] => self.renew(name).await,
+            _ => return Ok(format!("error: invalid command: {USAGE}")),
         };
         match answered {
             Ok((answer, view)) => {
@@ -128,14 +170,24 @@ impl Client {
     }
 
     /// A client has one request under way, so there is no order to keep. If clients send ahead, use [`Handle::stream`].
-    async fn add(&self, name: &str, number: i64) -> Result<(String, Arc<View>), Failure> {
-        let reply = self.member.submit(PROTOCOL, StreamId::NONE, addition(name, number)).await?;
+    async fn submit(&self, kind: Kind, name: &str) -> Result<(String, Arc<View>), Failure> {
+        let reply = self.member.submit(PROTOCOL, StreamId::NONE, kind.request(name)).await?;
         Ok((String::from_utf8_lossy(&reply.bytes).into_owned(), reply.view))
+    }
+
+    /// The leader keeps the time of a lease in memory, so a renewal writes nothing to the log.
+    async fn renew(&self, name: &str) -> Result<(String, Arc<View>), Failure> {
+        let view = self.member.barrier().await?;
+        let answer = match self.member.renew(counter(&view, name).1).await? {
+            Some(_) => "ok".to_owned(),
+            None => format!("error: counter {name} has no TTL, or has expired"),
+        };
+        Ok((answer, view))
     }
 
     fn watch(&mut self, name: &str) -> String {
         if !self.watched.iter().any(|(watched, _)| watched == name) {
-            let limit = self.settings.watches;
+            let limit = self.shared.settings.watches;
             if self.watched.len() == limit {
                 return format!("error: too many watches on this connection: the limit is counter.watches = {limit}");
             }
@@ -167,7 +219,7 @@ impl Client {
                 let place = usize::try_from(token).expect("a token is a place in `watched`");
                 self.listen(place);
                 let (name, _) = &self.watched[place];
-                let total = total(&self.member.view(), name);
+                let total = counter(&self.member.view(), name).0;
                 self.say(format!("changed {name} {total}")).await?;
             }
         }

@@ -1,4 +1,4 @@
-//! The example on three members in one process: clients of different members, and a member that does not have the protocol yet.
+//! The example on members in one process, with clients on sockets.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::collections::BTreeMap;
@@ -7,14 +7,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_example_protocol::FRONT_END;
-use frontend::{FrontEnd as _, Listen, OpenContext, bind};
+use frontend::view::{Page, Value};
+use frontend::{FrontEnd as _, Listen, MetricsPage, OpenContext, ProtocolView, Serving, bind};
 use node::{Limits, MemberAddress, NodeId, Options, Protocol, Running, Status, Timing, start};
-use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
+use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWrite, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
+use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::crypto::ring;
+use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
 /// How long anything may take before the test fails.
 const TEST_TIMEOUT: Duration = Duration::from_secs(60);
@@ -29,12 +32,29 @@ const STEADY: Timing = Timing {
 struct Member {
     running: Running,
     address: String,
+    watch_address: String,
+    view: Arc<dyn ProtocolView>,
     shutdown: watch::Sender<bool>,
     served: JoinHandle<()>,
 }
 
 impl Member {
     async fn start(data: &Path, members: &[MemberAddress], id: u64, has_protocol: bool) -> Member {
+        Member::start_with(data, members, id, has_protocol, &[]).await
+    }
+
+    /// The only member of an ensemble, with these keys and their values.
+    async fn alone(data: &Path, keys: &[(&str, &str)]) -> Member {
+        Member::start_with(data, &addresses()[..1], 1, true, keys).await
+    }
+
+    async fn start_with(
+        data: &Path,
+        members: &[MemberAddress],
+        id: u64,
+        has_protocol: bool,
+        keys: &[(&str, &str)],
+    ) -> Member {
         let options = Options {
             ensemble: "test".into(),
             id: NodeId(id),
@@ -46,17 +66,22 @@ impl Member {
             timing: STEADY,
             limits: Limits::default(),
         };
-        let settings = FRONT_END.settings();
+        let mut settings = FRONT_END.settings();
+        for (key, value) in keys {
+            settings.read(key, value).unwrap();
+        }
         let protocols: Vec<Arc<dyn Protocol>> =
             has_protocol.then(|| FRONT_END.protocol(&settings)).into_iter().collect();
         let port = bind(&Listen::at("127.0.0.1:0")).await.unwrap();
-        let address = port.local_addr().unwrap().to_string();
-        let opening = OpenContext { settings: &settings, base: data, data, ports: vec![port], encrypted_peers: false };
+        let watch = bind(&Listen::at("127.0.0.1:0")).await.unwrap().named("watch");
+        let [address, watch_address] = [&port, &watch].map(|port| port.local_addr().unwrap().to_string());
+        let opening =
+            OpenContext { settings: &settings, base: data, data, ports: vec![port, watch], encrypted_peers: false };
         let opened = FRONT_END.open(opening).await.unwrap();
         let running = start(options, protocols).await.unwrap();
         let shutdown = watch::Sender::new(false);
-        let served = tokio::spawn(opened.serve(running.handle(), shutdown.subscribe()).unwrap());
-        Member { running, address, shutdown, served }
+        let Serving { work, view, .. } = opened.serve(running.handle(), shutdown.subscribe()).unwrap();
+        Member { running, address, watch_address, view, shutdown, served: tokio::spawn(work) }
     }
 
     /// Waits until this member is connected with both others and there is a leader.
@@ -75,23 +100,28 @@ impl Member {
     }
 }
 
-struct Client {
-    output: OwnedWriteHalf,
-    lines: Lines<BufReader<OwnedReadHalf>>,
-}
+struct Client<S = TcpStream>(BufReader<S>);
 
 impl Client {
     async fn of(member: &Member) -> Client {
-        let (input, output) = TcpStream::connect(&member.address).await.unwrap().into_split();
-        Client { output, lines: BufReader::new(input).lines() }
+        Client::at(&member.address).await
     }
 
+    async fn at(address: &str) -> Client {
+        Client(BufReader::new(TcpStream::connect(address).await.unwrap()))
+    }
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> Client<S> {
     async fn hear(&mut self) -> String {
-        timeout(TEST_TIMEOUT, self.lines.next_line()).await.unwrap().unwrap().unwrap()
+        let mut line = String::new();
+        timeout(TEST_TIMEOUT, self.0.read_line(&mut line)).await.unwrap().unwrap();
+        line.trim_end().to_owned()
     }
 
     async fn ask(&mut self, line: &str) -> String {
-        self.output.write_all(format!("{line}\n").as_bytes()).await.unwrap();
+        self.0.write_all(format!("{line}\n").as_bytes()).await.unwrap();
+        self.0.flush().await.unwrap();
         self.hear().await
     }
 
@@ -139,7 +169,7 @@ async fn clients_of_different_members_count_together_and_hear_of_changes() {
     assert_eq!(watcher.ask("get apples").await, "changed apples 3");
     assert_eq!([watcher.hear().await, watcher.hear().await], ["changed apples 2", "2"]);
     assert!(adder.ask("add apples many").await.starts_with("error: invalid number many"));
-    assert!(adder.ask(&"x".repeat(2000)).await.ends_with("counter.line_bytes = 1024"));
+    assert!(adder.ask(&"x".repeat(2000)).await.ends_with("counter.max_request_bytes = 1024"));
     for member in [one, two, three] {
         member.stop().await;
     }
@@ -169,4 +199,73 @@ async fn requests_are_refused_until_all_members_have_the_protocol() {
     for member in [one, two, new] {
         member.stop().await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_counter_expires_with_its_lease_and_why_tells_the_cause() {
+    let folder = tempfile::tempdir().unwrap();
+    let member = Member::alone(folder.path(), &[]).await;
+    let (mut client, mut watcher) = (Client::of(&member).await, Client::at(&member.watch_address).await);
+    assert_eq!(watcher.ask("watch apples").await, "watching apples");
+    assert_eq!(client.insist("add apples 3").await, "3");
+    assert!(client.ask("renew apples").await.starts_with("error: counter apples has no TTL"));
+    for line in ["expire apples 600000", "renew apples", "expire apples 1000"] {
+        assert_eq!(client.ask(line).await, "ok");
+    }
+    for total in [3, 3, 3, 0] {
+        assert_eq!(watcher.hear().await, format!("changed apples {total}"));
+    }
+    let view = member.running.handle().barrier().await.unwrap();
+    let why = FRONT_END.explain(&view, "apples").unwrap().answer.join(" ");
+    assert!(why.contains("no renew within the TTL") && why.contains("TTL 1000 ms, total 3"), "{why}");
+    assert!(FRONT_END.explain(&view, "pears").is_err());
+    member.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_view_shows_counters_and_the_clients_of_both_ports() {
+    let folder = tempfile::tempdir().unwrap();
+    let member = Member::alone(folder.path(), &[("counter.connections", "2")]).await;
+    let (mut client, mut watcher) = (Client::of(&member).await, Client::at(&member.watch_address).await);
+    assert_eq!(client.insist("add apples 3").await, "3");
+    assert!(watcher.ask("add apples 1").await.starts_with("error: this port is read-only"));
+    assert!(watcher.ask("info").await.ends_with("on port watch"));
+
+    let (summary, mut metrics) = (member.view.summary(), MetricsPage::default());
+    assert_eq!((summary.value("counters"), summary.count("connection_limit")), (Some(&Value::Unsigned(1)), 1));
+    member.view.metrics(&mut metrics);
+    assert!(metrics.into_text().contains("\ncounter_counters 1\n"));
+    let (mut counters, mut clients) = (Page::new(Vec::new(), 10), Page::new(Vec::new(), 10));
+    member.view.resources("counters", &mut counters);
+    member.view.clients(&mut clients);
+    assert_eq!((counters.items().len(), clients.items().len()), (1, 2));
+
+    drop(watcher);
+    let closed = async {
+        while member.view.summary().count("connection_limit") > 0 {
+            sleep(Duration::from_millis(10)).await;
+        }
+    };
+    timeout(TEST_TIMEOUT, closed).await.unwrap();
+    member.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn two_keys_turn_tls_on() {
+    let (folder, key) = (tempfile::tempdir().unwrap(), rcgen::KeyPair::generate().unwrap());
+    let certificate = rcgen::CertificateParams::new(["localhost".to_owned()]).unwrap().self_signed(&key).unwrap();
+    std::fs::write(folder.path().join("server.pem"), certificate.pem()).unwrap();
+    std::fs::write(folder.path().join("server.key"), key.serialize_pem()).unwrap();
+    let keys = [("counter.tls_certificate", "server.pem"), ("counter.tls_key", "server.key")];
+    let member = Member::alone(folder.path(), &keys).await;
+
+    let mut roots = RootCertStore::empty();
+    roots.add(certificate.der().clone()).unwrap();
+    let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
+    let config = config.with_safe_default_protocol_versions().unwrap().with_root_certificates(roots);
+    let connector = TlsConnector::from(Arc::new(config.with_no_client_auth()));
+    let socket = TcpStream::connect(&member.address).await.unwrap();
+    let socket = connector.connect("localhost".try_into().unwrap(), socket).await.unwrap();
+    assert_eq!(Client(BufReader::new(socket)).insist("add apples 3").await, "3");
+    member.stop().await;
 }

@@ -1,0 +1,55 @@
+//! Data for the admin address and `conclave status`: figures, problems, metrics, resources and clients. Changes nothing.
+
+use std::ops::Bound;
+use std::sync::atomic::Ordering;
+
+use frontend::view::{Client, Page, Problem, Resource, ResourceKind, Summary};
+use frontend::{MetricsPage, ProtocolView};
+
+use crate::serve::Shared;
+use crate::tables::{TOTALS, decode};
+
+impl ProtocolView for Shared {
+    fn summary(&self) -> Summary {
+        let limit = self.settings.listener.connections;
+        let is_full = limit > 0 && self.lock_clients().len() >= limit;
+        let full =
+            Problem::warning("connection_limit", "members that refuse connections", "Raise counter.connections.");
+        Summary::default()
+            .figure("counters", self.member.view().len(TOTALS))
+            .problem(full.with_count(is_full.into()).local())
+    }
+
+    fn metrics(&self, page: &mut MetricsPage) {
+        page.gauge("counter_counters", "Counters in the state.", self.member.view().len(TOTALS));
+        page.counter("counter_requests_total", "Lines of clients.", self.requests.load(Ordering::Relaxed));
+    }
+
+    fn kinds(&self) -> &'static [ResourceKind] {
+        &[ResourceKind { name: "counters", about: "counters with their totals" }]
+    }
+
+    fn resources(&self, _: &str, page: &mut Page<Resource>) {
+        let view = self.member.view();
+        let mut rows = view.range(TOTALS, Bound::Included(page.start()), Bound::Unbounded);
+        while let Some((name, row)) = rows.next() {
+            let subject = || String::from_utf8_lossy(name).into_owned();
+            if page
+                .offer(name, || Resource::new(name).subject(subject()).field("total", decode(row.value())))
+                .is_break()
+            {
+                break;
+            }
+        }
+    }
+
+    fn clients(&self, page: &mut Page<Client>) {
+        // A copy, so that no connection waits for the page. `counter.connections` bounds it.
+        let clients = self.lock_clients().clone();
+        for (id, (address, port)) in clients {
+            if page.offer(&id.0.to_be_bytes(), || Client::new(address).field("port", port)).is_break() {
+                break;
+            }
+        }
+    }
+}
