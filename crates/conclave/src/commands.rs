@@ -9,7 +9,7 @@ use clap::{ArgMatches, Args as _, Command, FromArgMatches, Subcommand};
 use frontend::{CommandAction, FrontEnd, ProtocolCommand};
 use settings::translation::{ClientPort, Schema};
 
-use crate::config::{self, Configuration, Keyed as _};
+use crate::config::{self, Configuration, Keyed as _, Port};
 use crate::protocols::FRONT_ENDS;
 use crate::{live_import, migration, terminal};
 
@@ -48,7 +48,7 @@ impl CommandGroup for InConfig {
 
 impl CommandGroup for InImport {
     fn has(action: &CommandAction) -> bool {
-        matches!(action, CommandAction::Import(_) | CommandAction::ImportRows(_))
+        matches!(action, CommandAction::ImportRows(_))
     }
 }
 
@@ -73,9 +73,9 @@ pub(crate) struct OfProtocol<P> {
 }
 
 impl<P: CommandGroup> OfProtocol<P> {
-    /// The commands that stand here. Help lists those of the newest protocol first.
+    /// The commands that stand here. Help lists them in the order of the protocols.
     fn all() -> impl Iterator<Item = ProtocolCommand> {
-        let commands = FRONT_ENDS.iter().rev().flat_map(|front_end| front_end.commands());
+        let commands = FRONT_ENDS.iter().flat_map(|front_end| front_end.commands());
         commands.filter(|command| P::has(&command.action))
     }
 
@@ -83,11 +83,8 @@ impl<P: CommandGroup> OfProtocol<P> {
     pub(crate) fn run(self) -> anyhow::Result<()> {
         let answer = match self.action {
             CommandAction::Run(run) => crate::runtime()?.block_on(run(&self.arguments))?,
-            CommandAction::Translate(translate) => {
-                translate(&self.arguments, &WholeConfiguration).map_err(anyhow::Error::msg)?
-            }
-            CommandAction::Import(import) => migration::import(&import, &self.arguments)?,
-            CommandAction::ImportRows(import) => migration::import_rows(&import, &self.arguments)?,
+            CommandAction::Translate(translate) => translate(&self.arguments, &WholeConfiguration)?,
+            CommandAction::ImportRows(import) => migration::import(&import, &self.arguments)?,
             CommandAction::Follow(follow) => live_import::follow(&self.name, &follow, &self.arguments)?,
             CommandAction::Export(export) => migration::export(&self.name, &export, &self.arguments)?,
         };
@@ -129,9 +126,7 @@ impl<P: CommandGroup> FromArgMatches for OfProtocol<P> {
 fn described(command: ProtocolCommand) -> Command {
     match command.action {
         CommandAction::Run(_) | CommandAction::Translate(_) => command.description,
-        CommandAction::Import(_) | CommandAction::ImportRows(_) => {
-            migration::ImportFiles::augment_args(command.description)
-        }
+        CommandAction::ImportRows(_) => migration::ImportFiles::augment_args(command.description),
         CommandAction::Follow(_) => live_import::Members::augment_args(command.description),
         CommandAction::Export(_) => migration::ExportFiles::augment_args(command.description),
     }
@@ -145,7 +140,7 @@ impl Schema for WholeConfiguration {
         let port = |front_end: &&dyn FrontEnd| ClientPort {
             name: front_end.name(),
             title: front_end.title(),
-            port: front_end.port(),
+            port: Port::of(*front_end).standard(),
         };
         FRONT_ENDS.iter().map(port).collect()
     }
@@ -166,5 +161,35 @@ impl Schema for WholeConfiguration {
 
     fn check(&self, text: &str) -> Result<(), String> {
         config::parse(Path::new("translation"), text).map(drop).map_err(|refused| refused.to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser as _;
+    use clap::error::ErrorKind;
+
+    fn help(words: &[&str]) -> String {
+        let shown =
+            crate::Arguments::try_parse_from(["conclave"].iter().chain(words)).err().expect("help ends the command");
+        assert_eq!(shown.kind(), ErrorKind::DisplayHelp, "{shown}");
+        shown.to_string()
+    }
+
+    #[test]
+    fn the_command_help_shows_what_the_flag_shows() {
+        assert_eq!(help(&["help"]), help(&["--help"]));
+        assert_eq!(help(&["help", "import", "follow"]), help(&["import", "follow", "--help"]));
+    }
+
+    #[test]
+    fn imports_and_exports_are_listed_in_the_order_of_the_protocols() {
+        for command in ["import", "export"] {
+            let text = help(&["help", command]);
+            let lines =
+                super::FRONT_ENDS.iter().filter_map(|front_end| text.find(&format!("\n  {} ", front_end.name())));
+            let lines: Vec<usize> = lines.collect();
+            assert!(lines.len() > 1 && lines.is_sorted(), "{text}");
+        }
     }
 }

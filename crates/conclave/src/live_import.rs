@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use admin::ImportLine;
 use anyhow::{Context as _, Error, bail, ensure};
 use clap::{ArgMatches, FromArgMatches as _};
 use frontend::live::{self, Batch, ImportWriter, Stage, Target};
@@ -11,9 +12,8 @@ use frontend::{BoxFuture, FollowData, FrontEnd};
 use hyper::body::Bytes;
 use node::Encryption;
 
-use crate::admin::ImportLine;
 use crate::admin_client::{exchange, get_json};
-use crate::why::sources::{Cluster, Source};
+use crate::cluster::{Cluster, Source};
 use crate::{deferred_start, protocols, terminal};
 
 // What the program adds to each command of `conclave import follow`. A description here would replace that of the command.
@@ -45,7 +45,7 @@ pub(crate) fn follow(name: &str, follow: &FollowData, arguments: &ArgMatches) ->
     crate::runtime()?.block_on(async {
         let reached = connect_cluster(&members.cluster).await?;
         closed_everywhere(name, &reached.members, members.skip_unreachable).await?;
-        follow(arguments, Arc::new(reached)).await.map_err(Error::msg)
+        Ok(follow(arguments, Arc::new(reached)).await?)
     })
 }
 

@@ -4,15 +4,12 @@
 use std::fs;
 use std::io::{BufWriter, ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-
-use anyhow::{Context as _, Error};
-use backup::{backup_head, backup_pieces, check_backup};
-use clap::{ArgMatches, FromArgMatches as _};
-use frontend::{ExportData, ImportData, ImportRows, Imported, Scratch};
-use node::{NodeId, View};
 
 use crate::{protocols, snapshot};
+use anyhow::Context as _;
+use backup::{backup_head, check_backup};
+use clap::{ArgMatches, FromArgMatches as _};
+use frontend::{ExportData, ImportRows, Scratch};
 
 // What the program adds to each command of `conclave import`. A description here would replace that of the command.
 #[derive(clap::Args)]
@@ -32,27 +29,15 @@ pub(crate) struct ExportFiles {
     output: PathBuf,
 }
 
-/// Writes the backup, and returns a report.
-pub(crate) fn import(read: &ImportData, arguments: &ArgMatches) -> anyhow::Result<String> {
-    let ImportFiles { output } = ImportFiles::from_arg_matches(arguments)?;
-    into(&output, |unfinished| {
-        let imported = read(arguments, &protocols::all()).map_err(Error::msg)?;
-        let report = imported.report.clone();
-        write(imported, unfinished).with_context(|| format!("cannot write {}", unfinished.display()))?;
-        let backup = snapshot::read(unfinished)?;
-        Ok(format!("{report}{}\n", snapshot::describe(&output, &backup)))
-    })
-}
-
-/// The same in memory that does not grow with the rows. Temporary files are beside the backup.
-pub(crate) fn import_rows(read: &ImportRows, arguments: &ArgMatches) -> anyhow::Result<String> {
+/// Writes the backup, and returns a report. Memory does not grow with the rows: temporary files are beside the backup.
+pub(crate) fn import(read: &ImportRows, arguments: &ArgMatches) -> anyhow::Result<String> {
     let ImportFiles { output } = ImportFiles::from_arg_matches(arguments)?;
     into(&output, |unfinished| {
         let folder = unfinished.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
         let scratch = Scratch::new(folder);
         // Before anything is read, so that an output that cannot be written is refused at once.
         let file = snapshot::create(unfinished).map_err(|problem| scratch.explain(&problem))?;
-        let (rows, report) = read(arguments, &protocols::all(), &scratch).map_err(Error::msg)?;
+        let (rows, report) = read(arguments, &protocols::all(), &scratch)?;
         let write = || {
             let mut file = BufWriter::new(file);
             file.write_all(&backup_head())?;
@@ -75,7 +60,7 @@ pub(crate) fn export(name: &str, write: &ExportData, arguments: &ArgMatches) -> 
     let ExportFiles { backup, output } = ExportFiles::from_arg_matches(arguments)?;
     into(&output, |unfinished| {
         let read = snapshot::read_protocol(&backup, name)?;
-        Ok(write(arguments, &read.state, unfinished).map_err(Error::msg)? + &snapshot::warnings(&backup, &read))
+        Ok(write(arguments, &read.state, unfinished)? + &snapshot::warnings(&backup, &read))
     })
 }
 
@@ -105,16 +90,6 @@ fn remove(path: &Path) -> std::io::Result<()> {
     }
 }
 
-/// The state becomes a backup of an ensemble that has one entry.
-fn write(imported: Imported, path: &Path) -> std::io::Result<()> {
-    let view = View { state: imported.state, index: 1, term: 1, members: Arc::default() };
-    let mut file = BufWriter::new(snapshot::create(path)?);
-    for piece in backup_pieces(&view, NodeId(1)) {
-        file.write_all(&piece)?;
-    }
-    file.into_inner()?.sync_all()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -126,7 +101,7 @@ mod tests {
         let failed = into(&output, |unfinished| {
             fs::create_dir(unfinished)?;
             fs::write(unfinished.join("half"), "half")?;
-            Err(Error::msg("damaged"))
+            anyhow::bail!("damaged")
         });
         assert_eq!(failed.unwrap_err().to_string(), "damaged");
         assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 0);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use frontend::TlsFiles;
 
-use super::{Configuration, common, ports};
+use super::{Configuration, common, offset_conflicts, ports};
 use crate::protocols::FRONT_ENDS;
 
 /// Contradictions: with these the member must not start.
@@ -38,6 +38,8 @@ pub(super) fn contradictions(configuration: &Configuration) -> Vec<String> {
             }
         }
     }
+    found.extend(offset_conflicts(&ports().collect::<Vec<_>>(), members));
+    found.extend(ports().flat_map(|port| configuration.listen_conflicts(port)));
     let timing = &configuration.timing;
     if timing.election_min <= timing.heartbeat {
         found.push(format!(
@@ -196,9 +198,10 @@ fn switched_off(configuration: &Configuration) -> Vec<String> {
     let mut found = Vec::new();
     for protocol in off {
         let section = format!("{protocol}.");
-        let listen = configuration.listen.contains_key(protocol).then(|| format!("listen.{protocol}"));
+        let listened = configuration.listen.keys().filter(|port| port.split('_').next() == Some(protocol));
+        let listen = listened.map(|port| format!("listen.{port}"));
         let further = stated.keys().filter(|key| key.starts_with(&section) && key.ends_with("listen")).cloned();
-        for key in listen.into_iter().chain(further) {
+        for key in listen.chain(further) {
             found.push(format!("{key} has no effect: members.{protocol} of {name} is missing"));
         }
     }

@@ -25,9 +25,9 @@ pub(crate) trait Keyed: Default {
     /// The present value of a key.
     fn show(&self, name: &str) -> String;
 
-    /// The key of this name, in any letter case.
+    /// The key with this name or older name, in any letter case.
     fn find(name: &str) -> Option<&'static KeyDescription> {
-        Self::keys().iter().find(|key| key.name.eq_ignore_ascii_case(name))
+        Self::keys().iter().find(|key| key.names().any(|known| known.eq_ignore_ascii_case(name)))
     }
 }
 
@@ -84,7 +84,7 @@ fn named<T: 'static>(
     mut keys: impl Iterator<Item = &'static SettingKey<T>>,
     name: &str,
 ) -> Option<&'static SettingKey<T>> {
-    keys.find(|key| key.name == name)
+    keys.find(|key| key.is_named(name))
 }
 
 /// The program's own keys. Those of protocols follow them.
@@ -138,6 +138,17 @@ const LIMITS: &[SettingKey<Configuration>] = &[
         Kind::OptionalText(|c| &mut c.admin_hosts),
         Presence::Default,
         "Further host names of the admin address, separated by commas. Under any other name it serves only health and metrics.",
+    ),
+    key(
+        "admin.anonymous_role",
+        Kind::Choice(
+            |c| c.anonymous_role.map_or("auto", admin::Role::name),
+            |c, word| c.anonymous_role = admin::Role::ALL.into_iter().find(|role| role.name() == word),
+            &["auto", "monitor", "reader", "operator"],
+        ),
+        Presence::Default,
+        "Role of clients of the admin address without a member's certificate. `auto` is `monitor` if members require TLS, else \
+         `operator`.",
     ),
     key(
         "timing.heartbeat",
@@ -254,6 +265,12 @@ const LIMITS: &[SettingKey<Configuration>] = &[
         "Maximum age of old revisions. Older ones are compacted. 0 means no limit.",
     ),
     key(
+        "limits.decision_records",
+        Kind::Count(Number::Word(|c| &mut c.limits.decision_records), 1, 100_000),
+        Presence::Default,
+        "Number of decisions that each protocol keeps for `conclave why`, and of routine ones beside them.",
+    ),
+    key(
         "limits.mailbox_changes",
         Kind::Count(Number::Word(|c| &mut c.limits.mailbox_changes), 16, 16_777_216),
         Presence::Default,
@@ -330,7 +347,7 @@ const LIMITS: &[SettingKey<Configuration>] = &[
 /// Checks that `name = text` may be given to all members alike, and that its value would be accepted.
 pub(crate) fn settable_on_all(name: &str, text: &str) -> Result<(), String> {
     let is_own = |key: &KeyDescription| matches!(key.presence, Presence::Own | Presence::Listen | Presence::OwnDefault);
-    match Configuration::keys().iter().find(|key| key.name == name) {
+    match Configuration::keys().iter().find(|key| key.names().any(|known| known == name)) {
         Some(key) if !is_own(key) => {
             Configuration::default().read(name, text).map_err(|problem| format!("{name} = {text:?} {problem}"))
         }
@@ -342,7 +359,7 @@ pub(crate) fn settable_on_all(name: &str, text: &str) -> Result<(), String> {
 /// `text` as a value of the key `name`, or the nearest one within its range; and whether it was within. The error does not name
 /// the key.
 pub(crate) fn fitted(name: &str, text: &str) -> Result<(String, bool), String> {
-    if Configuration::keys().iter().all(|key| key.name != name) {
+    if Configuration::keys().iter().flat_map(KeyDescription::names).all(|known| known != name) {
         return Err(unknown(name));
     }
     if let Some(key) = named(quotas::KEYS.iter(), name) {
@@ -396,7 +413,7 @@ pub(crate) struct Written {
 
 /// What is said of a key that is not in the table.
 pub(crate) fn unknown(name: &str) -> String {
-    let known = Configuration::keys().iter().chain(Member::keys()).map(|key| key.name);
+    let known = Configuration::keys().iter().chain(Member::keys()).flat_map(KeyDescription::names);
     let nearest = known.min_by_key(|known| strsim::levenshtein(name, known)).expect("the table of keys is not empty");
     format!("unknown key {name:?}; did you mean {nearest:?}?")
 }

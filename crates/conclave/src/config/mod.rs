@@ -1,12 +1,13 @@
 //! The configuration of one member: what it holds, and how it is read.
 //!
 //! Every key is defined once, in [`keys`] or by its protocol; reading, checking, the listing of `conclave config keys` and the
-//! page `docs/configuration.md` all derive from that table. Nothing here opens a port or a data folder, and it knows no protocol.
+//! page `docs/configuration.md` all derive from that table. It opens no data folder, and knows no protocol.
 
 mod advice;
 mod file;
 mod keys;
 mod named_files;
+mod ports;
 mod reference;
 #[cfg(test)]
 mod tests;
@@ -16,44 +17,17 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+pub(crate) use admin::{ADMIN, PEER};
 pub(crate) use frontend::Listen;
 use frontend::{FrontEnd, TlsFiles};
 pub(crate) use keys::{Keyed, common, fitted, settable_on_all, written};
 pub(crate) use named_files::{invalid_files, unreadable_files};
+pub(crate) use ports::{Binding, Port, offset_conflicts, ports};
 pub(crate) use reference::{listing, page};
 use settings::{Addresses, Section};
 
 use crate::protocols::FRONT_ENDS;
 use crate::scopes::ClientLimits;
-
-/// The port for the other members, in `members.peer` and `listen.peer`.
-pub(crate) const PEER: &str = "peer";
-
-/// The port for probes, metrics and people, in `members.admin` and `listen.admin`.
-pub(crate) const ADMIN: &str = "admin";
-
-/// A port that members may have.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Port {
-    /// Its name in keys: `members.NAME`, `listen.NAME`.
-    pub(crate) name: &'static str,
-    /// Its name for people.
-    pub(crate) title: &'static str,
-    /// Its number where nothing else is said.
-    pub(crate) standard: u16,
-}
-
-/// All ports, in the order in which people read of them.
-pub(crate) fn ports() -> impl Iterator<Item = Port> {
-    let protocols = FRONT_ENDS.iter().map(|front_end| Port {
-        name: front_end.name(),
-        title: front_end.title(),
-        standard: front_end.port(),
-    });
-    let peer = Port { name: PEER, title: PEER, standard: 7271 };
-    let admin = Port { name: ADMIN, title: ADMIN, standard: 7281 };
-    [peer].into_iter().chain(protocols).chain([admin])
-}
 
 /// Everything one member is told.
 #[derive(Clone, Debug, Default)]
@@ -72,10 +46,12 @@ pub(crate) struct Configuration {
     pub(crate) first_revision: u64,
     /// All members, this one included.
     pub(crate) members: Vec<Member>,
-    /// Where this member listens, where that differs from its addresses in `members`.
+    /// Where this member listens, where that differs from its addresses in `members`. Further ports have their full names here.
     pub(crate) listen: Addresses,
     /// Further host names of the admin address, separated by commas.
     pub(crate) admin_hosts: Option<String>,
+    /// The role of clients of the admin address without a certificate. `None`: it follows from the TLS of the peers.
+    pub(crate) anonymous_role: Option<admin::Role>,
     /// What connections between members are encrypted by. That clients are optional means that members need not encrypt.
     pub(crate) peers_tls: TlsFiles,
     /// Heartbeats and elections.

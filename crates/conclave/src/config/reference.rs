@@ -36,8 +36,11 @@ fn describe<T: Keyed>() -> impl Iterator<Item = (&'static KeyDescription, String
 /// The listing for a terminal.
 pub(crate) fn listing() -> String {
     let mut text = String::new();
-    for (KeyDescription { name, allowed, help, .. }, default) in sections().into_iter().flat_map(|(_, keys)| keys) {
-        let _ = writeln!(text, "{name}\n    {help}\n    allowed: {allowed}; default: {default}\n");
+    for (KeyDescription { name, alias, allowed, help, .. }, default) in
+        sections().into_iter().flat_map(|(_, keys)| keys)
+    {
+        let older = alias.map(|alias| format!("; older name: {alias}")).unwrap_or_default();
+        let _ = writeln!(text, "{name}\n    {help}\n    allowed: {allowed}; default: {default}{older}\n");
     }
     text
 }
@@ -59,7 +62,7 @@ pub(super) fn example() -> String {
     for id in 1..=3 {
         let _ = write!(text, "\n[[members]]\nid = {id}\nname = \"m{id}\"\n");
         for port in ports() {
-            let _ = writeln!(text, "{} = \"10.0.0.{id}:{}\"", port.name, port.standard);
+            let _ = writeln!(text, "{} = \"10.0.0.{id}:{}\"", port.name, port.standard());
         }
     }
     text + "\n[timing]\nheartbeat = \"50ms\"\n"
@@ -71,6 +74,8 @@ const RULES: &str = "\
 Times need a unit (`ms`, `s`, `m`, `h`). Sizes may have one (`B`, `KiB`, `MiB`, `GiB`). Values with a unit are quoted.
 
 A protocol without an address under `[[members]]` is off on that member.
+
+Some keys also have an older name. A file may have both names only with the same value.
 
 The list of members bootstraps the cluster. Afterwards the members are stored in the cluster itself: add and remove them with
 `conclave member` ([membership.md](membership.md)), not in these files. If a member's own addresses change in its file, it reports
@@ -91,8 +96,11 @@ pub(crate) fn page() -> String {
             name => format!("`[{name}]`"),
         };
         let _ = write!(text, "\n## {title}\n\n| key | allowed | default | meaning |\n|---|---|---|---|\n");
-        for (KeyDescription { name, allowed, help, .. }, default) in keys {
+        for (KeyDescription { name, alias, allowed, help, .. }, default) in keys {
             let _ = writeln!(text, "| `{name}` | {allowed} | {default} | {help} |");
+            if let Some(alias) = alias {
+                let _ = writeln!(text, "| `{alias}` | {allowed} | {default} | Older name of `{name}`. |");
+            }
         }
     }
     text

@@ -205,7 +205,7 @@ fn requests_that_another_limit_refuses_are_warned_of() {
         warnings("[etcd]\nmax_request_bytes = \"4MiB\"\n[zookeeper]\npacket_limit = \"3MiB\""),
         [
             "etcd.max_request_bytes = 4194304 exceeds limits.request_bytes = 2097152, which applies",
-            "zookeeper.packet_limit = 3145728 exceeds limits.request_bytes = 2097152, which applies",
+            "zookeeper.max_request_bytes = 3145728 exceeds limits.request_bytes = 2097152, which applies",
         ]
     );
     let more = "[limits]\nsegment_bytes = \"128MiB\"\nrequest_bytes = \"5MiB\"\nchange_bytes = \"4MiB\"";
@@ -215,12 +215,15 @@ fn requests_that_another_limit_refuses_are_warned_of() {
     assert_eq!(warnings("[limits]\nqueue_bytes = \"1MiB\""), [warning]);
     let most = "[zookeeper]\npacket_limit = \"62MiB\"\n[limits]\nrequest_bytes = \"62MiB\"\nchange_bytes = \"62MiB\"\n\
                 segment_bytes = \"1GiB\"\npeer_queue_bytes = \"1GiB\"";
-    assert_eq!(warnings(most), ["zookeeper.packet_limit = 65011712 exceeds 63963136: larger writes can be refused"]);
+    assert_eq!(
+        warnings(most),
+        ["zookeeper.max_request_bytes = 65011712 exceeds 63963136: larger writes can be refused"]
+    );
 }
 
 #[test]
 fn encryption_that_is_configured_and_not_in_force_is_refused() {
-    let plain = "has no effect: set zookeeper.tls_listen, or zookeeper.tls_on_plain_port = true, or zookeeper.tls_required = true";
+    let plain = "has no effect: set zookeeper.tls_listen, or zookeeper.tls_mode to optional or required";
     let files = "tls_certificate = \"c\"\ntls_key = \"k\"";
     check(
         &file("", &format!("[zookeeper]\n{files}")),
@@ -390,4 +393,49 @@ fn clients_may_be_served_at_several_addresses() {
         assert_eq!(listen.address, "10.0.0.1:2379,127.0.0.1:2379");
         assert!(listening("10.0.0.1:2379,").is_err());
     }
+}
+
+#[test]
+fn every_protocol_has_the_common_keys_of_a_listener() {
+    let limits = ["connections", "connections_per_address", "max_request_bytes"];
+    for front_end in FRONT_ENDS {
+        for key in limits.into_iter().chain(["tls_certificate", "tls_key", "tls_client_authorities"]) {
+            let name = format!("{}.{key}", front_end.name());
+            assert_eq!(Configuration::find(&name).map(|key| key.name), Some(name.as_str()));
+        }
+    }
+    let etcd = ["etcd.connections", "etcd.connections_per_address"].map(|key| Configuration::default().show(key));
+    assert_eq!(etcd, ["0", "0"], "etcd itself has no such limits");
+}
+
+#[test]
+fn the_older_name_of_a_key_works_unless_it_contradicts_the_common_one() {
+    for (section, older) in [("zookeeper", "packet_limit"), ("kafka", "request_bytes"), ("rocketmq", "frame_bytes")] {
+        let (common, full) = (format!("{section}.max_request_bytes"), format!("{section}.{older}"));
+        let with = |further: &str| load(&file("", &format!("[{section}]\n{older} = \"1MiB\"\n{further}")));
+        for further in ["", "max_request_bytes = 1048576"] {
+            assert_eq!(with(further).unwrap().configuration.show(&common), "1MiB");
+        }
+        let refused = with("max_request_bytes = \"2MiB\"").unwrap_err().to_string();
+        for part in [format!("{common} = \"2MiB\""), format!("{full} = \"1MiB\""), " contradicts ".to_owned()] {
+            assert!(refused.contains(&part), "{refused}");
+        }
+        assert_eq!(settable_on_all(&full, "1MiB"), Ok(()));
+        assert_eq!(fitted(&full, "1024KiB"), Ok(("1MiB".to_owned(), true)));
+        assert!(listing().contains(&format!("older name: {full}\n")));
+    }
+}
+
+#[test]
+fn the_tls_mode_is_a_known_word_and_agrees_with_the_older_keys() {
+    let with = |lines: &str| file("", &format!("[rocketmq]\ntls_certificate = \"c\"\ntls_key = \"k\"\n{lines}"));
+    assert!(load(&with("tls_mode = \"required\"\ntls_required = true")).is_ok());
+    check(
+        &with("tls_mode = \"on\""),
+        &["folder/m1.toml:17: rocketmq.tls_mode = \"on\" is invalid: use one of auto, off, optional, required"],
+    );
+    check(
+        &with("tls_mode = \"off\"\ntls_required = true"),
+        &["folder/m1.toml: rocketmq.tls_mode = \"off\" contradicts rocketmq.tls_required = true: remove one of them"],
+    );
 }

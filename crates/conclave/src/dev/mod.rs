@@ -79,7 +79,7 @@ fn setting(text: &str) -> Result<(String, String), String> {
 #[derive(Debug)]
 enum Event {
     /// Its admin address told a new standing.
-    Standing(usize, Box<crate::admin::Report>),
+    Standing(usize, Box<admin::Report>),
     /// The connection to its admin address ended.
     Silent(usize),
     /// Its process, started here, ended; the text says how.

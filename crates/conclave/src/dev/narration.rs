@@ -3,9 +3,10 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use admin::{ChangeReport, Report};
+
 use super::plan::Plan;
 use super::show::program;
-use crate::admin::{ChangeReport, Report};
 use crate::terminal::{Paint, Style};
 use crate::time_format::time_of_day;
 

@@ -13,7 +13,7 @@ use settings::Addresses;
 
 use super::MEMBERS;
 use super::folder::Folder;
-use crate::config::{self, Configuration, ports};
+use crate::config::{self, Configuration, Port, ports};
 
 /// The ensemble as it will be started.
 pub(super) struct Plan {
@@ -61,7 +61,7 @@ impl Plan {
         };
         let mut reserved = Vec::new();
         let reserve = |port| reserve(port).map(|held| reserved.push(held)).is_some();
-        let (addresses, notices) = Ports::new(reserve).choose(count, &remembered)?;
+        let (addresses, notices) = Ports::new(reserve).choose(ports(), count, &remembered)?;
         let members = addresses.into_iter().zip(1..).map(|(addresses, number)| {
             let name = format!("m{number}");
             Planned {
@@ -157,17 +157,19 @@ impl<F: FnMut(u16) -> bool> Ports<F> {
     /// Chooses all addresses: those of the last run where they are still free, else the standard ones, else the next.
     pub(super) fn choose(
         &mut self,
+        ports: impl Iterator<Item = Port>,
         count: usize,
         remembered: &[Addresses],
     ) -> anyhow::Result<(Vec<Addresses>, Vec<String>)> {
         let mut all = vec![Addresses::default(); count];
         let mut notices = Vec::new();
-        for port in ports() {
+        for port in ports {
+            let offsets: Vec<i32> = [0].into_iter().chain(port.offset_ports().map(|further| further.offset)).collect();
             let (mut taken, mut chosen) = (BTreeSet::new(), Vec::new());
             for (member, number) in all.iter_mut().zip(0..) {
                 let before =
                     remembered.get(usize::from(number)).and_then(|addresses| port_of(addresses.get(port.name)?));
-                let free = self.first_free(before.unwrap_or(port.standard + number), &mut taken)?;
+                let free = self.first_free(before.unwrap_or(port.standard() + number), &offsets, &mut taken)?;
                 chosen.push(free.to_string());
                 member.insert(port.name, format!("{HOST}:{free}"));
             }
@@ -180,17 +182,21 @@ impl<F: FnMut(u16) -> bool> Ports<F> {
         Ok((all, notices))
     }
 
-    /// The first free port from `preferred` on that is not chosen yet. Those that others have go to `taken`.
-    fn first_free(&mut self, preferred: u16, taken: &mut BTreeSet<u16>) -> anyhow::Result<u16> {
-        for port in preferred..=u16::MAX {
-            if self.chosen.contains(&port) {
+    /// The first port from `preferred` on whose ports at all `offsets` are free and not chosen yet. Those that others have go to
+    /// `taken`.
+    fn first_free(&mut self, preferred: u16, offsets: &[i32], taken: &mut BTreeSet<u16>) -> anyhow::Result<u16> {
+        for first in preferred..=u16::MAX {
+            let at = |offset: &i32| u16::try_from(i32::from(first) + offset).ok().filter(|port| *port > 0);
+            let Some(wanted) = offsets.iter().map(at).collect::<Option<Vec<u16>>>() else { continue };
+            if wanted.iter().any(|port| self.chosen.contains(port)) {
                 continue;
             }
-            if (self.reserve)(port) {
-                self.chosen.insert(port);
-                return Ok(port);
+            if let Some(port) = wanted.iter().find(|port| !(self.reserve)(**port)) {
+                taken.insert(*port);
+                continue;
             }
-            taken.insert(port);
+            self.chosen.extend(wanted);
+            return Ok(first);
         }
         bail!("no free port on {HOST} from {preferred} up")
     }

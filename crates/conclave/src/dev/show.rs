@@ -7,7 +7,7 @@ use frontend::{Ensemble, FrontEnd};
 use serde::Serialize;
 
 use super::narration::ClusterState;
-use super::plan::Plan;
+use super::plan::{Plan, Planned};
 use crate::config::{ADMIN, PEER, Port, ports};
 use crate::protocols::FRONT_ENDS;
 use crate::terminal::{Paint, Style};
@@ -31,9 +31,9 @@ struct ReadyMember<'a> {
     name: &'a str,
     pid: u32,
     role: &'a str,
-    /// The address of each port for clients, by the port's name.
+    /// The address of each port for clients, by the port's full name.
     #[serde(flatten)]
-    clients: BTreeMap<&'a str, &'a str>,
+    clients: BTreeMap<String, String>,
     config: PathBuf,
     data: PathBuf,
 }
@@ -41,6 +41,17 @@ struct ReadyMember<'a> {
 /// All ports but the one for members.
 fn client_ports() -> impl Iterator<Item = Port> {
     ports().filter(|port| port.name != PEER)
+}
+
+/// The addresses of these ports and of their further ones, by their full names.
+fn client_addresses(member: &Planned) -> impl Iterator<Item = (String, String)> {
+    client_ports().flat_map(|port| port.expand(&member.addresses[port.name]))
+}
+
+/// The titles of a port and of its further ones.
+fn titles(port: Port) -> impl Iterator<Item = String> {
+    let further = port.offset_ports().map(move |further| format!("{} {}", port.title, further.name));
+    [port.title.to_owned()].into_iter().chain(further)
 }
 
 /// One line of JSON with everything a script needs.
@@ -51,7 +62,7 @@ pub(super) fn json(plan: &Plan, scene: &ClusterState) -> String {
             name: &member.name,
             pid: report.pid,
             role: &report.role,
-            clients: client_ports().map(|port| (port.name, &*member.addresses[port.name])).collect(),
+            clients: client_addresses(member).collect(),
             config: absolute(&member.config),
             data: absolute(&member.data),
         })
@@ -70,8 +81,8 @@ fn absolute(path: &Path) -> PathBuf {
 
 /// The table and the lines to paste.
 pub(super) fn welcome(plan: &Plan, scene: &ClusterState, style: Style) -> String {
-    let titles = ["member", "pid", "role"].into_iter().chain(client_ports().map(|port| port.title));
-    let mut rows = vec![titles.map(str::to_owned).collect::<Vec<_>>()];
+    let head = ["member", "pid", "role"].map(str::to_owned).into_iter().chain(client_ports().flat_map(titles));
+    let mut rows = vec![head.collect::<Vec<_>>()];
     let mut leader = None;
     for (place, member) in plan.members.iter().enumerate() {
         let Some(report) = scene.report(place) else {
@@ -81,7 +92,7 @@ pub(super) fn welcome(plan: &Plan, scene: &ClusterState, style: Style) -> String
             leader = Some((member.name.as_str(), report.pid));
         }
         let standing = [member.name.clone(), report.pid.to_string(), report.role.clone()];
-        rows.push(standing.into_iter().chain(client_ports().map(|port| member.addresses[port.name].clone())).collect());
+        rows.push(standing.into_iter().chain(client_addresses(member).map(|(_, address)| address)).collect());
     }
     let mut text = String::from("\n");
     for (number, row) in table(&rows).into_iter().enumerate() {

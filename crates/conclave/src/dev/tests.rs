@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use admin::{ChangeReport, Report};
 use settings::Addresses;
 
 use super::folder::Folder;
 use super::narration::ClusterState;
 use super::plan::{Plan, Ports};
-use crate::admin::{ChangeReport, Report};
+use crate::config::{self, Port};
 
 fn ports<'a>(addresses: &'a [Addresses], port: &str) -> Vec<&'a str> {
     addresses.iter().map(|addresses| addresses[port].rsplit_once(':').unwrap().1).collect()
@@ -15,7 +16,7 @@ fn ports<'a>(addresses: &'a [Addresses], port: &str) -> Vec<&'a str> {
 
 #[test]
 fn standard_ports_are_taken_when_free() {
-    let (addresses, notices) = Ports::new(|_| true).choose(3, &[]).unwrap();
+    let (addresses, notices) = Ports::new(|_| true).choose(config::ports(), 3, &[]).unwrap();
     assert_eq!(ports(&addresses, "zookeeper"), ["2181", "2182", "2183"]);
     assert_eq!(ports(&addresses, "etcd"), ["2379", "2380", "2381"]);
     assert_eq!(notices, Vec::<String>::new());
@@ -23,7 +24,7 @@ fn standard_ports_are_taken_when_free() {
 
 #[test]
 fn the_next_free_ports_are_taken_and_told_when_the_standard_ones_are_not_free() {
-    let (addresses, notices) = Ports::new(|port| port != 2181 && port != 2380).choose(3, &[]).unwrap();
+    let (addresses, notices) = Ports::new(|port| port != 2181 && port != 2380).choose(config::ports(), 3, &[]).unwrap();
     assert_eq!(ports(&addresses, "zookeeper"), ["2182", "2183", "2184"]);
     assert_eq!(ports(&addresses, "etcd"), ["2379", "2381", "2382"]);
     assert_eq!(
@@ -37,15 +38,28 @@ fn the_next_free_ports_are_taken_and_told_when_the_standard_ones_are_not_free() 
 
 #[test]
 fn the_ports_of_the_last_run_are_kept_where_they_are_free() {
-    let (before, _) = Ports::new(|port| port != 2181).choose(3, &[]).unwrap();
-    let (addresses, notices) = Ports::new(|_| true).choose(3, &before).unwrap();
+    let (before, _) = Ports::new(|port| port != 2181).choose(config::ports(), 3, &[]).unwrap();
+    let (addresses, notices) = Ports::new(|_| true).choose(config::ports(), 3, &before).unwrap();
     assert_eq!(addresses, before);
     assert_eq!(notices, Vec::<String>::new());
 }
 
 #[test]
+fn a_port_is_chosen_only_together_with_its_further_port() {
+    let mut reserved = Vec::new();
+    let reserve = |port| {
+        reserved.push(port);
+        port != 9849
+    };
+    let (addresses, notices) = Ports::new(reserve).choose([Port::PAIR].into_iter(), 2, &[]).unwrap();
+    assert_eq!(ports(&addresses, "pair"), ["8848", "8850"]);
+    assert_eq!(notices, ["Pair: port 9849 already in use; using 8848, 8850."]);
+    assert!(reserved.contains(&9848) && reserved.contains(&9850), "{reserved:?}");
+}
+
+#[test]
 fn no_free_port_at_all_is_an_error() {
-    let error = Ports::new(|_| false).choose(1, &[]).unwrap_err();
+    let error = Ports::new(|_| false).choose(config::ports(), 1, &[]).unwrap_err();
     assert_eq!(error.to_string(), "no free port on 127.0.0.1 from 7271 up");
 }
 
@@ -80,7 +94,7 @@ fn settings_reach_every_configuration() {
     let plan = plan(Some(3), &folder, &settings).unwrap();
     plan.write().unwrap();
     for member in &plan.members {
-        let configuration = crate::config::load(&member.config).unwrap().configuration;
+        let configuration = config::load(&member.config).unwrap().configuration;
         assert_eq!(configuration.timing.heartbeat.as_millis(), 20);
         assert_eq!(configuration.limits.queue_items, 77);
         assert_eq!(configuration.ensemble, "trial \"x\"");
@@ -147,7 +161,7 @@ fn report(place: usize, pid: u32, changes: &[(&str, u64, &str)]) -> Report {
         state_bytes: 0,
         diverged: false,
         transfers: Vec::new(),
-        scrub: crate::admin::ScrubReport::default(),
+        scrub: admin::ScrubReport::default(),
         backup: None,
         shortage: None,
         quota_soft_bytes: 200,
@@ -256,7 +270,7 @@ fn two_ensembles_never_choose_the_same_port() {
     let temporary = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
     let folders = temporary.each_ref().map(|temporary| Folder::open(temporary.path(), false).unwrap());
     let plans = folders.each_ref().map(|folder| plan(Some(3), folder, &[]).unwrap());
-    for port in crate::config::ports() {
+    for port in config::ports() {
         let [one, other] = plans.each_ref().map(|plan| {
             plan.members.iter().map(|member| &member.addresses[port.name]).collect::<std::collections::BTreeSet<_>>()
         });

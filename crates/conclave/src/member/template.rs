@@ -5,11 +5,47 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::path::Path;
 
+use admin::{MemberLine, Order};
 use settings::KeyDescription;
 use settings::translation::{Address, is_loopback};
 
-use crate::admin::MemberLine;
-use crate::config::{Configuration, Keyed as _, PEER, common, written};
+use crate::config::{Configuration, Keyed as _, Member, PEER, Port, common, offset_conflicts, ports, written};
+
+/// Conflicts of further ports that `order` would add to the list of members. The leader knows no offsets, so it cannot refuse them.
+pub(super) fn new_conflicts(ports: &[Port], members: &[MemberLine], order: &Order) -> Vec<String> {
+    let set = |member: &mut Member, peer: Option<&String>, client: &BTreeMap<String, String>| {
+        for port in ports {
+            let address = if port.name == PEER { peer } else { client.get(port.name) };
+            member.addresses.extend(address.map(|address| (port.name, address.clone())));
+        }
+        // An empty address removes the port.
+        member.addresses.retain(|_, address| !address.is_empty());
+    };
+    let listed = |id, name: &String, peer: &String, client: &BTreeMap<String, String>| {
+        let mut member = Member { id, name: name.clone(), ..Member::default() };
+        set(&mut member, Some(peer), client);
+        member
+    };
+    let mut members: Vec<Member> =
+        members.iter().map(|line| listed(line.id, &line.name, &line.peer, &line.client)).collect();
+    let before = offset_conflicts(ports, &members);
+    match order {
+        Order::Add { name, peer, client, id, .. } => {
+            // The command may be repeated.
+            members.retain(|member| member.name != *name);
+            members.push(listed(*id, name, peer, client));
+        }
+        Order::Update { member: named, peer, client, .. } => {
+            if let Some(member) =
+                members.iter_mut().find(|member| member.name == *named || member.id.to_string() == *named)
+            {
+                set(member, peer.as_ref(), client);
+            }
+        }
+        _ => {}
+    }
+    offset_conflicts(ports, &members).into_iter().filter(|conflict| !before.contains(conflict)).collect()
+}
 
 /// The line for the data folder.
 pub(super) fn data(new: &MemberLine, like: Option<&Configuration>) -> String {
@@ -42,7 +78,7 @@ pub(super) fn sections(new: &MemberLine, like: &Configuration) -> String {
             *value = renamed(value, like, new);
         }
     }
-    values.extend(closed_ports(new, like));
+    values.extend(closed_ports(ports(), new, like));
     let mut text = String::new();
     if !values.is_empty() {
         let _ = writeln!(text, "\n# Copied from {}. This member needs the files named here as well.", like.member);
@@ -82,9 +118,14 @@ fn renamed(path: &str, like: &Configuration, new: &MemberLine) -> String {
 
 /// The ports that are in use if both members share a machine.
 fn taken_ports(new: &MemberLine, like: &Configuration, values: &BTreeMap<String, String>) -> BTreeSet<u16> {
-    let listed = like.members.iter().flat_map(|member| member.addresses.values()).chain(like.listen.values());
+    let first = |port: Port| {
+        let listed = like.members.iter().filter_map(move |member| member.addresses.get(port.name));
+        listed.chain(new.client.get(port.name)).flat_map(move |address| port.expand(address))
+    };
+    let listed: Vec<String> = ports().flat_map(first).map(|(_, address)| address).collect();
+    let bound: Vec<String> = ports().flat_map(|port| like.bindings(port)).map(|binding| binding.address).collect();
     let further = values.iter().filter(|(key, _)| key.ends_with("listen")).map(|(_, value)| value);
-    let all = listed.chain(further).chain(new.client.values()).chain([&new.peer]);
+    let all = listed.iter().chain(&bound).chain(like.listen.values()).chain(further).chain([&new.peer]);
     all.flat_map(|list| addresses(list)).map(|address| address.port).collect()
 }
 
@@ -104,11 +145,60 @@ fn moved(key: &str, list: &str, new: &MemberLine, like: &Configuration, taken: &
 }
 
 /// The keys of `[listen]` that keep a port to its machine: the new member must not open it to the network.
-fn closed_ports(new: &MemberLine, like: &Configuration) -> BTreeMap<String, String> {
+fn closed_ports(ports: impl Iterator<Item = Port>, new: &MemberLine, like: &Configuration) -> BTreeMap<String, String> {
+    let expanded = ports.filter_map(|port| Some(port.expand(new.client.get(port.name)?)));
+    let all: BTreeMap<String, String> = expanded.flatten().collect();
     let closed = like.listen.iter().filter(|(_, list)| addresses(list).all(|address| address.is_loopback()));
     let own = closed.filter_map(|(port, list)| {
-        let listed = Address::read(new.client.get(*port)?).filter(|listed| !listed.is_loopback())?;
+        let listed = Address::read(all.get(*port)?).filter(|listed| !listed.is_loopback())?;
         Some((format!("listen.{port}"), Address { port: listed.port, ..addresses(list).next()? }.to_string()))
     });
     own.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn pair(address: &str) -> BTreeMap<String, String> {
+        [("pair".to_owned(), address.to_owned())].into()
+    }
+
+    fn line(id: u64, address: &str) -> MemberLine {
+        let (name, peer) = (format!("m{id}"), format!("h:{id}"));
+        let (standing, client) = ("voter".to_owned(), pair(address));
+        MemberLine { id, name, standing, priority: 0, peer, client, added_unix_milliseconds: 0 }
+    }
+
+    #[test]
+    fn a_member_whose_further_port_is_taken_is_neither_added_nor_updated() {
+        let ports: Vec<Port> = ports().chain([Port::PAIR]).collect();
+        let conflicts = |order| new_conflicts(&ports, &[line(1, "h:8848"), line(2, "h:8849")], &order);
+        let add = |address| {
+            let (name, peer) = ("m3".to_owned(), "h:3".to_owned());
+            conflicts(Order::Add { name, peer, client: pair(address), id: 0, priority: 0, learner: false })
+        };
+        let update = |address| {
+            let member = "2".to_owned();
+            conflicts(Order::Update { member, name: None, peer: None, client: pair(address), priority: None })
+        };
+        assert_eq!([add("h:8850"), update("h:8849"), update("")].concat(), [""; 0]);
+        assert_eq!(
+            add("h:7848"),
+            ["duplicate address h:8848: members.pair of m1 and members.pair of m3, port grpc at +1000"]
+        );
+        assert_eq!(
+            update("h:9848"),
+            ["duplicate address h:9848: members.pair of m2 and members.pair of m1, port grpc at +1000"]
+        );
+        assert!(add("h:65000")[0].contains("leaves no number for the port grpc"));
+    }
+
+    #[test]
+    fn a_further_port_that_is_closed_to_the_network_stays_closed() {
+        let like =
+            Configuration { listen: [("pair_grpc", "127.0.0.1:7".to_owned())].into(), ..Configuration::default() };
+        let closed = closed_ports([Port::PAIR].into_iter(), &line(2, "h:8849"), &like);
+        assert_eq!(closed, [("listen.pair_grpc".to_owned(), "127.0.0.1:9849".to_owned())].into());
+    }
 }

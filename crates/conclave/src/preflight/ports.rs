@@ -11,7 +11,7 @@ use tokio::net::{TcpSocket, lookup_host};
 
 use super::finding::{Check, Finding};
 use super::sockets::{self, Process};
-use crate::config::{Configuration, common, ports};
+use crate::config::{Binding, Configuration, Port, common, ports};
 use crate::deferred_start;
 use crate::protocols::FRONT_ENDS;
 
@@ -24,9 +24,9 @@ pub(super) struct ListenAddress {
 
 /// All addresses at which this member listens.
 pub(super) fn listens(configuration: &Configuration) -> Vec<ListenAddress> {
-    let usual = ports().filter_map(|port| configuration.listen_on(port.name));
-    let mut stated: Vec<(String, String)> = usual.map(|listen| (listen.key, listen.address.to_owned())).collect();
-    // Further ports of the protocols that this member serves.
+    let usual = ports().flat_map(|port| configuration.bindings(port));
+    let mut stated: Vec<(String, String)> = usual.map(|Binding { key, address, .. }| (key, address)).collect();
+    // Ports with a key in the section of a protocol that this member serves.
     let served = |key: &str| {
         key.split_once('.').is_some_and(|(protocol, name)| {
             name.ends_with("listen") && configuration.own().addresses.contains_key(protocol)
@@ -60,9 +60,8 @@ pub(super) async fn check(configuration: Arc<Configuration>) -> Vec<Finding> {
 /// Whether this port opens only after a live import. The old server has it until then.
 fn is_awaited(configuration: &Configuration, place: &ListenAddress) -> bool {
     FRONT_ENDS.iter().filter(|front_end| deferred_start::awaits(configuration, **front_end)).any(|front_end| {
-        let name = front_end.name();
-        configuration.listen_on(name).is_some_and(|listen| listen.key == place.key)
-            || place.key.split('.').next() == Some(name)
+        configuration.bindings(Port::of(*front_end)).iter().any(|binding| binding.key == place.key)
+            || place.key.split('.').next() == Some(front_end.name())
     })
 }
 

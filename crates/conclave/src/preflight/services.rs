@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use super::finding::{Check, Finding};
-use crate::config::Configuration;
+use crate::config::{Configuration, Port};
 use crate::deferred_start;
 use crate::protocols::FRONT_ENDS;
 
@@ -12,15 +12,15 @@ use crate::protocols::FRONT_ENDS;
 const ENABLED: &str = "/etc/systemd/system";
 
 pub(super) fn check(configuration: &Configuration) -> Vec<Finding> {
-    let listens =
-        FRONT_ENDS.iter().filter_map(|front_end| Some((front_end, configuration.listen_on(front_end.name())?)));
-    let taken = listens.filter(|(front_end, listen)| {
-        let usual = format!(":{}", front_end.port());
-        listen.address.split(',').any(|address| address.trim().ends_with(&usual))
-    });
+    let mut taken = Vec::new();
     // During a live import the old service must go on.
-    let taken = taken.filter(|(front_end, _)| !deferred_start::awaits(configuration, **front_end));
-    let taken: Vec<(&str, u16)> = taken.map(|(front_end, _)| (front_end.name(), front_end.port())).collect();
+    for &front_end in FRONT_ENDS.iter().filter(|front_end| !deferred_start::awaits(configuration, **front_end)) {
+        let bindings = configuration.bindings(Port::of(front_end));
+        let addresses = || bindings.iter().flat_map(|binding| binding.address.split(','));
+        let standard = front_end.ports().iter().map(|port| port.number);
+        let bound = standard.filter(|number| addresses().any(|address| address.ends_with(&format!(":{number}"))));
+        taken.extend(bound.map(|number| (front_end.name(), number)));
+    }
     judge(&enabled(Path::new(ENABLED)), &taken)
 }
 

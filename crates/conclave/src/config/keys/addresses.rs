@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use settings::{Kind, Number, Presence, SettingKey, key};
 
 use super::{Configuration, Member};
-use crate::config::{ADMIN, PEER};
+use crate::config::{ADMIN, PEER, Port};
 use crate::protocols::FRONT_ENDS;
 
 /// The keys of each `[[members]]` entry.
@@ -22,7 +22,10 @@ pub(super) static MEMBER: LazyLock<Vec<SettingKey<Member>>> = LazyLock::new(|| {
     ];
     keys.extend(FRONT_ENDS.iter().map(|front_end| {
         let (name, title) = (front_end.name(), front_end.title());
-        let help = format!("Address for {title} clients. Without it, this member serves none.");
+        let mut help = format!("Address for {title} clients. Without it, this member serves none.");
+        for further in Port::of(*front_end).offset_ports() {
+            help.push_str(&format!(" The port `{}` has the offset {:+}.", further.name, further.offset));
+        }
         key(kept(format!("members.{name}")), address(name), Presence::Default, kept(help))
     }));
     keys.extend([
@@ -50,14 +53,15 @@ pub(super) static LISTEN: LazyLock<Vec<SettingKey<Configuration>>> = LazyLock::n
         Presence::Listen,
         "Listen address for the other members, if it differs from `members.peer` (containers, NAT).",
     )];
-    keys.extend(FRONT_ENDS.iter().map(|front_end| {
-        let (name, title) = (front_end.name(), front_end.title());
-        let help = format!(
-            "Listen address for {title} clients, if it differs from `members.{name}`. Several are separated by commas."
-        );
-        let kind = Kind::Listen(|configuration: &mut Configuration| &mut configuration.listen, name);
-        key(kept(format!("listen.{name}")), kind, Presence::Listen, kept(help))
-    }));
+    for port in FRONT_ENDS.iter().map(|front_end| Port::of(*front_end)) {
+        let Port { name, title, .. } = port;
+        keys.push(listen_key(name, &format!("{title} clients, if it differs from `members.{name}`")));
+        keys.extend(port.offset_ports().map(|further| {
+            let purpose =
+                format!("the port `{}` of {title}, if it is not at the offset {:+}", further.name, further.offset);
+            listen_key(kept(further.full_name), &purpose)
+        }));
+    }
     keys.push(key(
         "listen.admin",
         Kind::Address(|configuration| &mut configuration.listen, ADMIN),
@@ -66,6 +70,12 @@ pub(super) static LISTEN: LazyLock<Vec<SettingKey<Configuration>>> = LazyLock::n
     ));
     keys
 });
+
+fn listen_key(port: &'static str, purpose: &str) -> SettingKey<Configuration> {
+    let kind = Kind::Listen(|configuration: &mut Configuration| &mut configuration.listen, port);
+    let help = format!("Listen address for {purpose}. Several are separated by commas.");
+    key(kept(format!("listen.{port}")), kind, Presence::Listen, kept(help))
+}
 
 fn address(port: &'static str) -> Kind<Member> {
     Kind::Address(|member| &mut member.addresses, port)
