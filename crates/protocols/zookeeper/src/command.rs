@@ -1,6 +1,8 @@
 //! Commands from a front end to the leader, and its replies. Both are written and
 //! read by members only, in jute, since they are mostly made of the client's own records.
 
+use std::net::SocketAddr;
+
 use bytes::Bytes;
 use state::LeaseId;
 
@@ -25,10 +27,10 @@ pub(crate) struct SessionBinding {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Command<'a> {
     /// A new session. The password is drawn by the front end, so that nobody who knows the session's number, which
-    /// everybody may see, could guess it.
-    Open { timeout_milliseconds: u32, password: Password },
+    /// everybody may see, could guess it. The `client` comes last: an older member sends none, and an older leader skips it.
+    Open { timeout_milliseconds: u32, password: Password, client: Option<SocketAddr> },
     /// A connection takes over a session that is there.
-    Resume { session: LeaseId, timeout_milliseconds: u32, password: Password },
+    Resume { session: LeaseId, timeout_milliseconds: u32, password: Password, client: Option<SocketAddr> },
     /// One of the operations that the leader decides.
     Operate {
         binding: SessionBinding,
@@ -56,11 +58,13 @@ impl<'a> Command<'a> {
     pub(crate) fn encode(&self) -> Bytes {
         let mut writer = Writer::new();
         match self {
-            Command::Open { timeout_milliseconds, password } => {
+            Command::Open { timeout_milliseconds, password, client } => {
                 writer.int(OPEN).int(timeout_milliseconds.cast_signed()).buffer(Some(password));
+                write_client(&mut writer, *client);
             }
-            Command::Resume { session, timeout_milliseconds, password } => {
+            Command::Resume { session, timeout_milliseconds, password, client } => {
                 writer.int(RESUME).int(timeout_milliseconds.cast_signed()).buffer(Some(password)).long(session.0);
+                write_client(&mut writer, *client);
             }
             Command::Operate { binding, opcode, identities, body } => {
                 return Command::encode_operation(*binding, *opcode, identities, body);
@@ -106,11 +110,13 @@ impl<'a> Command<'a> {
             OPEN => Command::Open {
                 timeout_milliseconds: read_timeout(&mut reader)?,
                 password: read_password(&mut reader)?,
+                client: read_client(&mut reader),
             },
             RESUME => Command::Resume {
                 timeout_milliseconds: read_timeout(&mut reader)?,
                 password: read_password(&mut reader)?,
                 session: LeaseId(reader.long()?),
+                client: read_client(&mut reader),
             },
             OPERATE => Command::Operate {
                 binding: SessionBinding { session: LeaseId(reader.long()?), revision: reader.long()?.cast_unsigned() },
@@ -123,6 +129,14 @@ impl<'a> Command<'a> {
             value => return Err(Malformed::Unknown { what: "request", value }),
         })
     }
+}
+
+fn write_client(writer: &mut Writer, client: Option<SocketAddr>) {
+    writer.string(&client.map(|client| client.to_string()).unwrap_or_default());
+}
+
+fn read_client(reader: &mut Reader<'_>) -> Option<SocketAddr> {
+    reader.string().ok()?.parse().ok()
 }
 
 fn read_timeout(reader: &mut Reader<'_>) -> Result<u32, Malformed> {

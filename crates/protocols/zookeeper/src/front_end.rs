@@ -4,22 +4,22 @@ use std::path::Path;
 use std::sync::Arc;
 
 use frontend::{
-    BoxFuture, Ensemble, FrontEnd, FrontEndError, Listen, ListenError, OpenContext, OpenedFrontEnd, Pages, Port,
-    ProtocolCommand, bind_each, listen_on,
+    BoxFuture, CLIENT_PORT, CommandError, Ensemble, Explanation, FrontEnd, FrontEndError, Listen, ListenError,
+    NamedPort, OpenContext, OpenedFrontEnd, Port, ProtocolCommand, Serving, SubjectForm, TlsPolicy, UnknownSubject,
+    bind_each, listen_on,
 };
 use node::{Handle, Protocol};
 use settings::Section;
-use tls::Acceptor;
+use state::State;
 use tokio::sync::watch::Receiver;
 use tracing::warn;
 
 use crate::auth::{DIGEST, users};
-use crate::migration;
-use crate::pages::{Served, pages};
 use crate::prepare::ZooKeeper;
-use crate::serve::ZooKeeperService;
+use crate::serve::{SECURE_PORT, ZooKeeperService};
 use crate::settings::{KEYS, ZooKeeperOptions, ZooKeeperSettings};
 use crate::translate::translate;
+use crate::{explain, migration, pages};
 
 /// The description of ZooKeeper for the program's list of protocols.
 pub static FRONT_END: ZooKeeperFrontEnd = ZooKeeperFrontEnd;
@@ -37,8 +37,21 @@ impl FrontEnd for ZooKeeperFrontEnd {
         "ZooKeeper"
     }
 
-    fn port(&self) -> u16 {
-        2181
+    /// The [`SECURE_PORT`] is not among them: `zookeeper.tls_listen` gives its address, which has no offset from this one.
+    fn ports(&self) -> &'static [NamedPort] {
+        &[NamedPort { name: CLIENT_PORT, number: 2181 }]
+    }
+
+    fn page_index(&self) -> &'static [(&'static str, &'static str)] {
+        pages::INDEX
+    }
+
+    fn subjects(&self) -> &'static [SubjectForm] {
+        explain::SUBJECTS
+    }
+
+    fn explain(&self, state: &State, subject: &str) -> Result<Explanation, UnknownSubject> {
+        explain::explain(state, subject)
     }
 
     fn sample_client(&self) -> Box<dyn frontend::sample::SampleClient> {
@@ -53,30 +66,20 @@ impl FrontEnd for ZooKeeperFrontEnd {
         let ZooKeeperSettings { sasl_users, digest_users, .. } = settings.values();
         let sasl = sasl_users.as_ref().and_then(|file| users::passwords(&base.join(file)).err());
         let digest = digest_users.as_ref().and_then(|file| users::digests(&base.join(file)).err());
-        sasl.into_iter().chain(digest).collect()
+        sasl.into_iter().chain(digest).map(|error| error.to_string()).collect()
     }
 
     fn check(&self, settings: &Section) -> Vec<String> {
         let settings: &ZooKeeperSettings = settings.values();
-        let mut found = settings.tls.check(self.name());
-        let is_encrypted = settings.tls.certificate.is_some();
-        let ZooKeeperOptions { tls_on_plain_port, tls_required, .. } = settings.options;
-        let is_served = settings.tls_listen.is_some() || tls_on_plain_port || tls_required;
-        if is_served && !is_encrypted {
-            found.push(
-                "zookeeper.tls_certificate is missing: zookeeper.tls_required, tls_listen and tls_on_plain_port require it"
+        let listener = &settings.options.listener;
+        let mut found = listener.check(self.name());
+        match (&listener.tls.certificate, &settings.tls_listen) {
+            (None, Some(_)) => found.push("zookeeper.tls_certificate is missing: zookeeper.tls_listen requires it".to_owned()),
+            (Some(_), None) if listener.tls_policy() == TlsPolicy::Off => found.push(
+                "zookeeper.tls_certificate has no effect: set zookeeper.tls_listen, or zookeeper.tls_mode to optional or required"
                     .to_owned(),
-            );
-        }
-        if is_encrypted && !is_served {
-            found.push(
-                "zookeeper.tls_certificate has no effect: set zookeeper.tls_listen, or zookeeper.tls_on_plain_port = true, or \
-                 zookeeper.tls_required = true"
-                    .to_owned(),
-            );
-        }
-        if tls_required && tls_on_plain_port {
-            found.push("zookeeper.tls_required closes the plain port: remove zookeeper.tls_on_plain_port".to_owned());
+            ),
+            _ => {}
         }
         if settings.digest_users.is_some() && !settings.options.required_schemes.contains(DIGEST) {
             found.push("zookeeper.digest_users has no effect: add digest to zookeeper.required_schemes".to_owned());
@@ -86,7 +89,7 @@ impl FrontEnd for ZooKeeperFrontEnd {
     }
 
     fn largest_request(&self, settings: &Section) -> Option<(&'static str, usize)> {
-        Some(("zookeeper.packet_limit", settings.values::<ZooKeeperSettings>().options.packet_limit))
+        Some(("zookeeper.max_request_bytes", settings.values::<ZooKeeperSettings>().options.listener.max_request_bytes))
     }
 
     fn awaits_import(&self, settings: &Section) -> bool {
@@ -100,17 +103,15 @@ impl FrontEnd for ZooKeeperFrontEnd {
     fn open<'a>(&'a self, opening: OpenContext<'a>) -> BoxFuture<'a, Result<Box<dyn OpenedFrontEnd>, FrontEndError>> {
         Box::pin(async move {
             let settings: &ZooKeeperSettings = opening.settings.values();
-            let mut secure = Vec::new();
+            let mut ports = opening.ports;
             if let Some(address) = &settings.tls_listen {
-                secure = bind_each(&Listen { address, key: "zookeeper.tls_listen".to_owned() }).await?;
+                let secure = bind_each(&Listen { address, key: "zookeeper.tls_listen".to_owned() }).await?;
+                ports.extend(secure.into_iter().map(|port| port.named(SECURE_PORT)));
             }
             let mut options = settings.options.clone();
             options.data_folder = opening.data.display().to_string();
             options.encrypted_peers = opening.encrypted_peers;
-            if let Some(files) = settings.tls.settings(opening.base) {
-                options.tls =
-                    Some(Arc::new(Acceptor::new(files).map_err(|error| format!("zookeeper.tls_*: {error}"))?));
-            }
+            options.tls = options.listener.acceptor(self.name(), opening.base, &[])?;
             if let Some(file) = &settings.sasl_users {
                 options.sasl_users = users::passwords(&opening.base.join(file))?;
             }
@@ -119,8 +120,7 @@ impl FrontEnd for ZooKeeperFrontEnd {
             } else if options.required_schemes.contains(DIGEST) {
                 warn!("zookeeper.required_schemes accepts any password for digest: set zookeeper.digest_users");
             }
-            let ports = OpenPorts { options, plain: opening.ports, secure, served: Served::default() };
-            Ok(Box::new(ports) as Box<dyn OpenedFrontEnd>)
+            Ok(Box::new(OpenPorts { options, ports }) as Box<dyn OpenedFrontEnd>)
         })
     }
 
@@ -130,10 +130,16 @@ impl FrontEnd for ZooKeeperFrontEnd {
 
     fn commands(&self) -> Vec<ProtocolCommand> {
         vec![
-            ProtocolCommand::translation(translate),
-            ProtocolCommand::import(migration::import),
+            ProtocolCommand::translation(|arguments, schema| {
+                translate(arguments, schema).map_err(CommandError::Configuration)
+            }),
+            ProtocolCommand::import(|arguments, import| {
+                migration::import(arguments, import).map_err(CommandError::Data)
+            }),
             ProtocolCommand::follow(migration::follow),
-            ProtocolCommand::export(migration::export),
+            ProtocolCommand::export(|arguments, state, folder| {
+                migration::export(arguments, state, folder).map_err(CommandError::Data)
+            }),
         ]
     }
 
@@ -154,25 +160,16 @@ impl FrontEnd for ZooKeeperFrontEnd {
 /// ZooKeeper's ports, before clients are served.
 struct OpenPorts {
     options: ZooKeeperOptions,
-    plain: Vec<Port>,
-    secure: Vec<Port>,
-    served: Served,
+    ports: Vec<Port>,
 }
 
 impl OpenedFrontEnd for OpenPorts {
-    fn pages(&self) -> Pages {
-        pages(&self.served)
-    }
-
-    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<BoxFuture<'static, ()>, ListenError> {
-        let OpenPorts { options, plain, secure, served } = *self;
-        let (plain, secure) = (listen_on(plain)?, listen_on(secure)?);
-        Ok(Box::pin(async move {
-            let address = plain.first().and_then(|listener| listener.local_addr().ok());
-            let address = address.expect("the program opens a port at least, and an open port has an address");
-            let service = ZooKeeperService::new(member, options, address);
-            assert!(served.set(service.reports()).is_ok(), "a front end is started once");
-            service.serve(plain, secure, shutdown).await;
-        }))
+    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<Serving, ListenError> {
+        let listeners = listen_on(self.ports)?;
+        let address = listeners.first().and_then(|listener| listener.local_addr().ok());
+        let address = address.expect("the program opens a port at least, and an open port has an address");
+        let service = ZooKeeperService::new(member, self.options, address);
+        let (view, pages) = (service.view(), pages::pages(&service.reports()));
+        Ok(Serving { work: Box::pin(service.serve(listeners, shutdown)), view, pages })
     }
 }

@@ -3,18 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use settings::users::{self, UserLine};
+use settings::users::{self, UserLine, UsersError};
 
 use crate::auth::digest_identity;
 
 /// The passwords in the file of `zookeeper.sasl_users`, by user.
-pub(crate) fn passwords(file: &Path) -> Result<BTreeMap<String, String>, String> {
-    users::passwords(file).map_err(|cause| format!("zookeeper.sasl_users = {}: {cause}", file.display()))
+pub(crate) fn passwords(file: &Path) -> Result<BTreeMap<String, String>, UsersError> {
+    users::passwords("zookeeper.sasl_users", file)
 }
 
 /// The users in the file of `zookeeper.digest_users`, each as `user:hash`. A user may have several passwords.
-pub(crate) fn digests(file: &Path) -> Result<BTreeSet<String>, String> {
-    let lines = users::read(file).map_err(|cause| format!("zookeeper.digest_users = {}: {cause}", file.display()))?;
+pub(crate) fn digests(file: &Path) -> Result<BTreeSet<String>, UsersError> {
+    let lines = users::read("zookeeper.digest_users", file)?;
     let digest = |UserLine { name, password, .. }| digest_identity(format!("{name}:{password}").as_bytes()).id;
     Ok(lines.into_iter().map(digest).collect())
 }

@@ -5,16 +5,45 @@ pub(crate) mod summaries;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use frontend::MetricsPage;
+use frontend::metrics::label;
 use node::Status;
 
 use crate::prepare::PROTOCOL;
 use crate::serve::{Shared, VERSION, leads_since, mode, node_count, snapshots_sent, unix_milliseconds};
-use crate::tables::NODES;
+use crate::tables::{NODES, Tree};
 use stats::{Latency, Sizes};
 use summaries::summaries;
 
 /// What was refused because of a quota, by the first part of the path.
-pub(crate) const QUOTA_ERRORS: &str = "quota_exceeded_error_per_namespace";
+const QUOTA_ERRORS: &str = "quota_exceeded_error_per_namespace";
+
+/// Writes all metrics in the text format of Prometheus.
+pub(crate) fn write(shared: &Shared, page: &mut MetricsPage) {
+    for (name, value) in monitored(shared) {
+        if value.parse::<f64>().is_ok() {
+            page.single(name, "gauge", "", value);
+        }
+    }
+    let refused = shared.counters.quota_errors();
+    page.head(QUOTA_ERRORS, "counter", "");
+    if refused.is_empty() {
+        page.line(QUOTA_ERRORS, "", 0);
+    }
+    for (namespace, count) in refused {
+        page.line(QUOTA_ERRORS, &label("key", &namespace), count);
+    }
+    for summary in summaries(shared) {
+        let name = summary.name;
+        page.head(name, "summary", "");
+        for part in [0.5, 0.9, 0.99] {
+            let milliseconds = summary.quantile(part).unwrap_or(f64::NAN);
+            page.line(name, &format!("quantile=\"{part}\""), milliseconds);
+        }
+        page.line(&format!("{name}_count"), "", summary.count());
+        page.line(&format!("{name}_sum"), "", summary.milliseconds());
+    }
+}
 
 /// The report of the word `mntr`.
 pub(crate) fn monitor(shared: &Shared) -> String {
@@ -28,7 +57,7 @@ pub(crate) fn monitor_lines(shared: &Shared) -> impl Iterator<Item = (String, St
 }
 
 /// What is measured, by the real server's names without their `zk_`.
-pub(crate) fn monitored(shared: &Shared) -> Vec<(&'static str, String)> {
+fn monitored(shared: &Shared) -> Vec<(&'static str, String)> {
     let counters = &shared.counters;
     let view = shared.handle.view();
     let status = shared.handle.status();
@@ -137,15 +166,9 @@ fn quota_errors(shared: &Shared) -> Vec<(String, String)> {
 }
 
 fn sessions_and_ephemerals(view: &state::State) -> (usize, usize) {
-    let (mut sessions, mut ephemerals) = (0, 0);
-    for (id, _) in view.leases().filter(|(_, lease)| lease.owner == PROTOCOL.0 && lease.ttl_milliseconds > 0) {
-        sessions += 1;
-        let mut rows = view.lease_rows(id);
-        while rows.next().is_some() {
-            ephemerals += 1;
-        }
-    }
-    (sessions, ephemerals)
+    Tree(view)
+        .sessions()
+        .fold((0, 0), |(sessions, ephemerals), id| (sessions + 1, ephemerals + view.lease_row_count(id)))
 }
 
 /// Descriptors open in this process, and how many there may be, where the system tells.

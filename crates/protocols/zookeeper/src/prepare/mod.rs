@@ -15,6 +15,7 @@ mod session;
 #[cfg(test)]
 mod tests;
 
+use self::session::SessionEnd;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
@@ -71,8 +72,8 @@ impl Protocol for ZooKeeper {
         decision.encode()
     }
 
-    fn expire(&self, _context: &Context, transaction: &mut Transaction<'_>, lease: LeaseId) {
-        session::close(transaction, lease);
+    fn expire(&self, context: &Context, transaction: &mut Transaction<'_>, lease: LeaseId) {
+        session::end(context, transaction, lease, SessionEnd::Expired);
     }
 
     /// A client that reconnects has only the rest of its session timeout.
@@ -94,13 +95,13 @@ impl ZooKeeper {
         request: Command<'_>,
     ) -> Result<Bytes, Code> {
         match request {
-            Command::Open { timeout_milliseconds, password } => {
+            Command::Open { timeout_milliseconds, password, client } => {
                 let session = tables::Session { timeout_milliseconds, password };
-                Ok(session::open(context, transaction, session).encode())
+                Ok(session::open(context, transaction, session, client).encode())
             }
-            Command::Resume { session, timeout_milliseconds, password } => {
+            Command::Resume { session, timeout_milliseconds, password, client } => {
                 let wanted = tables::Session { timeout_milliseconds, password };
-                session::resume(transaction, session, wanted).map(|attached| attached.encode())
+                session::resume(context, transaction, session, wanted, client).map(|attached| attached.encode())
             }
             Command::Operate { binding, opcode, identities, body } => {
                 session::check_binding(Tree(transaction.state()), binding)?;
@@ -108,6 +109,10 @@ impl ZooKeeper {
                     return Err(Code::BadArguments);
                 }
                 let opcode = OpCode::from_number(opcode).ok_or(Code::Unimplemented)?;
+                if opcode == OpCode::CloseSession {
+                    session::end(context, transaction, binding.session, SessionEnd::Closed);
+                    return Ok(Bytes::new());
+                }
                 let mut write_context = WriteContext::new(transaction, &self.rules, binding.session, &identities);
                 write_context.operate(opcode, body)
             }
@@ -178,7 +183,6 @@ impl<'p, 't> WriteContext<'p, 't> {
             OpCode::SetAcl => self.set_access(&SetAccessRequest::read(&mut reader)?)?.write(&mut reply),
             OpCode::Check => self.check(&PathWithNumber::read(&mut reader)?)?,
             OpCode::Multi => return self.multi(body),
-            OpCode::CloseSession => session::close(self.transaction, self.session),
             OpCode::Reconfig => return Err(Code::ReconfigDisabled),
             _ => return Err(Code::Unimplemented),
         }

@@ -1,14 +1,20 @@
 //! Sessions: opening, taking over, closing. A session is a lease of the member's; its ephemeral nodes are attached
 //! to it.
 
+use std::net::SocketAddr;
+
+use frontend::Decision;
 use node::Context;
-use state::{LeaseId, Transaction};
+use state::{Formats, LeaseId, Transaction};
 
 use super::PROTOCOL;
 use super::change::{put_built_in, remove_siblings};
 use crate::command::{AttachedSession, SessionBinding};
 use crate::error::Code;
-use crate::tables::{ACCESS, AccessList, Kind, NODES, NodeValue, SESSIONS, Session, Tree, members, path, session_key};
+use crate::tables::sessions::{SessionOwner, ephemeral_nodes, owner_key, subject};
+use crate::tables::{
+    ACCESS, AccessList, DECISIONS, Kind, NODES, NodeValue, SESSIONS, Session, Tree, members, path, session_key,
+};
 use crate::wire::{Access, permission};
 
 /// Ephemeral nodes that the end of a session deletes in one transaction. A session with more ends in steps within the budget.
@@ -19,10 +25,16 @@ const PATH_BYTES_PER_STEP: usize = 512 * 1024;
 pub(super) const NODES_PER_BATCH: usize = 40;
 
 /// Opens a session.
-pub(super) fn open(context: &Context, transaction: &mut Transaction<'_>, session: Session) -> AttachedSession {
+pub(super) fn open(
+    context: &Context,
+    transaction: &mut Transaction<'_>,
+    session: Session,
+    client: Option<SocketAddr>,
+) -> AttachedSession {
     put_built_in_nodes(transaction);
-    let id = unused_id(transaction, context.random);
+    let id = transaction.state().unused_lease(context.random);
     transaction.grant(id, session.timeout_milliseconds.into(), PROTOCOL.0);
+    put_owner(context, transaction, id, client);
     put_session(transaction, id, session)
 }
 
@@ -30,12 +42,19 @@ pub(super) fn open(context: &Context, transaction: &mut Transaction<'_>, session
 ///
 /// # Errors
 /// [`Code::SessionExpired`] if there is no such session, or the password is not its own: who guesses learns nothing.
-pub(super) fn resume(transaction: &mut Transaction<'_>, id: LeaseId, wanted: Session) -> Result<AttachedSession, Code> {
+pub(super) fn resume(
+    context: &Context,
+    transaction: &mut Transaction<'_>,
+    id: LeaseId,
+    wanted: Session,
+    client: Option<SocketAddr>,
+) -> Result<AttachedSession, Code> {
     let (present, _) = Tree(transaction.state()).session(id).ok_or(Code::SessionExpired)?;
     if present.password != wanted.password {
         return Err(Code::SessionExpired);
     }
     transaction.grant(id, wanted.timeout_milliseconds.into(), PROTOCOL.0);
+    put_owner(context, transaction, id, client);
     Ok(put_session(transaction, id, wanted))
 }
 
@@ -49,6 +68,30 @@ pub(super) fn check_binding(tree: Tree<'_>, binding: SessionBinding) -> Result<(
         Some((_, revision)) if revision != binding.revision => Err(Code::SessionMoved),
         Some(_) => Ok(()),
     }
+}
+
+/// The cause of a session's end.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum SessionEnd {
+    Expired,
+    Closed,
+}
+
+/// Does one step of [`close`]. The first step records the decision.
+pub(super) fn end(context: &Context, transaction: &mut Transaction<'_>, id: LeaseId, end: SessionEnd) {
+    let tree = Tree(transaction.state());
+    if let Some((session, _)) = tree.session(id) {
+        let owner = tree.session_owner(id).map_or_else(|| "unknown".to_owned(), |owner| owner.to_string());
+        let (timeout, nodes) = (session.timeout_milliseconds, ephemeral_nodes(tree.0, id));
+        let evidence = &format!("timeout {timeout} ms, last connection {owner}, deleted {nodes}");
+        let (action, cause) = match end {
+            SessionEnd::Expired => ("expired", "no request or ping within the session timeout"),
+            SessionEnd::Closed => ("closed", "the client closed the session"),
+        };
+        let is_routine = end == SessionEnd::Closed;
+        DECISIONS.record(context, transaction, Decision { subject: &subject(id), action, cause, evidence, is_routine });
+    }
+    close(transaction, id);
 }
 
 /// Ends a session: deletes its ephemeral nodes, and everything that is known of it. One that is gone is no error.
@@ -81,6 +124,7 @@ pub(super) fn close(transaction: &mut Transaction<'_>, id: LeaseId) {
         }
     }
     transaction.delete(SESSIONS, &session_key(id));
+    transaction.delete(SESSIONS, &owner_key(id));
     if removed == all {
         transaction.revoke(id);
     } else {
@@ -113,15 +157,11 @@ fn put_session(transaction: &mut Transaction<'_>, id: LeaseId, session: Session)
     AttachedSession { binding, timeout_milliseconds, password }
 }
 
-/// An id that no lease has. Positive: clients print it, and negative owners mean other things to them.
-fn unused_id(transaction: &Transaction<'_>, random: u64) -> LeaseId {
-    let mut candidate = random;
-    loop {
-        let id = LeaseId((candidate & i64::MAX.cast_unsigned()).cast_signed());
-        if id != LeaseId::NONE && transaction.state().lease(id).is_none() {
-            return id;
-        }
-        candidate = candidate.wrapping_add(1);
+/// Notes the connection for `conclave why`, once every possible leader deletes that row with its session.
+fn put_owner(context: &Context, transaction: &mut Transaction<'_>, id: LeaseId, client: Option<SocketAddr>) {
+    if transaction.state().formats() >= Formats::Fifth {
+        let owner = SessionOwner { member: node::id_of(context.origin), client };
+        transaction.put(SESSIONS, &owner_key(id), &owner.encode(), LeaseId::NONE);
     }
 }
 

@@ -29,7 +29,7 @@ impl Client {
             ENSEMBLE => return self.check_ensemble_name(xid, credentials),
             _ => return self.refuse_identity(xid, "unknown authentication scheme"),
         };
-        if self.adopt(proven) {
+        if self.adopt(&proven) {
             self.answer(xid, 0, Code::Ok, &[]);
         } else {
             self.refuse_identity(xid, "too many identities on one connection");
@@ -37,15 +37,16 @@ impl Client {
     }
 
     /// From now on the client is this one, too. Says whether there was room for it.
-    fn adopt(&mut self, proven: Identity) -> bool {
+    fn adopt(&mut self, proven: &Identity) -> bool {
         let mut identities = self.identities.to_vec();
-        for identity in self.shared.identities_of(proven) {
+        for identity in self.shared.identities_of(proven.clone()) {
             if !identities.contains(&identity) {
                 identities.push(identity);
             }
         }
         let fits = identities.iter().map(Identity::bytes).sum::<usize>() <= auth::IDENTITIES_BYTES_MAX;
         if fits {
+            self.client_info().note_user(proven);
             self.identities = identities.into();
         }
         fits
@@ -67,7 +68,7 @@ impl Client {
                 challenge
             }
             Step::Proven(identity, proof) => {
-                if !self.adopt(identity) {
+                if !self.adopt(&identity) {
                     return self.refuse_sasl(xid, "too many identities on one connection");
                 }
                 proof

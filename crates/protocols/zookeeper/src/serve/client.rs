@@ -161,7 +161,9 @@ impl Client {
             identities.push(Identity::new(auth::SUPER, ""));
         }
         if let Some(tls::Peer { subject, .. }) = peer {
-            identities.extend(shared.identities_of(Identity::new(auth::X509, subject)));
+            let proven = Identity::new(auth::X509, subject);
+            registration.client_info.note_user(&proven);
+            identities.extend(shared.identities_of(proven));
         }
         let mailbox = shared.handle.mailbox().without_large_values();
         let timeout = Duration::from_millis(attached.timeout_milliseconds.into());

@@ -4,17 +4,14 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use frontend::MetricsPage;
-use frontend::metrics::label;
 use node::MemberRole;
 use serde_json::{Map, Value, json};
 
 use super::disk::{Sizes, sizes};
 use super::shared::{ClientInfo, Shared, unix_milliseconds};
 use super::words::{self, SessionDump, WatchSummary};
+use crate::metrics;
 use crate::metrics::stats::Latency;
-use crate::metrics::summaries::summaries;
-use crate::metrics::{self, QUOTA_ERRORS};
 
 /// What a front end tells of itself, for tools.
 #[derive(Clone)]
@@ -22,33 +19,48 @@ pub struct Reports {
     shared: Arc<Shared>,
 }
 
+/// The effect of a command, which decides the role that it needs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Exposure {
+    /// It shows no path and no session.
+    Public,
+    /// It shows paths or sessions.
+    Private,
+    /// It resets counters.
+    Changing,
+}
+
 /// A command: its names, the first of which it calls itself by, and what it answers.
 struct Command {
     names: &'static [&'static str],
     /// Whether it has an answer only while clients are served. Probes go by the error that there is otherwise.
     needs_service: bool,
-    /// Whether it shows paths or sessions, or changes something.
-    is_private: bool,
+    exposure: Exposure,
     answer: fn(&Shared) -> Value,
 }
 
 const fn command(names: &'static [&'static str], answer: fn(&Shared) -> Value) -> Command {
-    Command { names, needs_service: true, is_private: false, answer }
+    Command { names, needs_service: true, exposure: Exposure::Public, answer }
 }
 
-/// A command that shows paths or sessions, or changes something.
+/// A command that changes something.
+const fn changing(names: &'static [&'static str], answer: fn(&Shared) -> Value) -> Command {
+    Command { names, needs_service: true, exposure: Exposure::Changing, answer }
+}
+
+/// A command that shows paths or sessions.
 const fn private(names: &'static [&'static str], answer: fn(&Shared) -> Value) -> Command {
-    Command { names, needs_service: true, is_private: true, answer }
+    Command { names, needs_service: true, exposure: Exposure::Private, answer }
 }
 
 /// A command that has an answer always.
 const fn steady(names: &'static [&'static str], answer: fn(&Shared) -> Value) -> Command {
-    Command { names, needs_service: false, is_private: false, answer }
+    Command { names, needs_service: false, exposure: Exposure::Public, answer }
 }
 
 const COMMANDS: &[Command] = &[
     command(&["configuration", "conf", "config"], configuration),
-    private(&["connection_stat_reset", "crst"], |shared| {
+    changing(&["connection_stat_reset", "crst"], |shared| {
         words::reset_connections(shared);
         json!({})
     }),
@@ -84,7 +96,7 @@ const COMMANDS: &[Command] = &[
     }),
     command(&["leader", "lead"], leader),
     steady(&["monitor", "mntr"], monitor),
-    private(&["observer_connection_stat_reset", "orst"], |_| json!({})),
+    changing(&["observer_connection_stat_reset", "orst"], |_| json!({})),
     command(&["observers", "obsr"], |shared| {
         let status = shared.handle.status();
         let observers = || status.members.iter().filter(|member| !member.voter);
@@ -97,7 +109,7 @@ const COMMANDS: &[Command] = &[
         &["set_trace_mask", "stmk"],
         |shared| json!({"tracemask": shared.counters.trace_mask.load(Ordering::Relaxed)}),
     ),
-    private(&["stat_reset", "srst"], |shared| {
+    changing(&["stat_reset", "srst"], |shared| {
         shared.counters.stats.reset();
         json!({})
     }),
@@ -140,9 +152,9 @@ impl Reports {
         COMMANDS.iter().map(|command| command.names[0])
     }
 
-    /// All names of the commands that show no path and no session, and change nothing.
-    pub(crate) fn public_names() -> impl Iterator<Item = &'static str> {
-        COMMANDS.iter().filter(|command| !command.is_private).flat_map(|command| command.names).copied()
+    /// All names of the commands with this exposure.
+    pub(crate) fn names(exposure: Exposure) -> impl Iterator<Item = &'static str> {
+        COMMANDS.iter().filter(move |command| command.exposure == exposure).flat_map(|command| command.names).copied()
     }
 
     /// What a command answers; `None` if there is no such command.
@@ -168,36 +180,6 @@ impl Reports {
         };
         super::large::report(&self.shared, is_large, make).await
     }
-
-    /// All that is measured, in the text format of Prometheus, by the real server's names.
-    #[must_use]
-    pub fn metrics(&self) -> String {
-        let mut page = MetricsPage::default();
-        for (name, value) in metrics::monitored(&self.shared) {
-            if value.parse::<f64>().is_ok() {
-                page.single(name, "gauge", "", value);
-            }
-        }
-        let refused = self.shared.counters.quota_errors();
-        page.head(QUOTA_ERRORS, "counter", "");
-        if refused.is_empty() {
-            page.line(QUOTA_ERRORS, "", 0);
-        }
-        for (namespace, count) in refused {
-            page.line(QUOTA_ERRORS, &label("key", &namespace), count);
-        }
-        for summary in summaries(&self.shared) {
-            let name = summary.name;
-            page.head(name, "summary", "");
-            for part in [0.5, 0.9, 0.99] {
-                let milliseconds = summary.quantile(part).unwrap_or(f64::NAN);
-                page.line(name, &format!("quantile=\"{part}\""), milliseconds);
-            }
-            page.line(&format!("{name}_count"), "", summary.count());
-            page.line(&format!("{name}_sum"), "", summary.milliseconds());
-        }
-        page.into_text()
-    }
 }
 
 fn configuration(shared: &Shared) -> Value {
@@ -210,7 +192,7 @@ fn configuration(shared: &Shared) -> Value {
         "data_dir": options.data_folder,
         "data_log_dir": options.data_folder,
         "tick_time": u64::try_from(options.tick.as_millis()).unwrap_or(u64::MAX),
-        "max_client_cnxns": options.connections_per_address,
+        "max_client_cnxns": options.listener.connections_per_address,
         "min_session_timeout": shortest,
         "max_session_timeout": longest,
         "server_id": node::id_of(shared.handle.status().id),

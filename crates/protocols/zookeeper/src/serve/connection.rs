@@ -24,8 +24,8 @@ use crate::wire::Frames;
 
 /// Serves a connection until it ends, or until the member stops and its requests are answered.
 pub(super) async fn serve(shared: Arc<Shared>, connection: Connection, is_secure: bool, shutdown: Receiver<bool>) {
-    let Connection { client: peer, wire, permit: _permit } = connection;
-    let registration = shared.register(peer, is_secure);
+    let registration = shared.register(&connection, is_secure);
+    let Connection { client: peer, wire, permit: _permit, .. } = connection;
     let mut closing = shared.closing.subscribe();
     let served = async {
         match wire {
@@ -55,7 +55,7 @@ async fn serve_socket(
     shutdown: Receiver<bool>,
 ) {
     let peer = registration.client_info.peer;
-    let mut frames = Frames::new(shared.options.packet_limit);
+    let mut frames = Frames::new(shared.options.listener.max_request_bytes);
     let mut out = BytesMut::new();
     let first_request =
         tokio::time::timeout(shared.options.handshake_timeout, read_first_request(&mut reader, &mut frames)).await;
@@ -77,7 +77,7 @@ async fn serve_socket(
     shared.counters.connected.fetch_add(1, Ordering::Relaxed);
     let established = tokio::select! {
         biased;
-        established = establish(&shared, &frame, &mut out) => established,
+        established = establish(&shared, peer, &frame, &mut out) => established,
         () = shared.wait_until_leaderless() => {
             shared.counters.refused_without_leader.fetch_add(1, Ordering::Relaxed);
             return info!(%peer, "no leader: connection closed, so that the client tries another member");

@@ -1,5 +1,6 @@
 //! The first bytes of a connection: a word for people, or the request for a session.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -90,7 +91,12 @@ pub(super) struct Established {
 
 /// Asks for the session that a client wants, and appends the answer to `out`. `None`: the connection is over, once
 /// the answer, if there is one, is written.
-pub(super) async fn establish(shared: &Arc<Shared>, frame: &[u8], out: &mut BytesMut) -> Option<Established> {
+pub(super) async fn establish(
+    shared: &Arc<Shared>,
+    peer: SocketAddr,
+    frame: &[u8],
+    out: &mut BytesMut,
+) -> Option<Established> {
     let request = match ConnectRequest::read(&mut Reader::new(frame)) {
         Ok(request) => request,
         Err(error) => {
@@ -105,7 +111,7 @@ pub(super) async fn establish(shared: &Arc<Shared>, frame: &[u8], out: &mut Byte
         return None;
     }
     let stream = Stream::new(shared);
-    match ask(shared, &stream, &request).await {
+    match ask(shared, &stream, peer, &request).await {
         Ok(decision) if decision.code == Code::Ok.number() => {
             let attached =
                 AttachedSession::decode(&decision.body).expect("the leader answers with what it was asked for");
@@ -169,11 +175,19 @@ fn establish_read_only(shared: &Arc<Shared>, request: &ConnectRequest, out: &mut
     Some(Established { attached, stream, zxid, is_read_only: true })
 }
 
-async fn ask(shared: &Shared, stream: &Stream, connect: &ConnectRequest) -> Result<CommandReply, Failure> {
+async fn ask(
+    shared: &Shared,
+    stream: &Stream,
+    peer: SocketAddr,
+    connect: &ConnectRequest,
+) -> Result<CommandReply, Failure> {
     let timeout_milliseconds = shared.options.negotiate(connect.timeout_milliseconds);
+    let client = Some(peer);
     let request = match (connect.session, connect.password) {
-        (0, _) => Command::Open { timeout_milliseconds, password: shared.random_password() },
-        (session, Some(password)) => Command::Resume { session: LeaseId(session), timeout_milliseconds, password },
+        (0, _) => Command::Open { timeout_milliseconds, password: shared.random_password(), client },
+        (session, Some(password)) => {
+            Command::Resume { session: LeaseId(session), timeout_milliseconds, password, client }
+        }
         // A password of the wrong length is not worth asking the leader.
         (_, None) => return Ok(CommandReply::refused(Code::SessionExpired, 0)),
     };

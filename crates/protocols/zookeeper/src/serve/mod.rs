@@ -33,37 +33,30 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use frontend::{AcceptOptions, Incoming, TlsMode, serve_connections, while_leading};
+use frontend::{AcceptOptions, Incoming, Listener, ProtocolView, TlsMode, TlsPolicy, serve_connections, while_leading};
 use node::Handle;
-use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::time::Instant;
-use tracing::warn;
 
 use crate::metrics::summaries;
 use crate::settings::ZooKeeperOptions;
 use crate::tables::members::PROTOCOL_NAME;
+use crate::view::ZooKeeperView;
 
+pub(crate) use commands::Exposure;
 pub use commands::Reports;
 pub(crate) use member_status::{leads_since, snapshots_sent};
-pub(crate) use shared::{Shared, unix_milliseconds};
+pub(crate) use shared::{ClientInfo, Shared, unix_milliseconds};
 pub use words::WORDS;
 pub(crate) use words::{AUTO, VERSION, WORD_CHOICES, mode, node_count};
+
+/// The name of the port of `zookeeper.tls_listen`: ZooKeeper's `secureClientPort`.
+pub const SECURE_PORT: &str = "secure";
 
 /// The front end of one member, before it serves and while it does.
 #[derive(Clone)]
 pub struct ZooKeeperService {
     shared: Arc<Shared>,
-}
-
-/// Serves ZooKeeper clients on one port until told to stop, as [`ZooKeeperService::serve`] does.
-pub async fn serve(listener: TcpListener, handle: Handle, options: ZooKeeperOptions, shutdown: watch::Receiver<bool>) {
-    match listener.local_addr() {
-        Ok(address) => {
-            ZooKeeperService::new(handle, options, address).serve(vec![listener], Vec::new(), shutdown).await;
-        }
-        Err(error) => warn!(%error, "cannot use the client port"),
-    }
 }
 
 impl ZooKeeperService {
@@ -81,20 +74,24 @@ impl ZooKeeperService {
         Reports::new(self.shared.clone())
     }
 
-    /// Serves clients until told to stop, encrypted ones on ports of their own as well; then answers what was taken, and closes
+    /// The typed view for the admin address.
+    #[must_use]
+    pub fn view(&self) -> Arc<dyn ProtocolView> {
+        Arc::new(ZooKeeperView(self.shared.clone()))
+    }
+
+    /// Serves clients until told to stop, with TLS on each [`SECURE_PORT`]; then answers what was taken, and closes
     /// their connections. Their sessions live on until their timeouts, so that clients can go on with another member.
-    pub async fn serve(self, plain: Vec<TcpListener>, secure: Vec<TcpListener>, shutdown: watch::Receiver<bool>) {
+    pub async fn serve(self, listeners: Vec<Listener>, shutdown: watch::Receiver<bool>) {
         let shared = self.shared;
-        let (plain, secure) = if shared.options.tls_required {
-            (Vec::new(), plain.into_iter().chain(secure).collect())
-        } else {
-            (plain, secure)
-        };
+        let policy = shared.options.listener.tls_policy();
+        let (secure, plain): (Vec<_>, Vec<_>) =
+            listeners.into_iter().partition(|listener| policy == TlsPolicy::Required || listener.name == SECURE_PORT);
         if let Some(address) = secure.first().and_then(|secure| secure.local_addr().ok()) {
             shared.secure_port.store(address.port().into(), Ordering::Relaxed);
         }
         let acceptor = shared.options.tls.clone();
-        let chosen = acceptor.clone().filter(|_| shared.options.tls_on_plain_port);
+        let chosen = acceptor.clone().filter(|_| policy == TlsPolicy::Optional);
         let served = async {
             tokio::join!(
                 serve_ports(&shared, plain, chosen.map_or(TlsMode::Off, TlsMode::Optional), false, &shutdown),
@@ -122,7 +119,7 @@ impl ZooKeeperService {
 
 async fn serve_ports(
     shared: &Arc<Shared>,
-    listeners: Vec<TcpListener>,
+    listeners: Vec<Listener>,
     tls: TlsMode,
     is_secure: bool,
     shutdown: &watch::Receiver<bool>,

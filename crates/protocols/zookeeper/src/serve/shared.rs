@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-use frontend::{ConnectionLimiter, ConnectionLimits};
+use frontend::{Connection, ConnectionLimiter};
 use node::{Handle, Histogram, SharedHistogram, StreamId};
 use state::LeaseId;
 use tokio::sync::watch;
@@ -49,7 +49,8 @@ pub(crate) struct Shared {
     pub(crate) watch_memory: Arc<WatchMemory>,
     /// Held during a [turn](super::large::LargeWorkPermit).
     pub(super) large_work: Arc<tokio::sync::Mutex<()>>,
-    clients: Mutex<ClientRegistry>,
+    /// By the ID of the connection.
+    clients: Mutex<BTreeMap<u64, Arc<ClientInfo>>>,
     /// Keyed afresh by the operating system for each process: what it makes of a counter cannot be foretold.
     secret: RandomState,
     passwords: AtomicU64,
@@ -114,16 +115,14 @@ impl Counters {
     }
 }
 
-#[derive(Default)]
-struct ClientRegistry {
-    by_number: BTreeMap<u64, Arc<ClientInfo>>,
-    last_number: u64,
-}
-
 /// One connection, as reports show it.
 pub(crate) struct ClientInfo {
     pub(crate) peer: SocketAddr,
-    /// Whether it is encrypted.
+    /// The name of the port that accepted it.
+    pub(crate) port: &'static str,
+    /// Its first identity beside its address, as `scheme:name`.
+    pub(crate) user: OnceLock<String>,
+    /// Whether that port accepts only TLS.
     pub(crate) is_secure: bool,
     pub(crate) stats: Stats,
     pub(crate) queued: AtomicU64,
@@ -155,8 +154,7 @@ impl Shared {
             warn!(%error, "no client address to advertise");
             Advertised::Nothing
         });
-        let ZooKeeperOptions { connections, connections_per_address, .. } = options;
-        let limiter = ConnectionLimiter::new(ConnectionLimits { connections, connections_per_address });
+        let limiter = options.listener.limiter();
         Arc::new(Shared {
             requests: AllRequests::new(handle.share()),
             handle,
@@ -211,12 +209,12 @@ impl Shared {
     }
 
     /// Adds a connection to the list.
-    pub(super) fn register(self: &Arc<Shared>, peer: SocketAddr, is_secure: bool) -> Registration {
-        let mut clients = self.clients();
-        clients.last_number += 1;
-        let number = clients.last_number;
+    pub(super) fn register(self: &Arc<Shared>, connection: &Connection, is_secure: bool) -> Registration {
+        let number = connection.id.0;
         let client_info = Arc::new(ClientInfo {
-            peer,
+            peer: connection.client,
+            port: connection.port,
+            user: OnceLock::new(),
             is_secure,
             stats: Stats::default(),
             queued: AtomicU64::new(0),
@@ -228,7 +226,7 @@ impl Shared {
             last_answer: AtomicU64::new(0),
             watches: Mutex::default(),
         });
-        clients.by_number.insert(number, client_info.clone());
+        self.clients().insert(number, client_info.clone());
         Registration { shared: self.clone(), number, client_info }
     }
 
@@ -265,7 +263,13 @@ impl Shared {
 
     /// All connections, in the order in which they came.
     pub(crate) fn connected(&self) -> Vec<Arc<ClientInfo>> {
-        self.clients().by_number.values().cloned().collect()
+        self.clients().values().cloned().collect()
+    }
+
+    /// The connections from this ID on. The list is locked for one step at a time.
+    pub(crate) fn clients_from(&self, first: u64) -> impl Iterator<Item = (u64, Arc<ClientInfo>)> {
+        let find = |from: u64| self.clients().range(from..).next().map(|(id, client_info)| (*id, client_info.clone()));
+        std::iter::successors(find(first), move |(id, _)| find(id.checked_add(1)?))
     }
 
     /// What somebody is who has proven to be this: perhaps one who may do anything.
@@ -311,12 +315,17 @@ impl Shared {
         u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    fn clients(&self) -> MutexGuard<'_, ClientRegistry> {
+    fn clients(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<ClientInfo>>> {
         self.clients.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl ClientInfo {
+    /// Notes the first identity that the client proves.
+    pub(super) fn note_user(&self, identity: &Identity) {
+        self.user.get_or_init(|| format!("{}:{}", identity.scheme, auth::shown_name(identity)));
+    }
+
     /// Its watches.
     pub(crate) fn watches(&self) -> MutexGuard<'_, Watches> {
         self.watches.lock().unwrap_or_else(PoisonError::into_inner)
@@ -331,6 +340,6 @@ pub(crate) fn unix_milliseconds() -> u64 {
 
 impl Drop for Registration {
     fn drop(&mut self) {
-        self.shared.clients().by_number.remove(&self.number);
+        self.shared.clients().remove(&self.number);
     }
 }

@@ -30,6 +30,14 @@ impl WatchMemory {
         *connections += 1;
         WatchAccount { memory: Arc::clone(self), address, bytes: Arc::clone(bytes) }
     }
+
+    /// The addresses with watches that use two thirds of their `limit`, or of the limit for all. One connection gets three quarters.
+    pub(crate) fn addresses_near_limit(&self, limit: usize) -> usize {
+        let near = limit / 3 * 2;
+        let least = if self.all.load(Ordering::Relaxed) >= near.saturating_mul(ADDRESSES) { 1 } else { near };
+        let addresses = self.addresses.lock().unwrap_or_else(PoisonError::into_inner);
+        addresses.values().filter(|(bytes, _)| bytes.load(Ordering::Relaxed) >= least).count()
+    }
 }
 
 impl WatchAccount {
@@ -69,8 +77,10 @@ mod tests {
         let accounts: Vec<_> = (0..=16).map(|host| memory.account([10, 0, 0, host].into())).collect();
         accounts[0].change(0, 70);
         assert_eq!([memory.account([10, 0, 0, 0].into()).left(100), accounts[1].left(100)], [30, 100]);
+        assert_eq!([memory.addresses_near_limit(100), memory.addresses_near_limit(110)], [1, 0]);
         accounts[1..16].iter().for_each(|account| account.change(0, 100));
         assert_eq!(accounts[16].left(100), 30);
+        assert_eq!(memory.addresses_near_limit(110), 16);
         drop(accounts);
         assert!(memory.addresses.lock().unwrap().is_empty());
     }

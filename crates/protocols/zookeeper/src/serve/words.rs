@@ -359,7 +359,7 @@ fn configuration(shared: &Shared) -> String {
         shared.address.port(),
         shared.secure_port.load(Ordering::Relaxed),
         options.tick.as_millis(),
-        options.connections_per_address,
+        options.listener.connections_per_address,
         node::id_of(shared.handle.status().id),
     );
     for (name, value) in ensemble_settings(shared) {

@@ -2,7 +2,6 @@
 
 mod options;
 
-use frontend::TlsFiles;
 use settings::{GIB, KIB, Keys, Kind, MIB, Number, Presence, SettingKey, key, milliseconds, seconds};
 
 pub use options::{Rules, ZooKeeperOptions};
@@ -20,8 +19,7 @@ pub(crate) struct ZooKeeperSettings {
     pub(crate) sasl_users: Option<String>,
     /// The file with the users whose digests satisfy `required_schemes`.
     pub(crate) digest_users: Option<String>,
-    /// The files for encryption.
-    pub(crate) tls: TlsFiles,
+
     /// Where connections are always encrypted: `host:port`, or several separated by commas.
     pub(crate) tls_listen: Option<String>,
     /// Whether the ports stay closed until a live import is over.
@@ -29,7 +27,20 @@ pub(crate) struct ZooKeeperSettings {
 }
 
 /// All keys.
-pub(crate) const KEYS: Keys<ZooKeeperSettings> = &[TABLE];
+pub(crate) const KEYS: Keys<ZooKeeperSettings> = &[LISTENER_KEYS, TABLE];
+
+const LISTENER_KEYS: &[SettingKey<ZooKeeperSettings>] = frontend::listener_keys!("zookeeper", options.listener, {
+    connections: "ZooKeeper: `maxCnxns`.",
+    connections_per_address: "ZooKeeper: `maxClientCnxns`.",
+    max_request_bytes(KIB, 64 * MIB) or "packet_limit": "Beyond it the connection is closed. ZooKeeper: `jute.maxbuffer`.",
+    tls_certificate: "ZooKeeper: `ssl.keyStore.location`.",
+    tls_key: "",
+    tls_client_authorities: "ZooKeeper: `ssl.trustStore.location`.",
+    tls_client_optional: "ZooKeeper: `ssl.clientAuth=want`.",
+    tls_mode: "The default is `off`. `optional` is `client.portUnification`, `required` is `secureClientPort` without `clientPort`.",
+    tls_required: "",
+    tls_on_plain_port: "",
+});
 
 const TABLE: &[SettingKey<ZooKeeperSettings>] = &[
     key(
@@ -49,24 +60,6 @@ const TABLE: &[SettingKey<ZooKeeperSettings>] = &[
         Kind::OptionalTime(|s| &mut s.options.session_timeout_max, milliseconds(20), seconds(86_400), "twenty ticks"),
         Presence::Default,
         "Maximum session timeout (`maxSessionTimeout`).",
-    ),
-    key(
-        "zookeeper.packet_limit",
-        Kind::Bytes(Number::Word(|s| &mut s.options.packet_limit), KIB, 64 * MIB),
-        Presence::Default,
-        "Maximum size of a request (`jute.maxbuffer`). Beyond it the connection is closed.",
-    ),
-    key(
-        "zookeeper.connections_per_address",
-        Kind::Count(Number::Word(|s| &mut s.options.connections_per_address), 0, 1_000_000),
-        Presence::Default,
-        "Maximum number of connections from one address (`maxClientCnxns`). 0 means no limit.",
-    ),
-    key(
-        "zookeeper.connections",
-        Kind::Count(Number::Word(|s| &mut s.options.connections), 0, 10_000_000),
-        Presence::Default,
-        "Maximum number of connections (`maxCnxns`). 0 means no limit.",
     ),
     key(
         "zookeeper.outstanding_requests",
@@ -93,11 +86,12 @@ const TABLE: &[SettingKey<ZooKeeperSettings>] = &[
         "Timeout for the first request of a connection. Later requests and responses have this time or the session timeout, whichever is longer.",
     ),
     key(
-        "zookeeper.leaderless_patience",
-        Kind::Time(|s| &mut s.options.leaderless_timeout, milliseconds(100), seconds(600)),
+        "zookeeper.leaderless_timeout",
+        Kind::Time(|s: &mut ZooKeeperSettings| &mut s.options.leaderless_timeout, milliseconds(100), seconds(600)),
         Presence::Default,
         "Time without a leader after which connections are closed, so that clients try another member.",
-    ),
+    )
+    .or("zookeeper.leaderless_patience"),
     key(
         "zookeeper.container_check",
         Kind::Time(|s| &mut s.options.container_check, milliseconds(10), seconds(86_400)),
@@ -212,37 +206,6 @@ const TABLE: &[SettingKey<ZooKeeperSettings>] = &[
         Kind::OptionalText(|s| &mut s.tls_listen),
         Presence::Default,
         "Address of a port for TLS connections only (`secureClientPort`).",
-    ),
-    key(
-        "zookeeper.tls_on_plain_port",
-        Kind::Flag(|s| &mut s.options.tls_on_plain_port),
-        Presence::Default,
-        "Accept TLS on the plain port as well (`client.portUnification`).",
-    ),
-    key(
-        "zookeeper.tls_required",
-        Kind::Flag(|s| &mut s.options.tls_required),
-        Presence::Default,
-        "The port of `members.zookeeper` accepts only TLS, so no plain port is open (`secureClientPort` without `clientPort`).",
-    ),
-    key(
-        "zookeeper.tls_certificate",
-        Kind::OptionalText(|s| &mut s.tls.certificate),
-        Presence::Default,
-        "Certificate file with its chain (PEM; `ssl.keyStore.location`). Reloaded when it changes.",
-    ),
-    key("zookeeper.tls_key", Kind::OptionalText(|s| &mut s.tls.key), Presence::Default, "Private key file (PEM)."),
-    key(
-        "zookeeper.tls_client_authorities",
-        Kind::OptionalText(|s| &mut s.tls.client_authorities),
-        Presence::Default,
-        "CA file (PEM) for client certificates (`ssl.trustStore.location`). Without it, clients present none.",
-    ),
-    key(
-        "zookeeper.tls_client_optional",
-        Kind::Flag(|s| &mut s.tls.client_optional),
-        Presence::Default,
-        "Client certificates are optional (`ssl.clientAuth=want`).",
     ),
     key(
         "zookeeper.awaits_import",

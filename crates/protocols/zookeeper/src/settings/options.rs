@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use frontend::{ListenerSettings, TlsPolicy};
+
 use crate::tables::members::Advertised;
 
 /// What the leader decides by: must be the same on all members.
@@ -30,12 +32,8 @@ pub struct ZooKeeperOptions {
     pub session_timeout_min: Option<Duration>,
     /// The longest session timeout a client can get; twenty ticks if not set.
     pub session_timeout_max: Option<Duration>,
-    /// Bytes of one request (`jute.maxbuffer`). A client that announces more is disconnected. 1,048,575 by default.
-    pub packet_limit: usize,
-    /// Connections from one address, 0 for any number (`maxClientCnxns`). More are closed at once. 60 by default.
-    pub connections_per_address: usize,
-    /// Connections in all, 0 for any number (`maxCnxns`). More are closed at once. 0 by default.
-    pub connections: usize,
+    /// Limits of connections and requests, and the files and the mode of TLS. The defaults are those of the real server.
+    pub listener: ListenerSettings,
     /// Requests of one connection that wait for their answers. At the bound the connection is not read on. 1000 by
     /// default.
     pub outstanding_requests: usize,
@@ -103,12 +101,8 @@ pub struct ZooKeeperOptions {
     /// only clients of ClickHouse Keeper ask for. Those read a whole queue in one request, cannot go on without it, and take
     /// 256 MiB in one list. 64 MiB by default, a queue of more than 100,000 entries.
     pub keeper_answer_bytes: usize,
-    /// Encrypts connections: those of a port of its own, and with `tls_on_plain_port` on the plain port as well.
+    /// The acceptor that the TLS files of `listener` give.
     pub tls: Option<Arc<tls::Acceptor>>,
-    /// Whether the plain port takes encrypted connections, too (`client.portUnification`). Off by default.
-    pub tls_on_plain_port: bool,
-    /// Whether all ports take only encrypted connections (`secureClientPort` without `clientPort`). Off by default.
-    pub tls_required: bool,
     /// Where the member keeps its data, for reports only (`dataDir`).
     pub data_folder: String,
 }
@@ -119,9 +113,11 @@ impl Default for ZooKeeperOptions {
             tick: Duration::from_secs(2),
             session_timeout_min: None,
             session_timeout_max: None,
-            packet_limit: 0xf_ffff,
-            connections_per_address: 60,
-            connections: 0,
+            listener: ListenerSettings {
+                connections_per_address: 60,
+                default_tls_mode: TlsPolicy::Off,
+                ..ListenerSettings::new(0xf_ffff)
+            },
             outstanding_requests: 1000,
             outstanding_bytes: 4 * 1024 * 1024,
             output_bytes: 4 * 1024 * 1024,
@@ -146,8 +142,7 @@ impl Default for ZooKeeperOptions {
             list_bytes: None,
             keeper_answer_bytes: 64 * 1024 * 1024,
             tls: None,
-            tls_on_plain_port: false,
-            tls_required: false,
+
             data_folder: String::new(),
         }
     }

@@ -8,6 +8,7 @@
 //! | expiring | path                          | nothing                                         | the node stays            |
 //! | quotas   | path                          | nodes and bytes in use                          | nothing is counted        |
 //! | sessions | id, big-endian                | timeout, password                               | no such session           |
+//! |          | the same, zero byte           | member and client of the last connection        | they are not known        |
 //!
 //! The rest of a node's numbers are the rows' own: its transactions are the revisions of its row, its version the
 //! row's, its owner the row's lease; the last change of its children is the revision of its row of counters. A
@@ -20,9 +21,11 @@ pub(crate) mod members;
 pub(crate) mod path;
 pub(crate) mod quota;
 pub(crate) mod read;
+pub(crate) mod sessions;
 
 use std::borrow::Cow;
 
+use frontend::DecisionLog;
 use state::{History, LeaseId, Row, State, TableId, TableSpec};
 
 use crate::wire::{Access, Password, Reader, Stat, Writer, permission};
@@ -40,6 +43,9 @@ pub(crate) const EXPIRING: TableId = TableId(0x24);
 
 /// What subtrees with a quota use.
 pub(crate) const QUOTAS: TableId = TableId(0x25);
+
+/// The ends of sessions, with cause and evidence.
+pub(crate) const DECISIONS: DecisionLog = DecisionLog::of(NODES);
 
 /// Watches need to know what happened, not what was; only who may hear of it is asked of the past, so access lists,
 /// which are few, keep theirs.

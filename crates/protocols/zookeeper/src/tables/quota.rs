@@ -93,16 +93,20 @@ pub(crate) struct Limits {
 }
 
 impl Limits {
-    /// The limits that refuse: soft ones only ever warned, and warn nobody who would read a log here.
+    /// The hard limits, which refuse.
     pub(crate) fn parse(data: &[u8]) -> Limits {
+        Limits::named(data, "countHardLimit", "byteHardLimit")
+    }
+
+    fn named(data: &[u8], count: &str, bytes: &str) -> Limits {
         let text = String::from_utf8_lossy(data);
         let mut limits = Limits::default();
         for part in text.split([',', ';']) {
             let Some((name, value)) = part.split_once('=') else { continue };
             let value = value.trim().parse().ok().filter(|&value: &i64| value > -1);
             match name.trim() {
-                "countHardLimit" => limits.count = value,
-                "byteHardLimit" => limits.bytes = value,
+                name if name == count => limits.count = value,
+                name if name == bytes => limits.bytes = value,
                 _ => {}
             }
         }
@@ -131,6 +135,24 @@ impl<'a> Tree<'a> {
     /// What a subtree with a quota uses; `None` if it has none.
     pub(crate) fn usage(self, subject: &str) -> Option<Usage> {
         self.0.get(QUOTAS, subject.as_bytes()).map(|row: &Row| Usage::parse(row.value()))
+    }
+
+    /// The start of the text with a subtree's limits. A client can write any data there.
+    pub(crate) fn limits_text(self, subject: &str) -> Option<&'a [u8]> {
+        /// Room for all four limits with their largest values.
+        const TEXT_BYTES_MAX: usize = 256;
+        let data = self.node(&limits_path(subject))?.value.data?;
+        Some(data.get(..TEXT_BYTES_MAX).unwrap_or(data))
+    }
+
+    /// Whether a subtree is above a soft limit, or has no room below a hard one.
+    pub(crate) fn has_reached_quota(self, subject: &str) -> bool {
+        let (Some(used), Some(text)) = (self.usage(subject), self.limits_text(subject)) else { return false };
+        let (soft, hard) = (Limits::named(text, "count", "bytes"), Limits::parse(text));
+        let is_above = |limit: Option<i64>, used: i64| limit.is_some_and(|limit| used > limit);
+        is_above(soft.count, used.count)
+            || is_above(soft.bytes, used.bytes)
+            || hard.refuse(used, Usage { count: 1, bytes: 1 })
     }
 
     /// Counts what a subtree uses, node by node.

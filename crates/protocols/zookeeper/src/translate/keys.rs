@@ -48,7 +48,7 @@ pub(super) const KEYS: &[(&str, Translation)] = &[
     ("maxClientCnxns", Limit("zookeeper.connections_per_address")),
     ("maxCnxns", Limit("zookeeper.connections")),
     ("globalOutstandingLimit", Count("zookeeper.outstanding_requests")),
-    ("jute.maxbuffer", Bytes("zookeeper.packet_limit")),
+    ("jute.maxbuffer", Bytes("zookeeper.max_request_bytes")),
     ("znode.container.checkIntervalMs", Milliseconds("zookeeper.container_check")),
     (WHITELIST, Elsewhere),
     ("extendedTypesEnabled", Flag("zookeeper.extended_types")),

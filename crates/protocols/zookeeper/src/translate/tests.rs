@@ -21,7 +21,7 @@ fn attempt_with(text: &str, arguments: Arguments) -> Result<Translated, String> 
     let file = folder.path().join("zoo.cfg");
     std::fs::write(&file, text).unwrap();
     std::fs::write(folder.path().join("zoo.cfg.dynamic"), DYNAMIC).unwrap();
-    let port = ClientPort { name: FRONT_END.name(), title: FRONT_END.title(), port: FRONT_END.port() };
+    let port = ClientPort { name: FRONT_END.name(), title: FRONT_END.title(), port: FRONT_END.ports()[0].number };
     let schema = OneProtocol { port, section: FRONT_END.settings() };
     schema.read(&translate(&Arguments { file, ..arguments }, &schema)?)
 }
@@ -66,7 +66,7 @@ fn an_ensemble_keeps_its_hosts_ports_and_limits() {
     assert_eq!(stated(&translated, "listen.zookeeper"), "0.0.0.0:2183");
     let options = &zookeeper(&translated).options;
     assert_eq!(options.session_bounds(), (6000, 60_000));
-    assert_eq!((options.connections_per_address, options.packet_limit), (7, 0x3f_ffff));
+    assert_eq!((options.listener.connections_per_address, options.listener.max_request_bytes), (7, 0x3f_ffff));
     assert_eq!(options.words.iter().collect::<Vec<_>>(), ["mntr", "ruok"]);
     assert!(zookeeper(&translated).rules.enforce_quotas);
     for named in [
@@ -224,12 +224,12 @@ fn encryption_is_taken_over_and_never_dropped() {
         ("ssl.clientAuth=none\n", tls::ClientCertificates::Ignored),
     ] {
         let translated = check(&format!("{text}{mode}"), None);
-        let files = zookeeper(&translated).tls.settings(Path::new("/")).unwrap();
+        let files = zookeeper(&translated).options.listener.tls.settings(Path::new("/")).unwrap();
         assert_eq!((files.certificate, files.clients), ("/k.pem".into(), clients));
         assert_eq!(stated(&translated, "listen.zookeeper"), "0.0.0.0:2281");
     }
     let translated = check(&text.replace(".pem", ".jks"), None);
-    assert_eq!(zookeeper(&translated).tls.certificate.as_deref(), Some("/k.pem"));
+    assert_eq!(zookeeper(&translated).options.listener.tls.certificate.as_deref(), Some("/k.pem"));
     let remark = "ssl.keyStore.location=/k.jks: convert it to PEM";
     assert!(translated.text.contains(remark), "{}", translated.text);
     assert!(refused("dataDir=d\nsecureClientPort=2281\n", None).contains("add ssl.keyStore.location to this file"));
@@ -241,7 +241,7 @@ fn encryption_is_taken_over_and_never_dropped() {
     assert_eq!(check(quorum, None).get("peers.tls_certificate"), None);
     assert!(refused("dataDir=d\nsslQuorum=true\n", None).contains("ssl.quorum.keyStore.location"));
     let translated = check("dataDir=d\nssl.keyStore.location=/k.pem\n", None);
-    assert_eq!(zookeeper(&translated).tls.certificate, None, "{}", translated.text);
+    assert_eq!(zookeeper(&translated).options.listener.tls.certificate, None, "{}", translated.text);
     assert!(translated.text.contains("TLS for clients is off without secureClientPort"), "{}", translated.text);
 }
 
@@ -263,7 +263,7 @@ fn a_server_with_only_an_encrypted_port_gets_no_plain_one() {
         assert_eq!(translated.members("zookeeper"), ["one.example:2181"]);
     }
     let plain = check("dataDir=d\nclientPort=2181\nsecureClientPort=0\n", None);
-    assert_eq!((&zookeeper(&plain).tls_listen, &zookeeper(&plain).tls.certificate), (&None, &None));
+    assert_eq!((&zookeeper(&plain).tls_listen, &zookeeper(&plain).options.listener.tls.certificate), (&None, &None));
 }
 
 #[test]

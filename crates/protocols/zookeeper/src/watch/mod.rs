@@ -12,6 +12,7 @@ mod change;
 mod tests;
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -193,6 +194,18 @@ impl Watches {
     /// The watched paths, in order.
     pub(crate) fn paths(&self) -> impl Iterator<Item = &str> {
         self.paths.keys().map(String::as_str)
+    }
+
+    /// The first watched path from this bound on, with the names of its watches.
+    pub(crate) fn first_from(&self, from: Bound<&str>) -> Option<(String, Vec<&'static str>)> {
+        let (path, watched) = self.paths.range::<str, _>((from, Bound::Unbounded)).next()?;
+        let name = |watch_type| match watch_type {
+            WatchType::Data => "data",
+            WatchType::Children => "children",
+            WatchType::Persistent => "persistent",
+            WatchType::Recursive => "recursive",
+        };
+        Some((path.clone(), watched.watch_types.iter().map(name).collect()))
     }
 
     /// First step of setting a watch: what to subscribe to.

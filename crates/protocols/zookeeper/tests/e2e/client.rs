@@ -5,7 +5,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use conclave_zookeeper::{Reports, ZooKeeper, ZooKeeperOptions, ZooKeeperService};
+use conclave_zookeeper::{Reports, SECURE_PORT, ZooKeeper, ZooKeeperOptions, ZooKeeperService};
+use frontend::{Listener, MetricsPage, ProtocolView};
 use node::{Limits, MemberAddress, NodeId, Running, Timing};
 use tempfile::TempDir;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -37,6 +38,7 @@ pub(crate) struct Member {
     pub(crate) address: SocketAddr,
     pub(crate) secure_address: SocketAddr,
     pub(crate) reports: Reports,
+    pub(crate) view: Arc<dyn ProtocolView>,
     pub(crate) running: Running,
     pub(crate) stop: watch::Sender<bool>,
     _folder: TempDir,
@@ -80,12 +82,19 @@ impl Member {
         let address = listener.local_addr().unwrap();
         let secure = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let secure_address = secure.local_addr().unwrap();
-        let secure = options.tls.is_some().then_some(secure).into_iter().collect();
+        let secure = options.tls.is_some().then_some(Listener { name: SECURE_PORT, socket: secure });
         let (stop, stopped) = watch::channel(false);
         let service = ZooKeeperService::new(running.handle(), options, address);
-        let reports = service.reports();
-        tokio::spawn(service.serve(vec![listener], secure, stopped));
-        Member { address, secure_address, reports, running, stop, _folder: folder }
+        let (reports, view) = (service.reports(), service.view());
+        tokio::spawn(service.serve([listener.into()].into_iter().chain(secure).collect(), stopped));
+        Member { address, secure_address, reports, view, running, stop, _folder: folder }
+    }
+
+    /// The text of `/metrics/zookeeper`.
+    pub(crate) fn metrics(&self) -> String {
+        let mut page = MetricsPage::default();
+        self.view.metrics(&mut page);
+        page.into_text()
     }
 
     /// A connection on which nothing was said yet.

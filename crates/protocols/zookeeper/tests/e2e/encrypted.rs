@@ -6,8 +6,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use conclave_zookeeper::ZooKeeperOptions;
+use frontend::{TlsFiles, TlsPolicy};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
-use tls::{Acceptor, ClientCertificates, Settings};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -36,21 +36,17 @@ fn write_certificates(folder: &Path) {
     }
 }
 
-fn options(folder: &Path) -> ZooKeeperOptions {
-    let settings = Settings {
-        certificate: folder.join("server.pem"),
-        key: folder.join("server.pem"),
-        client_authorities: Some(folder.join("authority.pem")),
-        clients: ClientCertificates::Optional,
-        application_protocols: Vec::new(),
+fn options(folder: &Path, mode: TlsPolicy) -> ZooKeeperOptions {
+    let mut options = ZooKeeperOptions { super_x509: Some("CN=root".to_owned()), ..ZooKeeperOptions::default() };
+    options.listener.tls_mode = Some(mode);
+    options.listener.tls = TlsFiles {
+        certificate: Some("server.pem".to_owned()),
+        key: Some("server.pem".to_owned()),
+        client_authorities: Some("authority.pem".to_owned()),
+        client_optional: true,
     };
-    let tls = Some(Arc::new(Acceptor::new(settings).unwrap()));
-    ZooKeeperOptions {
-        tls,
-        tls_on_plain_port: true,
-        super_x509: Some("CN=root".to_owned()),
-        ..ZooKeeperOptions::default()
-    }
+    options.tls = options.listener.acceptor("zookeeper", folder, &[]).unwrap();
+    options
 }
 
 async fn connect(folder: &Path, address: SocketAddr, with_certificate: bool) -> Client<TlsStream<TcpStream>> {
@@ -77,7 +73,7 @@ async fn connect(folder: &Path, address: SocketAddr, with_certificate: bool) -> 
 async fn encrypted_and_plain_clients_share_the_plain_port() {
     let folder = tempfile::tempdir().unwrap();
     write_certificates(folder.path());
-    let member = Member::start(options(folder.path())).await;
+    let member = Member::start(options(folder.path(), TlsPolicy::Optional)).await;
     let mut plain = member.client().await;
     assert_eq!(plain.call(CREATE, &create("/plain", 0)).await.code, 0);
     for address in [member.address, member.secure_address] {
@@ -93,9 +89,7 @@ async fn encrypted_and_plain_clients_share_the_plain_port() {
 async fn where_tls_is_required_no_port_is_plain() {
     let folder = tempfile::tempdir().unwrap();
     write_certificates(folder.path());
-    let member =
-        Member::start(ZooKeeperOptions { tls_required: true, tls_on_plain_port: false, ..options(folder.path()) })
-            .await;
+    let member = Member::start(options(folder.path(), TlsPolicy::Required)).await;
     for address in [member.address, member.secure_address] {
         let mut encrypted = connect(folder.path(), address, true).await;
         assert_eq!(encrypted.call(CREATE, &create(&format!("/{}", address.port()), 0)).await.code, 0);
@@ -110,7 +104,7 @@ async fn where_tls_is_required_no_port_is_plain() {
 async fn a_certificate_is_an_identity() {
     let folder = tempfile::tempdir().unwrap();
     write_certificates(folder.path());
-    let member = Member::start(options(folder.path())).await;
+    let member = Member::start(options(folder.path(), TlsPolicy::Optional)).await;
     let mut client = connect(folder.path(), member.secure_address, true).await;
     // Proven by the connection already, so there is nothing to add; without a certificate there is nobody to be.
     let add = [&0_i32.to_be_bytes()[..], &buffer(b"x509"), &buffer(b"")].concat();

@@ -47,32 +47,36 @@ async fn clients_come_to_any_of_the_ports_and_tools_to_the_pages() {
     }
     let opened = open(&FRONT_END.settings(), folder.path(), ports).await.unwrap();
 
-    let pages = opened.pages();
+    let (_stop, stopped) = watch::channel(false);
+    let serving = opened.serve(member.running.handle(), stopped).unwrap();
+    tokio::spawn(serving.work);
+    for (number, address) in addresses.into_iter().enumerate() {
+        let raw = Raw { socket: TcpStream::connect(address).await.unwrap() };
+        let mut client = Client::establish(raw, 40_000, 0, [0; 16]).await;
+        assert_eq!(client.call(CREATE, &create(&format!("/by-port-{number}"), 0)).await.code, 0);
+    }
+
+    let pages = serving.pages;
     let admin = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let admin_address = admin.local_addr().unwrap();
-    tokio::spawn(axum::serve(admin, pages.anywhere.merge(pages.guarded).merge(pages.private)).into_future());
+    let reader = pages.guarded.clone().merge(pages.private);
+    let roles = reader.clone().merge(pages.changing).nest("/monitor", pages.guarded).nest("/reader", reader);
+    tokio::spawn(axum::serve(admin, roles).into_future());
     let get = async |path: &str| {
         let mut raw = Raw { socket: TcpStream::connect(admin_address).await.unwrap() };
         let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
         raw.socket.write_all(request.as_bytes()).await.unwrap();
         String::from_utf8(raw.rest().await).unwrap()
     };
-    for path in ["/commands", "/commands/ruok", "/metrics/zookeeper"] {
-        let early = get(path).await;
-        assert!(early.starts_with("HTTP/1.1 503 ") && early.contains("not served yet"), "{early}");
-    }
-
-    let (_stop, stopped) = watch::channel(false);
-    tokio::spawn(opened.serve(member.running.handle(), stopped).unwrap());
-    for (number, address) in addresses.into_iter().enumerate() {
-        let raw = Raw { socket: TcpStream::connect(address).await.unwrap() };
-        let mut client = Client::establish(raw, 40_000, 0, [0; 16]).await;
-        assert_eq!(client.call(CREATE, &create(&format!("/by-port-{number}"), 0)).await.code, 0);
+    for (command, roles) in [("mntr", 3), ("dump", 2), ("cons", 2), ("srst", 1), ("crst", 1), ("%73rst", 1)] {
+        for (rank, role) in ["", "/reader", "/monitor"].into_iter().enumerate() {
+            let answer = get(&format!("{role}/commands/{command}")).await;
+            assert_eq!(answer.starts_with("HTTP/1.1 200 "), rank < roles, "{role} {command}: {answer}");
+        }
     }
     assert!(get("/commands").await.contains("<a href=\"/commands/monitor\">"));
     assert!(get("/commands/ruok").await.contains("\"error\":null"));
     assert!(get("/commands/other").await.contains("Unknown command: other"));
-    assert!(get("/metrics/zookeeper").await.contains("\nnum_alive_connections "));
 }
 
 #[tokio::test]
@@ -101,7 +105,7 @@ async fn served(
     let address = port.local_addr().unwrap();
     let opened = open_among(encrypted_peers, &section(stated), base, vec![port]).await.unwrap();
     let (stop, stopped) = watch::channel(false);
-    tokio::spawn(opened.serve(member.running.handle(), stopped).unwrap());
+    tokio::spawn(opened.serve(member.running.handle(), stopped).unwrap().work);
     (address, stop)
 }
 
@@ -161,7 +165,18 @@ fn settings_that_contradict_each_other_are_found() {
     assert!(found(&[required]).contains("tls_certificate is missing"));
     assert_eq!(found(&[files[0], files[1], required]), "");
     let both = found(&[files[0], files[1], required, ("zookeeper.tls_on_plain_port", "true")]);
-    assert!(both.contains("remove zookeeper.tls_on_plain_port"), "{both}");
+    assert!(both.contains("zookeeper.tls_on_plain_port"), "{both}");
+    assert_eq!(found(&[files[0], files[1], ("zookeeper.tls_mode", "optional")]), "");
     assert!(found(&[("zookeeper.digest_users", "users")]).contains("zookeeper.digest_users has no effect"));
     assert!(found(&[("zookeeper.advertised_addresses", "7")]).contains("zookeeper.advertised_addresses: "));
+}
+
+#[test]
+fn the_older_names_of_keys_still_work() {
+    for (older, newer, value) in
+        [("packet_limit", "max_request_bytes", "2MiB"), ("leaderless_patience", "leaderless_timeout", "3s")]
+    {
+        let newer = format!("zookeeper.{newer}");
+        assert_eq!(section(&[(&format!("zookeeper.{older}"), value)]).show(&newer), value, "{older}");
+    }
 }

@@ -23,7 +23,7 @@ async fn a_list_beyond_its_limit_is_refused_and_the_connection_goes_on() {
     assert_eq!(client.call(GET_CHILDREN, &with_watch("/many", true)).await.code, -5);
     assert_eq!(client.call(CREATE, &create("/many/one-more", 0)).await.code, 0, "no watch was left by a refused read");
     assert_eq!(client.call(GET_DATA, &with_watch("/many", false)).await.code, 0);
-    let metrics = member.reports.metrics();
+    let metrics = member.metrics();
     assert!(metrics.contains("\nlarge_requests_rejected 2\n"), "{metrics}");
 }
 
@@ -126,7 +126,7 @@ async fn alerts_find_how_long_elections_syncs_and_requests_take() {
     let mut client = member.client().await;
     client.call(CREATE, &create("/n", 0)).await;
     client.call(GET_DATA, &with_watch("/n", false)).await;
-    let (metrics, monitor) = (member.reports.metrics(), member.reports.answer("mntr").unwrap());
+    let (metrics, monitor) = (member.metrics(), member.reports.answer("mntr").unwrap());
     for (name, least) in
         [("election_time", 1), ("fsynctime", 2), ("snapshottime", 0), ("readlatency", 1), ("updatelatency", 1)]
     {

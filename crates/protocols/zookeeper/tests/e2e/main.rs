@@ -17,4 +17,5 @@ mod read_only;
 mod reconfigure;
 mod sessions;
 mod set_watches;
+mod view;
 mod words;

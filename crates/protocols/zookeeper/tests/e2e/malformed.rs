@@ -6,9 +6,15 @@ use conclave_zookeeper::ZooKeeperOptions;
 
 use crate::client::{AUTH, CREATE, GET_DATA, Member, buffer, connect_request, create, with_watch};
 
+fn listening(change: impl FnOnce(&mut frontend::ListenerSettings)) -> ZooKeeperOptions {
+    let mut options = ZooKeeperOptions::default();
+    change(&mut options.listener);
+    options
+}
+
 #[tokio::test]
 async fn garbage_ends_its_own_connection_only() {
-    let member = Member::start(ZooKeeperOptions { packet_limit: 1000, ..ZooKeeperOptions::default() }).await;
+    let member = Member::start(listening(|listener| listener.max_request_bytes = 1000)).await;
     let mut bystander = member.client().await;
     let first_frames: [&[u8]; 7] = [
         b"GET / HTTP/1.1\r\n\r\n",
@@ -36,7 +42,7 @@ async fn garbage_ends_its_own_connection_only() {
 async fn a_request_at_the_packet_limit_passes_and_one_byte_more_does_not() {
     let body = create("/a", 0);
     let limit = 8 + body.len();
-    let member = Member::start(ZooKeeperOptions { packet_limit: limit, ..ZooKeeperOptions::default() }).await;
+    let member = Member::start(listening(|listener| listener.max_request_bytes = limit)).await;
     let mut client = member.client().await;
     assert_eq!(client.call(CREATE, &body).await.code, 0);
     client.ask(CREATE, &create("/bc", 0)).await;
@@ -83,7 +89,7 @@ async fn a_half_open_connection_is_closed_after_a_while() {
 
 #[tokio::test]
 async fn too_many_connections_from_one_address_are_refused() {
-    let member = Member::start(ZooKeeperOptions { connections_per_address: 2, ..ZooKeeperOptions::default() }).await;
+    let member = Member::start(listening(|listener| listener.connections_per_address = 2)).await;
     let (first, _second) = (member.client().await, member.client_for(4000).await);
     let mut third = member.raw().await;
     assert_eq!(third.rest().await, b"");

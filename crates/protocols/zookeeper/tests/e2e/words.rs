@@ -88,10 +88,12 @@ async fn the_data_folder_is_reported_as_it_is_on_the_disk() {
 async fn an_address_of_the_older_kind_is_shown_as_one_on_a_port_for_both() {
     let member = Member::start(ZooKeeperOptions::default()).await;
     let Ok(listener) = TcpListener::bind("[::]:0").await else { return };
-    let port = listener.local_addr().unwrap().port();
+    let address = listener.local_addr().unwrap();
     let (_stop, stopped) = watch::channel(false);
-    tokio::spawn(conclave_zookeeper::serve(listener, member.running.handle(), ZooKeeperOptions::default(), stopped));
-    let mut raw = Raw { socket: TcpStream::connect(("127.0.0.1", port)).await.unwrap() };
+    let service =
+        conclave_zookeeper::ZooKeeperService::new(member.running.handle(), ZooKeeperOptions::default(), address);
+    tokio::spawn(service.serve(vec![listener.into()], stopped));
+    let mut raw = Raw { socket: TcpStream::connect(("127.0.0.1", address.port())).await.unwrap() };
     raw.send(b"cons").await;
     let cons = String::from_utf8(raw.rest().await).unwrap();
     assert!(cons.starts_with(&format!(" /{}[0](", raw.socket.local_addr().unwrap())), "{cons}");
@@ -103,7 +105,7 @@ async fn what_dashboards_look_for_is_measured() {
     let client = member.client().await;
     let resumed = member.resume(client.session, client.password).await;
     assert_eq!(resumed.session, client.session);
-    let (mntr, metrics) = (say(&member, "mntr").await, member.reports.metrics());
+    let (mntr, metrics) = (say(&member, "mntr").await, member.metrics());
     let names = [
         "quota_exceeded_error_per_namespace",
         "bytes_received_count",

@@ -25,9 +25,9 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, Error, bail, ensure};
 use frontend::live::{Batch, ImportWriter, Stage, Target, WriteOutcome};
-use frontend::{Followed, Scratch};
+use frontend::{CommandError, Followed, Scratch};
 use tokio::sync::mpsc::Receiver;
-use zookeeper_data::{Replay, ServerFolder, Verification};
+use zookeeper_data::{DataError, Replay, ServerFolder, Verification};
 
 use self::mirror::{Cursor, Mirror};
 use self::progress::Progress;
@@ -86,7 +86,12 @@ struct Follower {
 
 /// Follows until it is told to finish, or for ever.
 pub(crate) fn follow(arguments: FollowArguments, target: Arc<dyn Target>) -> Followed {
-    Box::pin(async move { run(arguments, target).await.map_err(|error| format!("{error:#}")) })
+    Box::pin(async move {
+        run(arguments, target).await.map_err(|error| {
+            let failure = if error.is::<DataError>() { CommandError::Data } else { CommandError::Remote };
+            failure(format!("{error:#}"))
+        })
+    })
 }
 
 async fn run(arguments: FollowArguments, target: Arc<dyn Target>) -> anyhow::Result<String> {

@@ -148,6 +148,11 @@ fn a_jump_of_the_revision_changes_only_the_zxids() {
 #[test]
 fn only_a_reconnecting_client_is_urgent() {
     let is_urgent = |request: Command<'_>| node::Protocol::is_urgent(&ZooKeeper::default(), &request.encode());
-    assert!(is_urgent(Command::Resume { session: state::LeaseId(1), timeout_milliseconds: 1, password: [0; 16] }));
-    assert!(!is_urgent(Command::Open { timeout_milliseconds: 1, password: [0; 16] }));
+    assert!(is_urgent(Command::Resume {
+        session: state::LeaseId(1),
+        timeout_milliseconds: 1,
+        password: [0; 16],
+        client: None
+    }));
+    assert!(!is_urgent(Command::Open { timeout_milliseconds: 1, password: [0; 16], client: None }));
 }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use node::{Context, NodeId, Protocol};
-use state::{LeaseId, State, Work};
+use state::{Formats, LeaseId, State, Work};
 
 use super::super::ZooKeeper;
 use crate::command::{AttachedSession, Command, CommandReply, SessionBinding};
@@ -14,11 +14,15 @@ use crate::wire::{Access, Identity, OpCode, Reader, Stat, Writer, permission};
 /// What a create is answered with, what a stat is read from.
 pub(super) type Answer = Result<Bytes, i32>;
 
+const CLIENT: &str = "10.0.0.7:40000";
+
 pub(super) struct Fixture {
     protocol: ZooKeeper,
     pub(super) state: State,
     follower: State,
     random: u64,
+    /// The member of the clients.
+    pub(super) origin: NodeId,
     /// The leader's clock; each request is decided a second after the one before.
     pub(super) time: u64,
     pub(super) zxid: i64,
@@ -42,6 +46,7 @@ impl Fixture {
             state,
             follower,
             random: 0,
+            origin: NodeId(1),
             time: 1_700_000_000_000,
             zxid: 0,
             budget: u64::MAX,
@@ -54,7 +59,7 @@ impl Fixture {
     pub(super) fn decide(&mut self, request: &[u8]) -> CommandReply {
         self.random += 1;
         self.time += 1000;
-        let context = Context { random: self.random, origin: NodeId(1), term: 1 };
+        let context = Context { random: self.random, origin: self.origin, term: 1 };
         let mut transaction = self.state.begin(self.time);
         transaction.set_budget(self.budget, u64::MAX);
         let decision = self.protocol.prepare(&context, &mut transaction, request);
@@ -79,6 +84,12 @@ impl Fixture {
         self.follow(delta);
     }
 
+    /// Changes the formats, as the end of an upgrade does.
+    pub(super) fn write_as(&mut self, formats: Formats) {
+        self.state.write_as(formats);
+        self.follower.write_as(formats);
+    }
+
     /// Moves the revision ahead, as a decision of another protocol may.
     pub(super) fn jump(&mut self, revisions: u64) {
         self.state.begin_new_history(revisions);
@@ -93,7 +104,8 @@ impl Fixture {
     }
 
     pub(super) fn open(&mut self, timeout_milliseconds: u32) -> AttachedSession {
-        let decision = self.decide(&Command::Open { timeout_milliseconds, password: [7; 16] }.encode());
+        let decision = self
+            .decide(&Command::Open { timeout_milliseconds, password: [7; 16], client: CLIENT.parse().ok() }.encode());
         AttachedSession::decode(&decision.body).expect("a session is opened for whoever asks")
     }
 
@@ -103,7 +115,8 @@ impl Fixture {
         timeout_milliseconds: u32,
         password: u8,
     ) -> Result<AttachedSession, i32> {
-        let request = Command::Resume { session, timeout_milliseconds, password: [password; 16] };
+        let request =
+            Command::Resume { session, timeout_milliseconds, password: [password; 16], client: CLIENT.parse().ok() };
         let decision = self.decide(&request.encode());
         if decision.code == 0 { Ok(AttachedSession::decode(&decision.body).unwrap()) } else { Err(decision.code) }
     }

@@ -115,7 +115,7 @@ fn no_two_sessions_have_one_id() {
     let mut transaction = fixture.state.begin(0);
     let context = node::Context { random: first.session.0.cast_unsigned(), origin: node::NodeId(1), term: 1 };
     let session = crate::tables::Session { timeout_milliseconds: 4000, password: [1; 16] };
-    let second = crate::prepare::session::open(&context, &mut transaction, session);
+    let second = crate::prepare::session::open(&context, &mut transaction, session, None);
     transaction.finish();
     assert_ne!(second.binding.session, first.session);
     assert!(second.binding.session.0 > 0);
