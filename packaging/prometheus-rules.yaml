@@ -116,6 +116,26 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot write the continuous backup"
           action: Read the reason under `backup` in /status.
+  - name: conclave-protocols
+    interval: 10s
+    rules:
+      # The problems of all protocols, except those with an alert of their own below.
+      - alert: ConclaveProtocolProblem
+        expr: max by (job, protocol, kind)
+          (conclave_problems{severity="critical", protocol!="", kind!~"offline_partitions|sets_without_master"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.protocol }} of {{ $labels.job }} has the problem {{ $labels.kind }}"
+          action: Run `conclave status`.
+      - alert: ConclaveProtocolWarning
+        expr: max by (job, protocol, kind)
+          (conclave_problems{severity="warning", protocol!="", kind!~"fenced_brokers|under_replicated_sets"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.protocol }} of {{ $labels.job }} has the problem {{ $labels.kind }}"
+          action: Run `conclave status`.
   - name: conclave-kafka
     interval: 10s
     rules:
@@ -151,7 +171,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The RocketMQ broker set {{ $labels.set }} has no master"
-          action: Start a broker that was in sync. `conclave why` names the cause.
+          action: Start a broker that was in sync. `conclave why rocketmq/{{ $labels.set }}` names the cause.
       - alert: ConclaveRocketMQSingleCopy
         expr: max by (job, set) (rocketmq_in_sync_replicas{job=~"conclave.*"}) < 2
         for: 5m
