@@ -18,26 +18,34 @@ use tempfile::TempDir;
 use crate::process::{CommandOutput, Process, run};
 use crate::{WAIT_TIMEOUT, free_addresses, rocketmq_jars};
 
-/// What Java 17 must open for RocketMQ, and a start that takes two seconds. Without TLS, because a server makes its own RSA keys at each
-/// start: that alone takes 20 seconds on a busy machine.
-const JAVA: [&str; 10] = [
+/// Options of Java 17 for RocketMQ. Without TLS, because a server makes its own RSA keys at each start:
+/// that alone takes 20 seconds on a busy machine.
+const JAVA: [&str; 8] = [
     "--add-opens=java.base/java.nio=ALL-UNNAMED",
     "--add-opens=java.base/sun.nio.ch=ALL-UNNAMED",
     "--add-opens=java.base/java.lang=ALL-UNNAMED",
     "--add-opens=java.base/java.util=ALL-UNNAMED",
     "--add-opens=java.base/java.util.concurrent=ALL-UNNAMED",
     "-Dtls.server.mode=disabled",
-    "-XX:TieredStopAtLevel=1",
-    "-XX:+UseSerialGC",
     "-Xmx384m",
     "-XX:MaxDirectMemorySize=256m",
 ];
 
+/// Options for a start in two seconds. Name servers and controllers run without them, because benchmarks measure these.
+const QUICK_START: [&str; 2] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
+
 /// The name of the set that all brokers belong to.
 pub const SET: &str = "bset";
 
-/// Runs a Java program with these jars, in a home of its own. It dies with the thread that starts it, even if that is killed outright.
+/// The same as [`default_java`], with a quick start.
 fn java(jars: &str, home: &Path) -> Command {
+    let mut command = default_java(jars, home);
+    command.args(QUICK_START);
+    command
+}
+
+/// Runs a Java program with these jars, in a home of its own. It dies with the thread that starts it, even if that is killed outright.
+fn default_java(jars: &str, home: &Path) -> Command {
     let mut command = Command::new("setpriv");
     command.args(["--pdeathsig", "KILL", "java"]).args(JAVA).env("ROCKETMQ_HOME", home);
     command.arg(format!("-Duser.home={}", home.display())).args(["-cp", jars]);
@@ -248,7 +256,7 @@ fn server(folder: &Path, class: &str, settings: &str) -> anyhow::Result<Process>
     let file = folder.join("server.conf");
     std::fs::write(&file, settings)?;
     let log = File::create(folder.join("server.log"))?;
-    Process::start(class, java(&rocketmq_jars(), folder).args([class, "-c"]).arg(file).stderr(log))
+    Process::start(class, default_java(&rocketmq_jars(), folder).args([class, "-c"]).arg(file).stderr(log))
 }
 
 /// The ports of a broker: for clients, and for slaves. A broker listens two below the first as well.
