@@ -1,5 +1,6 @@
 //! HTTP client of the admin address, with a member's certificate where one is required. Knows nothing of what stands on a page.
 
+use std::fmt;
 use std::io::ErrorKind;
 use std::time::Duration;
 
@@ -30,6 +31,22 @@ pub(crate) struct ClientCertificate<'a> {
     /// The address in the list of members, if the member is reached at another one. Its certificate names that host.
     pub(crate) listed: Option<&'a str>,
 }
+
+/// An answer with a status other than 200.
+#[derive(Debug)]
+pub(crate) struct HttpError {
+    pub(crate) address: String,
+    pub(crate) status: StatusCode,
+    pub(crate) reason: String,
+}
+
+impl fmt::Display for HttpError {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{} answers {}: {}", self.address, self.status, self.reason)
+    }
+}
+
+impl std::error::Error for HttpError {}
 
 /// The JSON page at `path` of the member that listens on `address`.
 pub(crate) async fn get_json<T: DeserializeOwned>(address: &str, path: &str) -> anyhow::Result<T> {
@@ -99,7 +116,8 @@ pub(crate) async fn respond(
     let status = answer.status();
     if status != StatusCode::OK {
         let reason = read(address, answer.into_body()).await?;
-        bail!("{address} answers {status}: {}", String::from_utf8_lossy(&reason).trim());
+        let reason = String::from_utf8_lossy(&reason).trim().to_owned();
+        bail!(HttpError { address: address.to_owned(), status, reason });
     }
     Ok(answer)
 }

@@ -17,7 +17,7 @@ use frontend::live::load::finish_in_backup;
 
 use self::origin::unfinished_imports;
 pub(crate) use self::origin::{check_format, warnings};
-use crate::why::sources::Cluster;
+use crate::cluster::Cluster;
 use crate::{config, deferred_start, protocols, restore, terminal};
 
 /// Saves, checks, restores and loads backups.

@@ -2,30 +2,21 @@
 //! new version. It decides nothing.
 
 use std::fmt::Write as _;
-use std::path::PathBuf;
 
+use admin::{UpgradeOrder, UpgradeReport, VersionLine};
 use anyhow::{Context as _, bail};
 
-use crate::admin::{UpgradeOrder, UpgradeReport, VersionLine};
 use crate::admin_client::{get_json, order};
-use crate::config::{self, Configuration};
+use crate::cluster::{Cluster, Source};
 use crate::terminal::{self, Paint, Style};
-use crate::why::sources;
 
 /// Shows and finishes a rolling upgrade.
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
     #[command(subcommand)]
     task: Task,
-    /// Admin address of a member (repeatable)
-    #[arg(long, value_name = "HOST:PORT", global = true)]
-    admin: Vec<String>,
-    /// Configuration file of a member
-    #[arg(long, value_name = "FILE", global = true)]
-    config: Option<PathBuf>,
-    /// Folder of `conclave dev` [default: conclave-data, without --admin and --config]
-    #[arg(long, value_name = "DIR", global = true)]
-    data: Option<PathBuf>,
+    #[command(flatten)]
+    cluster: Cluster,
     /// Print JSON
     #[arg(long, global = true)]
     json: bool,
@@ -41,15 +32,13 @@ enum Task {
 
 /// Asks the ensemble and shows what it answers.
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
-    let found = sources::find(&arguments.admin, arguments.config.as_deref(), arguments.data.as_deref()).await?;
+    let found = arguments.cluster.find().await?;
     let (source, mut report) = newest(&found).await?;
     if matches!(arguments.task, Task::Finish) {
         if let Some(why) = &report.waits {
             bail!("{why}");
         }
-        let loaded = arguments.config.as_deref().map(config::load).transpose()?;
-        let encryption = loaded.as_ref().map(|loaded| Configuration::encryption(&loaded.configuration));
-        let encryption = encryption.transpose().context("peers.tls_*")?.flatten();
+        let encryption = arguments.cluster.encryption()?;
         report = order(&source.admin, source.certified(encryption.as_ref()), "/upgrade", &UpgradeOrder::Finish).await?;
     }
     if arguments.json {
@@ -61,7 +50,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
 }
 
 /// The report of a member that knows of upgrades, which the first version does not; of one that can finish it, if there is one.
-async fn newest(sources: &[sources::Source]) -> anyhow::Result<(&sources::Source, UpgradeReport)> {
+async fn newest(sources: &[Source]) -> anyhow::Result<(&Source, UpgradeReport)> {
     let mut problems = Vec::new();
     let mut waiting = None;
     for source in sources {

@@ -15,29 +15,22 @@ mod template;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use admin::{MembersReport, Order, Report};
 use anyhow::{Context as _, bail};
 
-use crate::admin::{MembersReport, Order, Report};
 use crate::admin_client::{get_json, order};
-use crate::config::{self, ADMIN, Configuration, PEER, ports};
+use crate::cluster::{Cluster, Source};
+use crate::config::{self, ADMIN, PEER, ports};
 use crate::protocols::FRONT_ENDS;
 use crate::terminal::{self, Style};
-use crate::why::sources;
 
 /// Lists and changes the members of the cluster.
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
     #[command(subcommand)]
     task: Task,
-    /// Admin address of a member (repeatable). The other members are found through it
-    #[arg(long, value_name = "HOST:PORT", global = true)]
-    admin: Vec<String>,
-    /// Configuration file of a member. An added member gets the same limits and TLS settings
-    #[arg(long, value_name = "FILE", global = true)]
-    config: Option<PathBuf>,
-    /// Folder of `conclave dev` [default: conclave-data, without --admin and --config]
-    #[arg(long, value_name = "DIR", global = true)]
-    data: Option<PathBuf>,
+    #[command(flatten)]
+    cluster: Cluster,
     /// Print JSON
     #[arg(long, global = true)]
     json: bool,
@@ -47,7 +40,7 @@ pub(crate) struct Arguments {
 enum Task {
     /// List the members
     List,
-    /// Add a member and print its configuration file. It becomes a voter when it has caught up
+    /// Add a member and print its configuration file, with the limits and TLS settings of --config. It becomes a voter when it has caught up
     Add {
         /// Name of the member
         name: String,
@@ -103,15 +96,16 @@ fn protocols() -> String {
 /// Asks the ensemble and shows what it answers.
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     if let Task::RecoverMajority { survivor, yes } = &arguments.task {
-        return recover::run(arguments.config.as_deref(), survivor, *yes);
+        return recover::run(arguments.cluster.config.as_deref(), survivor, *yes);
     }
-    let found = sources::find(&arguments.admin, arguments.config.as_deref(), arguments.data.as_deref()).await?;
-    let like = arguments.config.as_deref().map(config::load).transpose()?.map(|loaded| loaded.configuration);
+    let found = arguments.cluster.find().await?;
+    let like = arguments.cluster.config.as_deref().map(config::load).transpose()?.map(|loaded| loaded.configuration);
     let source = reachable_member(&found).await?;
     let added = matches!(arguments.task, Task::Add { .. });
     let report: MembersReport = match order_of(&arguments.task)? {
         Some(what) => {
-            let encryption = like.as_ref().map(Configuration::encryption).transpose().context("peers.tls_*")?.flatten();
+            check_offsets(&source.admin, &what).await?;
+            let encryption = arguments.cluster.encryption()?;
             order(&source.admin, source.certified(encryption.as_ref()), "/members", &what).await?
         }
         None => get_json(&source.admin, "/members").await?,
@@ -124,8 +118,19 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Refuses a change after which a further port of a protocol has no number, or the address of another port.
+async fn check_offsets(admin: &str, order: &Order) -> anyhow::Result<()> {
+    let ports: Vec<_> = ports().collect();
+    if ports.iter().any(|port| port.offset_ports().next().is_some()) {
+        let report: MembersReport = get_json(admin, "/members").await?;
+        let conflicts = template::new_conflicts(&ports, &report.members, order);
+        anyhow::ensure!(conflicts.is_empty(), "{}", conflicts.join("\n"));
+    }
+    Ok(())
+}
+
 /// A member that answers; one that can commit, if there is one.
-async fn reachable_member(sources: &[sources::Source]) -> anyhow::Result<&sources::Source> {
+async fn reachable_member(sources: &[Source]) -> anyhow::Result<&Source> {
     let mut problems = Vec::new();
     let mut cut_off = None;
     for source in sources {

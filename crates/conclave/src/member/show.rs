@@ -2,8 +2,9 @@
 
 use std::fmt::Write as _;
 
+use admin::{MemberLine, MembersReport};
+
 use super::{Task, template};
-use crate::admin::{MemberLine, MembersReport};
 use crate::config::{Configuration, PEER};
 use crate::terminal::{Paint, Style};
 

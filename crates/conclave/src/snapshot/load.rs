@@ -4,14 +4,14 @@
 use std::io::{BufRead as _, IsTerminal as _};
 use std::path::PathBuf;
 
+use admin::{LoadReport, UpgradeReport};
 use anyhow::{Context as _, Error, bail, ensure};
 use frontend::live::load::{self, DataUsage, Loaded, NEEDS_UPGRADE, PEER_VERSION, Source, staged_bytes};
 
 use super::progress::ProgressBar;
-use crate::admin::{LoadReport, UpgradeReport};
 use crate::admin_client::get_json_slow;
+use crate::cluster::Cluster;
 use crate::live_import::{ClusterClient, connect_cluster};
-use crate::why::sources::Cluster;
 use crate::{protocols, terminal};
 
 // A description here would replace that of the command.

@@ -6,6 +6,7 @@ use std::io::Write as _;
 use std::path::Path;
 use std::time::Duration;
 
+use admin::Report;
 use anyhow::{Context as _, bail, ensure};
 use backup::Backup;
 use http_body_util::BodyExt as _;
@@ -16,8 +17,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
 
 use super::{create, describe, finish, read, unfinished, warnings};
-use crate::admin::Report;
-use crate::why::sources::{Cluster, Source};
+use crate::cluster::{Cluster, Source};
 use crate::{admin_client, terminal};
 
 /// A member that sends nothing for this long is taken for gone.

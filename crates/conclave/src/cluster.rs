@@ -1,0 +1,215 @@
+//! Discovery of the members for commands: the options `--admin`, `--config` and `--data`, and the admin addresses that they lead to.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use admin::Report;
+use anyhow::{Context as _, bail};
+use node::Encryption;
+use settings::translation::{Address, THIS_MACHINE};
+
+use crate::admin_client::{ClientCertificate, get_json};
+use crate::config::{self, ADMIN, Configuration};
+
+/// The default folder of `conclave dev`.
+const DEV_FOLDER: &str = "conclave-data";
+
+/// A member, as far as it is known before the first request.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Source {
+    /// Its name, or its address if only that is known.
+    pub(crate) name: String,
+    /// Where it is asked.
+    pub(crate) admin: String,
+    /// Its address in the list of members, if it is asked at another one.
+    pub(crate) listed: Option<String>,
+    /// Whether `--admin` names it.
+    pub(crate) is_named: bool,
+    /// The ensemble's name, if that is known.
+    pub(crate) ensemble: Option<String>,
+    /// Its data folder, if it is on this machine.
+    pub(crate) data: Option<PathBuf>,
+}
+
+impl Source {
+    /// What to show this member, if the members use TLS.
+    pub(crate) fn certified<'a>(&'a self, encryption: Option<&'a Encryption>) -> Option<ClientCertificate<'a>> {
+        encryption.map(|encryption| ClientCertificate { mutual: &encryption.mutual, listed: self.listed.as_deref() })
+    }
+
+    /// Its status. Another member at its address is an error.
+    pub(crate) async fn status(&self) -> anyhow::Result<Report> {
+        let report = get_json(&self.admin, "/status").await?;
+        check_identity(self, &report)?;
+        Ok(report)
+    }
+}
+
+// The options of every command that asks members. A description here would replace that of the command.
+#[derive(clap::Args)]
+pub(crate) struct Cluster {
+    /// Admin address of a member (repeatable). The other members are found through it
+    #[arg(long, value_name = "HOST:PORT", global = true)]
+    admin: Vec<String>,
+    /// Configuration file of a member. Required with peers.tls_certificate, for the client certificate
+    #[arg(long, value_name = "FILE", global = true)]
+    pub(crate) config: Option<PathBuf>,
+    /// Folder of `conclave dev` [default: conclave-data, without --admin and --config]
+    #[arg(long, value_name = "DIR", global = true)]
+    data: Option<PathBuf>,
+}
+
+impl Cluster {
+    /// All members that the arguments lead to.
+    pub(crate) async fn find(&self) -> anyhow::Result<Vec<Source>> {
+        find(&self.admin, self.config.as_deref(), self.data.as_deref()).await
+    }
+
+    /// The certificate of the member of `--config`, if it has one.
+    pub(crate) fn encryption(&self) -> anyhow::Result<Option<Encryption>> {
+        let Some(path) = &self.config else { return Ok(None) };
+        config::load(path)?.configuration.encryption().context("peers.tls_*")
+    }
+}
+
+/// All members that the arguments lead to.
+async fn find(admin: &[String], config: Option<&Path>, data: Option<&Path>) -> anyhow::Result<Vec<Source>> {
+    for address in admin {
+        if address.contains(',') {
+            bail!("--admin {address} has several addresses: repeat --admin for each");
+        }
+        settings::check_address(address).map_err(|problem| anyhow::anyhow!("--admin {address} {problem}"))?;
+    }
+    let mut sources = Vec::new();
+    // Addresses in the list of members, each with another one of the same member.
+    let mut further: Vec<(String, String)> = Vec::new();
+    if let Some(path) = config {
+        let configuration = config::load(path)?.configuration;
+        sources.extend(of_configuration(&configuration));
+        further.extend(listened(&configuration).map(|own| (configuration.own().addresses[ADMIN].clone(), own)));
+    }
+    let named = data.is_some() || config.is_some() || !admin.is_empty();
+    let folder = data.or_else(|| (!named).then_some(Path::new(DEV_FOLDER)));
+    if let Some(folder) = folder {
+        if !named && !folder.join("m1.toml").exists() {
+            bail!(
+                "missing cluster: set --admin HOST:PORT, --config FILE, or --data DIR for `conclave dev` (there is no \
+                 {DEV_FOLDER}/ here)"
+            );
+        }
+        sources.extend(of_dev_folder(folder)?);
+    }
+    for address in admin {
+        let others = match get_json::<Report>(address, "/status").await {
+            Ok(report) => of_report(&report),
+            Err(_) => Vec::new(),
+        };
+        let named = others.iter().find(|source| source.is_named);
+        further.extend(named.map(|named| (named.admin.clone(), address.clone())));
+        if named.is_none() {
+            sources.push(Source { name: address.clone(), admin: address.clone(), is_named: true, ..Source::default() });
+        }
+        sources.extend(others);
+    }
+    let mut sources = merged(sources);
+    for (listed, address) in further.into_iter().filter(|(listed, address)| listed != address) {
+        let Some(source) = sources.iter_mut().find(|source| source.admin == listed) else { continue };
+        let elsewhere = Source { admin: address, listed: Some(listed), ..source.clone() };
+        // The listed address comes first: a load balancer behind the other one may choose another member each time.
+        if source.status().await.is_err() && elsewhere.status().await.is_ok() {
+            *source = elsewhere;
+        }
+    }
+    Ok(sources)
+}
+
+/// Where a program on its machine reaches the member, if `listen.admin` is set.
+fn listened(configuration: &Configuration) -> Option<String> {
+    let address = Address::read(configuration.listen.get(ADMIN)?)?;
+    Some(if address.is_any() { Address::on(THIS_MACHINE, address.port) } else { address }.to_string())
+}
+
+/// One source for each address, with all that is known of it.
+fn merged(sources: Vec<Source>) -> Vec<Source> {
+    let mut by_address: BTreeMap<String, Source> = BTreeMap::new();
+    for source in sources {
+        let known = by_address.entry(source.admin.clone()).or_insert_with(|| source.clone());
+        known.is_named |= source.is_named;
+        known.data = known.data.take().or(source.data);
+        known.ensemble = known.ensemble.take().or(source.ensemble);
+        if known.name == known.admin {
+            known.name = source.name;
+        }
+    }
+    let mut merged: Vec<Source> = by_address.into_values().collect();
+    merged.sort_by(|one, other| one.name.cmp(&other.name));
+    merged
+}
+
+fn of_configuration(configuration: &Configuration) -> Vec<Source> {
+    let source = |member: &config::Member| Source {
+        name: member.name.clone(),
+        admin: member.addresses[ADMIN].clone(),
+        ensemble: Some(configuration.ensemble.clone()),
+        data: (member.name == configuration.member).then(|| configuration.data_folder()),
+        ..Source::default()
+    };
+    configuration.members.iter().map(source).collect()
+}
+
+fn of_dev_folder(folder: &Path) -> anyhow::Result<Vec<Source>> {
+    let shown = folder.display();
+    let mut sources = Vec::new();
+    for entry in std::fs::read_dir(folder).with_context(|| format!("cannot read folder {shown}"))? {
+        let path = entry?.path();
+        if path.extension().is_some_and(|extension| extension == "toml") {
+            sources.extend(of_configuration(&config::load(&path)?.configuration));
+        }
+    }
+    if sources.is_empty() {
+        bail!("{shown} is not a folder of `conclave dev`: it has no configuration files");
+    }
+    Ok(sources)
+}
+
+/// The members that one of them lists.
+pub(crate) fn of_report(report: &Report) -> Vec<Source> {
+    let source = |member: &admin::MemberReport| {
+        let admin = member.client.get(ADMIN)?.clone();
+        let (name, ensemble) = (member.name.clone(), Some(report.ensemble.clone()));
+        Some(Source { is_named: name == report.name, name, admin, ensemble, ..Source::default() })
+    };
+    report.members.iter().filter_map(source).collect()
+}
+
+/// Fails if the address belongs to another member by now, perhaps of another ensemble.
+pub(crate) fn check_identity(source: &Source, report: &Report) -> anyhow::Result<()> {
+    let named = source.name != source.admin;
+    if named && source.name != report.name || source.ensemble.as_ref().is_some_and(|known| *known != report.ensemble) {
+        bail!("address mismatch: {} belongs to member {} of ensemble {}", source.admin, report.name, report.ensemble);
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sources_with_one_address_are_merged() {
+        let source = |name: &str, admin: &str, data: Option<&str>| Source {
+            name: name.to_owned(),
+            admin: admin.to_owned(),
+            data: data.map(PathBuf::from),
+            ..Source::default()
+        };
+        let found = merged(vec![
+            source("h:2", "h:2", None),
+            source("m1", "h:1", Some("d1")),
+            source("m2", "h:2", None),
+            source("m1", "h:1", None),
+            source("m2", "h:2", Some("d2")),
+        ]);
+        assert_eq!(found, [source("m1", "h:1", Some("d1")), source("m2", "h:2", Some("d2"))]);
+    }
+}
