@@ -6,7 +6,7 @@
 //! | [`serve`] | one member: binds its ports, starts the member and the protocols, stops them in order |
 //! | [`supervisor`], [`scopes`] | each protocol's own threads and limits, and its restart after a failure |
 //! | [`panics`] | which panics abort the process |
-//! | [`admin`] | the HTTP address of a member: health, metrics, status |
+//! | [`status`] | members, protocols and open problems on one screen |
 //! | [`dev`] | a whole ensemble on this machine, as processes of this same binary |
 //! | [`member`] | who belongs to the ensemble, and changes of it |
 //! | [`preflight`] | what would keep a member from starting or running well |
@@ -17,7 +17,7 @@
 //! | [`migration`] | data of other systems as a backup, and back |
 //! | [`file_owner`] | restored files belong to the user of the member |
 //! | [`live_import`], [`deferred_start`] | data of other systems while they still run; and the ports that open after that |
-//! | [`admin_client`] | asking a member by HTTP |
+//! | [`cluster`], [`admin_client`] | finding the members, and asking them by HTTP |
 //! | [`why`] | the members' diaries as one story: why did the leader change? |
 //! | [`time_format`] | dates, times of day and spans for people |
 //! | [`parent_death`] | ties a process's life to its parent's |
@@ -26,8 +26,8 @@
 //!
 //! It wires crates together and decides nothing about consensus, storage or protocols.
 
-mod admin;
 mod admin_client;
+mod cluster;
 mod commands;
 mod config;
 mod deferred_start;
@@ -39,6 +39,8 @@ mod live_import;
 mod logging;
 mod member;
 mod migration;
+#[cfg(test)]
+mod numbers;
 mod open_files;
 mod panics;
 mod parent_death;
@@ -48,6 +50,7 @@ mod restore;
 mod scopes;
 mod serve;
 mod snapshot;
+mod status;
 mod supervisor;
 mod terminal;
 mod time_format;
@@ -67,7 +70,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// Coordination server: one cluster in place of etcd, ZooKeeper, the controllers of Kafka, and the name servers and controllers of
 /// RocketMQ.
 #[derive(Parser)]
-#[command(name = "conclave", version, disable_help_subcommand = true)]
+#[command(name = "conclave", version)]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
@@ -81,6 +84,8 @@ enum Command {
     Serve(serve::Arguments),
     /// Check the machine and the network before a member starts
     Preflight(preflight::Arguments),
+    /// Show the members, a summary of each protocol, and the open problems
+    Status(status::Arguments),
     /// Check that the member on this machine is ready
     Health(health::Arguments),
     /// Show why the leader changed
@@ -150,7 +155,7 @@ fn main() -> ExitCode {
         Err(error) => {
             terminal::print_error(&format!("{error:#}"));
             if let Some(failed) = error.downcast_ref::<frontend::CommandError>() {
-                ExitCode::from(failed.exit_code)
+                ExitCode::from(failed.exit_code())
             } else if matches!(error.downcast_ref(), Some(node::Fatal::Removed(_))) {
                 ExitCode::from(REMOVED)
             } else {
@@ -181,6 +186,7 @@ fn run(command: Command) -> anyhow::Result<()> {
             runtime.shutdown_background();
             result
         }
+        Command::Status(arguments) => runtime()?.block_on(status::run(arguments)),
         Command::Health(arguments) => runtime()?.block_on(health::run(arguments)),
         Command::Member(arguments) => runtime()?.block_on(member::run(arguments)),
         Command::Upgrade(arguments) => runtime()?.block_on(upgrade::run(arguments)),

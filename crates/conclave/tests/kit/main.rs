@@ -6,6 +6,7 @@ mod member;
 #[path = "../../src/protocols.rs"]
 #[allow(dead_code, reason = "the tests need only the list")]
 mod protocols;
+mod view;
 
 use std::cell::Cell;
 use std::time::Duration;

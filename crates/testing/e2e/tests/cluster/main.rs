@@ -34,6 +34,7 @@ mod recovery;
 mod restarts;
 mod rocketmq;
 mod secure_cluster;
+mod status;
 mod storage;
 mod storm;
 mod translated;

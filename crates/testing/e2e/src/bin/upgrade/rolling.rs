@@ -134,6 +134,7 @@ impl Rolling {
         self.versions.insert(name.to_owned(), version);
         let member = self.ensemble.member(name);
         wait_until(&format!("{name} was ready"), || Ok(admin::get(&member.admin, "/health")?.0 == 200))?;
+        self.check_status()?;
         self.compare_states()
     }
 
@@ -163,6 +164,16 @@ impl Rolling {
             }
         }
         Ok(())
+    }
+
+    /// `conclave status` of the new version lists all members, whatever they run.
+    fn check_status(&mut self) -> anyhow::Result<()> {
+        self.ensemble.use_program(&self.new);
+        wait_until("`conclave status` showed all members", || {
+            let status = self.ensemble.command("status", &[])?;
+            let members = status["members"].as_array().context("members is a list")?;
+            Ok(members.iter().filter(|member| member["version"].is_string()).count() == self.versions.len())
+        })
     }
 
     fn show(&self) -> anyhow::Result<()> {

@@ -1,0 +1,81 @@
+//! `conclave status`: the members, each protocol's summary and the open problems on one screen. It asks every member, and needs no
+//! quorum. Knows no protocol by name.
+
+mod overview;
+#[cfg(test)]
+mod tests;
+mod text;
+
+use admin::{Report, ViewReport};
+use anyhow::bail;
+use hyper::StatusCode;
+use node::Encryption;
+
+use self::overview::Overview;
+use crate::admin_client::{HttpError, get_json_slow};
+use crate::cluster::{Cluster, Source};
+use crate::terminal::{self, Style};
+
+/// Shows the state of the cluster.
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    #[command(flatten)]
+    cluster: Cluster,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+/// The answers of one member.
+struct Answer {
+    source: Source,
+    /// Its `/status`, or the reason why there is none.
+    report: Result<Report, String>,
+    /// Its `/view`, or the reason why there is none.
+    view: Result<ViewReport, String>,
+}
+
+/// Fails only if no member answers.
+pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
+    // The certificate only adds the subjects of problems, so a user who cannot read its key gets the rest.
+    let encryption = arguments.cluster.encryption().unwrap_or_default();
+    let mut answers = ask_all(arguments.cluster.find().await?, encryption.as_ref()).await?;
+    answers.extend(ask_all(overview::unasked(&answers), encryption.as_ref()).await?);
+    let Some(overview) = Overview::of(&answers) else {
+        let reasons: Vec<&str> =
+            answers.iter().filter_map(|answer| Some(answer.report.as_ref().err()?.as_str())).collect();
+        bail!("no member reachable:\n{}", reasons.join("\n"));
+    };
+    if arguments.json {
+        terminal::print_line(&serde_json::to_string(&overview)?);
+    } else {
+        terminal::print(&text::screen(&overview, Style::for_output()));
+    }
+    Ok(())
+}
+
+/// Asks these members at the same time.
+async fn ask_all(sources: Vec<Source>, encryption: Option<&Encryption>) -> anyhow::Result<Vec<Answer>> {
+    let tasks: Vec<_> = sources.into_iter().map(|source| tokio::spawn(ask(source, encryption.cloned()))).collect();
+    let mut answers = Vec::new();
+    for task in tasks {
+        answers.push(task.await?);
+    }
+    Ok(answers)
+}
+
+async fn ask(mut source: Source, encryption: Option<Encryption>) -> Answer {
+    let report = source.status().await.map_err(|error| format!("{error:#}"));
+    let view = match &report {
+        Ok(_) => get_json_slow(&source.admin, source.certified(encryption.as_ref()), "/view").await.map_err(|error| {
+            let is_missing =
+                error.downcast_ref::<HttpError>().is_some_and(|error| error.status == StatusCode::NOT_FOUND);
+            if is_missing { "an older version, without summaries".to_owned() } else { format!("{error:#}") }
+        }),
+        Err(reason) => Err(reason.clone()),
+    };
+    if let Ok(report) = &report {
+        source.name.clone_from(&report.name);
+    }
+    Answer { source, report, view }
+}

@@ -1,0 +1,220 @@
+//! Merges the answers of all members into one overview, which is also the JSON of `conclave status`. Knows no address and no colour.
+//!
+//! Members differ while one is behind or cut off. So facts of the replicated state come from the most current member alone.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use admin::{ADMIN, ProtocolReport, ProtocolState, Report, member_problems};
+use frontend::view::{Fields, Problem, Severity};
+use serde::Serialize;
+
+use super::Answer;
+use crate::cluster::{self, Source};
+use crate::protocols::FRONT_ENDS;
+
+/// The state of a cluster.
+#[derive(Debug, Serialize)]
+pub(super) struct Overview {
+    pub(super) ensemble: String,
+    /// The most current member. The next fields are from its status.
+    pub(super) reported_by: String,
+    pub(super) leader: Option<String>,
+    pub(super) term: u64,
+    pub(super) revision: u64,
+    pub(super) can_commit: bool,
+    /// The further voters that may fail before the quorum is lost.
+    pub(super) failures_tolerated: usize,
+    pub(super) members: Vec<MemberRow>,
+    pub(super) protocols: Vec<ProtocolRow>,
+    /// The most urgent first.
+    pub(super) problems: Vec<OpenProblem>,
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct MemberRow {
+    pub(super) name: String,
+    pub(super) admin: String,
+    /// By its own status, or `unreachable`.
+    pub(super) role: String,
+    /// Committed entries that it lacks, if the leader or the member tells.
+    pub(super) entries_behind: Option<u64>,
+    pub(super) state_bytes: Option<u64>,
+    pub(super) version: Option<String>,
+    /// The reason why its status or its summaries are missing.
+    pub(super) error: Option<String>,
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct ProtocolRow {
+    pub(super) name: String,
+    /// `None`: no member with an address for it gives summaries.
+    pub(super) state: Option<ProtocolState>,
+    /// The sum over the members that give summaries.
+    pub(super) connections: Option<u64>,
+    pub(super) bytes: Option<u64>,
+    pub(super) figures: Fields,
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct OpenProblem {
+    /// `None` for a problem of the members.
+    pub(super) protocol: Option<String>,
+    #[serde(flatten)]
+    pub(super) problem: Problem,
+    /// The members that have a local problem.
+    pub(super) members: Vec<String>,
+}
+
+/// The members that answer, the most current first.
+fn ranked(answers: &[Answer]) -> Vec<(&Report, &Answer)> {
+    let mut ranked: Vec<_> = answers.iter().filter_map(|answer| Some((answer.report.as_ref().ok()?, answer))).collect();
+    ranked.sort_by_key(|(report, _)| {
+        let leads = report.leader.as_ref() == Some(&report.name);
+        Reverse((report.can_read.then_some((report.term, leads)), report.applied))
+    });
+    // Two addresses may lead to one member.
+    let mut seen = BTreeSet::new();
+    ranked.retain(|(report, _)| seen.insert(report.id));
+    ranked
+}
+
+/// The members that joined after a configuration file was written.
+pub(super) fn unasked(answers: &[Answer]) -> Vec<Source> {
+    let mut sources = ranked(answers).first().map_or_else(Vec::new, |(current, _)| cluster::of_report(current));
+    sources.retain(|source| answers.iter().all(|answer| answer.source.name != source.name));
+    sources
+}
+
+impl Overview {
+    /// `None` if no member has answered.
+    pub(super) fn of(answers: &[Answer]) -> Option<Overview> {
+        let mut ranked = ranked(answers);
+        let current = ranked.first()?.0;
+        // A configuration file may still list a member that was removed.
+        ranked.retain(|(report, _)| {
+            report.id == current.id || current.members.iter().any(|member| member.id == report.id)
+        });
+        let voters = || current.members.iter().filter(|member| member.voter);
+        let quorum = voters().count() / 2 + 1;
+        let members = members(current, answers);
+        Some(Overview {
+            ensemble: current.ensemble.clone(),
+            reported_by: current.name.clone(),
+            leader: current.leader.clone(),
+            term: current.term,
+            revision: current.revision,
+            can_commit: current.can_commit,
+            failures_tolerated: voters().filter(|voter| voter.connected).count().saturating_sub(quorum),
+            protocols: protocols(current, &ranked),
+            problems: problems(current, &ranked, &members),
+            members,
+        })
+    }
+}
+
+fn members(current: &Report, answers: &[Answer]) -> Vec<MemberRow> {
+    let row = |member: &admin::MemberReport| {
+        let named = answers.iter().filter(|answer| answer.source.name == member.name);
+        let answer = named.max_by_key(|answer| answer.report.is_ok());
+        let report = answer.and_then(|answer| answer.report.as_ref().ok());
+        let has = member.matched.or(report.map(|report| report.commit));
+        MemberRow {
+            name: member.name.clone(),
+            admin: member.client.get(ADMIN).cloned().unwrap_or_default(),
+            role: report.map_or_else(|| "unreachable".to_owned(), |report| report.role.clone()),
+            entries_behind: has.map(|has| current.commit.saturating_sub(has)),
+            state_bytes: report.map(|report| report.state_bytes),
+            version: report.map(|report| report.version.clone()),
+            error: answer.map_or_else(|| Some("no admin address".to_owned()), |answer| answer.view.clone().err()),
+        }
+    };
+    current.members.iter().map(row).collect()
+}
+
+fn protocols(current: &Report, ranked: &[(&Report, &Answer)]) -> Vec<ProtocolRow> {
+    let views = ranked.iter().filter_map(|(_, answer)| answer.view.as_ref().ok());
+    let reports: Vec<&ProtocolReport> = views.flat_map(|view| &view.protocols).collect();
+    // Members may have protocols that this program lacks, and older members tell only their addresses.
+    let is_listed = |name: &&str| current.members.iter().any(|member| member.client.contains_key(*name));
+    let mut names: Vec<&str> = FRONT_ENDS.iter().map(|front_end| front_end.name()).filter(is_listed).collect();
+    for report in &reports {
+        if !names.contains(&report.name.as_str()) {
+            names.push(&report.name);
+        }
+    }
+    let row = |name: &str| {
+        let own = || reports.iter().filter(|report| report.name == name);
+        let best = own().min_by_key(|report| !has_summary(report));
+        ProtocolRow {
+            name: name.to_owned(),
+            state: best.map(|best| best.state),
+            connections: best.map(|_| own().map(|report| report.connections).sum()),
+            bytes: current.protocol_bytes.get(name).copied(),
+            figures: best.map(|best| best.summary.figures.clone()).unwrap_or_default(),
+        }
+    };
+    names.into_iter().map(row).collect()
+}
+
+/// A protocol whose ports are closed, or whose summary has failed, has no figures.
+fn has_summary(report: &ProtocolReport) -> bool {
+    report.summary.figures.iter().next().is_some()
+}
+
+fn problems(current: &Report, ranked: &[(&Report, &Answer)], members: &[MemberRow]) -> Vec<OpenProblem> {
+    let mut open = OpenProblems::default();
+    let mut summarised = Vec::new();
+    for (report, answer) in ranked {
+        let is_current = report.id == current.id;
+        let Ok(view) = &answer.view else {
+            open.add(None, &report.name, &member_problems(report), is_current);
+            continue;
+        };
+        open.add(None, &report.name, &view.problems, is_current);
+        for protocol in &view.protocols {
+            let is_first = has_summary(protocol) && !summarised.contains(&&protocol.name);
+            summarised.extend(is_first.then_some(&protocol.name));
+            open.add(Some(&protocol.name), &report.name, &protocol.summary.problems, is_first);
+        }
+    }
+    let text = "connected members whose admin address does not answer";
+    let mut silent =
+        Problem::warning("unreachable_members", text, "Their problems are unknown: run this command there.");
+    for (member, row) in current.members.iter().zip(members) {
+        if member.connected && row.version.is_none() {
+            silent.add(|| member.name.clone());
+        }
+    }
+    if silent.count > 0 {
+        open.add(None, &current.name, &[silent], true);
+    }
+    open.0.sort_by_key(|open| (open.problem.severity != Severity::Critical, open.protocol.is_some()));
+    open.0
+}
+
+#[derive(Default)]
+struct OpenProblems(Vec<OpenProblem>);
+
+impl OpenProblems {
+    /// Adds up local problems. Takes the others only from a member that `is_current`.
+    fn add(&mut self, protocol: Option<&str>, member: &str, problems: &[Problem], is_current: bool) {
+        for problem in problems.iter().filter(|problem| problem.is_local || is_current) {
+            let members = Vec::from_iter(problem.is_local.then(|| member.to_owned()));
+            let is_same =
+                |open: &&mut OpenProblem| open.protocol.as_deref() == protocol && open.problem.kind == problem.kind;
+            match self.0.iter_mut().find(is_same) {
+                Some(open) => {
+                    open.problem.count = open.problem.count.saturating_add(problem.count);
+                    open.members.extend(members);
+                    open.members.sort();
+                }
+                None => self.0.push(OpenProblem {
+                    protocol: protocol.map(str::to_owned),
+                    problem: problem.clone(),
+                    members,
+                }),
+            }
+        }
+    }
+}

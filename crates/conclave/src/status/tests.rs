@@ -1,0 +1,102 @@
+//! Tests of the screen that the answers of three members give.
+
+use admin::{ProtocolReport, ProtocolState, member_problems};
+use frontend::view::{Problem, Summary};
+use serde_json::json;
+
+use super::*;
+
+/// The status of a member of the first version. m2 leads, and the members in `connected` reach each other.
+fn report(id: u64, connected: &[u64]) -> Report {
+    let has_quorum = connected.len() > 1;
+    let member = |other: u64| {
+        json!({
+            "id": other, "name": format!("m{other}"), "peer": "", "voter": true, "connected": connected.contains(&other),
+            "client": { "admin": format!("h{other}:7281"), "etcd": "" },
+        })
+    };
+    let report = json!({
+        "ensemble": "e", "name": format!("m{id}"), "id": id, "pid": 1, "version": "0.1.0", "term": 5,
+        "role": if has_quorum && id == 2 { "leader" } else { "follower" }, "leader": has_quorum.then_some("m2"),
+        "can_read": has_quorum, "can_commit": has_quorum, "commit": 7 + id.min(2), "applied": 7 + id.min(2), "revision": 4,
+        "compacted": 0, "hash": "", "hash_at": 0, "state_bytes": 1536, "quota_soft_bytes": 8000, "quota_hard_bytes": 9000,
+        "members": [member(1), member(2), member(3)], "changes": [],
+    });
+    serde_json::from_value(report).unwrap()
+}
+
+fn silent(id: u64) -> Answer {
+    let source = Source { name: format!("m{id}"), ..Source::default() };
+    Answer { source, report: Err("refused".to_owned()), view: Err("refused".to_owned()) }
+}
+
+fn older(id: u64, connected: &[u64]) -> Answer {
+    Answer { report: Ok(report(id, connected)), view: Err("older".to_owned()), ..silent(id) }
+}
+
+/// A member that has a protocol which this program does not know.
+fn answer(id: u64, connected: &[u64], summary: Summary) -> Answer {
+    let (name, title) = ("other".to_owned(), "Other".to_owned());
+    let protocol = ProtocolReport { name, title, state: ProtocolState::Serving, connections: id, summary, kinds: &[] };
+    let problems = member_problems(&report(id, connected));
+    Answer {
+        view: Ok(ViewReport { member: format!("m{id}"), problems, protocols: vec![protocol] }),
+        ..older(id, connected)
+    }
+}
+
+fn screen(answers: &[Answer]) -> String {
+    text::screen(&Overview::of(answers).unwrap(), Style::for_stream(false))
+}
+
+#[test]
+fn figures_and_problems_are_from_the_most_current_member_and_local_problems_add_up() {
+    let summary = |number: u64, kind| {
+        let mut lost = Problem::critical(kind, "lost things", "Find them.");
+        (0..number).for_each(|_| lost.add(|| "a'\x1b[2J".to_owned()));
+        let slow = Problem::warning("slow", "slow clients", "Wait.").with_count(number).local();
+        Summary::default().figure("all_things", number).problem(slow).problem(lost)
+    };
+    let answers = [answer(1, &[1, 2], summary(1, "outdated")), answer(2, &[1, 2], summary(4, "lost")), silent(3)];
+    let expected = r"e: m2 leads in term 5, at revision 4. No voter may fail.
+
+MEMBER  ROLE         BEHIND  DATA     VERSION  ADMIN
+m1      follower     1       1.5 KiB  0.1.0    h1:7281
+m2      leader       0       1.5 KiB  0.1.0    h2:7281
+m3      unreachable  -       -        -        h3:7281
+m3: refused
+
+PROTOCOL  CONNECTIONS  DATA  SUMMARY
+etcd      -            -     unknown: no member that serves it gives a summary
+other     3            -     all things 4
+
+critical  other: lost things: 4 (a'\u{1b}[2J, a'\u{1b}[2J, a'\u{1b}[2J, …)
+          Find them. See: conclave why 'other/a'\''\u{1b}[2J'
+warning   members that are not connected: 1 (m3)
+          Start them, or check the network.
+warning   other: slow clients: 5, on m1, m2
+          Wait.
+";
+    assert_eq!(screen(&answers), expected);
+}
+
+#[test]
+fn members_of_an_older_version_show_their_own_problems() {
+    let all = [1, 2, 3];
+    let mixed = screen(&[answer(1, &all, Summary::default().figure("things", 2)), older(2, &all), silent(3)]);
+    for part in ["m2 leads", "1 voter may fail", "\nm2: older\n", "things 2\n", "does not answer: 1 (m3)"] {
+        assert!(mixed.contains(part), "{part:?} is missing in\n{mixed}");
+    }
+    let cut_off = screen(&[older(1, &[1]), older(2, &[2]), silent(3)]);
+    for part in ["no quorum for writes in term 5. The figures are from m2", "without a quorum for writes: 2, on m1, m2"]
+    {
+        assert!(cut_off.contains(part), "{part:?} is missing in\n{cut_off}");
+    }
+    assert!(Overview::of(&[silent(1)]).is_none());
+}
+
+#[test]
+fn members_that_the_configuration_file_lacks_are_asked_too() {
+    let names = overview::unasked(&[older(1, &[1, 2]), silent(3)]).into_iter().map(|source| source.name);
+    assert_eq!(names.collect::<Vec<_>>(), ["m2"]);
+}

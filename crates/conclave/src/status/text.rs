@@ -1,0 +1,120 @@
+//! The overview as text for a terminal. All text that members send is escaped.
+
+use std::fmt::Write as _;
+
+use admin::ProtocolState;
+use frontend::view::Severity;
+
+use super::overview::{MemberRow, OpenProblem, Overview, ProtocolRow};
+use crate::terminal::{Paint, Style, printable};
+
+/// The verdict, the members, the protocols and the problems.
+pub(super) fn screen(overview: &Overview, style: Style) -> String {
+    let paint = if overview.can_commit { Paint::Strong } else { Paint::Alarm };
+    let mut text = format!("{}\n\n", style.paint(paint, &printable(&verdict(overview))));
+    text +=
+        &table(["MEMBER", "ROLE", "BEHIND", "DATA", "VERSION", "ADMIN"], overview.members.iter().map(member), style);
+    for member in &overview.members {
+        if let Some(error) = &member.error {
+            let _ = writeln!(text, "{}", style.paint(Paint::Faint, &printable(&format!("{}: {error}", member.name))));
+        }
+    }
+    text += "\n";
+    text += &table(["PROTOCOL", "CONNECTIONS", "DATA", "SUMMARY"], overview.protocols.iter().map(protocol), style);
+    text += "\n";
+    if overview.problems.is_empty() {
+        // A member without summaries may have problems of its protocols.
+        let is_complete = overview.protocols.iter().all(|protocol| protocol.state.is_some());
+        let line = if is_complete { "No open problems." } else { "No open problems of the members." };
+        let _ = writeln!(text, "{}", style.paint(Paint::Good, line));
+    }
+    for open in &overview.problems {
+        text += &problem(open, style);
+    }
+    text
+}
+
+fn verdict(overview: &Overview) -> String {
+    let Overview { ensemble, reported_by, term, revision, .. } = overview;
+    let Some(leader) = overview.leader.as_ref().filter(|_| overview.can_commit) else {
+        return format!(
+            "{ensemble}: no quorum for writes in term {term}. The figures are from {reported_by}, at revision {revision}."
+        );
+    };
+    let margin = match overview.failures_tolerated {
+        0 => "No voter may fail".to_owned(),
+        1 => "1 voter may fail".to_owned(),
+        voters => format!("{voters} voters may fail"),
+    };
+    format!("{ensemble}: {leader} leads in term {term}, at revision {revision}. {margin}.")
+}
+
+fn member(row: &MemberRow) -> [String; 6] {
+    let (behind, data) = (cell(row.entries_behind), cell(row.state_bytes.map(size)));
+    [row.name.clone(), row.role.clone(), behind, data, cell(row.version.as_ref()), row.admin.clone()]
+}
+
+fn protocol(row: &ProtocolRow) -> [String; 4] {
+    let figures = row.figures.iter().map(|(name, value)| format!("{} {value}", name.replace('_', " ")));
+    let summary = match row.state {
+        Some(ProtocolState::Serving) => figures.collect::<Vec<_>>().join(", "),
+        Some(ProtocolState::AwaitingImport) => format!("closed until `conclave import open {}`", row.name),
+        Some(ProtocolState::Closed) => "closed".to_owned(),
+        None => "unknown: no member that serves it gives a summary".to_owned(),
+    };
+    [row.name.clone(), cell(row.connections), cell(row.bytes.map(size)), summary]
+}
+
+fn problem(open: &OpenProblem, style: Style) -> String {
+    let OpenProblem { protocol, problem, members } = open;
+    let mut line = protocol.as_ref().map_or_else(String::new, |protocol| format!("{protocol}: "));
+    let _ = write!(line, "{}: {}", problem.text, problem.count);
+    if !problem.subjects.is_empty() {
+        let more = if problem.count > problem.subjects.len() as u64 { ", …" } else { "" };
+        let _ = write!(line, " ({}{more})", problem.subjects.join(", "));
+    }
+    if !members.is_empty() {
+        let _ = write!(line, ", on {}", members.join(", "));
+    }
+    let mut advice = problem.advice.clone();
+    if let (Some(protocol), Some(subject)) = (protocol, problem.subjects.first()) {
+        let _ = write!(advice, " See: conclave why {}", shell_word(&format!("{protocol}/{subject}")));
+    }
+    let paint = if problem.severity == Severity::Critical { Paint::Alarm } else { Paint::Warning };
+    let severity = style.paint(paint, &format!("{:<8}", problem.severity.name()));
+    format!("{severity}  {}\n{:10}{}\n", printable(&line), "", style.paint(Paint::Faint, &printable(&advice)))
+}
+
+/// The text as one word that is safe to paste into a shell.
+fn shell_word(text: &str) -> String {
+    let is_plain = text.chars().all(|letter| letter.is_ascii_alphanumeric() || "/._-:".contains(letter));
+    if is_plain { text.to_owned() } else { format!("'{}'", text.replace('\'', "'\\''")) }
+}
+
+fn table<const N: usize>(head: [&str; N], rows: impl Iterator<Item = [String; N]>, style: Style) -> String {
+    let rows = rows.map(|row| row.map(|cell| printable(&cell)));
+    let rows: Vec<[String; N]> = std::iter::once(head.map(str::to_owned)).chain(rows).collect();
+    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
+    let mut text = String::new();
+    for (number, row) in rows.iter().enumerate() {
+        let padded =
+            |(column, cell): (usize, &String)| cell.clone() + &" ".repeat(width(column) - cell.chars().count());
+        let line = row.iter().enumerate().map(padded).collect::<Vec<_>>().join("  ");
+        let line = line.trim_end();
+        let _ = writeln!(text, "{}", if number == 0 { style.paint(Paint::Faint, line) } else { line.to_owned() });
+    }
+    text
+}
+
+fn cell(value: Option<impl ToString>) -> String {
+    value.map_or_else(|| "-".to_owned(), |value| value.to_string())
+}
+
+/// Rounded down to a tenth of its unit.
+fn size(bytes: u64) -> String {
+    let units = [(1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")];
+    match units.into_iter().find(|(unit, _)| bytes >= *unit) {
+        Some((unit, name)) => format!("{}.{} {name}", bytes / unit, bytes % unit * 10 / unit),
+        None => format!("{bytes} B"),
+    }
+}

@@ -1,0 +1,141 @@
+//! `conclave status`, the typed view behind it, and the roles of the admin address.
+
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use conclave_e2e::admin::{get, post};
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::process::{CommandOutput, run};
+use conclave_e2e::{WAIT_TIMEOUT, binary};
+use etcd_client::{AlarmAction, AlarmType};
+use serde_json::{Value, json};
+
+/// Asks again until the answer is as wanted: no event tells of a change of figures, and a member can be slow to answer.
+fn poll<T: std::fmt::Debug>(ask: impl Fn() -> T, is_wanted: impl Fn(&T) -> bool) -> T {
+    let deadline = Instant::now() + WAIT_TIMEOUT;
+    loop {
+        let answer = ask();
+        if is_wanted(&answer) {
+            return answer;
+        }
+        assert!(Instant::now() < deadline, "the last answer is {answer:#?}");
+        std::thread::sleep(Duration::from_millis(50));
+    }
+}
+
+fn status(ensemble: &Ensemble, options: &[&str]) -> CommandOutput {
+    run(Command::new(binary()).args(["status", "--data"]).arg(ensemble.data()).args(options), "").unwrap()
+}
+
+fn wait_for_screen(ensemble: &Ensemble, parts: &[&str]) {
+    poll(|| status(ensemble, &[]), |shown| shown.success && parts.iter().all(|part| shown.output.contains(part)));
+}
+
+fn wait_for_json(ensemble: &Ensemble, is_wanted: impl Fn(&Value) -> bool) -> Value {
+    poll(|| serde_json::from_str(&status(ensemble, &["--json"]).output).unwrap_or_default(), is_wanted)
+}
+
+fn wait_for_metric(admin: &str, series: &str) {
+    poll(|| get(admin, "/metrics").unwrap().1, |page| page.lines().any(|line| line == series));
+}
+
+/// One field of each item of a list.
+fn column(list: &Value, field: &str) -> Vec<Value> {
+    list.as_array().into_iter().flatten().map(|item| item[field].clone()).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn status_shows_members_protocols_and_problems_also_without_a_quorum() {
+    let mut ensemble = Ensemble::start(3).unwrap();
+    ensemble.make_leader("m1").unwrap();
+    let m1 = ensemble.member("m1").clone();
+    let mut etcd = etcd_client::Client::connect([&m1.etcd], None).await.unwrap();
+    for key in ["a", "b"] {
+        etcd.put(key, "v", None).await.unwrap();
+    }
+    wait_for_screen(
+        &ensemble,
+        &[" leads in term ", "1 voter may fail", "keys 2", "\nrocketmq ", "No open problems.\n"],
+    );
+    let well = wait_for_json(&ensemble, |status| {
+        status["problems"] == json!([]) && status["protocols"][0]["figures"]["keys"] == 2
+    });
+    assert_eq!(column(&well["members"], "name"), ["m1", "m2", "m3"]);
+    assert_eq!(column(&well["protocols"], "name"), ["etcd", "zookeeper", "kafka", "rocketmq"]);
+
+    ensemble.kill("m3").unwrap();
+    wait_for_screen(&ensemble, &["No voter may fail", "m3      unreachable", "members that are not connected: 1 (m3)"]);
+
+    ensemble.kill("m2").unwrap();
+    wait_for_screen(
+        &ensemble,
+        &["no quorum for writes in term", "keys 2", "critical  members without a quorum for writes: 1, on m1"],
+    );
+    let lost =
+        wait_for_json(&ensemble, |status| column(&status["problems"], "kind") == ["no_quorum", "disconnected_members"]);
+    assert_eq!(lost["can_commit"], false);
+    wait_for_metric(&m1.admin, r#"conclave_problems{protocol="",kind="no_quorum",severity="critical"} 1"#);
+    assert_eq!(column(&page(&m1.admin, "/view/etcd/resources/keys")["items"], "name"), ["a", "b"]);
+
+    ensemble.kill("m1").unwrap();
+    let nobody = status(&ensemble, &[]);
+    assert!(nobody.code == Some(1) && nobody.errors.contains("no member reachable"), "{nobody:?}");
+}
+
+fn page(admin: &str, path: &str) -> Value {
+    let (code, body) = get(admin, path).unwrap();
+    assert_eq!(code, 200, "{path}: {body}");
+    serde_json::from_str(&body).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_reader_lists_resources_in_pages_sees_a_problem_of_a_protocol_and_changes_nothing() {
+    let ensemble = Ensemble::start_with(1, &["admin.anonymous_role=reader", "etcd.quota_bytes=100KiB"]).unwrap();
+    let member = &ensemble.members()[0];
+    let mut etcd = etcd_client::Client::connect([&member.etcd], None).await.unwrap();
+    for key in [&b"a"[..], b"b\xff<", b"c"] {
+        etcd.put(key, "secret", None).await.unwrap();
+    }
+    let first = page(&member.admin, "/view/etcd/resources/keys?limit=2");
+    let next = format!("/view/etcd/resources/keys?limit=2&start={}", first["next"].as_str().unwrap());
+    let second = page(&member.admin, &next);
+    assert_eq!(column(&first["items"], "name"), ["a", "b\\xff<"]);
+    assert_eq!((column(&second["items"], "name"), &second["next"]), (vec![json!("c")], &Value::Null));
+    assert!(!first.to_string().contains("secret"), "{first}");
+
+    for (path, code, reason) in [
+        ("/view/none", 404, "this member serves etcd, zookeeper"),
+        ("/view/etcd/resources/none", 404, "etcd has keys, leases"),
+        ("/view/etcd/clients?limit=1001", 400, "use 1 to 1000"),
+        ("/view/etcd/clients?start=x", 400, "invalid start"),
+        ("/snapshot", 403, "needs the role operator"),
+        ("/commands/stat_reset", 403, "needs the role operator"),
+        ("/commands/dump", 200, "dump"),
+        ("/", 200, "/metrics/kafka"),
+    ] {
+        let answer = get(&member.admin, path).unwrap();
+        assert!(answer.0 == code && answer.1.contains(reason), "{path}: {answer:?}");
+    }
+    assert_eq!(post(&member.admin, "/members", "{}").unwrap().0, 403);
+
+    etcd.put("large", vec![7; 95_000], None).await.unwrap();
+    let mut number = 0;
+    while etcd.put(format!("small{number}"), vec![7; 200], None).await.is_ok() {
+        number += 1;
+    }
+    wait_for_screen(&ensemble, &["quotas that are full: 1 (etcd.quota_bytes)"]);
+    etcd.alarm(AlarmAction::Activate, AlarmType::Nospace, None).await.unwrap();
+    wait_for_screen(&ensemble, &["critical  etcd: alarms", "See: conclave why etcd/"]);
+    wait_for_metric(&member.admin, r#"conclave_problems{protocol="etcd",kind="alarms",severity="critical"} 1"#);
+    ensemble.stop().unwrap();
+}
+
+#[test]
+fn a_monitor_gets_summaries_but_no_names() {
+    let ensemble = Ensemble::start_with(1, &["admin.anonymous_role=monitor"]).unwrap();
+    let code = |path| get(&ensemble.members()[0].admin, path).unwrap().0;
+    assert_eq!(["/view", "/view/zookeeper", "/metrics/zookeeper", "/kafka/cluster"].map(code), [200; 4]);
+    let private = ["/view/zookeeper/resources/znodes", "/view/etcd/clients", "/etcd/why", "/commands/dump"];
+    assert_eq!(private.map(code), [403; 4]);
+    ensemble.stop().unwrap();
+}
