@@ -1,12 +1,21 @@
 //! HTTP/2 (RFC 9113) for servers, as a plain value: [`Http2Connection`] takes bytes and gives requests, takes answers and gives bytes.
 //! It knows no socket, no clock and no task, and nothing of what is asked.
 //!
-//! It is made for many small calls on a connection: a request costs no task and no lock, its head is read once for all calls that
-//! repeat it, and the answers to all that came together lie in one buffer.
+//! It exists because of the cost of small calls. With `h2`, `hyper` and `tonic`, nine tenths of a read's CPU time went to those libraries: a
+//! task, a lock and about forty allocations for each call. Here a request costs no task and no lock. Its head is parsed once for all calls
+//! that repeat it, and the responses to one batch share a buffer.
+//!
+//! Operations per CPU second of three members, with 64 connections and 16 calls in flight on each, in alternating runs on a busy machine:
+//!
+//! | call | with those libraries | with this crate and the fast path of `grpc` |
+//! |---|---|---|
+//! | local read | 14,400 to 25,600 | 172,500 to 187,900 |
+//! | linearizable read | 12,100 to 15,100 | 83,700 to 107,300 |
+//! | write of 256 bytes | 8,700 to 10,600 | 29,100 to 30,000 |
 //!
 //! It differs from RFC 9113 on purpose in these points. `cargo xtask h2spec` checks the rest.
 //! - `CONNECT` is refused as malformed: it has no path. Priorities have no effect, and nothing is pushed.
-//! - The value of `:authority` is not checked, nor are blanks around the values of fields. Clients of etcd send anything there.
+//! - The value of `:authority` is not checked, nor are blanks around the values of fields. Some gRPC clients send anything there.
 //! - Frames on a stream that the server has reset are ignored without a time limit: there is no clock. So are frames on any stream
 //!   that is older than the last 256 of these.
 //! - A new initial window that makes the window of an open stream too large is an error only at that stream's next `WINDOW_UPDATE`.
