@@ -4,6 +4,8 @@
 //! The byte of a request names its kind, and its upper bit that the caller stands before the request, with his length;
 //! the byte of a reply is 0 for a decision and otherwise the number of a refusal.
 
+use std::net::SocketAddr;
+
 use bytes::{Buf as _, BufMut, Bytes};
 use prost::Message;
 
@@ -145,6 +147,14 @@ struct ReplyLimit {
     reply_bytes: u64,
 }
 
+/// The client of a command whose decision is recorded. It stands among the fields of the caller, like [`ReplyLimit`].
+#[derive(Clone, PartialEq, Message)]
+struct Origin {
+    /// Its address and port.
+    #[prost(string, tag = "14")]
+    address: String,
+}
+
 /// A request on its way to the leader.
 pub(crate) fn encode<S: Command>(caller: &Caller, request: &S) -> Bytes {
     if caller.is_anonymous() { framed(S::KIND, request) } else { encode_allowing(caller, request, 0) }
@@ -162,24 +172,42 @@ pub(crate) fn encoded_len<S: Command>(caller: &Caller, request: &S) -> usize {
 
 /// A request that the leader must refuse if its reply would show more than `reply_bytes`.
 pub(crate) fn encode_allowing<S: Command>(caller: &Caller, request: &S, reply_bytes: usize) -> Bytes {
-    let (anonymous, allowance) = (Caller::anonymous(), ReplyLimit { reply_bytes: reply_bytes as u64 });
+    encode_extended(caller, &ReplyLimit { reply_bytes: reply_bytes as u64 }, request)
+}
+
+/// A request with the address of its client.
+pub(crate) fn encode_from<S: Command>(caller: &Caller, request: &S, address: SocketAddr) -> Bytes {
+    encode_extended(caller, &Origin { address: address.to_string() }, request)
+}
+
+/// A request with further fields behind those of its caller.
+fn encode_extended<S: Command>(caller: &Caller, extension: &impl Message, request: &S) -> Bytes {
+    let anonymous = Caller::anonymous();
     let caller = if caller.is_anonymous() { &anonymous } else { caller };
-    let head = caller.encoded_len() + allowance.encoded_len();
+    let head = caller.encoded_len() + extension.encoded_len();
     let mut bytes = Vec::with_capacity(1 + prost::length_delimiter_len(head) + head + request.encoded_len());
     bytes.put_u8(S::KIND | CALLED);
     prost::encoding::encode_varint(head as u64, &mut bytes);
     caller.encode_raw(&mut bytes);
-    allowance.encode_raw(&mut bytes);
+    extension.encode_raw(&mut bytes);
     request.encode_raw(&mut bytes);
     bytes.into()
 }
 
+fn extension<M: Message + Default>(request: &[u8]) -> Option<M> {
+    let (_, head) = request.split_first().filter(|(kind, _)| *kind & CALLED != 0)?;
+    M::decode_length_delimited(head).ok()
+}
+
 /// The bytes that the reply to an encoded request may show.
 pub(crate) fn allowed_reply_bytes(request: &[u8]) -> usize {
-    let head = request.split_first().filter(|(kind, _)| *kind & CALLED != 0);
-    let allowance = head.and_then(|(_, head)| ReplyLimit::decode_length_delimited(head).ok());
-    let bytes = allowance.and_then(|allowance| usize::try_from(allowance.reply_bytes).ok());
+    let bytes = extension::<ReplyLimit>(request).and_then(|limit| usize::try_from(limit.reply_bytes).ok());
     bytes.filter(|bytes| *bytes > 0).unwrap_or(usize::MAX)
+}
+
+/// The address of the client of an encoded request. A member of an older version sends none.
+pub(crate) fn client_address(request: &[u8]) -> Option<SocketAddr> {
+    extension::<Origin>(request)?.address.parse().ok()
 }
 
 /// A decision on its way back.
@@ -241,6 +269,17 @@ mod tests {
             assert_eq!(Request::decode(&allowing), Request::decode(&plain));
             assert_eq!([&plain, &allowing].map(|bytes| allowed_reply_bytes(bytes)), [usize::MAX, 5000]);
             assert_eq!(encoded_len(&caller, &request), plain.len());
+        }
+    }
+
+    #[test]
+    fn a_reader_that_knows_no_address_reads_the_same_request() {
+        let (request, address) = (pb::LeaseRevokeRequest { id: 9 }, "[::1]:5000".parse().unwrap());
+        for caller in [Caller::anonymous(), Caller { user: "alice".to_owned(), generation: 3, revision: 0 }] {
+            let (plain, addressed) = (encode(&caller, &request), encode_from(&caller, &request, address));
+            assert_eq!(Request::decode(&addressed), Request::decode(&plain));
+            assert_eq!([&plain, &addressed].map(|bytes| client_address(bytes)), [None, Some(address)]);
+            assert_eq!(allowed_reply_bytes(&addressed), usize::MAX);
         }
     }
 

@@ -3,18 +3,20 @@
 use std::sync::Arc;
 
 use frontend::{
-    BoxFuture, Ensemble, FrontEnd, FrontEndError, Listen, ListenError, OpenContext, OpenedFrontEnd, Port,
-    ProtocolCommand, bind, listen_on,
+    BoxFuture, CLIENT_PORT, CommandError, Ensemble, Explanation, FrontEnd, FrontEndError, Listen, ListenError,
+    NamedPort, OpenContext, OpenedFrontEnd, Port, ProtocolCommand, Serving, SubjectForm, UnknownSubject, bind,
+    listen_on,
 };
 use node::{Handle, Protocol};
 use settings::Section;
+use state::State;
 use tokio::sync::watch::Receiver;
 
 use crate::prepare::Etcd;
 use crate::serve::EtcdService;
 use crate::settings::EtcdOptions;
 use crate::settings::{KEYS, contradictions};
-use crate::{cli, migration, translate};
+use crate::{cli, explain, migration, translate};
 
 /// The etcd protocol, for the program's list of protocols.
 pub static FRONT_END: EtcdFrontEnd = EtcdFrontEnd;
@@ -31,8 +33,8 @@ impl FrontEnd for EtcdFrontEnd {
         "etcd"
     }
 
-    fn port(&self) -> u16 {
-        2379
+    fn ports(&self) -> &'static [NamedPort] {
+        &[NamedPort { name: CLIENT_PORT, number: 2379 }]
     }
 
     fn sample_client(&self) -> Box<dyn frontend::sample::SampleClient> {
@@ -48,7 +50,7 @@ impl FrontEnd for EtcdFrontEnd {
     }
 
     fn largest_request(&self, settings: &Section) -> Option<(&'static str, usize)> {
-        Some(("etcd.max_request_bytes", settings.values::<EtcdOptions>().max_request_bytes))
+        Some(("etcd.max_request_bytes", settings.values::<EtcdOptions>().listener.max_request_bytes))
     }
 
     fn awaits_import(&self, settings: &Section) -> bool {
@@ -67,10 +69,20 @@ impl FrontEnd for EtcdFrontEnd {
         format!("etcdctl --endpoints {} put greeting hello", ensemble.addresses)
     }
 
+    fn subjects(&self) -> &'static [SubjectForm] {
+        explain::SUBJECTS
+    }
+
+    fn explain(&self, state: &State, subject: &str) -> Result<Explanation, UnknownSubject> {
+        explain::explain(state, subject)
+    }
+
     fn commands(&self) -> Vec<ProtocolCommand> {
         vec![
             ProtocolCommand::new(cli::run),
-            ProtocolCommand::translation(translate::translate),
+            ProtocolCommand::translation::<translate::Arguments>(|arguments, schema| {
+                translate::translate(arguments, schema).map_err(CommandError::Configuration)
+            }),
             ProtocolCommand::import(migration::import),
             ProtocolCommand::follow(migration::follow),
             ProtocolCommand::export(migration::export),
@@ -112,7 +124,7 @@ async fn open(opening: OpenContext<'_>) -> Result<Box<dyn OpenedFrontEnd>, Front
     let stated: &EtcdOptions = opening.settings.values();
     let mut pages = Vec::new();
     for address in &stated.metrics_listen {
-        pages.push(bind(&Listen { address, key: "etcd.metrics_listen".to_owned() }).await?);
+        pages.push(bind(&Listen { address, key: "etcd.metrics_listen".to_owned() }).await?.named("metrics"));
     }
     let options = EtcdOptions { encrypted_peers: opening.encrypted_peers, ..stated.clone() };
     let service = EtcdService::new(options, opening.base)?;
@@ -120,8 +132,8 @@ async fn open(opening: OpenContext<'_>) -> Result<Box<dyn OpenedFrontEnd>, Front
 }
 
 impl OpenedFrontEnd for OpenedEtcd {
-    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<BoxFuture<'static, ()>, ListenError> {
+    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<Serving, ListenError> {
         let service = self.service.with_pages_on(listen_on(self.pages)?);
-        Ok(Box::pin(service.serve(listen_on(self.ports)?, member, shutdown)))
+        Ok(service.serve(listen_on(self.ports)?, member, shutdown))
     }
 }

@@ -5,34 +5,31 @@
 //! answers with a message that the asking member completes and sends. Watches are served by each member from its own
 //! change feed.
 //!
-//! The room's layout:
-//! - [`FRONT_END`]: how the program sees this protocol; `settings`: its configuration keys.
-//! - `translate`, `fenced`: its commands, `conclave config from-etcd` and `conclave etcd`.
-//! - `sample`: sample requests, for the tests that every protocol gets.
-//! - `moving`: `conclave import etcd` and `conclave export etcd`.
-//! - [`wire`]: the messages of the public API; [`Refusal`]: its errors, whose codes and texts are a contract.
-//! - `check`: what is malformed whatever the state; `keys`, `range`: what a range means, and its answer.
-//! - `auth`: users, roles, tokens and passwords; `authorize`: what a request needs to be allowed.
-//! - `aside`: threads for what takes long; `gate`: fewer polls of rare sources.
-//! - `budget`: the memory of connections and calls; `codec`: decoding within that memory.
-//! - `alarms`: what stands against requests until somebody clears it.
-//! - `prepare`: the leader's decisions, values in and values out; `envelope`: how they travel.
-//! - `watch`: what a watch stream owes its client, as a plain value.
-//! - `serve`: the services, async and thin.
+//! | module | job |
+//! |---|---|
+//! | `front_end`, `settings` | the description for the program ([`FRONT_END`]), and the configuration keys |
+//! | [`wire`], `error` | the messages of the public API, and its errors ([`Refusal`]), whose codes and texts are a contract |
+//! | `tables`, `range` | the rows, and ranges of keys over them |
+//! | `command`, `prepare` | requests as members forward them, and the leader's decisions |
+//! | `serve`, `watch` | the gRPC services and the JSON gateway on the transport of `grpc`; watch streams |
+//! | `auth` | users, roles, permissions, tokens and passwords |
+//! | `pages`, `metrics` | etcd's own `/health` and `/metrics` |
+//! | `view`, `explain` | data for `conclave status` and `conclave why` |
+//! | `migration`, `translate`, `cli` | `conclave import etcd` and `export etcd`, `conclave config from-etcd`, `conclave etcd` |
+//! | `sample` | sample requests, for the tests that every protocol gets |
 //!
-//! It may not know other protocols, nor how the log, the members or the files work.
+//! It must not know other protocols, nor how the log, the members or the files work.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that finds the impossible should stop"))]
 
 mod auth;
-mod budget;
 mod cli;
 mod command;
 mod error;
+mod explain;
 mod front_end;
 #[cfg(test)]
 mod fuzz;
-mod gate;
 mod metrics;
 mod migration;
 mod pages;
@@ -43,6 +40,7 @@ mod serve;
 mod settings;
 mod tables;
 mod translate;
+mod view;
 mod watch;
 pub mod wire;
 

@@ -143,7 +143,7 @@ impl SampleClient for Client {
         let mut body = vec![0];
         match sample {
             Sample::Opening => {
-                output.put_slice(http2::PREFACE);
+                output.put_slice(grpc::PREFACE);
                 let setting = [&INITIAL_WINDOW.to_be_bytes()[..], &LARGEST_WINDOW.to_be_bytes()].concat();
                 put_frame(SETTINGS, 0, 0, &setting, output);
                 put_frame(WINDOW_UPDATE, 0, 0, &(LARGEST_WINDOW - DEFAULT_WINDOW).to_be_bytes(), output);

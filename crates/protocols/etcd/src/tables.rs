@@ -1,6 +1,7 @@
 //! The tables of etcd, and the conversion of a row to a `KeyValue`. Knows nothing of requests.
 
 use bytes::Bytes;
+use frontend::DecisionLog;
 use node::ProtocolId;
 use state::{History, Lease, LeaseId, Row, State, TableId, TableSpec};
 
@@ -17,6 +18,9 @@ pub(crate) const AUTH: TableId = TableId(0x11);
 
 /// The table of alarms: see [`crate::prepare::alarms`].
 pub(crate) const ALARMS: TableId = TableId(0x12);
+
+/// The records of ended leases and of alarms, for `conclave why`.
+pub(crate) const DECISIONS: DecisionLog = DecisionLog::of(KEYS);
 
 /// The tables of this protocol. Of keys history is kept: the API reads and watches at old revisions. Accounts have a
 /// revision of their own.

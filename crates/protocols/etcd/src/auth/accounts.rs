@@ -17,8 +17,9 @@ use crate::wire::authpb::Role;
 
 /// The key of the settings.
 pub(crate) const SETTINGS: &[u8] = b"s";
-const USER: u8 = b'u';
-const ROLE: u8 = b'r';
+/// The first byte of the key of a user, and of a role.
+pub(crate) const USER: u8 = b'u';
+pub(crate) const ROLE: u8 = b'r';
 
 /// The authentication revision before the first change.
 const FIRST_REVISION: u64 = 1;
@@ -149,6 +150,6 @@ fn names(state: &State, kind: u8) -> Vec<String> {
 
 /// Rows of this table are written by this module alone, so they can be read; a row that cannot (a later version's,
 /// perhaps) grants nothing.
-fn decode<M: Message + Default>(value: &[u8]) -> M {
+pub(crate) fn decode<M: Message + Default>(value: &[u8]) -> M {
     M::decode(value).unwrap_or_default()
 }

@@ -71,7 +71,7 @@ struct Lock {
 /// Does what was asked for.
 pub(crate) fn run(arguments: Arguments) -> BoxFuture<'static, CommandResult> {
     Box::pin(async {
-        write(arguments).await.map_err(|error| CommandError {
+        write(arguments).await.map_err(|error| CommandError::Exit {
             message: format!("{error:#}"),
             exit_code: if error.is::<NotHeld>() { NOT_HELD } else { 1 },
         })

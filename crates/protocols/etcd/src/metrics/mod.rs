@@ -1,6 +1,7 @@
 //! `/metrics`: this member under the names that dashboards for etcd ask for. Counts what passes through the services
 //! here; all else is read from the member at the moment of the question. Knows no request's contents.
 
+pub(crate) mod calls;
 mod checks;
 mod lease_ttls;
 mod member;
@@ -18,19 +19,17 @@ use std::time::{Duration, Instant};
 use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
-use frontend::MetricsPage;
+use frontend::metrics::{CONTENT_TYPE, MetricsPage};
+use grpc::Traffic;
 use node::SharedHistogram;
 
 use crate::serve::Shared;
-use crate::serve::calls::Calls;
+use calls::Calls;
 use checks::HealthChecks;
 use lease_ttls::TtlHistogram;
 use promotions::Promotions;
 use sampler::Sampler;
 pub(crate) use sampler::sample_periodically;
-
-/// The content type of the text.
-const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// Asking the leader before a read is slow if it takes longer: the real server asks again after this time.
 const BARRIER_SLOW: Duration = Duration::from_millis(500);
@@ -65,8 +64,7 @@ pub(crate) struct Metrics {
     pub(crate) watch_stream_failures: AtomicU64,
     pub(crate) keep_alive_stream_failures: AtomicU64,
     /// Bytes that came from clients and went to them.
-    pub(crate) received_bytes: AtomicU64,
-    pub(crate) sent_bytes: AtomicU64,
+    pub(crate) traffic: Arc<Traffic>,
     /// Answers of `/health`.
     pub(crate) health_successes: AtomicU64,
     pub(crate) health_failures: AtomicU64,
@@ -130,24 +128,29 @@ impl Drop for GaugeGuard {
 }
 
 pub(crate) async fn page(State(shared): State<Shared>) -> Response {
-    let (status, traffic) = (shared.handle.status(), shared.handle.traffic());
     let mut page = MetricsPage::default();
-    member::server(&mut page, &shared, &status);
-    member::alarms(&mut page, &shared);
-    store::tables(&mut page, &shared);
-    store::requests(&mut page, &shared.metrics);
-    shared.metrics.checks.write(&mut page);
-    shared.metrics.promotions.write(&mut page);
-    store::leases(&mut page, &shared.metrics, &status);
-    member::disk(&mut page, &shared.handle);
-    network::clients(&mut page, &shared.metrics);
-    network::broken_streams(&mut page, &shared.metrics);
-    network::connections(&mut page, &shared.metrics, &status, &traffic);
-    network::traffic(&mut page, &status.ensemble, &traffic);
-    network::calls(&mut page, &shared.metrics);
-    member::passwords(&mut page, shared.passwords.work_done());
-    process::write(&mut page);
+    write(&mut page, &shared);
     ([(header::CONTENT_TYPE, CONTENT_TYPE)], page.into_text()).into_response()
+}
+
+/// Writes all metrics.
+pub(crate) fn write(page: &mut MetricsPage, shared: &Shared) {
+    let (status, traffic) = (shared.handle.status(), shared.handle.traffic());
+    member::server(page, shared, &status);
+    member::alarms(page, shared);
+    store::tables(page, shared);
+    store::requests(page, &shared.metrics);
+    shared.metrics.checks.write(page);
+    shared.metrics.promotions.write(page);
+    store::leases(page, &shared.metrics, &status);
+    member::disk(page, &shared.handle);
+    network::clients(page, &shared.metrics);
+    network::broken_streams(page, &shared.metrics);
+    network::connections(page, &shared.metrics, &status, &traffic);
+    network::traffic(page, &status.ensemble, &traffic);
+    network::calls(page, &shared.metrics);
+    member::passwords(page, shared.passwords.work_done());
+    process::write(page);
 }
 
 #[cfg(test)]

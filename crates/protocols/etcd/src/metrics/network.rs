@@ -7,15 +7,19 @@ use frontend::metrics::{Buckets, MetricsPage};
 use node::{Histogram, MemberStatus, NodeId, PeerTraffic, SnapshotTransfers, Status};
 
 use super::Metrics;
-use crate::serve::calls::Method;
+use super::calls::Method;
 use crate::wire::identity::member_id;
 
 /// Bytes from clients and to them.
 pub(super) fn clients(page: &mut MetricsPage, metrics: &Metrics) {
     let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-    let received = count(&metrics.received_bytes);
+    let received = count(&metrics.traffic.received_bytes);
     page.counter("etcd_network_client_grpc_received_bytes_total", "Bytes received from clients", received);
-    page.counter("etcd_network_client_grpc_sent_bytes_total", "Bytes sent to clients", count(&metrics.sent_bytes));
+    page.counter(
+        "etcd_network_client_grpc_sent_bytes_total",
+        "Bytes sent to clients",
+        count(&metrics.traffic.sent_bytes),
+    );
 }
 
 /// The peers, and how the connections to them do. Members go by the numbers under which clients know them.

@@ -26,7 +26,7 @@ pub(super) fn tables(page: &mut MetricsPage, shared: &Shared) {
     );
     page.gauge("etcd_mvcc_db_open_read_transactions", "Always 0: there is no backend file", 0);
     shared.metrics.sampler.compactions(page);
-    let leases = tables.leases().filter(|(_, lease)| lease.owner == PROTOCOL.0).count();
+    let leases = tables.lease_count_of(PROTOCOL.0);
     page.gauge("conclave_etcd_leases", "Leases of etcd clients", leases);
     let metrics = &shared.metrics;
     for (name, help, gauge) in [

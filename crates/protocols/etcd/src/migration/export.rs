@@ -6,6 +6,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
 use anyhow::Context as _;
+use frontend::{CommandError, CommandResult};
 use state::State;
 
 use super::database;
@@ -16,8 +17,10 @@ use super::database;
 pub(crate) struct ExportArguments {}
 
 /// Writes the snapshot to a new file.
-pub(crate) fn export(_: &ExportArguments, state: &State, path: &Path) -> Result<String, String> {
-    write(state, path).with_context(|| format!("cannot write {}", path.display())).map_err(|error| format!("{error:#}"))
+pub(crate) fn export(_: &ExportArguments, state: &State, path: &Path) -> CommandResult {
+    write(state, path)
+        .with_context(|| format!("cannot write {}", path.display()))
+        .map_err(|error| CommandError::Data(format!("{error:#}")))
 }
 
 fn write(state: &State, path: &Path) -> anyhow::Result<String> {

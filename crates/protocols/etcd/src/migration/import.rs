@@ -6,7 +6,7 @@ use std::time::SystemTime;
 
 use anyhow::{Context as _, ensure};
 use etcd_bolt::{BoltError, BoltFile, Order};
-use frontend::{Import, ImportError, ImportedRows};
+use frontend::{CommandError, Import, ImportError, ImportResult, ImportedRows};
 use prost::Message;
 use state::{Lease, LeaseId, RowNumbers};
 
@@ -34,8 +34,8 @@ pub(crate) struct ImportArguments {
 }
 
 /// Reads the source into rows, and returns them with a report.
-pub(crate) fn import(arguments: &ImportArguments, import: Import) -> Result<(ImportedRows, String), String> {
-    read(arguments, import).map_err(|error| format!("{error:#}"))
+pub(crate) fn import(arguments: &ImportArguments, import: Import) -> ImportResult {
+    read(arguments, import).map_err(|error| CommandError::Data(format!("{error:#}")))
 }
 
 fn read(arguments: &ImportArguments, import: Import) -> anyhow::Result<(ImportedRows, String)> {

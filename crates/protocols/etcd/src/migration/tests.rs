@@ -5,7 +5,7 @@ use std::path::Path;
 
 use bytes::Bytes;
 use etcd_bolt::{BoltRecord, BoltWriter};
-use frontend::{Import, Imported, Scratch};
+use frontend::{Import, Scratch};
 use prost::Message as _;
 use state::snapshot::Restore;
 use state::{LeaseId, State};
@@ -26,6 +26,12 @@ use crate::wire::etcdserverpb::{
 };
 use crate::wire::mvccpb::KeyValue;
 
+/// The result of an import.
+struct Imported {
+    state: State,
+    report: String,
+}
+
 fn imported(source: &Path) -> Result<Imported, String> {
     imported_with(&ImportArguments { source: source.to_owned(), wal_dir: None })
 }
@@ -33,7 +39,8 @@ fn imported(source: &Path) -> Result<Imported, String> {
 fn imported_with(arguments: &ImportArguments) -> Result<Imported, String> {
     // Few records are in memory at a time.
     let scratch = Scratch::with_buffer(&std::env::temp_dir(), 5000);
-    let (rows, report) = import(arguments, Import::new(TABLES, &scratch).unwrap())?;
+    let (rows, report) =
+        import(arguments, Import::new(TABLES, &scratch).unwrap()).map_err(|error| error.to_string())?;
     let mut restore = Restore::new(TABLES);
     rows.write(|block| restore.push(block).map_err(std::io::Error::other)).unwrap();
     Ok(Imported { state: restore.finish().unwrap(), report })

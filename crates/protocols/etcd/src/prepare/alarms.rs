@@ -3,6 +3,7 @@
 
 use state::{LeaseId, State, Transaction};
 
+use super::records::{self, Requester};
 use crate::command::Request;
 use crate::error::Refusal;
 use crate::tables::{ALARMS, PROTOCOL, TABLES, signed};
@@ -33,7 +34,8 @@ pub(crate) fn is_short_of_space(state: &State, limits: &node::Limits) -> bool {
         || (is_near(state.bytes(), limits.quota_hard_bytes) && is_near(own, limits.quota_reserve_bytes()))
 }
 
-fn stands(state: &State, kind: AlarmType) -> bool {
+/// Whether a client has activated an alarm of this kind.
+pub(crate) fn is_activated(state: &State, kind: AlarmType) -> bool {
     let first = [kind_byte(kind)];
     let behind = [kind_byte(kind) + 1];
     state.count(ALARMS, std::ops::Bound::Included(&first), std::ops::Bound::Excluded(&behind)) > 0
@@ -60,22 +62,31 @@ fn read_key(key: &[u8]) -> Option<AlarmMember> {
 }
 
 /// Raises or clears an alarm. What is cleared and does not stand, and what is no kind of alarm, changes nothing.
-pub(crate) fn set(transaction: &mut Transaction<'_>, request: &AlarmRequest) -> AlarmResponse {
+pub(super) fn set(
+    requester: Requester<'_>,
+    transaction: &mut Transaction<'_>,
+    request: &AlarmRequest,
+) -> AlarmResponse {
     let kind = request.alarm();
     let key = key(kind, request.member_id);
+    let was_active = transaction.state().get(ALARMS, &key).is_some();
     let changed = match request.action() {
         _ if kind == AlarmType::None => false,
         AlarmAction::Get => false,
         AlarmAction::Activate => {
-            if transaction.state().get(ALARMS, &key).is_none() {
+            if !was_active {
                 transaction.put(ALARMS, &key, &[], LeaseId::NONE);
             }
             true
         }
         AlarmAction::Deactivate => transaction.delete(ALARMS, &key),
     };
-    let alarms =
-        changed.then(|| AlarmMember { member_id: request.member_id, alarm: kind.into() }).into_iter().collect();
+    let alarm = AlarmMember { member_id: request.member_id, alarm: kind.into() };
+    let is_active = transaction.state().get(ALARMS, &key).is_some();
+    if is_active != was_active {
+        records::alarm(requester, transaction, alarm, is_active);
+    }
+    let alarms = changed.then_some(alarm).into_iter().collect();
     let revision = signed(transaction.state().revision());
     AlarmResponse { header: Some(ResponseHeader { revision, ..ResponseHeader::default() }), alarms }
 }
@@ -105,7 +116,7 @@ pub(crate) fn admit(state: &State, request: &Request) -> Result<(), Refusal> {
         Request::Txn(request) => puts(request),
         _ => false,
     };
-    if grows && stands(state, AlarmType::Nospace) { Err(Refusal::NoSpace) } else { Ok(()) }
+    if grows && is_activated(state, AlarmType::Nospace) { Err(Refusal::NoSpace) } else { Ok(()) }
 }
 
 /// Whether keys may be read.
@@ -113,7 +124,7 @@ pub(crate) fn admit(state: &State, request: &Request) -> Result<(), Refusal> {
 /// # Errors
 /// [`Refusal::Corrupt`].
 pub(crate) fn admit_read(state: &State) -> Result<(), Refusal> {
-    if state.len(ALARMS) > 0 && stands(state, AlarmType::Corrupt) { Err(Refusal::Corrupt) } else { Ok(()) }
+    if state.len(ALARMS) > 0 && is_activated(state, AlarmType::Corrupt) { Err(Refusal::Corrupt) } else { Ok(()) }
 }
 
 /// Whether a branch of it, or of what is nested in it, puts.

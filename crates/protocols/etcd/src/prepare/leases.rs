@@ -1,8 +1,10 @@
 //! Decides on leases: grant, revoke, expire. Knows no time: what is left of a lease is the member's business.
 
-use state::{LeaseId, State, Transaction};
+use node::Context;
+use state::{LeaseId, Transaction};
 
 use super::header;
+use super::records::{self, Requester};
 use crate::error::Refusal;
 use crate::tables::{PROTOCOL, lease};
 use crate::wire::etcdserverpb::{LeaseGrantRequest, LeaseGrantResponse, LeaseRevokeRequest, LeaseRevokeResponse};
@@ -21,7 +23,7 @@ pub(super) fn grant(
         return Err(Refusal::LeaseTtlTooLarge);
     }
     let id = match request.id {
-        0 => free_id(transaction.state(), random),
+        0 => transaction.state().unused_lease(random).0,
         id if transaction.state().lease(LeaseId(id)).is_some() => return Err(Refusal::LeaseExists),
         id => id,
     };
@@ -32,18 +34,21 @@ pub(super) fn grant(
 
 /// Revokes a lease and deletes its keys; without keys the revision stays.
 pub(super) fn revoke(
+    requester: Requester<'_>,
     transaction: &mut Transaction<'_>,
     request: &LeaseRevokeRequest,
     max_deleted_keys: usize,
 ) -> Result<LeaseRevokeResponse, Refusal> {
     lease(transaction.state(), request.id).ok_or(Refusal::LeaseNotFound)?;
+    records::revoked(requester, transaction, LeaseId(request.id));
     end(transaction, LeaseId(request.id), max_deleted_keys);
     Ok(LeaseRevokeResponse { header: header(transaction.state().revision()) })
 }
 
 /// A lease ran out. One that was revoked in the meantime is no error.
-pub(super) fn expire(transaction: &mut Transaction<'_>, id: LeaseId, max_deleted_keys: usize) {
+pub(super) fn expire(context: &Context, transaction: &mut Transaction<'_>, id: LeaseId, max_deleted_keys: usize) {
     if transaction.state().lease(id).is_some_and(|lease| lease.owner == PROTOCOL.0) {
+        records::expired(context, transaction, id);
         end(transaction, id, max_deleted_keys);
     }
 }
@@ -57,17 +62,5 @@ fn end(transaction: &mut Transaction<'_>, id: LeaseId, max_deleted_keys: usize) 
     } else {
         transaction.grant(id, 0, PROTOCOL.0);
         transaction.delete_attached(id, max_deleted_keys);
-    }
-}
-
-/// A positive id that no lease of any protocol has.
-fn free_id(state: &State, random: u64) -> i64 {
-    let mut id = (random >> 1).max(1);
-    loop {
-        let candidate = i64::try_from(id).expect("the upper bit is zero");
-        if state.lease(LeaseId(candidate)).is_none() {
-            return candidate;
-        }
-        id = id % (i64::MAX as u64) + 1;
     }
 }

@@ -8,6 +8,7 @@ pub(crate) mod alarms;
 mod cost;
 mod keys;
 mod leases;
+mod records;
 pub(crate) mod reply;
 mod transaction;
 pub(crate) mod validation;
@@ -19,6 +20,7 @@ use state::{LeaseId, State, TableSpec, Transaction};
 pub(crate) use cost::Cost;
 pub(crate) use transaction::{is_read_only, is_serializable, newest_revision, read};
 
+use self::records::Requester;
 use crate::auth::authorize;
 use crate::command::{Request, allowed_reply_bytes, encode_refusal, encode_reply};
 use crate::error::Refusal;
@@ -65,9 +67,9 @@ impl Protocol for Etcd {
         TABLES
     }
 
-    fn prepare(&self, context: &Context, transaction: &mut Transaction<'_>, request: &[u8]) -> Bytes {
-        let limits = Etcd { allowed_reply_bytes: allowed_reply_bytes(request), ..*self };
-        let (caller, request) = match Request::decode(request) {
+    fn prepare(&self, context: &Context, transaction: &mut Transaction<'_>, encoded: &[u8]) -> Bytes {
+        let limits = Etcd { allowed_reply_bytes: allowed_reply_bytes(encoded), ..*self };
+        let (caller, request) = match Request::decode(encoded) {
             Ok(request) => request,
             Err(refusal) => return encode_refusal(refusal),
         };
@@ -77,13 +79,13 @@ impl Protocol for Etcd {
             .and_then(|()| authorize::request(transaction.state(), &caller, &request))
             .and_then(|()| rows_fit(transaction.state(), &request));
         match allowed {
-            Ok(()) => limits.decide(context, transaction, &request),
+            Ok(()) => limits.decide(Requester { context, caller: &caller, encoded }, transaction, &request),
             Err(refusal) => encode_refusal(refusal),
         }
     }
 
-    fn expire(&self, _context: &Context, transaction: &mut Transaction<'_>, lease: LeaseId) {
-        leases::expire(transaction, lease, self.max_deleted_keys);
+    fn expire(&self, context: &Context, transaction: &mut Transaction<'_>, lease: LeaseId) {
+        leases::expire(context, transaction, lease, self.max_deleted_keys);
     }
 }
 
@@ -108,16 +110,18 @@ impl Etcd {
         }
     }
 
-    fn decide(&self, context: &Context, transaction: &mut Transaction<'_>, request: &Request) -> Bytes {
+    fn decide(&self, requester: Requester<'_>, transaction: &mut Transaction<'_>, request: &Request) -> Bytes {
         match request {
             Request::Put(request) => encode_reply(&keys::put(transaction, request, self)),
             Request::DeleteRange(request) => encode_reply(&keys::checked_delete_range(transaction, request, self)),
             Request::Txn(request) => encode_reply(&transaction::write(transaction, request, self)),
             Request::Compact(request) => encode_reply(&keys::compact(transaction, request)),
             Request::LeaseGrant(request) => {
-                encode_reply(&leases::grant(transaction, request, self.lease_min_ttl_seconds, context.random))
+                encode_reply(&leases::grant(transaction, request, self.lease_min_ttl_seconds, requester.context.random))
             }
-            Request::LeaseRevoke(request) => encode_reply(&leases::revoke(transaction, request, self.max_deleted_keys)),
+            Request::LeaseRevoke(request) => {
+                encode_reply(&leases::revoke(requester, transaction, request, self.max_deleted_keys))
+            }
             Request::AuthEnable(request) => encode_reply(&accounts::enable(transaction, request)),
             Request::AuthDisable(_) => encode_reply(&Ok(accounts::disable(transaction))),
             Request::UserAdd(request) => encode_reply(&accounts::user_add(transaction, request)),
@@ -133,7 +137,7 @@ impl Etcd {
             Request::RoleRevokePermission(request) => {
                 encode_reply(&accounts::role_revoke_permission(transaction, request))
             }
-            Request::Alarm(request) => encode_reply(&Ok(alarms::set(transaction, request))),
+            Request::Alarm(request) => encode_reply(&Ok(alarms::set(requester, transaction, request))),
         }
     }
 }

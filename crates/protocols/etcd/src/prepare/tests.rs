@@ -6,6 +6,7 @@ mod bounds;
 mod keys;
 mod large;
 mod leases;
+mod records;
 mod transactions;
 mod work;
 
@@ -39,7 +40,8 @@ impl Ensemble {
 
     fn with(options: &EtcdOptions) -> Ensemble {
         let protocol = Etcd::new(options);
-        let state = State::new(protocol.tables());
+        let mut state = State::new(protocol.tables());
+        state.write_as(state::Formats::Fifth);
         Ensemble { protocol, leader: state.clone(), follower: state, random: 7, caller: Caller::anonymous() }
     }
 

@@ -31,7 +31,7 @@ impl KeyRange {
     }
 
     /// As the API spells it: `key` and `range_end`.
-    pub(crate) fn spelt(&self) -> (Bytes, Bytes) {
+    pub(crate) fn key_and_range_end(&self) -> (Bytes, Bytes) {
         match self {
             KeyRange::Single(key) => (key.clone(), Bytes::new()),
             KeyRange::Between(start, end) => (start.clone(), end.clone()),
@@ -59,8 +59,8 @@ impl KeyRange {
     }
 
     /// The same in buffers of their own: what came with a request shares its memory with all of it.
-    pub(crate) fn apart(&self) -> KeyRange {
-        let (key, range_end) = self.spelt();
+    pub(crate) fn copied(&self) -> KeyRange {
+        let (key, range_end) = self.key_and_range_end();
         KeyRange::new(Bytes::copy_from_slice(&key), Bytes::copy_from_slice(&range_end))
     }
 
@@ -153,7 +153,7 @@ mod tests {
         fn ranges_overlap_where_both_contain_a_key(one in (key(), key()), other in (key(), key())) {
             let (one, other) = (KeyRange::new(one.0.into(), one.1.into()), KeyRange::new(other.0.into(), other.1.into()));
             // If there is such a key, the first one of the later range is.
-            let start = one.spelt().0.max(other.spelt().0);
+            let start = one.key_and_range_end().0.max(other.key_and_range_end().0);
             prop_assert_eq!(one.overlaps(&other), one.contains(&start) && other.contains(&start));
         }
 

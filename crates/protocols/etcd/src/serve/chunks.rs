@@ -32,7 +32,7 @@ pub(super) type ChunkReceiver<T> = mpsc::Receiver<Result<T, Status>>;
 impl Shared {
     /// Both ends of an answer, of which so many pieces may wait for the connection.
     pub(super) fn pieces<T>(&self, ahead: usize) -> (ChunkSender<T>, ChunkReceiver<T>) {
-        pieces(ahead, &self.large_ranges, self.options.max_large_ranges, self.options.unread_patience)
+        pieces(ahead, &self.large_ranges, self.options.max_large_ranges, self.options.unread_timeout)
     }
 }
 
@@ -64,7 +64,7 @@ impl<T> ChunkSender<T> {
             }
         });
         if sent.is_none() {
-            tracing::info!("slow client: large response cancelled (etcd.unread_patience)");
+            tracing::info!("slow client: large response cancelled (etcd.unread_timeout)");
             self.end(limited(Refusal::TooManyRequests, "etcd.max_large_ranges", self.place_count));
         }
         sent.unwrap_or(false)

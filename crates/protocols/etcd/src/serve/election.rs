@@ -5,6 +5,7 @@
 //! proclamations under an older one.
 
 use bytes::Bytes;
+use grpc::budget::Resident;
 use node::{Interest, View};
 use state::Row;
 use tokio::sync::mpsc;
@@ -15,9 +16,9 @@ use super::wait_queue::{WaitError, created_at, operation, prefix, undecorated};
 use super::{Shared, StreamGuard};
 use crate::auth::Caller;
 use crate::auth::permit::{self, Access};
-use crate::budget::{Resident, call};
 use crate::error::Refusal;
 use crate::range::key_range::after_prefix;
+use crate::serve::call;
 use crate::tables::{KEYS, key_value, signed};
 use crate::wire::etcdserverpb::request_op::Request as Operation;
 use crate::wire::etcdserverpb::{PutRequest, ResponseHeader, TxnRequest};

@@ -25,9 +25,9 @@ use tonic::{Response, Status};
 
 use super::Shared;
 use super::chunks::{ChunkReceiver, ChunkSender};
-use crate::budget::call;
 use crate::error::Refusal;
 use crate::range::Answer;
+use crate::serve::call;
 use crate::wire::etcdserverpb::{RangeRequest, RangeResponse, ResponseHeader};
 
 /// Answers up to this are made in one go, and hold no thread while they are sent.

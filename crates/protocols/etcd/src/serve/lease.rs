@@ -1,5 +1,6 @@
 //! The Lease service. Knows nothing of deadlines: the leader keeps those.
 
+use grpc::budget::Resident;
 use node::{Failure, Pending, Renewed, View};
 use state::LeaseId;
 use tokio::sync::mpsc;
@@ -8,9 +9,9 @@ use tonic::{Code, Request, Response, Status, Streaming};
 
 use super::{Credentials, Shared, StreamGuard};
 use crate::auth::permit::{self, Access};
-use crate::budget::{Resident, call};
 use crate::error::{Refusal, status_of_question};
 use crate::metrics::Metrics;
+use crate::serve::call;
 use crate::tables::{KEYS, PROTOCOL, is_visible, lease, signed};
 use crate::wire::etcdserverpb::lease_server::Lease;
 use crate::wire::etcdserverpb::{
@@ -41,7 +42,7 @@ impl Lease for Shared {
         request: Request<LeaseRevokeRequest>,
     ) -> Result<Response<LeaseRevokeResponse>, Status> {
         Metrics::add(&self.metrics.leases_revoked);
-        self.submit(&self.caller(&request)?, request.get_ref()).await
+        self.submit_recorded(&self.caller(&request)?, request.get_ref()).await
     }
 
     async fn lease_keep_alive(

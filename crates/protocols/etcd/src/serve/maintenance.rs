@@ -43,7 +43,7 @@ impl Maintenance for Shared {
                 Ok(Response::new(AlarmResponse { header: Some(self.header()), alarms }))
             }
             AlarmAction::Activate | AlarmAction::Deactivate => {
-                self.submit(&self.caller(&request)?, request.get_ref()).await
+                self.submit_recorded(&self.caller(&request)?, request.get_ref()).await
             }
         }
     }
@@ -105,7 +105,7 @@ impl Maintenance for Shared {
     }
 
     async fn snapshot(&self, request: Request<SnapshotRequest>) -> Result<Response<Self::SnapshotStream>, Status> {
-        crate::budget::call::reserve_answer(large::HELD_BYTES).await?;
+        crate::serve::call::reserve_answer(large::HELD_BYTES).await?;
         // etcdctl repeats the call without end after `Unavailable`, and a backup job would never fail.
         let view = self.handle.confirmed_view().await.map_err(|why| unconfirmed(Code::FailedPrecondition, &why))?;
         self.require_root(&request)?;

@@ -9,15 +9,15 @@ use std::time::Duration;
 use axum::body::{Body, Bytes, HttpBody};
 use axum::extract::Request;
 use axum::response::Response;
+use grpc::MessageCounter;
+use grpc::budget::{Account, Reserved, Resident, SMALL_BYTES, with_guard};
 use http_body::{Frame, SizeHint};
 use tokio::time::{Instant, Sleep, sleep};
 use tonic::Status;
 
 use super::MESSAGE_OVERHEAD_BYTES;
-use super::calls::MessageCounter;
-use crate::budget::call::{self, Client};
-use crate::budget::{Account, Reserved, Resident, SMALL_BYTES, holding};
 use crate::error::{Refusal, limited, naming_limit};
+use crate::serve::call::{self, Client};
 use crate::wire::codec::request_bytes;
 
 pub(super) const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
@@ -109,7 +109,7 @@ struct Deadline {
 impl Messages {
     /// Looks at a piece before the service gets it. Returns the bytes that must be reserved first.
     fn look_at(&mut self, piece: &[u8]) -> Result<usize, Status> {
-        let limit = self.client.options.max_request_bytes + MESSAGE_OVERHEAD_BYTES;
+        let limit = self.client.options.listener.max_request_bytes + MESSAGE_OVERHEAD_BYTES;
         let (mut begun, mut largest, mut longest) = (0, 0, 0);
         let ended = self.frames.pass_with(piece, |is_compressed, length| {
             let inflated = if is_compressed { length.saturating_mul(GZIP_FACTOR).min(limit) } else { 0 };
@@ -148,7 +148,7 @@ impl Messages {
             return Poll::Pending;
         }
         let Client { options, account, .. } = &*self.client;
-        let period = (options.receive_timeout / 4).min(options.unread_patience / 2);
+        let period = (options.receive_timeout / 4).min(options.unread_timeout / 2);
         let deadline =
             self.deadline.get_or_insert_with(|| Deadline { timer: Box::pin(sleep(period)), ticks: 0, silent_ticks: 0 });
         loop {
@@ -158,9 +158,9 @@ impl Messages {
             if period * deadline.ticks >= options.receive_timeout {
                 return Poll::Ready(incomplete(options.receive_timeout));
             }
-            if self.is_admitted && period * deadline.silent_ticks > options.unread_patience && account.is_contended() {
-                let milliseconds = u64::try_from(options.unread_patience.as_millis()).unwrap_or(u64::MAX);
-                return Poll::Ready(limited(Refusal::TooManyRequests, "etcd.unread_patience", milliseconds));
+            if self.is_admitted && period * deadline.silent_ticks > options.unread_timeout && account.is_contended() {
+                let milliseconds = u64::try_from(options.unread_timeout.as_millis()).unwrap_or(u64::MAX);
+                return Poll::Ready(limited(Refusal::TooManyRequests, "etcd.unread_timeout", milliseconds));
             }
             deadline.timer.as_mut().reset(Instant::now() + period);
         }
@@ -220,7 +220,7 @@ impl HttpBody for Answer {
             if piece.len() <= SMALL_BYTES {
                 return piece;
             }
-            holding(piece, (reserved.clone(), (beyond > SMALL_BYTES).then(|| account.charge(beyond))))
+            with_guard(piece, (reserved.clone(), (beyond > SMALL_BYTES).then(|| account.charge(beyond))))
         };
         Pin::new(body).poll_frame(context).map_ok(|frame| frame.map_data(hold))
     }

@@ -3,12 +3,12 @@
 
 mod auth;
 pub(crate) mod background;
-pub(crate) mod calls;
+pub(crate) mod call;
 mod chunks;
 mod cluster;
-mod connections;
 mod election;
 mod gateway;
+mod handler;
 mod health;
 mod kv;
 mod large;
@@ -17,9 +17,10 @@ mod lease;
 mod lock;
 pub(crate) mod maintenance;
 mod metering;
+pub(crate) mod registry;
 pub(crate) mod shared;
 mod snapshot;
-mod transport;
+mod unary;
 mod wait_queue;
 mod watch;
 
@@ -33,9 +34,9 @@ use axum::http::{HeaderMap, Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use frontend::{AcceptOptions, Listener, Serving, TlsFilesError};
+use grpc::unary::ENCODING;
 use node::Handle;
-use tls::{Acceptor, TlsError};
-use tokio::net::TcpListener;
 use tokio::sync::watch::Receiver;
 use tokio::task::JoinSet;
 use tonic::Status;
@@ -45,12 +46,13 @@ use tonic::service::Routes;
 pub(crate) use leader::StreamGuard;
 pub(crate) use shared::{Credentials, Shared};
 
-use transport::Offer;
+use handler::PortKind;
 
 use crate::auth::{TokenError, TokenKind, Tokens};
 use crate::error::too_long;
-use crate::metrics;
+use crate::metrics::{self, calls};
 use crate::settings::EtcdOptions;
+use crate::view::EtcdView;
 use crate::wire::DESCRIPTIONS;
 use crate::wire::etcdserverpb::auth_server::AuthServer;
 use crate::wire::etcdserverpb::cluster_server::ClusterServer;
@@ -65,16 +67,15 @@ use crate::wire::v3lockpb::lock_server::LockServer;
 /// What a message may be larger than the largest request: room for the frame around it.
 const MESSAGE_OVERHEAD_BYTES: usize = 512 * 1024;
 
-/// How the messages of a call are compressed, and how those of its answer may be.
-const ENCODING: &str = "grpc-encoding";
+/// The header that names the compressions which a client accepts.
 const ACCEPTED_ENCODINGS: &str = "grpc-accept-encoding";
 
 /// The service of one member, ready to be opened: its settings were found to be in order.
 pub struct EtcdService {
     pub(crate) options: Arc<EtcdOptions>,
     pub(crate) tokens: Arc<Tokens>,
-    acceptor: Option<Arc<Acceptor>>,
-    pages: Vec<TcpListener>,
+    accept: AcceptOptions,
+    pages: Vec<Listener>,
 }
 
 /// Settings of the service that cannot work.
@@ -85,7 +86,7 @@ pub enum ServiceError {
     Tokens(#[from] TokenError),
     /// The files for encryption.
     #[error(transparent)]
-    Tls(#[from] TlsError),
+    Tls(#[from] TlsFilesError),
 }
 
 impl EtcdService {
@@ -95,50 +96,46 @@ impl EtcdService {
     /// [`ServiceError`], if they cannot be used.
     pub fn new(options: EtcdOptions, base: &Path) -> Result<EtcdService, ServiceError> {
         let tokens = Tokens::new(&TokenKind::parse(&options.tokens)?, options.token_ttl)?;
-        let acceptor = match options.tls.settings(base) {
-            Some(settings) => {
-                let application_protocols = vec!["h2", "http/1.1"];
-                Some(Arc::new(Acceptor::new(tls::Settings { application_protocols, ..settings })?))
-            }
-            None => None,
-        };
-        Ok(EtcdService { options: Arc::new(options), tokens: Arc::new(tokens), acceptor, pages: Vec::new() })
+        let accept = options.listener.open("etcd", base, &["h2", "http/1.1"])?;
+        Ok(EtcdService { options: Arc::new(options), tokens: Arc::new(tokens), accept, pages: Vec::new() })
     }
 
     /// Serves the pages for probes and metrics on these ports as well, in plain text, and nothing else there.
     #[must_use]
-    pub fn with_pages_on(self, pages: Vec<TcpListener>) -> EtcdService {
+    pub fn with_pages_on(self, pages: Vec<Listener>) -> EtcdService {
         EtcdService { pages, ..self }
     }
 
-    /// Serves etcd clients on `listeners` until `shutdown` becomes true (or its sender is gone), then closes all
+    /// The work serves etcd clients on `listeners` until `shutdown` becomes true (or its sender is gone). Then it closes all
     /// connections; calls that are under way have a second to end.
-    pub async fn serve(self, listeners: Vec<TcpListener>, handle: Handle, shutdown: Receiver<bool>) {
+    pub fn serve(self, listeners: Vec<Listener>, handle: Handle, shutdown: Receiver<bool>) -> Serving {
         let (noticed, account_changes) = tokio::sync::watch::channel(0);
-        let shared = Shared::new(handle.clone(), &self, account_changes, shutdown.clone());
-        // Dropped with this future, they end with it.
-        let mut probed = JoinSet::new();
-        for listener in self.pages {
-            let routes = (Offer::Pages, Routes::from(pages(&shared).fallback(not_found)));
-            probed.spawn(transport::serve(vec![listener], None, shared.clone(), routes, shutdown.clone()));
-        }
-        let served =
-            transport::serve(listeners, self.acceptor, shared.clone(), (Offer::All, routes(&shared)), shutdown);
-        tokio::select! {
-            () = served => {}
-            () = shared::notice_account_changes(handle, noticed) => {}
-            () = metrics::sample_periodically(&shared) => {}
-        }
+        let shared = Shared::new(handle.clone(), &self, account_changes, shutdown);
+        let view = Arc::new(EtcdView(shared.clone()));
+        let work = async move {
+            // Dropped with this future, they end with it.
+            let mut probed = JoinSet::new();
+            for listener in self.pages {
+                let (accept, routes) = (AcceptOptions::default(), Routes::from(pages(&shared).fallback(not_found)));
+                probed.spawn(handler::serve(vec![listener], accept, shared.clone(), PortKind::Pages, routes));
+            }
+            tokio::select! {
+                () = handler::serve(listeners, self.accept, shared.clone(), PortKind::Api, routes(&shared)) => {}
+                () = shared::notice_account_changes(handle, noticed) => {}
+                () = metrics::sample_periodically(&shared) => {}
+            }
+        };
+        Serving::new(work, view)
     }
 }
 
 /// Everything behind the port: the gRPC services, the same services as JSON, and a few pages.
 fn routes(shared: &Shared) -> Routes {
-    let limit = shared.options.max_request_bytes + MESSAGE_OVERHEAD_BYTES;
+    let limit = shared.options.listener.max_request_bytes + MESSAGE_OVERHEAD_BYTES;
     let services = services(shared, limit)
         .into_axum_router()
         .layer(axum::middleware::from_fn(large::unfold))
-        .layer(axum::middleware::from_fn_with_state(shared.options.max_request_bytes, match_etcd_responses))
+        .layer(axum::middleware::from_fn_with_state(shared.options.listener.max_request_bytes, match_etcd_responses))
         .layer(axum::middleware::from_fn_with_state(shared.clone(), leader::caught_up))
         .layer(axum::middleware::from_fn_with_state(shared.clone(), leader::required));
     let gateway = gateway::router(&Routes::from(services.clone()), limit, &shared.options);

@@ -1,27 +1,29 @@
 //! State that all services share: the handle of the member, the settings and the IDs. Knows no single service.
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use axum::http::{HeaderMap, HeaderValue};
 use bytes::Bytes;
-use node::{Failure, Handle, Reason, View};
+use frontend::Connection;
+use grpc::budget::{Budget, SMALL_BYTES};
+use node::{Failure, Handle, Memory, Reason, View};
 use tokio::sync::watch::{Receiver, Sender};
 use tokio::sync::{Semaphore, oneshot};
 use tonic::{Request, Response, Status};
 
 use super::EtcdService;
-use super::connections::CommonName;
+use super::call::{self, Client, CommonName};
+use super::registry::Registry;
 use crate::auth::passwords::Passwords;
 use crate::auth::{Caller, Tokens, accounts, permit};
-use crate::budget::call::{self, Client};
-use crate::budget::{Budget, SMALL_BYTES};
-use crate::command::{Command, HasHeader, decode_reply, encode, encode_allowing};
+use crate::command::{Command, HasHeader, decode_reply, encode, encode_allowing, encode_from};
 use crate::error::{Refusal, limited, status_of, status_of_question};
 use crate::metrics::Metrics;
 use crate::serve::background::spawn_background;
 use crate::settings::EtcdOptions;
 use crate::tables::{PROTOCOL, signed};
+use crate::watch::Watchers;
 use crate::wire::etcdserverpb::ResponseHeader;
 use crate::wire::identity::{cluster_id, member_id};
 
@@ -58,7 +60,7 @@ impl Credentials {
     }
 }
 
-/// The way into the member. Every service and every stream has a clone.
+/// The state of the services. Every service and every stream has a clone.
 #[derive(Clone)]
 pub(crate) struct Shared {
     pub(crate) handle: Handle,
@@ -66,6 +68,10 @@ pub(crate) struct Shared {
     pub(crate) tokens: Arc<Tokens>,
     pub(crate) passwords: Passwords,
     pub(crate) metrics: Arc<Metrics>,
+    /// The connections to the ports of the API.
+    pub(crate) clients: Arc<Registry<Client>>,
+    /// The open watch streams.
+    pub(crate) watch_streams: Arc<Registry<Watchers>>,
     budget: Arc<Budget>,
     /// Places for what is done on a thread of its own: large ranges, snapshots, hashes of all keys.
     pub(crate) large_ranges: Arc<Semaphore>,
@@ -90,7 +96,9 @@ impl Shared {
             tokens: Arc::clone(&service.tokens),
             passwords,
             metrics: Arc::default(),
-            budget: Budget::new(handle.memory(), handle.limits().client_memory_bytes),
+            clients: Registry::new(),
+            watch_streams: Registry::new(),
+            budget: budget(handle.memory(), handle.limits().client_memory_bytes),
             large_ranges: Arc::new(Semaphore::new(options.max_large_ranges)),
             account_changes,
             cluster_id: cluster_id(&status.ensemble),
@@ -102,10 +110,19 @@ impl Shared {
     }
 
     /// A new connection.
-    pub(super) fn client(&self) -> Arc<Client> {
+    pub(super) fn client(&self, connection: &Connection) -> Arc<Client> {
         let handle = self.handle.connection(PROTOCOL);
         let account = self.budget.account(handle.share().clone());
-        Arc::new(Client { handle, options: Arc::clone(&self.options), account })
+        Arc::new(Client {
+            id: connection.id,
+            address: connection.client,
+            port: connection.port,
+            name: CommonName(connection.wire.peer().and_then(|peer| peer.common_name)),
+            connected: Instant::now(),
+            handle,
+            options: Arc::clone(&self.options),
+            account,
+        })
     }
 
     /// A header of this member, with its newest revision.
@@ -120,7 +137,7 @@ impl Shared {
 
     /// How clients reach this ensemble: the same way at every member.
     pub(crate) fn scheme(&self) -> &'static str {
-        if self.options.tls.certificate.is_some() { "https" } else { "http" }
+        if self.options.listener.tls.certificate.is_some() { "https" } else { "http" }
     }
 
     /// How members reach each other.
@@ -146,6 +163,19 @@ impl Shared {
         Ok(self.decide::<S>(encoded).await??)
     }
 
+    /// The same for a small request whose decision is recorded with the address of the client.
+    pub(crate) async fn submit_recorded<S: Command>(
+        &self,
+        caller: &Caller,
+        request: &S,
+    ) -> Result<Response<S::Response>, Status> {
+        let encoded = match call::client() {
+            Ok(client) => encode_from(caller, request, client.address),
+            Err(_) => encode(caller, request),
+        };
+        Ok(self.decide::<S>(encoded).await??)
+    }
+
     /// The same for a request whose reply shows keys, about `estimate` bytes of them.
     ///
     /// The memory for the reply is reserved first, and the leader is told how much that is. It applies nothing if the reply would be
@@ -157,7 +187,7 @@ impl Shared {
         estimate: usize,
     ) -> Result<Response<S::Response>, Status> {
         self.refuse_large(crate::command::encoded_len(caller, request))?;
-        let most = self.options.max_txn_answer_bytes.max(self.options.max_request_bytes);
+        let most = self.options.max_txn_answer_bytes.max(self.options.listener.max_request_bytes);
         let mut allowed = estimate.saturating_add(estimate / 2).max(SMALL_BYTES);
         loop {
             call::reserve_answer(allowed.min(most)).await?;
@@ -241,7 +271,7 @@ impl Shared {
     }
 
     fn refuse_large(&self, bytes: usize) -> Result<(), Status> {
-        let limit = self.options.max_request_bytes;
+        let limit = self.options.listener.max_request_bytes;
         if bytes <= limit {
             return Ok(());
         }
@@ -261,7 +291,7 @@ impl Shared {
 
     /// The state to read, not older than this call.
     pub(crate) async fn view_of_leader(&self) -> Result<Arc<View>, Failure> {
-        let began = std::time::Instant::now();
+        let began = Instant::now();
         let view = match call::take_barrier() {
             Some(shared) => shared.get_or_init(|| self.handle.barrier()).await.clone(),
             None => self.handle.barrier().await,
@@ -306,6 +336,11 @@ impl Shared {
     pub(crate) fn require_root<T>(&self, request: &Request<T>) -> Result<(), Refusal> {
         permit::root(&self.handle.view(), &self.caller(request)?)
     }
+}
+
+/// The memory of etcd's connections. `limit` is the size of `memory`.
+pub(crate) fn budget(memory: &Arc<Memory>, limit: usize) -> Arc<Budget> {
+    Budget::new(memory, limit, PROTOCOL, limited(Refusal::TooManyRequests, "limits.client_memory_bytes", limit as u64))
 }
 
 /// Counts changes of users, roles and permissions into `noticed`, for streams that wait for nothing else. Whatever is

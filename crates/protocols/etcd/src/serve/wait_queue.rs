@@ -148,8 +148,8 @@ impl Shared {
         if predecessor(&self.handle.view(), place).is_none() {
             return Ok(false);
         }
-        crate::budget::call::keep_request().map_err(WaitError::Refused)?;
-        drop(crate::budget::call::take_answer());
+        crate::serve::call::keep_request().map_err(WaitError::Refused)?;
+        drop(crate::serve::call::take_answer());
         tokio::select! {
             () = self.all_before_gone(place) => {}
             () = self.keep_alive(place.lease) => return Err(WaitError::Removed),

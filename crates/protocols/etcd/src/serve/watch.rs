@@ -7,7 +7,7 @@ use tokio_stream::Empty;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::{Credentials, Shared, large};
-use crate::budget::call;
+use crate::serve::call;
 use crate::watch::{Events, StreamClient, serve_stream};
 use crate::wire::etcdserverpb::watch_server::Watch;
 use crate::wire::etcdserverpb::{WatchRequest, WatchResponse};
@@ -24,7 +24,7 @@ impl Watch for Shared {
         let (shared, requests) = (self.clone(), request.into_inner());
         let (client, is_json) = (call::client()?, call::is_json());
         let account = Arc::clone(&client.account);
-        let asker = StreamClient { credentials, account: Arc::clone(&account), is_json };
+        let asker = StreamClient { credentials, client, is_json };
         let events = Events::new(account, |responses| serve_stream(shared, asker, requests, responses, guard));
         let mut response = Response::new(tokio_stream::empty());
         large::hold(response.extensions_mut(), Body::new(events));

@@ -4,18 +4,23 @@ mod options;
 
 pub use options::EtcdOptions;
 
-use settings::{GIB, KIB, Keys, Kind, MIB, Number, Presence, key, milliseconds, seconds};
+use settings::{GIB, KIB, Keys, Kind, MIB, Number, Presence, SettingKey, key, milliseconds, seconds};
 
 use crate::auth::TokenKind;
 
+const LISTENER_KEYS: &[SettingKey<EtcdOptions>] = frontend::listener_keys!("etcd", listener, {
+    connections: "",
+    connections_per_address: "",
+    max_request_bytes(KIB, 64 * MIB): "Larger ones are refused (`--max-request-bytes`).",
+    tls_certificate: "",
+    tls_key: "",
+    tls_client_authorities: "The common name of a client's certificate is its user (`--trusted-ca-file`).",
+});
+
 /// All keys, with the fields that they fill.
-pub(crate) const KEYS: Keys<EtcdOptions> = &[&[
-    key(
-        "etcd.max_request_bytes",
-        Kind::Bytes(Number::Word(|options| &mut options.max_request_bytes), KIB, 64 * MIB),
-        Presence::Default,
-        "Maximum size of a request (`--max-request-bytes`). Larger ones are refused.",
-    ),
+pub(crate) const KEYS: Keys<EtcdOptions> = &[LISTENER_KEYS, OWN_KEYS];
+
+const OWN_KEYS: &[SettingKey<EtcdOptions>] = &[
     key(
         "etcd.max_txn_operations",
         Kind::Count(Number::Word(|options| &mut options.max_txn_operations), 1, 100_000),
@@ -107,11 +112,11 @@ pub(crate) const KEYS: Keys<EtcdOptions> = &[&[
         "Maximum number of concurrent large ranges, snapshots and hashes. Further ones wait up to `limits.request_timeout`.",
     ),
     key(
-        "etcd.unread_patience",
-        Kind::Time(|options| &mut options.unread_patience, milliseconds(100), seconds(86_400)),
+        "etcd.unread_timeout",
+        Kind::Time(|options: &mut EtcdOptions| &mut options.unread_timeout, milliseconds(100), seconds(86_400)),
         Presence::Default,
         "Time after which an unread large response or a half-sent large request is cancelled, if others wait for its thread or memory.",
-    ),
+    ).or("etcd.unread_patience"),
     key(
         "etcd.max_txn_answer_bytes",
         Kind::Bytes(Number::Word(|options| &mut options.max_txn_answer_bytes), KIB, 1024 * MIB),
@@ -135,24 +140,6 @@ pub(crate) const KEYS: Keys<EtcdOptions> = &[&[
         Kind::Time(|options| &mut options.keepalive_timeout, seconds(1), seconds(3600)),
         Presence::Default,
         "Timeout of such a ping (`--grpc-keepalive-timeout`).",
-    ),
-    key(
-        "etcd.tls_certificate",
-        Kind::OptionalText(|options| &mut options.tls.certificate),
-        Presence::Default,
-        "Certificate file (PEM). Enables TLS. Reloaded when it changes.",
-    ),
-    key(
-        "etcd.tls_key",
-        Kind::OptionalText(|options| &mut options.tls.key),
-        Presence::Default,
-        "Private key file (PEM).",
-    ),
-    key(
-        "etcd.tls_client_authorities",
-        Kind::OptionalText(|options| &mut options.tls.client_authorities),
-        Presence::Default,
-        "CA file (PEM) for client certificates. Clients must present one; its common name is the user (`--trusted-ca-file`).",
     ),
     key(
         "etcd.metrics_listen",
@@ -196,11 +183,11 @@ pub(crate) const KEYS: Keys<EtcdOptions> = &[&[
         Presence::Default,
         "The port stays closed until `conclave import open etcd`, after a live import. The line may stay.",
     ),
-]];
+];
 
 /// Settings of which each is allowed by itself and which do not work together, in sentences that name the keys.
 pub(crate) fn contradictions(options: &EtcdOptions) -> Vec<String> {
-    let mut found = options.tls.check("etcd");
+    let mut found = options.listener.check("etcd");
     if let Err(error) = TokenKind::parse(&options.tokens) {
         found.push(format!("etcd.tokens: {error}"));
     }
@@ -233,7 +220,7 @@ mod tests {
             contradictions(&options).join("; ")
         };
         assert_eq!(found(|_| {}), "");
-        let missing = found(|options| options.tls.key = Some("k".to_owned()));
+        let missing = found(|options| options.listener.tls.key = Some("k".to_owned()));
         assert!(missing.starts_with("etcd.tls_certificate is missing"), "{missing}");
         assert!(found(|options| "magic".clone_into(&mut options.tokens)).starts_with("etcd.tokens: "));
     }

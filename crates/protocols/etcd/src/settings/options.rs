@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
-use frontend::TlsFiles;
+use frontend::ListenerSettings;
 
 /// Limits and intervals. Each has the default of etcd itself where etcd has the setting.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EtcdOptions {
-    /// Largest request in bytes, as encoded by the client. Larger ones are refused with `request is too large`.
-    pub max_request_bytes: usize,
+    /// Limits of connections and requests, and the files for TLS. A larger request is refused with `request is too large`. With
+    /// authorities, clients must show a certificate, and its common name is their user unless they show a token.
+    pub listener: ListenerSettings,
     /// Most comparisons, or operations of one branch, in a transaction; a nested one has what its parents left.
     /// More are refused with `too many operations in txn request`.
     pub max_txn_operations: usize,
@@ -47,7 +48,7 @@ pub struct EtcdOptions {
     /// one waits, at most as long as any request may, and is refused with `too many requests` then.
     pub max_large_ranges: usize,
     /// How long such an answer keeps its place while its client takes nothing of it and no place is free. Then it is broken off.
-    pub unread_patience: Duration,
+    pub unread_timeout: Duration,
     /// Bytes of keys and values that a transaction, or a deletion that shows what was there, may answer with; more are
     /// refused. Plain ranges are sent piece by piece and need no such limit.
     pub max_txn_answer_bytes: usize,
@@ -57,9 +58,6 @@ pub struct EtcdOptions {
     pub keepalive_interval: Duration,
     /// How long it may take to say so.
     pub keepalive_timeout: Duration,
-    /// The files for TLS; without a certificate connections are not encrypted. With authorities, clients must show a certificate,
-    /// and its common name is their user where they show no token.
-    pub tls: TlsFiles,
     /// Further addresses (`host:port`) that serve the pages for probes and metrics, in plain text.
     pub metrics_listen: Vec<String>,
     /// The ports stay closed until a live import is over.
@@ -81,7 +79,7 @@ pub struct EtcdOptions {
 impl Default for EtcdOptions {
     fn default() -> Self {
         EtcdOptions {
-            max_request_bytes: 1_572_864,
+            listener: ListenerSettings::new(1_572_864),
             max_txn_operations: 128,
             max_txn_keys: 2_000_000,
             max_deleted_keys: 100_000,
@@ -97,12 +95,11 @@ impl Default for EtcdOptions {
             leaderless_grace: Duration::from_secs(3),
             range_inline_keys: 1000,
             max_large_ranges: 32,
-            unread_patience: Duration::from_secs(5),
+            unread_timeout: Duration::from_secs(5),
             max_txn_answer_bytes: 8 * 1024 * 1024,
             max_gateway_answer_bytes: 32 * 1024 * 1024,
             keepalive_interval: Duration::from_secs(2 * 60 * 60),
             keepalive_timeout: Duration::from_secs(20),
-            tls: TlsFiles::default(),
             metrics_listen: Vec::new(),
             awaits_import: false,
             encrypted_peers: false,

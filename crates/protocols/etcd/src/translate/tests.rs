@@ -9,7 +9,7 @@ use super::{Arguments, translate};
 use crate::{EtcdOptions, FRONT_END};
 
 fn schema() -> OneProtocol {
-    let port = ClientPort { name: FRONT_END.name(), title: FRONT_END.title(), port: FRONT_END.port() };
+    let port = ClientPort { name: FRONT_END.name(), title: FRONT_END.title(), port: FRONT_END.ports()[0].number };
     OneProtocol { port, section: FRONT_END.settings() }
 }
 
@@ -70,7 +70,7 @@ fn a_line_of_flags_keeps_its_addresses_and_limits() {
     assert_eq!((etcd.keepalive_interval.as_secs(), etcd.lease_min_ttl_seconds), (5400, 1));
     assert_eq!(stated("limits.history_age"), "28800000ms");
     assert_eq!(etcd.tokens, "jwt,sign-method=HS256,priv-key=k");
-    assert_eq!(etcd.tls.client_authorities.as_deref(), Some("ca.crt"));
+    assert_eq!(etcd.listener.tls.client_authorities.as_deref(), Some("ca.crt"));
     assert_eq!(stated("quota.hard_bytes"), "8589934592");
     let text = &translated.text;
     assert!(
@@ -89,11 +89,11 @@ fn whoever_had_to_show_a_certificate_still_has_to() {
         ("", None),
     ] {
         let translated = check(&format!("{files} {line}"));
-        assert_eq!(options(&translated).tls.client_authorities.as_deref(), authorities, "{}", translated.text);
+        assert_eq!(options(&translated).listener.tls.client_authorities.as_deref(), authorities, "{}", translated.text);
     }
     for yes in ["1", "t", "T", "TRUE", "true", "True"] {
         let translated = check(&format!("{files} --client-cert-auth={yes}"));
-        assert!(options(&translated).tls.client_authorities.is_some(), "{}", translated.text);
+        assert!(options(&translated).listener.tls.client_authorities.is_some(), "{}", translated.text);
     }
     for line in [
         "--listen-client-urls https://10.0.0.1:2379",
@@ -235,7 +235,7 @@ fn limits_keep_what_etcd_keeps() {
     assert_eq!(options(&check("--bcrypt-cost 0")).bcrypt_cost, EtcdOptions::default().bcrypt_cost);
     for bytes in [10_485_760, 58_720_256, 1_000_000_000] {
         let translated = check(&format!("--max-request-bytes {bytes}"));
-        assert_eq!(options(&translated).max_request_bytes, bytes.min(56 << 20));
+        assert_eq!(options(&translated).listener.max_request_bytes, bytes.min(56 << 20));
     }
     for line in
         ["--max-txn-ops=-1", "--heartbeat-interval 1s", "--grpc-keepalive-interval 5", "--discovery-srv example.com"]
@@ -276,7 +276,7 @@ fn the_configuration_file_counts_alone() {
     let translated = of_file(text.as_bytes(), true).unwrap();
     assert_eq!((translated.get("member").as_deref(), translated.members("name").len()), (Some("db0"), 1));
     assert_eq!(translated.get("listen.etcd").as_deref(), Some("127.0.0.1:2379,10.0.0.1:2379"));
-    assert_eq!(options(&translated).tls.client_authorities.as_deref(), Some("a"));
+    assert_eq!(options(&translated).listener.tls.client_authorities.as_deref(), Some("a"));
     assert_eq!(options(&translated).keepalive_interval.as_secs(), 60);
 }
 

@@ -7,7 +7,7 @@ use tokio::task::yield_now;
 
 use super::pending::PendingEvents;
 use super::send_buffer::SendBuffer;
-use crate::budget::call::JSON_FACTOR;
+use crate::serve::call::JSON_FACTOR;
 use crate::wire::etcdserverpb::WatchResponse;
 
 /// The field of the events in a response.

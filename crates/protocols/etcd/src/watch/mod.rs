@@ -9,7 +9,9 @@ mod send_buffer;
 mod stream;
 mod task;
 mod unsynced;
+mod watchers;
 
 pub(crate) use send_buffer::Events;
 pub(crate) use stream::{NewWatch, Stream, StreamLimits};
 pub(crate) use task::{StreamClient, serve_stream};
+pub(crate) use watchers::Watchers;

@@ -1,34 +1,42 @@
 //! Permissions of a stream's watches: the user of each, and whether that user may still read its range. Knows no mailbox and no response.
 
-use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use state::Row;
 use tonic::Status;
 
-use super::Stream;
+use super::watchers::{Watcher, Watchers};
+use super::{NewWatch, Stream};
 use crate::auth::permit::{self, Access};
 use crate::auth::{Caller, accounts};
 use crate::error::Refusal;
 use crate::metrics::GaugeGuard;
+use crate::serve::call::Client;
+use crate::serve::registry::Registration;
 use crate::serve::{Credentials, Shared};
 use crate::wire::etcdserverpb::WatchCreateRequest;
 
 /// The permissions of one stream.
 pub(super) struct Permissions {
     credentials: Credentials,
-    /// By the token of the watch: who opened it, and that it counts as open.
-    callers: BTreeMap<u64, (Caller, GaugeGuard)>,
+    watchers: Arc<Watchers>,
+    _registration: Registration<Watchers>,
+    /// The number of watches, for the metrics.
+    gauge: GaugeGuard,
     /// The accounts as they were when all watches were found to be allowed.
     checked: Option<Row>,
 }
 
 impl Permissions {
-    pub(super) fn new(credentials: Credentials) -> Permissions {
-        Permissions { credentials, callers: BTreeMap::new(), checked: None }
+    pub(super) fn new(shared: &Shared, client: Arc<Client>, credentials: Credentials) -> Permissions {
+        let watchers = Arc::new(Watchers::new(client));
+        let _registration = shared.watch_streams.register(Arc::clone(&watchers));
+        let gauge = GaugeGuard::new(&shared.metrics, 0, |metrics| &metrics.watches);
+        Permissions { credentials, watchers, _registration, gauge, checked: None }
     }
 
-    /// Who wants to watch this, if he may.
+    /// The caller of a new watch, if it may read the range.
     pub(super) fn admit(&self, shared: &Shared, request: &WatchCreateRequest) -> Result<Caller, Refusal> {
         let caller = shared.identify(&self.credentials)?;
         let key = if request.key.is_empty() { Bytes::from_static(b"\0") } else { request.key.clone() };
@@ -38,14 +46,18 @@ impl Permissions {
         Ok(Caller { revision: 0, ..caller })
     }
 
-    pub(super) fn opened(&mut self, shared: &Shared, token: u64, caller: Caller) {
-        self.callers.insert(token, (caller, GaugeGuard::new(&shared.metrics, 1, |metrics| &metrics.watches)));
+    pub(super) fn opened(&mut self, watch: &NewWatch, caller: Caller) {
+        let mut watchers = self.watchers.lock();
+        watchers.insert(watch.token, Watcher { caller, range: watch.range.clone() });
+        self.gauge.set(watchers.len());
         // Permissions may have changed since the watch was admitted.
         self.checked = None;
     }
 
     pub(super) fn closed(&mut self, token: u64) {
-        self.callers.remove(&token);
+        let mut watchers = self.watchers.lock();
+        watchers.remove(&token);
+        self.gauge.set(watchers.len());
     }
 
     /// The watches whose callers may not see any more what they watch, each with the reason. Costs a comparison of
@@ -59,9 +71,9 @@ impl Permissions {
         self.checked = Some(now.clone());
         let mut lost = Vec::new();
         for (token, range) in stream.ranges() {
-            let (key, range_end) = range.spelt();
-            let caller = match self.callers.get(&token) {
-                Some((caller, _)) if !caller.is_anonymous() => caller.clone(),
+            let (key, range_end) = range.key_and_range_end();
+            let caller = match self.watchers.lock().get(&token) {
+                Some(Watcher { caller, .. }) if !caller.is_anonymous() => caller.clone(),
                 // Opened while authentication was off: who it is matters only now.
                 _ => shared.identify(&self.credentials).unwrap_or_default(),
             };
@@ -70,7 +82,7 @@ impl Permissions {
             }
         }
         for (token, _) in &lost {
-            self.callers.remove(token);
+            self.closed(*token);
         }
         lost
     }

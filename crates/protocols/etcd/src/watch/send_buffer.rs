@@ -11,12 +11,12 @@ use std::task::{Context, Poll, Waker};
 use axum::body::HttpBody;
 use axum::http::HeaderMap;
 use bytes::{BufMut, Bytes, BytesMut};
+use grpc::Gate;
+use grpc::budget::{Account, Reserved, SMALL_BYTES, with_guard};
 use http_body::Frame;
 use prost::Message;
 use tonic::{Code, Status};
 
-use crate::budget::{Account, Reserved, SMALL_BYTES, holding};
-use crate::gate::Gate;
 use crate::wire::etcdserverpb::WatchResponse;
 
 /// Bytes of responses that may wait for the connection; a larger response goes piece by piece.
@@ -178,7 +178,7 @@ impl Outgoing {
             let mut bytes = Bytes::from(std::mem::take(&mut content.bytes));
             if let Some(mut reserved) = content.reserved.take() {
                 reserved.resize(capacity);
-                bytes = holding(bytes, reserved);
+                bytes = with_guard(bytes, reserved);
             }
             let writer = content.writer.take();
             drop(content);
@@ -210,7 +210,7 @@ impl Events {
         serve: impl FnOnce(SendBuffer) -> F,
     ) -> Events {
         let (send_buffer, outgoing) = send_buffer(account);
-        Events { outgoing, serving: Some(Box::pin(serve(send_buffer))), gate: Gate::new(), is_over: false }
+        Events { outgoing, serving: Some(Box::pin(serve(send_buffer))), gate: Gate::default(), is_over: false }
     }
 }
 
@@ -246,8 +246,15 @@ impl HttpBody for Events {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
+    use crate::tables::PROTOCOL;
+
+    /// An account with a budget of its own.
+    pub(in crate::watch) fn account(limit: usize) -> Arc<Account> {
+        let memory = node::Memory::new(limit);
+        crate::serve::shared::budget(&memory, limit).account(memory.share(PROTOCOL))
+    }
 
     fn response(bytes: usize) -> WatchResponse {
         WatchResponse { events: vec![Bytes::from(vec![0; bytes])], ..WatchResponse::default() }
@@ -270,7 +277,7 @@ mod tests {
     #[test]
     fn what_waits_for_a_connection_is_bounded_by_its_bytes() {
         for (bytes, expected) in [(1024, 127), (100_000, 1), (10_000_000, 1)] {
-            let (send_buffer, outgoing) = send_buffer(Account::alone(1 << 30).0);
+            let (send_buffer, outgoing) = send_buffer(account(1 << 30));
             assert_eq!(fill(&send_buffer, bytes), expected, "{bytes} bytes each");
             let mut next = Box::pin(send_buffer.room(bytes));
             assert!(poll_once(&mut next).is_pending(), "there is more room than allowed");
@@ -284,7 +291,7 @@ mod tests {
 
     #[test]
     fn a_stream_ends_behind_its_last_response() {
-        let mut events = Box::pin(Events::new(Account::alone(1 << 30).0, |send_buffer| async move {
+        let mut events = Box::pin(Events::new(account(1 << 30), |send_buffer| async move {
             send_buffer.send(&response(3));
             send_buffer.end(Status::unavailable("the end"));
         }));

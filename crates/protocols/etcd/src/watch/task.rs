@@ -6,6 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use grpc::Gate;
+use grpc::budget::Resident;
 use node::{Delivery, Mailbox};
 use prost::Message as _;
 use tokio::sync::watch::Receiver;
@@ -17,10 +19,9 @@ use super::permission::{self, Permissions};
 use super::send_buffer::{ROOM_BYTES, SendBuffer};
 use super::unsynced::interest;
 use super::{NewWatch, Stream, StreamLimits};
-use crate::budget::{Account, Resident};
 use crate::error::{Refusal, too_long};
-use crate::gate::Gate;
 use crate::metrics::{GaugeGuard, Metrics};
+use crate::serve::call::Client;
 use crate::serve::{Credentials, Shared, StreamGuard};
 use crate::tables::{KEYS, signed};
 use crate::wire::etcdserverpb::watch_request::RequestUnion;
@@ -42,7 +43,7 @@ const NO_MEMORY: &str =
 /// The client of a stream.
 pub(crate) struct StreamClient {
     pub(crate) credentials: Credentials,
-    pub(crate) account: Arc<Account>,
+    pub(crate) client: Arc<Client>,
     /// It came through the gateway.
     pub(crate) is_json: bool,
 }
@@ -64,7 +65,7 @@ pub(crate) async fn serve_stream(
     let mut refusal = pin!(guard.refusal());
     // A client may end its side of the stream and still listen.
     let mut asking = true;
-    let (gate, mut heard_before) = (Gate::new(), (true, true));
+    let (gate, mut heard_before) = (Gate::default(), (true, true));
     loop {
         while session.stream.outgoing() == 0
             && let Some(delivery) = session.mailbox.try_recv()
@@ -108,7 +109,7 @@ pub(crate) async fn serve_stream(
                     if unreadable.code() != Code::Cancelled {
                         Metrics::add(&shared.metrics.watch_stream_failures);
                     }
-                    return responses.end(too_long(&unreadable, shared.options.max_request_bytes).unwrap_or(unreadable));
+                    return responses.end(too_long(&unreadable, shared.options.listener.max_request_bytes).unwrap_or(unreadable));
                 }
                 ControlEvent::Tick => session.tick().await,
                 ControlEvent::Accounts(changes) => {
@@ -151,7 +152,7 @@ struct Session<'d> {
 }
 
 impl<'d> Session<'d> {
-    fn new(shared: &'d Shared, StreamClient { credentials, account, is_json }: StreamClient) -> Session<'d> {
+    fn new(shared: &'d Shared, StreamClient { credentials, client, is_json }: StreamClient) -> Session<'d> {
         let options = &shared.options;
         let stream = Stream::new(StreamLimits {
             watches: options.max_watches_per_stream,
@@ -161,15 +162,15 @@ impl<'d> Session<'d> {
             scan_changes: SCAN_CHANGES,
             gathered_changes: GATHERED_CHANGES.max(options.watch_batch_events),
             whole_bytes: ROOM_BYTES,
-            response_bytes: options.max_request_bytes,
+            response_bytes: options.listener.max_request_bytes,
         });
         Session {
             shared,
             mailbox: shared.handle.mailbox(),
             stream,
-            permissions: Permissions::new(credentials),
-            watches: Resident::new(&account),
-            gathered: Resident::new(&account),
+            watches: Resident::new(&client.account),
+            gathered: Resident::new(&client.account),
+            permissions: Permissions::new(shared, client, credentials),
             is_json,
         }
     }
@@ -189,7 +190,8 @@ impl<'d> Session<'d> {
         } else {
             (u32::MAX as usize, "the limit of gRPC")
         };
-        let sizes = Sizes { fragment_bytes: options.max_request_bytes, message_bytes, is_gathered: self.is_json };
+        let sizes =
+            Sizes { fragment_bytes: options.listener.max_request_bytes, message_bytes, is_gathered: self.is_json };
         match large::send(&due, frame, sizes, responses).await {
             Ok(events) => drop(self.shared.metrics.events.fetch_add(events as u64, Ordering::Relaxed)),
             Err(TooLarge(bytes)) => {
@@ -255,7 +257,7 @@ impl<'d> Session<'d> {
                 let opening = self.stream.open(request, now);
                 self.watches.resize(self.stream.resident_bytes(None));
                 if let Some(opening) = opening {
-                    self.permissions.opened(self.shared, opening.token, caller);
+                    self.permissions.opened(&opening, caller);
                     let live_from = self.announce(&opening);
                     // Not older than the announcement, so what it shows as the present is all behind the watch.
                     let now = self.now();

@@ -11,8 +11,8 @@ use tonic::Status;
 use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder};
 use tonic_prost::{ProstCodec, ProstEncoder};
 
-use crate::budget::call;
 use crate::error::Refusal;
+use crate::serve::call;
 use crate::wire::etcdserverpb::{MemberAddRequest, MemberUpdateRequest, TxnRequest};
 
 /// Memory of a decoded comparison or operation.

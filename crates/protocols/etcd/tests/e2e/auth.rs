@@ -16,7 +16,7 @@ use tonic::transport::Channel;
 use super::{TestServer, create, events, next, within};
 
 /// A client's calls with a token.
-fn with_token<T>(token: &str, message: T) -> tonic::Request<T> {
+pub(super) fn with_token<T>(token: &str, message: T) -> tonic::Request<T> {
     let mut request = tonic::Request::new(message);
     request.metadata_mut().insert("token", token.parse().unwrap());
     request
@@ -33,7 +33,7 @@ impl TestServer {
     }
 
     /// Root, and `alice` who may read and write `a`; returns their tokens.
-    async fn guard(&self) -> (String, String) {
+    pub(super) async fn guard(&self) -> (String, String) {
         let mut auth = self.auth();
         for name in ["root", "alice"] {
             let password = format!("{name}'s");

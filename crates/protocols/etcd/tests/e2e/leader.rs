@@ -27,7 +27,7 @@ impl Pair {
         let handle = first.handle();
         tokio::spawn(async move {
             let (_never, stopped) = watch::channel(false);
-            service.serve(vec![listener], handle, stopped).await;
+            service.serve(vec![listener.into()], handle, stopped).work.await;
         });
         Pair { peers, folders, address, first, limits }
     }

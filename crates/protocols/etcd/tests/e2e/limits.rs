@@ -93,9 +93,8 @@ async fn alarms_are_raised_listed_and_disarmed() {
 /// Streams that nobody reads hold the places for what takes long, and no more than those: everybody else is served.
 #[tokio::test]
 async fn ranges_that_nobody_reads_hold_no_more_than_their_places() {
-    let unread_patience = Duration::from_secs(3600);
-    let options =
-        EtcdOptions { max_large_ranges: 2, range_inline_keys: 100, unread_patience, ..EtcdOptions::default() };
+    let unread_timeout = Duration::from_secs(3600);
+    let options = EtcdOptions { max_large_ranges: 2, range_inline_keys: 100, unread_timeout, ..EtcdOptions::default() };
     let live = TestServer::start_with(options, long_timeouts()).await;
     fill(&live, 6000, 4000).await;
     let mut unread = Vec::new();
@@ -137,9 +136,8 @@ async fn a_call_that_gets_no_place_in_time_is_told_the_limit() {
 /// Whoever takes nothing of his answer for a while loses it as soon as others need its place, and is told that it is not whole.
 #[tokio::test]
 async fn an_answer_that_nobody_reads_gives_its_place_to_who_waits() {
-    let unread_patience = Duration::from_millis(100);
-    let options =
-        EtcdOptions { max_large_ranges: 2, range_inline_keys: 100, unread_patience, ..EtcdOptions::default() };
+    let unread_timeout = Duration::from_millis(100);
+    let options = EtcdOptions { max_large_ranges: 2, range_inline_keys: 100, unread_timeout, ..EtcdOptions::default() };
     let live = TestServer::start_with(options, long_timeouts()).await;
     fill(&live, 6000, 4000).await;
     let mut unread = Vec::new();

@@ -8,6 +8,7 @@ mod authority;
 mod leader;
 mod limits;
 mod transport;
+mod view;
 mod windows;
 
 use std::collections::BTreeMap;
@@ -31,7 +32,7 @@ use conclave_etcd::wire::v3electionpb::{CampaignRequest, LeaderRequest, Proclaim
 use conclave_etcd::wire::v3lockpb::lock_client::LockClient;
 use conclave_etcd::wire::v3lockpb::{LockRequest, UnlockRequest};
 use conclave_etcd::{Etcd, EtcdOptions, EtcdService, FRONT_END};
-use frontend::{FrontEnd as _, OpenContext};
+use frontend::{FrontEnd as _, ListenerSettings, OpenContext, ProtocolView, Serving};
 use node::{MemberAddress, NodeId, Running};
 use prost::Message as _;
 use tokio::net::TcpListener;
@@ -54,6 +55,7 @@ struct TestServer {
     channel: Channel,
     stop: watch::Sender<bool>,
     service: tokio::task::JoinHandle<()>,
+    view: Arc<dyn ProtocolView>,
     member: Running,
     _data: tempfile::TempDir,
 }
@@ -93,9 +95,10 @@ impl TestServer {
         let url = format!("http://{}", listener.local_addr().unwrap());
         let (stop, stopped) = watch::channel(false);
         let service = EtcdService::new(options, Path::new("")).unwrap();
-        let service = tokio::spawn(service.serve(vec![listener], member.handle(), stopped));
+        let Serving { work, view, .. } = service.serve(vec![listener.into()], member.handle(), stopped);
+        let service = tokio::spawn(work);
         let channel = Channel::from_shared(url.clone()).unwrap().connect().await.unwrap();
-        TestServer { url, channel, stop, service, member, _data: data }
+        TestServer { url, channel, stop, service, view, member, _data: data }
     }
 
     /// A connection of its own.

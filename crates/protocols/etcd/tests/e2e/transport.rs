@@ -44,7 +44,7 @@ async fn serve_as_described(
 ) -> (watch::Sender<bool>, tokio::task::JoinHandle<()>) {
     let opened = FRONT_END.open(opening(settings, Path::new(""), ports)).await.unwrap();
     let (stop, stopped) = watch::channel(false);
-    (stop, tokio::spawn(opened.serve(live.member.handle(), stopped).unwrap()))
+    (stop, tokio::spawn(opened.serve(live.member.handle(), stopped).unwrap().work))
 }
 
 #[tokio::test]
@@ -67,7 +67,7 @@ async fn plain_requests_are_answered_as_load_balancers_expect() {
 
 #[tokio::test]
 async fn the_gateway_names_the_key_behind_a_request_that_is_too_large() {
-    let options = EtcdOptions { max_request_bytes: 1024, ..EtcdOptions::default() };
+    let options = EtcdOptions { listener: ListenerSettings::new(1024), ..EtcdOptions::default() };
     let live = TestServer::start_with(options, long_timeouts()).await;
     let address = live.url.strip_prefix("http://").unwrap();
     // Only its last byte is too much, so the server reads all of it before it closes.
@@ -123,6 +123,32 @@ async fn clients_come_to_any_of_the_ports() {
     stop.send(true).unwrap();
     within(service).await.unwrap();
     live.stop().await;
+}
+
+#[tokio::test]
+async fn a_connection_beyond_the_limit_is_closed_and_the_others_are_served() {
+    let live = TestServer::start().await;
+    for key in ["etcd.connections", "etcd.connections_per_address"] {
+        let port = bind(&Listen::at("127.0.0.1:0")).await.unwrap();
+        let address = port.local_addr().unwrap();
+        let (stop, service) = serve_as_described(&live, &described(&[(key, "1")]), vec![port]).await;
+        let mut first = KvClient::connect(format!("http://{address}")).await.unwrap();
+        let range = RangeRequest { key: "a".into(), ..RangeRequest::default() };
+        within(first.range(range.clone())).await.unwrap();
+        let mut second = TcpStream::connect(address).await.unwrap();
+        assert_eq!(within(second.read(&mut [0])).await.unwrap(), 0, "{key}");
+        within(first.range(range)).await.unwrap();
+        drop(first);
+        stop.send(true).unwrap();
+        within(service).await.unwrap();
+    }
+    live.stop().await;
+}
+
+#[test]
+fn the_older_name_of_the_unread_timeout_works() {
+    let settings = described(&[("etcd.unread_patience", "7s")]);
+    assert_eq!(settings.values::<EtcdOptions>().unread_timeout, Duration::from_secs(7));
 }
 
 #[tokio::test]
@@ -188,7 +214,7 @@ async fn a_member_without_a_quorum_is_healthy_for_grpc() {
     let url = format!("http://{}", listener.local_addr().unwrap());
     let (stop, stopped) = watch::channel(false);
     let service = EtcdService::new(EtcdOptions::default(), Path::new("")).unwrap();
-    let service = tokio::spawn(service.serve(vec![listener], member.handle(), stopped));
+    let service = tokio::spawn(service.serve(vec![listener.into()], member.handle(), stopped).work);
     let channel = Channel::from_shared(url).unwrap().connect().await.unwrap();
     let mut health = HealthClient::new(channel);
     let whole = HealthCheckRequest { service: String::new() };

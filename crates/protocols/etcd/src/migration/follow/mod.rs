@@ -25,8 +25,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Error, bail, ensure};
-use frontend::Followed;
 use frontend::live::{Batch, ImportWriter, Stage, Target};
+use frontend::{CommandError, Followed};
 use prost::Message;
 use tokio::time::{interval, sleep, timeout};
 
@@ -94,7 +94,7 @@ struct Follower {
 
 /// Follows until it is told to finish, or for ever.
 pub(crate) fn follow(arguments: FollowArguments, target: Arc<dyn Target>) -> Followed {
-    Box::pin(async move { run(&arguments, target).await.map_err(|error| format!("{error:#}")) })
+    Box::pin(async move { run(&arguments, target).await.map_err(|error| CommandError::Remote(format!("{error:#}"))) })
 }
 
 async fn run(arguments: &FollowArguments, target: Arc<dyn Target>) -> anyhow::Result<String> {

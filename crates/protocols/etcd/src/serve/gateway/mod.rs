@@ -31,10 +31,10 @@ use codec::Raw;
 use paths::{PATHS, PREFIXES};
 use requests::{content_length, read_body, read_requests};
 
-use super::calls;
-use crate::budget::call;
 use crate::error::{LIMIT, Refusal, naming_limit};
+use crate::metrics::calls;
 use crate::serve::background::spawn_background;
+use crate::serve::call;
 use crate::settings::EtcdOptions;
 use crate::wire::DESCRIPTIONS;
 

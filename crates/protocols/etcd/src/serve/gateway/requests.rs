@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use axum::body::{Body, Bytes};
 use axum::http::{HeaderMap, header};
+use grpc::budget::{Resident, SMALL_BYTES};
 use prost_reflect::MessageDescriptor;
 use tokio::sync::mpsc::Sender;
 use tokio::time::{Instant, timeout_at};
@@ -12,9 +13,8 @@ use tokio_stream::StreamExt as _;
 use tonic::Status;
 
 use super::json::{self, Splitter};
-use crate::budget::call::{self, Client, JSON_FACTOR};
-use crate::budget::{Resident, SMALL_BYTES};
 use crate::error::naming_limit;
+use crate::serve::call::{self, Client, JSON_FACTOR};
 use crate::serve::metering::incomplete;
 
 /// Copies of the largest request that a stream holds: its text, and its message on the way to the service and there.
@@ -84,7 +84,7 @@ pub(super) async fn read_requests(
 
 /// The refusal of a request with more text than the largest one needs.
 fn too_large(client: &Client, text: usize) -> Status {
-    let limit = client.options.max_request_bytes;
+    let limit = client.options.listener.max_request_bytes;
     let status = Status::invalid_argument(format!(
         "etcdserver: request is too large: etcd.max_request_bytes = {limit} allows {text} bytes of JSON; send less, or raise it"
     ));

@@ -404,7 +404,9 @@ fn the_keys_that_watches_name_are_bounded_and_their_own() {
     let reason = "(etcdserver: the keys that the stream's watches name would have more than 10 bytes, \
                   max_watched_key_bytes allows no more)";
     assert_eq!(bench.read(), ["0@1+", &format!("-1@1+- {reason}"), "0@1-", "1@1+", "2@1+"]);
-    assert!(bench.stream.ranges().all(|(_, range)| !message.as_ptr_range().contains(&range.spelt().0.as_ptr())));
+    assert!(
+        bench.stream.ranges().all(|(_, range)| !message.as_ptr_range().contains(&range.key_and_range_end().0.as_ptr()))
+    );
 }
 
 #[test]

@@ -16,7 +16,7 @@ async fn start_small(options: EtcdOptions) -> TestServer {
 
 /// No deadline ends a call within a test.
 fn unhurried() -> EtcdOptions {
-    EtcdOptions { receive_timeout: 10 * TEST_TIMEOUT, unread_patience: 10 * TEST_TIMEOUT, ..EtcdOptions::default() }
+    EtcdOptions { receive_timeout: 10 * TEST_TIMEOUT, unread_timeout: 10 * TEST_TIMEOUT, ..EtcdOptions::default() }
 }
 
 fn used(live: &TestServer) -> node::MemoryUse {
@@ -132,7 +132,7 @@ async fn answers_that_are_not_read_hold_one_share_and_a_keep_alive_passes_them()
 
 #[tokio::test]
 async fn clients_that_do_not_read_lose_their_answers_when_others_wait_for_memory() {
-    let options = EtcdOptions { unread_patience: Duration::from_millis(100), ..EtcdOptions::default() };
+    let options = EtcdOptions { unread_timeout: Duration::from_millis(100), ..EtcdOptions::default() };
     let live = start_small(options).await;
     within(live.kv().put(put("large", 30_000))).await.unwrap();
     let mut clients = Vec::new();
@@ -155,8 +155,8 @@ async fn clients_that_do_not_read_lose_their_answers_when_others_wait_for_memory
 
 #[tokio::test]
 async fn half_sent_requests_lose_their_memory_when_others_wait_for_it() {
-    let unread_patience = Duration::from_millis(100);
-    let live = start_small(EtcdOptions { unread_patience, ..unhurried() }).await;
+    let unread_timeout = Duration::from_millis(100);
+    let live = start_small(EtcdOptions { unread_timeout, ..unhurried() }).await;
     within(live.kv().put(put("large", 30_000))).await.unwrap();
     let (begun, mut clients) = (&framed(&put("k", 500_000))[..100], Vec::new());
     for _ in 0..12 {

@@ -6,15 +6,15 @@ use axum::body::HttpBody as _;
 use bytes::Buf as _;
 
 use super::*;
-use crate::budget::Account;
 use crate::watch::Events;
 use crate::watch::large::{Sizes, send};
+use crate::watch::send_buffer::tests::account;
 
 const SIZES: Sizes = Sizes { fragment_bytes: 300, message_bytes: usize::MAX, is_gathered: false };
 
 /// Gives all that the stream owes to `read`, as the pieces that its connection takes.
 fn drain(mut stream: Stream, sizes: Sizes, mut read: impl FnMut(Bytes)) {
-    let mut events = Events::new(Account::alone(64 << 20).0, |send_buffer| async move {
+    let mut events = Events::new(account(64 << 20), |send_buffer| async move {
         while stream.outgoing() > 0 {
             send_buffer.emptied().await;
             let Some((due, frame)) = stream.pop_large() else {

@@ -13,18 +13,18 @@ use bytes::{Bytes, BytesMut};
 use http_body::Frame;
 use tonic::Status;
 
-use super::ready::Ready;
-use super::unary::PREFIX;
+use crate::message::PREFIX;
+use crate::wake_queue::WakeQueue;
 
 /// The end at which the connection puts pieces in. Without it nothing more comes.
-pub(super) struct Pieces(Arc<Shared>);
+pub(crate) struct BodySender(Arc<Shared>);
 
 /// The end at which a service takes them out.
-pub(super) struct Received(Arc<Shared>);
+pub(crate) struct RequestBody(Arc<Shared>);
 
 struct Shared {
     stream: u32,
-    ready: Arc<Ready>,
+    queue: Arc<WakeQueue>,
     content: Mutex<Content>,
 }
 
@@ -46,13 +46,13 @@ struct Content {
 enum End {
     Complete,
     /// The client gave up, or is gone.
-    BrokenOff,
+    Cancelled,
 }
 
 /// Both ends of a request's body.
-pub(super) fn body(stream: u32, ready: &Arc<Ready>) -> (Pieces, Received) {
-    let shared = Arc::new(Shared { stream, ready: Arc::clone(ready), content: Mutex::default() });
-    (Pieces(Arc::clone(&shared)), Received(shared))
+pub(crate) fn body(stream: u32, queue: &Arc<WakeQueue>) -> (BodySender, RequestBody) {
+    let shared = Arc::new(Shared { stream, queue: Arc::clone(queue), content: Mutex::default() });
+    (BodySender(Arc::clone(&shared)), RequestBody(shared))
 }
 
 impl Shared {
@@ -112,18 +112,18 @@ impl Content {
     }
 }
 
-impl Pieces {
+impl BodySender {
     /// Whether more than `bytes` wait for the service.
-    pub(super) fn exceeds(&self, bytes: usize) -> bool {
+    pub(crate) fn exceeds(&self, bytes: usize) -> bool {
         let content = self.0.lock();
         content.short.len() + content.pieces.iter().map(Bytes::len).sum::<usize>() > bytes
     }
 
-    pub(super) fn put(&self, piece: Bytes) {
+    pub(crate) fn put(&self, piece: Bytes) {
         let mut content = self.0.lock();
         if content.is_dropped {
             drop(content);
-            self.0.ready.note_taken(self.0.stream, piece.len());
+            self.0.queue.note_taken(self.0.stream, piece.len());
         } else if !piece.is_empty() {
             content.push(piece);
             wake(content);
@@ -131,18 +131,18 @@ impl Pieces {
     }
 
     /// The request is complete.
-    pub(super) fn complete(&self) {
+    pub(crate) fn complete(&self) {
         self.0.end(End::Complete);
     }
 }
 
-impl Drop for Pieces {
+impl Drop for BodySender {
     fn drop(&mut self) {
-        self.0.end(End::BrokenOff);
+        self.0.end(End::Cancelled);
     }
 }
 
-impl HttpBody for Received {
+impl HttpBody for RequestBody {
     type Data = Bytes;
     type Error = Status;
 
@@ -150,16 +150,16 @@ impl HttpBody for Received {
         let mut content = self.0.lock();
         let (piece, admits) = content.next();
         if admits {
-            self.0.ready.note_admitted(self.0.stream);
+            self.0.queue.note_admitted(self.0.stream);
         }
         if let Some(piece) = piece {
             drop(content);
-            self.0.ready.note_taken(self.0.stream, piece.len());
+            self.0.queue.note_taken(self.0.stream, piece.len());
             return Poll::Ready(Some(Ok(Frame::data(piece))));
         }
         match content.end {
             Some(End::Complete) => Poll::Ready(None),
-            Some(End::BrokenOff) => Poll::Ready(Some(Err(Status::cancelled("the client cancelled the call")))),
+            Some(End::Cancelled) => Poll::Ready(Some(Err(Status::cancelled("the client cancelled the call")))),
             None => {
                 content.reader = Some(context.waker().clone());
                 Poll::Pending
@@ -173,14 +173,14 @@ impl HttpBody for Received {
     }
 }
 
-impl Drop for Received {
+impl Drop for RequestBody {
     fn drop(&mut self) {
         let mut content = self.0.lock();
         content.is_dropped = true;
         let left: usize = std::iter::from_fn(|| content.pop()).map(|piece| piece.len()).sum();
         drop(content);
         if left > 0 {
-            self.0.ready.note_taken(self.0.stream, left);
+            self.0.queue.note_taken(self.0.stream, left);
         }
     }
 }

@@ -1,25 +1,38 @@
 //! The connection and the memory of the call that is being polled. Knows no method of the API.
 //!
-//! The services are shared by all connections, and their decoders get no request. So the transport runs each call within [`scope`],
+//! The services are shared by all connections, and their decoders get no request. So the handler runs each call within [`scope`],
 //! and the functions here find it. Outside a scope they charge nothing.
 
 use std::cell::RefCell;
+use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Instant;
 
 use bytes::Bytes;
+use frontend::ConnectionId;
+use grpc::budget::{Account, Reserved, Resident, SMALL_BYTES, with_guard};
 use node::{Failure, Handle, Pending, Reply, StreamId, View};
 use tokio::sync::OnceCell;
 use tonic::Status;
 
-use super::{Account, Reserved, Resident, SMALL_BYTES, holding};
 use crate::settings::EtcdOptions;
 use crate::tables::PROTOCOL;
 
 /// Bytes that the gateway holds for each byte of a message: the message, and its text.
 pub(crate) const JSON_FACTOR: usize = 3;
 
+/// The common name in a connection's certificate, if it has one. It is in the extensions of the connection's requests.
+#[derive(Clone, Debug)]
+pub(crate) struct CommonName(pub(crate) Option<String>);
+
 /// One connection.
 pub(crate) struct Client {
+    pub(crate) id: ConnectionId,
+    pub(crate) address: SocketAddr,
+    /// The name of the port that accepted it.
+    pub(crate) port: &'static str,
+    pub(crate) name: CommonName,
+    pub(crate) connected: Instant,
     /// Its requests take turns with those of other connections.
     pub(crate) handle: Handle,
     pub(crate) options: Arc<EtcdOptions>,
@@ -89,7 +102,7 @@ pub(crate) fn submit(otherwise: &Handle, mut request: Bytes) -> Pending<Reply> {
     let submitted = with(|call| {
         let request = std::mem::take(&mut request);
         let request = match call.request.clone() {
-            Some(held) => holding(request, held),
+            Some(held) => with_guard(request, held),
             None => request,
         };
         call.client.handle.submit(PROTOCOL, StreamId::NONE, request)

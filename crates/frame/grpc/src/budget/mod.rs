@@ -1,4 +1,4 @@
-//! The use of `limits.client_memory_bytes` by connections. Knows no method of the API.
+//! The use of `limits.client_memory_bytes` by connections. Knows no method.
 //!
 //! | memory | for | at the limit |
 //! |---|---|---|
@@ -6,10 +6,9 @@
 //! | [`Resident`] | open streams, watches, and bytes that wait for a reservation | the call or watch is refused |
 //!
 //! Invariants, which together rule out a deadlock:
-//! - A call never waits for a reservation while it holds one. Each reservation ends by progress, a deadline or [`Progress`].
+//! - A call never waits for a reservation while it holds one. Each reservation ends by progress, a deadline or [`crate::Settings::unread_timeout`].
 //! - Resident memory may stay for ever. So it is charged apart from the shares of connections, and leaves room for every reservation.
 
-pub(crate) mod call;
 mod resident;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -17,24 +16,25 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use node::{Charge, Memory, Share};
+use node::{Charge, Memory, ProtocolId, Share};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
+use tonic::Status;
 
-pub(crate) use resident::Resident;
-
-use crate::tables::PROTOCOL;
+pub use resident::Resident;
 
 /// A message up to this size needs no reservation. The resident memory of its stream covers it.
-pub(crate) const SMALL_BYTES: usize = 2048;
+pub const SMALL_BYTES: usize = 2048;
 
-/// Bytes that a client must read within `etcd.unread_patience` to count as reading.
+/// Bytes that a client must read within [`crate::Settings::unread_timeout`] to count as reading.
 const PROGRESS_BYTES: u64 = 256 * 1024;
 
-/// What all connections of a member have in common.
-pub(crate) struct Budget {
+/// The memory of all connections of one protocol.
+pub struct Budget {
     memory: Arc<Memory>,
     limit: usize,
+    protocol: ProtocolId,
+    exhausted: Status,
     /// The resident memory of all connections.
     resident: Mutex<Option<Charge>>,
     /// One reservation at a time may exceed half a share.
@@ -44,7 +44,7 @@ pub(crate) struct Budget {
 }
 
 /// The memory of one connection.
-pub(crate) struct Account {
+pub struct Account {
     budget: Arc<Budget>,
     share: Share,
     resident: Mutex<usize>,
@@ -54,20 +54,28 @@ pub(crate) struct Account {
 }
 
 /// Memory for a message under way. It is released when this value is dropped.
-pub(crate) struct Reserved {
+pub struct Reserved {
     charge: Charge,
     _oversize: Option<OwnedSemaphorePermit>,
 }
 
 impl Budget {
-    /// `limit` is the size of `memory`.
-    pub(crate) fn new(memory: &Arc<Memory>, limit: usize) -> Arc<Budget> {
+    /// `limit` is the size of `memory`. `exhausted` is the protocol's status for a call that gets no resident memory.
+    pub fn new(memory: &Arc<Memory>, limit: usize, protocol: ProtocolId, exhausted: Status) -> Arc<Budget> {
         let (memory, oversize) = (Arc::clone(memory), Arc::new(Semaphore::new(1)));
-        Arc::new(Budget { memory, limit, resident: Mutex::default(), oversize, waiting: AtomicUsize::new(0) })
+        Arc::new(Budget {
+            memory,
+            limit,
+            protocol,
+            exhausted,
+            resident: Mutex::default(),
+            oversize,
+            waiting: AtomicUsize::new(0),
+        })
     }
 
     /// The account of a new connection, which has this share.
-    pub(crate) fn account(self: &Arc<Self>, share: Share) -> Arc<Account> {
+    pub fn account(self: &Arc<Self>, share: Share) -> Arc<Account> {
         Arc::new(Account {
             budget: Arc::clone(self),
             share,
@@ -85,20 +93,13 @@ impl Budget {
     }
 
     fn charge(&self, bytes: usize) -> Charge {
-        self.memory.share(PROTOCOL).charge(bytes)
+        self.memory.share(self.protocol).charge(bytes)
     }
 }
 
 impl Account {
-    /// An account with a budget of its own.
-    #[cfg(test)]
-    pub(crate) fn alone(limit: usize) -> (Arc<Account>, Arc<Memory>) {
-        let memory = Memory::new(limit);
-        (Budget::new(&memory, limit).account(memory.share(PROTOCOL)), memory)
-    }
-
     /// Reserves `bytes` if that needs no wait.
-    pub(crate) fn try_reserve(&self, bytes: usize) -> Option<Reserved> {
+    pub fn try_reserve(&self, bytes: usize) -> Option<Reserved> {
         let most = self.share.limit() / 2;
         let oversize =
             if bytes > most { Some(Arc::clone(&self.budget.oversize).try_acquire_owned().ok()?) } else { None };
@@ -106,7 +107,7 @@ impl Account {
     }
 
     /// Waits until `bytes` may be allocated.
-    pub(crate) async fn reserve(&self, bytes: usize) -> Reserved {
+    pub async fn reserve(&self, bytes: usize) -> Reserved {
         let _waiting = Waiting::new(self);
         let most = self.share.limit() / 2;
         // The semaphore is never closed.
@@ -115,14 +116,14 @@ impl Account {
     }
 
     /// Charges bytes that are allocated already.
-    pub(crate) fn charge(&self, bytes: usize) -> Reserved {
+    pub fn charge(&self, bytes: usize) -> Reserved {
         Reserved { charge: self.share.charge(bytes), _oversize: None }
     }
 
     /// Whether calls of other connections wait for memory that this one could release.
     ///
     /// A watch is not polled while its socket is full. If it is the first to wait, the others wait behind it although memory is free.
-    pub(crate) fn is_contended(&self) -> bool {
+    pub fn is_contended(&self) -> bool {
         let waiting = self.budget.waiting.load(Ordering::Relaxed);
         if self.share.waiting_protocols() > usize::from(waiting > 0) {
             return true;
@@ -131,12 +132,19 @@ impl Account {
     }
 
     /// The socket took `bytes`, or none because it is full.
+    #[inline]
     pub(crate) fn note_written(&self, bytes: Option<usize>) {
         self.written.fetch_add(bytes.unwrap_or(0) as u64, Ordering::Relaxed);
         self.is_blocked.store(bytes.is_none(), Ordering::Relaxed);
     }
 
+    /// Bytes that were sent to the client so far.
+    pub fn sent_bytes(&self) -> u64 {
+        self.written.load(Ordering::Relaxed)
+    }
+
     /// Whether the last write found the socket full.
+    #[inline]
     pub(crate) fn is_blocked(&self) -> bool {
         self.is_blocked.load(Ordering::Relaxed)
     }
@@ -171,18 +179,19 @@ impl Reserved {
         Reserved { charge, _oversize: oversize }
     }
 
-    pub(crate) fn bytes(&self) -> usize {
+    /// The bytes that it holds.
+    pub fn bytes(&self) -> usize {
         self.charge.bytes()
     }
 
     /// Holds `bytes` from now on, without waiting.
-    pub(crate) fn resize(&mut self, bytes: usize) {
+    pub fn resize(&mut self, bytes: usize) {
         self.charge.resize(bytes);
     }
 }
 
 /// The same bytes, which hold `reserved` until their last slice is dropped.
-pub(crate) fn holding<T: Send + 'static>(bytes: Bytes, reserved: T) -> Bytes {
+pub fn with_guard<T: Send + 'static>(bytes: Bytes, reserved: T) -> Bytes {
     struct Owner<T> {
         bytes: Bytes,
         _reserved: T,
@@ -197,9 +206,9 @@ pub(crate) fn holding<T: Send + 'static>(bytes: Bytes, reserved: T) -> Bytes {
 
 /// Finds a client that does not read its answers while other clients wait for their memory.
 #[derive(Default)]
-pub(crate) struct Progress(Option<(Instant, u64)>);
+pub(crate) struct StallDetector(Option<(Instant, u64)>);
 
-impl Progress {
+impl StallDetector {
     /// Call it at intervals. `is_unread` says whether answers wait for the client now.
     pub(crate) fn is_stalled(&mut self, account: &Account, is_unread: bool, time_limit: Duration) -> bool {
         let (now, written) = (Instant::now(), account.written.load(Ordering::Relaxed));
@@ -216,11 +225,17 @@ mod tests {
 
     use super::*;
 
+    pub(super) const PROTOCOL: ProtocolId = ProtocolId(7);
+
+    pub(super) fn budget(memory: &Arc<Memory>, limit: usize) -> Arc<Budget> {
+        Budget::new(memory, limit, PROTOCOL, Status::resource_exhausted("no memory"))
+    }
+
     #[test]
     fn a_waiter_that_is_not_polled_is_in_the_way_although_memory_is_free() {
         const LIMIT: usize = 64 << 20;
         let memory = Memory::new(LIMIT);
-        let budget = Budget::new(&memory, LIMIT);
+        let budget = budget(&memory, LIMIT);
         let [blocked, other, busy] = [(); 3].map(|()| budget.account(memory.share(PROTOCOL)));
         let full = (memory.share(PROTOCOL).charge(LIMIT / 2), busy.charge(LIMIT / 16));
         let mut context = Context::from_waker(Waker::noop());

@@ -11,10 +11,9 @@ use http2::ErrorCode;
 use tokio::time::{Instant, Sleep, sleep};
 
 use super::Task;
-use crate::budget::{Progress, SMALL_BYTES};
-use crate::serve::metering::incomplete;
-use crate::serve::transport::log_stalled;
-use crate::settings::EtcdOptions;
+use crate::budget::{SMALL_BYTES, StallDetector};
+use crate::handler::Handler;
+use crate::server::Settings;
 
 pub(super) struct Deadlines {
     timer: Pin<Box<Sleep>>,
@@ -24,12 +23,12 @@ pub(super) struct Deadlines {
     pub(super) has_request: bool,
     /// The tick at which a frame or a head began that is not complete.
     pub(super) partial_since: Option<u32>,
-    progress: Progress,
+    stall_detector: StallDetector,
 }
 
 impl Deadlines {
-    pub(super) fn new(options: &EtcdOptions) -> Deadlines {
-        let period = (options.receive_timeout / 4).min(options.unread_patience);
+    pub(super) fn new(options: &Settings) -> Deadlines {
+        let period = (options.receive_timeout / 4).min(options.unread_timeout);
         Deadlines {
             timer: Box::pin(sleep(period)),
             is_ticking: true,
@@ -37,7 +36,7 @@ impl Deadlines {
             ticks: 0,
             has_request: false,
             partial_since: None,
-            progress: Progress::default(),
+            stall_detector: StallDetector::default(),
         }
     }
 
@@ -47,12 +46,12 @@ impl Deadlines {
     }
 }
 
-impl Task {
+impl<H: Handler> Task<H> {
     /// Ends the calls that are overdue. Ready if the connection must end.
-    pub(super) fn keep_deadlines(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+    pub(super) fn poll_deadlines(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         loop {
             if !self.deadlines.is_ticking {
-                let is_half_sent = !self.small.is_empty() || self.deadlines.partial_since.is_some();
+                let is_half_sent = !self.unary_requests.is_empty() || self.deadlines.partial_since.is_some();
                 if self.deadlines.has_request && !is_half_sent && !self.is_unread() {
                     return Poll::Pending;
                 }
@@ -74,32 +73,36 @@ impl Task {
     }
 
     fn is_unread(&self) -> bool {
-        self.http2.has_waiting() || self.client.account.is_blocked()
+        self.http2.has_waiting() || self.account.is_blocked()
     }
 
     fn tick(&mut self) -> io::Result<()> {
-        let (timeout, time_limit) = (self.client.options.receive_timeout, self.client.options.unread_patience);
+        let Settings { section, receive_timeout, unread_timeout, .. } = self.server.settings;
         self.deadlines.ticks += 1;
         let Deadlines { ticks, period, has_request, partial_since, .. } = self.deadlines;
         // The first tick may come at once.
-        let is_overdue = |since: u32| period * (ticks - since - 1) >= timeout;
+        let is_overdue = |since: u32| period * (ticks - since - 1) >= receive_timeout;
         if !self.http2.has_room() {
             // The server reads nothing at present, so the client is not late.
             self.deadlines.partial_since = partial_since.map(|_| ticks);
-            self.small.values_mut().for_each(|small| small.tick = ticks);
+            self.unary_requests.values_mut().for_each(|pending| pending.tick = ticks);
         } else if !has_request && is_overdue(0) || partial_since.is_some_and(is_overdue) {
-            return Err(io::Error::new(io::ErrorKind::TimedOut, "no complete request within etcd.receive_timeout"));
+            let error = format!("no complete request within {section}.receive_timeout");
+            return Err(io::Error::new(io::ErrorKind::TimedOut, error));
         } else {
-            let overdue = self.small.iter().filter(|(_, small)| is_overdue(small.tick)).map(|(stream, _)| *stream);
-            overdue.collect::<Vec<_>>().into_iter().for_each(|stream| self.refuse(stream, incomplete(timeout)));
+            let overdue =
+                self.unary_requests.iter().filter(|(_, pending)| is_overdue(pending.tick)).map(|(stream, _)| *stream);
+            for stream in overdue.collect::<Vec<_>>() {
+                self.refuse(stream, self.server.settings.incomplete.clone());
+            }
         }
         let is_unread = self.is_unread();
-        if !self.deadlines.progress.is_stalled(&self.client.account, is_unread, time_limit) {
+        if !self.deadlines.stall_detector.is_stalled(&self.account, is_unread, unread_timeout) {
             return Ok(());
         }
-        let (is_blocked, unread) = (self.client.account.is_blocked(), self.http2.waiting_with(SMALL_BYTES));
+        let (is_blocked, unread) = (self.account.is_blocked(), self.http2.waiting_with(SMALL_BYTES));
         if is_blocked || !unread.is_empty() {
-            log_stalled(self.socket.client(), time_limit);
+            self.server.log_stalled(self.socket.client());
         }
         for stream in unread {
             self.http2.reset(stream, ErrorCode::EnhanceYourCalm);

@@ -1,5 +1,5 @@
-//! The task of one connection. It reads requests, goes on with the calls that can go on, and writes what they gave, until nothing is
-//! left to do. It knows no method of the API.
+//! The task of one HTTP/2 connection. It reads requests, polls the calls that were woken, and writes their responses, until nothing is left
+//! to do. Knows no method.
 //!
 //! A client that does not read is asked nothing more: while too many bytes wait for it, no request is read and no call goes on.
 
@@ -16,26 +16,26 @@ use std::task::{Context, Poll, Waker, ready};
 use axum::body::{Body, HttpBody as _};
 use axum::http::Response;
 use bytes::{Buf as _, BytesMut};
-use frontend::wait_for_shutdown;
+use frontend::{BoxFuture, wait_for_shutdown};
 use http2::{ErrorCode, Http2Connection, Http2Settings, ResponsePart, header_block, trailer_block};
 use tokio::io::{AsyncReadExt as _, AsyncWrite as _, AsyncWriteExt as _};
 use tokio::sync::watch::Receiver;
 use tokio::task::coop::has_budget_remaining;
 use tokio::time::{Instant, Sleep, sleep};
 
-use super::Service;
-use super::body::Pieces;
-use super::ready::{Alarm, Ready};
-use super::unary::{self, Answer, Known};
-use crate::budget::Resident;
-use crate::budget::call::{Barrier, Client};
+use crate::body::BodySender;
+use crate::budget::{Account, Resident};
 use crate::gate::Gate;
-use crate::serve::connections::{CommonName, CountedConnection};
+use crate::handler::Handler;
+use crate::server::{Server, Settings};
+use crate::socket::Socket;
+use crate::unary::{self, Route};
+use crate::wake_queue::{CallWaker, WakeQueue};
 use deadlines::Deadlines;
-use requests::Small;
+use requests::PendingUnary;
 
 /// Bytes of one call that may come before there is memory for its request.
-const FIRST_WINDOW: u32 = 65_535;
+const INITIAL_WINDOW: u32 = 65_535;
 
 /// Bytes of one call that may wait for its service, and bytes of all calls that may be on their way.
 const WINDOW: u32 = 1024 * 1024;
@@ -49,25 +49,26 @@ const READ_BYTES: usize = 16 * 1024;
 /// Room for what is written meanwhile. It grows if need be.
 const WRITE_BYTES: usize = 8 * 1024;
 
-type Work<T> = Pin<Box<dyn Future<Output = T> + Send>>;
+/// Routes of the fast path that a connection keeps, each for another path.
+const CACHED_ROUTES: usize = 4;
 
 /// A call under way.
 enum Call {
-    Unary(Work<Answer>),
-    Service(Work<Response<Body>>),
+    Unary(BoxFuture<'static, unary::Response>),
+    Service(BoxFuture<'static, Response<Body>>),
     /// The head of its answer was sent.
     Body(Body),
 }
 
-struct Task {
-    socket: CountedConnection,
-    service: Arc<Service>,
-    name: CommonName,
+struct Task<H: Handler> {
+    socket: Socket,
+    server: Arc<Server>,
+    handler: H,
     http2: Http2Connection,
     input: BytesMut,
     /// Most wake-ups are for answers and events. They need no room for input.
     readable: Gate,
-    client: Arc<Client>,
+    account: Arc<Account>,
     /// The memory of the open streams.
     resident: Resident,
     /// That of half-read frames and of unsent output.
@@ -75,63 +76,55 @@ struct Task {
     /// Streams that were let in although there is no memory.
     exempt: usize,
     deadlines: Deadlines,
-    /// The requests that are not complete: those that may be small calls, and those that a service reads.
-    small: BTreeMap<u32, Small>,
-    bodies: BTreeMap<u32, Pieces>,
-    /// The last short head of each method of small calls.
-    known: [Option<Arc<Known>>; 3],
-    /// That of the reads in the bytes that were read last. It is `None` whenever the socket is read.
-    barrier: Option<Barrier>,
-    calls: BTreeMap<u32, (Call, Arc<Alarm>, Waker)>,
-    ready: Arc<Ready>,
+    /// The requests that are not complete: those that may take the fast path, and those that a service reads.
+    unary_requests: BTreeMap<u32, PendingUnary<H::Route>>,
+    bodies: BTreeMap<u32, BodySender>,
+    /// The last short head of each path on the fast path.
+    routes: [Option<Arc<Route<H::Route>>>; CACHED_ROUTES],
+    calls: BTreeMap<u32, (Call, Arc<CallWaker>, Waker)>,
+    wake_queue: Arc<WakeQueue>,
     /// Calls that stopped because too much waits for the client.
-    held_up: VecDeque<u32>,
+    blocked_calls: VecDeque<u32>,
     is_flushed: bool,
-    /// Something was read since the client was last asked whether it is there.
-    heard: bool,
-    is_asked: bool,
-    silence: Pin<Box<Sleep>>,
+    /// Something was read since the client was last pinged.
+    has_read: bool,
+    is_ping_sent: bool,
+    keepalive_timer: Pin<Box<Sleep>>,
 }
 
 /// Serves a connection whose client began as HTTP/2 does, until it ends, or the member stops and all calls are answered.
-pub(super) async fn serve(
-    socket: CountedConnection,
-    service: Arc<Service>,
-    client: Arc<Client>,
-    shutdown: Receiver<bool>,
-) {
-    let options = &service.shared.options;
+pub(crate) async fn serve(socket: Socket, server: Arc<Server>, handler: impl Handler, shutdown: Receiver<bool>) {
+    let (options, account) = (&server.settings, Arc::clone(handler.account()));
     let settings = Http2Settings {
         streams: options.max_streams_per_connection,
-        initial_window: FIRST_WINDOW,
+        initial_window: INITIAL_WINDOW,
         stream_window: WINDOW,
         connection_window: WINDOW,
         unconsumed_bytes: options.max_waiting_request_bytes,
         header_bytes: HEADER_BYTES,
     };
     let mut task = Task {
-        name: socket.name(),
         socket,
         http2: Http2Connection::new(settings),
         input: BytesMut::new(),
-        readable: Gate::new(),
-        resident: Resident::new(&client.account),
-        buffers: Resident::new(&client.account),
-        client,
+        readable: Gate::default(),
+        resident: Resident::new(&account),
+        buffers: Resident::new(&account),
+        account,
         exempt: 0,
         deadlines: Deadlines::new(options),
-        small: BTreeMap::new(),
+        unary_requests: BTreeMap::new(),
         bodies: BTreeMap::new(),
-        known: Default::default(),
-        barrier: None,
+        routes: Default::default(),
         calls: BTreeMap::new(),
-        ready: Arc::default(),
-        held_up: VecDeque::new(),
+        wake_queue: Arc::default(),
+        blocked_calls: VecDeque::new(),
         is_flushed: true,
-        heard: false,
-        is_asked: false,
-        silence: Box::pin(sleep(options.keepalive_interval)),
-        service,
+        has_read: false,
+        is_ping_sent: false,
+        keepalive_timer: Box::pin(sleep(options.keepalive_interval)),
+        server,
+        handler,
     };
     let mut stopped = pin!(wait_for_shutdown(shutdown.clone()));
     let (mut is_stopping, mut is_first) = (false, true);
@@ -157,7 +150,7 @@ pub(super) async fn serve(
     }
 }
 
-impl Task {
+impl<H: Handler> Task<H> {
     /// Does all that can be done now. Ready when the connection is over.
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         loop {
@@ -167,27 +160,27 @@ impl Task {
                 return Poll::Pending;
             }
             let had_room = self.has_room();
-            let news = self.ready.news(context.waker());
+            let events = self.wake_queue.take(context.waker());
             if self.http2.output().capacity() == 0 {
                 self.http2.output().reserve(WRITE_BYTES);
             }
-            news.admitted.into_iter().for_each(|stream| self.http2.admit(stream));
-            for (stream, bytes) in news.taken {
+            events.admitted.into_iter().for_each(|stream| self.http2.admit(stream));
+            for (stream, bytes) in events.taken {
                 self.http2.consume(stream, bytes);
             }
-            let mut goes_on = !news.calls.is_empty();
+            let mut has_progress = !events.calls.is_empty();
             while self.has_room()
-                && let Some(stream) = self.held_up.pop_front()
+                && let Some(stream) = self.blocked_calls.pop_front()
             {
-                goes_on = true;
-                self.go_on(stream);
+                has_progress = true;
+                self.poll_call(stream);
             }
-            news.calls.into_iter().for_each(|stream| self.go_on(stream));
+            events.calls.into_iter().for_each(|stream| self.poll_call(stream));
             self.http2.adjust_initial_window();
             // Answers that fill the output again and again must not keep a sign of life from being read.
             if had_room {
                 match self.read(context) {
-                    Poll::Ready(Ok(())) => goes_on = true,
+                    Poll::Ready(Ok(())) => has_progress = true,
                     Poll::Ready(Err(error)) => {
                         // What the client did wrong is told to it, if it still listens.
                         let _ = self.write(context);
@@ -199,10 +192,10 @@ impl Task {
             self.http2.send_waiting();
             // Their answers waited for the client, and may go on.
             for stream in self.http2.freed() {
-                self.go_on(stream);
+                self.poll_call(stream);
             }
             self.shed();
-            if !goes_on {
+            if !has_progress {
                 // What is written may make room for what was held up.
                 let was_full = !self.has_room();
                 if let Poll::Ready(Err(error)) = self.write(context) {
@@ -221,7 +214,7 @@ impl Task {
 
     /// Nothing can be done now. Ready if the connection is overdue.
     fn wait(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.rest();
+        self.release_buffers();
         let head_bytes = if self.http2.is_within_headers() { 4 * HEADER_BYTES as usize } else { 0 };
         if !self.buffers.try_buffers(self.input.capacity() + self.http2.output().capacity() + head_bytes) {
             let error = "no memory for its buffers: limits.client_memory_bytes exceeded";
@@ -229,10 +222,10 @@ impl Task {
         }
         // Without room, the next request is refused.
         let _ = self.charge();
-        if let Poll::Ready(ended) = self.keep_deadlines(context) {
+        if let Poll::Ready(ended) = self.poll_deadlines(context) {
             return Poll::Ready(ended);
         }
-        self.keep_alive(context)
+        self.poll_keepalive(context)
     }
 
     fn has_room(&self) -> bool {
@@ -240,7 +233,7 @@ impl Task {
     }
 
     /// A connection that waits holds no memory for what it may read and write: there may be very many.
-    fn rest(&mut self) {
+    fn release_buffers(&mut self) {
         for buffer in [&mut self.input, self.http2.output()] {
             if buffer.is_empty() {
                 *buffer = BytesMut::new();
@@ -275,13 +268,13 @@ impl Task {
         if read == 0 {
             return Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into()));
         }
-        (self.heard, self.is_asked) = (true, false);
+        (self.has_read, self.is_ping_sent) = (true, false);
         let (before, mut has_event) = (self.input.len(), false);
         loop {
             match self.http2.read(&mut self.input) {
                 Ok(Some(event)) => {
                     has_event = true;
-                    self.take_in(event);
+                    self.handle_event(event);
                 }
                 Ok(None) => break,
                 Err(broken) => {
@@ -290,8 +283,7 @@ impl Task {
                 }
             }
         }
-        // A read that arrives later may follow a write that this barrier has not seen.
-        self.barrier = None;
+        self.handler.end_batch();
         let is_within_headers = self.http2.is_within_headers();
         let Deadlines { partial_since, ticks, .. } = &mut self.deadlines;
         let is_same = !has_event && (is_within_headers || self.input.len() == before);
@@ -306,35 +298,35 @@ impl Task {
         if streams.is_empty() {
             return;
         }
-        let (client, limit) = (self.socket.client(), self.service.shared.options.max_waiting_request_bytes);
+        let Settings { section, max_waiting_request_bytes: limit, .. } = self.server.settings;
         tracing::warn!(
-            %client,
+            client = %self.socket.client(),
             calls = streams.len(),
-            "calls cancelled: etcd.max_waiting_request_bytes = {limit} exceeded; the client must read its responses"
+            "calls cancelled: {section}.max_waiting_request_bytes = {limit} exceeded; the client must read its responses"
         );
         streams.into_iter().for_each(|stream| self.forget(stream));
     }
 
     fn begin(&mut self, stream: u32, call: Call) {
-        let alarm = Alarm::new(stream, &self.ready);
-        let waker = Waker::from(Arc::clone(&alarm));
-        self.calls.insert(stream, (call, alarm, waker));
-        self.go_on(stream);
+        let call_waker = CallWaker::new(stream, &self.wake_queue);
+        let waker = Waker::from(Arc::clone(&call_waker));
+        self.calls.insert(stream, (call, call_waker, waker));
+        self.poll_call(stream);
     }
 
-    /// Goes on with a call as far as possible.
-    fn go_on(&mut self, stream: u32) {
-        let Some((call, alarm, waker)) = self.calls.get_mut(&stream) else { return };
+    /// Polls a call until it waits or ends.
+    fn poll_call(&mut self, stream: u32) {
+        let Some((call, call_waker, waker)) = self.calls.get_mut(&stream) else { return };
         let mut context = Context::from_waker(waker);
         loop {
-            alarm.rearm();
+            call_waker.rearm();
             let response = match call {
                 Call::Unary(answer) => match answer.as_mut().poll(&mut context) {
-                    Poll::Ready(Answer::Message(message)) => {
+                    Poll::Ready(unary::Response::Message(message)) => {
                         self.http2.send(stream, unary::parts(message));
                         return self.forget(stream);
                     }
-                    Poll::Ready(Answer::Other(response)) => response,
+                    Poll::Ready(unary::Response::Http(response)) => response,
                     Poll::Pending => return,
                 },
                 Call::Service(answer) => match answer.as_mut().poll(&mut context) {
@@ -343,7 +335,7 @@ impl Task {
                 },
                 Call::Body(_) if self.http2.is_waiting(stream) => return,
                 Call::Body(_) if !self.http2.has_room() => {
-                    self.held_up.push_back(stream);
+                    self.blocked_calls.push_back(stream);
                     return;
                 }
                 Call::Body(body) => match Pin::new(body).poll_frame(&mut context) {
@@ -384,27 +376,27 @@ impl Task {
     /// Nothing more is to be done for a call.
     fn forget(&mut self, stream: u32) {
         self.calls.remove(&stream);
-        self.small.remove(&stream);
+        self.unary_requests.remove(&stream);
         self.bodies.remove(&stream);
     }
 
-    /// Asks a silent client whether it is there. Ready if it does not say so in time.
-    fn keep_alive(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        while self.silence.as_mut().poll(context).is_ready() {
-            let options = &self.service.shared.options;
-            if self.is_asked {
+    /// Pings an idle client. Ready if it does not answer in time.
+    fn poll_keepalive(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        while self.keepalive_timer.as_mut().poll(context).is_ready() {
+            let options = &self.server.settings;
+            if self.is_ping_sent {
                 return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
             }
             let mut pause = options.keepalive_interval;
-            if !std::mem::take(&mut self.heard) {
+            if !std::mem::take(&mut self.has_read) {
                 self.http2.ping();
-                self.is_asked = true;
+                self.is_ping_sent = true;
                 pause = options.keepalive_timeout;
                 if let Poll::Ready(Err(error)) = self.write(context) {
                     return Poll::Ready(Err(error));
                 }
             }
-            self.silence.as_mut().reset(Instant::now() + pause);
+            self.keepalive_timer.as_mut().reset(Instant::now() + pause);
         }
         Poll::Pending
     }

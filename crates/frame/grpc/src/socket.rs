@@ -1,10 +1,10 @@
-//! Connections of clients: with what their certificates say of them, and with their bytes counted. Knows no request.
+//! A client's socket, with its bytes counted. Knows no request.
 
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, ready};
 
 use bytes::{Buf as _, BytesMut};
@@ -13,33 +13,32 @@ use http2::PREFACE;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 
 use crate::budget::Account;
-use crate::metrics::Metrics;
 
-/// Who a connection's certificate is for, if it showed one. Stands in the extensions of the requests that come over it.
-#[derive(Clone, Debug)]
-pub(crate) struct CommonName(pub(crate) Option<String>);
+/// Bytes of all connections so far.
+#[derive(Debug, Default)]
+pub struct Traffic {
+    /// From clients.
+    pub received_bytes: AtomicU64,
+    /// To clients.
+    pub sent_bytes: AtomicU64,
+}
 
 /// A client's connection.
-pub(super) struct CountedConnection {
+pub(crate) struct Socket {
     connection: Connection,
-    metrics: Arc<Metrics>,
+    traffic: Arc<Traffic>,
     account: Arc<Account>,
     /// Bytes that were read to see which protocol it is.
     early: BytesMut,
 }
 
-impl CountedConnection {
-    pub(super) fn new(connection: Connection, metrics: &Arc<Metrics>, account: Arc<Account>) -> CountedConnection {
-        CountedConnection { connection, metrics: Arc::clone(metrics), account, early: BytesMut::new() }
-    }
-
-    /// The name in the client's certificate.
-    pub(super) fn name(&self) -> CommonName {
-        CommonName(self.connection.wire.peer().and_then(|peer| peer.common_name))
+impl Socket {
+    pub(crate) fn new(connection: Connection, traffic: &Arc<Traffic>, account: Arc<Account>) -> Socket {
+        Socket { connection, traffic: Arc::clone(traffic), account, early: BytesMut::new() }
     }
 
     /// The client's address.
-    pub(super) fn client(&self) -> SocketAddr {
+    pub(crate) fn client(&self) -> SocketAddr {
         self.connection.client
     }
 
@@ -47,7 +46,7 @@ impl CountedConnection {
     ///
     /// # Errors
     /// The connection ends before it can be told.
-    pub(super) async fn speaks_http2(&mut self) -> io::Result<bool> {
+    pub(crate) async fn speaks_http2(&mut self) -> io::Result<bool> {
         let mut early = BytesMut::new();
         while early.len() < PREFACE.len() && PREFACE.starts_with(&early) {
             if self.read_buf(&mut early).await? == 0 {
@@ -65,7 +64,7 @@ impl CountedConnection {
     fn count_sent(&self, written: &Poll<io::Result<usize>>) {
         match written {
             Poll::Ready(Ok(bytes)) => {
-                self.metrics.sent_bytes.fetch_add(*bytes as u64, Ordering::Relaxed);
+                self.traffic.sent_bytes.fetch_add(*bytes as u64, Ordering::Relaxed);
                 self.account.note_written(Some(*bytes));
             }
             Poll::Ready(Err(_)) => {}
@@ -74,9 +73,9 @@ impl CountedConnection {
     }
 }
 
-impl AsyncRead for CountedConnection {
+impl AsyncRead for Socket {
     fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let CountedConnection { connection, metrics, early, .. } = self.get_mut();
+        let Socket { connection, traffic, early, .. } = self.get_mut();
         if !early.is_empty() {
             let length = early.len().min(buffer.remaining());
             buffer.put_slice(&early.split_to(length));
@@ -84,12 +83,12 @@ impl AsyncRead for CountedConnection {
         }
         let before = buffer.filled().len();
         ready!(Pin::new(connection).poll_read(context, buffer))?;
-        metrics.received_bytes.fetch_add((buffer.filled().len() - before) as u64, Ordering::Relaxed);
+        traffic.received_bytes.fetch_add((buffer.filled().len() - before) as u64, Ordering::Relaxed);
         Poll::Ready(Ok(()))
     }
 }
 
-impl AsyncWrite for CountedConnection {
+impl AsyncWrite for Socket {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.connection).poll_write(context, bytes);
         self.count_sent(&written);

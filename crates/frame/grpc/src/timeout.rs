@@ -9,11 +9,11 @@ const TIMEOUT: &str = "grpc-timeout";
 
 /// The time that a client allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct GrpcTimeout(Duration);
+pub struct GrpcTimeout(Duration);
 
 impl GrpcTimeout {
     /// `None` if the client sets no limit, or none that can be read.
-    pub(super) fn of(headers: &HeaderMap) -> Option<GrpcTimeout> {
+    pub fn of(headers: &HeaderMap) -> Option<GrpcTimeout> {
         let text = headers.get(TIMEOUT)?.to_str().ok()?;
         let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
         if !(1..=8).contains(&digits.len()) || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
@@ -32,14 +32,14 @@ impl GrpcTimeout {
         Some(GrpcTimeout(time))
     }
 
-    /// How long the answer may take.
-    pub(super) fn time_limit(self) -> Duration {
+    /// The time limit of the call.
+    pub fn time_limit(self) -> Duration {
         self.0
     }
 
     /// Whether a client that gave up after this time did so because its own was over. Its clock began earlier, so the last tenth
     /// counts as the end.
-    pub(super) fn is_over(self, elapsed: Duration) -> bool {
+    pub fn is_over(self, elapsed: Duration) -> bool {
         elapsed >= self.0 - self.0 / 10
     }
 }

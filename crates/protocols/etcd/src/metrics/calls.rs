@@ -2,9 +2,6 @@
 //! the code that stands there. Only the methods of the API are counted, so what is remembered is bounded. Knows no call's
 //! contents.
 
-mod frames;
-mod grpc_timeout;
-
 use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,16 +14,15 @@ use axum::extract::{Request, State};
 use axum::http::HeaderMap;
 use axum::middleware::Next;
 use axum::response::Response;
+use grpc::{GrpcTimeout, MessageCounter};
 use http_body::{Frame, SizeHint};
 use node::SharedHistogram;
 use prost_reflect::DescriptorPool;
 use tokio::time::timeout;
 use tonic::{Code, Status};
 
-use super::Shared;
+use crate::serve::Shared;
 use crate::wire::DESCRIPTIONS;
-pub(super) use frames::MessageCounter;
-use grpc_timeout::GrpcTimeout;
 
 const UNARY: &str = "unary";
 
@@ -78,7 +74,7 @@ pub(crate) struct Calls {
 }
 
 /// The counters of all calls that have the same path and fields.
-pub(super) struct Counters {
+pub(crate) struct Counters {
     method: Arc<Method>,
     version: Arc<[AtomicU64; 2]>,
     allowed: Option<GrpcTimeout>,
@@ -86,13 +82,13 @@ pub(super) struct Counters {
 
 impl Counters {
     /// `None` if the API has no such method.
-    pub(super) fn of(shared: &Shared, path: &str, headers: &HeaderMap) -> Option<Counters> {
+    pub(crate) fn of(shared: &Shared, path: &str, headers: &HeaderMap) -> Option<Counters> {
         let version = headers.get(VERSION).and_then(|version| version.to_str().ok());
         shared.metrics.calls.counters(path, version, GrpcTimeout::of(headers))
     }
 
     /// A call begins.
-    pub(super) fn begin(&self) -> Call {
+    pub(crate) fn begin(&self) -> Call {
         self.method.started.fetch_add(1, Ordering::Relaxed);
         self.version[usize::from(self.method.kind != UNARY)].fetch_add(1, Ordering::Relaxed);
         Call { method: Arc::clone(&self.method), answer: None, began: Instant::now(), allowed: self.allowed }
@@ -158,7 +154,7 @@ impl Calls {
 }
 
 /// Counts a call from here on, and answers it when the time that its client allows is over.
-pub(super) async fn count(State(shared): State<Shared>, request: Request, next: Next) -> Response {
+pub(crate) async fn count(State(shared): State<Shared>, request: Request, next: Next) -> Response {
     let Some(call) = Counters::of(&shared, request.uri().path(), request.headers()).map(|counters| counters.begin())
     else {
         return next.run(request).await;
@@ -174,17 +170,17 @@ pub(super) async fn count(State(shared): State<Shared>, request: Request, next: 
 }
 
 /// The time that a request with these fields allows for its answer.
-pub(super) fn time_limit(headers: &HeaderMap) -> Option<Duration> {
+pub(crate) fn time_limit(headers: &HeaderMap) -> Option<Duration> {
     GrpcTimeout::of(headers).map(GrpcTimeout::time_limit)
 }
 
 /// What a client is told whose time is over, in the words of Go's own server.
-pub(super) fn deadline_exceeded() -> Status {
+pub(crate) fn deadline_exceeded() -> Status {
     Status::deadline_exceeded("context deadline exceeded")
 }
 
 /// A call under way. It ends where it is dropped.
-pub(super) struct Call {
+pub(crate) struct Call {
     method: Arc<Method>,
     /// The code of the answer, once it is known.
     answer: Option<Code>,
@@ -194,23 +190,23 @@ pub(super) struct Call {
 
 impl Call {
     /// How long the answer may take.
-    pub(super) fn time_limit(&self) -> Option<Duration> {
+    pub(crate) fn time_limit(&self) -> Option<Duration> {
         self.allowed.map(GrpcTimeout::time_limit)
     }
 
     /// The message of a unary call came.
-    pub(super) fn note_received(&self) {
+    pub(crate) fn note_received(&self) {
         self.method.received.fetch_add(1, Ordering::Relaxed);
     }
 
     /// The message that answers a unary call is on its way.
-    pub(super) fn note_sent(mut self) {
+    pub(crate) fn note_sent(mut self) {
         self.method.sent.fetch_add(1, Ordering::Relaxed);
         self.answer = Some(Code::Ok);
     }
 
     /// Counts what an answer says as it passes.
-    pub(super) fn follow(mut self, response: Response) -> Response {
+    pub(crate) fn follow(mut self, response: Response) -> Response {
         // A refusal says so at once, and an answer behind all else.
         self.answer = Status::from_header_map(response.headers()).map(|status| status.code());
         response.map(|body| Body::new(Sent { body, frames: MessageCounter::default(), call: self }))

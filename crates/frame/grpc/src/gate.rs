@@ -10,8 +10,8 @@ use std::task::{Context, Poll, Wake, Waker};
 
 use atomic_waker::AtomicWaker;
 
-/// Stands before sources that keep their waker from one poll to the next, as sockets and timers do.
-pub(crate) struct Gate {
+/// Guards sources that keep their waker from one poll to the next, as sockets and timers do.
+pub struct Gate {
     signal: Arc<Signal>,
     waker: Waker,
 }
@@ -32,20 +32,23 @@ impl Wake for Signal {
     }
 }
 
-impl Gate {
+impl Default for Gate {
     /// An open gate.
-    pub(crate) fn new() -> Gate {
+    fn default() -> Gate {
         let signal = Arc::new(Signal { is_open: AtomicBool::new(true), task: AtomicWaker::new() });
         Gate { waker: Waker::from(Arc::clone(&signal)), signal }
     }
+}
 
+impl Gate {
     /// Lets the next poll through: there is a source that the last one left out.
-    pub(crate) fn open(&self) {
+    #[inline]
+    pub fn open(&self) {
         self.signal.is_open.store(true, Ordering::Release);
     }
 
     /// Polls the sources, unless they were pending the last time and have not woken the task since.
-    pub(crate) fn poll<T>(&self, context: &Context<'_>, sources: impl FnOnce(&mut Context<'_>) -> Poll<T>) -> Poll<T> {
+    pub fn poll<T>(&self, context: &Context<'_>, sources: impl FnOnce(&mut Context<'_>) -> Poll<T>) -> Poll<T> {
         self.signal.task.register(context.waker());
         if !self.signal.is_open.swap(false, Ordering::AcqRel) {
             return Poll::Pending;
@@ -58,7 +61,7 @@ impl Gate {
     }
 
     /// The same for a future that polls the sources.
-    pub(crate) async fn before<T>(&self, sources: impl Future<Output = T>) -> T {
+    pub async fn before<T>(&self, sources: impl Future<Output = T>) -> T {
         let mut sources = pin!(sources);
         poll_fn(|context| self.poll(context, |context| sources.as_mut().poll(context))).await
     }
@@ -71,7 +74,7 @@ mod tests {
     #[test]
     fn a_pending_source_is_polled_again_only_after_its_wake_up() {
         // Another gate stands for the task.
-        let (gate, task) = (Gate::new(), Gate::new());
+        let (gate, task) = (Gate::default(), Gate::default());
         let is_woken = || task.signal.is_open.swap(false, Ordering::AcqRel);
         let mut wakers = Vec::new();
         let mut polls_after = |result: Poll<()>| {

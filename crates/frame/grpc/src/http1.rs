@@ -1,8 +1,9 @@
-//! The task of a connection that speaks HTTP/1.1. It knows no method of the API.
+//! The task of a connection that speaks HTTP/1.1. Knows no method.
 
 use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::body::Body;
 use axum::http::Request;
@@ -15,28 +16,23 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::watch::Receiver;
 use tokio::time::{sleep, timeout};
 
-use super::{Service, log_stalled};
-use crate::budget::Progress;
-use crate::budget::call::Client;
-use crate::serve::connections::CountedConnection;
+use crate::budget::{Account, StallDetector};
+use crate::handler::Handler;
+use crate::server::Server;
+use crate::socket::Socket;
 
 /// Bytes of the buffer for reading, and so of the head of a request: the same limit as in HTTP/2.
 const BUFFER_BYTES: usize = 16 * 1024;
 
 /// About the memory of a connection with its buffers. hyper keeps them while it is idle, so the budget limits the connections.
-pub(super) const CONNECTION_BYTES: usize = 2 * BUFFER_BYTES;
+pub(crate) const CONNECTION_BYTES: usize = 2 * BUFFER_BYTES;
 
 const REFUSAL: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\nconnection: close\r\n\r\n\
     too many HTTP/1.1 connections: limits.client_memory_bytes allows one for each 32 KiB; close some, or raise it\n";
 
 /// Serves a connection until it ends, or the member stops and its request is answered.
-pub(super) async fn serve(
-    mut socket: CountedConnection,
-    service: Arc<Service>,
-    client: Arc<Client>,
-    shutdown: Receiver<bool>,
-) {
-    let Ok(_place) = service.http1.try_acquire() else {
+pub(crate) async fn serve(mut socket: Socket, server: Arc<Server>, handler: impl Handler, shutdown: Receiver<bool>) {
+    let Ok(_permit) = server.http1_permits.try_acquire() else {
         // To close a socket with unread bytes discards what the client has not received yet.
         let refuse = async {
             socket.write_all(REFUSAL).await?;
@@ -45,22 +41,21 @@ pub(super) async fn serve(
             while socket.read(&mut unread).await? > 0 {}
             std::io::Result::Ok(())
         };
-        return drop(timeout(client.options.receive_timeout, refuse).await);
+        return drop(timeout(server.settings.receive_timeout, refuse).await);
     };
-    let (name, address) = (socket.name(), socket.client());
-    let answer = service_fn(|mut request: Request<Incoming>| {
-        request.extensions_mut().insert(name.clone());
-        let response = service.call(&client, request.map(Body::new));
+    let address = socket.client();
+    let answer = service_fn(|request: Request<Incoming>| {
+        let response = handler.call(request.map(Body::new));
         async move { Ok::<_, Infallible>(response.await) }
     });
     let mut builder = Builder::new();
     // With `writev`, an answer waits in its own buffer, which is charged, and not in a copy.
     builder.max_buf_size(BUFFER_BYTES).writev(true);
-    builder.timer(TokioTimer::new()).header_read_timeout(client.options.receive_timeout);
+    builder.timer(TokioTimer::new()).header_read_timeout(server.settings.receive_timeout);
     let mut connection = pin!(builder.serve_connection(TokioIo::new(socket), answer));
     let ended = tokio::select! {
         ended = &mut connection => ended,
-        () = stalled(&client) => return log_stalled(address, client.options.unread_patience),
+        () = stalled(handler.account(), server.settings.unread_timeout) => return server.log_stalled(address),
         () = wait_for_shutdown(shutdown) => {
             connection.as_mut().graceful_shutdown();
             connection.await
@@ -72,9 +67,9 @@ pub(super) async fn serve(
 }
 
 /// Resolves when the client does not read while others wait for memory.
-async fn stalled(client: &Client) {
-    let (mut progress, time_limit) = (Progress::default(), client.options.unread_patience);
-    while !progress.is_stalled(&client.account, client.account.is_blocked(), time_limit) {
+async fn stalled(account: &Account, time_limit: Duration) {
+    let mut stall_detector = StallDetector::default();
+    while !stall_detector.is_stalled(account, account.is_blocked(), time_limit) {
         sleep(time_limit).await;
     }
 }

@@ -9,7 +9,6 @@ use node::Charge;
 use tonic::Status;
 
 use super::Account;
-use crate::error::{Refusal, limited};
 
 /// Bytes of each connection that are not charged, so that its first calls are never refused.
 const FREE_BYTES: usize = 24 * 1024;
@@ -21,42 +20,43 @@ const UNIT_BYTES: usize = 8 * 1024;
 const LITTLE_BYTES: usize = 1024 * 1024;
 
 /// Bytes of a connection's resident memory. They are released when this value is dropped.
-pub(crate) struct Resident {
+pub struct Resident {
     account: Arc<Account>,
     bytes: usize,
 }
 
 impl Resident {
     /// It holds nothing yet.
-    pub(crate) fn new(account: &Arc<Account>) -> Resident {
+    pub fn new(account: &Arc<Account>) -> Resident {
         Resident { account: Arc::clone(account), bytes: 0 }
     }
 
-    pub(crate) fn bytes(&self) -> usize {
+    /// The bytes that it holds.
+    pub fn bytes(&self) -> usize {
         self.bytes
     }
 
     /// Holds `bytes` from now on.
     ///
     /// # Errors
-    /// `too many requests`, if they are more than before and there is no room.
-    pub(crate) fn try_resize(&mut self, bytes: usize) -> Result<(), Status> {
+    /// The protocol's status, if they are more than before and there is no room.
+    pub fn try_resize(&mut self, bytes: usize) -> Result<(), Status> {
         if self.change(bytes, |own| if own > LITTLE_BYTES { 4 } else { 6 }) {
             return Ok(());
         }
-        Err(limited(Refusal::TooManyRequests, "limits.client_memory_bytes", self.account.budget.limit as u64))
+        Err(self.account.budget.exhausted.clone())
     }
 
     /// Holds `bytes` if they are more than before.
     ///
     /// # Errors
     /// As [`Resident::try_resize`].
-    pub(crate) fn try_grow(&mut self, bytes: usize) -> Result<(), Status> {
+    pub fn try_grow(&mut self, bytes: usize) -> Result<(), Status> {
         self.try_resize(bytes.max(self.bytes))
     }
 
     /// The same for work that can do with less. It gets only memory that is far from the limit.
-    pub(crate) fn try_spare(&mut self, bytes: usize) -> bool {
+    pub fn try_spare(&mut self, bytes: usize) -> bool {
         self.change(bytes, |_| 2)
     }
 
@@ -66,7 +66,7 @@ impl Resident {
     }
 
     /// Holds `bytes` from now on, even beyond the limit.
-    pub(crate) fn resize(&mut self, bytes: usize) {
+    pub fn resize(&mut self, bytes: usize) {
         self.change(bytes, |_| usize::MAX);
     }
 
@@ -108,14 +108,13 @@ mod tests {
     use node::Memory;
 
     use super::*;
-    use crate::budget::Budget;
-    use crate::tables::PROTOCOL;
+    use crate::budget::tests::{PROTOCOL, budget};
 
     #[test]
     fn thousands_of_connections_may_hold_a_little_more_than_is_free() {
         const LIMIT: usize = 192 << 20;
         let memory = Memory::new(LIMIT);
-        let budget = Budget::new(&memory, LIMIT);
+        let budget = budget(&memory, LIMIT);
         let mut all: Vec<_> = (0..9000).map(|_| Resident::new(&budget.account(memory.share(PROTOCOL)))).collect();
         assert!(all.iter_mut().all(|resident| resident.try_resize(FREE_BYTES + 1024).is_ok()));
     }
@@ -124,7 +123,7 @@ mod tests {
     fn a_greedy_connection_leaves_room_for_modest_ones_and_for_reservations() {
         const LIMIT: usize = 64 << 20;
         let memory = Memory::new(LIMIT);
-        let budget = Budget::new(&memory, LIMIT);
+        let budget = budget(&memory, LIMIT);
         let accounts = [(); 3].map(|()| budget.account(memory.share(PROTOCOL)));
         let [mut greedy, mut second, mut modest] = accounts.each_ref().map(Resident::new);
         greedy.try_resize(LIMIT / 4).unwrap();

@@ -1,11 +1,11 @@
 //! Counts the messages of a gRPC call as their bytes pass, by the length that stands before each. Reads no message.
 
 /// Bytes before a message: one says whether it is compressed, four are its length.
-const PREFIX: usize = 5;
+pub(crate) const PREFIX: usize = 5;
 
 /// Where the bytes stand that passed so far.
 #[derive(Debug, Default)]
-pub(crate) struct MessageCounter {
+pub struct MessageCounter {
     /// Bytes of the prefix that were seen.
     prefix: usize,
     /// Bytes that the message still has, once its prefix is complete.
@@ -15,17 +15,17 @@ pub(crate) struct MessageCounter {
 
 impl MessageCounter {
     /// These bytes pass. Returns how many messages end in them.
-    pub(super) fn pass(&mut self, bytes: &[u8]) -> u64 {
+    pub fn pass(&mut self, bytes: &[u8]) -> u64 {
         self.pass_with(bytes, |_, _| {})
     }
 
     /// Whether a message has begun and not ended.
-    pub(crate) fn is_within_message(&self) -> bool {
+    pub fn is_within_message(&self) -> bool {
         self.prefix > 0
     }
 
     /// As [`MessageCounter::pass`], and tells `begun` of each prefix that ends: whether the message is compressed, and its length.
-    pub(crate) fn pass_with(&mut self, mut bytes: &[u8], mut begun: impl FnMut(bool, usize)) -> u64 {
+    pub fn pass_with(&mut self, mut bytes: &[u8], mut begun: impl FnMut(bool, usize)) -> u64 {
         let mut ended = 0;
         while let Some((byte, rest)) = bytes.split_first() {
             if self.prefix < PREFIX {

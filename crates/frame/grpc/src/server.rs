@@ -1,0 +1,79 @@
+//! Accepts connections, and serves each by the version of HTTP that its client speaks. Knows no call.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use frontend::{Connection, Incoming, serve_connections};
+use tokio::sync::Semaphore;
+use tokio::sync::watch::Receiver;
+use tokio::time::timeout;
+use tonic::Status;
+
+use crate::handler::Handler;
+use crate::socket::{Socket, Traffic};
+use crate::{connection, http1};
+
+/// Limits and timeouts of connections.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// The protocol's section of the configuration. Log lines name the fields below as its keys.
+    pub section: &'static str,
+    /// Maximum number of concurrent calls on one connection. Further calls wait in the client.
+    pub max_streams_per_connection: u32,
+    /// Maximum size of the requests of one connection that no call has read yet. At least 2 MiB.
+    pub max_waiting_request_bytes: usize,
+    /// Time for the first request of a connection, and for the rest of a half-sent head or message of the fast path.
+    pub receive_timeout: Duration,
+    /// Time after which unread responses are cancelled, if other connections wait for memory.
+    pub unread_timeout: Duration,
+    /// Interval of pings on idle connections.
+    pub keepalive_interval: Duration,
+    /// Timeout of such a ping.
+    pub keepalive_timeout: Duration,
+    /// `limits.client_memory_bytes`, which also limits the number of HTTP/1.1 connections.
+    pub client_memory_bytes: usize,
+    /// The status of a call that exceeds `receive_timeout`.
+    pub incomplete: Status,
+}
+
+/// State that all connections of some ports share.
+pub(crate) struct Server {
+    pub(crate) settings: Settings,
+    pub(crate) http1_permits: Semaphore,
+}
+
+impl Server {
+    pub(crate) fn log_stalled(&self, client: SocketAddr) {
+        let Settings { section, unread_timeout, .. } = self.settings;
+        tracing::warn!(
+            %client,
+            "responses cancelled: unread for {section}.unread_timeout = {unread_timeout:?} while other clients wait for limits.client_memory_bytes"
+        );
+    }
+}
+
+/// Serves connections until `shutdown` becomes true, and counts their bytes in `traffic`. `open` makes the handler of each.
+pub async fn serve<H: Handler>(
+    incoming: Incoming,
+    settings: Settings,
+    traffic: Arc<Traffic>,
+    shutdown: Receiver<bool>,
+    open: impl Fn(&Connection) -> H,
+) {
+    let http1_permits = Semaphore::new(settings.client_memory_bytes / http1::CONNECTION_BYTES);
+    let (server, stopped) = (Arc::new(Server { settings, http1_permits }), shutdown.clone());
+    let serve_one = move |connection: Connection| {
+        let (server, shutdown, handler) = (Arc::clone(&server), stopped.clone(), open(&connection));
+        let mut socket = Socket::new(connection, &traffic, Arc::clone(handler.account()));
+        async move {
+            match timeout(server.settings.receive_timeout, socket.speaks_http2()).await {
+                Ok(Ok(true)) => connection::serve(socket, server, handler, shutdown).await,
+                // Boxed, so that the task of every other connection stays small.
+                Ok(Ok(false)) => Box::pin(http1::serve(socket, server, handler, shutdown)).await,
+                Ok(Err(_)) | Err(_) => {}
+            }
+        }
+    };
+    serve_connections(incoming, shutdown, serve_one).await;
+}
