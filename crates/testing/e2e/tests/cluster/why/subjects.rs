@@ -50,6 +50,15 @@ fn assert_has(record: &Value, field: &str, words: &str) {
     assert!(record[field].as_str().unwrap().contains(words), "no {words:?} in the {field} of {record}");
 }
 
+/// A new cluster records once its leader has met all founders.
+fn wait_until_recording(leader: &str) {
+    let read = || {
+        let (code, body) = get(leader, "/etcd/why").unwrap();
+        format!("{code}, waits: {}", body.contains("conclave upgrade status"))
+    };
+    wait_for_words("the leader", read, &["200, waits: false"]);
+}
+
 /// Returns the ID of a new lease.
 fn grant_lease(endpoint: &str, seconds: &str) -> String {
     let granted = etcdctl(endpoint, &["lease", "grant", seconds], "").unwrap();
@@ -93,6 +102,7 @@ fn lose_rocketmq_master(controller: &str) -> TcpStream {
 fn why_explains_a_partition_a_broker_set_a_lease_and_a_session_also_without_a_quorum() {
     let mut ensemble = Ensemble::start_with(3, SETTINGS).unwrap();
     let leader = ensemble.member(&ensemble.leader_known_by("m1").unwrap()).clone();
+    wait_until_recording(&leader.admin);
     let (connection, session) = Connection::open(&leader.zookeeper, Session::default(), 1).unwrap();
     drop(connection);
     let session = format!("zookeeper/session/{:#x}", session.id);
@@ -129,6 +139,7 @@ fn why_explains_a_partition_a_broker_set_a_lease_and_a_session_also_without_a_qu
 fn why_explains_requests_of_clients_and_lists_the_forms_for_an_unknown_subject() {
     let ensemble = Ensemble::start_with(1, &["limits.decision_records=1"]).unwrap();
     let member = ensemble.member("m1");
+    wait_until_recording(&member.admin);
     let revision = || {
         let read: Value =
             serde_json::from_str(&etcdctl(&member.etcd, &["get", "a", "-w", "json"], "").unwrap()).unwrap();
