@@ -25,8 +25,6 @@ mod ids;
 mod java_regex;
 mod metrics;
 mod migration;
-#[cfg(any(test, feature = "oracle"))]
-pub mod oracle;
 mod pages;
 mod prepare;
 mod records;

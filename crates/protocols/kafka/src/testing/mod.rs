@@ -1,8 +1,10 @@
 //! A leader without an ensemble: decisions and their tables, for tests and for the comparison with Kafka's own controller.
 
 pub(crate) mod invariants;
+#[cfg(any(test, feature = "oracle"))]
+pub mod oracle;
 pub mod replication;
-#[cfg_attr(not(feature = "oracle"), allow(dead_code, reason = "tests need few of them, and the oracle all"))]
+#[cfg_attr(not(any(test, feature = "oracle")), allow(dead_code, reason = "the simulator needs few of them"))]
 pub(crate) mod requests;
 
 use bytes::Bytes;

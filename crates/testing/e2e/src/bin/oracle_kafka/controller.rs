@@ -9,6 +9,10 @@ use std::thread::{sleep, spawn};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use kafka::testing::oracle::{
+    ANONYMOUS, CLUSTER, CONTROLLER_TIMEOUT, OracleResult, POLL, RESIGNED, Side, ask, end_offset, fences,
+    heartbeat_request,
+};
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
 use kafka_protocol::messages::{
@@ -18,12 +22,6 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::{Decodable as _, Encodable as _, Request as _};
 use tempfile::TempDir;
 use uuid::Uuid;
-
-use super::compare::records_of;
-use super::side::{ANONYMOUS, Side, ask};
-use super::{CLUSTER, CONTROLLER_TIMEOUT, OracleResult, POLL, RESIGNED};
-use crate::records::Record;
-use crate::testing::{encoded, heartbeat};
 
 /// Where Kafka's jars are, as a class path.
 const JARS: &str = "CONCLAVE_KAFKA";
@@ -46,8 +44,8 @@ pub(super) struct RealController {
     /// The next offset to read, and the epoch of the leader.
     next: i64,
     epoch: i32,
-    /// Records that were read and not asked for yet.
-    pending: Vec<Record>,
+    /// Batches that were read and not asked for yet.
+    pending: Vec<Bytes>,
     /// Brokers that give signs of life: epoch, and whether they want to be fenced.
     lives: LiveBrokers,
     _folder: TempDir,
@@ -153,7 +151,7 @@ impl RealController {
                 return Ok(());
             }
             self.next = end_offset(&bytes);
-            self.pending.extend(records_of(std::iter::once(bytes))?);
+            self.pending.push(bytes);
         }
     }
 
@@ -202,7 +200,7 @@ impl Side for RealController {
         }
     }
 
-    fn records(&mut self) -> OracleResult<Vec<Record>> {
+    fn batches(&mut self) -> OracleResult<Vec<Bytes>> {
         self.read()?;
         Ok(std::mem::take(&mut self.pending))
     }
@@ -224,11 +222,7 @@ impl Side for RealController {
         while begin.elapsed() < CONTROLLER_TIMEOUT {
             let known = self.pending.len();
             self.read()?;
-            let is_end = |record: &Record| match record {
-                Record::BrokerRegistrationChange(change) => change.broker_id == broker && change.fenced > 0,
-                _ => false,
-            };
-            if self.pending[known..].iter().any(is_end) {
+            if fences(&self.pending[known..], broker)? {
                 return Ok(());
             }
             sleep(POLL);
@@ -257,20 +251,11 @@ impl Side for RealController {
     }
 }
 
-/// The offset behind the last of some batches.
-fn end_offset(mut bytes: &[u8]) -> i64 {
-    let mut end = 0;
-    while let Ok(batch) = crate::records::decode_batch(&mut bytes) {
-        end = batch.base_offset + batch.records.len() as i64;
-    }
-    end
-}
-
 /// Sends a heartbeat for each living broker. Steps that change a broker's life wait for the end.
 fn beat(connection: &mut Connection, lives: &LiveBrokers) -> OracleResult<()> {
     let lives = lives.lock().unwrap_or_else(PoisonError::into_inner);
     for (&broker, &(epoch, want_fence)) in lives.iter() {
-        let body = encoded(&heartbeat(broker, epoch, want_fence, false));
+        let body = heartbeat_request(broker, epoch, want_fence);
         connection.send(BrokerHeartbeatRequest::KEY, 1, &body)?;
     }
     Ok(())

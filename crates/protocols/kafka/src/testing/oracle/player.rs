@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use super::case::{Step, topic_name};
 use super::clients::answer_to_client;
-use super::compare::{Effect, text};
+use super::compare::{Effect, records_of, text};
 use super::side::{ANONYMOUS, Side, ask};
 use super::steps::{alter_partition, assign_directory, directories, registration_of};
 use super::{CONTROLLER_TIMEOUT, KEEPS_REMOVED, OracleResult, POLL, RESIGNED, UNEXPECTED};
@@ -53,7 +53,7 @@ impl<S: Side> Player<S> {
         }
         let mut records = Vec::new();
         let before = self.tables.clone();
-        for record in self.side.records()? {
+        for record in records_of(self.side.batches()?.into_iter())? {
             records.extend(text(record.clone(), self.tables()));
             let mut transaction = self.tables.begin(0);
             let replayed = replay(&mut transaction, record);

@@ -1,0 +1,100 @@
+//! The model of `cargo xtask oracle kafka`: the same random requests, deaths and returns of brokers to another controller and to the
+//! decisions of this crate. After each step, the answers and the new metadata records must be the same. Knows no process or socket.
+//!
+//! IDs that each side draws, epochs that are offsets, and orders that mean nothing are made equal first.
+
+mod case;
+mod clients;
+mod compare;
+mod player;
+mod side;
+mod steps;
+
+use std::time::Duration;
+
+use self::case::draw;
+use self::player::Player;
+use self::side::OurController;
+pub use self::side::{ANONYMOUS, Side, ask, end_offset, fences, heartbeat_request};
+
+/// The name of the cluster on both sides.
+pub const CLUSTER: &str = "hYv6ErMhQUC93bEqWBO0Sw";
+
+/// For the start of a controller, and for what it does by itself.
+pub const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// The pause between two looks at a controller.
+pub const POLL: Duration = Duration::from_millis(10);
+
+/// The error code with which Kafka's controller says that it failed by itself.
+const UNEXPECTED: i16 = -1;
+
+/// After such an error, Kafka's controller reads its log again as a new leader.
+pub const RESIGNED: &str = "Kafka's own controller fails";
+
+/// A difference on purpose, which `docs/kafka.md` lists. The partitions of both sides differ from then on.
+const KEEPS_REMOVED: &str = "a removed replica stays eligible as leader";
+
+/// Errors on the way to a side end the comparison.
+pub type OracleResult<T> = Result<T, String>;
+
+/// A case without a difference.
+pub struct Compared {
+    /// The steps that both sides did.
+    pub steps: usize,
+    /// The reason why the case ended before its last step.
+    pub early_end: Option<String>,
+}
+
+/// Plays the case of this seed on a fresh controller and on the decisions of this crate.
+///
+/// # Errors
+/// The first difference with the steps before it, or the failure of a side.
+pub fn compare(other: impl Side, seed: u64, steps: usize) -> OracleResult<Compared> {
+    let (mut theirs, mut ours) = (Player::new(other), Player::new(OurController::new()));
+    let mut told = Vec::new();
+    for (number, step) in draw(seed, steps).iter().enumerate() {
+        let expected = match theirs.play(number, step) {
+            Err(error) if error == RESIGNED || error == KEEPS_REMOVED => {
+                return Ok(Compared { steps: number, early_end: Some(format!("step {number}, {step:?}: {error}")) });
+            }
+            expected => expected?,
+        };
+        let seen = ours.play(number, step)?;
+        told.push(format!("{number:>4} {step:?}: {}", expected.answer));
+        if expected != seen {
+            let before = told[told.len().saturating_sub(12)..].join("\n");
+            return Err(format!(
+                "step {number}, {step:?}\n\nbefore it:\n{before}\n\nKafka:    {expected}\nConclave: {seen}"
+            ));
+        }
+    }
+    Ok(Compared { steps, early_end: None })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{encoded, registration};
+    use kafka_protocol::messages::BrokerRegistrationRequest;
+    use kafka_protocol::protocol::{Message as _, Request as _};
+
+    #[test]
+    fn equal_controllers_agree_and_a_further_record_is_a_difference() {
+        assert_eq!(compare(OurController::new(), 1, 50).unwrap().steps, 50);
+        let (mut other, body) = (OurController::new(), encoded(&registration(9, CLUSTER, 9, -1)));
+        other.send(ANONYMOUS, BrokerRegistrationRequest::KEY, BrokerRegistrationRequest::VERSIONS.max, body).unwrap();
+        assert!(compare(other, 1, 50).is_err_and(|difference| difference.starts_with("step 0")));
+    }
+
+    /// Every kind of step can be played, and the tables that follow from the records are those of the leader.
+    #[test]
+    fn random_cases_keep_the_invariants() {
+        for seed in 0..20 {
+            let mut player = Player::new(OurController::new());
+            for (number, step) in draw(seed, 300).iter().enumerate() {
+                player.play(number, step).unwrap_or_else(|error| panic!("seed {seed}, step {number}: {error}"));
+            }
+        }
+    }
+}
