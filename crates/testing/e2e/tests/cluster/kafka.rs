@@ -17,6 +17,7 @@ fn brokers_lose_nothing_when_a_broker_and_the_leading_member_are_killed() {
 
     brokers.kill(1).unwrap();
     ask(&mut client, WRITES).unwrap();
+    crate::why::subjects::last_decision(&ensemble, "kafka/broker/1", "fenced");
     let leader = ensemble.leader_known_by("m1").unwrap();
     ensemble.kill(&leader).unwrap();
     ask(&mut client, WRITES).unwrap();
