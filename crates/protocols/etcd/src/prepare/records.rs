@@ -26,7 +26,7 @@ impl Requester<'_> {
         let address: Option<SocketAddr> = client_address(self.encoded);
         let client = address.map_or_else(|| "a client".to_owned(), |address| format!("client {address}"));
         let user = if self.caller.is_anonymous() { String::new() } else { format!(" as user {:?}", self.caller.user) };
-        format!("requested by {client} through member {}{user}", self.context.origin.0)
+        format!("requested by {client} through member {}{user}", node::id_of(self.context.origin))
     }
 }
 
