@@ -148,10 +148,10 @@ pub(crate) fn trial(root: &Path, program: &str, arguments: &[OsString]) -> anyho
     run(root, run_it.args(arguments))
 }
 
-/// `cargo xtask oracle kafka`: the decisions alone are compared, so the crate has the program itself.
+/// `cargo xtask oracle kafka`: the decisions alone are compared, so no member is built.
 pub(crate) fn oracle_kafka(root: &Path, arguments: &[OsString]) -> anyhow::Result<ExitCode> {
     let mut oracle = Command::new("cargo");
-    oracle.args(["run", "--release", "--quiet", "--package", "conclave-kafka", "--features", "oracle"]);
+    oracle.args(["run", "--release", "--quiet", "--package", "conclave-e2e", "--features", "kafka-oracle"]);
     oracle.args(["--bin", "oracle_kafka", "--"]).args(arguments);
     oracle.env("CONCLAVE_KAFKA", format!("{}/*", pinned::kafka(root)?.display()));
     run(root, &mut oracle)

@@ -43,6 +43,9 @@ const SMALL: [(&str, &[&str], usize); 10] = [
 /// Crates that use none of ours. The end-to-end tests know the program only as a process.
 const INDEPENDENT: [&str; 3] = ["frame/tls", "testing/e2e", "xtask"];
 
+/// The one exception: behind a feature of its own, an oracle compares the decisions of a protocol without a member.
+const ORACLE: (&str, &str) = ("testing/e2e", "protocols/kafka");
+
 /// Names by which asynchronous crates are known.
 const ASYNC: [&str; 8] = ["tokio", "futures", "async", "hyper", "tonic", "axum", "tower", "smol"];
 
@@ -60,7 +63,8 @@ pub(super) fn check(metadata: &Value) -> Vec<String> {
         let all = package["dependencies"].as_array().map_or(&[][..], Vec::as_slice);
         let (ours, foreign): (Vec<_>, Vec<_>) = all.iter().partition(|dependency| dependency["path"].is_string());
         for other in ours.iter().map(|dependency| folder(root, &dependency["path"])) {
-            if other != TEST_PORTS && !may_use.contains(&other) && !may_use.contains(&layer_of(other)) {
+            let is_oracle = (name, other) == ORACLE;
+            if !is_oracle && other != TEST_PORTS && !may_use.contains(&other) && !may_use.contains(&layer_of(other)) {
                 findings.push(format!("{name} may not depend on {other} (xtask/src/tidy/layers.rs)"));
             }
         }
