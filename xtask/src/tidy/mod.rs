@@ -2,16 +2,16 @@
 //!
 //! | module | what it checks |
 //! |---|---|
-//! | [`arrows`] | which crate may know which, and what the lowest ones may depend on |
+//! | [`layers`] | dependencies between crates, and those of the lowest ones |
 //! | [`source`] | heads, sizes, words and habits of every source file |
 //! | [`manifest`] | that every dependency is named once, with its reason |
 //! | [`pages`] | that pages point at things that exist |
 //! | [`claims`] | that the tests that pages name exist |
 //! | [`facts`] | that metrics, keys, errors and scripts on pages exist |
 
-mod arrows;
 mod claims;
 mod facts;
+mod layers;
 mod manifest;
 mod pages;
 mod source;
@@ -40,7 +40,7 @@ pub(crate) fn run(root: &Path, scripts: BTreeSet<String>) -> anyhow::Result<Exit
     collect(root, root, &mut files)?;
     files.sort_by(|one, other| one.path.cmp(&other.path));
 
-    let mut findings = arrows::check(&metadata(root)?);
+    let mut findings = layers::check(&metadata(root)?);
     let functions = claims::functions(&files);
     let headings = pages::headings(&files);
     let facts = facts::Facts::collect(&files, scripts);

@@ -1,0 +1,148 @@
+//! Dependencies between our crates. The folder of a crate is its layer, and a crate depends only on the layers below its own.
+
+use serde_json::Value;
+
+/// The crates that one layer may depend on.
+struct Layer {
+    /// Its folder below `crates`.
+    folder: &'static str,
+    /// Layers, and single crates as `LAYER/CRATE`.
+    may_use: &'static [&'static str],
+}
+
+/// Every crate may use it in its tests.
+const TEST_PORTS: &str = "testing/test-ports";
+
+/// A crate that several protocols share belongs to `frame`. No protocol depends on another one.
+const LAYERS: [Layer; 6] = [
+    Layer { folder: "core", may_use: &["core", "frame/tls"] },
+    Layer { folder: "frame", may_use: &["frame", "core/node", "core/state", "core/backup"] },
+    Layer { folder: "formats", may_use: &["frame/external-sort"] },
+    Layer { folder: "protocols", may_use: &["frame", "formats", "core/node", "core/state"] },
+    Layer { folder: "conclave", may_use: &["protocols", "frame", "core/node", "core/backup"] },
+    Layer { folder: "testing", may_use: &["core", "protocols"] },
+];
+
+/// The most dependencies from outside of a small crate.
+const FEW: usize = 6;
+
+/// Small crates without asynchronous code: the crates of ours that each may use, and the most dependencies from outside.
+const SMALL: [(&str, &[&str], usize); 10] = [
+    ("core/raft", &[], 0),
+    ("core/log", &[], FEW),
+    ("core/state", &[], FEW),
+    ("core/member", &["core/raft", "core/state"], FEW),
+    ("frame/http2", &[], FEW),
+    ("frame/settings", &[], FEW),
+    ("frame/external-sort", &[], FEW),
+    ("formats/etcd-bolt", &[], 0),
+    ("formats/zookeeper-data", &["frame/external-sort"], FEW),
+    (TEST_PORTS, &[], 0),
+];
+
+/// Crates that use none of ours. The end-to-end tests know the program only as a process.
+const INDEPENDENT: [&str; 3] = ["frame/tls", "testing/e2e", "xtask"];
+
+/// Names by which asynchronous crates are known.
+const ASYNC: [&str; 8] = ["tokio", "futures", "async", "hyper", "tonic", "axum", "tower", "smol"];
+
+/// Checks the workspace, as `cargo metadata` describes it.
+pub(super) fn check(metadata: &Value) -> Vec<String> {
+    let packages = metadata["packages"].as_array().map_or(&[][..], Vec::as_slice);
+    let root = metadata["workspace_root"].as_str().unwrap_or_default();
+    let mut findings = Vec::new();
+    for package in packages {
+        let name = folder(root, &package["manifest_path"]);
+        let Some(may_use) = may_use(name) else {
+            findings.push(format!("{name} is in no layer: move it into a folder of xtask/src/tidy/layers.rs"));
+            continue;
+        };
+        let all = package["dependencies"].as_array().map_or(&[][..], Vec::as_slice);
+        let (ours, foreign): (Vec<_>, Vec<_>) = all.iter().partition(|dependency| dependency["path"].is_string());
+        for other in ours.iter().map(|dependency| folder(root, &dependency["path"])) {
+            if other != TEST_PORTS && !may_use.contains(&other) && !may_use.contains(&layer_of(other)) {
+                findings.push(format!("{name} may not depend on {other} (xtask/src/tidy/layers.rs)"));
+            }
+        }
+        let foreign = foreign.iter().filter(|dependency| dependency["kind"] != "dev");
+        let foreign: Vec<&str> = foreign.filter_map(|dependency| dependency["name"].as_str()).collect();
+        findings.extend(foreign_findings(name, &foreign));
+    }
+    findings
+}
+
+/// A crate as `LAYER/CRATE`, from the path of its folder or manifest.
+fn folder<'a>(root: &str, path: &'a Value) -> &'a str {
+    let path = path.as_str().unwrap_or_default().trim_end_matches("/Cargo.toml");
+    path.strip_prefix(root).unwrap_or(path).trim_start_matches('/').trim_start_matches("crates/")
+}
+
+fn layer_of(name: &str) -> &str {
+    name.split('/').next().unwrap_or(name)
+}
+
+fn may_use(name: &str) -> Option<&'static [&'static str]> {
+    if INDEPENDENT.contains(&name) {
+        return Some(&[]);
+    }
+    let small = SMALL.iter().find(|(small, ..)| *small == name).map(|(_, may_use, _)| *may_use);
+    small.or_else(|| LAYERS.iter().find(|layer| layer.folder == layer_of(name)).map(|layer| layer.may_use))
+}
+
+fn foreign_findings(name: &str, foreign: &[&str]) -> Vec<String> {
+    let Some(&(_, _, most)) = SMALL.iter().find(|(small, ..)| *small == name) else { return Vec::new() };
+    let asynchronous = foreign.iter().filter(|other| ASYNC.iter().any(|word| other.starts_with(word)));
+    let mut findings: Vec<_> =
+        asynchronous.map(|other| format!("{name} depends on {other}: it may not be asynchronous")).collect();
+    if foreign.len() > most {
+        findings.push(format!("{name} depends on {} crates from outside: at most {most}", foreign.len()));
+    }
+    findings
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    fn findings(name: &str, dependencies: &[Value]) -> usize {
+        let package = json!({"manifest_path": format!("/r/crates/{name}/Cargo.toml"), "dependencies": dependencies});
+        super::check(&json!({"workspace_root": "/r", "packages": [package]})).len()
+    }
+
+    fn ours(name: &str) -> Value {
+        json!({"name": name, "path": format!("/r/crates/{name}"), "kind": null})
+    }
+
+    fn foreign(name: &str, kind: Option<&str>) -> Value {
+        json!({"name": name, "kind": kind})
+    }
+
+    #[test]
+    fn dependencies_on_lower_layers_pass() {
+        assert_eq!(findings("core/node", &[ours("core/raft"), foreign("tokio", None)]), 0);
+        assert_eq!(findings("core/raft", &[foreign("proptest", Some("dev"))]), 0);
+    }
+
+    #[test]
+    fn dependencies_upwards_and_between_protocols_are_found() {
+        assert_eq!(findings("core/raft", &[ours("core/node")]), 1);
+        assert_eq!(findings("protocols/etcd", &[ours("protocols/zookeeper")]), 1);
+        assert_eq!(findings("core/node", &[ours("protocols/etcd")]), 1);
+        assert_eq!(findings("frame/frontend", &[ours("protocols/etcd")]), 1);
+    }
+
+    #[test]
+    fn the_lowest_crates_stay_small_and_synchronous() {
+        assert_eq!(findings("core/raft", &[foreign("bytes", None)]), 1);
+        assert_eq!(findings("core/log", &[foreign("tokio", None)]), 1);
+        assert_eq!(findings("core/state", &["a", "b", "c", "d", "e", "f", "g"].map(|name| foreign(name, None))), 1);
+    }
+
+    #[test]
+    fn a_new_crate_gets_the_rules_of_its_folder() {
+        assert_eq!(findings("protocols/new", &[ours("frame/frontend"), ours("frame/registry")]), 0);
+        assert_eq!(findings("conclave", &[ours("protocols/new")]), 0);
+        assert_eq!(findings("protocols/new", &[ours("core/raft")]), 1);
+        assert_eq!(findings("new", &[]), 1);
+    }
+}
