@@ -95,14 +95,15 @@ fn run(name: &str, history_mebibytes: usize, send: Send, scale: Scale) -> anyhow
 
 /// Waits until the member has done all that it does for an input: it takes next to no CPU time for a second.
 fn wait_until_idle(process: u32) -> anyhow::Result<()> {
-    for _ in 0..60 {
+    // A snapshot of gigabytes takes minutes.
+    for _ in 0..600 {
         let before = processor_time(process)?;
         std::thread::sleep(Duration::from_secs(1));
         if processor_time(process)?.saturating_sub(before) <= Duration::from_millis(50) {
             return Ok(());
         }
     }
-    anyhow::bail!("the member is still busy after a minute")
+    anyhow::bail!("the member is still busy after ten minutes")
 }
 
 fn idle_connections(cluster: &Cluster, scale: Scale) -> anyhow::Result<(String, Box<dyn Any>)> {
