@@ -1,4 +1,4 @@
-//! Readiness probe: a linearizable read through the member. Whoever wants to know while somebody asks shares the answer, so that
+//! Readiness probe: a linearizable read through the member. Probes that arrive during a read share its answer, so that
 //! any number of probes cost no more than one. Knows no HTTP.
 
 use std::sync::Mutex;

@@ -1,5 +1,5 @@
-//! Object store of an archive, and its implementation as a folder. An object is put once, as a whole, and never changed; whoever
-//! lists sees only whole ones. Nothing here knows what an object holds.
+//! Object store of an archive, and its implementation as a folder. An object is put once, as a whole, and never changed.
+//! A listing has only whole objects. Nothing here knows what an object holds.
 
 use std::io::{self, IoSlice, Read};
 use std::path::Path;

@@ -1,5 +1,5 @@
-//! Retry and resumption of a snapshot transfer over connections that break, as plain values. Whoever carries the bytes - the shell
-//! over sockets, the simulator over its own network - asks these. It may not know connections, files or time.
+//! Retry and resumption of a snapshot transfer over connections that break, as plain values. The shell and the simulator
+//! both use them. It may not know connections, files or time.
 
 /// So many attempts in a row that got nothing across end a way; it begins anew when the leader asks for it.
 const ATTEMPTS_WITHOUT_PROGRESS: u32 = 5;

@@ -277,7 +277,7 @@ fn mark_of(wanted: ReadKind) -> WatchType {
     }
 }
 
-/// Whether a read leaves its watch. Whoever asks whether a node is there wants to hear that it came, too.
+/// Whether a read leaves its watch. `exists` also watches a missing node, for its creation.
 fn leaves_watch(wanted: ReadKind, code: Code) -> bool {
     code == Code::Ok || (wanted == ReadKind::Stat && code == Code::NoNode)
 }
