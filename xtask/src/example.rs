@@ -37,11 +37,17 @@ const PAUSE: Duration = Duration::from_millis(50);
 
 pub(crate) fn run(root: &Path) -> anyhow::Result<ExitCode> {
     let search = ["grep", "-l", "-E", "example[-_]protocol", "--", "crates/core", "crates/frame", "crates/conclave"];
-    let naming = Command::new("git").args(search).current_dir(root).output()?.stdout;
-    ensure!(naming.is_empty(), "these files name the example protocol:\n{}", String::from_utf8_lossy(&naming));
+    let naming = Command::new("git").args(search).current_dir(root).stderr(Stdio::inherit()).output()?;
+    let files = String::from_utf8_lossy(&naming.stdout);
+    ensure!(files.is_empty(), "these files name the example protocol:\n{files}");
+    ensure!(naming.status.code() == Some(1), "git grep failed: {}", naming.status);
 
     let folder = root.join("target/example");
-    let tree = folder.join("tree");
+    let [tree, ensemble_data, ports_data] = ["tree", "data", "ports"].map(|name| folder.join(name));
+    // Files of an earlier run: `conclave dev` refuses a folder with certificates, and cargo would find crates that are gone.
+    for earlier in [&tree, &ensemble_data, &ports_data].into_iter().filter(|path| path.exists()) {
+        fs::remove_dir_all(earlier).with_context(|| format!("cannot delete {}", earlier.display()))?;
+    }
     fs::create_dir_all(&tree)?;
     // With their times, so that cargo builds again only what changed.
     let copy = "git ls-files -z --cached --others --exclude-standard | tar -c --null -T - | tar -x -C \"$0\"";
@@ -65,8 +71,8 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<ExitCode> {
     }
     kit(&["--no-run"])?;
 
-    check_ensemble(&configured(&program, &folder.join("data"))?, &program, &without)?;
-    ports::check(&program, &folder.join("ports"))?;
+    check_ensemble(&configured(&program, &ensemble_data)?, &program, &without)?;
+    ports::check(&program, &ports_data)?;
     kit(&[])?;
     say(
         "example: after two added lines, the counter has two ports, TLS, leases, why, status, metrics and the kit of tests",
@@ -85,7 +91,7 @@ struct Configured {
 /// Lets `conclave dev` choose ports and write the configuration files, and takes away the data of that start.
 fn configured(program: &Path, data: &Path) -> anyhow::Result<Vec<Configured>> {
     let mut dev = Command::new(program);
-    dev.args(["dev", "--json", "--members", "3", "--fresh", "--data"]).arg(data);
+    dev.args(["dev", "--json", "--members", "3", "--data"]).arg(data);
     dev.args(["--parent", &std::process::id().to_string()]).stdout(Stdio::piped());
     let mut dev = Running(dev.spawn().context("conclave dev cannot be started")?);
     let mut ready = String::new();

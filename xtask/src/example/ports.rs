@@ -19,7 +19,7 @@ const WATCH_PORT: &str = "members.counter of m1, port watch at +1000";
 /// Checks `program`, which has the example protocol, with a member in the folder `data`.
 pub(super) fn check(program: &Path, data: &Path) -> anyhow::Result<()> {
     let mut dev = Command::new(program);
-    dev.args(["dev", "--json", "--members", "1", "--fresh", "--set", "counter.connections=2", "--data"]).arg(data);
+    dev.args(["dev", "--json", "--members", "1", "--set", "counter.connections=2", "--data"]).arg(data);
     dev.args(["--parent", &std::process::id().to_string()]).stdout(Stdio::piped());
     let mut dev = Running(dev.spawn().context("conclave dev cannot be started")?);
     let mut ready = String::new();
