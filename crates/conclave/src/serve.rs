@@ -195,7 +195,11 @@ async fn start(
     }
     servers.admin.spawn(finish_loads(handle.clone(), told_to_stop.clone()));
     admin.attach(&member);
+    log_start(configuration);
+    Ok(member)
+}
 
+fn log_start(configuration: &Configuration) {
     let ports = ports()
         .flat_map(|port| configuration.bindings(port))
         .map(|port| format!("{} {}", port.full_name, port.address));
@@ -205,7 +209,6 @@ async fn start(
         ports = ports.collect::<Vec<_>>().join(", "),
         "started"
     );
-    Ok(member)
 }
 
 fn admin_options(configuration: &Configuration, scopes: &Scopes) -> admin::Options {
