@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use admin::ImportLine;
 use anyhow::{Context as _, Error, bail, ensure};
 use clap::{ArgMatches, FromArgMatches as _};
-use frontend::live::{self, Batch, ImportWriter, Stage, Target};
+use frontend::live::{self, Batch, ImportWriter, NoAnswer, Stage, Target};
 use frontend::{BoxFuture, FollowData, FrontEnd};
 use hyper::body::Bytes;
 use node::Encryption;
@@ -141,7 +141,7 @@ pub(crate) async fn connect_cluster(cluster: &Cluster) -> anyhow::Result<Cluster
 
 impl Target for ClusterClient {
     /// Asks one member after another until one answers.
-    fn submit(&self, order: Bytes) -> BoxFuture<'_, Result<Bytes, String>> {
+    fn submit(&self, order: Bytes) -> BoxFuture<'_, Result<Bytes, NoAnswer>> {
         Box::pin(async move {
             let mut reasons = Vec::new();
             for _ in &self.members {
@@ -155,7 +155,7 @@ impl Target for ClusterClient {
                 }
                 self.place.store(place + 1, Ordering::Relaxed);
             }
-            Err(reasons.join("; "))
+            Err(NoAnswer { reasons })
         })
     }
 

@@ -43,10 +43,18 @@ pub(crate) const IMPORTS: TableId = TableId(0xa0);
 pub(crate) static TABLES: [TableSpec; 1] =
     [TableSpec { id: IMPORTS, name: "live imports", history: History::Unversioned }];
 
+/// No member has answered a request. The leader may have carried it out all the same.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", .reasons.join("; "))]
+pub struct NoAnswer {
+    /// The error of each member that was asked.
+    pub reasons: Vec<String>,
+}
+
 /// The members that take the data, as an importer sees them.
 pub trait Target: Send + Sync {
-    /// Has the leader carry out a request, and gives its answer. After an error the request may have been carried out all the same.
-    fn submit(&self, request: Bytes) -> BoxFuture<'_, Result<Bytes, String>>;
+    /// Has the leader carry out a request, and gives its answer.
+    fn submit(&self, request: Bytes) -> BoxFuture<'_, Result<Bytes, NoAnswer>>;
 
     /// Shows people a line.
     fn print(&self, line: &str);
@@ -91,7 +99,7 @@ pub async fn fetch_status(target: &dyn Target, protocol: ProtocolId) -> Result<O
 }
 
 async fn ask(target: &dyn Target, protocol: ProtocolId, task: Task<'_>) -> Result<Option<ImportStatus>, String> {
-    let answer = target.submit(Request { protocol, task }.encode()).await?;
+    let answer = target.submit(Request { protocol, task }.encode()).await.map_err(|error| error.to_string())?;
     match Reply::read(&answer).ok_or(request::UNREADABLE)? {
         Reply::Status(status) => Ok(status),
         Reply::Refused(why) => Err(why),

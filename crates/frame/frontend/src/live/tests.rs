@@ -50,7 +50,7 @@ impl Leader {
 }
 
 impl Target for Leader {
-    fn submit(&self, request: Bytes) -> BoxFuture<'_, Result<Bytes, String>> {
+    fn submit(&self, request: Bytes) -> BoxFuture<'_, Result<Bytes, NoAnswer>> {
         let mut state = self.state.lock().unwrap();
         let mut transaction = state.begin(1000);
         let context = Context { random: 1, origin: NodeId(1), term: 1 };
@@ -60,7 +60,8 @@ impl Target for Leader {
         let mut lost = self.lost.lock().unwrap();
         let is_lost = *lost > 0;
         *lost = lost.saturating_sub(1);
-        Box::pin(std::future::ready(if is_lost { Err("the leader is gone".to_owned()) } else { Ok(answer) }))
+        let gone = NoAnswer { reasons: vec!["the leader is gone".to_owned()] };
+        Box::pin(std::future::ready(if is_lost { Err(gone) } else { Ok(answer) }))
     }
 
     fn print(&self, _: &str) {}

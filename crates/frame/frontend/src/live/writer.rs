@@ -131,7 +131,7 @@ pub(super) async fn until_answered(target: &dyn Target, request: &Bytes) -> Resu
     loop {
         match target.submit(request.clone()).await {
             Ok(answer) => return Ok(answer),
-            Err(why) if begun.elapsed() > LEADER_TIMEOUT => return Err(why),
+            Err(why) if begun.elapsed() > LEADER_TIMEOUT => return Err(why.to_string()),
             Err(why) if !is_told => {
                 target.print(&format!("waiting for the members: {why}"));
                 is_told = true;

@@ -10,7 +10,7 @@ use super::record::{Load, Phase, staged_count};
 use super::request::Request;
 use super::*;
 use crate::BoxFuture;
-use crate::live::{LiveImport, TABLES, Target};
+use crate::live::{LiveImport, NoAnswer, TABLES, Target};
 
 const OWN: ProtocolId = ProtocolId(1);
 const OTHER: ProtocolId = ProtocolId(2);
@@ -131,7 +131,7 @@ impl Leader {
 }
 
 impl Target for Leader {
-    fn submit(&self, request: Bytes) -> BoxFuture<'_, Result<Bytes, String>> {
+    fn submit(&self, request: Bytes) -> BoxFuture<'_, Result<Bytes, NoAnswer>> {
         self.decide(&request);
         let answer = self.decide(&request);
         self.take_steps();

@@ -5,7 +5,7 @@ use std::sync::Mutex;
 
 use bytes::Bytes;
 use frontend::BoxFuture;
-use frontend::live::{self, LiveImport};
+use frontend::live::{self, LiveImport, NoAnswer};
 use node::{Context, NodeId, Protocol};
 use state::State;
 use zookeeper_data::{DataTree, Origin, ServerData, Transaction};
@@ -32,7 +32,7 @@ impl Leader {
 }
 
 impl Target for Leader {
-    fn submit(&self, order: Bytes) -> BoxFuture<'_, Result<Bytes, String>> {
+    fn submit(&self, order: Bytes) -> BoxFuture<'_, Result<Bytes, NoAnswer>> {
         let mut state = self.1.lock().unwrap();
         let mut transaction = state.begin(1000);
         let answer = self.0.prepare(&Context { random: 1, origin: NodeId(1), term: 1 }, &mut transaction, &order);
