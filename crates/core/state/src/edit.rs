@@ -12,7 +12,7 @@
 
 use std::ops::Bound;
 
-use crate::feed::{Change, ChangeKind, Pending};
+use crate::feed::{Change, ChangeKind, LONG_KEY_BYTES, Pending};
 use crate::hash::KeyHash;
 use crate::key::Key;
 use crate::lease::{Lease, LeaseId};
@@ -63,7 +63,20 @@ impl State {
     }
 
     pub(crate) fn edit_delete(&mut self, pending: &mut Pending, table: TableId, key: &[u8]) {
-        self.delete_key(pending, table, Key::from(key));
+        let key = self.key_to_delete(table, key);
+        self.delete_key(pending, table, key);
+    }
+
+    /// The key for the change that deletes a row. A long key is shared with the row's put, while the feed has that put.
+    fn key_to_delete(&self, table: TableId, key: &[u8]) -> Key {
+        if key.len() >= LONG_KEY_BYTES
+            && let Some(row) = self.tables[self.position(table)].rows.get(key)
+            && let Some(known) = self.feed(table).long_key_of(row)
+            && *known == *key
+        {
+            return known;
+        }
+        Key::from(key)
     }
 
     fn delete_key(&mut self, pending: &mut Pending, table: TableId, key: Key) {
@@ -93,7 +106,7 @@ impl State {
         while (keys.len() as u64) < rows
             && let Some((key, _)) = found.next()
         {
-            keys.push(Key::from(key));
+            keys.push(self.key_to_delete(table, key));
         }
         for key in keys {
             self.delete_key(pending, table, key);

@@ -19,6 +19,7 @@ use std::sync::Arc;
 pub use self::changes::Changes;
 use self::entries::FeedEntries;
 pub use self::packed::ChangeRef;
+pub(crate) use self::packed::LONG_KEY_BYTES;
 use self::packed::{Packed, Unpacking};
 pub(crate) use self::pending::Pending;
 use self::pending::Portion;
@@ -243,6 +244,11 @@ impl Feed {
     /// The newest remembered revision at or below `revision`.
     pub(crate) fn last_through(&self, revision: u64) -> Option<(u64, &FeedEntry)> {
         self.moments.last_through(revision)
+    }
+
+    /// The long key under which a row was put, if the feed still has that change.
+    pub(crate) fn long_key_of(&self, row: &Row) -> Option<Key> {
+        self.last_through(row.modified())?.1.first.long_key_of(row)
     }
 
     /// How many revisions above `revision` changed a row.

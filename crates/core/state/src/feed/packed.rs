@@ -4,13 +4,15 @@
 //! ```text
 //! integer   number of changes
 //! then each of them:
-//!   byte      which rows there are: 1 the row before, 2 the row after
+//!   byte      which rows there are: 1 the row before, 2 the row after; 4: the key is long
 //!   byte      table
-//!   integer   how many bytes the key has in common with the key of the change before
+//! and unless the key is long:
+//!   integer   how many bytes the key has in common with the last key in the text
 //!   counted   the rest of the key
 //! ```
 //!
-//! The rows stand beside this text, in the same order. They are shared with the tables. This file does not know revisions.
+//! The rows and the long keys stand beside this text, in the same order. Rows are shared with the tables, and long keys with readers
+//! and with other changes. This file does not know revisions.
 
 use std::borrow::Cow;
 use std::slice;
@@ -25,8 +27,15 @@ use crate::tree::Shared;
 
 const BEFORE: u8 = 1;
 const AFTER: u8 = 2;
+const LONG_KEY: u8 = 4;
 
-/// The most bytes that a change has beside its key, for keys below 16 KiB.
+/// Keys of this length or more are shared, never copied. So the shorter keys of a whole part take less than 16 MiB.
+pub(crate) const LONG_KEY_BYTES: usize = 4096;
+
+/// The changes of a revision that are searched for a long key. A transaction of etcd has no more puts by default.
+const SEARCHED_CHANGES: usize = 128;
+
+/// The most bytes that a change has beside its key.
 const CHANGE_BYTES: usize = 6;
 
 /// How many rows of a revision are fetched ahead. Nearly every revision has no more.
@@ -46,6 +55,7 @@ enum Rows {
     One([Row; 1]),
     Two([Row; 2]),
     Many(Arc<[Row]>),
+    WithLongKeys(Arc<(Rows, Vec<Key>)>),
 }
 
 impl Rows {
@@ -70,15 +80,34 @@ impl Rows {
             Rows::One(rows) => rows,
             Rows::Two(rows) => rows,
             Rows::Many(rows) => rows,
+            Rows::WithLongKeys(both) => both.0.as_slice(),
         }
+    }
+
+    fn long_keys(&self) -> &[Key] {
+        if let Rows::WithLongKeys(both) = self { both.1.as_slice() } else { &[] }
     }
 }
 
 impl Packed {
     pub(crate) fn new(changes: Vec<Change>) -> Packed {
         let of_one = if let [only] = &changes[..] { text_of_one(only) } else { None };
-        let text = of_one.unwrap_or_else(|| text_of_many(&changes));
-        Packed { text, rows: Rows::new(changes) }
+        let mut long_keys = Vec::new();
+        let text = of_one.unwrap_or_else(|| text_of_many(&changes, &mut long_keys));
+        let rows = Rows::new(changes);
+        Packed { text, rows: if long_keys.is_empty() { rows } else { Rows::WithLongKeys(Arc::new((rows, long_keys))) } }
+    }
+
+    /// The long key of the change that put this row, if that change is among the first ones.
+    pub(super) fn long_key_of(&self, row: &Row) -> Option<Key> {
+        let mut changes = self.unpack();
+        for _ in 0..SEARCHED_CHANGES {
+            let change = changes.next()?;
+            if change.after.is_some_and(|after| after.is_same(row)) {
+                return change.long_key.cloned();
+            }
+        }
+        None
     }
 
     /// How many changes there are.
@@ -100,8 +129,8 @@ impl Packed {
     /// Goes through all of them.
     #[inline]
     pub(crate) fn unpack(&self) -> Unpacking<'_> {
-        let mut unpacking =
-            Unpacking { text: Input::new(&self.text), rows: self.rows.as_slice().iter(), ..Unpacking::default() };
+        let (rows, long_keys) = (self.rows.as_slice().iter(), self.rows.long_keys().iter());
+        let mut unpacking = Unpacking { text: Input::new(&self.text), rows, long_keys, ..Unpacking::default() };
         unpacking.left = unpacking.length().expect("packed changes begin with their number");
         unpacking
     }
@@ -122,12 +151,18 @@ fn text_of_one(change: &Change) -> Option<Shared> {
     Some(Shared::concat([&head[..], &change.key[..]].into_iter()))
 }
 
-fn text_of_many(changes: &[Change]) -> Shared {
-    let keys: usize = changes.iter().map(|change| change.key.len() + CHANGE_BYTES).sum();
+/// The text of any changes. Their long keys are added to `long_keys`.
+fn text_of_many(changes: &[Change], long_keys: &mut Vec<Key>) -> Shared {
+    let keys: usize = changes.iter().map(|change| change.key.len().min(LONG_KEY_BYTES) + CHANGE_BYTES).sum();
     let mut text = Vec::with_capacity(size_of::<u64>() + keys);
     put_integer(&mut text, changes.len() as u64);
     let mut last: &[u8] = &[];
     for change in changes {
+        if change.key.len() >= LONG_KEY_BYTES {
+            text.extend_from_slice(&[rows_of(change) | LONG_KEY, change.table.0]);
+            long_keys.push(change.key.clone());
+            continue;
+        }
         text.extend_from_slice(&[rows_of(change), change.table.0]);
         let shared = change.key.iter().zip(last).take_while(|(one, other)| one == other).count();
         put_integer(&mut text, shared as u64);
@@ -147,6 +182,8 @@ pub struct ChangeRef<'a> {
     pub before: Option<&'a Row>,
     /// See [`Change::after`].
     pub after: Option<&'a Row>,
+    /// The same key, if it is long.
+    long_key: Option<&'a Key>,
 }
 
 impl ChangeRef<'_> {
@@ -156,7 +193,7 @@ impl ChangeRef<'_> {
             revision,
             table: self.table,
             kind: if self.after.is_some() { ChangeKind::Put } else { ChangeKind::Delete },
-            key: Key::from(self.key),
+            key: self.long_key.cloned().unwrap_or_else(|| Key::from(self.key)),
             before: self.before.cloned(),
             after: self.after.cloned(),
         }
@@ -170,7 +207,8 @@ pub(crate) struct Unpacking<'a> {
     left: usize,
     text: Input<'a>,
     rows: slice::Iter<'a, Row>,
-    /// The key of the last one. Copied only where the next one shares something with it.
+    long_keys: slice::Iter<'a, Key>,
+    /// The last key in the text. Copied only where the next one shares something with it.
     key: Cow<'a, [u8]>,
 }
 
@@ -185,11 +223,16 @@ impl Unpacking<'_> {
         let (rows, table) = self.read().expect("packed changes are whole");
         let before = if rows & BEFORE == 0 { None } else { self.rows.next() };
         let after = if rows & AFTER == 0 { None } else { self.rows.next() };
-        Some(ChangeRef { table, key: &self.key, before, after })
+        let long_key = if rows & LONG_KEY == 0 { None } else { self.long_keys.next() };
+        let key: &[u8] = long_key.map_or(&self.key[..], |key| &key[..]);
+        Some(ChangeRef { table, key, before, after, long_key })
     }
 
     fn read(&mut self) -> Result<(u8, TableId), DecodeError> {
         let (rows, table) = (self.text.byte()?, TableId(self.text.byte()?));
+        if rows & LONG_KEY != 0 {
+            return Ok((rows, table));
+        }
         let shared = self.length()?;
         let rest = self.text.counted()?;
         if shared == 0 {
@@ -230,8 +273,11 @@ mod tests {
         let long = [&[b'k'; 300][..], b"end"].concat();
         let changes = vec![
             change(0x10, b"key/1", None, Some(row(7))),
+            change(0x10, &[b'k'; LONG_KEY_BYTES], Some(row(2)), Some(row(7))),
+            change(0x10, &[b'l'; LONG_KEY_BYTES], Some(row(2)), None),
             change(0x10, b"key/12", Some(row(3)), Some(row(7))),
             change(0x11, b"key/1", Some(row(4)), None),
+            change(0x11, &[b'k'; LONG_KEY_BYTES - 1], None, Some(row(7))),
             change(0x11, b"", None, None),
             change(0x11, &long, None, Some(row(7))),
             change(0x11, &long, Some(row(7)), None),

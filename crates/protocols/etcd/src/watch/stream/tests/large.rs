@@ -1,5 +1,6 @@
 //! Responses that are made piece by piece.
 
+use std::ops::Bound;
 use std::pin::Pin;
 
 use axum::body::HttpBody as _;
@@ -99,6 +100,41 @@ fn many_watches_of_a_large_deletion_take_memory_for_one_piece() {
         drain(std::mem::replace(&mut bench.stream, Stream::new(limits)), SIZES, |piece| bytes += piece.len());
     });
     assert!(bytes > WATCHES * 1_000_000 && used.bytes_max < 400_000, "{} bytes held for {bytes}", used.bytes_max);
+}
+
+#[test]
+fn a_watched_deletion_of_long_keys_takes_the_memory_that_its_history_counts() {
+    const KEY_BYTES: usize = 64 << 10;
+    const DELETED: usize = 200;
+    for is_live in [true, false] {
+        let limits = StreamLimits { gathered_changes: DELETED - 10, whole_bytes: 1 << 16, ..LIMITS };
+        let mut bench = Bench::new(limits);
+        for number in 0..DELETED {
+            bench.put(&format!("k{number:04}{}", "k".repeat(KEY_BYTES)), "");
+        }
+        bench.dispatch_all();
+        // A member keeps the state before the deletion until the commit.
+        let (before, mut sent) = (bench.state.clone(), 0);
+        let start = signed(before.revision() + 1);
+        let create = || WatchCreateRequest { prev_kv: true, start_revision: start, ..watch("k", "l", 0) };
+        let used = allocation_counter::measure(|| {
+            if is_live {
+                bench.create(create());
+            }
+            let mut transaction = bench.state.begin(0);
+            assert_eq!(transaction.delete_range(KEYS, Bound::Unbounded, Bound::Unbounded), DELETED);
+            assert!(transaction.finish().is_some());
+            bench.dispatch_all();
+            if !is_live {
+                bench.create(create());
+            }
+            bench.catch_up_all();
+            drain(std::mem::replace(&mut bench.stream, Stream::new(limits)), SIZES, |piece| sent += piece.len());
+        });
+        assert!(sent > 2 * DELETED * KEY_BYTES, "only {sent} bytes were sent");
+        let (held, counted) = (used.bytes_max, bench.state.history_bytes() - before.history_bytes());
+        assert!(held < counted + counted / 4, "{held} bytes held for {counted} bytes of history");
+    }
 }
 
 #[test]
