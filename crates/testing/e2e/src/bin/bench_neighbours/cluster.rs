@@ -49,6 +49,11 @@ impl Cluster {
         self.ensemble.fact("kafka_cluster_id")
     }
 
+    /// The bytes of the leader's rows, as its quota counts them.
+    pub(crate) fn state_bytes(&self) -> anyhow::Result<u64> {
+        number(&admin::status(&self.leader.admin)?, "state_bytes")
+    }
+
     /// The highest term of all members.
     pub(crate) fn term(&self) -> anyhow::Result<u64> {
         let term = |member: &Member| {

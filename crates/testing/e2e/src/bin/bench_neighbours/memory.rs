@@ -69,15 +69,20 @@ fn run(name: &str, history_mebibytes: usize, send: Send, scale: Scale) -> anyhow
     let members = if history_mebibytes > 0 { 3 } else { 1 };
     let cluster = Cluster::start(members, settings, name == IDLE_CONNECTIONS)?;
     let mut bystander = Etcd::connect(&cluster)?;
+    let mut history_bytes = (history_mebibytes as u64) << 20;
     if name == HUGE_RESPONSE {
+        let empty = cluster.state_bytes()?;
         // These keys are the state, and only their delete is the input.
         let key = |number| format!("{}{number:04}{}", FILLED.0, "k".repeat(1 << 20));
         (0..scale.of(HUGE_KEYS)).try_for_each(|number| bystander.put(&key(number), 0).map(drop))?;
         wait_until_idle(cluster.leader.pid)?;
+        // The delete adds these rows to the history, which counts at least the bytes that the quota counted.
+        history_bytes = cluster.state_bytes()?.saturating_sub(empty);
     }
-    let (outcome, footprint) = capped(&cluster.leader, (history_mebibytes as u64) << 20, || {
+    let (outcome, footprint) = capped(&cluster.leader, history_bytes, || {
         let (text, _connections) = send(&cluster, scale)?;
         wait_until_idle(cluster.leader.pid)?;
+        ensure!(name != HUGE_RESPONSE || cluster.state_bytes()? < 1 << 20, "not all keys are deleted");
         bystander.put("bystander", 16).context("another client cannot write")?;
         anyhow::Ok(text)
     })?;
