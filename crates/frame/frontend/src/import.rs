@@ -49,12 +49,6 @@ impl Import {
         Ok(Import { tables, scratch: scratch.clone(), leases, changes, newest: 1 })
     }
 
-    /// The tables of all protocols.
-    #[must_use]
-    pub fn tables(&self) -> &[TableSpec] {
-        &self.tables
-    }
-
     /// Where temporary files are.
     #[must_use]
     pub fn scratch(&self) -> &Scratch {
