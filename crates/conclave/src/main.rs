@@ -18,7 +18,7 @@
 //! | [`file_owner`] | restored files belong to the user of the member |
 //! | [`live_import`], [`deferred_start`] | data of other systems while they still run; and the ports that open after that |
 //! | [`cluster`], [`admin_client`] | finding the members, and asking them by HTTP |
-//! | [`why`] | the members' diaries as one story: why did the leader change? |
+//! | [`why`] | the causes of a leader change, and of a protocol's decisions |
 //! | [`time_format`] | dates, times of day and spans for people |
 //! | [`parent_death`] | ties a process's life to its parent's |
 //! | [`open_files`] | how many files and sockets may be open |
@@ -88,7 +88,7 @@ enum Command {
     Status(status::Arguments),
     /// Check that the member on this machine is ready
     Health(health::Arguments),
-    /// Show why the leader changed
+    /// Show why the leader changed, or why a lease, session or broker was lost
     Why(why::Arguments),
     /// List and change the members of the cluster, or its leader
     Member(member::Arguments),
