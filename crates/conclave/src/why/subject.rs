@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail};
-use frontend::why::{MAX_SUBJECT_BYTES, WhyResponse, subject_forms};
+use frontend::why::{FORMS_HEADING, MAX_SUBJECT_BYTES, WhyResponse, subject_forms};
 use frontend::{Explanation, FrontEnd, ProtocolEvent};
 use hyper::StatusCode;
 use node::Encryption;
@@ -87,8 +87,10 @@ async fn ask_all(members: Vec<Source>, path: String, encryption: Option<Encrypti
             Ok(response) if response.is_current => return Reply::Explained(response),
             Ok(response) => outdated.push(response),
             Err(error) => match error.downcast_ref::<HttpError>() {
-                // An older member without the route gives no reason.
-                Some(HttpError { status: StatusCode::NOT_FOUND, reason, .. }) if !reason.is_empty() => {
+                // An older member also answers 404 for a newer form, and from an outdated state.
+                Some(HttpError { status: StatusCode::NOT_FOUND, reason, .. })
+                    if reason.lines().any(|line| line == FORMS_HEADING) =>
+                {
                     return Reply::Unknown(first_line(reason));
                 }
                 _ => errors.push(first_line(&format!("{error:#}"))),
@@ -163,6 +165,28 @@ fn percent_encoded(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// A member that gives this answer to every request.
+    async fn member(status: StatusCode, body: &'static str) -> Source {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let admin = listener.local_addr().unwrap().to_string();
+        let router = axum::Router::new().fallback(move || std::future::ready((status, body)));
+        tokio::spawn(async move { axum::serve(listener, router).await });
+        Source { admin, ..Source::default() }
+    }
+
+    #[tokio::test]
+    async fn only_a_newer_member_decides_that_a_subject_is_unknown() {
+        let older = member(StatusCode::NOT_FOUND, "unknown Kafka partition broker/1\n").await;
+        let explaining = member(StatusCode::OK, r#"{"answer":["Broker 1 is fenced."],"events":[]}"#).await;
+        let newer = member(StatusCode::NOT_FOUND, "unknown Kafka broker 1\nValid subjects:\n  kafka/broker/ID\n").await;
+        let ask = |members: Vec<Source>| ask_all(members, "/kafka/why?of=broker%2F1".to_owned(), None);
+        assert!(matches!(ask(vec![older.clone(), explaining]).await, Reply::Explained(_)));
+        let unknown = ask(vec![older.clone(), newer]).await;
+        assert!(matches!(unknown, Reply::Unknown(error) if error == "unknown Kafka broker 1"));
+        let failed = ask(vec![older]).await;
+        assert!(matches!(failed, Reply::Failed(errors) if errors[0].ends_with("unknown Kafka partition broker/1")));
+    }
 
     #[test]
     fn any_text_can_be_asked_for() {

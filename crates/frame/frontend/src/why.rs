@@ -28,6 +28,9 @@ pub const INDEX: &str =
 /// The longest subject, in bytes.
 pub const MAX_SUBJECT_BYTES: usize = 1024;
 
+/// The first line of the valid forms. The route ends each error about a subject with them; that of older members does not.
+pub const FORMS_HEADING: &str = "Valid subjects:";
+
 /// The wait for the leader's confirmation that the member's state is the newest.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -91,7 +94,7 @@ pub fn subject_forms(front_ends: &[&dyn FrontEnd]) -> String {
     });
     let forms: Vec<_> = forms.chain([("PROTOCOL".to_owned(), "the last decisions of a protocol")]).collect();
     let width = forms.iter().map(|(form, _)| form.len()).max().unwrap_or(0);
-    forms.iter().fold("Valid subjects:".to_owned(), |mut text, (form, meaning)| {
+    forms.iter().fold(FORMS_HEADING.to_owned(), |mut text, (form, meaning)| {
         let _ = write!(text, "\n  {form:width$}  {meaning}");
         text
     })
