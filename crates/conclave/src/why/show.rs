@@ -6,14 +6,15 @@ use serde::Serialize;
 use super::answer::conditions;
 use super::sources::{MemberDiary, Origin};
 use super::timeline::EventGroup;
-use crate::terminal::{Paint, Style};
+use crate::terminal::{Paint, Style, printable};
 use crate::time_format::{date, time_of_day};
 
 /// The answer, and the newest `last` moments of the timeline.
 pub(super) fn page(answer: &[String], moments: &[EventGroup], last: usize, style: Style) -> String {
     let mut text = format!("{}\n", style.paint(Paint::Strong, "Why did the leader change last?"));
     for (number, line) in answer.iter().enumerate() {
-        let line = if number == 0 { style.paint(Paint::Strong, line) } else { line.clone() };
+        let line = printable(line);
+        let line = if number == 0 { style.paint(Paint::Strong, &line) } else { line };
         text += &format!("  {line}\n");
     }
     let shown = &moments[moments.len().saturating_sub(last)..];
@@ -40,7 +41,8 @@ pub(super) fn page(answer: &[String], moments: &[EventGroup], last: usize, style
         let time = style.paint(Paint::Faint, &time_of_day(entry.unix_milliseconds));
         let kind = format!("{:<kinds$}", entry.kind);
         let kind = paint_of(entry.kind).map_or_else(|| kind.clone(), |paint| style.paint(paint, &kind));
-        text += &format!("  {time}  {:<width$}  {kind}  {}\n", members(moment), entry.text);
+        // The diaries of older members hold names that clients chose.
+        text += &format!("  {time}  {:<width$}  {kind}  {}\n", members(moment), printable(&entry.text));
         if let Some(conditions) = conditions(&entry.facts).filter(|_| shows_conditions(entry.kind)) {
             let indent = " ".repeat("  00:00:00.000  ".len() + width + 2 + kinds + 2);
             text += &format!("{indent}{}\n", style.paint(Paint::Faint, &conditions));

@@ -174,6 +174,14 @@ Events (all; times in UTC)
 }
 
 #[test]
+fn control_characters_of_a_diary_do_not_reach_the_terminal() {
+    let text = "broker set \u{1b}[2J\nx has a master";
+    let moments = group(vec![entry(0, "m1", 1, DiaryKind::Protocol, text)]);
+    let page = show::page(&[text.to_owned()], &moments, 1, Style::for_stream(false));
+    assert_eq!(page.matches("broker set \\u{1b}[2J\\nx has a master\n").count(), 2, "{page}");
+}
+
+#[test]
 fn only_the_newest_are_shown_if_so_asked_and_a_new_day_is_named() {
     let early = entry(0, "m1", 1, DiaryKind::Vote, "grants m2 its vote for term 1");
     let late = entry(43_200_000, "m1", 2, DiaryKind::Vote, "grants m2 its vote for term 2");
