@@ -26,15 +26,18 @@ fn why(ensemble: &Ensemble, arguments: &[&str]) -> CommandOutput {
     run(Command::new(binary()).arg("why").arg("--data").arg(ensemble.data()).args(arguments), "").unwrap()
 }
 
-/// Waits until the action of the subject's last decision has this word. Checks that `conclave why` prints its cause and its evidence,
+/// Waits until the action of the subject's last decision has these whole words. Checks that `conclave why` prints its cause and its evidence,
 /// and returns its record.
 pub(crate) fn last_decision(ensemble: &Ensemble, subject: &str, action: &str) -> Value {
     let deadline = Instant::now() + WAIT_TIMEOUT;
+    // "unfenced" must not pass for "fenced".
+    let words = format!(" {action} ");
     let record = loop {
         let printed = why(ensemble, &[subject, "--json"]);
         let explanation: Value = serde_json::from_str(&printed.output).unwrap_or_default();
         let last = explanation["decisions"].as_array().and_then(|records| records.last());
-        if let Some(record) = last.filter(|record| record["action"].as_str().unwrap().contains(action)) {
+        let has_action = |record: &&Value| format!(" {} ", record["action"].as_str().unwrap()).contains(&words);
+        if let Some(record) = last.filter(has_action) {
             break record.clone();
         }
         assert!(Instant::now() < deadline, "the last decision about {subject} is not {action:?}: {printed:?}");
