@@ -20,7 +20,8 @@ use crate::MetricsPage;
 /// The methods run on blocking threads of the protocol's runtime, a few at a time. The member may have no quorum, so they read
 /// [`node::Handle::view`] and wait for nothing. They hold no lock of the request path during a scan.
 pub trait ProtocolView: Send + Sync {
-    /// Figures and open problems. Each scrape of `/metrics` calls it, so it does not scan the keys of clients.
+    /// Figures and open problems. Each scrape of `/metrics` calls it, so it does not scan the keys of clients. The result of
+    /// a slow call is used again for some seconds.
     fn summary(&self) -> Summary;
 
     /// Writes the page `/metrics/NAME`.
