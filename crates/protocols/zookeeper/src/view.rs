@@ -175,10 +175,10 @@ fn watches(shared: &Shared, page: &mut Page<Resource>) -> ControlFlow<()> {
     ControlFlow::Continue(())
 }
 
-/// The connection and the path of a cursor. Any bytes give some position.
+/// The connection and the path of a cursor. Missing bytes of the connection count as 0, so no list is read from its beginning.
 fn split_cursor(cursor: &[u8]) -> (u64, String) {
-    let Some((id, path)) = cursor.split_first_chunk() else { return (0, String::new()) };
-    (u64::from_be_bytes(*id), String::from_utf8_lossy(path).into_owned())
+    let id = u64::from_be_bytes(std::array::from_fn(|byte| cursor.get(byte).copied().unwrap_or(0)));
+    (id, String::from_utf8_lossy(cursor.get(8..).unwrap_or_default()).into_owned())
 }
 
 fn client(client_info: &ClientInfo) -> Client {
@@ -197,4 +197,16 @@ fn client(client_info: &ClientInfo) -> Client {
 
 fn hexadecimal(number: i64) -> String {
     format!("{number:#x}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_short_cursor_keeps_its_position() {
+        assert_eq!(split_cursor(b""), (0, String::new()));
+        assert_eq!(split_cursor(b"\xff"), (0xff << 56, String::new()));
+        assert_eq!(split_cursor(b"\0\0\0\0\0\0\0\x07/a"), (7, "/a".to_owned()));
+    }
 }

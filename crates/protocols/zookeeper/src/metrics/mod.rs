@@ -73,15 +73,15 @@ fn monitored(shared: &Shared) -> Vec<(&'static str, String)> {
         _ => {}
     }
     let (sessions, ephemerals) = sessions_and_ephemerals(&view);
-    let secure = shared.connected().iter().filter(|client_info| client_info.is_secure).count();
-    let alive = shared.connected().len();
+    let connected = shared.connected();
+    let plain = connected.iter().filter(|client_info| !client_info.is_secure).count();
     lines.extend([
         ("avg_latency", format!("{average:?}")),
         ("min_latency", min.to_string()),
         ("max_latency", max.to_string()),
         ("packets_received", count(&counters.stats.received)),
         ("packets_sent", count(&counters.stats.sent)),
-        ("num_alive_connections", alive.to_string()),
+        ("num_alive_connections", connected.len().to_string()),
         ("outstanding_requests", counters.outstanding.load(Ordering::Relaxed).max(0).to_string()),
         ("znode_count", node_count(shared).to_string()),
         ("watch_count", counters.watches.load(Ordering::Relaxed).max(0).to_string()),
@@ -93,7 +93,7 @@ fn monitored(shared: &Shared) -> Vec<(&'static str, String)> {
         ("max_client_response_size", largest.to_string()),
         ("min_client_response_size", smallest.to_string()),
         ("non_mtls_remote_conn_count", "0".to_owned()),
-        ("non_mtls_local_conn_count", (alive - secure).to_string()),
+        ("non_mtls_local_conn_count", plain.to_string()),
         ("large_requests_rejected", count(&counters.too_large)),
         ("auth_failed_count", count(&counters.auth_failed)),
         ("stale_sessions_expired", status.expired_of(PROTOCOL).to_string()),
