@@ -5,7 +5,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use admin::{ADMIN, ProtocolReport, ProtocolState, Report, member_problems};
+use admin::{ADMIN, MIXED_VERSIONS, ProtocolReport, ProtocolState, Report, member_problems};
 use frontend::view::{Fields, Problem, Severity};
 use serde::Serialize;
 
@@ -176,6 +176,14 @@ fn problems(current: &Report, ranked: &[(&Report, &Answer)], members: &[MemberRo
             let is_first = has_summary(protocol) && !summarised.contains(&&protocol.name);
             summarised.extend(is_first.then_some(&protocol.name));
             open.add(Some(&protocol.name), &report.name, &protocol.summary.problems, is_first);
+        }
+    }
+    // The leader is upgraded last, and an older version does not report this problem.
+    if ranked.first().is_some_and(|(_, answer)| answer.view.is_err()) {
+        let newer = ranked.iter().find_map(|(_, answer)| answer.view.as_ref().ok());
+        if let Some(mixed) = newer.and_then(|view| view.problems.iter().find(|problem| problem.kind == MIXED_VERSIONS))
+        {
+            open.add(None, &current.name, std::slice::from_ref(mixed), true);
         }
     }
     let text = "connected members whose admin address does not answer";

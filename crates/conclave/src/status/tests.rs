@@ -96,6 +96,19 @@ fn members_of_an_older_version_show_their_own_problems() {
 }
 
 #[test]
+fn mixed_versions_are_shown_once_while_an_older_member_leads() {
+    let all = [1, 2, 3];
+    let newer = |id| {
+        let mut newer = answer(id, &all, Summary::default());
+        let mixed = Problem::warning(admin::MIXED_VERSIONS, "versions", "Upgrade.").with_count(2);
+        newer.view.as_mut().unwrap().problems.push(mixed);
+        newer
+    };
+    let shown = screen(&[newer(1), older(2, &all), newer(3)]);
+    assert!(shown.ends_with("\n\nwarning   versions: 2\n          Upgrade.\n"), "{shown}");
+}
+
+#[test]
 fn members_that_the_configuration_file_lacks_are_asked_too() {
     let names = overview::unasked(&[older(1, &[1, 2]), silent(3)]).into_iter().map(|source| source.name);
     assert_eq!(names.collect::<Vec<_>>(), ["m2"]);

@@ -55,7 +55,7 @@ pub use import::ImportLine;
 pub use load::LoadReport;
 pub use members::{MemberLine, MembersReport, Order};
 use probe::Probe;
-pub use problems::member_problems;
+pub use problems::{MIXED_VERSIONS, member_problems};
 use protocols::ProtocolSlot;
 pub use protocols::{ProtocolOptions, Registration};
 pub use report::{BackupReport, ChangeReport, MemberReport, Report, ScrubReport, ShortageReport, TransferReport};

@@ -10,6 +10,9 @@ use crate::Report;
 /// A quota is full with less than this part of it left: it refuses a write that does not fit, so the data stay below it.
 const QUOTA_LEFT: u64 = 32;
 
+/// The kind of the problem that members run different versions.
+pub const MIXED_VERSIONS: &str = "mixed_versions";
+
 /// The problems in a member's status. `conclave status` finds them with this also for a member of an older version.
 #[must_use]
 pub fn member_problems(report: &Report) -> Vec<Problem> {
@@ -66,6 +69,6 @@ fn quotas(report: &Report) -> [Problem; 2] {
 pub(crate) fn mixed_versions(status: &Status) -> Option<Problem> {
     let releases: BTreeSet<_> = status.members.iter().filter_map(|member| member.release.as_ref()).collect();
     let advice = "Upgrade all members: `conclave upgrade status` lists them.";
-    let problem = Problem::warning("mixed_versions", "versions in the cluster", advice);
+    let problem = Problem::warning(MIXED_VERSIONS, "versions in the cluster", advice);
     (releases.len() > 1).then(|| problem.with_count(releases.len() as u64))
 }
