@@ -26,7 +26,7 @@ impl<P: Payload> Raft<P> {
         self.age_transfer();
         self.check_disk();
         self.promote_learners();
-        self.prefer();
+        self.transfer_to_preferred();
     }
 
     /// Steps down unless a majority was heard in this round.
@@ -60,7 +60,7 @@ impl<P: Payload> Raft<P> {
     }
 
     /// Hands over to a member of higher priority that has been well for long enough.
-    fn prefer(&mut self) {
+    fn transfer_to_preferred(&mut self) {
         let rounds = self.config.preference_rounds.max(1);
         let RoleState::Leader(Leader { peers, transfer: None, .. }) = &self.role_state else {
             return;

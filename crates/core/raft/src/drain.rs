@@ -55,10 +55,10 @@ impl<P: Payload> Raft<P> {
     pub fn drain_applying(&mut self, most: usize) -> Effects<P> {
         self.log.seal();
         self.begin_read_index_round();
-        self.cut_appends();
-        self.cut_answers();
-        let write = self.cut_write();
-        let apply = self.cut_apply(most);
+        self.queue_appends();
+        self.queue_responses();
+        let write = self.take_write();
+        let apply = self.take_committed(most);
         let mut effects = std::mem::take(&mut self.outbox.effects);
         effects.write = write;
         effects.apply = apply;
@@ -80,7 +80,7 @@ impl<P: Payload> Raft<P> {
     }
 
     /// A follower's answers to its leader.
-    fn cut_answers(&mut self) {
+    fn queue_responses(&mut self) {
         let RoleState::Follower(follower) = &mut self.role_state else {
             return;
         };
@@ -96,7 +96,7 @@ impl<P: Payload> Raft<P> {
         }
     }
 
-    fn cut_write(&mut self) -> Option<Write<P>> {
+    fn take_write(&mut self) -> Option<Write<P>> {
         let log = self.log.unstable();
         let changes_log = log.is_some();
         let ballot = std::mem::take(&mut self.outbox.ballot).then_some(self.ballot);
@@ -114,7 +114,7 @@ impl<P: Payload> Raft<P> {
 
     /// What became committed, with the tags of those who proposed it here: as much as weighs at most `most`, but one entry at
     /// least unless that is nothing.
-    fn cut_apply(&mut self, most: usize) -> Vec<Committed<P>> {
+    fn take_committed(&mut self, most: usize) -> Vec<Committed<P>> {
         let count =
             usize::try_from(self.commit.ahead_of(self.applied)).expect("no more than there are entries in memory");
         if count == 0 || most == 0 {

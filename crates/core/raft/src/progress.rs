@@ -196,7 +196,7 @@ impl Progress {
 
     /// At a heartbeat: whether the stream has not moved since the last one although answers are due.
     /// Then the peer is asked for the place before `next`: if something was lost, it will say so.
-    pub(crate) fn needs_nudge(&mut self) -> bool {
+    pub(crate) fn needs_empty_append(&mut self) -> bool {
         match &mut self.flow {
             ProgressState::Stream { inflight, stuck, .. } => {
                 let nudge = *stuck && !inflight.sent.is_empty();

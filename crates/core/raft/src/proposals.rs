@@ -53,12 +53,12 @@ impl Proposals {
             self.half_way = tag.map(Box::new).or_else(|| self.half_way.take());
             None
         } else {
-            tag.or_else(|| self.take_half_way())
+            tag.or_else(|| self.take_joint_change())
         }
     }
 
     /// Takes the tag of the change that is half way: nobody here will see it completed.
-    pub(crate) fn take_half_way(&mut self) -> Option<Tag> {
+    pub(crate) fn take_joint_change(&mut self) -> Option<Tag> {
         self.half_way.take().map(|tag| *tag)
     }
 

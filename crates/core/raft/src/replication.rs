@@ -159,7 +159,7 @@ impl<P: Payload> Raft<P> {
         let mut messages = Vec::new();
         for (&id, peer) in &mut leader.peers {
             messages.push((id, heartbeat.clone()));
-            let nudge = peer.needs_nudge().then(|| peer.sent_to()).flatten();
+            let nudge = peer.needs_empty_append().then(|| peer.sent_to()).flatten();
             if let Some(previous) = nudge.and_then(|index| self.log.id_at(index)) {
                 messages
                     .push((id, Message::AppendEntries { previous, entries: Entries::none(), commit: commit.index }));
@@ -177,7 +177,7 @@ impl<P: Payload> Raft<P> {
     }
 
     /// Sends each peer what it needs and may get.
-    pub(crate) fn cut_appends(&mut self) {
+    pub(crate) fn queue_appends(&mut self) {
         if self.leading().is_none() {
             return;
         }

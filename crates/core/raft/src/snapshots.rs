@@ -33,7 +33,7 @@ impl<P: Payload> Raft<P> {
     /// Continues behind a snapshot that a leader sent.
     pub(crate) fn install(&mut self, meta: SnapshotMeta) {
         let last = meta.last;
-        if last.index <= self.commit || !self.can_be_true(&meta) {
+        if last.index <= self.commit || !self.is_valid_snapshot(&meta) {
             return;
         }
         if last.term > self.ballot.term {
@@ -55,7 +55,7 @@ impl<P: Payload> Raft<P> {
             self.refuse(tag, RaftRefusal::Covered);
         }
         if !self.log.membership().is_joint()
-            && let Some(tag) = self.proposals.take_half_way()
+            && let Some(tag) = self.proposals.take_joint_change()
         {
             self.refuse(tag, RaftRefusal::Covered);
         }
@@ -67,7 +67,7 @@ impl<P: Payload> Raft<P> {
     }
 
     /// Whether a snapshot can be of this ensemble.
-    fn can_be_true(&self, meta: &SnapshotMeta) -> bool {
+    fn is_valid_snapshot(&self, meta: &SnapshotMeta) -> bool {
         is_valid_id(meta.last)
             && meta.last.term < Term(u64::MAX)
             && meta.membership.validate().is_ok()

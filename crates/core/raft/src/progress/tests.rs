@@ -55,7 +55,7 @@ fn perform(peer: &mut Progress, step: &Step) {
         Step::Interrupt => peer.interrupt(),
         Step::SnapshotSent(at) => peer.snapshot_sent(at.map(Index)),
         Step::NeedSnapshot => peer.flow = ProgressState::Snapshot,
-        Step::Nudge => drop(peer.needs_nudge()),
+        Step::Nudge => drop(peer.needs_empty_append()),
         Step::EndRound => peer.end_round(Index(LAST)),
     }
 }
