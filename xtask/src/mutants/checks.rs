@@ -12,7 +12,7 @@ use tokio::process::Command;
 const CHOICE: &str = "CONCLAVE_MUTANT";
 
 /// A check that takes longer has been hung by the bug, which is a way to notice it.
-const PATIENCE: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(600);
 
 /// What a check came to.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -95,7 +95,7 @@ impl Checks {
 
     async fn judge(&self, command: &mut Command, told: fn(&str) -> String) -> anyhow::Result<Verdict> {
         let output = command.stdin(Stdio::null()).kill_on_drop(true).output();
-        let Ok(output) = tokio::time::timeout(PATIENCE, output).await else {
+        let Ok(output) = tokio::time::timeout(TIMEOUT, output).await else {
             return Ok(Verdict::Noticed("it hangs".to_owned()));
         };
         let output = output.context("a check cannot be started")?;

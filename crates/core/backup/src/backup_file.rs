@@ -52,7 +52,7 @@ pub fn backup_head() -> Bytes {
 /// It cannot be read, or is not whole.
 pub fn check_backup(file: &Path) -> io::Result<Vec<TableSize>> {
     let (folder, name) = place(file)?;
-    Snapshots::look(folder, Vec::new()).check(name)
+    Snapshots::read_only(folder, Vec::new()).check(name)
 }
 
 /// The folder of a file, and its name there.
@@ -79,7 +79,7 @@ pub fn read_backup(file: &Path, protocols: &[Arc<dyn Protocol>]) -> io::Result<B
     // A file that was never there is not one that a member deleted.
     std::fs::metadata(file)?;
     let (folder, name) = place(file)?;
-    let read = Snapshots::look(folder, specs(protocols)).read_whole(name);
+    let read = Snapshots::read_only(folder, specs(protocols)).read_whole(name);
     let (meta, state) = read.map_err(|problem| match file.exists() {
         true => problem,
         // A running member writes its next snapshot over an old one.

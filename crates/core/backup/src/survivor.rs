@@ -66,7 +66,7 @@ pub fn read_survivor(data: &Path, options: &Options, protocols: &[Arc<dyn Protoc
     let identity = identity.ok_or_else(foreign)?;
     let mut problems = Vec::new();
     let snapshots = Folder::inspect(&data.join(SNAPSHOT_FOLDER)).map_err(io::Error::other)?;
-    let (newest, damaged) = Snapshots::look(snapshots, specs(protocols)).find_newest()?;
+    let (newest, damaged) = Snapshots::read_only(snapshots, specs(protocols)).find_newest()?;
     problems.extend(damaged.into_iter().map(|(file, problem)| format!("{file}: {problem}")));
     let read = read_log(&mut held, options, &mut problems)?;
     let base = read.recovered.base.last;

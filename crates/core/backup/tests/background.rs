@@ -27,7 +27,7 @@ use tokio::time::{sleep, timeout};
 use crate::notes::{NOTES, TABLE, protocols};
 
 /// How long anything may take before the test fails.
-const PATIENCE: Duration = Duration::from_secs(180);
+const TIMEOUT: Duration = Duration::from_secs(180);
 
 fn address(id: u64, peer: &str) -> MemberAddress {
     MemberAddress { id: NodeId(id), name: format!("m{id}"), peer: peer.into(), client: BTreeMap::new(), priority: 0 }
@@ -59,7 +59,7 @@ fn options(data: &Path, members: Vec<MemberAddress>) -> Options {
 
 async fn wait_for(handle: &Handle, what: &str, mut wanted: impl FnMut(&Status) -> bool) -> Arc<Status> {
     let mut changes = handle.status_changes();
-    let seen = timeout(PATIENCE, changes.wait_for(|status| wanted(status))).await;
+    let seen = timeout(TIMEOUT, changes.wait_for(|status| wanted(status))).await;
     seen.unwrap_or_else(|_| panic!("{what} did not come: {:?}", handle.status())).unwrap().clone()
 }
 
@@ -88,7 +88,7 @@ async fn wait_for_word(handle: &Handle, word: &str) {
             sleep(Duration::from_millis(20)).await;
         }
     };
-    if timeout(PATIENCE, written).await.is_err() {
+    if timeout(TIMEOUT, written).await.is_err() {
         panic!("{word:?} is missing in:\n{}", diary(handle).await);
     }
 }
@@ -147,7 +147,7 @@ async fn damage_at_rest_is_named_and_outlived_and_a_survivor_goes_on_alone() {
             sleep(Duration::from_millis(20)).await;
         }
     };
-    timeout(PATIENCE, again).await.expect("another snapshot is written");
+    timeout(TIMEOUT, again).await.expect("another snapshot is written");
     let (hash, revision) = (handle.view().state.hash(), handle.view().state.revision());
     running.stop().await;
 
@@ -267,7 +267,7 @@ async fn put_until_a_snapshot_is_needed(handle: &Handle) {
                 sleep(Duration::from_millis(20)).await;
             }
         };
-        timeout(PATIENCE, written).await.unwrap_or_else(|_| panic!("snapshot {snapshots} was not written"));
+        timeout(TIMEOUT, written).await.unwrap_or_else(|_| panic!("snapshot {snapshots} was not written"));
     }
 }
 
@@ -344,11 +344,11 @@ async fn a_member_alone_whose_memory_fails_writes_no_snapshot_of_that_and_gets_i
     let running = alone(&options, None).await;
     let handle = running.handle();
     put_until_a_snapshot_is_needed(&handle).await;
-    handle.decay();
+    handle.corrupt_silently();
     // The next snapshot is due soon, and shows it. From then on the member refuses what comes, until it has a state again.
     for number in 100.. {
         let request = [&u32::to_be_bytes(number)[..], &value(number, 60_000)].concat();
-        let put = timeout(PATIENCE, handle.submit(NOTES, handle.stream(), request.into())).await.unwrap();
+        let put = timeout(TIMEOUT, handle.submit(NOTES, handle.stream(), request.into())).await.unwrap();
         if put.is_err() || handle.status().counters.healed > 0 {
             break;
         }

@@ -22,7 +22,7 @@ use tokio::time::timeout;
 use crate::notes::{NOTES, TABLE, protocols};
 
 /// How long anything may take before the test fails.
-const PATIENCE: Duration = Duration::from_secs(180);
+const TIMEOUT: Duration = Duration::from_secs(180);
 
 fn address(id: u64, peer: &str) -> MemberAddress {
     MemberAddress { id: NodeId(id), name: format!("m{id}"), peer: peer.into(), client: BTreeMap::new(), priority: 0 }
@@ -49,12 +49,12 @@ async fn run(options: &Options) -> Running {
 
 async fn wait_for(handle: &Handle, what: &str, mut wanted: impl FnMut(&Status) -> bool) -> Arc<Status> {
     let mut changes = handle.status_changes();
-    let seen = timeout(PATIENCE, changes.wait_for(|status| wanted(status))).await;
+    let seen = timeout(TIMEOUT, changes.wait_for(|status| wanted(status))).await;
     seen.unwrap_or_else(|_| panic!("{what} did not come: {:?}", handle.status())).unwrap().clone()
 }
 
 async fn end_of(running: &mut Running) -> Fatal {
-    timeout(PATIENCE, running.failed()).await.expect("it stops by itself")
+    timeout(TIMEOUT, running.failed()).await.expect("it stops by itself")
 }
 
 /// The number under which a member with this id votes and is connected, once there is one.

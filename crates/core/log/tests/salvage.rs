@@ -253,7 +253,7 @@ fn a_lost_write_that_left_the_mark_before_it_in_its_place_does_not_hide_what_sta
         let body: &[u8] = &[3; 100];
         log.append_noted(&[Append { group: GROUP, parts: &[body] }], &note(number)).unwrap();
     }
-    assert_eq!(storage.wrong().len(), 1, "one of the batches was never written");
+    assert_eq!(storage.corrupted_files().len(), 1, "one of the batches was never written");
     let mut damaged = storage.kill();
     let refusal = Log::open(damaged.clone(), options()).err();
     assert!(matches!(refusal, Some(OpenError::Damaged { .. })), "{refusal:?}");

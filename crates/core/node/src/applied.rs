@@ -53,8 +53,8 @@ impl AppliedEntries {
     ///
     /// # Errors
     /// None came in time, or the member has stopped and none is left.
-    pub fn next(&self, patience: Duration) -> Result<AppliedEntry, RecvTimeoutError> {
-        let applied = self.entries.recv_timeout(patience)?;
+    pub fn next(&self, timeout: Duration) -> Result<AppliedEntry, RecvTimeoutError> {
+        let applied = self.entries.recv_timeout(timeout)?;
         self.waiting_bytes.fetch_sub(applied.1.weight(), Ordering::Relaxed);
         Ok(applied)
     }

@@ -20,7 +20,7 @@ use crate::cutoff::{Cutoff, Cutoffs, last_view};
 use crate::hub::{Hub, Mailbox};
 use crate::memory::{Memory, Share};
 use crate::shell::diary::DiaryStore;
-use crate::shell::inbox::{Class, Inbox, Posted};
+use crate::shell::inbox::{Class, Inbox, QueuedEvent};
 use crate::timings::Timings;
 use crate::traffic::Traffic;
 use crate::{
@@ -145,7 +145,7 @@ impl Handle {
 
     /// The same as failing memory would do it: no hash knows of it. Debug builds only.
     #[cfg(debug_assertions)]
-    pub fn decay(&self) {
+    pub fn corrupt_silently(&self) {
         self.shared.inbox.post(Event::Damage(state::Damage::Decay));
     }
 
@@ -322,13 +322,13 @@ impl Handle {
         self.shared.inbox.touch(lease);
     }
 
-    /// The member's standing.
+    /// The member's status.
     #[must_use]
     pub fn status(&self) -> Arc<Status> {
         self.shared.status.borrow().clone()
     }
 
-    /// The member's standing, and every change of it.
+    /// The member's status, and every change of it.
     #[must_use]
     pub fn status_changes(&self) -> watch::Receiver<Arc<Status>> {
         self.shared.status.subscribe()
@@ -422,7 +422,7 @@ impl Handle {
             Event::Submit { protocol, .. } => Class::of(*protocol, false),
             other => Class::of(self.share.protocol(), matches!(other, Event::Renew { .. })),
         };
-        let posted = Posted { event, completion: Some((tag, completion)), weight, class };
+        let posted = QueuedEvent { event, completion: Some((tag, completion)), weight, class };
         Pending::posted(self.shared.inbox.post_request(posted), receiver, convert, self.cutoff.clone())
     }
 }

@@ -19,7 +19,7 @@ use tokio::time::{sleep, timeout};
 use crate::notes::{NOTES, protocols};
 
 /// How long anything may take before the test fails.
-const PATIENCE: Duration = Duration::from_secs(180);
+const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Signs certificates of members.
 struct Authority {
@@ -84,7 +84,7 @@ async fn run(data: &Path, members: &[MemberAddress], id: u64, encryption: Option
 
 async fn wait_for(handle: &Handle, what: &str, wanted: impl FnMut(&Arc<Status>) -> bool) {
     let mut changes = handle.status_changes();
-    let seen = timeout(PATIENCE, changes.wait_for(wanted)).await;
+    let seen = timeout(TIMEOUT, changes.wait_for(wanted)).await;
     assert!(seen.is_ok(), "{what} did not come: {:?}", handle.status());
 }
 
@@ -96,7 +96,7 @@ async fn put(handle: &Handle, number: u32, length: usize) {
             sleep(Duration::from_millis(10)).await;
         }
     };
-    timeout(PATIENCE, acknowledged).await.unwrap();
+    timeout(TIMEOUT, acknowledged).await.unwrap();
 }
 
 fn connected(status: &Arc<Status>) -> usize {

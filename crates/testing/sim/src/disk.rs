@@ -54,7 +54,7 @@ pub struct Disk {
     /// that everything before it had been acknowledged. 0 if nothing was acknowledged yet.
     shown: u64,
     /// What cannot be read is all of a file: it comes back as it was.
-    answers_nothing: bool,
+    has_unreadable_file: bool,
 }
 
 /// What came of a write.
@@ -96,7 +96,7 @@ impl Disk {
             sabotage,
             written: BTreeMap::new(),
             shown: 0,
-            answers_nothing: false,
+            has_unreadable_file: false,
         }
     }
 
@@ -163,7 +163,7 @@ impl Disk {
     ///
     /// # Errors
     /// The log failed.
-    pub fn look_for_room(&mut self) -> Result<(), String> {
+    pub fn retry_full_disk(&mut self) -> Result<(), String> {
         let Some(writer) = &mut self.writer else { return Ok(()) };
         writer.replenish().map_err(|why| why.to_string())?;
         if self.is_busy() {
@@ -296,7 +296,7 @@ impl Disk {
 
     /// What a start may find beyond what was acknowledged, in order: any first part of it. From now on there is
     /// nothing of the kind, for what a start has found is acknowledged.
-    pub fn take_doubtful(&mut self) -> Vec<Write<Batch>> {
+    pub fn take_unacknowledged(&mut self) -> Vec<Write<Batch>> {
         std::mem::take(&mut self.doubtful)
     }
 }

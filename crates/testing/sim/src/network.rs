@@ -148,7 +148,7 @@ impl Network {
 
     /// Every direction.
     #[must_use]
-    pub fn ways(&self) -> Vec<Direction> {
+    pub fn directions(&self) -> Vec<Direction> {
         self.ways.keys().copied().collect()
     }
 
@@ -171,7 +171,7 @@ impl Network {
 
     /// The number of the connection, if it stands.
     #[must_use]
-    pub fn standing(&self, pair: Pair) -> Option<u64> {
+    pub fn generation_of(&self, pair: Pair) -> Option<u64> {
         let connection = &self.connections[&pair];
         connection.up.then_some(connection.generation)
     }
@@ -210,7 +210,7 @@ impl Network {
 
     /// Takes off what has arrived by now.
     pub fn arrived(&mut self, now: u64, due: Due) -> Vec<PeerMessage> {
-        let stale = self.standing(pair(due.way.0, due.way.1)) != Some(due.generation);
+        let stale = self.generation_of(pair(due.way.0, due.way.1)) != Some(due.generation);
         let way = self.way(due.way);
         if stale || way.blocks > 0 {
             return Vec::new();
@@ -297,7 +297,7 @@ impl Network {
             }
             queue.last_arrival = queue.last_arrival.max(at);
         }
-        let Some(generation) = self.standing(pair(way.0, way.1)) else { return Vec::new() };
+        let Some(generation) = self.generation_of(pair(way.0, way.1)) else { return Vec::new() };
         let queues = self.ways[&way].lanes.iter().zip(LANES);
         let arrivals = queues.flat_map(|(queue, lane)| queue.flying.iter().map(move |(at, _)| (*at, lane)));
         arrivals.map(|(at, lane)| Due { at, way, lane, generation }).collect()
@@ -317,7 +317,7 @@ impl Network {
         for connection in self.connections.values_mut() {
             connection.refused_until = 0;
         }
-        for way in self.ways() {
+        for way in self.directions() {
             let one_way = self.way(way);
             one_way.conditions = normal;
             if one_way.blocks > 0 {

@@ -87,7 +87,7 @@ pub struct ClientPlan {
     /// Life spans of leases, in milliseconds: least and longest.
     pub ttl: (u64, u64),
     /// How long a client waits before it gives up, in nanoseconds.
-    pub patience: u64,
+    pub timeout: u64,
 }
 
 /// How often a client does each kind of thing, compared with the others.
@@ -184,7 +184,7 @@ impl Plan {
             count: 4,
             pause: 25 * MILLISECOND,
             window: 6,
-            patience: 2 * SECOND,
+            timeout: 2 * SECOND,
             ttl: (1000, 2000),
             ..self.clients
         };
@@ -230,7 +230,7 @@ impl ClientPlan {
                 let least = chance.between(500, 3000);
                 (least, least * chance.between(1, 4))
             },
-            patience: chance.between(2, 12) * SECOND,
+            timeout: chance.between(2, 12) * SECOND,
         }
     }
 

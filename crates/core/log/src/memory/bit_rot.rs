@@ -58,7 +58,7 @@ impl MemoryStorage {
 
     /// Whether something is to go astray, or has and does not show yet.
     #[must_use]
-    pub fn strays(&self) -> bool {
+    pub fn has_misdirected_write(&self) -> bool {
         let disk = self.locked();
         disk.stray.is_some() || disk.late.is_some()
     }
@@ -89,7 +89,7 @@ impl MemoryStorage {
     /// The files that durably hold bytes which are not what was written. Of a file that was a spare meanwhile only what was
     /// written since counts: nobody ever reads the rest, and so nobody finds it.
     #[must_use]
-    pub fn wrong(&self) -> Vec<String> {
+    pub fn corrupted_files(&self) -> Vec<String> {
         self.files(|inode| inode.wrong.range(..inode.meant).next().is_some())
     }
 
@@ -248,12 +248,12 @@ mod tests {
     fn rot_shows_when_the_cache_is_dropped_and_goes_when_it_is_written_over() {
         let mut folder = folder();
         assert!(folder.rot("a", 5, 1) && !folder.rot("a", 2048, 1) && !folder.rot("c", 0, 1));
-        assert_eq!((folder.content("a").expect("is there")[5], folder.wrong()), (7, vec!["a".to_owned()]));
+        assert_eq!((folder.content("a").expect("is there")[5], folder.corrupted_files()), (7, vec!["a".to_owned()]));
         assert_eq!(read(&mut folder, "a")[5], 6);
         write(&mut folder, "a", 0, &[9; 10]);
-        assert_eq!((read(&mut folder, "a")[5], folder.wrong().len()), (9, 0));
+        assert_eq!((read(&mut folder, "a")[5], folder.corrupted_files().len()), (9, 0));
         assert!(folder.rot("a", 5, 1) && folder.rot("a", 5, 1));
-        assert!(folder.wrong().is_empty(), "flipped back");
+        assert!(folder.corrupted_files().is_empty(), "flipped back");
     }
 
     #[test]
@@ -262,14 +262,14 @@ mod tests {
             let mut folder = folder();
             folder.misdirect_next(MisdirectedWrite { suffix: "a", from: 0, lands: None, late: true, seed: 2 });
             write(&mut folder, "a", 1024, &[8; 100]);
-            assert!(folder.wrong().is_empty() && folder.strays());
+            assert!(folder.corrupted_files().is_empty() && folder.has_misdirected_write());
             if power {
                 folder = folder.crash(1);
             }
             write(&mut folder, "a", 1200, &[9; 100]);
             let content = read(&mut folder, "a");
             assert_eq!((content[1024], content[1200]), (if power { 8 } else { 0 }, 9));
-            assert_eq!((folder.wrong().len(), folder.strays()), (usize::from(!power), false));
+            assert_eq!((folder.corrupted_files().len(), folder.has_misdirected_write()), (usize::from(!power), false));
         }
     }
 
@@ -283,7 +283,7 @@ mod tests {
         assert_eq!(folder.content("a").expect("is there")[1024], 8, "the cache knows nothing of it");
         assert_eq!(read(&mut folder, "a")[1024], 0);
         assert_eq!(read(&mut folder, "b")[511..513], [7, 8]);
-        assert_eq!(folder.wrong(), ["a", "b"]);
+        assert_eq!(folder.corrupted_files(), ["a", "b"]);
     }
 
     #[test]
@@ -293,12 +293,12 @@ mod tests {
         assert!(folder.rot("a", 5, 1) && folder.rot("a", 700, 1));
         for (from, to) in [("a", spare), (spare, segment)] {
             folder.rename(from, to).expect("renames");
-            assert!(folder.wrong().is_empty(), "{to}");
+            assert!(folder.corrupted_files().is_empty(), "{to}");
         }
         write(&mut folder, segment, 0, &[9; 600]);
-        assert!(folder.wrong().is_empty() && folder.rot(segment, 600, 1));
-        assert!(folder.wrong().is_empty() && folder.rot(segment, 599, 1));
-        assert_eq!(folder.wrong(), [segment]);
+        assert!(folder.corrupted_files().is_empty() && folder.rot(segment, 600, 1));
+        assert!(folder.corrupted_files().is_empty() && folder.rot(segment, 599, 1));
+        assert_eq!(folder.corrupted_files(), [segment]);
     }
 
     #[test]
@@ -314,6 +314,6 @@ mod tests {
         folder.make_unreadable("b", 0..10);
         folder.make_readable(true);
         assert_eq!(read(&mut folder, "b")[..11], [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 7]);
-        assert_eq!(folder.wrong(), ["b"]);
+        assert_eq!(folder.corrupted_files(), ["b"]);
     }
 }

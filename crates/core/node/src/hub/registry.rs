@@ -11,7 +11,7 @@ use state::{ChangeRef, Row, TableId};
 
 use super::mailbox::{Batch, MailboxId, Queue};
 use super::notice::{Held, Notice};
-use super::waking::Waking;
+use super::waking::ReaderWaker;
 
 /// A mailbox that holds no more is never emptied to make room for others.
 const SMALL_MAILBOX_BYTES: usize = 4096;
@@ -38,7 +38,7 @@ pub(super) struct Registry {
     held: Held,
     /// The fewest bytes that were held since room was last made.
     held_least: usize,
-    waking: Waking,
+    waking: ReaderWaker,
 }
 
 struct Subscription {
@@ -70,7 +70,16 @@ impl Due {
 impl Registry {
     pub(super) fn new(group: usize, capacity: Capacity, held: Held) -> Registry {
         let (index, mailboxes) = (InterestIndex::new(), HashMap::new());
-        Registry { dispatched: 0, group, index, mailboxes, capacity, held, held_least: 0, waking: Waking::default() }
+        Registry {
+            dispatched: 0,
+            group,
+            index,
+            mailboxes,
+            capacity,
+            held,
+            held_least: 0,
+            waking: ReaderWaker::default(),
+        }
     }
 
     pub(super) fn has_watches(&self) -> bool {

@@ -14,21 +14,21 @@ const BYTES: usize = 50_000;
 const BUSY: u64 = 1;
 const QUIET: u64 = 2;
 
-struct Desk {
+struct Fixture {
     state: State,
     hub: Arc<Hub>,
     mailbox: Mailbox,
 }
 
-impl Desk {
+impl Fixture {
     /// A box with two watches.
-    fn new() -> Desk {
+    fn new() -> Fixture {
         let state = State::new(&[TableSpec { id: TABLE, name: "test", history: History::Kept }]);
         let hub = Arc::new(Hub::new(state.revision(), CAPACITY, BYTES));
         let mailbox = hub.mailbox();
         mailbox.watch(TABLE, Interest::Prefix(Bytes::from_static(b"busy/")), BUSY);
         mailbox.watch(TABLE, Interest::Exact(Bytes::from_static(b"quiet")), QUIET);
-        Desk { state, hub, mailbox }
+        Fixture { state, hub, mailbox }
     }
 
     /// Puts keys in one revision, and hands that out; which revision it is.
@@ -61,66 +61,67 @@ impl Desk {
 
 #[test]
 fn what_waits_is_counted_for_the_table_that_is_watched() {
-    let mut desk = Desk::new();
-    let others = desk.hub.mailbox();
+    let mut fixture = Fixture::new();
+    let others = fixture.hub.mailbox();
     others.watch(TableId(0x11), Interest::Prefix(Bytes::new()), 1);
-    assert_eq!(desk.hub.waiting(TABLE), 0);
-    desk.put(&["busy/1", "busy/2", "nobody"]);
-    assert_eq!((desk.hub.waiting(TABLE), desk.hub.waiting(TableId(0x11))), (2, 0));
-    desk.taken();
-    assert_eq!(desk.hub.waiting(TABLE), 0);
+    assert_eq!(fixture.hub.waiting(TABLE), 0);
+    fixture.put(&["busy/1", "busy/2", "nobody"]);
+    assert_eq!((fixture.hub.waiting(TABLE), fixture.hub.waiting(TableId(0x11))), (2, 0));
+    fixture.taken();
+    assert_eq!(fixture.hub.waiting(TABLE), 0);
 }
 
 #[test]
 fn a_watch_that_is_too_slow_loses_its_place_and_is_told_from_where_to_read_on() {
-    let mut desk = Desk::new();
-    let first = desk.put(&["busy/a"]);
-    desk.put(&["busy/b"]);
-    desk.put(&["busy/c"]);
-    assert_eq!(desk.mailbox.room(), 0);
-    let lost = desk.put(&["busy/d"]);
+    let mut fixture = Fixture::new();
+    let first = fixture.put(&["busy/a"]);
+    fixture.put(&["busy/b"]);
+    fixture.put(&["busy/c"]);
+    assert_eq!(fixture.mailbox.room(), 0);
+    let lost = fixture.put(&["busy/d"]);
     // It is no longer due, so the box is not filled any further, and the quiet watch of the same box keeps its place.
-    desk.put(&["busy/e"]);
+    fixture.put(&["busy/e"]);
     let change = |revision, key: &str| (revision, BUSY, Some(key.to_owned()));
     let expected =
         [change(first, "busy/a"), change(first + 1, "busy/b"), change(first + 2, "busy/c"), (lost, BUSY, None)];
-    assert_eq!(desk.taken(), expected);
-    let quiet = desk.put(&["quiet"]);
-    assert_eq!(desk.taken(), [(quiet, QUIET, Some("quiet".to_owned()))]);
+    assert_eq!(fixture.taken(), expected);
+    let quiet = fixture.put(&["quiet"]);
+    assert_eq!(fixture.taken(), [(quiet, QUIET, Some("quiet".to_owned()))]);
 
     // What it missed is in the history; it watches anew, and nothing is missed or comes twice.
-    let live_from = desk.mailbox.watch(TABLE, Interest::Prefix(Bytes::from_static(b"busy/")), BUSY).live_from;
-    let missed = desk.state.changes(lost).expect("nothing is compacted").filter(|change| change.revision < live_from);
+    let live_from = fixture.mailbox.watch(TABLE, Interest::Prefix(Bytes::from_static(b"busy/")), BUSY).live_from;
+    let missed =
+        fixture.state.changes(lost).expect("nothing is compacted").filter(|change| change.revision < live_from);
     let missed: Vec<_> = missed.map(|change| String::from_utf8_lossy(&change.key).into_owned()).collect();
     assert_eq!(missed, ["busy/d", "busy/e", "quiet"]);
-    let next = desk.put(&["busy/f"]);
-    assert_eq!((next, desk.taken()), (live_from, vec![change(next, "busy/f")]));
+    let next = fixture.put(&["busy/f"]);
+    assert_eq!((next, fixture.taken()), (live_from, vec![change(next, "busy/f")]));
 }
 
 #[test]
 fn one_revision_may_have_more_changes_than_the_capacity_of_an_empty_box() {
-    let mut desk = Desk::new();
+    let mut fixture = Fixture::new();
     let keys: Vec<String> = (0..3 * CAPACITY).map(|number| format!("busy/{number}")).collect();
     let keys: Vec<&str> = keys.iter().map(String::as_str).collect();
-    desk.put(&keys);
-    assert_eq!(desk.taken().len(), keys.len());
+    fixture.put(&keys);
+    assert_eq!(fixture.taken().len(), keys.len());
 }
 
 #[test]
 fn history_that_was_given_back_under_the_hub_costs_every_watch_its_place() {
-    let mut desk = Desk::new();
-    let from = desk.state.revision() + 1;
+    let mut fixture = Fixture::new();
+    let from = fixture.state.revision() + 1;
     for key in ["busy/a", "busy/b"] {
-        let mut transaction = desk.state.begin(1);
+        let mut transaction = fixture.state.begin(1);
         transaction.put(TABLE, key.as_bytes(), b"value", LeaseId::NONE);
         transaction.finish().expect("a row changed");
     }
-    let mut transaction = desk.state.begin(1);
+    let mut transaction = fixture.state.begin(1);
     transaction.compact(from + 1).expect("it is a revision of the past");
     transaction.finish().expect("the past is compacted");
-    desk.state.reclaim(usize::MAX);
-    desk.hub.dispatch(&desk.state);
-    assert_eq!(desk.taken(), [(from, BUSY, None), (from, QUIET, None)]);
+    fixture.state.reclaim(usize::MAX);
+    fixture.hub.dispatch(&fixture.state);
+    assert_eq!(fixture.taken(), [(from, BUSY, None), (from, QUIET, None)]);
 }
 
 #[test]
@@ -151,7 +152,7 @@ fn a_change_is_one_notice_for_all_whom_it_concerns() {
 
 #[test]
 fn a_compaction_takes_nobodys_place_who_was_not_slow() {
-    let mut desk = Desk::new();
+    let mut fixture = Fixture::new();
     let put = |state: &mut State, key: &str| {
         let mut transaction = state.begin(1);
         transaction.put(TABLE, key.as_bytes(), b"value", LeaseId::NONE);
@@ -159,23 +160,23 @@ fn a_compaction_takes_nobodys_place_who_was_not_slow() {
         state.revision()
     };
     // The hub is busy, and somebody compacts up to what he was just told.
-    let revisions = ["busy/a", "busy/b"].map(|key| put(&mut desk.state, key));
+    let revisions = ["busy/a", "busy/b"].map(|key| put(&mut fixture.state, key));
     let compact = |state: &mut State| {
         let newest = state.revision();
         let mut transaction = state.begin(1);
         transaction.compact(newest).expect("it was not compacted yet");
         transaction.finish().expect("the compaction point moved");
     };
-    let shown = desk.state.clone();
-    compact(&mut desk.state);
-    desk.hub.bridge(&shown, &desk.state);
-    let shown = desk.state.clone();
-    desk.state.reclaim(usize::MAX);
-    let last = put(&mut desk.state, "busy/c");
-    desk.hub.bridge(&shown, &desk.state);
-    desk.hub.dispatch(&desk.state);
+    let shown = fixture.state.clone();
+    compact(&mut fixture.state);
+    fixture.hub.bridge(&shown, &fixture.state);
+    let shown = fixture.state.clone();
+    fixture.state.reclaim(usize::MAX);
+    let last = put(&mut fixture.state, "busy/c");
+    fixture.hub.bridge(&shown, &fixture.state);
+    fixture.hub.dispatch(&fixture.state);
     let expected = [(revisions[0], "busy/a"), (revisions[1], "busy/b"), (last, "busy/c")];
-    assert_eq!(desk.taken(), expected.map(|(revision, key)| (revision, BUSY, Some(key.into()))));
+    assert_eq!(fixture.taken(), expected.map(|(revision, key)| (revision, BUSY, Some(key.into()))));
 }
 
 #[test]
@@ -351,9 +352,9 @@ fn many_readers_are_woken_also_if_their_runtime_has_stopped() {
         }
     }
     for is_stopped in [false, true] {
-        let mut desk = Desk::new();
+        let mut fixture = Fixture::new();
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).build().expect("a runtime");
-        let mailboxes: Vec<Mailbox> = (0..8).map(|_| desk.hub.mailbox()).collect();
+        let mailboxes: Vec<Mailbox> = (0..8).map(|_| fixture.hub.mailbox()).collect();
         for mailbox in &mailboxes {
             let _entered = runtime.enter();
             mailbox.watch(TABLE, Interest::Prefix(Bytes::new()), BUSY);
@@ -364,7 +365,7 @@ fn many_readers_are_woken_also_if_their_runtime_has_stopped() {
         let mut context = std::task::Context::from_waker(&waker);
         let mut readers: Vec<_> = mailboxes.iter().map(|mailbox| Box::pin(mailbox.recv())).collect();
         assert!(readers.iter_mut().all(|reader| reader.as_mut().poll(&mut context).is_pending()));
-        desk.put(&["key"]);
+        fixture.put(&["key"]);
         for _ in &readers {
             woken.recv_timeout(std::time::Duration::from_secs(60)).expect("each reader is woken");
         }

@@ -15,7 +15,7 @@ const MANY_READERS: usize = 4;
 
 /// Wakes the readers of one protocol.
 #[derive(Default)]
-pub(super) struct Waking {
+pub(super) struct ReaderWaker {
     /// That of the newest watch.
     runtime: Option<Handle>,
     /// At most one task waits for its turn. Meanwhile the readers' threads are awake, so a direct wake-up costs little.
@@ -28,7 +28,7 @@ struct Readers {
     is_queued: Arc<AtomicBool>,
 }
 
-impl Waking {
+impl ReaderWaker {
     /// A reader calls this on its own thread.
     pub(super) fn note_reader(&mut self) {
         // A runtime without threads runs no task while its owner does something else.

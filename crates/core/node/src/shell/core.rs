@@ -100,7 +100,7 @@ pub(super) struct Core {
     /// Told once, when the member had to stop by itself.
     pub(super) fatal: watch::Sender<Option<Fatal>>,
     /// No turn is further away than this, so that signs of life are passed on in time.
-    pub(super) patience: Duration,
+    pub(super) max_wait: Duration,
 }
 
 impl Core {
@@ -112,7 +112,7 @@ impl Core {
         let mut going_on = true;
         while going_on {
             let until_due = self.member.deadline().saturating_sub(self.clock.nanoseconds(Instant::now()));
-            self.shared.inbox.take(&mut taken, Duration::from_nanos(until_due).min(self.patience));
+            self.shared.inbox.take(&mut taken, Duration::from_nanos(until_due).min(self.max_wait));
             let began = Instant::now();
             let now = self.clock.at(began);
             if let Some((newest, worst)) = self.sync_times.take() {

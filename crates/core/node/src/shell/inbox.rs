@@ -33,7 +33,7 @@ impl Class {
 }
 
 /// An event on its way to the core thread, with whoever waits for the answer.
-pub(crate) struct Posted {
+pub(crate) struct QueuedEvent {
     pub(crate) event: Event,
     pub(crate) completion: Option<(RequestTag, Completion)>,
     /// Bytes it counts for in the queue.
@@ -54,7 +54,7 @@ pub(crate) struct Inbox {
 
 #[derive(Default)]
 struct Queue {
-    posted: Vec<Posted>,
+    posted: Vec<QueuedEvent>,
     reads: Vec<(Completion, Class)>,
     /// Requests that are not answered yet, wherever they are.
     requests: usize,
@@ -71,7 +71,7 @@ struct Queue {
 /// What the core thread took out in one go.
 #[derive(Default)]
 pub(crate) struct Taken {
-    pub(crate) posted: Vec<Posted>,
+    pub(crate) posted: Vec<QueuedEvent>,
     /// Reads that wait for the newest point in the log. One question to the leader answers them all.
     pub(crate) reads: Vec<(Completion, Class)>,
     pub(crate) touched: BTreeSet<LeaseId>,
@@ -89,7 +89,7 @@ impl Inbox {
     }
 
     /// Queues a client's request, or refuses it at once when the queue is full.
-    pub(crate) fn post_request(&self, mut posted: Posted) -> Result<(), Failure> {
+    pub(crate) fn post_request(&self, mut posted: QueuedEvent) -> Result<(), Failure> {
         // The protocol is asked only after a refusal, and without the lock.
         let queue = self.admit(posted.class, posted.weight).or_else(|refusal| {
             posted.class = self.urgent_class(&posted.event).ok_or(refusal)?;
@@ -137,7 +137,7 @@ impl Inbox {
 
     /// Queues what may not be refused: timers, the disk's reports, connections, orders to stop.
     pub(crate) fn post(&self, event: Event) {
-        self.push(self.lock(), Posted { event, completion: None, weight: 0, class: Class::default() });
+        self.push(self.lock(), QueuedEvent { event, completion: None, weight: 0, class: Class::default() });
     }
 
     /// Queues a peer's message, waiting for room so that a fast peer cannot fill the memory; unless the connection that it
@@ -153,7 +153,7 @@ impl Inbox {
                 }
                 if queue.peer_bytes < self.limits.queue_bytes || queue.closed {
                     queue.peer_bytes += weight;
-                    self.push(queue, Posted { event, completion: None, weight, class: Class::default() });
+                    self.push(queue, QueuedEvent { event, completion: None, weight, class: Class::default() });
                     return;
                 }
             }
@@ -167,12 +167,12 @@ impl Inbox {
         self.lock().touched.insert(lease);
     }
 
-    /// Takes everything that is queued, waiting up to `patience` for something to come.
-    pub(crate) fn take(&self, taken: &mut Taken, patience: Duration) {
+    /// Takes everything that is queued, waiting up to `timeout` for something to come.
+    pub(crate) fn take(&self, taken: &mut Taken, timeout: Duration) {
         let mut queue = self.lock();
-        if queue.is_empty() && !patience.is_zero() {
+        if queue.is_empty() && !timeout.is_zero() {
             queue.is_asleep = true;
-            queue = self.filled.wait_timeout(queue, patience).expect("no holder of the inbox panics").0;
+            queue = self.filled.wait_timeout(queue, timeout).expect("no holder of the inbox panics").0;
             queue.is_asleep = false;
         }
         taken.posted.clear();
@@ -208,7 +208,7 @@ impl Inbox {
         self.drained.notify_waiters();
     }
 
-    fn push(&self, mut queue: MutexGuard<'_, Queue>, posted: Posted) {
+    fn push(&self, mut queue: MutexGuard<'_, Queue>, posted: QueuedEvent) {
         if queue.closed {
             return;
         }
@@ -305,7 +305,7 @@ mod tests {
             let post = |request: &'static [u8]| {
                 let (tag, weight, request) = (RequestTag(1), request.len().max(1), Bytes::from_static(request));
                 let event = Event::Submit { tag, protocol, client: 0, stream: StreamId::NONE, request };
-                inbox.post_request(Posted { event, completion: None, weight, class: Class::of(protocol, false) })
+                inbox.post_request(QueuedEvent { event, completion: None, weight, class: Class::of(protocol, false) })
             };
             let admitted = |request| (0..100).take_while(|_| post(request).is_ok()).count();
             assert_eq!([admitted(b"data"), admitted(b""), admitted(b"here")], [64, 0, 4]);

@@ -28,7 +28,7 @@ use member::{encode_missing, encode_records};
 mod tests;
 
 /// How often the log looks whether there is room again, while there is too little.
-const LOOK_FOR_ROOM_EVERY: Duration = Duration::from_millis(250);
+const RETRY_FULL_DISK_EVERY: Duration = Duration::from_millis(250);
 /// The part of a segment that is kept for the word of a snapshot when there is no other.
 const KEPT_FREE: u64 = 16;
 /// The member hears of the reserve again when this part of it more or less is left.
@@ -115,7 +115,7 @@ impl<S: Storage> LogWriter<S> {
         let (mut told, mut looked) = (None, Instant::now());
         loop {
             // First what the start found: the disk may be full already.
-            let worked = self.look_for_room(&mut looked).and_then(|()| self.work(shared));
+            let worked = self.retry_full_disk(&mut looked).and_then(|()| self.work(shared));
             if let Err(failure) = worked {
                 shared.inbox.post(Event::LogFailed { why: failure.to_string() });
                 return;
@@ -127,7 +127,7 @@ impl<S: Storage> LogWriter<S> {
             }
             let first = match told {
                 None => writes.recv().map_err(|_| RecvTimeoutError::Disconnected),
-                Some(_) => writes.recv_timeout(LOOK_FOR_ROOM_EVERY),
+                Some(_) => writes.recv_timeout(RETRY_FULL_DISK_EVERY),
             };
             match first {
                 Ok(first) => self.take(std::iter::once(first).chain(writes.try_iter())),
@@ -152,8 +152,8 @@ impl<S: Storage> LogWriter<S> {
         self.purge_unneeded()
     }
 
-    fn look_for_room(&mut self, looked: &mut Instant) -> Result<(), AppendError> {
-        if self.shortage().is_some() && looked.elapsed() >= LOOK_FOR_ROOM_EVERY {
+    fn retry_full_disk(&mut self, looked: &mut Instant) -> Result<(), AppendError> {
+        if self.shortage().is_some() && looked.elapsed() >= RETRY_FULL_DISK_EVERY {
             self.replenish()?;
             *looked = Instant::now();
         }

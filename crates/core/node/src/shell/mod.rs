@@ -171,7 +171,7 @@ pub async fn start_with(
     let newest = recovered.consensus.base.last.index.0 + recovered.consensus.entries.len() as u64;
     let clock = Clock::start();
     let limits = options.limits;
-    let patience = options.timing.heartbeat;
+    let max_wait = options.timing.heartbeat;
     let release = Release::own(&protocols, NEWEST_VERSION);
     let member = Member::restore(
         options.of_member(archive.is_some()),
@@ -228,7 +228,7 @@ pub async fn start_with(
         published,
         reading_in,
         fatal,
-        patience,
+        max_wait,
     };
     let diary_thread = move || diary_store.keep(&orders);
     let scrub_thread = move || scrubber.run();

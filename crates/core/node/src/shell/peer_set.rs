@@ -40,10 +40,10 @@ pub(super) struct Peer {
     /// Its tasks, to be ended when it is no peer any more.
     tasks: Mutex<Vec<AbortHandle>>,
     pub(super) lanes: BTreeMap<Lane, Outbox>,
-    standing: Mutex<Connections>,
+    established: Mutex<Connections>,
     /// Counts the times that the connections were closed; every lane watches it.
     pub(super) generation: watch::Sender<u64>,
-    /// Whether all four connections stand, and the member was told so. Changes under the lock of `standing`.
+    /// Whether all four connections stand, and the member was told so. Changes under the lock of `established`.
     pub(super) connected: watch::Sender<bool>,
     /// It dials, so it is there to be dialled: no lane need wait for its next attempt.
     pub(super) there: Notify,
@@ -52,7 +52,7 @@ pub(super) struct Peer {
 /// Which of the four connections stand.
 #[derive(Default)]
 pub(super) struct Connections {
-    pub(super) standing: BTreeSet<(Lane, Direction)>,
+    pub(super) established: BTreeSet<(Lane, Direction)>,
     /// What the peer understands, as it said last.
     pub(super) release: Option<Release>,
 }
@@ -120,7 +120,7 @@ impl Peer {
             address: ArcSwap::from_pointee(address),
             tasks: Mutex::default(),
             lanes: LANES.map(|lane| (lane, Outbox::default())).into(),
-            standing: Mutex::default(),
+            established: Mutex::default(),
             generation: watch::Sender::new(0),
             connected: watch::Sender::new(false),
             there: Notify::new(),
@@ -147,7 +147,7 @@ impl Peer {
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, Connections> {
-        self.standing.lock().expect("no holder of a peer's connections panics")
+        self.established.lock().expect("no holder of a peer's connections panics")
     }
 }
 

@@ -76,7 +76,7 @@ impl Scrubber {
     /// Tells the member of damaged segments until they are gone.
     fn see_gone(&self, mut damaged: DamagedSegments) -> Result<(), Stopped> {
         while !damaged.is_empty() {
-            damaged.tell().into_iter().for_each(|event| self.shared.inbox.post(event));
+            damaged.due_events().into_iter().for_each(|event| self.shared.inbox.post(event));
             self.rest(LOOK_AGAIN)?;
             let Some(mut folder) = look(&self.log) else { continue };
             match damaged.look(&mut folder) {

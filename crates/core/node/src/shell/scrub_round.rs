@@ -90,7 +90,7 @@ impl<S: Storage> ScrubRound<S> {
 
     /// Whether it has found a segment damaged, which is told when it is over.
     #[must_use]
-    pub fn has_found(&self) -> bool {
+    pub fn has_found_damage(&self) -> bool {
         !self.damaged.is_empty()
     }
 
@@ -203,7 +203,7 @@ impl DamagedSegments {
     }
 
     /// What the member is to hear before the next look: of all that are there, now and then.
-    pub fn tell(&mut self) -> Vec<Event> {
+    pub fn due_events(&mut self) -> Vec<Event> {
         let due = self.looked.is_multiple_of(TELL_AGAIN);
         self.looked += 1;
         let told = self.segments.values().filter(|_| due);

@@ -44,7 +44,7 @@ pub(super) struct Blocks {
 impl Blocks {
     /// Reads the head of a file that has so many bytes.
     pub(super) fn open<S: Storage>(storage: &mut S, file: &S::File, end: u64) -> io::Result<Blocks> {
-        Blocks::begin(&mut Rest { storage, file, at: 0, end })
+        Blocks::begin(&mut FileReader { storage, file, at: 0, end })
     }
 
     /// The next block of the file, of the length that it says it has, and where it begins; `None` at the end. After an
@@ -60,7 +60,7 @@ impl Blocks {
             // Otherwise each piece of a long block would have all before it read again.
             return Err(of_kind(at, &io::ErrorKind::UnexpectedEof.into()));
         }
-        self.follow(&mut Rest { storage, file, at, end })
+        self.follow(&mut FileReader { storage, file, at, end })
     }
 
     /// Reads the head of a stream.
@@ -110,14 +110,14 @@ impl Blocks {
 }
 
 /// The bytes of a file from a place on.
-struct Rest<'a, S: Storage> {
+struct FileReader<'a, S: Storage> {
     storage: &'a mut S,
     file: &'a S::File,
     at: u64,
     end: u64,
 }
 
-impl<S: Storage> Read for Rest<'_, S> {
+impl<S: Storage> Read for FileReader<'_, S> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let left = self.end.saturating_sub(self.at);
         let count = buffer.len().min(usize::try_from(left).unwrap_or(usize::MAX));

@@ -124,12 +124,12 @@ impl<S: Storage> Snapshots<S> {
             }
         }
         storage.sync_folder()?;
-        Ok(Snapshots::look(storage, specs))
+        Ok(Snapshots::read_only(storage, specs))
     }
 
     /// To look at files without touching any.
     #[must_use]
-    pub fn look(storage: S, specs: Vec<TableSpec>) -> Snapshots<S> {
+    pub fn read_only(storage: S, specs: Vec<TableSpec>) -> Snapshots<S> {
         Snapshots { storage, specs, unread: BTreeMap::new(), sent: Arc::default() }
     }
 

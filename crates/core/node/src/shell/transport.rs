@@ -520,13 +520,13 @@ impl Transport {
         attach: impl FnOnce(),
     ) -> Generation {
         let mut connections = peer.lock();
-        if !connections.standing.insert((lane, direction)) {
+        if !connections.established.insert((lane, direction)) {
             // The peer dials anew before its old connection was seen to break.
             self.close_all(peer, &mut connections);
-            connections.standing.insert((lane, direction));
+            connections.established.insert((lane, direction));
         }
         attach();
-        if connections.standing.len() == LANES.len() * 2 && !*peer.connected.borrow() {
+        if connections.established.len() == LANES.len() * 2 && !*peer.connected.borrow() {
             self.shared.inbox.post(Event::PeerRelease { peer: peer.id, release: release.clone() });
             self.shared.inbox.post(Event::Connected(peer.id));
             peer.connected.send_replace(true);

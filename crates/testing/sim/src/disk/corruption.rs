@@ -92,7 +92,7 @@ impl Disk {
             let Some((name, offset)) = place_found else { continue };
             let offset = if header && name != IDENTITY { chance.below(HEADER) } else { offset };
             // A second bit of the identity could leave nothing that proves whose it is.
-            let again = name == IDENTITY && self.log_folder.wrong().contains(&name);
+            let again = name == IDENTITY && self.log_folder.corrupted_files().contains(&name);
             if !again && self.folder(place).rot(&name, offset, 1 << chance.below(8)) {
                 told.push(format!("{name} at {offset}"));
             }
@@ -119,8 +119,8 @@ impl Disk {
     /// A sector or several cannot be read, or nothing of a file. Says where.
     pub fn lose_sectors(&mut self, place: Place, chance: &mut Rng) -> Option<String> {
         let (name, offset) = self.place_in(place, chance)?;
-        self.answers_nothing = chance.percent(50);
-        if self.answers_nothing {
+        self.has_unreadable_file = chance.percent(50);
+        if self.has_unreadable_file {
             let length = self.folder(place).content(&name)?.len();
             self.folder(place).make_unreadable(&name, 0..length);
             return Some(format!("all of {name}"));
@@ -148,13 +148,13 @@ impl Disk {
 
     /// Whether nothing can be read of a file.
     #[must_use]
-    pub fn answers_nothing(&self) -> bool {
-        self.answers_nothing
+    pub fn has_unreadable_file(&self) -> bool {
+        self.has_unreadable_file
     }
 
     /// Every sector can be read again: as it was, or replaced by an empty one. A disk that did not answer at all has lost nothing.
     pub fn find_sectors(&mut self, as_zeros: bool) {
-        let as_zeros = as_zeros && !std::mem::take(&mut self.answers_nothing);
+        let as_zeros = as_zeros && !std::mem::take(&mut self.has_unreadable_file);
         for folder in [&self.log_folder, &self.snapshot_folder] {
             folder.make_readable(as_zeros);
         }
@@ -173,18 +173,19 @@ impl Disk {
 
     /// Files of the log, its identity and the snapshots that hold something else than was written.
     #[must_use]
-    pub fn wrong(&self) -> Vec<String> {
-        let log = self.log_folder.wrong().into_iter().filter(|name| name.ends_with(SEGMENT) || name == IDENTITY);
-        log.chain(self.snapshot_folder.wrong().into_iter().filter(|name| is_snapshot(name))).collect()
+    pub fn corrupted_files(&self) -> Vec<String> {
+        let log =
+            self.log_folder.corrupted_files().into_iter().filter(|name| name.ends_with(SEGMENT) || name == IDENTITY);
+        log.chain(self.snapshot_folder.corrupted_files().into_iter().filter(|name| is_snapshot(name))).collect()
     }
 
     /// Whether nothing of it is damaged, or about to be.
     #[must_use]
     pub fn is_whole(&self) -> bool {
-        self.wrong().is_empty()
+        self.corrupted_files().is_empty()
             && self.unreadable().is_empty()
-            && !self.log_folder.strays()
-            && !self.snapshot_folder.strays()
+            && !self.log_folder.has_misdirected_write()
+            && !self.snapshot_folder.has_misdirected_write()
     }
 
     /// Whether this file is one that only a restart reads.
@@ -212,7 +213,7 @@ impl Disk {
     ///
     /// # Errors
     /// What the member would say and end with.
-    pub fn rehearse(
+    pub fn dry_run_recovery(
         &self,
         options: &node::Options,
         protocols: &[std::sync::Arc<dyn node::Protocol>],

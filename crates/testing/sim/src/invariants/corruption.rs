@@ -80,7 +80,7 @@ pub type Candidates = BTreeMap<(NodeId, Term), LogId>;
 ///
 /// # Errors
 /// It does.
-pub fn who_owes_votes_for_who_has(
+pub fn lost_entries_restrict_votes(
     id: NodeId,
     owed: Option<LogId>,
     leads: bool,
@@ -97,7 +97,7 @@ pub fn who_owes_votes_for_who_has(
         },
         _ => leads,
     };
-    ensure(!wrong, Invariant::WhoOwesVotesForWhoHas, || {
+    ensure(!wrong, Invariant::LostEntriesRestrictVotes, || {
         format!("{id} owes entries up to {owed}, and leads, campaigns or votes for who lacks them: {message:?}")
     })
 }

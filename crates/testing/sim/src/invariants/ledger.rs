@@ -7,7 +7,7 @@ use node::{Batch, NodeId};
 use raft::{Body, Entry, Index, LogId, Membership, Term};
 use state::{Delta, Edit, State, TableSpec};
 
-use super::watches::Told;
+use super::watches::RegisterChange;
 use super::{Invariant, Verdict, Violation, ensure, must, violation};
 use crate::check::Step;
 use crate::registers::{EXPIRIES, RECEIPTS, Register, Registers, RequestId};
@@ -55,7 +55,7 @@ pub struct Ledger {
     receipts: BTreeMap<RequestId, (Index, u64)>,
     steps: BTreeMap<u64, Step>,
     /// Every change of a register, by revision, in order.
-    changes: BTreeMap<u64, Vec<Told>>,
+    changes: BTreeMap<u64, Vec<RegisterChange>>,
 }
 
 impl Ledger {
@@ -124,7 +124,7 @@ impl Ledger {
 
     /// What happened to these registers (the first included, the second excluded), from one revision through another.
     #[must_use]
-    pub fn changes(&self, from: u64, through: u64, registers: (Register, Register)) -> Vec<Told> {
+    pub fn changes(&self, from: u64, through: u64, registers: (Register, Register)) -> Vec<RegisterChange> {
         if from > through {
             return Vec::new();
         }

@@ -129,7 +129,7 @@ invariants! {
     /// A start on a harmed disk finds what was acknowledged, or knows up to where it is owed; never another ballot, never what nobody wrote.
     LostWritesAreOwed = "lost writes are owed",
     /// Who owes entries that it once acknowledged votes only for who has them, and does not ask for votes.
-    WhoOwesVotesForWhoHas = "who owes entries votes only for who has them",
+    LostEntriesRestrictVotes = "lost entries restrict votes",
     /// A snapshot that a member keeps of what a peer sent holds what was decided.
     SnapshotsArriveWhole = "snapshots arrive whole",
     /// After the faults whatever is damaged on any disk is found and gone, and every member has back what it lost, in bounded time.
@@ -165,6 +165,6 @@ pub(super) fn looked_at(invariant: Invariant) {
 
 /// How often each invariant was looked at on this thread since this was last asked.
 #[must_use]
-pub fn take_looks() -> Vec<(Invariant, u64)> {
+pub fn take_check_counts() -> Vec<(Invariant, u64)> {
     LOOKS.with(|looks| Invariant::ALL.iter().map(|&invariant| (invariant, looks[invariant as usize].take())).collect())
 }

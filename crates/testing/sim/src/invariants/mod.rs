@@ -24,7 +24,7 @@ pub mod watches;
 use std::fmt;
 
 pub use ledger::{Decided, EntryEffect, Ledger};
-pub use list::{Invariant, take_looks};
+pub use list::{Invariant, take_check_counts};
 pub use observer::{Observer, View};
 
 /// An invariant that does not hold.

@@ -261,7 +261,7 @@ impl Observer {
         view.leads = leads;
         let owed = view.owed;
         if let Some(term) = newly {
-            corruption::who_owes_votes_for_who_has(id, owed, true, None, &self.candidates)?;
+            corruption::lost_entries_restrict_votes(id, owed, true, None, &self.candidates)?;
             self.elected(id, term)?;
         }
         let deeds = self.committed(id, raft, marks.commit)?;
@@ -269,7 +269,7 @@ impl Observer {
         view.commit = marks.commit;
         view.applied = marks.applied;
         for (_, message) in &effects.send {
-            corruption::who_owes_votes_for_who_has(id, owed, false, Some(message), &self.candidates)?;
+            corruption::lost_entries_restrict_votes(id, owed, false, Some(message), &self.candidates)?;
             if let PeerMessage::Raft(envelope) = message {
                 if let Message::RequestVote { last, .. } = envelope.message {
                     // Who died before its ballot was written may ask again in the same term.

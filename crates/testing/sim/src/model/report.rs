@@ -8,7 +8,7 @@ use raft::testing::{SafetyProperty, render};
 use stateright::{Checker, Path};
 
 use super::configuration::{Configuration, OWN_ASSERTIONS};
-use super::transitions::{Action, ModelState, Told};
+use super::transitions::{Action, ModelState, StepEffects};
 
 /// See the file's head.
 #[derive(Clone, Debug)]
@@ -128,7 +128,7 @@ fn told_before(scene: &ModelState, action: Action) -> String {
     }
 }
 
-fn told_after(told: &Told) -> String {
+fn told_after(told: &StepEffects) -> String {
     told.iter().map(|(id, effects)| render::effects(*id, effects)).collect()
 }
 

@@ -91,7 +91,7 @@ pub enum Action {
 }
 
 /// What the members told in one step, in order: for traces.
-pub(super) type Told = Vec<(NodeId, Effects<u8>)>;
+pub(super) type StepEffects = Vec<(NodeId, Effects<u8>)>;
 
 impl ModelState {
     pub(super) fn new(mut cluster: Cluster<u8>, left: Budget) -> Self {
@@ -184,7 +184,7 @@ impl ModelState {
     }
 
     /// Lets an action happen, and everything checked. Panics if something does not hold.
-    pub(super) fn perform(&mut self, world: &Configuration, action: Action) -> Told {
+    pub(super) fn perform(&mut self, world: &Configuration, action: Action) -> StepEffects {
         let mut told = self.act(world, action);
         if world.prompt_disks {
             let ids: Vec<NodeId> = self.cluster.members.keys().copied().collect();
@@ -205,7 +205,7 @@ impl ModelState {
         self.cluster.is_running(id) && self.cluster.members[&id].disk.pending() > 0
     }
 
-    fn act(&mut self, world: &Configuration, action: Action) -> Told {
+    fn act(&mut self, world: &Configuration, action: Action) -> StepEffects {
         match action {
             Action::Deliver(position) => self.deliver(position),
             Action::Repeat(position) => {
@@ -217,7 +217,7 @@ impl ModelState {
             Action::Drop(position) => {
                 self.left.drops -= 1;
                 self.cluster.wire.remove(position);
-                Told::new()
+                StepEffects::new()
             }
             Action::Write(id) => vec![(id, self.cluster.write(id))],
             Action::Crash(id) => {
@@ -254,7 +254,7 @@ impl ModelState {
         }
     }
 
-    fn request(&mut self, world: &Configuration, action: Action) -> Told {
+    fn request(&mut self, world: &Configuration, action: Action) -> StepEffects {
         let Budget { proposals, reads, changes, transfers, .. } = &mut self.left;
         let next = |kind: u64, left: &mut u8| {
             *left -= 1;
@@ -278,21 +278,21 @@ impl ModelState {
                 let tag = next(4, transfers);
                 self.input(id, Input::TransferLeader(tag, Some(to)))
             }
-            _ => Told::new(),
+            _ => StepEffects::new(),
         }
     }
 
-    fn input(&mut self, id: NodeId, input: Input<u8>) -> Told {
+    fn input(&mut self, id: NodeId, input: Input<u8>) -> StepEffects {
         vec![(id, self.cluster.input(id, input))]
     }
 
-    fn deliver(&mut self, position: usize) -> Told {
+    fn deliver(&mut self, position: usize) -> StepEffects {
         let delivered = self.cluster.deliver(position);
         delivered.map(|(envelope, effects)| vec![(envelope.to, effects)]).unwrap_or_default()
     }
 
-    fn campaign(&mut self, id: NodeId) -> Told {
-        let mut told = Told::new();
+    fn campaign(&mut self, id: NodeId) -> StepEffects {
+        let mut told = StepEffects::new();
         let others: Vec<NodeId> = self.cluster.members.keys().copied().filter(|&other| other != id).collect();
         for other in others {
             told.push((other, self.cluster.input(other, Input::LeaderSilent)));

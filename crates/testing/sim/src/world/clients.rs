@@ -114,7 +114,7 @@ impl Client {
 
 impl World {
     pub(super) fn wake_client(&mut self, client: usize, within: u64) {
-        let (now, patience) = (self.now, self.patience());
+        let (now, timeout) = (self.now, self.timeout());
         let this = &mut self.clients[client];
         this.token += 1;
         let mut at = now + this.chance.below(within + 1);
@@ -123,15 +123,15 @@ impl World {
             at = at.min(holding.keep_at.max(now + SECOND / 10));
         }
         if let Some(&asked) = this.outstanding.values().min() {
-            at = at.min((asked + patience).max(now + SECOND / 10));
+            at = at.min((asked + timeout).max(now + SECOND / 10));
         }
         let token = this.token;
         self.at(at, Happening::Client { client, token });
     }
 
     /// How long clients wait at present before they give up, in nanoseconds.
-    fn patience(&self) -> u64 {
-        if self.mood.impatient { SECOND / 4 } else { self.plan.clients.patience }
+    fn timeout(&self) -> u64 {
+        if self.client_mode.impatient { SECOND / 4 } else { self.plan.clients.timeout }
     }
 
     /// A client's time has come.
@@ -147,13 +147,13 @@ impl World {
     /// A client rests for a while.
     pub(super) fn rest(&mut self, client: usize) {
         let pause = self.plan.clients.pause;
-        self.wake_client(client, if self.mood.bursting { (pause / 4).min(SECOND) } else { pause });
+        self.wake_client(client, if self.client_mode.bursting { (pause / 4).min(SECOND) } else { pause });
     }
 
     /// A client does its next things.
     fn do_next(&mut self, client: usize) -> Verdict {
-        self.lose_patience(client);
-        if self.mood.resting || !self.connect_client(client) {
+        self.time_out_requests(client);
+        if self.client_mode.resting || !self.connect_client(client) {
             return Ok(());
         }
         self.care_for_lease(client);
@@ -174,10 +174,10 @@ impl World {
     }
 
     /// Gives up everything if the oldest request waits for too long.
-    fn lose_patience(&mut self, client: usize) {
-        let (now, patience) = (self.now, self.patience());
+    fn time_out_requests(&mut self, client: usize) {
+        let (now, timeout) = (self.now, self.timeout());
         let this = &mut self.clients[client];
-        if this.outstanding.values().all(|asked| now - asked < patience) {
+        if this.outstanding.values().all(|asked| now - asked < timeout) {
             return;
         }
         this.outstanding.clear();
@@ -247,7 +247,7 @@ impl World {
             chosen
         });
         let value = self.next_request;
-        let padding = self.mood.padding;
+        let padding = self.client_mode.padding;
         match choice {
             Some(0) => self.submit(client, Action::Put { register, value, lease: 0, padding }),
             Some(1) => self.submit(client, Action::Get { register }),
@@ -292,7 +292,7 @@ impl World {
             return;
         }
         let ttl = self.plan.clients.ttl;
-        let (now, silent) = (self.now, self.mood.silent);
+        let (now, silent) = (self.now, self.client_mode.silent);
         let next_request = self.next_request;
         let this = &mut self.clients[client];
         let Some(holding) = &mut this.holding else {

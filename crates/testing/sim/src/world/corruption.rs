@@ -90,10 +90,10 @@ impl World {
         let Some(done) = done else { return };
         host.harmed = Some(now);
         host.read_fails = fault == Fault::ReadError;
-        let answers_nothing = fault == Fault::LostSectors && host.disk.answers_nothing();
+        let has_unreadable_file = fault == Fault::LostSectors && host.disk.has_unreadable_file();
         self.coverage.count("disks harmed");
         self.note_of(id, || format!("its disk is harmed: {done}"));
-        if answers_nothing {
+        if has_unreadable_file {
             // What a start makes of that shows only if there is one.
             self.die(id, Death::Killed, SECOND);
         }
@@ -122,7 +122,7 @@ impl World {
         let waits = host.process.as_ref().is_some_and(|process| match &process.scrub {
             Scrub::Resting => false,
             // What it found it still has to tell, even if it could be read again by now.
-            Scrub::Reading(round) => round.has_found(),
+            Scrub::Reading(round) => round.has_found_damage(),
             Scrub::Waiting(_) => true,
         });
         if owes || waits || host.unsettled || host.unsaved || host.read_fails || !host.disk.is_whole() {
@@ -212,7 +212,7 @@ impl World {
             Scrub::Waiting(damaged) => {
                 let mut log = host.disk.handles()[0].clone();
                 heard.extend(damaged.look(&mut log).unwrap_or_default());
-                heard.extend(damaged.tell());
+                heard.extend(damaged.due_events());
                 if damaged.is_empty() {
                     process.scrub = Scrub::Resting;
                     interval
@@ -255,7 +255,7 @@ impl World {
             for id in self.ids() {
                 self.look_whether_whole(id);
                 let disk = &self.hosts[&id].disk;
-                let hidden = disk.wrong().iter().any(|name| disk.is_read_by_restarts_only(name));
+                let hidden = disk.corrupted_files().iter().any(|name| disk.is_read_by_restarts_only(name));
                 if hidden && self.hosts[&id].process.is_some() {
                     // A system that lives on would show what it still has in its cache.
                     self.die(id, Death::PowerLost, SECOND);
@@ -273,7 +273,7 @@ impl World {
             .ids()
             .into_iter()
             .filter(|id| self.hosts[id].harmed.is_some())
-            .map(|id| (id, self.hosts[&id].disk.wrong()))
+            .map(|id| (id, self.hosts[&id].disk.corrupted_files()))
             .collect();
         ensure(harmed.is_empty(), Invariant::HarmedDisksBecomeWhole, || {
             let owed: Vec<_> = harmed.iter().map(|(id, _)| self.observer.view(*id).owed).collect();
@@ -289,7 +289,7 @@ impl World {
             if host.disk.is_busy() || host.process.is_none() {
                 continue;
             }
-            let found = host.disk.rehearse(&host.options, &self.protocols, seed);
+            let found = host.disk.dry_run_recovery(&host.options, &self.protocols, seed);
             let found = must(found, Invariant::DisksEndWhole, || id.to_string())?;
             self.observer.holds_everything(id, &found)?;
             self.coverage.count("disks that ended whole");

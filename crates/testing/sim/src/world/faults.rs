@@ -53,7 +53,7 @@ pub(super) enum FaultUndo {
 impl World {
     /// Something goes wrong, and the next thing is planned.
     pub(super) fn fault(&mut self) {
-        if self.mood.resting {
+        if self.client_mode.resting {
             return;
         }
         let (least, most) = self.plan.fault_gap;
@@ -115,7 +115,7 @@ impl World {
             }
             Fault::StepAside => self.step_aside(),
             Fault::Corrupt => {
-                let ways = self.network.ways();
+                let ways = self.network.directions();
                 let way = self.chance.pick(&ways).expect("there are at least two members");
                 self.corrupted_next.insert(way);
             }
@@ -162,7 +162,9 @@ impl World {
             FaultUndo::Harm(id) => self.end_harm(id),
             FaultUndo::Transfers => self.transfers.breaking = false,
             FaultUndo::Frozen(id) => self.host(id).clock.thaw(now),
-            FaultUndo::ClientMode => self.mood = ClientMode { resting: self.mood.resting, ..ClientMode::default() },
+            FaultUndo::ClientMode => {
+                self.client_mode = ClientMode { resting: self.client_mode.resting, ..ClientMode::default() };
+            }
         }
     }
 
@@ -171,7 +173,7 @@ impl World {
         self.epoch += 1;
         self.corrupted_next.clear();
         self.transfers.heal();
-        self.mood = ClientMode { resting: true, ..ClientMode::default() };
+        self.client_mode = ClientMode { resting: true, ..ClientMode::default() };
         for due in self.network.heal(self.now) {
             self.at(due.at, Action::Deliver(due));
         }
@@ -263,7 +265,7 @@ impl World {
             Fault::SlowBulk => Conditions { lane_delay: [0, wait], ..normal },
             _ => Conditions { lane_delay: [wait, 0], ..normal },
         };
-        let ways = if chance.percent(30) { self.network.ways() } else { self.any_link() };
+        let ways = if chance.percent(30) { self.network.directions() } else { self.any_link() };
         for &way in &ways {
             *self.network.conditions(way) = worse;
         }
@@ -273,7 +275,7 @@ impl World {
 
     fn turn_harsh(&mut self, fault: Fault) {
         let share = self.chance.magnitude(5, 300);
-        let ways = self.network.ways();
+        let ways = self.network.directions();
         for &way in &ways {
             let harsh = self.network.conditions(way).harsh.get_or_insert_default();
             match fault {
@@ -311,7 +313,7 @@ impl World {
             // All others were removed: there is nobody to be parted from.
             return;
         }
-        let ways = self.network.ways();
+        let ways = self.network.directions();
         let one = match fault {
             Fault::IsolateLeader | Fault::MuteLeader => self.leader_or_anybody(),
             _ => self.anybody(),
@@ -350,7 +352,7 @@ impl World {
     }
 
     fn flap(&mut self) {
-        let ways = if self.chance.percent(20) { self.network.ways() } else { self.any_link() };
+        let ways = if self.chance.percent(20) { self.network.directions() } else { self.any_link() };
         let mut at = 0;
         for _ in 0..self.chance.between(3, 20) {
             let closed = self.chance.magnitude(10 * MILLISECOND, SECOND);
@@ -506,7 +508,7 @@ impl World {
             LeaderFault::Paused => self.pause(leader, SECOND),
             LeaderFault::StepsAside => self.step_aside(),
             LeaderFault::Deposed => {
-                let ways = self.network.ways().into_iter().filter(|way| way.0 == leader || way.1 == leader);
+                let ways = self.network.directions().into_iter().filter(|way| way.0 == leader || way.1 == leader);
                 self.block_for(ways.collect(), SECOND);
             }
         }
@@ -522,17 +524,17 @@ impl World {
     fn change_mood(&mut self, fault: Fault) {
         match fault {
             Fault::Burst => {
-                self.mood.bursting = true;
+                self.client_mode.bursting = true;
                 (0..self.clients.len()).for_each(|client| self.rest(client));
             }
             Fault::LargeRequests => {
                 let bytes = self.chance.magnitude(64, 4096);
-                self.mood.padding = u32::try_from(bytes).expect("a few thousand bytes");
+                self.client_mode.padding = u32::try_from(bytes).expect("a few thousand bytes");
             }
-            Fault::Impatience => self.mood.impatient = true,
-            Fault::SlowWatchers => self.mood.slow_watchers = true,
-            Fault::SlowHubs => self.mood.slow_hubs = true,
-            _ => self.mood.silent = true,
+            Fault::Impatience => self.client_mode.impatient = true,
+            Fault::SlowWatchers => self.client_mode.slow_watchers = true,
+            Fault::SlowHubs => self.client_mode.slow_hubs = true,
+            _ => self.client_mode.silent = true,
         }
         let span = self.span();
         self.until(span, FaultUndo::ClientMode);

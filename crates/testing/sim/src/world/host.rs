@@ -27,7 +27,7 @@ use crate::rng::Rng;
 pub(super) const SILENCE_MAX: u64 = 4 * SECOND;
 
 /// How often a log whose disk was full looks for room, in nanoseconds.
-const LOOK_FOR_ROOM_EVERY: u64 = 250 * MILLISECOND;
+const RETRY_FULL_DISK_EVERY: u64 = 250 * MILLISECOND;
 
 /// One machine.
 pub(super) struct Host {
@@ -202,7 +202,7 @@ impl World {
         }
         let recovered = must(recovered, Invariant::MembersStartAgain, || id.to_string())?;
         (host.unsettled, host.unsaved) = (false, false);
-        let doubtful = host.disk.take_doubtful();
+        let doubtful = host.disk.take_unacknowledged();
         let Found { consensus: found, state, findings } = recovered;
         let seed = host.chance.next();
         // While the ensemble is of the first level, its members run programs of any version.
@@ -318,9 +318,9 @@ impl World {
         let host = self.host(id);
         let life = host.life;
         host.post(Event::Resign);
-        let patience = host.chance.between(10 * MILLISECOND, SECOND);
+        let grace = host.chance.between(10 * MILLISECOND, SECOND);
         self.wake(id);
-        self.after(patience, Action::Stop { id, life });
+        self.after(grace, Action::Stop { id, life });
     }
 
     pub(super) fn finish_stop(&mut self, id: NodeId, life: u64) {
@@ -378,13 +378,13 @@ impl World {
     }
 
     /// A log whose disk was full looks whether there is room by now, and goes on with what waits.
-    pub(super) fn look_for_room(&mut self, id: NodeId, life: u64) -> Verdict {
+    pub(super) fn retry_full_disk(&mut self, id: NodeId, life: u64) -> Verdict {
         let host = self.hosts.get_mut(&id).expect("every member has a host");
         let Some(process) = host.process.as_mut().filter(|_| host.life == life) else { return Ok(()) };
         process.looks_for_room = false;
         let waits = process.shortage.as_ref().is_some_and(|shortage| shortage.waits);
         if host.paused.is_none() && !process.log_failed {
-            match host.disk.look_for_room() {
+            match host.disk.retry_full_disk() {
                 Ok(()) if waits => self.synced(id, life)?,
                 Ok(()) => {}
                 Err(why) => {
@@ -414,7 +414,7 @@ impl World {
         self.coverage.count_if(was_full && !is_full, "disks with room again");
         self.coverage.count_if(shortage.is_some_and(|shortage| shortage.waits), "writes that waited for room");
         if looks {
-            self.after(LOOK_FOR_ROOM_EVERY, Action::LookForRoom { id, life });
+            self.after(RETRY_FULL_DISK_EVERY, Action::RetryFullDisk { id, life });
         }
     }
 

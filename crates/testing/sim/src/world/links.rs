@@ -25,7 +25,7 @@ impl World {
         if self.unknown_connection(from, to).is_some() {
             return Ok(());
         }
-        if self.network.standing(pair(from, to)).is_some() && self.corrupted_next.remove(&(from, to)) {
+        if self.network.generation_of(pair(from, to)).is_some() && self.corrupted_next.remove(&(from, to)) {
             return self.corrupt((from, to), &message);
         }
         match self.network.send(self.now, (from, to), message) {
@@ -54,7 +54,7 @@ impl World {
     /// The number of the connection that stands between the two, if the process of `id` does not know of it yet.
     fn unknown_connection(&self, id: NodeId, peer: NodeId) -> Option<u64> {
         let process = self.hosts[&id].process.as_ref()?;
-        self.network.standing(pair(id, peer)).filter(|standing| process.links.get(&peer) != Some(standing))
+        self.network.generation_of(pair(id, peer)).filter(|current| process.links.get(&peer) != Some(current))
     }
 
     pub(super) fn arrive(&mut self, to: NodeId, from: NodeId, message: PeerMessage) {
@@ -70,7 +70,7 @@ impl World {
 
     /// Sees to it that somebody tries to connect the two.
     pub(super) fn expect_attempt(&mut self, pair: Pair) {
-        if self.network.standing(pair).is_none() && self.attempts.insert(pair) {
+        if self.network.generation_of(pair).is_none() && self.attempts.insert(pair) {
             let at = self.network.next_attempt(self.now, pair);
             self.at(at, Action::Attempt(pair));
         }
@@ -141,8 +141,8 @@ impl World {
     }
 
     pub(super) fn learn(&mut self, id: NodeId, life: u64, peer: NodeId, generation: u64, stands: bool) {
-        let standing = self.network.standing(pair(id, peer));
-        if stands && standing == Some(generation) && !self.understands(peer, id) {
+        let current = self.network.generation_of(pair(id, peer));
+        if stands && current == Some(generation) && !self.understands(peer, id) {
             // The level rose while they connected.
             return self.sever(pair(id, peer), None);
         }
@@ -152,7 +152,7 @@ impl World {
         let known = process.links.get(&peer).copied();
         let early = process.early.extract_if(.., |(from, number, _)| *from == peer && *number == generation);
         let early: Vec<Event> = early.map(|(from, _, message)| Event::Peer { from, message }).collect();
-        if stands && standing == Some(generation) {
+        if stands && current == Some(generation) {
             // The peer dialled anew before the old connection was seen to break.
             if known.is_some() {
                 process.inbox.push(Event::ConnectionLost(peer));
@@ -171,7 +171,7 @@ impl World {
 
     /// The connection between two members breaks. Both ends notice soon, but for the one that notices `late`.
     pub(super) fn sever(&mut self, pair: Pair, late: Option<NodeId>) {
-        let Some(generation) = self.network.standing(pair) else { return };
+        let Some(generation) = self.network.generation_of(pair) else { return };
         self.network.break_connection(pair, None);
         self.coverage.count("connections broken");
         for (id, peer) in [(pair.0, pair.1), (pair.1, pair.0)] {
@@ -186,7 +186,7 @@ impl World {
     pub(super) fn part_from_all(&mut self, id: NodeId, death: Death) {
         for peer in self.ids().into_iter().filter(|&peer| peer != id) {
             let ends = pair(id, peer);
-            let Some(generation) = self.network.standing(ends) else { continue };
+            let Some(generation) = self.network.generation_of(ends) else { continue };
             let cut_off = self.network.blocked_since((id, peer)).is_some();
             let mut noticed = self.now + self.network.normal().delay + self.chance.below(MILLISECOND);
             for (at, to, message) in self.network.break_connection(ends, Some(id)) {

@@ -36,7 +36,7 @@ use crate::clock::{MILLISECOND, SECOND};
 use crate::coverage::Coverage;
 use crate::drill::Drill;
 use crate::invariants::leases::LeaseHistory;
-use crate::invariants::{Invariant, Observer, Verdict, Violation, ensure, take_looks};
+use crate::invariants::{Invariant, Observer, Verdict, Violation, ensure, take_check_counts};
 use crate::network::{Direction, Due, Network, Pair};
 use crate::plan::{Plan, Settings};
 use crate::registers::Registers;
@@ -62,7 +62,7 @@ enum Action {
     /// A disk is done with a write.
     Synced { id: NodeId, life: u64 },
     /// A log whose disk was full looks whether there is room.
-    LookForRoom { id: NodeId, life: u64 },
+    RetryFullDisk { id: NodeId, life: u64 },
     /// A snapshot is written down.
     Saved { id: NodeId, life: u64 },
     /// A decision in the background has ended.
@@ -142,7 +142,7 @@ pub struct World {
     observer: Observer,
     /// Counts the times that everything was healed: what a fault of an earlier time left to be done is void.
     epoch: u64,
-    mood: clients::ClientMode,
+    client_mode: clients::ClientMode,
     coverage: Coverage,
     trace: Option<Trace>,
 }
@@ -152,7 +152,7 @@ impl World {
     #[must_use]
     pub fn new(seed: u64, settings: Settings, trace: Option<Trace>) -> World {
         // What an earlier world on this thread looked at is not this one's.
-        let _ = take_looks();
+        let _ = take_check_counts();
         let mut chance = Rng::new(seed);
         let plan = Plan::draw(&mut chance, settings);
         let members: Vec<NodeId> = (1..=plan.members + plan.spares).map(NodeId).collect();
@@ -191,7 +191,7 @@ impl World {
             leases: LeaseHistory::default(),
             observer: Observer::new(initial, Registers.tables()),
             epoch: 0,
-            mood: clients::ClientMode::default(),
+            client_mode: clients::ClientMode::default(),
             coverage: Coverage::default(),
             trace,
             protocols,
@@ -286,7 +286,7 @@ impl World {
             Action::Learn { id, life, peer, generation, stands } => self.learn(id, life, peer, generation, stands),
             Action::Silent { way, since } => self.silent(way, since),
             Action::Synced { id, life } => self.synced(id, life)?,
-            Action::LookForRoom { id, life } => self.look_for_room(id, life)?,
+            Action::RetryFullDisk { id, life } => self.retry_full_disk(id, life)?,
             Action::Saved { id, life } => self.snapshot_saved(id, life),
             Action::Decided { id, life, event } => self.job_done(id, life, *event),
             Action::Carry { from, life, to } => self.carry(from, life, to)?,
@@ -354,7 +354,7 @@ impl Action {
             Action::Learn { id, .. } => 5 << 8 | id.0,
             Action::Silent { way, .. } => 6 << 8 | way.1.0,
             Action::Synced { id, .. } => 7 << 8 | id.0,
-            Action::LookForRoom { id, .. } => 20 << 8 | id.0,
+            Action::RetryFullDisk { id, .. } => 20 << 8 | id.0,
             Action::Start { id, .. } => 8 << 8 | id.0,
             Action::Resume { id, .. } => 9 << 8 | id.0,
             Action::Stop { id, .. } => 10 << 8 | id.0,

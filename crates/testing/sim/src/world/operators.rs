@@ -218,7 +218,7 @@ impl World {
         if self.observer.ledger().membership().contains(id) {
             self.order(Order::Remove(id), MembershipChange::Remove { id });
             self.after(REPEAT_EVERY, Action::Replace(id));
-        } else if !self.mood.resting {
+        } else if !self.client_mode.resting {
             self.add(false);
         }
     }

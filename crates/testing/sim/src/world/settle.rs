@@ -9,7 +9,7 @@ use crate::check::{Outcome, revision_order, wing_gong};
 use crate::clock::{MILLISECOND, SECOND};
 use crate::disk::Death;
 use crate::invariants::leases::{SLOWEST_CLOCK, leases_end_within_their_bound};
-use crate::invariants::{Invariant, Verdict, clients, ensure, must, published, take_looks, violation};
+use crate::invariants::{Invariant, Verdict, clients, ensure, must, published, take_check_counts, violation};
 
 /// How many election timeouts (of the longest kind) it may take until one leader exists and all are equal.
 const TIMEOUTS_TO_CONVERGE: u64 = 20;
@@ -189,7 +189,7 @@ impl World {
         self.coverage.add("entries decided", self.observer.ledger().last().0);
         self.coverage.add("entries overwritten", self.observer.overwritten());
         self.coverage.add("seeds", 1);
-        self.coverage.looked_at(take_looks());
+        self.coverage.looked_at(take_check_counts());
         self.coverage.add("steps", self.steps);
         self.coverage.add("turns", self.turns);
         for (name, count) in super::turns::MESSAGES.into_iter().zip(self.messages) {

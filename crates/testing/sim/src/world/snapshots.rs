@@ -171,7 +171,7 @@ impl World {
     }
 
     fn carry_on(&mut self, from: NodeId, to: NodeId, file: &File, sending: &mut Sending) -> Result<Carried, Violation> {
-        let reachable = self.network.standing(pair(from, to)).is_some()
+        let reachable = self.network.generation_of(pair(from, to)).is_some()
             && [(from, to), (to, from)].into_iter().all(|way| self.network.blocked_since(way).is_none())
             && self.hosts[&to].paused.is_none();
         let breaks = !self.transfers.healed && self.chance.per_mille(if self.transfers.breaking { 300 } else { 10 });

@@ -92,9 +92,9 @@ impl World {
         let now = self.now;
         let host = self.host(id);
         let Some(process) = &host.process else { return };
-        let patience = u64::try_from(host.options.timing.heartbeat.as_nanos()).unwrap_or(u64::MAX);
-        let due = host.clock.when(process.member.deadline(), now).map_or(patience, |due| due - now);
-        self.turn_in(id, due.clamp(1000, patience));
+        let max_wait = u64::try_from(host.options.timing.heartbeat.as_nanos()).unwrap_or(u64::MAX);
+        let due = host.clock.when(process.member.deadline(), now).map_or(max_wait, |due| due - now);
+        self.turn_in(id, due.clamp(1000, max_wait));
     }
 
     fn note_deeds(&mut self, deeds: Vec<(u64, EntryEffect)>) -> Verdict {

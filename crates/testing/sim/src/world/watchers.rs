@@ -52,7 +52,7 @@ impl Watcher {
 impl World {
     /// A member published: its hub hears of it in a moment, and takes the newest state then.
     pub(super) fn dispatch_soon(&mut self, id: NodeId) {
-        let slow = self.mood.slow_hubs;
+        let slow = self.client_mode.slow_hubs;
         let host = self.host(id);
         let Some(process) = host.process.as_mut().filter(|process| !process.dispatching) else { return };
         process.dispatching = true;
@@ -69,7 +69,7 @@ impl World {
     }
 
     pub(super) fn wake_watcher(&mut self, watcher: usize) {
-        let pause = if self.mood.slow_watchers { 20 * SECOND } else { self.plan.clients.pause.min(5 * SECOND) };
+        let pause = if self.client_mode.slow_watchers { 20 * SECOND } else { self.plan.clients.pause.min(5 * SECOND) };
         let wait = self.watchers[watcher].chance.below(pause + 1);
         self.after(wait, Action::Watcher(watcher));
     }
@@ -99,7 +99,7 @@ impl World {
     /// Watches at some member: what comes from now on arrives in the box, what came before is read from the history.
     fn watch(&mut self, watcher: usize) -> Verdict {
         // At the end only those count who belong; before, a watcher may be misled.
-        let known = if self.mood.resting { self.members() } else { self.ids() };
+        let known = if self.client_mode.resting { self.members() } else { self.ids() };
         let up: Vec<NodeId> = known.into_iter().filter(|id| self.hosts[id].process.is_some()).collect();
         let this = &mut self.watchers[watcher];
         let Some(id) = this.chance.pick(&up) else { return Ok(()) };

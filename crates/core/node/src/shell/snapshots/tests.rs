@@ -380,7 +380,7 @@ fn what_a_peer_sends_is_not_kept_if_the_disk_lost_a_part_of_it() {
     storage.misdirect_next(MisdirectedWrite { suffix: UNFINISHED, from: 5000, lands: None, late: false, seed: 2 });
     let (target, length, _) = carry(&mut sender, &mut receiver, |_, _, _| {});
     let kept = receiver.finish_receiving(target, length).map(|(meta, _)| meta);
-    assert!(!storage.wrong().is_empty(), "a write went astray");
+    assert!(!storage.corrupted_files().is_empty(), "a write went astray");
     assert!(kept.is_err(), "the disk does not hold what was received");
     assert!(receiver.newest().expect("reads").0.is_none());
 }
