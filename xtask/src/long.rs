@@ -135,7 +135,7 @@ fn peer_of(program: &str) -> Option<&'static str> {
     }
 }
 
-/// `cargo xtask failover`, `oracle …`, `storm …` and some of `bench …`: one of the programs beside the trials,
+/// `cargo xtask failover`, `oracle …`, `storm …` and some of `bench …`: one of the programs of the crate `e2e`,
 /// against the release build.
 pub(crate) fn trial(root: &Path, program: &str, arguments: &[OsString]) -> anyhow::Result<ExitCode> {
     let mut run_it = built(root, program)?;
@@ -163,7 +163,7 @@ pub(crate) fn kafka(root: &Path, arguments: &[OsString]) -> anyhow::Result<ExitC
     run(root, run_it.env("CONCLAVE_KAFKA", pinned::kafka(root)?).args(arguments))
 }
 
-/// The command that runs a program beside the trials: it and the release build are built, and what they need is installed.
+/// The command that runs a program of the crate `e2e`: it and the release build are built, and what they need is installed.
 fn built(root: &Path, program: &str) -> anyhow::Result<Command> {
     let source = root.join("crates/testing/e2e/src/bin").join(program);
     let exists = source.join("main.rs").exists() || source.with_extension("rs").exists();
@@ -181,13 +181,17 @@ fn built(root: &Path, program: &str) -> anyhow::Result<Command> {
     Ok(command)
 }
 
-/// `cargo xtask soak …`: the random walk of a room, which is a benchmark by its build and nothing else.
-pub(crate) fn soak(root: &Path, room: &str, arguments: &[OsString]) -> anyhow::Result<ExitCode> {
-    let source = root.join("crates").join(room).join("tests/soak");
-    anyhow::ensure!(source.exists(), "there is no such soak: {} is missing", source.display());
-    let mut walk = Command::new("cargo");
-    walk.args(["bench", "--package", &format!("conclave-{room}"), "--bench", "soak", "--"]).args(arguments);
-    run(root, &mut walk)
+/// `cargo xtask soak …`: the soak test of a crate in `crates/core`. It is built as a benchmark, so that it is optimised.
+pub(crate) fn soak(root: &Path, name: &str, arguments: &[OsString]) -> anyhow::Result<ExitCode> {
+    let package = soak_package(root, name)?;
+    run(root, Command::new("cargo").args(["bench", "--package", &package, "--bench", "soak", "--"]).args(arguments))
+}
+
+/// The package of the crate `name`, if it has a soak test.
+fn soak_package(root: &Path, name: &str) -> anyhow::Result<String> {
+    let source = root.join("crates/core").join(name).join("tests/soak");
+    anyhow::ensure!(source.exists(), "{name} has no soak test: {} is missing", source.display());
+    Ok(format!("conclave-{name}"))
 }
 
 /// `cargo xtask sim …`: the simulator, with whatever it is told.
@@ -210,4 +214,16 @@ pub(crate) fn run(root: &Path, command: &mut Command) -> anyhow::Result<ExitCode
     say(&format!("{command:?}"));
     let status = command.current_dir(root).status().with_context(|| format!("{command:?}"))?;
     Ok(if status.success() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::soak_package;
+
+    #[test]
+    fn the_soak_test_of_the_manual_is_found() {
+        assert_eq!(soak_package(&crate::root(), "state").unwrap(), "conclave-state");
+        let error = soak_package(&crate::root(), "unknown").unwrap_err().to_string();
+        assert!(error.starts_with("unknown has no soak test"), "{error}");
+    }
 }

@@ -1,6 +1,6 @@
 //! Every script of the project, in Rust: `cargo xtask test` proves the whole, `cargo xtask tidy` its order.
 //!
-//! It knows the repository's layout and the commands of its tools; it links no room of the project.
+//! It knows the repository's layout and the commands of its tools; it links no crate of the project.
 
 mod bench;
 mod example;
@@ -106,8 +106,8 @@ enum Command {
     Clickhouse,
     /// Run random operations for minutes and check the results: `soak state -- <first seed> <minutes>`
     Soak {
-        /// Crate to test
-        room: String,
+        /// Crate to test, in `crates/core`
+        name: String,
         /// Arguments of the soak test
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
@@ -140,7 +140,7 @@ fn main() -> ExitCode {
         Command::Upgrade => long::upgrade(&root()),
         Command::Kubernetes => long::kubernetes(&root()),
         Command::Clickhouse => long::clickhouse(&root()),
-        Command::Soak { room, arguments } => long::soak(&root(), &room, &arguments),
+        Command::Soak { name, arguments } => long::soak(&root(), &name, &arguments),
         Command::Sanitize => sanitize::run(&root()),
         Command::Sim { arguments } => long::sim(&root(), &arguments),
         Command::Model { arguments } => long::model(&root(), &arguments),

@@ -22,7 +22,7 @@ const UNIT: &str = "/lib/systemd/system/conclave.service";
 const CONFIGURATION: &str = "/etc/conclave/conclave.toml";
 const DATA: &str = "/var/lib/conclave";
 /// How long a member may take to become ready.
-const PATIENCE: Duration = Duration::from_secs(180);
+const READY_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// The member whose backup is restored. It is known by a host name, which the static program must resolve.
 const OLD_MEMBER: &str = r#"ensemble = "old"
@@ -135,14 +135,14 @@ fn start_unit() -> anyhow::Result<Child> {
 }
 
 fn wait_until_ready(member: &mut Child, host: &str) -> anyhow::Result<()> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + READY_TIMEOUT;
     let mut probe = Command::new("curl");
     probe.args(["--fail", "--silent", "--noproxy", "*", "--max-time", "5", &format!("http://{host}:7281/health")]);
     while !probe.output().context("curl")?.status.success() {
         if let Some(status) = member.try_wait()? {
             bail!("the member at {host} has ended: {status}");
         }
-        ensure!(Instant::now() < deadline, "the member at {host} is not ready after {PATIENCE:?}");
+        ensure!(Instant::now() < deadline, "the member at {host} is not ready after {READY_TIMEOUT:?}");
         std::thread::sleep(Duration::from_millis(100));
     }
     Ok(())
