@@ -13,13 +13,15 @@ struct Layer {
 /// Every crate may use it in its tests.
 const TEST_PORTS: &str = "testing/test-ports";
 
-/// A crate that several protocols share belongs to `frame`. No protocol depends on another one.
-const LAYERS: [Layer; 6] = [
+/// A crate that several protocols share belongs to `frame`. No protocol depends on another one: a crate that is built
+/// on a protocol belongs to `services`.
+const LAYERS: [Layer; 7] = [
     Layer { folder: "core", may_use: &["core", "frame/tls"] },
     Layer { folder: "frame", may_use: &["frame", "core/node", "core/state", "core/backup"] },
     Layer { folder: "formats", may_use: &["frame/external-sort"] },
     Layer { folder: "protocols", may_use: &["frame", "formats", "core/node", "core/state"] },
-    Layer { folder: "conclave", may_use: &["protocols", "frame", "core/node", "core/backup"] },
+    Layer { folder: "services", may_use: &["protocols", "frame", "core/node", "core/state"] },
+    Layer { folder: "conclave", may_use: &["services", "protocols", "frame", "core/node", "core/backup"] },
     Layer { folder: "testing", may_use: &["core", "protocols"] },
 ];
 
@@ -148,5 +150,12 @@ mod tests {
         assert_eq!(findings("conclave", &[ours("protocols/new")]), 0);
         assert_eq!(findings("protocols/new", &[ours("core/raft")]), 1);
         assert_eq!(findings("new", &[]), 1);
+    }
+
+    #[test]
+    fn a_service_may_use_a_protocol_and_not_the_reverse() {
+        assert_eq!(findings("services/shards", &[ours("protocols/etcd"), ours("frame/frontend")]), 0);
+        assert_eq!(findings("conclave", &[ours("services/shards")]), 0);
+        assert_eq!(findings("protocols/etcd", &[ours("services/shards")]), 1);
     }
 }
