@@ -20,7 +20,7 @@ pub(crate) trait CommandGroup {
 }
 
 /// `conclave NAME`
-pub(crate) struct Alone;
+pub(crate) struct TopLevel;
 
 /// `conclave config NAME`
 pub(crate) struct InConfig;
@@ -34,7 +34,7 @@ pub(crate) struct InFollow;
 /// `conclave export NAME`
 pub(crate) struct InExport;
 
-impl CommandGroup for Alone {
+impl CommandGroup for TopLevel {
     fn has(action: &CommandAction) -> bool {
         matches!(action, CommandAction::Run(_))
     }

@@ -171,7 +171,7 @@ mod tests {
 
     use super::*;
 
-    const PATIENCE: Duration = Duration::from_secs(60);
+    const TIMEOUT: Duration = Duration::from_secs(60);
 
     #[test]
     fn levels_are_read_as_people_type_them() {
@@ -189,12 +189,12 @@ mod tests {
     }
 
     /// Shows what it was given, and hangs until it may go on.
-    struct Reluctant {
+    struct BlockingWriter {
         allowed: Receiver<()>,
         taken: Sender<Vec<u8>>,
     }
 
-    impl Write for Reluctant {
+    impl Write for BlockingWriter {
         fn write(&mut self, piece: &[u8]) -> io::Result<usize> {
             self.taken.send(piece.to_vec()).map_err(io::Error::other)?;
             self.allowed.recv().map_err(io::Error::other)?;
@@ -212,20 +212,20 @@ mod tests {
         let ((allow, allowed), (taken, written), (tell, told)) = (channel(), channel(), channel());
         let writer = queue.clone();
         std::thread::spawn(move || {
-            writer.serve(Reluctant { allowed, taken }, |lost| tell.send(lost).expect("the test listens"));
+            writer.serve(BlockingWriter { allowed, taken }, |lost| tell.send(lost).expect("the test listens"));
         });
         queue.push(b"first\n");
-        assert_eq!(written.recv_timeout(PATIENCE).unwrap(), b"first\n");
+        assert_eq!(written.recv_timeout(TIMEOUT).unwrap(), b"first\n");
         // What comes now waits, as far as there is room.
         let line = vec![b'x'; WAITING_BYTES / 4];
         for _ in 0..7 {
             queue.push(&line);
         }
         allow.send(()).unwrap();
-        assert_eq!(written.recv_timeout(PATIENCE).unwrap().len(), WAITING_BYTES);
+        assert_eq!(written.recv_timeout(TIMEOUT).unwrap().len(), WAITING_BYTES);
         allow.send(()).unwrap();
-        assert_eq!(told.recv_timeout(PATIENCE).unwrap(), 3);
-        queue.settle(PATIENCE);
+        assert_eq!(told.recv_timeout(TIMEOUT).unwrap(), 3);
+        queue.settle(TIMEOUT);
         assert!(!queue.lock().writing && queue.lock().waiting.is_empty());
     }
 }

@@ -95,7 +95,7 @@ enum Command {
     /// Show the versions of the members, and finish a rolling upgrade
     Upgrade(upgrade::Arguments),
     #[command(flatten)]
-    OfProtocol(commands::OfProtocol<commands::Alone>),
+    OfProtocol(commands::OfProtocol<commands::TopLevel>),
     /// Print or check a member's log
     Log(inspect::Arguments),
     /// Save, check or restore a backup
