@@ -25,7 +25,7 @@ use super::heartbeat::HeartbeatThrottle;
 use super::long_list::UnsentResponse;
 use super::memory::{Admission, MemoryWait, Output, Requests, ResponseMemory};
 use super::query::Query;
-use super::reading::Need;
+use super::reading::ReadWait;
 use super::reconfigure::{ReconfigError, reconfigure};
 use super::shared::{ClientInfo, Registration, Shared};
 use super::watch_memory::WatchAccount;
@@ -414,7 +414,7 @@ impl Client {
                     self.room = None;
                     self.output.read_bytes += self.out.len() - before;
                     if let Err(need) = read {
-                        if matches!(need, Need::Bytes(_)) {
+                        if matches!(need, ReadWait::Bytes(_)) {
                             // A small request. Its charge could keep an answer larger than the share waiting for ever.
                             self.requests.release(&mut waiting.memory);
                         }

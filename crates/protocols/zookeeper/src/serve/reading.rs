@@ -26,17 +26,17 @@ const LARGE_COST: u64 = 4 * 1024 * 1024;
 const LARGE_COST_PER_NODE: u64 = 16;
 
 /// What a read has to wait for. It has changed nothing, and is done anew then.
-pub(super) enum Need {
+pub(super) enum ReadWait {
     Bytes(usize),
     LargeWorkPermit,
 }
 
 impl Client {
     /// Answers a request that is not the leader's to decide.
-    pub(super) async fn read(&mut self, xid: i32, query: &Query) -> Result<(), Need> {
+    pub(super) async fn read(&mut self, xid: i32, query: &Query) -> Result<(), ReadWait> {
         let Query { opcode, body, .. } = query;
         if body.len() > SMALL_READ_BYTES && !matches!(self.room, Some(ResponseMemory::LargeWorkPermit(_))) {
-            return Err(Need::LargeWorkPermit);
+            return Err(ReadWait::LargeWorkPermit);
         }
         match opcode {
             OpCode::SetWatches | OpCode::SetWatches2 => self.set_watches(xid, *opcode, body).await,
@@ -49,13 +49,13 @@ impl Client {
     }
 
     /// The wait for what a read needs.
-    pub(super) fn wait_for(&self, need: &Need) -> MemoryWait {
+    pub(super) fn wait_for(&self, need: &ReadWait) -> MemoryWait {
         match *need {
-            Need::Bytes(bytes) => {
+            ReadWait::Bytes(bytes) => {
                 let share = self.stream.handle.share().clone();
                 Box::pin(async move { Granted::Answer(ResponseMemory::Bytes(share.reserve(bytes).await)) })
             }
-            Need::LargeWorkPermit => {
+            ReadWait::LargeWorkPermit => {
                 let shared = self.shared.clone();
                 Box::pin(async move {
                     Granted::Answer(ResponseMemory::LargeWorkPermit(LargeWorkPermit::wait(&shared).await))
@@ -64,7 +64,7 @@ impl Client {
         }
     }
 
-    async fn read_one(&mut self, xid: i32, query: &Query) -> Result<(), Need> {
+    async fn read_one(&mut self, xid: i32, query: &Query) -> Result<(), ReadWait> {
         let request = ReadRequest::read(query.opcode, &mut Reader::new(&query.body)).and_then(Result::ok);
         if let Some(request) = &request {
             if keeper::is_asked_by_its_clients(&request.path) {
@@ -83,7 +83,12 @@ impl Client {
         Ok(())
     }
 
-    async fn read_node(&mut self, view: &Arc<View>, query: &Query, request: &ReadRequest<'_>) -> Result<Found, Need> {
+    async fn read_node(
+        &mut self,
+        view: &Arc<View>,
+        query: &Query,
+        request: &ReadRequest<'_>,
+    ) -> Result<Found, ReadWait> {
         let about = request.path.as_bytes();
         let (count, trailer) =
             match (ReadContext { state: &view.state, identities: &query.identities }).long_list(request) {
@@ -104,7 +109,7 @@ impl Client {
     }
 
     /// Builds an answer whole, and charges it if it is long. `about` is for the log.
-    async fn build(&mut self, view: &Arc<View>, query: &Query, about: &[u8]) -> Result<Found, Need> {
+    async fn build(&mut self, view: &Arc<View>, query: &Query, about: &[u8]) -> Result<Found, ReadWait> {
         let limit = self.answer_limit();
         let hides_super = self.shared.options.skip_access_lists;
         let query_context =
@@ -114,7 +119,7 @@ impl Client {
             room => {
                 let query_context = QueryContext { bytes_max: limit.bytes.min(SMALL_BYTES), ..query_context };
                 let built = within(SMALL_COST, || query.answer(&view.state, query_context));
-                (built.filter(|built| built.reply.len() <= SMALL_BYTES).ok_or(Need::LargeWorkPermit)?, room)
+                (built.filter(|built| built.reply.len() <= SMALL_BYTES).ok_or(ReadWait::LargeWorkPermit)?, room)
             }
         };
         // One node's data was small enough to be written, so it is to be read.
@@ -127,7 +132,7 @@ impl Client {
             return Ok(Found { built, long: None });
         }
         let charge = match room {
-            None => share.try_reserve(bytes).map_err(|_| Need::Bytes(bytes))?,
+            None => share.try_reserve(bytes).map_err(|_| ReadWait::Bytes(bytes))?,
             Some(ResponseMemory::LargeWorkPermit(_turn)) => share.charge(bytes),
             Some(ResponseMemory::Bytes(mut charge)) => {
                 charge.resize(bytes);
@@ -168,7 +173,7 @@ impl Client {
 
     /// A read that leaves a watch. How that is done without missing or doubling an event is told in
     /// [`crate::watch`].
-    async fn read_and_watch(&mut self, xid: i32, query: &Query, request: &ReadRequest<'_>) -> Result<(), Need> {
+    async fn read_and_watch(&mut self, xid: i32, query: &Query, request: &ReadRequest<'_>) -> Result<(), ReadWait> {
         let (path, watch_type) = (request.path.as_ref(), mark_of(request.wanted));
         if !self.has_room_for([(path, watch_type)]) {
             self.answer_now(xid, Code::SystemError, &[]).await;
@@ -190,7 +195,7 @@ impl Client {
     }
 
     /// multiRead. In Keeper's dialect each of its reads may leave a watch; in ZooKeeper's the flag means nothing.
-    async fn read_many(&mut self, xid: i32, query: &Query) -> Result<(), Need> {
+    async fn read_many(&mut self, xid: i32, query: &Query) -> Result<(), ReadWait> {
         let watching = if self.dialect == Dialect::Keeper { watching_reads(&query.body) } else { Vec::new() };
         if !self.has_room_for(watching.iter().map(|(_, request)| (request.path.as_ref(), mark_of(request.wanted)))) {
             self.answer_now(xid, Code::SystemError, &[]).await;

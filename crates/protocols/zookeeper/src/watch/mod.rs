@@ -156,7 +156,7 @@ pub(crate) struct Watches {
 }
 
 /// Says of each watch whether it fits.
-type Fits = fn(WatchType) -> bool;
+type WatchFilter = fn(WatchType) -> bool;
 
 /// What came of some changes.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -277,7 +277,7 @@ impl Watches {
 
     fn fire(&mut self, zxid: i64, node_event: NodeEvent, outcome: &mut Outcome) {
         let NodeEvent { kind, path } = node_event;
-        let (fires, spends): (Fits, Fits) = match kind {
+        let (fires, spends): (WatchFilter, WatchFilter) = match kind {
             EventKind::Created | EventKind::DataChanged => {
                 (|watch_type| watch_type != WatchType::Children, |watch_type| watch_type == WatchType::Data)
             }
