@@ -118,7 +118,7 @@ fn write_message(writer: &mut Writer, message: &PeerMessage) {
             writer.u8(2);
             writer.u64(*number);
             writer.u64(*term);
-            write_question(writer, question);
+            write_leader_request(writer, question);
         }
         PeerMessage::ForwardResponse { number, outcome } => {
             writer.u8(3);
@@ -183,7 +183,9 @@ fn read_message(reader: &mut Reader) -> Option<PeerMessage> {
             reader.u32()?;
             PeerMessage::Raft(read_envelope(reader)?)
         }
-        2 => PeerMessage::Forward { number: reader.u64()?, term: reader.u64()?, question: read_question(reader)? },
+        2 => {
+            PeerMessage::Forward { number: reader.u64()?, term: reader.u64()?, question: read_leader_request(reader)? }
+        }
         3 => PeerMessage::ForwardResponse { number: reader.u64()?, outcome: read_outcome(reader)? },
         4 => {
             let count = reader.count(8)?;
@@ -334,7 +336,7 @@ fn read_vote(reader: &mut Reader) -> Option<(Term, Option<VoteRefusal>)> {
     Some((asked, refusal))
 }
 
-fn write_question(writer: &mut Writer, question: &LeaderRequest) {
+fn write_leader_request(writer: &mut Writer, question: &LeaderRequest) {
     match question {
         LeaderRequest::Decide { protocol, client, stream, request } => {
             if *client == 0 {
@@ -366,7 +368,7 @@ fn write_question(writer: &mut Writer, question: &LeaderRequest) {
     }
 }
 
-fn read_question(reader: &mut Reader) -> Option<LeaderRequest> {
+fn read_leader_request(reader: &mut Reader) -> Option<LeaderRequest> {
     Some(match reader.u8()? {
         kind @ (1 | 7) => {
             let client = if kind == 1 { 0 } else { reader.u64().filter(|client| *client != 0)? };

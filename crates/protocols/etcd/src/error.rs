@@ -256,7 +256,7 @@ pub(crate) fn status_of(failure: &Failure) -> Status {
 
 /// The same for a question that changes nothing: there is no outcome to be unsure of, so one that was not answered in time says
 /// just that, which clients know to ask again.
-pub(crate) fn status_of_question(failure: &Failure) -> Status {
+pub(crate) fn status_of_read_failure(failure: &Failure) -> Status {
     match failure.reason() {
         Reason::TimedOut { milliseconds } => limited(TimedOut, "limits.request_timeout", *milliseconds),
         _ => status_of(failure),
@@ -336,7 +336,7 @@ mod tests {
     #[test]
     fn a_question_that_is_not_answered_in_time_says_so() {
         let late = Failure::NotApplied(Reason::TimedOut { milliseconds: 7000 });
-        let status = status_of_question(&late);
+        let status = status_of_read_failure(&late);
         assert_eq!((status.code(), status.message()), (Code::Unavailable, "etcdserver: request timed out"));
         assert_eq!(status.metadata().get(LIMIT).unwrap(), "limits.request_timeout = 7000");
         assert_eq!(status_of(&late).message(), "etcdserver: unhealthy cluster", "a write surely did not happen");

@@ -46,7 +46,7 @@ impl Bootstrap {
 
 impl Member {
     /// A peer tells whether it has data. It need not be listed: it may have replaced a listed member.
-    pub(super) fn surveyed(&mut self, peer: NodeId, has_data: bool) {
+    pub(super) fn peer_has_data(&mut self, peer: NodeId, has_data: bool) {
         if !self.is_founder() {
             return;
         }

@@ -17,7 +17,7 @@ impl Member {
         effects.events.iter().for_each(|event| self.diary.tell(event));
         self.changes_committed(now, &effects.apply);
         if let Some(soft_state) = effects.soft_state {
-            self.stand(now, soft_state);
+            self.soft_state_changed(now, soft_state);
         }
         for committed in effects.apply {
             self.apply(now, committed.index, &committed.body);
@@ -64,7 +64,7 @@ impl Member {
 
     /// Role, term or leader changed. Comes before anything that was committed is applied: what a new leader
     /// committed in place of this one's entries must not meet the old working state.
-    fn stand(&mut self, now: Now, soft_state: SoftState) {
+    fn soft_state_changed(&mut self, now: Now, soft_state: SoftState) {
         self.schedule.status_due = true;
         let leader_changed = (soft_state.term, soft_state.leader) != (self.soft_state.term, self.soft_state.leader);
         let led = (self.soft_state.role == Role::Leader).then_some(self.soft_state.term);
@@ -81,7 +81,7 @@ impl Member {
             self.respond_from(now, told);
         }
         if leader_changed {
-            self.doubt_questions(now, &former);
+            self.mark_requests_in_doubt(now, &former);
             if let Some(leader) = self.soft_state.leader {
                 self.forwarder.led_by(leader);
             }

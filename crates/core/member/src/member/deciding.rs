@@ -14,10 +14,10 @@ impl Member {
     /// Lets the protocols end what ran out, and the history stay within its bounds; once a drain, and bounded, so that
     /// a mass expiry delays no heartbeat.
     pub(super) fn expire_leases(&mut self, now: Now) {
-        self.with_context(now, |leading, desk, _| {
-            leading.expire(desk);
-            leading.checkpoint(desk);
-            leading.bound_history(desk);
+        self.with_context(now, |leading, context, _| {
+            leading.expire(context);
+            leading.checkpoint(context);
+            leading.bound_history(context);
         });
     }
 
@@ -64,9 +64,9 @@ impl Member {
                 if round == ENTRIES_PER_TURN {
                     break;
                 }
-                self.with_context(now, |leading, desk, counters| {
-                    leading.restore_leases(desk);
-                    leading.decide(desk);
+                self.with_context(now, |leading, context, counters| {
+                    leading.restore_leases(context);
+                    leading.decide(context);
                     let refused = leading.take_refused();
                     counters.over_quota += refused.over_quota;
                     counters.no_space += refused.no_space;
@@ -105,7 +105,7 @@ impl Member {
         let Some(leading) = &mut self.leading else { return };
         leading.mark_formats(formats, now.unix_milliseconds);
         let random = &mut self.random;
-        let mut desk = DecisionContext {
+        let mut context = DecisionContext {
             protocols: &self.protocols,
             limits: &self.options.limits,
             committed: &self.committed,
@@ -117,6 +117,6 @@ impl Member {
             awake: self.clock.awake(),
             random: &mut || random.next(),
         };
-        work(leading, &mut desk, &mut self.reports.counters);
+        work(leading, &mut context, &mut self.reports.counters);
     }
 }

@@ -223,7 +223,7 @@ impl Member {
     }
 
     /// A follower whose difference from the leader nobody could judge in time stops to serve.
-    pub(super) fn doubt(&mut self, now: Now) {
+    pub(super) fn check_mismatch_timeout(&mut self, now: Now) {
         let Some(dispute) = &self.integrity.digests.dispute else { return };
         if now.nanoseconds < dispute.since.saturating_add(MISMATCH_TIMEOUT) {
             return;
@@ -231,7 +231,7 @@ impl Member {
         let (index, own) = (dispute.index, dispute.own);
         let leaders = self.soft_state.leader.and_then(|leader| dispute.said.get(&leader));
         if let Some(&others) = leaders.filter(|&&hash| hash != own) {
-            self.doubted(now, Divergence { index, own, others });
+            self.suspend_serving(now, Divergence { index, own, others });
         }
     }
 }

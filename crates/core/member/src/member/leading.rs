@@ -87,18 +87,18 @@ struct Turn {
     /// The working state after so many of the deltas, for rollbacks.
     savepoint: Option<(State, usize)>,
     verdicts: Vec<Verdict>,
-    questions: Vec<(Requester, BarrierQuestion)>,
+    questions: Vec<(Requester, BarrierRequest)>,
 }
 
 /// Verdicts that made no entry of their own, and questions for the read point itself.
 struct Barrier {
     seen: Index,
     verdicts: Vec<Verdict>,
-    questions: Vec<(Requester, BarrierQuestion)>,
+    questions: Vec<(Requester, BarrierRequest)>,
 }
 
 #[derive(Clone, Copy)]
-enum BarrierQuestion {
+enum BarrierRequest {
     Read,
     Lease(LeaseId),
 }
@@ -215,7 +215,7 @@ impl LeaderState {
 
     /// Takes a question for the read point.
     pub(super) fn ask_read(&mut self, asker: Requester) {
-        self.turn.questions.push((asker, BarrierQuestion::Read));
+        self.turn.questions.push((asker, BarrierRequest::Read));
     }
 
     /// Takes a question for a lease, which may begin its time anew.
@@ -223,7 +223,7 @@ impl LeaderState {
         if renew {
             self.heard(lease, awake);
         }
-        self.turn.questions.push((asker, BarrierQuestion::Lease(lease)));
+        self.turn.questions.push((asker, BarrierRequest::Lease(lease)));
     }
 
     /// A lease's owner gave a sign of life: its time begins anew.
@@ -256,15 +256,15 @@ impl LeaderState {
     }
 
     /// Decides what waits, as far as one entry and the bounds allow.
-    pub(super) fn decide(&mut self, desk: &mut DecisionContext<'_>) {
-        if !self.gathers(desk.limits) {
-            self.decide_some(desk, false);
+    pub(super) fn decide(&mut self, context: &mut DecisionContext<'_>) {
+        if !self.gathers(context.limits) {
+            self.decide_some(context, false);
         }
     }
 
     /// Decides requests in their turns: all of them, or only the urgent ones.
-    fn decide_some(&mut self, desk: &mut DecisionContext<'_>, urgent_only: bool) {
-        let (protocols, limits) = (desk.protocols, desk.limits);
+    fn decide_some(&mut self, context: &mut DecisionContext<'_>, urgent_only: bool) {
+        let (protocols, limits) = (context.protocols, context.limits);
         let steps = self.working.history_steps();
         while self.takes_more(limits)
             && self.working.history_steps().saturating_sub(steps) < Self::CHANGES_PER_ENTRY
@@ -284,7 +284,7 @@ impl LeaderState {
             };
             self.report.requests += u64::from(!request.is_begun());
             match protocols.find(request.protocol) {
-                Some(protocol) => self.decide_one(desk, protocol, Task::Request(request)),
+                Some(protocol) => self.decide_one(context, protocol, Task::Request(request)),
                 None => {
                     let decline = Decline::UnknownProtocol(request.protocol);
                     self.declined.push((request.asker, LeaderResponse::Declined(decline)));
@@ -334,7 +334,7 @@ impl LeaderState {
             self.turn.deltas.clear();
             return Some(RaftRequest::Propose(batch));
         }
-        let questions = self.answerable_questions();
+        let questions = self.answerable_requests();
         if self.turn.verdicts.is_empty() && questions.is_empty() {
             return None;
         }
@@ -349,10 +349,10 @@ impl LeaderState {
     }
 
     /// Takes the questions of this turn, but for those about leases of which the log knows less than would be answered.
-    fn answerable_questions(&mut self) -> Vec<(Requester, BarrierQuestion)> {
+    fn answerable_requests(&mut self) -> Vec<(Requester, BarrierRequest)> {
         let mut questions = std::mem::take(&mut self.turn.questions);
         let owes = |lease| self.checkpoints.owes(lease) || self.is_ending(lease);
-        let owed = |question| matches!(question, BarrierQuestion::Lease(lease) if owes(lease));
+        let owed = |question| matches!(question, BarrierRequest::Lease(lease) if owes(lease));
         self.turn.questions = questions.extract_if(.., |(_, question)| owed(*question)).collect();
         questions
     }

@@ -64,7 +64,7 @@ use self::forwarding::Forwarder;
 use self::leading::LeaderState;
 pub use self::leading::{Job, JobResult};
 use self::membership::MembershipState;
-use self::parts::{Integrity, PeerState, Preparation, Reports, Schedule, Storage};
+use self::parts::{Integrity, PeerState, PendingApply, Reports, Schedule, Storage};
 use self::publication::Publication;
 pub use self::random::Random;
 pub use self::scrub::Corruption;
@@ -105,7 +105,7 @@ pub struct Member {
     // The replicated state.
     committed: State,
     applied: Index,
-    preparation: Preparation,
+    preparation: PendingApply,
     publication: Publication,
     integrity: Integrity,
     storage: Storage,
@@ -178,7 +178,7 @@ impl Member {
             publication: Publication::new(applied, &state),
             committed: state,
             applied,
-            preparation: Preparation::default(),
+            preparation: PendingApply::default(),
             integrity: Integrity::default(),
             storage: Storage::new(snapshots),
             forwarder: Forwarder::new(first_number, timeout, options.limits.protocol_window_bytes()),
@@ -237,7 +237,7 @@ impl Member {
             Event::Tick => self.tick(now),
             Event::Peer { from, message } => self.received(now, from, message),
             Event::PeerRelease { peer, release } => self.ensemble.releases.met(peer, release),
-            Event::PeerHasData { peer, has_data } => self.surveyed(peer, has_data),
+            Event::PeerHasData { peer, has_data } => self.peer_has_data(peer, has_data),
             Event::DialFailed { peer, refusal } => self.dial_failed(peer, refusal),
             Event::Connected(peer) => self.connection_made(peer),
             Event::ConnectionLost(peer) => self.connection_lost(peer),
@@ -391,7 +391,7 @@ impl Member {
             self.schedule.upkeep_at = now.nanoseconds.saturating_add(self.options.pacing().heartbeat);
             self.forwarder.expire(now.nanoseconds);
             self.send_digest(now);
-            self.doubt(now);
+            self.check_mismatch_timeout(now);
             self.introduce_itself(now);
             self.ask_for_state(now);
             self.check_disk_space(now);

@@ -22,7 +22,7 @@ use crate::{BackupStatus, Counters, ProtocolId, ProtocolWork};
 
 /// Large deltas that are applied over several turns, before the state takes them over.
 #[derive(Default)]
-pub(super) struct Preparation {
+pub(super) struct PendingApply {
     /// The next entry, if applying it takes several turns.
     pub(super) ahead: Option<ApplyAhead>,
     pub(super) announced: Option<Announced>,

@@ -31,14 +31,14 @@ pub(super) struct OverQuota {
 }
 
 /// Whether one request of this protocol might be refused for lack of room, so that the state before it should be kept.
-pub(super) fn is_near(desk: &DecisionContext<'_>, protocol: &dyn Protocol, state: &State) -> bool {
-    let limits = desk.limits;
+pub(super) fn is_near(context: &DecisionContext<'_>, protocol: &dyn Protocol, state: &State) -> bool {
+    let limits = context.limits;
     // What a request changes is bounded by its delta, which holds every row that it puts.
     let may_pass = |bytes: u64, limit: u64| bytes.saturating_add(limits.change_bytes as u64) > limit;
     let is_near_own = |id: ProtocolId, limit: u64| {
         protocol.writes_other_tables() || (id == protocol.id() && may_pass(used(state, protocol), limit))
     };
-    desk.scarce.is_some()
+    context.scarce.is_some()
         || may_pass(state.bytes(), limits.quota_hard_bytes)
         || limits
             .protocol_quotas
@@ -49,20 +49,20 @@ pub(super) fn is_near(desk: &DecisionContext<'_>, protocol: &dyn Protocol, state
 /// Lets the change from one state to the other through, unless a protocol grows beyond what it may hold. An import counts for the
 /// protocols whose tables it writes.
 pub(super) fn admit(
-    desk: &DecisionContext<'_>,
+    context: &DecisionContext<'_>,
     protocol: &dyn Protocol,
     before: &State,
     after: &State,
 ) -> Result<(), OverQuota> {
     if protocol.writes_other_tables() {
-        desk.protocols.iter().try_for_each(|owner| admit_growth(desk, owner.as_ref(), before, after))
+        context.protocols.iter().try_for_each(|owner| admit_growth(context, owner.as_ref(), before, after))
     } else {
-        admit_growth(desk, protocol, before, after)
+        admit_growth(context, protocol, before, after)
     }
 }
 
 fn admit_growth(
-    desk: &DecisionContext<'_>,
+    context: &DecisionContext<'_>,
     owner: &dyn Protocol,
     before: &State,
     after: &State,
@@ -76,17 +76,18 @@ fn admit_growth(
     let is_rewritten = |bytes: u64, limit: u64| {
         grown <= HEADER_BYTES && bytes <= limit + limit / 64 + HEADER_BYTES && rows(after) <= rows(before)
     };
-    if let Some(limit) = desk.limits.quota_bytes_of(owner.id())
+    if let Some(limit) = context.limits.quota_bytes_of(owner.id())
         && own > limit
         && !is_rewritten(own, limit)
     {
         return Err(OverQuota { bytes: own, limit });
     }
-    let (bytes, limit, reserve) = (after.bytes(), desk.limits.quota_hard_bytes, desk.limits.quota_reserve_bytes());
+    let (bytes, limit, reserve) =
+        (after.bytes(), context.limits.quota_hard_bytes, context.limits.quota_reserve_bytes());
     if bytes <= limit || own <= reserve || bytes <= before.bytes() {
         return Ok(());
     }
-    let others = desk.protocols.iter().filter(|other| other.id() != owner.id());
+    let others = context.protocols.iter().filter(|other| other.id() != owner.id());
     let in_reserves: u64 = others.map(|other| used(after, other.as_ref()).min(reserve)).sum();
     if is_rewritten(bytes - in_reserves, limit) { Ok(()) } else { Err(OverQuota { bytes, limit }) }
 }

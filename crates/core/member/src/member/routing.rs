@@ -142,7 +142,7 @@ impl Member {
     }
 
     /// Another member leads, or none does. The leader before may still tell which questions it did not take.
-    pub(super) fn doubt_questions(&mut self, now: Now, former: &SoftState) {
+    pub(super) fn mark_requests_in_doubt(&mut self, now: Now, former: &SoftState) {
         let leader = former.leader.filter(|id| *id != self.options.id && self.ensemble.connected.contains(id));
         let timeout = self.options.pacing().election_max.saturating_mul(DOUBTED_TIMEOUTS);
         let probe = self.forwarder.leader_changed(now.nanoseconds, leader, timeout);

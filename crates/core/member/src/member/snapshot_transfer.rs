@@ -1,4 +1,4 @@
-//! Progress of the snapshot transfers from and to this member. It may not know connections.
+//! Progress of the snapshot transfers from and to this member. `catch_up` and `snapshots` decide on them. It may not know connections.
 
 use std::collections::BTreeMap;
 

@@ -154,7 +154,7 @@ impl Member {
     }
 
     /// This member's rows are not the leader's, and too few members were heard to say who is wrong.
-    pub(super) fn doubted(&mut self, now: Now, divergence: Divergence) {
+    pub(super) fn suspend_serving(&mut self, now: Now, divergence: Divergence) {
         if self.integrity.repair.is_under_way() {
             return;
         }

@@ -12,7 +12,7 @@ use super::chunks::ChunkSender;
 use super::{Credentials, Shared, large};
 use crate::auth::Caller;
 use crate::auth::authorize;
-use crate::error::{Refusal, status_of_question, unconfirmed};
+use crate::error::{Refusal, status_of_read_failure, unconfirmed};
 use crate::metrics::Metrics;
 use crate::prepare::alarms;
 use crate::prepare::validation;
@@ -104,7 +104,7 @@ impl Shared {
         validation::range(&request)?;
         if !self.handle.has_caught_up() {
             let refusal = |why: Unconfirmed| {
-                if request.serializable { unconfirmed(Code::Unavailable, &why) } else { status_of_question(&why.0) }
+                if request.serializable { unconfirmed(Code::Unavailable, &why) } else { status_of_read_failure(&why.0) }
             };
             // Boxed, so that the future of every other range stays small.
             Box::pin(self.handle.caught_up()).await.map_err(refusal)?;

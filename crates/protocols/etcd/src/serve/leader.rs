@@ -15,7 +15,7 @@ use tonic::Status;
 use tonic::metadata::MetadataMap;
 
 use super::Shared;
-use crate::error::{Refusal, status_of_question};
+use crate::error::{Refusal, status_of_read_failure};
 
 /// The metadata by which a client says that it has no use for a member without a leader.
 const REQUIRE_LEADER: &str = "hasleader";
@@ -39,7 +39,7 @@ const UNGUARDED: [&str; 4] =
 pub(super) async fn caught_up(State(shared): State<Shared>, request: Request, next: Next) -> Response {
     if !shared.handle.has_caught_up() && is_guarded(request.uri().path()) {
         let refused = tokio::select! {
-            caught_up = shared.handle.caught_up() => caught_up.err().map(|why| status_of_question(&why.0)),
+            caught_up = shared.handle.caught_up() => caught_up.err().map(|why| status_of_read_failure(&why.0)),
             () = frontend::wait_for_shutdown(shared.shutdown.clone()) => Some(Refusal::Stopped.into()),
         };
         if let Some(status) = refused {

@@ -9,7 +9,7 @@ use tonic::{Code, Request, Response, Status, Streaming};
 
 use super::{Credentials, Shared, StreamGuard};
 use crate::auth::permit::{self, Access};
-use crate::error::{Refusal, status_of_question};
+use crate::error::{Refusal, status_of_read_failure};
 use crate::metrics::Metrics;
 use crate::serve::call;
 use crate::tables::{KEYS, PROTOCOL, is_visible, lease, signed};
@@ -82,7 +82,7 @@ impl Lease for Shared {
         if lease(&view, id).is_none() {
             return Ok(Response::new(gone));
         }
-        let remaining = self.handle.remaining(LeaseId(id)).await.map_err(|failure| status_of_question(&failure))?;
+        let remaining = self.handle.remaining(LeaseId(id)).await.map_err(|failure| status_of_read_failure(&failure))?;
         let Some(remaining) = remaining else { return Ok(Response::new(gone)) };
         let (ttl, granted_ttl) = (seconds(remaining.ttl_milliseconds), seconds(remaining.granted_milliseconds));
         let with_keys = |view: &View| {
@@ -200,7 +200,7 @@ async fn answer_renewals(
         let Some(renewal) = renewal else { return };
         let response = match renewal.refusal {
             Some(refusal) => Err(refusal.into()),
-            None => answer(renewal).await.map_err(|failure| status_of_question(&failure)),
+            None => answer(renewal).await.map_err(|failure| status_of_read_failure(&failure)),
         };
         let failed = response.is_err();
         if responses.send(response).await.is_err() || failed {

@@ -18,7 +18,7 @@ use super::registry::Registry;
 use crate::auth::passwords::Passwords;
 use crate::auth::{Caller, Tokens, accounts, permit};
 use crate::command::{Command, HasHeader, decode_reply, encode, encode_allowing, encode_from};
-use crate::error::{Refusal, limited, status_of, status_of_question};
+use crate::error::{Refusal, limited, status_of, status_of_read_failure};
 use crate::metrics::Metrics;
 use crate::serve::background::spawn_background;
 use crate::settings::EtcdOptions;
@@ -286,7 +286,7 @@ impl Shared {
             }
             return Ok(self.handle.view());
         }
-        self.view_of_leader().await.map_err(|failure| status_of_question(&failure))
+        self.view_of_leader().await.map_err(|failure| status_of_read_failure(&failure))
     }
 
     /// The state to read, not older than this call.

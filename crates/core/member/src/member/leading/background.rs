@@ -93,15 +93,15 @@ impl LeaderState {
     /// Takes a task of which the working state has nothing. `is_short`: the others simply wait for it.
     pub(super) fn decide_in_background(
         &mut self,
-        desk: &mut DecisionContext<'_>,
+        context: &mut DecisionContext<'_>,
         protocol: Arc<dyn Protocol>,
         task: Task,
         call: Call,
         is_short: bool,
     ) {
         self.report.of(protocol.id()).background += 1;
-        let call = Call { limit: (desk.limits.step_rows as u64).saturating_mul(MOST_STEPS), ..call };
-        let (attempts, stage) = (if is_short || !desk.may_reserve { 0 } else { ATTEMPTS }, Stage::Waiting);
+        let call = Call { limit: (context.limits.step_rows as u64).saturating_mul(MOST_STEPS), ..call };
+        let (attempts, stage) = (if is_short || !context.may_reserve { 0 } else { ATTEMPTS }, Stage::Waiting);
         self.background.push_back(Background {
             protocol,
             task,
@@ -112,7 +112,7 @@ impl LeaderState {
             base: None,
             stage,
         });
-        self.start_job(desk);
+        self.start_job(context);
     }
 
     /// Whether a decision in the background keeps this protocol waiting.
@@ -170,11 +170,11 @@ impl LeaderState {
     }
 
     /// Goes on with the decision under way, as far as one turn should.
-    pub(super) fn go_on(&mut self, desk: &mut DecisionContext<'_>) {
-        self.start_job(desk);
+    pub(super) fn go_on(&mut self, context: &mut DecisionContext<'_>) {
+        self.start_job(context);
         let Some(mut first) = self.background.pop_front() else { return };
         let applying = match std::mem::replace(&mut first.stage, Stage::Waiting) {
-            Stage::Decided(result) => self.begin_to_apply(desk, first, *result),
+            Stage::Decided(result) => self.begin_to_apply(context, first, *result),
             Stage::Applying(applying) => Some((first, applying)),
             stage @ (Stage::Waiting | Stage::Deciding(_)) => {
                 return self.background.push_front(Background { stage, ..first });
@@ -185,29 +185,30 @@ impl LeaderState {
             self.give_up_branch(branch.abandon(), applying.is_long);
             return self.reserve_more(first);
         }
-        let most = desk.limits.deleted_per_turn.max(1) as u64;
+        let most = context.limits.deleted_per_turn.max(1) as u64;
         if applying.branch.as_mut().is_none_or(|branch| branch.go_on(most)) {
-            let whole_at = *applying.whole_at.get_or_insert(desk.awake);
+            let whole_at = *applying.whole_at.get_or_insert(context.awake);
             // A slow follower delays only its own clients. No follower is waited for while all protocols wait.
             let others_wait = first.attempts == 0 && self.working.revision() >= first.revision;
-            if others_wait || desk.awake - whole_at > (whole_at - applying.began).max(desk.timeout) {
+            if others_wait || context.awake - whole_at > (whole_at - applying.began).max(context.timeout) {
                 applying.followers.1.clear();
             }
-            if applying.followers.1.is_empty() && self.report.announcement.is_none() && self.takes_more(desk.limits) {
-                return self.merge(desk, first, *applying);
+            if applying.followers.1.is_empty() && self.report.announcement.is_none() && self.takes_more(context.limits)
+            {
+                return self.merge(context, first, *applying);
             }
         }
         first.stage = Stage::Applying(applying);
         self.background.push_front(first);
     }
 
-    fn start_job(&mut self, desk: &mut DecisionContext<'_>) {
+    fn start_job(&mut self, context: &mut DecisionContext<'_>) {
         let Some(first) = self.background.front_mut().filter(|first| matches!(first.stage, Stage::Waiting)) else {
             return;
         };
         first.revision = self.working.revision().saturating_add(first.reserved);
         first.base = Some(self.working.clone());
-        let number = (desk.random)();
+        let number = (context.random)();
         first.stage = Stage::Deciding(number);
         self.report.job = Some(Job {
             number,
@@ -215,14 +216,14 @@ impl LeaderState {
             task: first.task.clone(),
             state: self.working.at_revision(first.revision),
             call: first.call,
-            limits: *desk.limits,
+            limits: *context.limits,
         });
     }
 
     /// Gives the decision back unless it ends here.
     fn begin_to_apply(
         &mut self,
-        desk: &DecisionContext<'_>,
+        context: &DecisionContext<'_>,
         first: Background,
         result: JobResult,
     ) -> Option<(Background, Box<Applying>)> {
@@ -235,12 +236,12 @@ impl LeaderState {
                     Interruption::Panic(message) => message,
                     Interruption::OverBudget => format!("the decision costs more than {} rows", first.call.limit),
                 };
-                self.panicked(desk, id, first.task, message);
+                self.panicked(context, id, first.task, message);
                 return None;
             }
         };
-        if let Some(decline) = too_large(desk, &first.task, &decided) {
-            self.decline(desk, first.task, decline);
+        if let Some(decline) = too_large(context, &first.task, &decided) {
+            self.decline(context, first.task, decline);
             return None;
         }
         if decided.delta.is_some() && self.working.revision() > first.revision {
@@ -256,16 +257,16 @@ impl LeaderState {
         }
         // A rollback of another decision must leave the very same tables.
         self.save();
-        let is_long = takes_long(&self.working, decided.delta.as_deref().into_iter(), desk.limits);
+        let is_long = takes_long(&self.working, decided.delta.as_deref().into_iter(), context.limits);
         self.report.announcement = decided.delta.clone().filter(|_| is_long);
         let followers = (0, BTreeSet::new());
-        Some((first, Box::new(Applying { decided, branch, is_long, began: desk.awake, whole_at: None, followers })))
+        Some((first, Box::new(Applying { decided, branch, is_long, began: context.awake, whole_at: None, followers })))
     }
 
     /// The decision is the last one of its entry, because a rollback would apply it once more.
-    fn merge(&mut self, desk: &DecisionContext<'_>, first: Background, applying: Applying) {
+    fn merge(&mut self, context: &DecisionContext<'_>, first: Background, applying: Applying) {
         let (before, is_long) = (self.working.clone(), applying.is_long);
-        let mut transaction = self.working.begin(desk.now.unix_milliseconds);
+        let mut transaction = self.working.begin(context.now.unix_milliseconds);
         let has_advanced = transaction.advance(first.revision).is_ok();
         let advance = transaction.finish();
         let merged = applying.branch.map_or(Ok(()), |branch| branch.merge(&mut self.working));
@@ -275,7 +276,7 @@ impl LeaderState {
             return self.decide_again(first);
         }
         let (deltas, merged) = (self.turn.deltas.len(), self.working.clone());
-        self.conclude(desk, first.protocol.as_ref(), first.task, applying.decided, Some(before), advance);
+        self.conclude(context, first.protocol.as_ref(), first.task, applying.decided, Some(before), advance);
         if self.turn.deltas.len() > deltas {
             self.turn.is_closed = true;
         } else {

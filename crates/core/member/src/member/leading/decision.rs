@@ -23,20 +23,20 @@ const SHORT_DELETION_TURNS: u64 = 8;
 
 impl LeaderState {
     /// Decides a task, or hands it to the background if it costs too much.
-    pub(super) fn decide_one(&mut self, desk: &mut DecisionContext<'_>, protocol: &Arc<dyn Protocol>, task: Task) {
-        let (limits, id) = (desk.limits, protocol.id());
+    pub(super) fn decide_one(&mut self, context: &mut DecisionContext<'_>, protocol: &Arc<dyn Protocol>, task: Task) {
+        let (limits, id) = (context.limits, protocol.id());
         let (origin, source) = match &task {
             Task::Request(request) => (request.asker.member, Some(request.source())),
             Task::Expiry(_) => (NodeId(0), None),
         };
         let is_exclusive = protocol.writes_other_tables();
         let call = Call {
-            context: Context { random: (desk.random)(), origin, term: self.term.0 },
-            unix_milliseconds: desk.now.unix_milliseconds,
+            context: Context { random: (context.random)(), origin, term: self.term.0 },
+            unix_milliseconds: context.now.unix_milliseconds,
             limit: if is_exclusive { u64::MAX } else { limits.background_cost() },
             deleted_at_once: if is_exclusive { usize::MAX } else { limits.deleted_per_turn },
         };
-        let is_near = source.is_some() && quota::is_near(desk, protocol.as_ref(), &self.working);
+        let is_near = source.is_some() && quota::is_near(context, protocol.as_ref(), &self.working);
         let before = is_near.then(|| self.working.clone());
         let (decided, work) = task.run(protocol.as_ref(), &mut self.working, &call, limits);
         // A deletion is counted before it is made, so an interrupted call has counted more than it did.
@@ -44,18 +44,20 @@ impl LeaderState {
         self.spent += cost;
         self.report.of(id).cost += cost;
         match decided {
-            Ok(decided) if !decided.is_postponed => self.conclude(desk, protocol.as_ref(), task, decided, before, None),
+            Ok(decided) if !decided.is_postponed => {
+                self.conclude(context, protocol.as_ref(), task, decided, before, None)
+            }
             Err(Interruption::Panic(message)) => {
-                self.undo(desk);
-                self.panicked(desk, id, task, message);
+                self.undo(context);
+                self.panicked(context, id, task, message);
             }
             postponed => {
-                self.undo(desk);
+                self.undo(context);
                 let deleted = postponed.ok().and_then(|decided| decided.delta);
                 let deleted = deleted.map(|delta| self.working.unnamed_deletions(&delta));
                 let is_short =
                     deleted.is_some_and(|rows| rows <= SHORT_DELETION_TURNS * limits.deleted_per_turn as u64);
-                self.decide_in_background(desk, Arc::clone(protocol), task, call, is_short);
+                self.decide_in_background(context, Arc::clone(protocol), task, call, is_short);
             }
         }
         self.backlog.charge(id, source, cost);
@@ -65,7 +67,7 @@ impl LeaderState {
     /// the state to go back to if the quota might.
     pub(super) fn conclude(
         &mut self,
-        desk: &DecisionContext<'_>,
+        context: &DecisionContext<'_>,
         protocol: &dyn Protocol,
         task: Task,
         decided: Decided,
@@ -73,20 +75,20 @@ impl LeaderState {
         advance: Option<Bytes>,
     ) {
         if let (Task::Request(request), Some(before)) = (&task, before)
-            && let Some(refusal) = stands_against(desk, protocol, &before, &self.working, decided.delta.as_ref())
+            && let Some(refusal) = stands_against(context, protocol, &before, &self.working, decided.delta.as_ref())
             && !holds(protocol.id(), || protocol.is_essential(&request.bytes))
         {
             self.working = before;
             return self.refuse(request, refusal);
         }
-        if let Some(decline) = too_large(desk, &task, &decided) {
-            self.undo(desk);
-            return self.decline(desk, task, decline);
+        if let Some(decline) = too_large(context, &task, &decided) {
+            self.undo(context);
+            return self.decline(context, task, decline);
         }
-        self.note(advance, desk.awake);
+        self.note(advance, context.awake);
         self.turn.uncommitted.add(protocol.id(), decided.delta.as_ref().map_or(0, Bytes::len));
         let is_idle = matches!(task, Task::Expiry(_)) && decided.delta.as_deref().is_some_and(has_one_edit);
-        let going = self.note(decided.delta, desk.awake);
+        let going = self.note(decided.delta, context.awake);
         match (task, decided.step) {
             (Task::Request(request), Some(Step::Done(reply))) => self.reply(&request, reply, going),
             (Task::Request(request), Some(Step::More(cursor))) => {
@@ -97,34 +99,40 @@ impl LeaderState {
             (Task::Expiry(lease), _) => match self.working.lease(lease) {
                 None => self.report.of(protocol.id()).expired += 1,
                 // The protocol did nothing but leave it no time. Asking again in each turn would only fill the log.
-                Some(left) if left.ttl_milliseconds == 0 && is_idle => self.deadlines.defer(lease, 0, desk.awake),
+                Some(left) if left.ttl_milliseconds == 0 && is_idle => self.deadlines.defer(lease, 0, context.awake),
                 // The protocol left it no time, and is asked again. Or it did not end it.
                 Some(left) if left.ttl_milliseconds == 0 && self.deadlines.knows(lease) => {}
-                Some(_) => self.retry_expiry(desk, lease),
+                Some(_) => self.retry_expiry(context, lease),
             },
         }
     }
 
     /// A protocol's code panicked, and what it wrote is rolled back.
-    pub(super) fn panicked(&mut self, desk: &DecisionContext<'_>, protocol: ProtocolId, task: Task, message: String) {
+    pub(super) fn panicked(
+        &mut self,
+        context: &DecisionContext<'_>,
+        protocol: ProtocolId,
+        task: Task,
+        message: String,
+    ) {
         self.report.of(protocol).panics += 1;
         self.report.panics.insert(protocol, message);
-        self.decline(desk, task, Decline::Panicked);
+        self.decline(context, task, Decline::Panicked);
     }
 
     /// Ends a task of which the working state has nothing but earlier steps.
-    pub(super) fn decline(&mut self, desk: &DecisionContext<'_>, task: Task, decline: Decline) {
+    pub(super) fn decline(&mut self, context: &DecisionContext<'_>, task: Task, decline: Decline) {
         match task {
             Task::Request(request) => {
                 self.declined.push((request.asker, LeaderResponse::Declined(decline).after_steps(request.is_begun())));
             }
-            Task::Expiry(lease) => self.retry_expiry(desk, lease),
+            Task::Expiry(lease) => self.retry_expiry(context, lease),
         }
     }
 
-    pub(super) fn retry_expiry(&mut self, desk: &DecisionContext<'_>, id: LeaseId) {
+    pub(super) fn retry_expiry(&mut self, context: &DecisionContext<'_>, id: LeaseId) {
         if let Some(lease) = self.working.lease(id) {
-            self.deadlines.postpone(id, lease.ttl_milliseconds, RETRY_MILLISECONDS, desk.awake);
+            self.deadlines.postpone(id, lease.ttl_milliseconds, RETRY_MILLISECONDS, context.awake);
         }
     }
 
@@ -148,8 +156,8 @@ impl LeaderState {
     }
 
     /// Takes back what was prepared last: the working state is the last entry's again, with what this turn decided before.
-    fn undo(&mut self, desk: &DecisionContext<'_>) {
-        let last_entry = self.in_flight.back().map_or(desk.committed, |last| &last.state);
+    fn undo(&mut self, context: &DecisionContext<'_>) {
+        let last_entry = self.in_flight.back().map_or(context.committed, |last| &last.state);
         let (state, has) = self.turn.savepoint.as_ref().map_or((last_entry, 0), |(state, has)| (state, *has));
         self.working = state.clone();
         for earlier in &self.turn.deltas[has..] {
@@ -190,16 +198,16 @@ impl LeaderState {
 }
 
 /// Whether the change does not fit an entry, or the reply does not fit the connection to the member that asked.
-pub(super) fn too_large(desk: &DecisionContext<'_>, task: &Task, decided: &Decided) -> Option<Decline> {
+pub(super) fn too_large(context: &DecisionContext<'_>, task: &Task, decided: &Decided) -> Option<Decline> {
     let exceeds = |bytes: usize, limit: usize| {
         (bytes > limit).then_some(Decline::TooLarge { bytes: bytes as u64, limit: limit as u64 })
     };
     let reply = match (task, &decided.step) {
-        (Task::Request(request), Some(Step::Done(reply))) if request.asker.member != desk.own => reply.len(),
+        (Task::Request(request), Some(Step::Done(reply))) if request.asker.member != context.own => reply.len(),
         _ => 0,
     };
-    exceeds(decided.delta.as_ref().map_or(0, Bytes::len), desk.limits.change_bytes)
-        .or_else(|| exceeds(reply, desk.limits.peer_queue_bytes))
+    exceeds(decided.delta.as_ref().map_or(0, Bytes::len), context.limits.change_bytes)
+        .or_else(|| exceeds(reply, context.limits.peer_queue_bytes))
 }
 
 fn has_one_edit(delta: &[u8]) -> bool {

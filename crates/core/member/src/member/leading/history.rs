@@ -11,15 +11,15 @@ impl LeaderState {
     const AGES_EVERY: u64 = 100 * MILLISECOND;
 
     /// Compacts the older half of each history that outgrew its limits, and what is too old.
-    pub(in crate::member) fn bound_history(&mut self, desk: &DecisionContext<'_>) {
+    pub(in crate::member) fn bound_history(&mut self, context: &DecisionContext<'_>) {
         if self.has_branch() {
             return;
         }
-        let now = desk.now.unix_milliseconds;
-        let age = self.age_to_check(desk);
+        let now = context.now.unix_milliseconds;
+        let age = self.age_to_check(context);
         let until = |history: Retained<'_>| {
             let too_old = age.and_then(|age| outlived(history, age, now));
-            Some((history.table(), outgrown(history, desk.limits).max(too_old)?))
+            Some((history.table(), outgrown(history, context.limits).max(too_old)?))
         };
         let due: Vec<_> = self.working.histories().filter_map(until).collect();
         if due.is_empty() {
@@ -31,16 +31,16 @@ impl LeaderState {
             let _ = transaction.compact_tables(table, revision);
         }
         let delta = transaction.finish();
-        self.note(delta, desk.awake);
+        self.note(delta, context.awake);
     }
 
     /// `limits.history_age` in milliseconds, if it is set and it is time to look at it.
-    fn age_to_check(&mut self, desk: &DecisionContext<'_>) -> Option<u64> {
-        let age = u64::try_from(desk.limits.history_age.as_millis()).unwrap_or(u64::MAX);
-        if age == 0 || desk.awake < self.ages_due {
+    fn age_to_check(&mut self, context: &DecisionContext<'_>) -> Option<u64> {
+        let age = u64::try_from(context.limits.history_age.as_millis()).unwrap_or(u64::MAX);
+        if age == 0 || context.awake < self.ages_due {
             return None;
         }
-        self.ages_due = desk.awake + Self::AGES_EVERY;
+        self.ages_due = context.awake + Self::AGES_EVERY;
         Some(age)
     }
 }

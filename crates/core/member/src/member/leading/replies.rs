@@ -5,7 +5,7 @@ use raft::{Index, Tag};
 use state::State;
 
 use super::background::Background;
-use super::{BarrierQuestion, InFlight, LeaderState, Response};
+use super::{BarrierRequest, InFlight, LeaderState, Response};
 use crate::message::{Decline, LeaderResponse};
 
 impl LeaderState {
@@ -44,12 +44,12 @@ impl LeaderState {
         let mut leases = Vec::new();
         for (asker, question) in barrier.questions {
             match question {
-                BarrierQuestion::Read => told.push((asker, LeaderResponse::Barrier { index: index.0 })),
+                BarrierRequest::Read => told.push((asker, LeaderResponse::Barrier { index: index.0 })),
                 // Its owner was heard in the meantime, or it ran out, and the log does not know it yet.
-                BarrierQuestion::Lease(lease) if self.checkpoints.owes(lease) || self.is_ending(lease) => {
+                BarrierRequest::Lease(lease) if self.checkpoints.owes(lease) || self.is_ending(lease) => {
                     self.turn.questions.push((asker, question));
                 }
-                BarrierQuestion::Lease(lease) => {
+                BarrierRequest::Lease(lease) => {
                     self.deadlines.fill_one(&self.working, lease);
                     let found = self.deadlines.remaining(lease, awake);
                     leases.push((asker, LeaderResponse::Lease { found }));

@@ -13,52 +13,52 @@ impl LeaderState {
 
     /// Ends leases whose time ran out, each by its protocol's own decision, as many as one turn should however much hangs on
     /// them. A turn begins here.
-    pub(in crate::member) fn expire(&mut self, desk: &mut DecisionContext<'_>) {
-        let (protocols, limits) = (desk.protocols, desk.limits);
+    pub(in crate::member) fn expire(&mut self, context: &mut DecisionContext<'_>) {
+        let (protocols, limits) = (context.protocols, context.limits);
         self.spent = 0;
         if self.turn.deltas.is_empty() && !self.has_branch() {
             self.turn.savepoint = None;
         }
-        self.go_on(desk);
+        self.go_on(context);
         self.deadlines.fill(&self.working);
-        if self.deadlines.is_due(desk.awake) {
+        if self.deadlines.is_due(context.awake) {
             // The sign of life of an owner may be a request that waits.
-            self.decide_some(desk, true);
+            self.decide_some(context, true);
             self.spent = 0;
         }
         if !self.takes_more(limits) || !self.has_room(limits) {
             return;
         }
         let mut spent = Tally::default();
-        for id in self.deadlines.take_expired(desk.awake, Self::EXPIRIES_PER_TURN) {
+        for id in self.deadlines.take_expired(context.awake, Self::EXPIRIES_PER_TURN) {
             let Some(&Lease { owner, ttl_milliseconds, .. }) = self.working.lease(id) else { continue };
             let Some(protocol) = protocols.find(ProtocolId(owner)) else {
                 // Of a protocol that this version does not have; the next leader may.
-                self.retry_expiry(desk, id);
+                self.retry_expiry(context, id);
                 continue;
             };
             if !self.is_open(protocol.id(), ttl_milliseconds > 0, protocols, limits) {
-                self.deadlines.defer(id, ttl_milliseconds, desk.awake);
+                self.deadlines.defer(id, ttl_milliseconds, context.awake);
             } else if spent.of(protocol.id()) < limits.step_rows && self.takes_more(limits) {
-                self.decide_one(desk, protocol, Task::Expiry(id));
+                self.decide_one(context, protocol, Task::Expiry(id));
                 spent.add(protocol.id(), usize::try_from(std::mem::take(&mut self.spent)).unwrap_or(limits.step_rows));
             } else {
-                self.deadlines.ran_out(id, ttl_milliseconds, desk.awake);
+                self.deadlines.ran_out(id, ttl_milliseconds, context.awake);
             }
         }
     }
 
     /// Lets the log know what is left of long leases.
-    pub(in crate::member) fn checkpoint(&mut self, desk: &DecisionContext<'_>) {
-        let unix_milliseconds = desk.now.unix_milliseconds;
-        let delta = self.checkpoints.write(&mut self.working, &self.deadlines, desk.awake, unix_milliseconds);
-        self.note(delta, desk.awake);
+    pub(in crate::member) fn checkpoint(&mut self, context: &DecisionContext<'_>) {
+        let unix_milliseconds = context.now.unix_milliseconds;
+        let delta = self.checkpoints.write(&mut self.working, &self.deadlines, context.awake, unix_milliseconds);
+        self.note(delta, context.awake);
     }
 
     /// Lets the log know of long leases whose owners were heard again, whether there is room or not: the answers to them
     /// rest on the entry that this becomes.
-    pub(in crate::member) fn restore_leases(&mut self, desk: &DecisionContext<'_>) {
-        let delta = self.checkpoints.restore(&mut self.working, desk.now.unix_milliseconds);
-        self.note(delta, desk.awake);
+    pub(in crate::member) fn restore_leases(&mut self, context: &DecisionContext<'_>) {
+        let delta = self.checkpoints.restore(&mut self.working, context.now.unix_milliseconds);
+        self.note(delta, context.awake);
     }
 }

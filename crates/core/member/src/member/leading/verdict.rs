@@ -62,13 +62,13 @@ impl Verdict {
 
 /// What stands against a change from one state to the other, if anything does.
 pub(super) fn stands_against(
-    desk: &DecisionContext<'_>,
+    context: &DecisionContext<'_>,
     protocol: &dyn Protocol,
     before: &State,
     after: &State,
     delta: Option<&Bytes>,
 ) -> Option<Growth> {
-    if let Err(refusal) = quota::admit(desk, protocol, before, after) {
+    if let Err(refusal) = quota::admit(context, protocol, before, after) {
         return Some(Growth::OverQuota(refusal));
     }
     let puts = || {
@@ -79,5 +79,5 @@ pub(super) fn stands_against(
         }))
     };
     let refused = |scarce: &LowSpace| !quota::admit_scarce(*scarce, before, after, puts().unwrap_or(false));
-    desk.scarce.filter(refused).map(Growth::NoSpace)
+    context.scarce.filter(refused).map(Growth::NoSpace)
 }
