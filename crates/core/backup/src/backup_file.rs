@@ -196,7 +196,7 @@ pub(crate) fn specs(protocols: &[Arc<dyn Protocol>]) -> Vec<TableSpec> {
 #[cfg(test)]
 mod tests {
     use node::{Context, ProtocolId};
-    use state::{History, LeaseId, Transaction};
+    use state::{DecisionQueue, Formats, History, LeaseId, Transaction};
 
     use super::*;
 
@@ -242,5 +242,20 @@ mod tests {
         transaction.finish();
         let membership = using_tables_of(&state, &protocols, Roster::founding(&[]));
         assert_eq!(Roster::of(&membership).level.tables, [TableId(0x80), TableId(0x81)].into());
+    }
+
+    #[test]
+    fn a_restored_state_with_decisions_needs_the_newest_version() {
+        static SPECS: [TableSpec; 1] = [TableSpec { id: TableId(0x70), name: "notes", history: History::Kept }];
+        let protocols: [Arc<dyn Protocol>; 1] = [Arc::new(Tables(&SPECS))];
+        let version =
+            |state: &State| Roster::of(&using_tables_of(state, &protocols, Roster::founding(&[]))).level.version;
+        let mut state = State::new(&SPECS);
+        assert!(version(&state) < NEWEST_VERSION);
+        state.write_as(Formats::Fifth);
+        let mut transaction = state.begin(0);
+        transaction.append_decision(SPECS[0].id, DecisionQueue::Notable, b"expired");
+        transaction.finish();
+        assert_eq!(version(&state), NEWEST_VERSION);
     }
 }
