@@ -49,7 +49,7 @@
 //! - Recovery reads a whole segment into memory at a time, and returns all records in memory.
 //! - Space is reserved when a segment is made, so that appending cannot find the disk full. Where the file system
 //!   copies on write it can all the same, and then that is a failure like any other.
-//! - Damage is found and refused here, not healed: that takes peers, of whom this room knows nothing. What can still
+//! - Damage is found and refused here, not repaired: that needs peers, which this crate does not know. What can still
 //!   be read, and how a log is cut before the damage and continued, stands in [`salvage`](mod@salvage).
 //! - A segment header has a copy and is written anew from it; [`RecoveryReport::mended`] says so.
 

@@ -1,10 +1,10 @@
 //! CheckQuorum (thesis §6.2) and the leader's other checks, once in every shortest election timeout.
 //!
-//! A round ends with each election edge. Whoever said nothing during it was not heard; a leader that heard no
-//! majority steps down. A disk that works on the same write from one edge to the next has stalled for a whole
-//! election timeout, and the leader hands over. A member of higher priority that was well for long enough is
-//! handed over to: the count of rounds, and its new start after each failed attempt, keep leadership from
-//! bouncing.
+//! A round lasts one election timeout. At its end:
+//! - A leader that heard no majority in the round steps down.
+//! - A leader whose disk worked on one write for the whole round transfers leadership.
+//! - The leader transfers leadership to a member of higher priority that was healthy for enough rounds. The count restarts after
+//!   each failed transfer, so leadership does not flap.
 
 use crate::events::{Cause, RaftEvent, TransferCause};
 use crate::progress::Progress;

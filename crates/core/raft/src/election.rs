@@ -1,12 +1,12 @@
 //! Leader election (thesis §3.4): PreVote (§9.6), RequestVote, the election restriction (§3.6.1) and disruptive servers (§4.2.3).
 //!
-//! Three rules keep a healthy leader in its place:
-//! - *Pre-vote.* Before a member disturbs anybody with a new term it asks whether a majority would vote for it.
-//! - *Stickiness.* Who heard from a leader within the shortest election timeout refuses, in pre-votes and
-//!   votes, unless the leader itself asked for the election or is the one who asks. Whoever was given a vote counts
-//!   as one meanwhile.
-//! - *Evidence.* Who lost the connection to the leader campaigns at once, and only those who lost it as well,
-//!   or have heard nothing for an election timeout, help. One bad link therefore deposes nobody.
+//! Three rules protect a healthy leader:
+//! - *PreVote.* Before a member raises its term, it asks whether a majority would vote for it.
+//! - *Leader stickiness.* A member that heard a leader within the shortest election timeout refuses PreVote and RequestVote.
+//!   The exceptions are a leadership transfer and a request of that leader itself. A candidate that got the member's vote
+//!   counts as its leader meanwhile.
+//! - *Fast failover.* A member that loses its connection to the leader campaigns at once. A voter grants the request only if it
+//!   lost the connection too, or heard nothing for an election timeout. So one bad link deposes no leader.
 //!
 //! Two rules keep votes honest across crashes. A vote leaves only when it is durable. And a candidate asks for
 //! votes only for a log that is durable: were it to lose its tail in a crash and campaign again in the same

@@ -16,12 +16,11 @@
 //! flow one way, from the leader to the others; an entry is known by its place and the term of the leader
 //! that made it, `index@term`.
 //!
-//! **Elections** (§3.4). A member that misses its leader first asks whether it *would* be elected (PreVote, §9.6), so
-//! that a member with a bad link or an old log disturbs nobody. It is refused by whoever still hears a leader,
-//! and by whoever has more in its log. If a majority would, it raises the term and sends RequestVote. A member
-//! misses its leader when nothing was heard for an election timeout or, much quicker, when the connection
-//! breaks; but then only those help it who lost the connection too. A leader that does not hear from a majority for
-//! an election timeout steps down (CheckQuorum, §6.2).
+//! **Elections** (§3.4). A member that misses its leader first asks whether it *would* be elected (PreVote, §9.6). So a member
+//! with a bad link or an old log causes no election. A voter refuses if it still hears a leader, or has a more up-to-date log.
+//! If a majority agrees, the member raises the term and sends RequestVote. A member misses its leader after an election timeout
+//! of silence, or at once when the connection breaks. In the second case, only voters that miss the leader too agree. A leader
+//! that hears no majority for an election timeout steps down (CheckQuorum, §6.2).
 //!
 //! **Replication** (§3.5, §3.6). The leader appends, writes, and sends at the same time; its own disk counts as one among
 //! others. A follower accepts entries only behind an entry that it shares with the leader, cuts what
@@ -59,9 +58,9 @@
 //! | joint consensus, learners | `reconfiguration`, `membership`, `quorum` |
 //! | log compaction, InstallSnapshot | `snapshots` |
 //! | `step`, term checks, role changes | `raft`, `roles` |
-//! | the interface | `input`, `effects`, `drain`, `message`, `events`, `status`, `accessors`, `types` |
+//! | the interface: `Ready` is [`Effects`] | `input`, `effects`, `drain`, `message`, `events`, `status`, `accessors`, `types` |
 //! | the log in memory | `log`, `runs`, `entries`, `proposals` |
-//! | persistent state | `disk`, `durable` |
+//! | persistent state: `HardState` is [`Ballot`] | `disk`, `durable` |
 //! | election and heartbeat timers, outside of [`Raft`] | `timers` |
 //! | all invariants at once | `check` |
 //!

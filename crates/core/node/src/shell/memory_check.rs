@@ -1,4 +1,4 @@
-//! Detection of memory corruption. A row that changed behind everybody's back is written into the next snapshot with checksums that
+//! Detection of memory corruption. A row that changed in faulty memory is written into the next snapshot with checksums that
 //! fit, and shows only when all rows are hashed: as every snapshot is before it counts, and as a start would. It may not know what
 //! a member does without a state.
 

@@ -1,7 +1,7 @@
 //! Send queue of one lane to a peer, and its writes to the socket. It may not know what it says.
 //!
-//! Whoever has something to say writes it onto the socket himself: waking a task for it would take longer than the
-//! write. Only what the socket does not take at once is left to the lane's own task.
+//! The sender writes to the socket itself, because waking a task takes longer than the write. The lane's task writes only the
+//! bytes that the socket does not take at once.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;

@@ -1,6 +1,5 @@
-//! Scrubbing: reads old segments and snapshots again, slowly, and reports corruption to the member. It has a thread of its own,
-//! which stands back behind all others. What is read and what follows from it is decided in `scrub_round`; here are the folders,
-//! the pace and the pauses.
+//! Scrubbing: reads old segments and snapshots again, slowly, and reports corruption to the member. It has a thread of low priority.
+//! `scrub_round` decides which files are read and what a result means. This file has the folders, the rate limit and the pauses.
 //!
 //! The newest segment is left out, for it is being written; every restart reads it.
 

@@ -202,7 +202,7 @@ impl DamagedSegments {
         self.segments.is_empty()
     }
 
-    /// What the member is to hear before the next look: of all that are there, now and then.
+    /// The events for the member before the next check: now and then, one for each damaged segment.
     pub fn due_events(&mut self) -> Vec<Event> {
         let due = self.looked.is_multiple_of(TELL_AGAIN);
         self.looked += 1;
