@@ -19,10 +19,18 @@ const PROBES_MAX: usize = 256;
 /// The pause after a poll. Each poll reads all live processes, so events that come together share one.
 const POLL_PAUSE: Duration = Duration::from_millis(5);
 
+/// The pause between two calls of [`Monitor::may_probe`] while it is false.
+const SUSPENDED_PAUSE: Duration = Duration::from_millis(20);
+
 /// The part of a protocol in the detection of failures.
 pub trait Monitor: Send + Sync + 'static {
     /// Identifies a process, such as its ID or its address.
     type Key: Ord + Clone + Send + Sync + 'static;
+
+    /// Whether this member may probe and conclude now. Otherwise examinations wait, and lost connections still count for a mass loss.
+    fn may_probe(&self) -> bool {
+        true
+    }
 
     /// The processes that the replicated state takes for alive. Only these are examined. It is called only during examinations.
     fn live(&self) -> BTreeSet<Self::Key>;
@@ -105,6 +113,10 @@ impl<K: Ord + Clone + Send + Sync + 'static> FailureDetector<K> {
                     Some(_) = probes.join_next() => {}
                     () = sleep_until(due.unwrap_or_else(Instant::now).into()), if due.is_some() => {}
                 }
+                continue;
+            }
+            if !monitor.may_probe() {
+                sleep(SUSPENDED_PAUSE).await;
                 continue;
             }
             let live = monitor.live();

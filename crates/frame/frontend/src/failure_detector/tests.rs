@@ -1,7 +1,12 @@
-//! Examinations without sockets or clocks: single cases, and random events against a model.
+//! Examinations without sockets: single cases, the driver, and random events against a model.
 
 use std::collections::BTreeSet;
+use std::future::ready;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
+
+use tokio::sync::{Notify, mpsc};
 
 use super::Outcome::{Answered, Refused, Unanswered};
 use super::detector::{PROBE_TIMEOUT, PROCESSES_MAX};
@@ -172,6 +177,57 @@ fn processes_and_probes_have_limits() {
     assert_eq!(detector.next_due(), Some(now), "the other probes wait");
     detector.forget_disconnected();
     assert_eq!(detector.next_due(), None);
+}
+
+/// A leader that probes only while a majority confirms it. The ports of all processes refuse connections.
+struct Leader {
+    is_confirmed: AtomicBool,
+    asked: Notify,
+    findings: mpsc::UnboundedSender<Finding>,
+}
+
+impl Monitor for Leader {
+    type Key = usize;
+
+    fn may_probe(&self) -> bool {
+        self.asked.notify_one();
+        self.is_confirmed.load(Ordering::Relaxed)
+    }
+
+    fn live(&self) -> BTreeSet<usize> {
+        assert!(self.is_confirmed.load(Ordering::Relaxed), "the driver polls while it may not probe");
+        (0..3).collect()
+    }
+
+    fn probe(&self, _: &Probe<usize>) -> impl Future<Output = ProbeResult> + Send {
+        ready(ProbeResult { outcome: Refused, target: String::new() })
+    }
+
+    fn conclude(&self, verdict: Verdict<usize>) -> impl Future<Output = ()> + Send {
+        self.findings.send(verdict.finding).unwrap();
+        ready(())
+    }
+}
+
+#[tokio::test]
+async fn connections_that_close_while_the_member_may_not_probe_count_afterwards() {
+    for (connected, expected) in [(2, Finding::Refused), (1, Finding::MassLoss { lost: 2, connected: 1 })] {
+        let (findings, mut found) = mpsc::unbounded_channel();
+        let leader = Arc::new(Leader { is_confirmed: AtomicBool::new(false), asked: Notify::new(), findings });
+        let detector = FailureDetector::<usize>::new(POLICY);
+        let mut connections: Vec<_> = (0..3).map(|key| detector.connect(key, None)).collect();
+        connections.truncate(connected);
+        assert!(detector.is_connected(&0) && !detector.is_connected(&connections.len()));
+        let confirmed = async {
+            leader.asked.notified().await;
+            leader.is_confirmed.store(true, Ordering::Relaxed);
+            found.recv().await
+        };
+        tokio::select! {
+            () = detector.run(Arc::clone(&leader)) => unreachable!("the driver never ends"),
+            finding = confirmed => assert_eq!(finding, Some(expected)),
+        }
+    }
 }
 
 /// One process as the test sees it.

@@ -44,8 +44,13 @@ pub(super) fn policy(settings: &Settings) -> Policy {
 impl Monitor for Shared {
     type Key = i32;
 
+    /// A leader that no majority has lately confirmed may be cut off from the brokers too.
+    fn may_probe(&self) -> bool {
+        self.is_active()
+    }
+
     fn live(&self) -> BTreeSet<i32> {
-        let brokers = if self.is_active() { Tables(&self.member.view()).brokers() } else { Vec::new() };
+        let brokers = Tables(&self.member.view()).brokers();
         brokers.iter().filter(|broker| !broker.fenced).map(|broker| broker.broker_id).collect()
     }
 
