@@ -64,9 +64,11 @@ impl Liveness {
         Liveness { detector: FailureDetector::new(policy), order: RwLock::new(()), probes: Semaphore::new(PROBES_MAX) }
     }
 
-    /// Counts the connection that has `brokers` as one of the broker with this address.
+    /// Takes a heartbeat of the broker with this address, from the connection that has `brokers`.
     pub(super) fn note(&self, ConnectedBrokers(brokers): &mut ConnectedBrokers, address: &str) {
-        if !brokers.contains_key(address) && brokers.len() < BROKERS_MAX && tables::is_name(address) {
+        if let Some((known, _)) = brokers.get_key_value(address) {
+            self.detector.heartbeat(known);
+        } else if brokers.len() < BROKERS_MAX && tables::is_name(address) {
             brokers.insert(address.to_owned(), self.detector.connect(address.to_owned(), None));
         }
     }
