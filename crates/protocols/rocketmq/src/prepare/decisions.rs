@@ -58,7 +58,7 @@ fn replica_evidence(
 
 /// The reason for which a broker leaves the routes.
 #[derive(Clone, Copy)]
-pub(super) enum Departure<'a> {
+pub(super) enum RemovalCause<'a> {
     Unregistered,
     /// It registered as the master, but a master with a newer epoch is in the route.
     Superseded,
@@ -70,31 +70,31 @@ pub(super) enum Departure<'a> {
 }
 
 /// Records that brokers leave the routes, by set and ID. Their rows still exist.
-pub(super) fn record_departures(
+pub(super) fn record_removals(
     context: &Context,
     transaction: &mut Transaction<'_>,
     brokers: &[(String, u64)],
-    departure: Departure<'_>,
+    removal: RemovalCause<'_>,
 ) {
     for (set, id) in brokers {
         let state = transaction.state();
         let Some(row) = state.get(tables::BROKERS, &tables::key(set, &id.to_be_bytes())) else { continue };
         let broker: tables::Broker = tables::decode(row.value());
         let timeout = || format!("timeout {} ms; ", ttl_milliseconds(state, row.lease()));
-        let (cause, observed) = match departure {
-            Departure::Unregistered => ("the broker unregistered", String::new()),
-            Departure::Superseded => ("the route has a master with a newer epoch", String::new()),
-            Departure::Expired if broker.is_suspected => {
+        let (cause, observed) = match removal {
+            RemovalCause::Unregistered => ("the broker unregistered", String::new()),
+            RemovalCause::Superseded => ("the route has a master with a newer epoch", String::new()),
+            RemovalCause::Expired if broker.is_suspected => {
                 ("no member had a connection of the broker, and it did not answer", timeout())
             }
-            Departure::Expired => ("no registration or heartbeat within the timeout", timeout()),
-            Departure::Down { cause, evidence: "" } => (cause, String::new()),
-            Departure::Down { cause, evidence } => (cause, format!("{evidence}; ")),
+            RemovalCause::Expired => ("no registration or heartbeat within the timeout", timeout()),
+            RemovalCause::Down { cause, evidence: "" } => (cause, String::new()),
+            RemovalCause::Down { cause, evidence } => (cause, format!("{evidence}; ")),
         };
         let others = tables::count_of_set(state, tables::BROKERS, set) - 1;
         let evidence = format!("{observed}broker ID {}; other brokers in the route {others}", id.cast_signed());
         let (subject, action) = (broker_subject(&broker.address), left_routes(set));
-        let is_routine = matches!(departure, Departure::Unregistered);
+        let is_routine = matches!(removal, RemovalCause::Unregistered);
         let decision = Decision { subject: &subject, action: &action, cause, evidence: &evidence, is_routine };
         DECISIONS.record(context, transaction, decision);
     }

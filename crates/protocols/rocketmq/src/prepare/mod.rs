@@ -27,7 +27,7 @@ use crate::error::code;
 use crate::tables::{self, BROKERS, SPECS};
 use crate::wire::Response;
 pub(crate) use controller::REPLICAS_MAX;
-use decisions::Departure;
+use decisions::RemovalCause;
 pub(crate) use limits::Limits;
 pub(crate) use name_server::{defines_topics, is_new};
 
@@ -125,7 +125,7 @@ impl Protocol for RocketMq {
         // A set that loses its master by this gets another one from the member that watches over replicas. It has heard their
         // offsets, which are in no log.
         let brokers = tables::attached(transaction.state(), lease, BROKERS);
-        decisions::record_departures(context, transaction, &brokers, Departure::Expired);
+        decisions::record_removals(context, transaction, &brokers, RemovalCause::Expired);
         decisions::record_silent_replica(context, transaction, lease);
         transaction.revoke(lease);
         name_server::remove(self.limits, transaction, &brokers);

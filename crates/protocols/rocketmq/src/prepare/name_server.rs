@@ -9,7 +9,7 @@ use node::Context;
 use prost::Message as _;
 use state::{LeaseId, Transaction};
 
-use super::decisions::{Departure, record_departures};
+use super::decisions::{RemovalCause, record_removals};
 use super::limits::TopicBudget;
 use super::{Cursor, Limits, Outcome, PROTOCOL};
 use crate::command::{
@@ -42,7 +42,7 @@ pub(super) fn register(
         // The former master does not know its successor yet. It is no longer a broker of this route.
         if let Some((former, _)) = of_address {
             let gone = [(set, *former)];
-            record_departures(context, transaction, &gone, Departure::Superseded);
+            record_removals(context, transaction, &gone, RemovalCause::Superseded);
             remove(limits, transaction, &gone);
         }
         return Outcome::Done(Response::default());
@@ -193,7 +193,7 @@ pub(super) fn unregister(
     let known = tables::brokers(transaction.state(), &unregister.set);
     let gone = known.iter().filter(|(_, broker)| broker.address == unregister.address);
     let gone: Vec<_> = gone.map(|(id, _)| (unregister.set.clone(), *id)).collect();
-    record_departures(context, transaction, &gone, Departure::Unregistered);
+    record_removals(context, transaction, &gone, RemovalCause::Unregistered);
     remove(limits, transaction, &gone);
     Response::default()
 }
@@ -203,7 +203,7 @@ pub(super) fn broker_down(limits: Limits, context: &Context, transaction: &mut T
     let BrokerDown { address, cause, evidence, .. } = down;
     let gone = tables::all_brokers(transaction.state()).into_iter().filter(|(_, _, broker)| broker.address == *address);
     let gone: Vec<_> = gone.map(|(set, id, _)| (set, id)).collect();
-    record_departures(context, transaction, &gone, Departure::Down { cause, evidence });
+    record_removals(context, transaction, &gone, RemovalCause::Down { cause, evidence });
     remove(limits, transaction, &gone);
 }
 

@@ -76,7 +76,7 @@ impl Body {
             Body::Plain(text) if text.is_empty() => {}
             Body::Plain(text) => {
                 let mut source = serde_json::Deserializer::from_slice(text);
-                let read = Object { level: Level::Body, reader: &mut reader }.deserialize(&mut source);
+                let read = Object { section: Section::Body, reader: &mut reader }.deserialize(&mut source);
                 read.and_then(|()| source.end()).map_err(|error| format!("{:.300}", error.to_string()))?;
             }
             Body::Compressed(stream) => {
@@ -171,7 +171,7 @@ fn queues(numbers: &str) -> Option<Queues> {
 
 /// The objects of a plain body, from the outside in.
 #[derive(Clone, Copy)]
-enum Level {
+enum Section {
     Body,
     Wrapper,
     Topics,
@@ -180,7 +180,7 @@ enum Level {
 
 /// Reads one object of a plain body, and skips unknown names.
 struct Object<'a, 'b> {
-    level: Level,
+    section: Section,
     reader: &'a mut Reader<'b>,
 }
 
@@ -200,23 +200,23 @@ impl<'de> Visitor<'de> for Object<'_, '_> {
     }
 
     fn visit_unit<E: serde::de::Error>(self) -> Result<(), E> {
-        match self.level {
-            Level::Topics | Level::Mappings => Ok(()),
-            Level::Body | Level::Wrapper => Err(E::invalid_type(serde::de::Unexpected::Unit, &self)),
+        match self.section {
+            Section::Topics | Section::Mappings => Ok(()),
+            Section::Body | Section::Wrapper => Err(E::invalid_type(serde::de::Unexpected::Unit, &self)),
         }
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
-        let Object { level, reader } = self;
+        let Object { section, reader } = self;
         while let Some(Text(name)) = map.next_key()? {
-            let mut enter = |level| map.next_value_seed(Object { level, reader: &mut *reader });
-            match (level, &*name) {
-                (Level::Body, "topicConfigSerializeWrapper") => enter(Level::Wrapper)?,
-                (Level::Wrapper, "topicConfigTable") => enter(Level::Topics)?,
-                (Level::Wrapper, "topicQueueMappingInfoMap") => enter(Level::Mappings)?,
-                (Level::Wrapper, "dataVersion") => reader.version = map.next_value()?,
-                (Level::Body | Level::Wrapper, _) => drop(map.next_value::<IgnoredAny>()?),
-                (Level::Topics, name) => {
+            let mut enter = |section| map.next_value_seed(Object { section, reader: &mut *reader });
+            match (section, &*name) {
+                (Section::Body, "topicConfigSerializeWrapper") => enter(Section::Wrapper)?,
+                (Section::Wrapper, "topicConfigTable") => enter(Section::Topics)?,
+                (Section::Wrapper, "topicQueueMappingInfoMap") => enter(Section::Mappings)?,
+                (Section::Wrapper, "dataVersion") => reader.version = map.next_value()?,
+                (Section::Body | Section::Wrapper, _) => drop(map.next_value::<IgnoredAny>()?),
+                (Section::Topics, name) => {
                     // Each topic is read by itself, so that an unreadable one does not take the others along.
                     let topic = serde_json::from_str(map.next_value::<&RawValue>()?.get());
                     let queues = topic.map(|topic: Topic| Queues {
@@ -228,7 +228,7 @@ impl<'de> Visitor<'de> for Object<'_, '_> {
                     let item = Item::Topic(queues.map_err(|error| error.to_string()));
                     reader.show(name, item).map_err(A::Error::custom)?;
                 }
-                (Level::Mappings, name) => {
+                (Section::Mappings, name) => {
                     let item = Item::Mapping(map.next_value::<&RawValue>()?.get());
                     reader.show(name, item).map_err(A::Error::custom)?;
                 }

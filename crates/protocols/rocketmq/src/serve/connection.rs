@@ -61,14 +61,14 @@ pub(super) async fn serve(shared: Arc<Shared>, connection: Connection) {
     }
     let listed = shared.clients.add(&connection);
     let client = Client::new(Arc::clone(&shared), Arc::clone(&listed.info));
-    let mut served = Served {
+    let mut state = ConnectionState {
         client,
         connection,
         brokers: ConnectedBrokers::default(),
         output: BytesMut::new(),
         waiting: JoinSet::new(),
     };
-    match served.run().await {
+    match state.run().await {
         Ok(()) | Err(End::Lost(_)) => {}
         Err(end) => {
             shared.counters.garbage.fetch_add(u64::from(matches!(end, End::Garbage(_))), Ordering::Relaxed);
@@ -77,7 +77,8 @@ pub(super) async fn serve(shared: Arc<Shared>, connection: Connection) {
     }
 }
 
-struct Served {
+/// One connection with its unanswered requests and unsent answers.
+struct ConnectionState {
     client: Arc<Client>,
     connection: Connection,
     /// It is dropped after the connection, so the socket and the permit are free before a probe begins.
@@ -86,7 +87,7 @@ struct Served {
     waiting: JoinSet<Answered>,
 }
 
-impl Served {
+impl ConnectionState {
     async fn run(&mut self) -> Result<(), End> {
         let client = Arc::clone(&self.client);
         let (settings, mut input) = (&client.shared.settings, Input::default());

@@ -70,7 +70,8 @@ pub(super) fn challenge(
     nonce: &str,
     find: impl FnOnce(&str) -> Option<UserScramCredentialRecord>,
 ) -> Result<(Challenge, String), String> {
-    let First { header, message, user, nonce: of_client } = First::read(token).ok_or("the first message is invalid")?;
+    let ClientFirstMessage { header, message, user, nonce: of_client } =
+        ClientFirstMessage::read(token).ok_or("the first message is invalid")?;
     let credential = find(&user).ok_or_else(|| format!("unknown user: {user:?}"))?;
     let nonce = format!("{of_client}{nonce}");
     let text = format!("r={nonce},s={},i={}", STANDARD.encode(&credential.salt), credential.iterations);
@@ -111,8 +112,8 @@ impl Challenge {
     }
 }
 
-/// The first message of a client: `n,,n=user,r=nonce`, and perhaps extensions.
-struct First<'t> {
+/// The first message of a client (RFC 5802): `n,,n=user,r=nonce`, and perhaps extensions.
+struct ClientFirstMessage<'t> {
     /// Without the channel binding that this server does not have, and perhaps with the user to act as.
     header: &'t str,
     /// The rest.
@@ -121,8 +122,8 @@ struct First<'t> {
     nonce: &'t str,
 }
 
-impl First<'_> {
-    fn read(token: &[u8]) -> Option<First<'_>> {
+impl ClientFirstMessage<'_> {
+    fn read(token: &[u8]) -> Option<ClientFirstMessage<'_>> {
         let text = str::from_utf8(token).ok()?;
         let (binding, rest) = text.split_once(',')?;
         let (acting, message) = rest.split_once(',')?;
@@ -132,7 +133,7 @@ impl First<'_> {
         // Nobody may act in another's name.
         let is_own = acting.is_empty() || unescaped(acting.strip_prefix("a=")?)? == user;
         let is_valid = is_own && matches!(binding, "n" | "y") && !nonce.is_empty();
-        is_valid.then_some(First { header: &text[..text.len() - message.len()], message, user, nonce })
+        is_valid.then_some(ClientFirstMessage { header: &text[..text.len() - message.len()], message, user, nonce })
     }
 }
 
@@ -189,7 +190,8 @@ mod tests {
 
     #[test]
     fn first_messages_name_one_user() {
-        let read = |text: &str| First::read(text.as_bytes()).map(|first| (first.header.to_owned(), first.user));
+        let read =
+            |text: &str| ClientFirstMessage::read(text.as_bytes()).map(|first| (first.header.to_owned(), first.user));
         let read_as = |header: &str, user: &str| Some((header.to_owned(), user.to_owned()));
         assert_eq!(read("n,,n=a=2Cb=3Dc,r=x,tokenauth=true"), read_as("n,,", "a,b=c"));
         assert_eq!(read("y,a=user,n=user,r=x"), read_as("y,a=user,", "user"));
