@@ -72,6 +72,7 @@ impl ViewReport {
     /// Waits at most `wait` for the summaries of these protocols.
     pub(crate) async fn of(member: &Handle, slots: Vec<&Arc<ProtocolSlot>>, wait: Duration) -> ViewReport {
         let deadline = Instant::now() + wait;
+        let has_caught_up = member.has_caught_up();
         let mut requested = Vec::new();
         for slot in slots {
             requested.push((slot, slot.server().ok().map(|server| (server.kinds, server.summary()))));
@@ -92,6 +93,7 @@ impl ViewReport {
         let status = member.status();
         let mut problems = member_problems(&Report::of(&status));
         problems.extend(mixed_versions(&status));
+        problems.extend((!has_caught_up).then(not_caught_up));
         ViewReport { member: status.name.clone(), problems, protocols }
     }
 
@@ -121,6 +123,12 @@ fn closed() -> Summary {
     let advice = "Wait for the end of a load, or read the member's log.";
     let problem = Problem::warning("ports_closed", "members on which the ports are closed", advice);
     Summary::default().problem(problem.with_count(1).local())
+}
+
+fn not_caught_up() -> Problem {
+    let text = "restarted members that show only their last snapshot";
+    let advice = "Their logs hold the newer writes, which appear once they reach a leader.";
+    Problem::warning("not_caught_up", text, advice).with_count(1).local()
 }
 
 /// A request that is not answered.
@@ -198,6 +206,11 @@ pub(crate) async fn resources(
     if !server.kinds.iter().any(|known| known.name == kind) {
         let kinds: Vec<&str> = server.kinds.iter().map(|known| known.name).collect();
         return Err(Refusal::NotFound(format!("unknown kind of resource {kind:?}: {name} has {}", kinds.join(", "))));
+    }
+    let Some(member) = shared.admin.handle.get() else { return Ok(starting(&shared.admin)) };
+    // After a start, the state is that of the last snapshot. Its list would look like lost data.
+    if let Err(unconfirmed) = member.caught_up_soon().await {
+        return Ok((StatusCode::SERVICE_UNAVAILABLE, format!("{unconfirmed}\n")).into_response());
     }
     list(&server, &query, move |view, page| view.resources(&kind, page)).await
 }

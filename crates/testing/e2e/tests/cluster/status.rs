@@ -80,6 +80,12 @@ async fn status_shows_members_protocols_and_problems_also_without_a_quorum() {
     ensemble.kill("m1").unwrap();
     let nobody = status(&ensemble, &[]);
     assert!(nobody.code == Some(1) && nobody.errors.contains("no member reachable"), "{nobody:?}");
+
+    // Alone, a restarted member has only its snapshot. That must not look like lost data.
+    ensemble.restart("m1").unwrap();
+    wait_for_screen(&ensemble, &["restarted members that show only their last snapshot: 1, on m1"]);
+    let (code, refusal) = get(&m1.admin, "/view/etcd/resources/keys").unwrap();
+    assert!(code == 503 && refusal.contains("may lack acknowledged writes"), "{code} {refusal}");
 }
 
 fn page(admin: &str, path: &str) -> Value {
