@@ -35,11 +35,12 @@ struct Answer {
     view: Result<ViewReport, String>,
 }
 
-/// Fails only if no member answers.
+/// Fails only if no member answers, or if the members are of several ensembles.
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     // The certificate only adds the subjects of problems, so a user who cannot read its key gets the rest.
     let encryption = arguments.cluster.encryption().unwrap_or_default();
     let mut answers = ask_all(arguments.cluster.find().await?, encryption.as_ref()).await?;
+    overview::check_one_ensemble(&answers)?;
     answers.extend(ask_all(overview::unasked(&answers), encryption.as_ref()).await?);
     let Some(overview) = Overview::of(&answers) else {
         let reasons: Vec<&str> =

@@ -86,6 +86,17 @@ pub(super) fn unasked(answers: &[Answer]) -> Vec<Source> {
     sources
 }
 
+/// Fails if the answers are from several clusters: one overview would mix their members.
+pub(super) fn check_one_ensemble(answers: &[Answer]) -> anyhow::Result<()> {
+    let reports = answers.iter().filter_map(|answer| answer.report.as_ref().ok());
+    let names: BTreeSet<&str> = reports.map(|report| report.ensemble.as_str()).collect();
+    anyhow::ensure!(
+        names.len() <= 1,
+        "ensemble mismatch: the addresses belong to {names:?}. Name members of one ensemble"
+    );
+    Ok(())
+}
+
 impl Overview {
     /// `None` if no member has answered.
     pub(super) fn of(answers: &[Answer]) -> Option<Overview> {
@@ -150,7 +161,7 @@ fn protocols(current: &Report, ranked: &[(&Report, &Answer)]) -> Vec<ProtocolRow
             name: name.to_owned(),
             state: best.map(|best| best.state),
             connections: best.map(|_| own().map(|report| report.connections).sum()),
-            bytes: current.protocol_bytes.get(name).copied(),
+            bytes: ranked.iter().find_map(|(report, _)| report.protocol_bytes.get(name).copied()),
             figures: best.map(|best| best.summary.figures.clone()).unwrap_or_default(),
         }
     };

@@ -109,6 +109,14 @@ fn mixed_versions_are_shown_once_while_an_older_member_leads() {
 }
 
 #[test]
+fn members_of_two_ensembles_are_refused() {
+    assert!(overview::check_one_ensemble(&[older(1, &[1]), older(2, &[2]), silent(3)]).is_ok());
+    let stranger = Answer { report: Ok(Report { ensemble: "other".to_owned(), ..report(2, &[2]) }), ..silent(2) };
+    let error = overview::check_one_ensemble(&[older(1, &[1]), stranger]).unwrap_err().to_string();
+    assert!(error.contains(r#"{"e", "other"}"#), "{error}");
+}
+
+#[test]
 fn members_that_the_configuration_file_lacks_are_asked_too() {
     let names = overview::unasked(&[older(1, &[1, 2]), silent(3)]).into_iter().map(|source| source.name);
     assert_eq!(names.collect::<Vec<_>>(), ["m2"]);
