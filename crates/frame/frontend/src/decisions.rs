@@ -20,6 +20,8 @@ pub const EXPLAINED_RECORDS: usize = 40;
 
 /// The subject of a decision about all data of a protocol.
 pub(crate) const ALL_DATA: &str = "all data";
+/// The action of `conclave snapshot load`. A client can give a resource the name [`ALL_DATA`], but it chooses no action.
+pub(crate) const REPLACED_BY_BACKUP: &str = "replaced by a backup";
 
 const SUBJECT_BYTES: usize = 320;
 const ACTION_BYTES: usize = 160;
@@ -97,6 +99,11 @@ impl DecisionLog {
     pub fn about(self, state: &State, subject: &str) -> Vec<DecisionRecord> {
         let subject = cut(subject, SUBJECT_BYTES);
         self.newest(state, EXPLAINED_RECORDS, |decision| decision.subject == subject)
+    }
+
+    /// The record of the last `conclave snapshot load`.
+    pub(crate) fn last_load(self, state: &State) -> Option<DecisionRecord> {
+        self.newest(state, 1, |decision| decision.subject == ALL_DATA && decision.action == REPLACED_BY_BACKUP).pop()
     }
 
     /// The newest `limit` records that `wanted` accepts, the oldest first. It scans the log, so `prepare` must not call it.
@@ -197,6 +204,14 @@ mod tests {
         let read = &LOG.about(&state, &long)[0];
         let lengths = [&read.subject, &read.action, &read.cause, &read.evidence].map(String::len);
         assert_eq!(lengths, [318, 159, 255, 510]);
+    }
+
+    #[test]
+    fn a_resource_with_the_subject_of_a_load_is_no_load() {
+        let named = Decision { subject: ALL_DATA, ..EXPIRED };
+        assert_eq!(LOG.last_load(&recorded([named])), None);
+        let state = recorded([Decision { action: REPLACED_BY_BACKUP, ..named }, named]);
+        assert_eq!(LOG.last_load(&state).unwrap().action, REPLACED_BY_BACKUP);
     }
 
     #[test]

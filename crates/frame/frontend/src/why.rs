@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use state::State;
 use tokio::sync::Semaphore;
 
-use crate::decisions::{ALL_DATA, DecisionLog, EXPLAINED_RECORDS};
+use crate::decisions::{DecisionLog, EXPLAINED_RECORDS};
 use crate::live::load::generation;
 use crate::{Explanation, FrontEnd, ProtocolEvent, UnknownSubject};
 
@@ -170,7 +170,7 @@ impl Route {
         if status.peer_version < DECISIONS_VERSION {
             notes.push("No decision is recorded before the upgrade is finished: see `conclave upgrade status`.".into());
         }
-        let load = self.log.filter(|_| !subject.is_empty()).and_then(|log| log.about(view, ALL_DATA).pop());
+        let load = self.log.filter(|_| !subject.is_empty()).and_then(|log| log.last_load(view));
         notes.extend(load.map(|load| format!("A backup replaced the data of this protocol in term {}.", load.term)));
         notes
     }
