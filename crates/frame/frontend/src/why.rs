@@ -167,7 +167,8 @@ impl Route {
                 status.name, view.index
             ));
         }
-        if status.peer_version < DECISIONS_VERSION {
+        // A member that has not applied its log knows only an earlier version of the cluster.
+        if is_current && status.peer_version < DECISIONS_VERSION {
             notes.push("No decision is recorded before the upgrade is finished: see `conclave upgrade status`.".into());
         }
         let load = self.log.filter(|_| !subject.is_empty()).and_then(|log| log.last_load(view));

@@ -57,7 +57,8 @@ fn assert_has(record: &Value, field: &str, words: &str) {
 fn wait_until_recording(leader: &str) {
     let read = || {
         let (code, body) = get(leader, "/etcd/why").unwrap();
-        format!("{code}, waits: {}", body.contains("conclave upgrade status"))
+        let waits = body.contains("conclave upgrade status") || !body.contains("\"is_current\":true");
+        format!("{code}, waits: {waits}")
     };
     wait_for_words("the leader", read, &["200, waits: false"]);
 }
@@ -136,6 +137,13 @@ fn why_explains_a_partition_a_broker_set_a_lease_and_a_session_also_without_a_qu
     for subject in ["kafka/orders-0", &set, &lease, &session] {
         wait_for_words(subject, || why(&ensemble, &[subject]).output, &["Cause: ", "Evidence: ", "may be outdated"]);
     }
+
+    // After a restart it cannot apply its log, and must not conclude that an upgrade is open.
+    ensemble.kill(&follower.name).unwrap();
+    ensemble.restart(&follower.name).unwrap();
+    wait_for_words("why", || why(&ensemble, &["etcd"]).output, &["may be outdated"]);
+    let printed = why(&ensemble, &["etcd"]);
+    assert!(!printed.output.contains("conclave upgrade status"), "{printed:?}");
 }
 
 #[test]
