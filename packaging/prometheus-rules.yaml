@@ -65,6 +65,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} holds {{ $value | humanize1024 }}B, more than quota.soft_bytes"
           action: Delete keys, or raise quota.hard_bytes and memory.
+      - alert: ConclaveQuotaFull
+        expr: max by (job) (conclave_problems{protocol="", kind="quota_full"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "A quota of {{ $labels.job }} is full, and refuses writes"
+          action: Run `conclave status` for its key. Delete data, or raise the quota.
       - alert: ConclaveFollowerBehind
         expr: conclave_peer_entries_behind > 10000
         for: 5m
@@ -119,10 +126,12 @@ groups:
   - name: conclave-protocols
     interval: 10s
     rules:
-      # The problems of all protocols, except those with an alert of their own below.
+      # The problems of all protocols, except those with an alert of their own below. That for RocketMQ's masters covers
+      # only sets in controller mode.
       - alert: ConclaveProtocolProblem
         expr: max by (job, protocol, kind)
-          (conclave_problems{severity="critical", protocol!="", kind!~"offline_partitions|sets_without_master"}) > 0
+          (conclave_problems{severity="critical", protocol!="", kind!="offline_partitions"}) > 0
+          unless on (job, kind) label_replace(max by (job, set) (rocketmq_has_master) == 0, "kind", "sets_without_master", "", "")
         for: 1m
         labels: { severity: critical }
         annotations:
