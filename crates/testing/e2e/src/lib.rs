@@ -16,6 +16,7 @@
 //! | [`storm`] | thousands of clients, a killed leader, a burst of writes |
 //! | [`fill`] | a great many keys, as fast as a member takes them |
 //! | [`measure`] | how long small requests take, and what a member spends on it |
+//! | [`cpu_clock`], [`statistics`] | CPU time in nanoseconds; medians and confidence intervals |
 //! | [`load`] | steady writes by both protocols, with a record of what was acknowledged |
 //!
 //! The tests know what a user knows: the binary, its output, its ports. Nothing here links a crate of the product.
@@ -25,6 +26,7 @@ pub mod admin;
 pub mod certificates;
 pub mod clients;
 pub mod command_line;
+pub mod cpu_clock;
 pub mod ensemble;
 pub mod etcd;
 pub mod fill;
@@ -36,6 +38,7 @@ pub mod proxy;
 pub mod relay;
 pub mod rocketmq;
 pub mod small_disk;
+pub mod statistics;
 pub mod storm;
 pub mod zookeeper;
 

@@ -35,8 +35,8 @@ pub(crate) async fn print(lines: &[(u64, Line)], protocol: Protocol, lasts: Dura
     let side = Side::of("Conclave", under_callgrind(folder.path())?, protocol).await?;
     control(&side, "--instr=on")?;
     say(&format!("{:<43} {:>12} {:>12} {:>12}", "", "instructions", "allocations", "operations"))?;
-    let loads = lines.iter().filter(|(_, (_, measured, _))| !matches!(measured, Measured::Memory { .. }));
-    for (dump, &(number, (title, measured, _))) in (1..).zip(loads) {
+    let loads = lines.iter().filter(|(_, (_, measured))| !matches!(measured, Measured::Memory { .. }));
+    for (dump, &(number, (title, measured))) in (1..).zip(loads) {
         let mut clients = side.clients(measured).await?;
         clients.run(0, lasts).await?;
         control(&side, "--zero")?;

@@ -1,4 +1,4 @@
-//! The lines of the comparison: each load, and the ratio that it aims at.
+//! The lines of the comparison: a title and a load each.
 
 /// Keys that exist from the start, and that requests choose from.
 pub(crate) const KEYS: usize = 10_000;
@@ -53,8 +53,8 @@ impl Measured {
     }
 }
 
-/// A title, a subject, and the ratio to the real server that is the target.
-pub(crate) type Line = (&'static str, Measured, f64);
+/// A title and a subject.
+pub(crate) type Line = (&'static str, Measured);
 
 const fn etcd(clients: usize, in_flight: usize, work: Work) -> Measured {
     Measured::Etcd(Load { clients, in_flight, work })
@@ -68,25 +68,28 @@ const PUT: Work = Work::Put { value: VALUE };
 const CREATE: Work = Work::Create { value: VALUE };
 const MIXED: Work = Work::Mixed { value: VALUE };
 
+/// A load that runs the code of both reads and writes.
+pub(crate) const ZOOKEEPER_MIXED: Measured = zookeeper(64, 16, MIXED);
+
 pub(crate) const LINES: [Line; 18] = [
-    ("put, 1 client", etcd(1, 1, PUT), 2.5),
-    ("put, 64 clients, 1 in flight", etcd(64, 1, PUT), 3.0),
-    ("put, 64 clients, 16 in flight", etcd(64, 16, PUT), 3.0),
-    ("put of 1 KiB, 64 x 16", etcd(64, 16, Work::Put { value: 1024 }), 2.5),
-    ("create, 64 x 16", etcd(64, 16, CREATE), 3.0),
-    ("linearizable get, 64 x 16", etcd(64, 16, Work::Get { serializable: false }), 2.5),
-    ("serializable get, 64 x 16", etcd(64, 16, Work::Get { serializable: true }), 2.5),
-    ("90 % gets, 64 x 16", etcd(64, 16, MIXED), 2.5),
-    ("events, 1,000 watches, 16 connections", Measured::Events { watches: 1000, connections: 16 }, 2.0),
-    ("events, 1,000 watches, 1,000 connections", Measured::Events { watches: 1000, connections: 1000 }, 2.0),
-    ("memory per new key of 100 bytes", Measured::Memory { keys: 500_000, value: 100 }, 2.35),
-    ("setData, 1 client", zookeeper(1, 1, PUT), 1.3),
-    ("setData, 1 client, 16 in flight", zookeeper(1, 16, PUT), 1.3),
-    ("setData, 64 clients, 1 in flight", zookeeper(64, 1, PUT), 1.3),
-    ("setData, 64 x 16", zookeeper(64, 16, PUT), 1.3),
-    ("getData, 64 x 16", zookeeper(64, 16, Work::Get { serializable: true }), 1.3),
-    ("90 % getData, 64 x 16", zookeeper(64, 16, MIXED), 1.3),
-    ("create of nodes, 64 x 16", zookeeper(64, 16, CREATE), 1.3),
+    ("put, 1 client", etcd(1, 1, PUT)),
+    ("put, 64 clients, 1 in flight", etcd(64, 1, PUT)),
+    ("put, 64 clients, 16 in flight", etcd(64, 16, PUT)),
+    ("put of 1 KiB, 64 x 16", etcd(64, 16, Work::Put { value: 1024 })),
+    ("create, 64 x 16", etcd(64, 16, CREATE)),
+    ("linearizable get, 64 x 16", etcd(64, 16, Work::Get { serializable: false })),
+    ("serializable get, 64 x 16", etcd(64, 16, Work::Get { serializable: true })),
+    ("90 % gets, 64 x 16", etcd(64, 16, MIXED)),
+    ("events, 1,000 watches, 16 connections", Measured::Events { watches: 1000, connections: 16 }),
+    ("events, 1,000 watches, 1,000 connections", Measured::Events { watches: 1000, connections: 1000 }),
+    ("memory per new key of 100 bytes", Measured::Memory { keys: 500_000, value: 100 }),
+    ("setData, 1 client", zookeeper(1, 1, PUT)),
+    ("setData, 1 client, 16 in flight", zookeeper(1, 16, PUT)),
+    ("setData, 64 clients, 1 in flight", zookeeper(64, 1, PUT)),
+    ("setData, 64 x 16", zookeeper(64, 16, PUT)),
+    ("getData, 64 x 16", zookeeper(64, 16, Work::Get { serializable: true })),
+    ("90 % getData, 64 x 16", ZOOKEEPER_MIXED),
+    ("create of nodes, 64 x 16", zookeeper(64, 16, CREATE)),
 ];
 
 /// The number of the key for one request of one client. Neighbours in time are no neighbours in the order of the keys.

@@ -3,73 +3,134 @@
 //!
 //! | module | job |
 //! |---|---|
-//! | [`lines`] | the loads and their targets |
+//! | [`lines`] | the loads |
 //! | [`side`] | three members of one server |
-//! | [`speed`] | operations per second of processor time, and memory |
+//! | [`speed`] | rounds of a load, by the wall clock and by CPU time; memory |
+//! | [`report`] | medians and ratios, as Markdown |
 //! | [`counts`] | instructions and allocations per operation |
 //! | [`etcd`], [`zookeeper`] | the clients of each protocol |
 
 mod counts;
 mod etcd;
 mod lines;
+mod report;
 mod side;
 mod speed;
 mod zookeeper;
 
-use std::ffi::OsString;
-use std::time::Duration;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
-use conclave_e2e::command_line::numbers;
+use anyhow::{Context as _, ensure};
+use conclave_e2e::binary;
+use conclave_e2e::command_line::{numbers, say};
 use conclave_e2e::ensemble::Ensemble;
 
-use lines::{LINES, Protocol};
+use lines::{LINES, Line, Protocol};
 use side::Side;
-use speed::Rounds;
+use speed::{Rounds, Run};
+
+/// The shortest round under callgrind, which slows the members down.
+const COUNTED: Duration = Duration::from_secs(2);
+
+/// The lines of one protocol, and their results so far.
+struct Table {
+    protocol: Protocol,
+    titles: Vec<&'static str>,
+    rows: Vec<(Line, Vec<Run>)>,
+}
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {
-    let [rounds, milliseconds, first, last, alone, counts] = numbers([
-        ("--rounds", 3),
-        ("--milliseconds", 2000),
+    let old = std::env::var_os("CONCLAVE_OLD_BINARY").map(PathBuf::from);
+    // Two commits differ little, so they need many samples. Real servers need long rounds, and Java a cluster that lives long.
+    let (runs, rounds, milliseconds) = if old.is_some() { (30, 4, 200) } else { (1, 6, 1000) };
+    let [runs, seconds, rounds, milliseconds, first, last, alone, counts] = numbers([
+        ("--runs", runs),
+        ("--seconds", 460),
+        ("--rounds", rounds),
+        ("--milliseconds", milliseconds),
         ("--first-line", 1),
         ("--last-line", LINES.len() as u64),
         ("--alone", 0),
         ("--counts", 0),
     ])?;
+    ensure!(runs > 0 && rounds > 0, "--runs and --rounds must be at least 1");
     let rounds = Rounds { count: usize::try_from(rounds)?, lasts: Duration::from_millis(milliseconds) };
+    let mut tables = Vec::new();
     for protocol in [Protocol::Etcd, Protocol::ZooKeeper] {
-        let mut lines: Vec<_> = (1..).zip(LINES).collect();
-        lines.retain(|(number, (_, measured, _))| (first..=last).contains(number) && measured.protocol() == protocol);
+        let mut lines: Vec<(u64, Line)> = (1..).zip(LINES).collect();
+        lines.retain(|(number, (_, measured))| (first..=last).contains(number) && measured.protocol() == protocol);
         if lines.is_empty() {
             continue;
         }
-        if other_commit().is_some() {
-            // No line may become slower.
-            for (_, (_, _, target)) in &mut lines {
-                *target = 1.0;
-            }
+        if counts == 0 {
+            let rows = lines.into_iter().map(|(_, line)| (line, Vec::new())).collect();
+            tables.push(Table { protocol, titles: Vec::new(), rows });
+        } else {
+            counts::print(&lines, protocol, rounds.lasts.max(COUNTED)).await?;
         }
-        if counts != 0 {
-            counts::print(&lines, protocol, rounds.lasts).await?;
-            continue;
+    }
+    if tables.is_empty() {
+        return Ok(());
+    }
+    let (begin, mut longest) = (Instant::now(), Duration::ZERO);
+    let mut outcome = Ok(());
+    for number in 1..=runs {
+        let run_begin = Instant::now();
+        outcome = run(&mut tables, old.as_deref(), alone != 0, rounds, number.is_multiple_of(2)).await;
+        longest = longest.max(run_begin.elapsed());
+        say(&format!("run {number} ended after {} s", begin.elapsed().as_secs()))?;
+        if outcome.is_err() || begin.elapsed() + longest > Duration::from_secs(seconds) {
+            break;
         }
-        let mut sides = vec![Side::of("Conclave", Ensemble::start_as_shipped(3, &[])?, protocol).await?];
-        if alone == 0 {
-            sides.push(other_side(protocol).await?);
+    }
+    // The rows before a failure are valid, and took minutes.
+    for table in tables.iter().filter(|table| !table.titles.is_empty()) {
+        say(&format!("\n{}", report::head(&table.titles, old.is_some())))?;
+        for (line, runs) in table.rows.iter().filter(|(_, runs)| !runs.is_empty()) {
+            say(&report::row(*line, runs, old.is_some()))?;
         }
-        speed::print(&lines, &sides, rounds).await?;
+    }
+    outcome
+}
+
+/// Measures each line once, on new clusters. With `is_swapped`, the other side starts first and has the first round.
+async fn run(
+    tables: &mut [Table],
+    old: Option<&Path>,
+    is_alone: bool,
+    rounds: Rounds,
+    is_swapped: bool,
+) -> anyhow::Result<()> {
+    for table in tables {
+        let protocol = table.protocol;
+        let (sides, first) = if is_alone {
+            (vec![own_side(old, protocol).await?], 0)
+        } else if is_swapped {
+            let other = other_side(old, protocol).await?;
+            (vec![own_side(old, protocol).await?, other], 1)
+        } else {
+            (vec![own_side(old, protocol).await?, other_side(old, protocol).await?], 0)
+        };
+        table.titles = sides.iter().map(|side| side.title).collect();
+        for ((title, measured), runs) in &mut table.rows {
+            runs.push(speed::measure(*measured, &sides, rounds, first).await.context(*title)?);
+        }
     }
     Ok(())
 }
 
-/// The binary of another commit, if the comparison is with one.
-fn other_commit() -> Option<OsString> {
-    std::env::var_os("CONCLAVE_OLD_BINARY")
+/// Beside another commit, both sides have long election timeouts: a new leader would change the path of a lone client.
+async fn own_side(old: Option<&Path>, protocol: Protocol) -> anyhow::Result<Side> {
+    let ensemble =
+        if old.is_some() { Ensemble::start_by(&binary(), 3, &[])? } else { Ensemble::start_as_shipped(3, &[])? };
+    Side::of("Conclave", ensemble, protocol).await
 }
 
-async fn other_side(protocol: Protocol) -> anyhow::Result<Side> {
-    match other_commit() {
-        Some(old) => Side::of("the other commit", Ensemble::start_by(old.as_ref(), 3, &[])?, protocol).await,
+async fn other_side(old: Option<&Path>, protocol: Protocol) -> anyhow::Result<Side> {
+    match old {
+        Some(old) => Side::of("the other commit", Ensemble::start_by(old, 3, &[])?, protocol).await,
         None => Side::real(protocol).await,
     }
 }

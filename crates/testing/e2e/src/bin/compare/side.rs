@@ -7,14 +7,18 @@ use anyhow::bail;
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::fill::{Fill, fill};
 use conclave_e2e::free_addresses;
-use conclave_e2e::process::{processor_time, resident_bytes};
+use conclave_e2e::process::resident_bytes;
 use conclave_e2e::zookeeper::server::{Purpose, classes};
 use conclave_e2e::zookeeper::servers::Servers;
 
 use crate::etcd::peers::Peers;
 use crate::etcd::watchers::Watchers;
-use crate::lines::{KEYS, Measured, Protocol, VALUE};
+use crate::lines::{KEYS, Measured, Protocol, VALUE, ZOOKEEPER_MIXED};
 use crate::{etcd, zookeeper};
+
+/// Java compiles ZooKeeper while it runs. These are the times of load before the first line, and before each line.
+const JAVA_FIRST_WARM_UP: Duration = Duration::from_secs(20);
+const JAVA_WARM_UP: Duration = Duration::from_secs(4);
 
 /// Members of one server. They stop when this is dropped.
 pub(crate) struct Side {
@@ -22,6 +26,8 @@ pub(crate) struct Side {
     /// The leader's is the last one: a lone client uses a follower on every side, as two of three clients do.
     pub(crate) addresses: Vec<String>,
     pub(crate) processes: Vec<u32>,
+    /// The shortest time of load before the first round of a line.
+    pub(crate) warm_up: Duration,
     _members: Box<dyn Any>,
 }
 
@@ -34,7 +40,9 @@ impl Side {
             Protocol::ZooKeeper => members.clone().map(|member| member.zookeeper.clone()).collect(),
         };
         let processes = members.map(|member| member.pid).collect();
-        Side { title, addresses, processes, _members: Box::new(ensemble) }.prepared(protocol).await
+        Side { title, addresses, processes, warm_up: Duration::ZERO, _members: Box::new(ensemble) }
+            .prepared(protocol)
+            .await
     }
 
     /// The real servers of a protocol.
@@ -43,15 +51,20 @@ impl Side {
             Protocol::Etcd => {
                 let peers = Peers::start().await?;
                 let (addresses, processes) = (peers.addresses.clone(), peers.processes());
-                Side { title: "etcd", addresses, processes, _members: Box::new(peers) }
+                Side { title: "etcd", addresses, processes, warm_up: Duration::ZERO, _members: Box::new(peers) }
             }
             Protocol::ZooKeeper => {
                 let addresses = free_addresses::<3>().to_vec();
                 let servers = Servers::start(&classes(), &addresses, Purpose::Benchmark)?;
-                Side { title: "ZooKeeper", addresses, processes: servers.processes(), _members: Box::new(servers) }
+                let processes = servers.processes();
+                Side { title: "ZooKeeper", addresses, processes, warm_up: JAVA_WARM_UP, _members: Box::new(servers) }
             }
         };
-        side.prepared(protocol).await
+        let side = side.prepared(protocol).await?;
+        if protocol == Protocol::ZooKeeper {
+            side.clients(ZOOKEEPER_MIXED).await?.run(0, JAVA_FIRST_WARM_UP).await?;
+        }
+        Ok(side)
     }
 
     async fn prepared(mut self, protocol: Protocol) -> anyhow::Result<Side> {
@@ -70,11 +83,6 @@ impl Side {
             }
         }
         bail!("no member of {} is the leader", self.title)
-    }
-
-    /// Processor time of all members.
-    pub(crate) fn spent(&self) -> anyhow::Result<Duration> {
-        self.processes.iter().map(|process| processor_time(*process)).sum()
     }
 
     /// Resident memory of an average member.

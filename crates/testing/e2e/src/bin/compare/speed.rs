@@ -1,13 +1,19 @@
-//! Operations per second of processor time of all members, because the load shares the processors with them. A figure is the median
-//! of short rounds that alternate between the sides, after a warm-up.
+//! Measures one line in short rounds that alternate between the sides in the order ABBA, so that a drift of the machine hits both alike.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use conclave_e2e::command_line::say;
+use anyhow::ensure;
+use conclave_e2e::cpu_clock::CpuClock;
 use conclave_e2e::fill::{Fill, fill};
+use conclave_e2e::measure::Latencies;
 
-use crate::lines::{Line, Measured, Protocol};
-use crate::side::Side;
+use crate::lines::Measured;
+use crate::side::{Clients, Side};
+
+/// After a round, the members are idle once they use less than a fifth of a core for this long.
+const IDLE_PERIOD: Duration = Duration::from_millis(10);
+/// The most periods for which a round waits for that.
+const IDLE_PERIODS_MAX: usize = 25;
 
 /// The rounds of each line on each side.
 #[derive(Clone, Copy)]
@@ -16,77 +22,76 @@ pub(crate) struct Rounds {
     pub(crate) lasts: Duration,
 }
 
-/// The result of one round.
+/// The result of one round. The line of memory has only `bytes`, and the other lines lack them.
 #[derive(Clone, Copy, Default)]
-struct Figures {
-    /// Operations per second of processor time, or bytes.
-    worth: f64,
-    per_second: f64,
-    p99: Duration,
+pub(crate) struct Figures {
+    pub(crate) per_second: f64,
+    pub(crate) per_cpu_second: f64,
+    pub(crate) p99_milliseconds: f64,
+    pub(crate) bytes: f64,
 }
 
-/// Measures these lines, and prints them with their numbers. The ratio is that of the first side to the second one.
-pub(crate) async fn print(lines: &[(u64, Line)], sides: &[Side], rounds: Rounds) -> anyhow::Result<()> {
-    let titles: String = sides.iter().map(|side| format!(" {:>28}", side.title)).collect();
-    say(&format!("{:<43}{titles} {:>7} {:>7}", "", "ratio", "target"))?;
-    let columns = format!(" {:>9} {:>9} {:>8}", "per CPU s", "per s", "p99 ms");
-    say(&format!("{:<43}{}", "", columns.repeat(sides.len())))?;
-    for &(number, (title, measured, target)) in lines {
-        let figures = match measured {
-            Measured::Memory { keys, value } => memory(Fill { keys, value }, sides).await?,
-            _ => speed(measured, sides, rounds).await?,
-        };
-        let shown: Vec<String> = figures.iter().map(|side| shown(*side)).collect();
-        let ratio = figures.get(1).map_or(1.0, |other| figures[0].worth / other.worth);
-        let ratio = if matches!(measured, Measured::Memory { .. }) { ratio.recip() } else { ratio };
-        say(&format!("{number:>2} {title:<40} {} {ratio:>7.2} {target:>7.2}", shown.join(" ")))?;
+/// The rounds of one line on one cluster of each side: first by side, then by time.
+pub(crate) type Run = Vec<Vec<Figures>>;
+
+/// Measures one line. The side at the place `first` begins.
+pub(crate) async fn measure(measured: Measured, sides: &[Side], rounds: Rounds, first: usize) -> anyhow::Result<Run> {
+    if let Measured::Memory { keys, value } = measured {
+        return memory(Fill { keys, value }, sides).await;
     }
-    Ok(())
-}
-
-fn shown(figures: Figures) -> String {
-    let Figures { worth, per_second, p99 } = figures;
-    format!("{worth:>9.0} {per_second:>9.0} {:>8.2}", p99.as_secs_f64() * 1000.0)
-}
-
-async fn speed(measured: Measured, sides: &[Side], rounds: Rounds) -> anyhow::Result<Vec<Figures>> {
+    let mut order: Vec<usize> = (0..sides.len()).collect();
+    order.rotate_left(first);
     let mut clients = Vec::new();
     for side in sides {
         clients.push(side.clients(measured).await?);
     }
-    // Java compiles ZooKeeper while it runs.
-    let warm_up = if measured.protocol() == Protocol::ZooKeeper { 2 } else { 1 };
-    let mut figures = vec![Vec::new(); sides.len()];
-    for round in 0..warm_up + rounds.count {
-        for ((side, clients), figures) in sides.iter().zip(&mut clients).zip(&mut figures) {
-            let before = side.spent()?;
-            let mut took = clients.run(round, rounds.lasts).await?;
-            let spent = side.spent()?.saturating_sub(before);
-            took.sort_unstable();
-            let p99 = took.get(took.len().saturating_sub(1) * 99 / 100).copied().unwrap_or_default();
-            let per = |time: Duration| took.len() as f64 / time.as_secs_f64();
-            if round >= warm_up {
-                figures.push(Figures { worth: per(spent), per_second: per(rounds.lasts), p99 });
-            }
-        }
+    for &place in &order {
+        let side = &sides[place];
+        round(side, &mut clients[place], 0, rounds.lasts.max(side.warm_up)).await?;
     }
-    Ok(figures.into_iter().map(median).collect())
+    let mut run = vec![Vec::new(); sides.len()];
+    for number in 1..=rounds.count {
+        for &place in &order {
+            run[place].push(round(&sides[place], &mut clients[place], number, rounds.lasts).await?);
+        }
+        order.reverse();
+    }
+    Ok(run)
 }
 
-/// The round with the middle speed.
-fn median(mut rounds: Vec<Figures>) -> Figures {
-    rounds.sort_by(|one, other| one.worth.total_cmp(&other.worth));
-    rounds.get(rounds.len() / 2).copied().unwrap_or_default()
+async fn round(side: &Side, clients: &mut Clients, number: usize, lasts: Duration) -> anyhow::Result<Figures> {
+    let (clock, begin) = (CpuClock::start(&side.processes)?, Instant::now());
+    let took = clients.run(number, lasts).await?;
+    let wall = begin.elapsed();
+    let spent = elapsed_when_idle(&clock).await?;
+    let took: Latencies = took.into_iter().collect();
+    ensure!(took.count() > 0, "{} completed no operation in {lasts:?}: raise --milliseconds", side.title);
+    let per = |time: Duration| took.count() as f64 / time.as_secs_f64();
+    let p99_milliseconds = took.at(990).as_secs_f64() * 1000.0;
+    Ok(Figures { per_second: per(wall), per_cpu_second: per(spent), p99_milliseconds, bytes: 0.0 })
+}
+
+/// Members work on after the last response. That work belongs to this round, and would slow down the next one.
+async fn elapsed_when_idle(clock: &CpuClock) -> anyhow::Result<Duration> {
+    let mut spent = clock.elapsed()?;
+    for _ in 0..IDLE_PERIODS_MAX {
+        tokio::time::sleep(IDLE_PERIOD).await;
+        let before = std::mem::replace(&mut spent, clock.elapsed()?);
+        if spent.saturating_sub(before) < IDLE_PERIOD / 5 {
+            break;
+        }
+    }
+    Ok(spent)
 }
 
 /// The growth of the members for each key.
-async fn memory(wanted: Fill, sides: &[Side]) -> anyhow::Result<Vec<Figures>> {
-    let mut figures = Vec::new();
+async fn memory(wanted: Fill, sides: &[Side]) -> anyhow::Result<Run> {
+    let mut run = Vec::new();
     for side in sides {
         let before = side.memory()?;
         fill(&side.addresses[0], wanted).await?;
-        let worth = side.memory()?.saturating_sub(before) as f64 / wanted.keys as f64;
-        figures.push(Figures { worth, ..Figures::default() });
+        let bytes = side.memory()?.saturating_sub(before) as f64 / wanted.keys as f64;
+        run.push(vec![Figures { bytes, ..Figures::default() }]);
     }
-    Ok(figures)
+    Ok(run)
 }
