@@ -34,6 +34,22 @@ const JAVA: [&str; 8] = [
 /// Options for a start in two seconds. Name servers and controllers run without them, because benchmarks measure these.
 const QUICK_START: [&str; 2] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
 
+/// The options with which `runserver.sh` runs a name server or a controller. They override those of [`JAVA`]: without a limit of its
+/// own, direct memory may grow as large as the heap.
+const AS_SHIPPED: [&str; 11] = [
+    "-Xms4g",
+    "-Xmx4g",
+    "-XX:MaxDirectMemorySize=4g",
+    "-XX:MetaspaceSize=128m",
+    "-XX:MaxMetaspaceSize=320m",
+    "-XX:+UseG1GC",
+    "-XX:G1HeapRegionSize=16m",
+    "-XX:G1ReservePercent=25",
+    "-XX:InitiatingHeapOccupancyPercent=30",
+    "-XX:SoftRefLRUPolicyMSPerMB=0",
+    "-XX:-OmitStackTraceInFastThrow",
+];
+
 /// The name of the set that all brokers belong to.
 pub const SET: &str = "bset";
 
@@ -256,7 +272,8 @@ fn server(folder: &Path, class: &str, settings: &str) -> anyhow::Result<Process>
     let file = folder.join("server.conf");
     std::fs::write(&file, settings)?;
     let log = File::create(folder.join("server.log"))?;
-    Process::start(class, default_java(&rocketmq_jars(), folder).args([class, "-c"]).arg(file).stderr(log))
+    let mut command = default_java(&rocketmq_jars(), folder);
+    Process::start(class, command.args(AS_SHIPPED).args([class, "-c"]).arg(file).stderr(log))
 }
 
 /// The ports of a broker: for clients, and for slaves. A broker listens two below the first as well.

@@ -1,14 +1,16 @@
-//! Compares members with a real name server and a real controller of RocketMQ: routes per second of processor time, memory, and the
-//! time to a new master. Real brokers, default settings.
+//! Compares members with a real name server and a real controller of RocketMQ: routes by the wall clock and by CPU time, memory, and
+//! the time to a new master. Real brokers, default settings. Prints medians as Markdown.
 
-use std::io::Write as _;
 use std::net::TcpStream;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
-use anyhow::Context as _;
+use anyhow::{Context as _, ensure};
+use conclave_e2e::command_line::say;
+use conclave_e2e::cpu_clock::CpuClock;
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::rocketmq::{BrokerSet, ask, controller, frame, name_server};
+use conclave_e2e::statistics::{median, with_commas};
 use conclave_e2e::{free_addresses, process};
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -17,57 +19,75 @@ use serde_json::{Value, json};
 const TOPICS: usize = 1000;
 /// Clients that ask for routes, one request at a time.
 const CLIENTS: usize = 32;
-/// How long they ask.
-const SPAN: Duration = Duration::from_secs(10);
-/// How often a master goes in each way.
-const TIMES: usize = 5;
+/// The time of load in which Java compiles the name server.
+const WARM_UP: Duration = Duration::from_secs(15);
+/// The rounds of each side, and the length of one.
+const ROUNDS: usize = 5;
+const ROUND: Duration = Duration::from_secs(2);
+/// How often a master fails in each way.
+const TIMES: usize = 3;
 
 fn main() -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
     let [names, control] = free_addresses();
     let real_names = name_server(&folder.path().join("names"), &names)?;
-    let _real_control = controller(&folder.path().join("control"), &control)?;
-    let ensemble = Ensemble::start_as_shipped(3, &["rocketmq.probe_after=3s"])?;
+    let ensemble = Ensemble::start_as_shipped(3, &[])?;
     let leader = ensemble.leader_known_by("m1")?;
     let follower = ensemble.members().iter().find(|member| member.name != leader).context("three members")?;
 
-    let mut out = std::io::stdout();
-    writeln!(out, "{:<28} {:>12} {:>22} {:>10}", "routes", "requests/s", "per second of CPU time", "MB")?;
-    for (title, address, process) in
-        [("name server of RocketMQ", &names, real_names.number()), ("Conclave", &follower.rocketmq, follower.pid)]
-    {
-        let (rate, efficiency) = routes(address, process)?;
-        let memory = process::resident_bytes(process)? as f64 / 1e6;
-        writeln!(out, "{title:<28} {rate:>12.0} {efficiency:>22.0} {memory:>10.0}")?;
-        out.flush()?;
-    }
-    drop(real_names);
+    say("| | Conclave | RocketMQ |\n|---|---|---|")?;
+    compare_routes([(follower.rocketmq.as_str(), follower.pid), (names.as_str(), real_names.number())])?;
 
-    writeln!(out, "\n{:<28} {:<18} {:>10} {:>10}", "time to a new master", "the master is", "median s", "worst s")?;
-    let _names = name_server(&folder.path().join("names"), &names)?;
     let members = ensemble.rocketmq();
-    for (title, names, control, asked) in
-        [("controller of RocketMQ", &names, &control, &control), ("Conclave", &members, &members, &follower.rocketmq)]
-    {
-        let mut set = BrokerSet::start(&folder.path().join(title.replace(' ', "-")), names, control)?;
-        for (way, signal) in [("killed", Signal::KILL), ("stopped", Signal::STOP)] {
-            let mut times = Vec::new();
-            for _ in 0..TIMES {
-                let (former, took) = set.lose_master(asked, signal)?;
-                set.restart(asked, &former)?;
-                times.push(took);
-            }
-            times.sort();
-            let [median, worst] = [times[TIMES / 2], times[TIMES - 1]].map(|time| time.as_secs_f64());
-            writeln!(out, "{title:<28} {way:<18} {median:>10.2} {worst:>10.2}")?;
-            out.flush()?;
-        }
+    let ours = failovers(&folder.path().join("ours"), &members, &members, &follower.rocketmq)?;
+    let _real_control = controller(&folder.path().join("control"), &control)?;
+    let theirs = failovers(&folder.path().join("theirs"), &names, &control, &control)?;
+    for (way, (ours, theirs)) in ["killed", "stopped"].into_iter().zip(ours.into_iter().zip(theirs)) {
+        say(&format!("| time to a new master after the old one is {way} | {ours:.2} s | {theirs:.2} s |"))?;
     }
     ensemble.stop()
 }
 
-/// Registers topics and asks for their routes. Requests per second, and per second of processor time.
-fn routes(address: &str, process: u32) -> anyhow::Result<(f64, f64)> {
+/// The median seconds to a new master after the old one is killed, and after it is stopped.
+fn failovers(folder: &Path, name_servers: &str, controllers: &str, asked: &str) -> anyhow::Result<Vec<f64>> {
+    let mut set = BrokerSet::start(folder, name_servers, controllers)?;
+    let mut medians = Vec::new();
+    for signal in [Signal::KILL, Signal::STOP] {
+        let mut seconds = Vec::new();
+        for _ in 0..TIMES {
+            let (former, took) = set.lose_master(asked, signal)?;
+            set.restart(asked, &former)?;
+            seconds.push(took.as_secs_f64());
+        }
+        medians.push(median(seconds));
+    }
+    Ok(medians)
+}
+
+/// Loads two servers in turns, and prints the rows of routes and memory. Each server is an address and a process.
+fn compare_routes(servers: [(&str, u32); 2]) -> anyhow::Result<()> {
+    let mut brokers = Vec::new();
+    for (address, process) in servers {
+        brokers.push(register(address)?);
+        routes(address, process, WARM_UP)?;
+    }
+    let mut rounds = [Vec::new(), Vec::new()];
+    for _ in 0..ROUNDS {
+        for ((address, process), figures) in servers.into_iter().zip(&mut rounds) {
+            figures.push(routes(address, process, ROUND)?);
+        }
+    }
+    for (place, unit) in ["second", "CPU second"].into_iter().enumerate() {
+        let [ours, theirs] = rounds.each_ref().map(|side| with_commas(median(side.iter().map(|round| round[place]))));
+        say(&format!("| route requests per {unit} | {ours} | {theirs} |"))?;
+    }
+    let [ours, theirs] = servers.map(|(_, number)| process::resident_bytes(number));
+    say(&format!("| memory after that | {} MiB | {} MiB |", ours? >> 20, theirs? >> 20))?;
+    brokers.into_iter().try_for_each(|(mut broker, unregister)| ask(&mut broker, &unregister).map(drop))
+}
+
+/// Registers a broker with all topics. Returns its connection, and the request that unregisters it.
+fn register(address: &str) -> anyhow::Result<(TcpStream, Vec<u8>)> {
     let mut broker = connected(address)?;
     let [own, replication] = free_addresses();
     let topic = |number| {
@@ -82,38 +102,35 @@ fn routes(address: &str, process: u32) -> anyhow::Result<(f64, f64)> {
         "enableActingMaster": "false",
     });
     ask(&mut broker, &frame(103, &fields, &body.to_string()))?;
-    let (asked, ends) = (AtomicU64::new(0), AtomicBool::new(false));
-    let (begin, before) = (Instant::now(), process::processor_time(process)?);
-    std::thread::scope(|scope| {
-        let clients: Vec<_> = (0..CLIENTS)
-            .map(|client| {
-                scope.spawn({
-                    let (asked, ends) = (&asked, &ends);
-                    move || -> anyhow::Result<()> {
-                        let mut stream = connected(address)?;
-                        for number in (client..).step_by(7) {
-                            if ends.load(Ordering::Relaxed) {
-                                break;
-                            }
-                            let topic = format!("topic-{}", number % TOPICS);
-                            let route = ask(&mut stream, &frame(105, &json!({"topic": topic}), ""))?;
-                            anyhow::ensure!(!route.is_empty(), "no route for {topic}");
-                            asked.fetch_add(1, Ordering::Relaxed);
-                        }
-                        Ok(())
-                    }
-                })
-            })
-            .collect();
-        std::thread::sleep(SPAN);
-        ends.store(true, Ordering::Relaxed);
-        clients.into_iter().try_for_each(|client| client.join().expect("a client does not panic"))
-    })?;
-    let (took, used) = (begin.elapsed(), process::processor_time(process)? - before);
-    let asked = asked.load(Ordering::Relaxed) as f64;
     let leave = json!({"brokerName": "bench", "clusterName": "bench", "brokerAddr": own, "brokerId": "0"});
-    ask(&mut broker, &frame(104, &leave, ""))?;
-    Ok((asked / took.as_secs_f64(), asked / used.as_secs_f64()))
+    Ok((broker, frame(104, &leave, "")))
+}
+
+/// Asks for routes for this long. Returns the requests per second, and per second of the server's CPU time.
+fn routes(address: &str, process: u32, lasts: Duration) -> anyhow::Result<[f64; 2]> {
+    let streams = (0..CLIENTS).map(|_| connected(address)).collect::<anyhow::Result<Vec<_>>>()?;
+    let (clock, begin) = (CpuClock::start(&[process])?, Instant::now());
+    let asked = std::thread::scope(|scope| {
+        let mut clients = Vec::new();
+        for (client, stream) in streams.into_iter().enumerate() {
+            clients.push(scope.spawn(move || ask_for_routes(stream, client, begin + lasts)));
+        }
+        let counts = clients.into_iter().map(|client| client.join().expect("a client does not panic"));
+        counts.sum::<anyhow::Result<usize>>()
+    })?;
+    Ok([begin.elapsed(), clock.elapsed()?].map(|time| asked as f64 / time.as_secs_f64()))
+}
+
+/// Sends one request after the other, and returns their number.
+fn ask_for_routes(mut stream: TcpStream, client: usize, until: Instant) -> anyhow::Result<usize> {
+    let mut count = 0;
+    while Instant::now() < until {
+        let topic = format!("topic-{}", (client + 7 * count) % TOPICS);
+        let route = ask(&mut stream, &frame(105, &json!({"topic": topic}), ""))?;
+        ensure!(!route.is_empty(), "no route for {topic}");
+        count += 1;
+    }
+    Ok(count)
 }
 
 /// A connection to a server that may still start.

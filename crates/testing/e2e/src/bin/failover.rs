@@ -15,8 +15,10 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context as _, ensure};
+use conclave_e2e::command_line::say;
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::process;
+use conclave_e2e::statistics::median;
 use etcd_client::Client;
 use rustix::process::Signal;
 use tokio::sync::watch;
@@ -32,7 +34,6 @@ struct LeaderFailure {
     title: &'static str,
     step: Step,
     times: usize,
-    aim: &'static str,
 }
 
 /// What is done to the leader.
@@ -45,28 +46,16 @@ enum Step {
 }
 
 const LEADER_FAILURES: [LeaderFailure; 5] = [
-    LeaderFailure { title: "left alone", step: Step::Nothing, times: 20, aim: "the machine's own" },
-    LeaderFailure {
-        title: "killed (SIGKILL)",
-        step: Step::Signal(Signal::KILL),
-        times: 20,
-        aim: "median 50 ms, worst 200 ms",
-    },
-    LeaderFailure { title: "hung (SIGSTOP)", step: Step::Signal(Signal::STOP), times: 10, aim: "worst 1000 ms" },
-    LeaderFailure { title: "shut down (SIGTERM)", step: Step::Signal(Signal::TERM), times: 20, aim: "worst 30 ms" },
-    LeaderFailure { title: "told to hand over", step: Step::HandOver, times: 20, aim: "worst 30 ms" },
+    LeaderFailure { title: "left alone", step: Step::Nothing, times: 20 },
+    LeaderFailure { title: "killed (SIGKILL)", step: Step::Signal(Signal::KILL), times: 20 },
+    LeaderFailure { title: "hung (SIGSTOP)", step: Step::Signal(Signal::STOP), times: 10 },
+    LeaderFailure { title: "shut down (SIGTERM)", step: Step::Signal(Signal::TERM), times: 20 },
+    LeaderFailure { title: "told to hand over", step: Step::HandOver, times: 20 },
 ];
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
-    let mut out = std::io::stdout();
-    let titles = ["median ms", "worst ms", "back: median", "worst"];
-    let [median, worst, back, back_worst] = titles;
-    writeln!(
-        out,
-        "{:<22} {:>6} {median:>10} {worst:>10} {back:>14} {back_worst:>10}   aim (when it goes)",
-        "the leader is", "times"
-    )?;
+    say("| the leader is | times | median | longest | when it returns: median | longest |\n|---|---|---|---|---|---|")?;
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let trace = arguments.iter().any(|argument| argument == "--trace");
     let wanted: Vec<&String> = arguments.iter().filter(|argument| *argument != "--trace").collect();
@@ -75,17 +64,12 @@ async fn main() -> anyhow::Result<()> {
             continue;
         }
         let gaps = measure(&way, trace).await.with_context(|| way.title)?;
-        let (mut gone, mut back): (Vec<Duration>, Vec<Duration>) = gaps.into_iter().unzip();
-        let [gone, back] = [&mut gone, &mut back].map(|gaps| {
-            gaps.sort();
-            [gaps[gaps.len() / 2], gaps[gaps.len() - 1]].map(|gap| gap.as_secs_f64() * 1000.0)
+        let (gone, back): (Vec<Duration>, Vec<Duration>) = gaps.into_iter().unzip();
+        let [gone, back] = [gone, back].map(|gaps| {
+            let milliseconds = gaps.iter().map(|gap| gap.as_secs_f64() * 1000.0);
+            format!("{:.0} ms | {:.0} ms", median(milliseconds.clone()), milliseconds.fold(0.0, f64::max))
         });
-        writeln!(
-            out,
-            "{:<22} {:>6} {:>10.1} {:>10.1} {:>14.1} {:>10.1}   {}",
-            way.title, way.times, gone[0], gone[1], back[0], back[1], way.aim
-        )?;
-        out.flush()?;
+        say(&format!("| {} | {} | {gone} | {back} |", way.title, way.times))?;
     }
     Ok(())
 }

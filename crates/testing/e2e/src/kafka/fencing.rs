@@ -1,7 +1,6 @@
 //! The processor time that one member, and one of Kafka's controllers, needs to fence a dead broker. Three stand-in brokers hold a
 //! replica of each partition. One of them stops its heartbeats, and its session ends.
 
-use std::io::Write as _;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -10,8 +9,10 @@ use anyhow::ensure;
 use super::stand_in::{ControllerClient, StandInBroker};
 use super::{Controllers, KafkaControllers};
 use crate::WAIT_TIMEOUT;
+use crate::command_line::say;
 use crate::ensemble::Ensemble;
 use crate::process::processor_time;
+use crate::statistics::{median, with_commas};
 
 /// The session of a broker, on both sides.
 const SESSION: Duration = Duration::from_secs(4);
@@ -22,36 +23,39 @@ const POLL: Duration = Duration::from_millis(100);
 /// The longest wait for a controller to finish the work for the new partitions, such as a snapshot.
 const SETTLING: Duration = Duration::from_secs(15);
 
-/// Prints a line for each number of partitions, and the two verdicts for the first and the last one.
+/// Runs for each number of partitions, each with new controllers.
+const RUNS: usize = 3;
+
+/// Prints a Markdown row with the medians for each number of partitions, and the two verdicts for the first and the last one.
 ///
 /// # Errors
 /// Fails if a controller does not fence exactly the dead broker, or if a verdict is bad.
 pub fn compare_fencing(sizes: &[u32]) -> anyhow::Result<()> {
-    let mut out = std::io::stdout();
-    writeln!(out, "{:>12}{:>12}{:>12}   processor time to fence a broker", "partitions", "Conclave", "Kafka")?;
+    say("| partitions | Conclave | Kafka |\n|---|---|---|")?;
     let mut rows = Vec::new();
     for &partitions in sizes {
-        let session = format!("kafka.session_timeout={}s", SESSION.as_secs());
-        let ensemble = Ensemble::start_with(1, &[&session, "kafka.fast_fencing=false"])?;
-        let ours = measure(&Controllers::of(&ensemble)?, ensemble.members()[0].pid, partitions)?;
-        drop(ensemble);
-        write!(out, "{partitions:>12}{:>9} ms", ours.as_millis())?;
-        out.flush()?;
-        let kafka = KafkaControllers::start_alone(&format!("broker.session.timeout.ms={}", SESSION.as_millis()))?;
-        let theirs = measure(&kafka.controllers, kafka.numbers()[0], partitions)?;
-        writeln!(out, "{:>9} ms", theirs.as_millis())?;
-        rows.push((f64::from(partitions), ours, theirs));
+        let runs = (0..RUNS).map(|_| measure_both(partitions)).collect::<anyhow::Result<Vec<_>>>()?;
+        let [ours, theirs] = [0, 1].map(|side: usize| median(runs.iter().map(|run| run[side].as_secs_f64() * 1000.0)));
+        let partitions = f64::from(partitions);
+        say(&format!("| {} | {} ms | {} ms |", with_commas(partitions), with_commas(ours), with_commas(theirs)))?;
+        rows.push((partitions, ours, theirs));
     }
     let (Some(&(few, least, _)), Some(&(many, ours, theirs))) = (rows.first(), rows.last()) else { return Ok(()) };
-    let (growth, share) = (ours.div_duration_f64(least), ours.div_duration_f64(theirs));
-    writeln!(
-        out,
-        "{:.1} times the partitions cost {growth:.1} times as much, and {share:.2} of Kafka's time",
-        many / few
-    )?;
+    let (size, growth, share) = (many / few, ours / least, ours / theirs);
+    say(&format!("\n{size:.1} times the partitions cost {growth:.1} times as much, and {share:.2} of Kafka's time"))?;
     ensure!(ours < theirs, "Conclave needs more processor time than Kafka");
-    ensure!(growth <= 1.2 * many / few, "the processor time grows faster than the partitions");
+    ensure!(growth <= 1.2 * size, "the processor time grows faster than the partitions");
     Ok(())
+}
+
+/// One run with a new member, and one with a new controller of Kafka.
+fn measure_both(partitions: u32) -> anyhow::Result<[Duration; 2]> {
+    let session = format!("kafka.session_timeout={}s", SESSION.as_secs());
+    let ensemble = Ensemble::start_with(1, &[&session, "kafka.fast_fencing=false"])?;
+    let ours = measure(&Controllers::of(&ensemble)?, ensemble.members()[0].pid, partitions)?;
+    drop(ensemble);
+    let kafka = KafkaControllers::start_alone(&format!("broker.session.timeout.ms={}", SESSION.as_millis()))?;
+    Ok([ours, measure(&kafka.controllers, kafka.numbers()[0], partitions)?])
 }
 
 /// The processor time from the last heartbeat until all changes are committed.
