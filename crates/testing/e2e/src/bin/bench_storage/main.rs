@@ -197,7 +197,7 @@ async fn copy(ensemble: &mut Ensemble, keys: usize) -> anyhow::Result<Figure> {
     }
     let took = begin.elapsed();
     ensemble.wait_for_role("m2", "voter")?;
-    story(ensemble.member("m2"), began)?;
+    print_diary(ensemble.member("m2"), began)?;
     say(&format!("copy: {took:?}"))?;
     Ok(Figure {
         what: format!("{keys} keys to an empty member, from its start until it has them"),
@@ -208,7 +208,7 @@ async fn copy(ensemble: &mut Ensemble, keys: usize) -> anyhow::Result<Figure> {
 }
 
 /// What the new member's diary says of the snapshot that it got, and how long after its start.
-fn story(member: &Member, begin: SystemTime) -> anyhow::Result<()> {
+fn print_diary(member: &Member, begin: SystemTime) -> anyhow::Result<()> {
     let (_, diary) = admin::get(&member.admin, "/diary?limit=1000")?;
     let entries: Vec<serde_json::Value> = serde_json::from_str(&diary)?;
     for entry in entries.iter().filter(|entry| entry["kind"] == "snapshot") {
