@@ -43,7 +43,7 @@ pub(super) fn export(wanted: &ExportArguments, state: &State, folder: &Path) -> 
     });
     written.map_err(|error| format!("{}: {error}", file.display()))?;
     Ok(format!(
-        "Cluster {} up to offset {}, epoch {}, for {} controllers",
+        "Cluster {} up to offset {}, epoch {}, for {} controllers\n",
         quorum.cluster_id,
         quorum.end_offset,
         quorum.epoch,

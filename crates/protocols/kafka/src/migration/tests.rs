@@ -157,7 +157,8 @@ fn metadata_survives_the_way_there_and_back() {
     let folder = tempfile::tempdir().unwrap();
     let output = folder.path().join(METADATA_FOLDER);
     let wanted = ExportArguments { initial_controllers: CONTROLLERS.into(), listener_name: "CONTROLLER".into() };
-    export(&wanted, &leader.state, &output).unwrap();
+    let report = export(&wanted, &leader.state, &output).unwrap();
+    assert!(report.ends_with(" controllers\n"), "warnings follow in lines of their own: {report:?}");
     let imported = import_from(&output).unwrap();
     let (ahead, quorum) = ahead(&leader.state).unwrap();
     assert_eq!(records(&imported.state), records(&ahead));
