@@ -45,7 +45,7 @@ pub(crate) struct Frame {
 /// Bytes that are no frame. The connection closes.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum FrameError {
-    #[error("frame of {bytes} bytes: the limit is rocketmq.frame_bytes = {limit}")]
+    #[error("frame of {bytes} bytes: the limit is rocketmq.max_request_bytes = {limit}")]
     TooLong { bytes: u32, limit: usize },
     #[error("invalid frame: {0}")]
     Invalid(&'static str),
