@@ -22,7 +22,6 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
-use conclave_e2e::binary;
 use conclave_e2e::command_line::{numbers, say};
 use conclave_e2e::ensemble::Ensemble;
 
@@ -32,6 +31,10 @@ use speed::{Rounds, Run};
 
 /// The shortest round under callgrind, which slows the members down.
 const COUNTED: Duration = Duration::from_secs(2);
+
+/// The settings of both sides beside another commit. A new leader would change the path of a lone client. Each new cluster waits
+/// for one election timeout, so longer ones would leave time for fewer runs.
+const LONG_ELECTIONS: [&str; 2] = ["timing.election_min=2s", "timing.election_max=3s"];
 
 /// The lines of one protocol, and their results so far.
 struct Table {
@@ -121,16 +124,12 @@ async fn run(
     Ok(())
 }
 
-/// Beside another commit, both sides have long election timeouts: a new leader would change the path of a lone client.
 async fn own_side(old: Option<&Path>, protocol: Protocol) -> anyhow::Result<Side> {
-    let ensemble =
-        if old.is_some() { Ensemble::start_by(&binary(), 3, &[])? } else { Ensemble::start_as_shipped(3, &[])? };
-    Side::of("Conclave", ensemble, protocol).await
+    let settings: &[&str] = if old.is_some() { &LONG_ELECTIONS } else { &[] };
+    Side::of("Conclave", Ensemble::start_as_shipped(3, settings)?, protocol).await
 }
 
 async fn other_side(old: Option<&Path>, protocol: Protocol) -> anyhow::Result<Side> {
-    match old {
-        Some(old) => Side::of("the other commit", Ensemble::start_by(old, 3, &[])?, protocol).await,
-        None => Side::real(protocol).await,
-    }
+    let Some(old) = old else { return Side::real(protocol).await };
+    Side::of("the other commit", Ensemble::start_all(old, tempfile::tempdir()?, 3, &LONG_ELECTIONS)?, protocol).await
 }
