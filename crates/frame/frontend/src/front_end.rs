@@ -12,7 +12,8 @@ use state::State;
 use tokio::sync::watch::Receiver;
 
 use crate::{
-    Explanation, ListenError, NamedPort, Pages, Port, ProtocolCommand, ProtocolView, SubjectForm, UnknownSubject,
+    CommandResult, Explanation, ListenError, NamedPort, Pages, Port, ProtocolCommand, ProtocolView, SubjectForm,
+    UnknownSubject,
 };
 
 /// Why a protocol cannot be served: a sentence that names the key or the file.
@@ -108,7 +109,7 @@ pub trait FrontEnd: Send + Sync {
 
     /// Asks the source of a finished live import whether it went on. Returns a line that says how far the data reach, and what
     /// was checked. The error says why the source may have newer writes.
-    fn check_source<'a>(&'a self, _finished: &'a crate::live::ImportStatus) -> BoxFuture<'a, Result<String, String>> {
+    fn check_source<'a>(&'a self, _finished: &'a crate::live::ImportStatus) -> BoxFuture<'a, CommandResult> {
         Box::pin(std::future::ready(Ok("note: writes that the source took after --finish are missing".to_owned())))
     }
 

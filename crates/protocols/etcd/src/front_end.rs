@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use frontend::{
-    BoxFuture, CLIENT_PORT, CommandError, Ensemble, Explanation, FrontEnd, FrontEndError, Listen, ListenError,
-    NamedPort, OpenContext, OpenedFrontEnd, Port, ProtocolCommand, Serving, SubjectForm, UnknownSubject, bind,
-    listen_on,
+    BoxFuture, CLIENT_PORT, CommandError, CommandResult, Ensemble, Explanation, FrontEnd, FrontEndError, Listen,
+    ListenError, NamedPort, OpenContext, OpenedFrontEnd, Port, ProtocolCommand, Serving, SubjectForm, UnknownSubject,
+    bind, listen_on,
 };
 use node::{Handle, Protocol};
 use settings::Section;
@@ -93,8 +93,8 @@ impl FrontEnd for EtcdFrontEnd {
         migration::has_copied_all(position)
     }
 
-    fn check_source<'a>(&'a self, finished: &'a frontend::live::ImportStatus) -> BoxFuture<'a, Result<String, String>> {
-        Box::pin(migration::check_source(finished))
+    fn check_source<'a>(&'a self, finished: &'a frontend::live::ImportStatus) -> BoxFuture<'a, CommandResult> {
+        Box::pin(async move { migration::check_source(finished).await.map_err(CommandError::Remote) })
     }
 
     fn load_rules(&self) -> &'static dyn frontend::live::load::LoadRules {

@@ -4,9 +4,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use frontend::{
-    BoxFuture, CLIENT_PORT, CommandError, Ensemble, Explanation, FrontEnd, FrontEndError, Listen, ListenError,
-    NamedPort, OpenContext, OpenedFrontEnd, Port, ProtocolCommand, Serving, SubjectForm, TlsPolicy, UnknownSubject,
-    bind_each, listen_on,
+    BoxFuture, CLIENT_PORT, CommandError, CommandResult, Ensemble, Explanation, FrontEnd, FrontEndError, Listen,
+    ListenError, NamedPort, OpenContext, OpenedFrontEnd, Port, ProtocolCommand, Serving, SubjectForm, TlsPolicy,
+    UnknownSubject, bind_each, listen_on,
 };
 use node::{Handle, Protocol};
 use settings::Section;
@@ -143,8 +143,8 @@ impl FrontEnd for ZooKeeperFrontEnd {
         ]
     }
 
-    fn check_source<'a>(&'a self, finished: &'a frontend::live::ImportStatus) -> BoxFuture<'a, Result<String, String>> {
-        Box::pin(migration::check_source(finished))
+    fn check_source<'a>(&'a self, finished: &'a frontend::live::ImportStatus) -> BoxFuture<'a, CommandResult> {
+        Box::pin(async move { migration::check_source(finished).await.map_err(CommandError::Remote) })
     }
 
     fn load_rules(&self) -> &'static dyn frontend::live::load::LoadRules {
