@@ -45,7 +45,7 @@ impl LeaderState {
         self.report.of(id).cost += cost;
         match decided {
             Ok(decided) if !decided.is_postponed => {
-                self.conclude(context, protocol.as_ref(), task, decided, before, None)
+                self.conclude(context, protocol.as_ref(), task, decided, before, None);
             }
             Err(Interruption::Panic(message)) => {
                 self.undo(context);
