@@ -81,6 +81,8 @@ pub(crate) struct Shared {
     pub(crate) view: ArcSwap<View>,
     pub(crate) cutoffs: Cutoffs,
     pub(crate) status: watch::Sender<Arc<Status>>,
+    /// See [`Handle::leadership_changes`].
+    leadership: watch::Sender<Arc<Status>>,
     pub(crate) hub: Arc<Hub>,
     pub(crate) limits: Limits,
     pub(crate) timings: Timings,
@@ -103,6 +105,7 @@ impl Shared {
             inbox,
             view: ArcSwap::from_pointee(view),
             cutoffs: Cutoffs::default(),
+            leadership: watch::Sender::new(Arc::new(status.clone())),
             status: watch::Sender::new(Arc::new(status)),
             hub,
             limits,
@@ -121,6 +124,20 @@ impl Shared {
 }
 
 impl Shared {
+    /// Replaces the status, and wakes the receivers that the change concerns.
+    pub(crate) fn publish_status(&self, status: Status) {
+        let status = Arc::new(status);
+        self.status.send_replace(Arc::clone(&status));
+        self.leadership.send_if_modified(|shown| {
+            let old = std::mem::replace(shown, status);
+            let mut members = old.members.iter().zip(&shown.members);
+            (old.id, old.role, old.term, old.leader) != (shown.id, shown.role, shown.term, shown.leader)
+                || old.members.len() != shown.members.len()
+                || members
+                    .any(|(old, new)| (old.id, old.connected, &old.client) != (new.id, new.connected, &new.client))
+        });
+    }
+
     /// A number that no other request of this member has.
     pub(crate) fn tag(&self) -> RequestTag {
         RequestTag(self.next_tag.fetch_add(1, Ordering::Relaxed))
@@ -332,6 +349,13 @@ impl Handle {
     #[must_use]
     pub fn status_changes(&self) -> watch::Receiver<Arc<Status>> {
         self.shared.status.subscribe()
+    }
+
+    /// The member's status. Receivers wake only for a new role, term or leader, or when members, their connections or their client
+    /// addresses change. [`Handle::status_changes`] wakes ten times a second.
+    #[must_use]
+    pub fn leadership_changes(&self) -> watch::Receiver<Arc<Status>> {
+        self.shared.leadership.subscribe()
     }
 
     /// This member's diary, up to this call.

@@ -76,7 +76,7 @@ pub async fn serve_connections<F: Future<Output = ()> + Send + 'static>(
 /// After a panic, `work` begins again.
 pub async fn while_leading<F: Future<Output = ()>>(member: &Handle, protocol: &str, work: impl FnMut() -> F) {
     let led = |status: &Arc<Status>| is_in_charge(status, protocol).then_some(status.term);
-    in_each_term(member.status_changes(), led, work).await;
+    in_each_term(member.leadership_changes(), led, work).await;
 }
 
 /// Whether the leader's work for `protocol` is this member's.

@@ -227,7 +227,7 @@ impl Core {
             let_go(&self.runtime, (before, passed_on, effects.discarded));
         }
         if let Some(status) = effects.status {
-            self.shared.status.send_replace(Arc::new(status));
+            self.shared.publish_status(status);
         }
         if let Some(why) = effects.retired {
             self.diary.flush();
