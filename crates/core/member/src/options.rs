@@ -114,8 +114,8 @@ pub struct Limits {
     /// (`Reason::TooLarge`). It is far above what a request of `request_bytes` can put; deleting a great many rows
     /// at once can reach it.
     pub change_bytes: usize,
-    /// Rows that one turn deletes where a change deletes a great many: the rest of them goes in the next turns, and nobody sees it
-    /// before all are gone.
+    /// Short rows that one turn deletes; each 4 KiB of a row count as one more. The rest goes in the next turns, and no reader sees
+    /// the deletion before its end.
     pub deleted_per_turn: usize,
     /// Bytes that wait for one peer on one lane; beyond it the connection is dropped and made anew.
     pub peer_queue_bytes: usize,

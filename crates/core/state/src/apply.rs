@@ -1,9 +1,9 @@
 //! Applying a delta from the leader: validated as a whole, then applied as a whole.
 
+use crate::bulk_delete::Bulk;
 use crate::delta::{Delta, Edit, Edits, EditsMark, LAST_ADVANCE, MAX_LARGE_ROW_BYTES, Malformed};
 use crate::feed::Pending;
 use crate::key::Key;
-use crate::lease::LeaseId;
 use crate::state::State;
 use crate::table::TableId;
 
@@ -17,18 +17,6 @@ impl State {
         let left = applying.go_on(self, delta, u64::MAX);
         assert!(left.is_some(), "a delta without a bound is applied at once");
         Ok(())
-    }
-
-    /// How many rows a delta deletes without naming them: what makes applying it long, however short it is. Of a lease that ends the
-    /// rows that hang on it here and now are counted.
-    pub fn unnamed_deletions(&self, delta: &[u8]) -> u64 {
-        let Ok(delta) = Delta::decode(delta) else { return 0 };
-        let rows = delta.edits().map_while(Result::ok).map(|edit| match edit {
-            Edit::DeleteMany { rows, .. } | Edit::DeleteAttached { rows, .. } => rows,
-            Edit::Revoke { lease } => self.lease_row_count(lease) as u64,
-            _ => 0,
-        });
-        rows.fold(0, u64::saturating_add)
     }
 
     fn at_most(&self, table: TableId, rows: u64) -> u64 {
@@ -100,12 +88,6 @@ impl State {
     }
 }
 
-/// Rows that are being deleted without being named, and how many are left.
-pub(crate) enum Bulk {
-    Following { table: TableId, first: Key, rows: u64 },
-    Attached { lease: LeaseId, rows: u64 },
-}
-
 /// A delta that is applied in parts. The state that it is applied to holds half a step until it is through, so nobody else may
 /// see that one.
 pub(crate) struct Applying {
@@ -142,7 +124,7 @@ impl Applying {
         let mut edits = Edits::go_on(delta, self.edits);
         while left > 0 {
             if let Some(bulk) = self.bulk.take() {
-                left -= self.delete_some(state, bulk, left);
+                left = left.saturating_sub(self.delete_some(state, bulk, left));
                 continue;
             }
             let Some(edit) = edits.next() else { return Some(left) };
@@ -160,23 +142,21 @@ impl Applying {
         state.seal(self.time_milliseconds, self.pending);
     }
 
-    /// Deletes the next rows, `most` of them at most; gives how many.
+    /// Deletes the next rows until they cost `most`, and returns their cost.
     fn delete_some(&mut self, state: &mut State, bulk: Bulk, most: u64) -> u64 {
-        let (left, now) = match bulk {
+        let part = bulk.part(state, most);
+        let left = match bulk {
             Bulk::Following { table, first, rows } => {
-                let now = rows.min(most);
-                state.edit_delete_many(&mut self.pending, table, &first, now);
-                (Bulk::Following { table, first, rows: rows - now }, now)
+                state.edit_delete_many(&mut self.pending, table, &first, part.rows);
+                Bulk::Following { table, first, rows: rows - part.rows }
             }
             Bulk::Attached { lease, rows } => {
-                let now = rows.min(most);
-                state.edit_delete_attached(&mut self.pending, lease, now);
-                (Bulk::Attached { lease, rows: rows - now }, now)
+                state.edit_delete_attached(&mut self.pending, lease, part.rows);
+                Bulk::Attached { lease, rows: rows - part.rows }
             }
         };
-        let (Bulk::Following { rows, .. } | Bulk::Attached { rows, .. }) = left;
-        self.bulk = (rows > 0).then_some(left);
-        now
+        self.bulk = (left.rows() > 0).then_some(left);
+        part.cost
     }
 }
 

@@ -48,6 +48,7 @@
 
 mod apply;
 mod branch;
+mod bulk_delete;
 mod check;
 mod codec;
 #[cfg(debug_assertions)]

@@ -16,6 +16,7 @@ use std::thread;
 
 use bytes::Bytes;
 
+use crate::bulk_delete::Bulk;
 use crate::decisions::DEFAULT_DECISION_RECORDS;
 use crate::delta::{BuilderMark, DeltaBuilder};
 use crate::feed::Pending;
@@ -36,8 +37,8 @@ pub struct Transaction<'a> {
     pending: Pending,
     /// Rows that are deleted at once, where more may be postponed.
     deleted_at_once: usize,
-    /// Nobody looks at deleted rows from here on.
-    looks_away: bool,
+    /// The transaction reads no row that it deletes from here on.
+    may_postpone: bool,
     postponed: bool,
     /// There is a delta even if it changes nothing.
     is_marked: bool,
@@ -68,7 +69,7 @@ impl<'a> Transaction<'a> {
             draft: DeltaBuilder::default(),
             pending: Pending::default(),
             deleted_at_once: usize::MAX,
-            looks_away: false,
+            may_postpone: false,
             postponed: false,
             is_marked: false,
             began: Work::so_far(),
@@ -93,15 +94,14 @@ impl<'a> Transaction<'a> {
         work.cost() >= self.budget.0 || work.bytes_written >= self.budget.1
     }
 
-    /// Lets deletions of more than so many rows be postponed, once nobody looks at the rows any more: see
-    /// [`Transaction::look_away`].
+    /// Lets deletions be postponed that cost more than so many short rows, after [`Transaction::allow_postponing`].
     pub fn postpone_above(&mut self, rows: usize) {
         self.deleted_at_once = rows;
     }
 
     /// Promises that this transaction does not look at any row that it deletes from here on, nor puts one with such a key.
-    pub fn look_away(&mut self) {
-        self.looks_away = true;
+    pub fn allow_postponing(&mut self) {
+        self.may_postpone = true;
     }
 
     /// Whether the delta will say more than the state shows. Then the state after this transaction is of no use: it is the one
@@ -110,11 +110,12 @@ impl<'a> Transaction<'a> {
         self.postponed
     }
 
-    /// Whether to delete so many rows later.
-    fn postpones(&mut self, rows: usize) -> bool {
-        let postpones = self.looks_away && rows > self.deleted_at_once;
+    /// Whether to delete these rows later.
+    fn postpones(&mut self, deletion: &Bulk) -> bool {
+        let most = self.deleted_at_once as u64;
+        let postpones = self.may_postpone && deletion.cost(self.state, most) > most;
         self.postponed |= postpones;
-        work::write(if postpones { 1 } else { rows.max(1) }, 0);
+        work::write(if postpones { 1 } else { usize::try_from(deletion.rows()).unwrap_or(usize::MAX).max(1) }, 0);
         postpones
     }
 
@@ -194,7 +195,7 @@ impl<'a> Transaction<'a> {
         }
         self.open_for(table);
         self.draft.delete_many(table, &first, rows as u64);
-        if !self.postpones(rows) {
+        if !self.postpones(&Bulk::Following { table, first: first.clone(), rows: rows as u64 }) {
             self.state.edit_delete_many(&mut self.pending, table, &first, rows as u64);
         }
         rows
@@ -231,7 +232,7 @@ impl<'a> Transaction<'a> {
         }
         self.open_for_rows_of(lease);
         self.draft.delete_attached(lease, rows as u64);
-        if !self.postpones(rows) {
+        if !self.postpones(&Bulk::Attached { lease, rows: rows as u64 }) {
             self.state.edit_delete_attached(&mut self.pending, lease, rows as u64);
         }
     }
@@ -244,7 +245,7 @@ impl<'a> Transaction<'a> {
         }
         self.open_for_rows_of(lease);
         self.draft.revoke(lease);
-        if !self.postpones(self.state.lease_row_count(lease)) {
+        if !self.postpones(&Bulk::Attached { lease, rows: self.state.lease_row_count(lease) as u64 }) {
             self.state.edit_revoke(&mut self.pending, lease);
         }
         true

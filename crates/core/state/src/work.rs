@@ -131,6 +131,18 @@ impl Counts {
     }
 }
 
+/// Runs `work`, which only reads, without counting or interrupting it.
+pub(crate) fn uncounted<T>(work: impl FnOnce() -> T) -> T {
+    let (before, limit) = COUNTS.with(|counts| (counts.work(), counts.limit.take()));
+    let result = work();
+    COUNTS.with(|counts| {
+        counts.rows_read.set(before.rows_read);
+        counts.bytes_read.set(before.bytes_read);
+        counts.limit.set(limit);
+    });
+    result
+}
+
 /// Counts one row that is read.
 #[inline]
 pub(crate) fn read(bytes: usize) {

@@ -114,10 +114,13 @@ pub(super) fn takes_long<'a>(
     mut deltas: impl Iterator<Item = &'a [u8]> + Clone,
     limits: &Limits,
 ) -> bool {
-    let rows = deltas.clone().map(|delta| state.unnamed_deletions(delta)).fold(0, u64::saturating_add);
+    let most = limits.deleted_per_turn as u64;
+    let rows = deltas
+        .clone()
+        .fold(0, |sum: u64, delta| sum.saturating_add(state.unnamed_deletions(delta, most.saturating_sub(sum))));
     let has_many_edits = |delta: &[u8]| {
         delta.len() > limits.step_rows
             && Delta::decode(delta).is_ok_and(|delta| delta.edits().count() > limits.step_rows)
     };
-    rows > limits.deleted_per_turn as u64 || deltas.any(has_many_edits)
+    rows > most || deltas.any(has_many_edits)
 }

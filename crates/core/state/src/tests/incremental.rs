@@ -28,7 +28,7 @@ fn prepare(state: &State, at_once: usize, change: &dyn Fn(&mut Transaction<'_>))
     let mut state = state.clone();
     let mut transaction = state.begin(2);
     transaction.postpone_above(at_once);
-    transaction.look_away();
+    transaction.allow_postponing();
     change(&mut transaction);
     let postponed = transaction.is_postponed();
     (transaction.finish().expect("rows are deleted"), state, postponed)
@@ -41,14 +41,14 @@ fn check(change: &dyn Fn(&mut Transaction<'_>)) {
     let (same, _, postponed) = prepare(&before, 100, change);
     assert!(postponed);
     assert_eq!(same, delta, "what is postponed is said all the same");
-    assert!(before.unnamed_deletions(&delta) > 100);
+    assert!(before.unnamed_deletions(&delta, u64::MAX) > 100);
     for most in [1_000, 4_096, 5_000, u64::MAX] {
         let mut incremental = IncrementalApply::new(&before, [delta.clone()]);
         let mut turns = 1;
         while !incremental.go_on(most).expect("the delta is of this state") {
             turns += 1;
         }
-        assert!(turns >= before.unnamed_deletions(&delta) / most, "{turns} turns of {most} changes");
+        assert!(turns >= before.unnamed_deletions(&delta, u64::MAX) / most, "{turns} turns of {most} changes");
         let after = incremental.finish();
         after.check();
         assert_eq!((after.hash(), after.recompute_hash()), (at_once.hash(), at_once.hash()));
@@ -76,6 +76,34 @@ fn a_lease_that_ends_in_parts_leaves_what_it_leaves_when_ended_at_once() {
         transaction.grant(LEASE, 0, 1);
         transaction.delete_attached(LEASE, 9_000);
     });
+}
+
+#[test]
+fn a_deletion_of_few_long_rows_is_postponed_and_applied_in_parts() {
+    const LONG: usize = 64 << 10;
+    const TURN: u64 = 100;
+    let deletions: [&dyn Fn(&mut Transaction<'_>); 2] = [
+        &|transaction| assert_eq!(transaction.delete_range(ROWS, Bound::Unbounded, Bound::Unbounded), 60),
+        &|transaction| assert!(transaction.revoke(LEASE)),
+    ];
+    for (key_bytes, value_bytes) in [(LONG, 0), (1, LONG)] {
+        let mut before = State::new(&SPECS);
+        let mut transaction = before.begin(1);
+        transaction.grant(LEASE, 1000, 1);
+        (0..60).for_each(|key| transaction.put(ROWS, &vec![key; key_bytes], &vec![0; value_bytes], LEASE));
+        transaction.finish();
+        for deletion in deletions {
+            let (delta, _, postponed) = prepare(&before, 100, deletion);
+            assert!(postponed && before.unnamed_deletions(&delta, TURN) > TURN);
+            let mut incremental = IncrementalApply::new(&before, [delta]);
+            let mut turns = 1;
+            while !incremental.go_on(TURN).expect("the delta is of this state") {
+                turns += 1;
+            }
+            assert_eq!(turns, 11, "a row costs 17, so a turn deletes six");
+            assert_eq!(incremental.finish().hash(), prepare(&before, usize::MAX, deletion).1.hash());
+        }
+    }
 }
 
 #[test]

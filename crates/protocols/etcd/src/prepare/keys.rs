@@ -58,7 +58,7 @@ pub(super) fn checked_delete_range(
         return Err(Refusal::AnswerTooLarge);
     }
     limits.verify_reply(bytes)?;
-    transaction.look_away();
+    transaction.allow_postponing();
     Ok(delete_range(transaction, request))
 }
 

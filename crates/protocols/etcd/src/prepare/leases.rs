@@ -56,7 +56,7 @@ pub(super) fn expire(context: &Context, transaction: &mut Transaction<'_>, id: L
 /// Ends a lease with its keys, all in one revision, unless they are more than may be deleted by one. Then it loses so many of
 /// them now and is left no time: no client finds it from here on, no leader lets it live, and the rest goes as it runs out.
 fn end(transaction: &mut Transaction<'_>, id: LeaseId, max_deleted_keys: usize) {
-    transaction.look_away();
+    transaction.allow_postponing();
     if transaction.state().lease_row_count(id) <= max_deleted_keys {
         transaction.revoke(id);
     } else {

@@ -95,7 +95,7 @@ pub(super) fn write(
     }
     limits.verify_reply(stored + own.shown_bytes + chosen.replaced_weight(state))?;
     if !chosen.touches_deleted(&mut Vec::new()) {
-        transaction.look_away();
+        transaction.allow_postponing();
     } else if effort.deleted > limits.max_deleted_keys {
         return Err(Refusal::TooManyDeletions);
     }

@@ -223,7 +223,7 @@ pub(super) fn remove(limits: Limits, transaction: &mut Transaction<'_>, brokers:
         limits.remember(transaction, set);
     }
     note_change(transaction);
-    transaction.look_away();
+    transaction.allow_postponing();
     for set in emptied {
         for table in [TOPICS, MAPPINGS] {
             transaction.delete_range(table, Bound::Included(&key(set, &[])), Bound::Excluded(&tables::end_of(set)));

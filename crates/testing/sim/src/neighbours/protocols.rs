@@ -114,7 +114,7 @@ impl Protocol for Greedy {
             }
             GreedyLoad::Fill => (0..BULK_ROWS).for_each(|row| transaction.put(BULK, &key(row), b"", LeaseId::NONE)),
             GreedyLoad::Clear => {
-                transaction.look_away();
+                transaction.allow_postponing();
                 transaction.delete_range(BULK, Bound::Unbounded, Bound::Unbounded);
             }
             GreedyLoad::Scan => {

@@ -92,7 +92,7 @@ impl Protocol for Registers {
     }
 
     fn expire(&self, _: &Context, transaction: &mut Transaction<'_>, lease: LeaseId) {
-        transaction.look_away();
+        transaction.allow_postponing();
         transaction.revoke(lease);
         transaction.put(EXPIRIES, b"last", &lease.0.to_le_bytes(), LeaseId::NONE);
     }
@@ -130,7 +130,7 @@ fn act(transaction: &mut Transaction<'_>, action: &Action) -> Answer {
             transaction.grant(LeaseId(lease), ttl_milliseconds, Registers::ID.0);
         }
         Action::Revoke { lease } => {
-            transaction.look_away();
+            transaction.allow_postponing();
             if !transaction.revoke(LeaseId(lease)) {
                 return Answer::Refused;
             }

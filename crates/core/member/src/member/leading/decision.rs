@@ -54,9 +54,8 @@ impl LeaderState {
             postponed => {
                 self.undo(context);
                 let deleted = postponed.ok().and_then(|decided| decided.delta);
-                let deleted = deleted.map(|delta| self.working.unnamed_deletions(&delta));
-                let is_short =
-                    deleted.is_some_and(|rows| rows <= SHORT_DELETION_TURNS * limits.deleted_per_turn as u64);
+                let most = SHORT_DELETION_TURNS * limits.deleted_per_turn as u64;
+                let is_short = deleted.is_some_and(|delta| self.working.unnamed_deletions(&delta, most) <= most);
                 self.decide_in_background(context, Arc::clone(protocol), task, call, is_short);
             }
         }

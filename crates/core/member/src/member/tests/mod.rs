@@ -170,7 +170,7 @@ impl Protocol for Shelf {
                     .for_each(|row| transaction.put(TABLE, &[key, &row.to_be_bytes()].concat(), b"attached", lease));
             }
             b'c' => {
-                transaction.look_away();
+                transaction.allow_postponing();
                 transaction.delete_range(TABLE, Bound::Unbounded, Bound::Unbounded);
             }
             b'x' => {
@@ -190,7 +190,7 @@ impl Protocol for Shelf {
     }
 
     fn expire(&self, _context: &Context, transaction: &mut Transaction<'_>, lease: LeaseId) {
-        transaction.look_away();
+        transaction.allow_postponing();
         transaction.revoke(lease);
         if lease.0 >= RECORDED {
             transaction.append_decision(TABLE, DecisionQueue::Notable, b"expired");
