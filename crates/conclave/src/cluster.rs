@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use admin::Report;
 use anyhow::{Context as _, bail};
 use node::Encryption;
-use settings::translation::{Address, THIS_MACHINE};
+use settings::translation::{Address, LOOPBACK_HOST};
 
 use crate::admin_client::{ClientCertificate, get_json};
 use crate::config::{self, ADMIN, Configuration};
@@ -126,7 +126,7 @@ async fn find(admin: &[String], config: Option<&Path>, data: Option<&Path>) -> a
 /// Where a program on its machine reaches the member, if `listen.admin` is set.
 fn listened(configuration: &Configuration) -> Option<String> {
     let address = Address::read(configuration.listen.get(ADMIN)?)?;
-    Some(if address.is_any() { Address::on(THIS_MACHINE, address.port) } else { address }.to_string())
+    Some(if address.is_any() { Address::on(LOOPBACK_HOST, address.port) } else { address }.to_string())
 }
 
 /// One source for each address, with all that is known of it.

@@ -145,8 +145,8 @@ impl Schema for WholeConfiguration {
         FRONT_ENDS.iter().map(port).collect()
     }
 
-    fn fitted(&self, key: &str, text: &str) -> Result<(String, bool), String> {
-        config::fitted(key, text)
+    fn clamped(&self, key: &str, text: &str) -> Result<(String, bool), String> {
+        config::clamped(key, text)
     }
 
     fn default_value(&self, key: &str) -> String {

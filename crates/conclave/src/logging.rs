@@ -141,9 +141,9 @@ impl Queue {
     }
 
     /// Waits until everything is written, at most so long.
-    fn settle(&self, patience: Duration) {
+    fn settle(&self, time_limit: Duration) {
         let is_busy = |lines: &mut Lines| lines.writing || !lines.waiting.is_empty();
-        drop(self.changed.wait_timeout_while(self.lock(), patience, is_busy).expect(SOUND));
+        drop(self.changed.wait_timeout_while(self.lock(), time_limit, is_busy).expect(SOUND));
     }
 
     fn lock(&self) -> MutexGuard<'_, Lines> {

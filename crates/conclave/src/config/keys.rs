@@ -358,17 +358,17 @@ pub(crate) fn settable_on_all(name: &str, text: &str) -> Result<(), String> {
 
 /// `text` as a value of the key `name`, or the nearest one within its range; and whether it was within. The error does not name
 /// the key.
-pub(crate) fn fitted(name: &str, text: &str) -> Result<(String, bool), String> {
+pub(crate) fn clamped(name: &str, text: &str) -> Result<(String, bool), String> {
     if Configuration::keys().iter().flat_map(KeyDescription::names).all(|known| known != name) {
         return Err(unknown(name));
     }
     if let Some(key) = named(quotas::KEYS.iter(), name) {
-        return key.kind.fitted(text);
+        return key.kind.clamped(text);
     }
     let Some(key) = named(program(), name) else {
-        return Configuration::default().protocols.holding(name).fitted(name, text);
+        return Configuration::default().protocols.holding(name).clamped(name, text);
     };
-    let (value, is_within) = key.kind.fitted(text)?;
+    let (value, is_within) = key.kind.clamped(text)?;
     key.kind.read(&mut Configuration::default(), &value)?;
     Ok((value, is_within))
 }

@@ -20,7 +20,7 @@ use std::sync::Arc;
 pub(crate) use admin::{ADMIN, PEER};
 pub(crate) use frontend::Listen;
 use frontend::{FrontEnd, TlsFiles};
-pub(crate) use keys::{Keyed, common, fitted, settable_on_all, written};
+pub(crate) use keys::{Keyed, clamped, common, settable_on_all, written};
 pub(crate) use named_files::{invalid_files, unreadable_files};
 pub(crate) use ports::{Binding, Port, offset_conflicts, ports};
 pub(crate) use reference::{listing, page};

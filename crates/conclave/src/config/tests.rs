@@ -421,7 +421,7 @@ fn the_older_name_of_a_key_works_unless_it_contradicts_the_common_one() {
             assert!(refused.contains(&part), "{refused}");
         }
         assert_eq!(settable_on_all(&full, "1MiB"), Ok(()));
-        assert_eq!(fitted(&full, "1024KiB"), Ok(("1MiB".to_owned(), true)));
+        assert_eq!(clamped(&full, "1024KiB"), Ok(("1MiB".to_owned(), true)));
         assert!(listing().contains(&format!("older name: {full}\n")));
     }
 }

@@ -117,16 +117,17 @@ fn what_may_be_lost(chosen: &Survivor, others: &[Survivor]) -> String {
         voters.iter().filter(|member| !here(member.address.id.0)).map(|member| member.address.name.as_str()).collect();
     let majority = voters.len() / 2 + 1;
     let mut text = format!("\nMissing voters: {} of {} ({})\n", gone.len(), voters.len(), gone.join(", "));
-    let doubts: Vec<String> = std::iter::once(chosen).chain(others).filter_map(|one| doubt(one, chosen)).collect();
+    let warnings: Vec<String> =
+        std::iter::once(chosen).chain(others).filter_map(|one| data_loss_warning(one, chosen)).collect();
     if chosen.members.changing && !gone.is_empty() {
         text.push_str(
             "A change of the voters was in progress: the missing voters may have acknowledged later writes, which are lost.\n",
         );
-    } else if gone.len() < majority && !doubts.is_empty() {
+    } else if gone.len() < majority && !warnings.is_empty() {
         text.push_str(&format!(
             "The missing voters are no majority ({majority}), but disks lost acknowledged writes, which may be missing:\n{}If the \
              missing members are only down, start them instead.\n",
-            doubts.concat()
+            warnings.concat()
         ));
     } else if gone.len() < majority {
         text.push_str(&format!(
@@ -147,7 +148,7 @@ fn what_may_be_lost(chosen: &Survivor, others: &[Survivor]) -> String {
 }
 
 /// What a survivor may have acknowledged that the chosen one does not hold, because its own disk lost it.
-fn doubt(survivor: &Survivor, chosen: &Survivor) -> Option<String> {
+fn data_loss_warning(survivor: &Survivor, chosen: &Survivor) -> Option<String> {
     let name = &survivor.identity.name;
     match survivor.missing {
         Some(lost) if lost > chosen.last => Some(format!(

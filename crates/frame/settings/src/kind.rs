@@ -123,7 +123,7 @@ impl<T> Kind<T> {
     }
 
     /// `text` as `read` takes it, or the nearest value within the range; and whether it was within.
-    pub fn fitted(&self, text: &str) -> Result<(String, bool), String> {
+    pub fn clamped(&self, text: &str) -> Result<(String, bool), String> {
         let fit = |value: u64, least: u64, most: u64, show: fn(u64) -> String| {
             let nearest = value.clamp(least, most);
             (show(nearest), nearest == value)

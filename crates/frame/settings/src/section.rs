@@ -86,8 +86,8 @@ impl Section {
     ///
     /// # Errors
     /// The text is no such value; the sentence does not name the key.
-    pub fn fitted(&self, name: &str, text: &str) -> Result<(String, bool), String> {
-        self.0.fitted(name, text)
+    pub fn clamped(&self, name: &str, text: &str) -> Result<(String, bool), String> {
+        self.0.clamped(name, text)
     }
 }
 
@@ -110,7 +110,7 @@ trait ErasedSection: Send + Sync {
     fn keys(&self) -> Vec<KeyDescription>;
     fn read(&mut self, name: &str, text: &str) -> Result<(), String>;
     fn show(&self, name: &str) -> String;
-    fn fitted(&self, name: &str, text: &str) -> Result<(String, bool), String>;
+    fn clamped(&self, name: &str, text: &str) -> Result<(String, bool), String>;
     fn duplicate(&self) -> Box<dyn ErasedSection>;
 }
 
@@ -146,8 +146,8 @@ impl<T: Clone + Default + Send + Sync + 'static> ErasedSection for TypedSection<
         self.key(name).kind.show(&mut self.values.clone())
     }
 
-    fn fitted(&self, name: &str, text: &str) -> Result<(String, bool), String> {
-        let (value, is_within) = self.key(name).kind.fitted(text)?;
+    fn clamped(&self, name: &str, text: &str) -> Result<(String, bool), String> {
+        let (value, is_within) = self.key(name).kind.clamped(text)?;
         self.key(name).kind.read(&mut T::default(), &value)?;
         Ok((value, is_within))
     }
@@ -182,7 +182,7 @@ mod tests {
         let copy = section.clone();
         assert!(section.read("x.tries", "10").expect_err("it is not").contains("1 to 9"));
         assert_eq!((copy.show("x.tries").as_str(), copy.values::<Settings>().tries), ("7", 7));
-        assert_eq!(section.fitted("x.tries", "10"), Ok(("9".to_owned(), false)));
+        assert_eq!(section.clamped("x.tries", "10"), Ok(("9".to_owned(), false)));
         assert_eq!(section.keys()[0].name, "x.tries");
     }
 }

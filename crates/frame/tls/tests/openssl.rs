@@ -14,7 +14,7 @@ use tokio::net::TcpListener;
 use tokio::process::Command;
 
 /// Longer than anything here takes, on the slowest machine.
-const PATIENCE: Duration = Duration::from_secs(180);
+const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Keys as `openssl req -newkey` takes them.
 const P256: &str = "ec -pkeyopt ec_paramgen_curve:P-256";
@@ -108,7 +108,7 @@ impl Folder {
             connection.read_exact(&mut greeting).await.map_err(|error| error.to_string())?;
             Ok(peer_of(&connection).unwrap())
         };
-        let served = tokio::time::timeout(PATIENCE, served).await.unwrap();
+        let served = tokio::time::timeout(TIMEOUT, served).await.unwrap();
         openssl.kill().await.unwrap();
         served
     }

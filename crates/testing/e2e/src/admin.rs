@@ -92,12 +92,12 @@ fn follow(
 }
 
 /// One request, with a connection of its own and this time for all of it.
-fn agent(patience: Duration) -> Agent {
-    Agent::config_builder().timeout_global(Some(patience)).http_status_as_error(false).proxy(None).build().into()
+fn agent(time_limit: Duration) -> Agent {
+    Agent::config_builder().timeout_global(Some(time_limit)).http_status_as_error(false).proxy(None).build().into()
 }
 
-fn request(address: &str, path: &str, patience: Duration) -> anyhow::Result<Response<Body>> {
-    let answered = agent(patience).get(format!("http://{address}{path}")).call();
+fn request(address: &str, path: &str, time_limit: Duration) -> anyhow::Result<Response<Body>> {
+    let answered = agent(time_limit).get(format!("http://{address}{path}")).call();
     answered.with_context(|| format!("{address} does not answer"))
 }
 

@@ -40,8 +40,8 @@ pub fn etcdctl_going_on(endpoints: &str, arguments: &[&str]) -> anyhow::Result<P
 fn etcdctl_command(program: &Path, endpoints: &str) -> Command {
     let mut command = Command::new(program);
     // A log-in counts as dialling.
-    let patience = ["--dial-timeout", "20s", "--command-timeout", "20s"];
-    command.env("ETCDCTL_API", "3").args(["--endpoints", endpoints]).args(patience);
+    let time_limit = ["--dial-timeout", "20s", "--command-timeout", "20s"];
+    command.env("ETCDCTL_API", "3").args(["--endpoints", endpoints]).args(time_limit);
     command
 }
 

@@ -10,11 +10,11 @@ use super::fair_queue::FairQueue;
 use super::forwarding::Requester;
 use crate::{ProtocolId, StreamId};
 
-/// A stream of which a request was dropped is remembered for so many times the patience of whoever asks. The asker ends
+/// A stream of which a request was dropped is remembered for so many request timeouts. The asker ends
 /// the stream within one; the rest is for what is still on its way, and a way on which nothing arrives for so long is
 /// closed.
 const REMEMBERED: u64 = 10;
-/// How often in the time of that patience old requests are looked for.
+/// How often in one request timeout old requests are looked for.
 const SWEEPS: u64 = 8;
 /// What any request costs, as [`state::Work::cost`] counts. Its connection is charged for work only beyond that.
 const REQUEST_COST: u64 = 32;
@@ -90,7 +90,7 @@ pub(super) enum Next {
 /// Requests by protocol and connection.
 ///
 /// Invariants:
-/// - whoever asked gives up after its patience, so what is older is dropped: the backlog is bounded by what the members
+/// - the asker gives up after its timeout, so what is older is dropped: the backlog is bounded by what the members
 ///   may ask in that time;
 /// - **a stream keeps its order or ends**: once one of its requests was dropped, no later one is decided;
 /// - **a protocol waits for at most one step of each other protocol**, unless it has had more than they have.

@@ -35,13 +35,13 @@ struct Process {
     /// It had a connection, and has none now.
     is_lost: bool,
     source: Option<IpAddr>,
-    examination: Option<Examination>,
+    examination: Option<ProbeRound>,
     /// The beginning of its last examination for missed heartbeats.
     examined_at: Option<Instant>,
 }
 
 #[derive(Debug)]
-struct Examination {
+struct ProbeRound {
     trigger: Trigger,
     began: Instant,
     /// The time without a heartbeat before `began`.
@@ -88,7 +88,7 @@ impl<K: Ord + Clone> Detector<K> {
         }
         if is_kept {
             process.is_lost = true;
-            process.examination = Some(Examination::new(Trigger::Disconnected, Duration::ZERO, now));
+            process.examination = Some(ProbeRound::new(Trigger::Disconnected, Duration::ZERO, now));
         } else {
             self.processes.remove(key);
         }
@@ -120,7 +120,7 @@ impl<K: Ord + Clone> Detector<K> {
             return false;
         }
         process.examined_at = Some(now);
-        process.examination = Some(Examination::new(Trigger::MissedHeartbeats, silence, now));
+        process.examination = Some(ProbeRound::new(Trigger::MissedHeartbeats, silence, now));
         true
     }
 
@@ -190,10 +190,10 @@ impl<K: Ord + Clone> Detector<K> {
     }
 }
 
-impl Examination {
-    fn new(trigger: Trigger, silence: Duration, now: Instant) -> Examination {
+impl ProbeRound {
+    fn new(trigger: Trigger, silence: Duration, now: Instant) -> ProbeRound {
         let stage = Stage::Pausing;
-        Examination { trigger, began: now, silence, stage, due: now, last: None, repeats: 0, late_probes: 0 }
+        ProbeRound { trigger, began: now, silence, stage, due: now, last: None, repeats: 0, late_probes: 0 }
     }
 
     fn take_result(&mut self, result: ProbeResult, policy: &Policy, now: Instant) {

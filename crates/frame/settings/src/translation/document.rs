@@ -18,7 +18,7 @@ const PEER_PORT: u16 = 7271;
 const UNIT_FOLDER: &str = "/var/lib/conclave";
 
 /// This machine, where it is to be reached by itself alone.
-pub const THIS_MACHINE: &str = "127.0.0.1";
+pub const LOOPBACK_HOST: &str = "127.0.0.1";
 
 /// A member with what the original tells of it.
 #[derive(Clone, Debug)]
@@ -80,7 +80,7 @@ impl<'a> Document<'a> {
 
     /// Gives `key` the value that a setting of the original stands for, or the nearest one that is allowed.
     pub fn set(&mut self, key: &str, text: &str, because: &SourceSetting) {
-        match self.schema.fitted(key, text) {
+        match self.schema.clamped(key, text) {
             Ok((value, fits)) => {
                 if !fits {
                     self.remarks.push(format!(
@@ -96,7 +96,7 @@ impl<'a> Document<'a> {
 
     /// Gives `key` a value that follows from others.
     pub fn put(&mut self, key: &str, text: &str) {
-        match self.schema.fitted(key, text) {
+        match self.schema.clamped(key, text) {
             Ok((value, _)) => drop(self.values.insert(key.to_owned(), value)),
             Err(problem) => self.problems.push(format!("{key} {problem}")),
         }
@@ -224,7 +224,7 @@ impl<'a> Document<'a> {
             }
             let address = &addresses[own][port.name];
             let listened =
-                if address.is_loopback() { address.clone() } else { Address::on(THIS_MACHINE, address.port) };
+                if address.is_loopback() { address.clone() } else { Address::on(LOOPBACK_HOST, address.port) };
             self.put(&key, &listened.to_string());
             let serves = if port == ADMIN {
                 "status, metrics and `conclave member`. GET /snapshot returns all data".to_owned()

@@ -23,7 +23,7 @@ pub mod values;
 use std::collections::BTreeMap;
 
 pub use authorities::{SYSTEM_AUTHORITIES, system_authorities};
-pub use document::{Document, ListedMember, THIS_MACHINE};
+pub use document::{Document, LOOPBACK_HOST, ListedMember};
 pub use request_limits::{REQUEST_BYTES_MAX, raise_request_limits};
 pub use setting::{SourceSetting, SourceSettings};
 pub use values::{Address, host_of, is_any, is_loopback, milliseconds, note, whole, yes_or_no};
@@ -37,7 +37,7 @@ pub trait Schema: Sync {
     ///
     /// # Errors
     /// The text is no such value, or there is no such key; the sentence does not begin with the key.
-    fn fitted(&self, key: &str, text: &str) -> Result<(String, bool), String>;
+    fn clamped(&self, key: &str, text: &str) -> Result<(String, bool), String>;
 
     /// The default of this key, in the form that a configuration file takes.
     fn default_value(&self, key: &str) -> String;

@@ -54,10 +54,10 @@ impl Schema for OneProtocol {
         vec![self.port]
     }
 
-    fn fitted(&self, key: &str, text: &str) -> Result<(String, bool), String> {
+    fn clamped(&self, key: &str, text: &str) -> Result<(String, bool), String> {
         match key.split_once('.') {
             Some((section, _)) if section == self.port.name && !self.has(key) => Err("is an unknown key".to_owned()),
-            _ if self.has(key) => self.section.fitted(key, text),
+            _ if self.has(key) => self.section.clamped(key, text),
             _ => Ok((text.to_owned(), true)),
         }
     }

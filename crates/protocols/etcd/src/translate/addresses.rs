@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use settings::translation::{
-    Address, Document, ListedMember, SourceSettings, THIS_MACHINE, host_of, is_any, is_loopback,
+    Address, Document, LOOPBACK_HOST, ListedMember, SourceSettings, host_of, is_any, is_loopback,
 };
 
 use super::Arguments;
@@ -161,7 +161,7 @@ fn own_peer(
             .iter()
             .find(|address| is_alone && !address.is_loopback())
             .cloned()
-            .unwrap_or_else(|| Address::on(THIS_MACHINE, PEER_PORT)),
+            .unwrap_or_else(|| Address::on(LOOPBACK_HOST, PEER_PORT)),
     };
     if !address.is_any() {
         return address;
@@ -303,14 +303,14 @@ fn listened(settings: &SourceSettings, flag: &str, default: u16, document: &mut 
             continue;
         }
         if is_loopback(&address.host) && !address.host.starts_with(['[', '1']) {
-            THIS_MACHINE.clone_into(&mut address.host);
+            LOOPBACK_HOST.clone_into(&mut address.host);
         }
         if !addresses.contains(&address) {
             addresses.push(address);
         }
     }
     if addresses.is_empty() {
-        return vec![Address::on(THIS_MACHINE, default)];
+        return vec![Address::on(LOOPBACK_HOST, default)];
     }
     let is_of_4 = |address: &Address| !address.host.starts_with('[');
     let covers = |other: &Address, address: &Address| {

@@ -30,12 +30,12 @@ pub(super) struct Transport {
     pub(super) client: SocketAddr,
     share: Share,
     /// `kafka.transfer_timeout`
-    patience: Duration,
+    time_limit: Duration,
 }
 
 impl Transport {
-    pub(super) fn new(connection: Connection, share: Share, patience: Duration) -> Transport {
-        Transport { client: connection.client, socket: BufReader::new(connection), share, patience }
+    pub(super) fn new(connection: Connection, share: Share, time_limit: Duration) -> Transport {
+        Transport { client: connection.client, socket: BufReader::new(connection), share, time_limit }
     }
 
     /// Whether the client has closed the connection, once it has or has begun another request. It can be cancelled.
@@ -48,14 +48,14 @@ impl Transport {
         if self.is_closed().await? {
             return Ok(None);
         }
-        let (client, patience) = (self.client, self.patience);
+        let (client, time_limit) = (self.client, self.time_limit);
         let head = async {
             let length = self.socket.read_u32().await? as usize;
             // A length beyond all limits is refused without a wait for the key.
             let has_key = length >= size_of::<i16>() && length <= limit_of(Some(ApiKey::AlterPartition)).1;
             Ok((length, if has_key { Some(self.socket.read_i16().await?) } else { None }))
         };
-        let (length, number) = within(patience, client, "request", head).await?;
+        let (length, number) = within(time_limit, client, "request", head).await?;
         let key = number.and_then(|number| ApiKey::try_from(number).ok());
         let (limit, most) = limit_of(key);
         if length > most {
@@ -75,7 +75,7 @@ impl Transport {
             }
             Ok(())
         };
-        within(patience, client, "request", rest).await?;
+        within(time_limit, client, "request", rest).await?;
         Ok(Some(Received { key, bytes: bytes.into(), held }))
     }
 
@@ -87,18 +87,18 @@ impl Transport {
             socket.write_all_buf(&mut Buf::chain(&length[..], answer)).await?;
             socket.flush().await
         };
-        within(self.patience, self.client, "answer", sent).await
+        within(self.time_limit, self.client, "answer", sent).await
     }
 }
 
 async fn within<T>(
-    patience: Duration,
+    time_limit: Duration,
     client: SocketAddr,
     message: &str,
     transfer: impl Future<Output = io::Result<T>>,
 ) -> io::Result<T> {
-    timeout(patience, transfer).await.unwrap_or_else(|_| {
-        info!(%client, "connection closed: the {message} timed out, kafka.transfer_timeout = {patience:?}");
+    timeout(time_limit, transfer).await.unwrap_or_else(|_| {
+        info!(%client, "connection closed: the {message} timed out, kafka.transfer_timeout = {time_limit:?}");
         Err(io::ErrorKind::TimedOut.into())
     })
 }

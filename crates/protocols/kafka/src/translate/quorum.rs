@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use settings::translation::{Address, Document, ListedMember, SourceSetting, SourceSettings, THIS_MACHINE, host_of};
+use settings::translation::{Address, Document, LOOPBACK_HOST, ListedMember, SourceSetting, SourceSettings, host_of};
 
 use super::Arguments;
 use super::listener::Listener;
@@ -167,7 +167,7 @@ fn listen(listener: &Listener, own: usize, document: &mut Document<'_>) {
     let is_alone = document.members.len() == 1;
     let host = match (peer.is_loopback(), is_alone) {
         (true, _) => &peer.host,
-        (false, true) => THIS_MACHINE,
+        (false, true) => LOOPBACK_HOST,
         (false, false) => host,
     };
     let listened = Address::on(host, peer.port);

@@ -1,7 +1,7 @@
 //! The members of the ensemble, from the list of controllers or from the command line, and the ports of this one.
 
 use settings::translation::{
-    Address, Document, ListedMember, SourceSettings, THIS_MACHINE, host_of, is_any, is_loopback,
+    Address, Document, LOOPBACK_HOST, ListedMember, SourceSettings, host_of, is_any, is_loopback,
 };
 
 use super::{Arguments, encryption};
@@ -53,7 +53,7 @@ fn list(settings: &SourceSettings, arguments: &Arguments, document: &mut Documen
     let listened = bound.unwrap_or_else(|| if is_local { peer.host.clone() } else { every.to_owned() });
     document.put("listen.rocketmq", &Address::on(&listened, clients[PROTOCOL_NAME].port).to_string());
     if hosts.len() == 1 {
-        document.put("listen.peer", &Address::on(THIS_MACHINE, peer.port).to_string());
+        document.put("listen.peer", &Address::on(LOOPBACK_HOST, peer.port).to_string());
     } else {
         document
             .remarks
@@ -113,9 +113,9 @@ fn hosts(
     );
     let own = own.or_else(|| bound.filter(|bound| !is_any(bound)).map(str::to_owned)).unwrap_or_else(|| {
         document.remarks.push(format!(
-            "members.rocketmq is on {THIS_MACHINE}. Brokers in controller mode on other machines need --host"
+            "members.rocketmq is on {LOOPBACK_HOST}. Brokers in controller mode on other machines need --host"
         ));
-        THIS_MACHINE.to_owned()
+        LOOPBACK_HOST.to_owned()
     });
     Ok((vec![("m1".to_owned(), own)], 0))
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use settings::translation::{
-    Address, Document, ListedMember, SourceSetting, SourceSettings, THIS_MACHINE, host_of, is_any,
+    Address, Document, LOOPBACK_HOST, ListedMember, SourceSetting, SourceSettings, host_of, is_any,
 };
 
 use super::{is_on, number, open_port};
@@ -120,7 +120,7 @@ fn close_to_members(peer: &Address, document: &mut Document<'_>) {
     if peer.is_loopback() && !document.has("listen.peer") {
         return;
     }
-    let closed = Address::on(THIS_MACHINE, peer.port);
+    let closed = Address::on(LOOPBACK_HOST, peer.port);
     document.put("listen.peer", &closed.to_string());
     document
         .remarks
@@ -217,7 +217,7 @@ fn listen_for_clients(settings: &SourceSettings, plain: Option<&Address>, peer: 
             }
         }
         (None, None) => {
-            let closed = Address::on(THIS_MACHINE, CLIENT_PORT);
+            let closed = Address::on(LOOPBACK_HOST, CLIENT_PORT);
             document.put("listen.zookeeper", &closed.to_string());
             document.remarks.push(format!(
                 "clientPort and secureClientPort are not set: listen.zookeeper = {closed} is a new port, open to this machine only"
@@ -230,7 +230,7 @@ fn listen_for_clients(settings: &SourceSettings, plain: Option<&Address>, peer: 
 fn alone(settings: &SourceSettings, host: Option<String>, document: &mut Document<'_>) {
     let client = client_port(settings, document);
     let stated = client.as_ref().filter(|client| !client.is_any()).map(|client| client.host.clone());
-    let host = host.or(stated).unwrap_or_else(|| THIS_MACHINE.to_owned());
+    let host = host.or(stated).unwrap_or_else(|| LOOPBACK_HOST.to_owned());
     let peer = Address { host, port: PEER_PORT };
     listen_for_clients(settings, client.as_ref(), &peer, document);
     close_to_members(&peer, document);

@@ -90,12 +90,12 @@ async fn hear_the_end(
     let is_written = side.keys().put(side.by(user, put)).await.is_ok();
     // Who may write it need not be let see it: a watch that is refused has no id.
     let is_seen = told.watches.contains_key(&END_ID) && !told.cancelled.contains(&END_ID);
-    let patience = if is_written && is_seen { WAIT_TIMEOUT } else { QUIET };
+    let time_limit = if is_written && is_seen { WAIT_TIMEOUT } else { QUIET };
     while told.cancelled.len() < told.created {
-        let response = match next(responses, patience).await? {
+        let response = match next(responses, time_limit).await? {
             Next::Response(response) => response,
             Next::Ended(reason) => return Ok(Some(reason)),
-            Next::Nothing if patience == QUIET => break,
+            Next::Nothing if time_limit == QUIET => break,
             Next::Nothing => anyhow::bail!("the end was not told within {WAIT_TIMEOUT:?}"),
         };
         let (id, seen) = (response.watch_id, response.events.first().and_then(|event| event.kv.as_ref()));
@@ -142,8 +142,8 @@ enum Next {
     Nothing,
 }
 
-async fn next(responses: &mut Streaming<pb::WatchResponse>, patience: Duration) -> anyhow::Result<Next> {
-    match tokio::time::timeout(patience, responses.message()).await {
+async fn next(responses: &mut Streaming<pb::WatchResponse>, time_limit: Duration) -> anyhow::Result<Next> {
+    match tokio::time::timeout(time_limit, responses.message()).await {
         Ok(Ok(Some(response))) => Ok(Next::Response(response)),
         Ok(Ok(None)) => Ok(Next::Ended("the stream ended".to_owned())),
         Ok(Err(status)) => Ok(Next::Ended(refusal(&status))),

@@ -49,9 +49,9 @@ impl ControllerClient {
         }
     }
 
-    fn open(address: &str, patience: Duration) -> anyhow::Result<ControllerClient> {
+    fn open(address: &str, time_limit: Duration) -> anyhow::Result<ControllerClient> {
         let socket = TcpStream::connect(address).with_context(|| format!("no controller at {address}"))?;
-        socket.set_read_timeout(Some(patience))?;
+        socket.set_read_timeout(Some(time_limit))?;
         socket.set_nodelay(true)?;
         Ok(ControllerClient(socket))
     }

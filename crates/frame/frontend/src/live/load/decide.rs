@@ -93,7 +93,7 @@ fn record_load(context: &Context, transaction: &mut Transaction<'_>, target: &Im
     let Some(table) = target.tables.first() else { return };
     let decision = Decision {
         subject: ALL_DATA,
-        action: "replaced by a backup",
+        action: crate::decisions::REPLACED_BY_BACKUP,
         cause: "`conclave snapshot load` was run",
         evidence: &format!("{items} rows and leases of revision {}", load.revision),
         is_routine: false,
