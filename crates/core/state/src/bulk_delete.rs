@@ -71,6 +71,12 @@ fn cost(key: &[u8], row: &Row) -> u64 {
 }
 
 impl State {
+    /// The cost of freeing what only an earlier state holds, in short rows.
+    pub fn freeing_cost(&self, earlier: &State) -> u64 {
+        let changes = self.history_steps().saturating_sub(earlier.history_steps());
+        changes.saturating_add(earlier.bytes().saturating_sub(self.bytes()) / BYTES_PER_ROW)
+    }
+
     /// The cost of the rows that a delta deletes without naming them, which make a short delta slow to apply. A short row costs 1.
     /// The rows are those of this state. Counting stops above `most`.
     pub fn unnamed_deletions(&self, delta: &[u8], most: u64) -> u64 {

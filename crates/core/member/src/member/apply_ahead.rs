@@ -100,9 +100,9 @@ impl Member {
 
     /// Takes over a state that was prepared. What it deleted is freed elsewhere if that is much.
     pub(super) fn adopt(&mut self, state: State) {
-        let steps = state.history_steps().saturating_sub(self.committed.history_steps());
+        let cost = state.freeing_cost(&self.committed);
         let before = std::mem::replace(&mut self.committed, state);
-        if steps > self.options.limits.deleted_per_turn as u64 {
+        if cost > self.options.limits.deleted_per_turn as u64 {
             self.effects.discarded.push(before);
         }
     }

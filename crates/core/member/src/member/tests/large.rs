@@ -39,6 +39,23 @@ fn done() -> Option<Result<Answer, Failure>> {
 }
 
 #[test]
+fn the_state_before_a_deletion_of_few_long_rows_is_freed_on_another_thread() {
+    let mut ensemble = Ensemble::new(3, Limits { deleted_per_turn: PER_TURN, ..Limits::default() });
+    let leader = ensemble.leader();
+    for key in [b"a", b"b", b"c", b"d"] {
+        ensemble.done(leader, &Ask::Put(key, 64 << 10));
+    }
+    ensemble.pass(Duration::from_secs(1));
+    post(&mut ensemble, leader, 900, &Ask::Clear);
+    turn(&mut ensemble);
+    ensemble.pass(Duration::from_secs(1));
+    assert_eq!(rows(&ensemble), [0, 0, 0]);
+    for seat in ensemble.seats.values() {
+        assert!(seat.discarded.iter().any(|state| state.len(TABLE) == 4));
+    }
+}
+
+#[test]
 fn deleting_very_many_rows_takes_many_turns_and_is_one_step_for_everybody() {
     let mut ensemble = filled();
     let (leader, follower) = (ensemble.leader(), ensemble.follower());
