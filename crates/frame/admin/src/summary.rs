@@ -36,6 +36,7 @@ impl Default for Summaries {
 /// The result of a call.
 struct Finished {
     summary: Summary,
+    took: Duration,
     reused_until: Instant,
 }
 
@@ -55,14 +56,17 @@ impl Summaries {
         if let Some(shared) = newest.as_ref().filter(|newest| newest.is_shared()) {
             return shared.clone();
         }
+        let took_before = newest.as_ref().map_or(Duration::ZERO, PendingSummary::took);
         let previous = newest.take().and_then(|ended| summary_of(ended.result.borrow().as_ref()));
         let (sender, result) = watch::channel(None);
         let reuse_time = self.reuse_time;
         runtime.spawn_blocking(move || {
             let began = Instant::now();
             let summary = call();
-            let reused_until = Instant::now() + reuse_time(began.elapsed());
-            sender.send_replace(Some(Finished { summary, reused_until }));
+            let took = began.elapsed();
+            // One slow call may be a stall of the machine, and says nothing about the size of the state.
+            let reused_until = Instant::now() + reuse_time(took.min(took_before));
+            sender.send_replace(Some(Finished { summary, took, reused_until }));
         });
         newest.insert(PendingSummary { started: Instant::now(), result, previous }).clone()
     }
@@ -73,6 +77,11 @@ fn summary_of(result: Option<&Finished>) -> Option<Summary> {
 }
 
 impl PendingSummary {
+    /// Zero if the call has no result.
+    fn took(&self) -> Duration {
+        self.result.borrow().as_ref().map_or(Duration::ZERO, |finished| finished.took)
+    }
+
     fn is_shared(&self) -> bool {
         let is_running = self.result.has_changed().is_ok();
         self.result.borrow().as_ref().map_or(is_running, |finished| Instant::now() < finished.reused_until)
@@ -118,13 +127,21 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_the_result_of_a_slow_call_is_used_again() {
+    async fn a_result_is_used_again_only_after_two_slow_calls() {
         let times = [99, 400, 60_000].map(|milliseconds| reuse_time(Duration::from_millis(milliseconds)));
         assert_eq!(times, [Duration::ZERO, Duration::from_secs(8), REUSE_MAX]);
 
-        let summaries = Summaries { reuse_time: |_| Duration::from_secs(86_400), ..Summaries::default() };
+        let summaries = Summaries {
+            reuse_time: |took| if took.is_zero() { Duration::ZERO } else { Duration::from_secs(86_400) },
+            ..Summaries::default()
+        };
         let (runtime, never) = (Handle::current(), Instant::now() + Duration::from_secs(86_400));
-        assert_eq!(summaries.request(&runtime, || numbered(1)).until(never).await, Some(numbered(1)));
-        assert_eq!(summaries.request(&runtime, || numbered(2)).until(never).await, Some(numbered(1)));
+        for (number, shown) in [(1, 1), (2, 2), (3, 2)] {
+            let slow = move || {
+                std::thread::sleep(Duration::from_millis(1));
+                numbered(number)
+            };
+            assert_eq!(summaries.request(&runtime, slow).until(never).await, Some(numbered(shown)));
+        }
     }
 }
