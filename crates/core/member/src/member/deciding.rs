@@ -58,9 +58,11 @@ impl Member {
         self.found_ensemble(now);
         self.continue_changing_members(now);
         self.check_level(now);
+        // The first requests of a new ensemble wait for its level. Otherwise their decisions would have no record.
+        let may_decide = self.membership.ensemble_id() != 0;
         for round in 0.. {
             // What is decided while leadership is handed over would not be taken: it waits, in order.
-            if self.raft.accepts_proposals() {
+            if may_decide && self.raft.accepts_proposals() {
                 if round == ENTRIES_PER_TURN {
                     break;
                 }
@@ -92,7 +94,7 @@ impl Member {
         let Some(leading) = &mut self.leading else { return };
         let declined = leading.take_declined();
         let more = leading.has_work(&self.protocols, &self.options.limits, self.clock.awake());
-        self.schedule.hurried = more && self.raft.accepts_proposals();
+        self.schedule.hurried = more && may_decide && self.raft.accepts_proposals();
         self.respond_from(now, declined);
     }
 

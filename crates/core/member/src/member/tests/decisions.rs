@@ -33,6 +33,13 @@ fn no_decision_is_recorded_while_members_can_go_back_to_an_older_release() {
 }
 
 #[test]
+fn the_first_decision_of_a_new_ensemble_is_recorded() {
+    let mut ensemble = Ensemble::apart(1, Limits::default(), crate::Timing::default());
+    assert_eq!(ensemble.ask(raft::NodeId(1), &Ask::Record), None, "the request comes before the first election");
+    assert_eq!(records(&mut ensemble), [1]);
+}
+
+#[test]
 fn a_record_is_not_refused_by_a_full_quota_or_a_full_disk() {
     let mut ensemble = upgraded(1, Limits { quota_hard_bytes: 2, quota_soft_bytes: 1, ..Limits::default() });
     let own = ensemble.leader();
