@@ -18,6 +18,17 @@ pub struct Context {
     pub origin: NodeId,
     /// The leader's term.
     pub term: u64,
+    /// Set in [`Protocol::expire`], unless the lease already ends in steps.
+    pub expiry: Option<Expiry>,
+}
+
+/// The leader's knowledge of a lease that ran out. It is evidence for records: no decision may depend on it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Expiry {
+    /// The time since the leader's election, without its pauses.
+    pub led_milliseconds: u64,
+    /// Whether a renewal of the lease reached the leader in its term.
+    pub is_renewed: bool,
 }
 
 /// How far [`Protocol::step`] came with a request.

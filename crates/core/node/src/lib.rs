@@ -28,7 +28,7 @@ pub use log::sites as crash_sites;
 pub use member::release::DECISIONS_VERSION;
 pub use member::{
     Answer, Archived, BackupStatus, BadFrame, Batch, Context, Corruption, Counters, Decline, Diary, DiaryEntry,
-    DiaryKind, DiskFacts, DiskShortage, DiskSpace, DurableMark, Event, Facts, Failure, Histogram, Job, Lane,
+    DiaryKind, DiskFacts, DiskShortage, DiskSpace, DurableMark, Event, Expiry, Facts, Failure, Histogram, Job, Lane,
     LeaderRequest, LeaderResponse, Limits, LogReplay, Logged, Member, MemberAddress, MemberEffects, MemberEntry,
     MemberOptions, MemberRole, MemberStatus, Members, MembershipChange, NodeId, Now, PeerFacts, PeerKind, PeerMessage,
     Peers, Protocol, ProtocolId, ProtocolWork, Published, Reason, Refused, Remaining, RequestTag, RoleChange,

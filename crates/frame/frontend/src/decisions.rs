@@ -11,7 +11,7 @@
 
 use std::fmt;
 
-use node::Context;
+use node::{Context, Expiry};
 use serde::{Deserialize, Serialize};
 use state::{DecisionQueue, State, TableId, Transaction};
 
@@ -41,9 +41,9 @@ pub struct Decision<'a> {
     pub action: &'a str,
     /// The cause: `no keep-alive within the TTL`. It is cut at 256 bytes.
     pub cause: &'a str,
-    /// The measured facts: `TTL 5 s, 3 keys deleted`. They are cut at 512 bytes.
+    /// The measured facts: `TTL 5 s, 3 keys deleted`. They are cut at 512 bytes, with the leader's facts about an expiry.
     pub evidence: &'a str,
-    /// Whether a client asked for it in normal operation. A routine record evicts only routine records.
+    /// Whether a client asked for it in normal operation, or it deletes no data. A routine record evicts only routine records.
     pub is_routine: bool,
 }
 
@@ -77,11 +77,12 @@ impl DecisionLog {
     ///
     /// Record a decision once, and only if it changes something. Its cost must not depend on the number of changed rows.
     pub fn record(self, context: &Context, transaction: &mut Transaction<'_>, decision: Decision<'_>) {
+        let of_leader = context.expiry.map(|expiry| with_expiry(decision.evidence, expiry));
         let texts = [
             cut(decision.subject, SUBJECT_BYTES),
             cut(decision.action, ACTION_BYTES),
             cut(decision.cause, CAUSE_BYTES),
-            cut(decision.evidence, EVIDENCE_BYTES),
+            cut(of_leader.as_deref().unwrap_or(decision.evidence), EVIDENCE_BYTES),
         ];
         let mut record = Vec::with_capacity(16 + texts.iter().map(|text| 2 + text.len()).sum::<usize>());
         record.extend(transaction.time_milliseconds().to_le_bytes());
@@ -130,6 +131,15 @@ impl DecisionLog {
     }
 }
 
+/// A protocol's evidence, and behind it the facts that tell a silent client from a change of leader.
+fn with_expiry(evidence: &str, expiry: Expiry) -> String {
+    let (seconds, tenths) = (expiry.led_milliseconds / 1000, expiry.led_milliseconds % 1000 / 100);
+    let renewals = if expiry.is_renewed { "at least one renewal" } else { "no renewal" };
+    let separator = if evidence.is_empty() { "" } else { "; " };
+    let facts = format!("{separator}the leader was elected {seconds}.{tenths} s earlier and received {renewals}");
+    format!("{}{facts}", cut(evidence, EVIDENCE_BYTES - facts.len()))
+}
+
 /// The time, the term and the decision of a record. `None`: it is malformed.
 fn decode(queue: DecisionQueue, record: &[u8]) -> Option<(u64, u64, Decision<'_>)> {
     let (time, rest) = record.split_first_chunk()?;
@@ -172,11 +182,15 @@ mod tests {
         Decision { subject: "lease/1", action: "expired", cause: "silence", evidence: "TTL 5 s", is_routine: false };
 
     fn recorded<'a>(decisions: impl IntoIterator<Item = Decision<'a>>) -> State {
+        recorded_with(None, decisions)
+    }
+
+    fn recorded_with<'a>(expiry: Option<Expiry>, decisions: impl IntoIterator<Item = Decision<'a>>) -> State {
         let mut state = State::new(&[TableSpec { id: TABLE, name: "rows", history: History::Kept }]);
         state.write_as(Formats::Fifth);
         let mut transaction = state.begin(0x0102);
         for decision in decisions {
-            LOG.record(&Context { random: 0, origin: NodeId(1), term: 3 }, &mut transaction, decision);
+            LOG.record(&Context { random: 0, origin: NodeId(1), term: 3, expiry }, &mut transaction, decision);
         }
         transaction.finish();
         state
@@ -220,5 +234,18 @@ mod tests {
         let state = recorded([EXPIRED].into_iter().chain(std::iter::repeat_n(revoked, 100_000)));
         assert_eq!(state.decisions(TABLE).count(), DEFAULT_DECISION_RECORDS + 1);
         assert_eq!((LOG.about(&state, "lease/1").len(), LOG.about(&state, "lease/2").len()), (1, EXPLAINED_RECORDS));
+    }
+
+    #[test]
+    fn the_evidence_of_an_expiry_ends_with_the_facts_of_the_leader() {
+        let read = |is_renewed: bool, evidence: &str| {
+            let expiry = Expiry { led_milliseconds: 5132, is_renewed };
+            let state = recorded_with(Some(expiry), [Decision { evidence, ..EXPIRED }]);
+            LOG.about(&state, "lease/1").remove(0).evidence
+        };
+        assert_eq!(read(false, "TTL 5 s"), "TTL 5 s; the leader was elected 5.1 s earlier and received no renewal");
+        assert_eq!(read(true, ""), "the leader was elected 5.1 s earlier and received at least one renewal");
+        let long = read(false, &"k".repeat(1000));
+        assert!(long.len() == EVIDENCE_BYTES && long.ends_with("received no renewal"), "{long}");
     }
 }

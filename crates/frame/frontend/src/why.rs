@@ -136,12 +136,14 @@ impl Route {
             }
             Err(UnknownSubject::NotFound(what)) => {
                 let limit = member.limits().decision_records;
-                let error = format!(
-                    "unknown {}: it does not exist, and no record has it (limits.decision_records = {limit}).",
-                    what.replace(char::is_control, "\u{fffd}")
-                );
-                // A newer state may have the subject.
-                let status = if is_current { StatusCode::NOT_FOUND } else { StatusCode::SERVICE_UNAVAILABLE };
+                let (status, reason) = if is_current {
+                    let reason = format!("it does not exist, and no record has it (limits.decision_records = {limit})");
+                    (StatusCode::NOT_FOUND, reason)
+                } else {
+                    let reason = "this member cannot know whether it exists or has ended: retry when there is a leader";
+                    (StatusCode::SERVICE_UNAVAILABLE, reason.to_owned())
+                };
+                let error = format!("unknown {}: {reason}.", what.replace(char::is_control, "\u{fffd}"));
                 (status, [vec![error], notes].concat().join(" "))
             }
         };

@@ -77,7 +77,11 @@ mod tests {
 
     fn decide(state: &mut State, request: &[u8]) -> Bytes {
         let mut transaction = state.begin(0);
-        let reply = Counter.prepare(&Context { random: 0, origin: NodeId(1), term: 1 }, &mut transaction, request);
+        let reply = Counter.prepare(
+            &Context { random: 0, origin: NodeId(1), term: 1, expiry: None },
+            &mut transaction,
+            request,
+        );
         transaction.finish();
         reply
     }

@@ -244,7 +244,7 @@ fn the_model_and_the_protocol_mean_the_same() {
     let mut chance = Rng::new(1);
     let mut state = state::State::new(Registers.tables());
     let mut model = Model::default();
-    let context = Context { random: 0, origin: NodeId(1), term: 1 };
+    let context = Context { random: 0, origin: NodeId(1), term: 1, expiry: None };
     let mut answers = std::collections::BTreeMap::new();
     for id in 1..5000 {
         let action = random_action(&mut chance);

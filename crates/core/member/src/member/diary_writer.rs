@@ -167,7 +167,11 @@ impl DiaryWriter {
             self.expired.0 = 0;
             if count >= STORM_MIN {
                 let facts = Facts { count: Some(count), ..Facts::default() };
-                self.write(DiaryKind::ExpiryStorm, format!("{count} leases expired within one second"), facts);
+                self.write(
+                    DiaryKind::ExpiryStorm,
+                    format!("{count} leases or sessions expired within one second"),
+                    facts,
+                );
             }
         }
     }

@@ -25,6 +25,8 @@ pub(super) struct Deadlines {
     looks: u64,
     /// A new leader does not know all leases yet.
     filling: Option<Filling>,
+    /// When the leader was elected.
+    elected: u64,
 }
 
 /// How far a new leader is with taking over the leases, in order of their ids.
@@ -39,7 +41,21 @@ struct Filling {
 struct Deadline {
     at: u64,
     time_to_live: u64,
-    slot: u64,
+    /// The slot in the queue, and the bit [`RENEWED`]. A field for that bit would cost eight bytes for each lease.
+    slot_and_flag: u64,
+}
+
+/// The flag of a lease that this leader renewed. No slot reaches this bit.
+const RENEWED: u64 = 1 << 63;
+
+impl Deadline {
+    fn slot(self) -> u64 {
+        self.slot_and_flag & !RENEWED
+    }
+
+    fn is_renewed(self) -> bool {
+        self.slot_and_flag & RENEWED != 0
+    }
 }
 
 /// A lease of this time or longer, in milliseconds, is long: what is left of it is written down from time to time.
@@ -54,7 +70,19 @@ impl Deadlines {
     /// A new leader gives every lease its full time, or what a checkpoint in the log says is left of it.
     /// It takes them over by and by, with [`Deadlines::fill`].
     pub(super) fn of_new_leader(awake: u64) -> Deadlines {
-        Deadlines { filling: Some(Filling { after: None, since: awake }), ..Deadlines::default() }
+        Deadlines { filling: Some(Filling { after: None, since: awake }), elected: awake, ..Deadlines::default() }
+    }
+
+    /// The time since the leader's election.
+    pub(super) fn led_milliseconds(&self, awake: u64) -> u64 {
+        awake.saturating_sub(self.elected) / MILLISECOND
+    }
+
+    /// Gives a lease that was taken out and put back the flag that [`Deadlines::take_due`] returned.
+    pub(super) fn restore_renewed(&mut self, lease: LeaseId, is_renewed: bool) {
+        if is_renewed && let Some(deadline) = self.leases.get_mut(&lease) {
+            deadline.slot_and_flag |= RENEWED;
+        }
     }
 
     /// Whether leases wait to be taken over.
@@ -128,6 +156,7 @@ impl Deadlines {
     pub(super) fn renew(&mut self, lease: LeaseId, awake: u64) -> bool {
         let Some(deadline) = self.leases.get_mut(&lease) else { return false };
         deadline.at = awake.saturating_add(deadline.time_to_live);
+        deadline.slot_and_flag |= RENEWED;
         true
     }
 
@@ -147,8 +176,8 @@ impl Deadlines {
         })
     }
 
-    /// Takes out up to `most` leases whose time has run out.
-    pub(super) fn take_expired(&mut self, awake: u64, most: usize) -> Vec<LeaseId> {
+    /// Takes out up to `most` leases whose time has run out, each with whether this leader ever renewed it.
+    pub(super) fn take_due(&mut self, awake: u64, most: usize) -> Vec<(LeaseId, bool)> {
         let mut expired = Vec::new();
         for _ in 0..LOOKS {
             if expired.len() >= most || !self.is_due(awake) {
@@ -159,8 +188,8 @@ impl Deadlines {
             if self.leases[&lease].at > awake {
                 self.queue(lease);
             } else {
+                expired.push((lease, self.leases[&lease].is_renewed()));
                 self.forget(lease);
-                expired.push(lease);
             }
         }
         expired.sort_unstable();
@@ -180,7 +209,7 @@ impl Deadlines {
     /// The lease is gone.
     pub(super) fn forget(&mut self, lease: LeaseId) {
         if let Some(deadline) = self.leases.remove(&lease) {
-            self.queue.remove(&(deadline.slot, lease));
+            self.queue.remove(&(deadline.slot(), lease));
         }
         self.long.remove(&lease);
     }
@@ -191,8 +220,8 @@ impl Deadlines {
         } else {
             self.long.remove(&lease);
         }
-        let slot = self.leases.get(&lease).map_or(0, |before| before.slot);
-        self.leases.insert(lease, Deadline { at, time_to_live, slot });
+        let slot_and_flag = self.leases.get(&lease).map_or(0, |before| before.slot_and_flag);
+        self.leases.insert(lease, Deadline { at, time_to_live, slot_and_flag });
         self.queue(lease);
     }
 
@@ -203,9 +232,9 @@ impl Deadlines {
 
     fn queue_at(&mut self, lease: LeaseId, slot: u64) {
         let deadline = self.leases.get_mut(&lease).expect("only known leases are queued");
-        self.queue.remove(&(deadline.slot, lease));
-        deadline.slot = slot;
-        self.queue.insert((deadline.slot, lease));
+        self.queue.remove(&(deadline.slot(), lease));
+        deadline.slot_and_flag = slot | (deadline.slot_and_flag & RENEWED);
+        self.queue.insert((deadline.slot(), lease));
     }
 }
 
@@ -214,6 +243,27 @@ mod tests {
     use super::*;
 
     const SECOND: u64 = 1000 * MILLISECOND;
+
+    impl Deadlines {
+        fn take_expired(&mut self, awake: u64, most: usize) -> Vec<LeaseId> {
+            self.take_due(awake, most).into_iter().map(|(lease, _)| lease).collect()
+        }
+    }
+
+    #[test]
+    fn an_expired_lease_tells_whether_this_leader_renewed_it() {
+        let mut deadlines = Deadlines::of_new_leader(SECOND);
+        deadlines.granted(LeaseId(1), 1000, SECOND);
+        deadlines.granted(LeaseId(2), 1000, SECOND);
+        deadlines.renew(LeaseId(2), 2 * SECOND);
+        assert_eq!(deadlines.take_due(2 * SECOND + SLOT, 10), [(LeaseId(1), false)]);
+        assert_eq!(deadlines.take_due(4 * SECOND, 10), [(LeaseId(2), true)]);
+        deadlines.ran_out(LeaseId(2), 1000, 4 * SECOND);
+        deadlines.restore_renewed(LeaseId(2), true);
+        assert_eq!(deadlines.take_due(4 * SECOND, 10), [(LeaseId(2), true)]);
+        assert!(deadlines.queue.is_empty());
+        assert_eq!((deadlines.led_milliseconds(4 * SECOND), size_of::<Deadline>()), (3000, 24));
+    }
 
     #[test]
     fn a_lease_expires_within_a_slot_after_its_deadline_and_never_before() {

@@ -53,7 +53,7 @@ impl Target for Leader {
     fn submit(&self, request: Bytes) -> BoxFuture<'_, Result<Bytes, NoAnswer>> {
         let mut state = self.state.lock().unwrap();
         let mut transaction = state.begin(1000);
-        let context = Context { random: 1, origin: NodeId(1), term: 1 };
+        let context = Context { random: 1, origin: NodeId(1), term: 1, expiry: None };
         let answer = self.deciding.prepare(&context, &mut transaction, &request);
         transaction.finish();
         state.check();

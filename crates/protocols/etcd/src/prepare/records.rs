@@ -34,10 +34,12 @@ impl Requester<'_> {
 pub(super) fn expired(context: &Context, transaction: &mut Transaction<'_>, id: LeaseId) {
     let Some(evidence) = describe_lease(transaction, id) else { return };
     let (subject, cause) = (&lease_subject(id), "no keep-alive reached the leader within the TTL");
+    // Leases without keys expire in masses, and must not evict the record of a lock.
+    let is_routine = transaction.state().lease_row_count(id) == 0;
     DECISIONS.record(
         context,
         transaction,
-        Decision { subject, action: "expired", cause, evidence: &evidence, is_routine: false },
+        Decision { subject, action: "expired", cause, evidence: &evidence, is_routine },
     );
 }
 

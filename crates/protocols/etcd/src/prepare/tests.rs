@@ -48,7 +48,7 @@ impl Ensemble {
     /// Decides encoded requests; checks that a refusal writes nothing and that the follower ends equal.
     pub(crate) fn decide_bytes(&mut self, request: &[u8]) -> Bytes {
         let before = self.leader.hash();
-        let context = Context { random: self.random, origin: NodeId(1), term: 1 };
+        let context = Context { random: self.random, origin: NodeId(1), term: 1, expiry: None };
         // Whether the leader deletes at once or by and by makes no difference to anybody.
         let mut other = self.leader.clone();
         let mut transaction = other.begin(1000);
@@ -96,7 +96,7 @@ impl Ensemble {
     }
 
     fn expire(&mut self, lease: i64) {
-        let context = Context { random: 0, origin: NodeId(1), term: 1 };
+        let context = Context { random: 0, origin: NodeId(1), term: 1, expiry: None };
         let mut transaction = self.leader.begin(2000);
         self.protocol.expire(&context, &mut transaction, LeaseId(lease));
         let delta = transaction.finish();

@@ -50,7 +50,7 @@ impl Leader {
 
     pub(crate) fn context(&mut self) -> Context {
         self.random += 1;
-        Context { random: self.random << 32, origin: NodeId(1), term: self.term }
+        Context { random: self.random << 32, origin: NodeId(1), term: self.term, expiry: None }
     }
 
     /// Calls the protocol within the budget.

@@ -67,7 +67,7 @@ impl Ensemble {
         let mut transaction = self.state.begin(0);
         transaction.set_budget(BUDGET, u64::MAX);
         transaction.postpone_above(128);
-        let context = Context { random: self.random, origin: NodeId(1), term: 1 };
+        let context = Context { random: self.random, origin: NodeId(1), term: 1, expiry: None };
         let result = call(&RocketMq { limits: self.limits }, &context, &mut transaction);
         self.steps.push(transaction.work());
         let is_postponed = transaction.is_postponed();

@@ -46,7 +46,7 @@ impl Ensemble {
         self.random += 1;
         let mut transaction = self.state.begin(0);
         let answer = super::RocketMq::default().prepare(
-            &Context { random: self.random, origin: NodeId(1), term: 1 },
+            &Context { random: self.random, origin: NodeId(1), term: 1, expiry: None },
             &mut transaction,
             &kind.into_request(),
         );

@@ -88,7 +88,8 @@ pub(super) fn end(context: &Context, transaction: &mut Transaction<'_>, id: Leas
             SessionEnd::Expired => ("expired", "no request or ping within the session timeout"),
             SessionEnd::Closed => ("closed", "the client closed the session"),
         };
-        let is_routine = end == SessionEnd::Closed;
+        // Sessions without nodes expire in masses, and must not evict the record of a lock.
+        let is_routine = end == SessionEnd::Closed || tree.0.lease_row_count(id) == 0;
         DECISIONS.record(context, transaction, Decision { subject: &subject(id), action, cause, evidence, is_routine });
     }
     close(transaction, id);

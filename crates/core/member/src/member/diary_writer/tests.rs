@@ -374,7 +374,7 @@ fn a_storm_of_expiries_is_one_entry() {
         diary.expired(count);
     }
     let texts: Vec<String> = diary.take().into_iter().map(|entry| entry.text).collect();
-    assert_eq!(texts, ["17 leases expired within one second"]);
+    assert_eq!(texts, ["17 leases or sessions expired within one second"]);
 }
 
 #[test]

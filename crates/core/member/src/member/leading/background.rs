@@ -127,7 +127,7 @@ impl LeaderState {
 
     /// Whether it is decided, but not written down yet, that this lease ran out.
     pub(super) fn is_ending(&self, lease: LeaseId) -> bool {
-        self.background.iter().any(|decision| matches!(decision.task, Task::Expiry(ending) if ending == lease))
+        self.background.iter().any(|decision| matches!(decision.task, Task::Expiry(ending, _) if ending == lease))
     }
 
     /// Whether a branch rests on the working state, whose history must therefore stay as it is.

@@ -14,7 +14,7 @@ use crate::containment::{Interruption, holds};
 use crate::member::backlog::Request;
 use crate::member::quota;
 use crate::message::{Decline, LeaderResponse};
-use crate::{Context, Protocol, ProtocolId, Step};
+use crate::{Context, Expiry, Protocol, ProtocolId, Step};
 
 /// A lease whose end failed is tried again after its own time, but not before so many milliseconds.
 const RETRY_MILLISECONDS: u64 = 1_000;
@@ -25,13 +25,17 @@ impl LeaderState {
     /// Decides a task, or hands it to the background if it costs too much.
     pub(super) fn decide_one(&mut self, context: &mut DecisionContext<'_>, protocol: &Arc<dyn Protocol>, task: Task) {
         let (limits, id) = (context.limits, protocol.id());
-        let (origin, source) = match &task {
-            Task::Request(request) => (request.asker.member, Some(request.source())),
-            Task::Expiry(_) => (NodeId(0), None),
+        let (origin, source, expiry) = match &task {
+            Task::Request(request) => (request.asker.member, Some(request.source()), None),
+            Task::Expiry(lease, is_renewed) => {
+                let is_first_step = self.working.lease(*lease).is_some_and(|lease| lease.ttl_milliseconds > 0);
+                let led_milliseconds = self.deadlines.led_milliseconds(context.awake);
+                (NodeId(0), None, is_first_step.then_some(Expiry { led_milliseconds, is_renewed: *is_renewed }))
+            }
         };
         let is_exclusive = protocol.writes_other_tables();
         let call = Call {
-            context: Context { random: (context.random)(), origin, term: self.term.0 },
+            context: Context { random: (context.random)(), origin, term: self.term.0, expiry },
             unix_milliseconds: context.now.unix_milliseconds,
             limit: if is_exclusive { u64::MAX } else { limits.background_cost() },
             deleted_at_once: if is_exclusive { usize::MAX } else { limits.deleted_per_turn },
@@ -86,7 +90,7 @@ impl LeaderState {
         }
         self.note(advance, context.awake);
         self.turn.uncommitted.add(protocol.id(), decided.delta.as_ref().map_or(0, Bytes::len));
-        let is_idle = matches!(task, Task::Expiry(_)) && decided.delta.as_deref().is_some_and(has_one_edit);
+        let is_idle = matches!(task, Task::Expiry(..)) && decided.delta.as_deref().is_some_and(has_one_edit);
         let going = self.note(decided.delta, context.awake);
         match (task, decided.step) {
             (Task::Request(request), Some(Step::Done(reply))) => self.reply(&request, reply, going),
@@ -95,13 +99,13 @@ impl LeaderState {
                 self.backlog.resume(Request { cursor, ..request });
             }
             (Task::Request(_), None) => unreachable!("the call for a request gives a step"),
-            (Task::Expiry(lease), _) => match self.working.lease(lease) {
+            (Task::Expiry(lease, is_renewed), _) => match self.working.lease(lease) {
                 None => self.report.of(protocol.id()).expired += 1,
                 // The protocol did nothing but leave it no time. Asking again in each turn would only fill the log.
                 Some(left) if left.ttl_milliseconds == 0 && is_idle => self.deadlines.defer(lease, 0, context.awake),
                 // The protocol left it no time, and is asked again. Or it did not end it.
                 Some(left) if left.ttl_milliseconds == 0 && self.deadlines.knows(lease) => {}
-                Some(_) => self.retry_expiry(context, lease),
+                Some(_) => self.retry_expiry(context, lease, is_renewed),
             },
         }
     }
@@ -125,13 +129,14 @@ impl LeaderState {
             Task::Request(request) => {
                 self.declined.push((request.asker, LeaderResponse::Declined(decline).after_steps(request.is_begun())));
             }
-            Task::Expiry(lease) => self.retry_expiry(context, lease),
+            Task::Expiry(lease, is_renewed) => self.retry_expiry(context, lease, is_renewed),
         }
     }
 
-    pub(super) fn retry_expiry(&mut self, context: &DecisionContext<'_>, id: LeaseId) {
+    pub(super) fn retry_expiry(&mut self, context: &DecisionContext<'_>, id: LeaseId, is_renewed: bool) {
         if let Some(lease) = self.working.lease(id) {
             self.deadlines.postpone(id, lease.ttl_milliseconds, RETRY_MILLISECONDS, context.awake);
+            self.deadlines.restore_renewed(id, is_renewed);
         }
     }
 

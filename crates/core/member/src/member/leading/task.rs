@@ -14,8 +14,8 @@ use crate::{Context, Event, Limits, Protocol, Step};
 pub(super) enum Task {
     /// The next step of a request.
     Request(Request),
-    /// The end of a lease that ran out.
-    Expiry(LeaseId),
+    /// The end of a lease that ran out, and whether this leader ever renewed it.
+    Expiry(LeaseId, bool),
 }
 
 /// Everything that a call depends on beside the task and the state.
@@ -60,7 +60,7 @@ impl Task {
                     assert!(step != Step::More(Bytes::new()), "a cursor is not empty");
                     Some(step)
                 }
-                Task::Expiry(lease) => {
+                Task::Expiry(lease, _) => {
                     protocol.expire(&call.context, &mut transaction, *lease);
                     None
                 }

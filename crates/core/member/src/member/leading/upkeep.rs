@@ -30,20 +30,22 @@ impl LeaderState {
             return;
         }
         let mut spent = Tally::default();
-        for id in self.deadlines.take_expired(context.awake, Self::EXPIRIES_PER_TURN) {
+        for (id, is_renewed) in self.deadlines.take_due(context.awake, Self::EXPIRIES_PER_TURN) {
             let Some(&Lease { owner, ttl_milliseconds, .. }) = self.working.lease(id) else { continue };
             let Some(protocol) = protocols.find(ProtocolId(owner)) else {
                 // Of a protocol that this version does not have; the next leader may.
-                self.retry_expiry(context, id);
+                self.retry_expiry(context, id, is_renewed);
                 continue;
             };
             if !self.is_open(protocol.id(), ttl_milliseconds > 0, protocols, limits) {
                 self.deadlines.defer(id, ttl_milliseconds, context.awake);
+                self.deadlines.restore_renewed(id, is_renewed);
             } else if spent.of(protocol.id()) < limits.step_rows && self.takes_more(limits) {
-                self.decide_one(context, protocol, Task::Expiry(id));
+                self.decide_one(context, protocol, Task::Expiry(id, is_renewed));
                 spent.add(protocol.id(), usize::try_from(std::mem::take(&mut self.spent)).unwrap_or(limits.step_rows));
             } else {
                 self.deadlines.ran_out(id, ttl_milliseconds, context.awake);
+                self.deadlines.restore_renewed(id, is_renewed);
             }
         }
     }

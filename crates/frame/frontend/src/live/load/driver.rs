@@ -74,7 +74,7 @@ pub fn finish_in_backup(imports: &LiveImport, state: &mut State, protocol: Proto
     while Load::of(state, protocol).phase.is_closed() {
         // Those of the ensemble that committed it: they allow its largest rows.
         state.write_as(Formats::Fourth);
-        let context = Context { random: node::random(), origin: NodeId(0), term: 0 };
+        let context = Context { random: node::random(), origin: NodeId(0), term: 0, expiry: None };
         let mut transaction = state.begin(state.time_milliseconds());
         let answer = imports.prepare(&context, &mut transaction, &step);
         transaction.finish();

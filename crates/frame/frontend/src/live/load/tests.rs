@@ -18,7 +18,7 @@ static SPECS: [TableSpec; 2] = [
     TableSpec { id: TableId(0x10), name: "own", history: History::Kept },
     TableSpec { id: TableId(0x20), name: "other", history: History::Kept },
 ];
-const CONTEXT: Context = Context { random: 77, origin: NodeId(1), term: 1 };
+const CONTEXT: Context = Context { random: 77, origin: NodeId(1), term: 1, expiry: None };
 const STEP_BYTES: u64 = 200_000;
 
 fn table(protocol: ProtocolId) -> TableId {

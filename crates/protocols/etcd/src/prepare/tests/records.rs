@@ -101,3 +101,14 @@ fn a_lease_of_another_protocol_is_unknown_and_other_forms_are_invalid() {
         assert!(matches!(explain(ensemble.state(), subject), Err(UnknownSubject::Invalid)), "{subject}");
     }
 }
+
+#[test]
+fn only_the_expiry_of_a_lease_without_keys_is_routine() {
+    let mut ensemble = Ensemble::new();
+    lease_with(&mut ensemble, 1, &["/leader"]);
+    lease_with(&mut ensemble, 2, &[]);
+    ensemble.expire(1);
+    ensemble.expire(2);
+    let is_routine = ["1", "2"].map(|id| explain(&ensemble.follower, id).unwrap().decisions[0].is_routine);
+    assert_eq!(is_routine, [false, true]);
+}

@@ -26,7 +26,7 @@ fn rows<S: Command>(ensemble: &Ensemble, request: &S) -> u64 {
     let (mut state, request) = (ensemble.leader.clone(), encode(&Caller::anonymous(), request));
     let mut transaction = state.begin(0);
     transaction.postpone_above(1000);
-    let context = Context { random: 7, origin: NodeId(1), term: 1 };
+    let context = Context { random: 7, origin: NodeId(1), term: 1, expiry: None };
     let (reply, work) = Work::of(|| ensemble.protocol.prepare(&context, &mut transaction, &request));
     transaction.finish();
     assert_eq!(decode_reply::<S>(reply).err(), None);

@@ -35,7 +35,8 @@ impl Target for Leader {
     fn submit(&self, order: Bytes) -> BoxFuture<'_, Result<Bytes, NoAnswer>> {
         let mut state = self.1.lock().unwrap();
         let mut transaction = state.begin(1000);
-        let answer = self.0.prepare(&Context { random: 1, origin: NodeId(1), term: 1 }, &mut transaction, &order);
+        let answer =
+            self.0.prepare(&Context { random: 1, origin: NodeId(1), term: 1, expiry: None }, &mut transaction, &order);
         transaction.finish();
         Box::pin(std::future::ready(Ok(answer)))
     }

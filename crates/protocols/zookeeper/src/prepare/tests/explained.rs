@@ -116,3 +116,11 @@ fn a_session_without_a_trace_is_not_found() {
     assert!(matches!(unknown, Err(UnknownSubject::NotFound(name)) if name == "ZooKeeper session 0xabc"));
     assert!(matches!(explain(&fixture.state, "lease/1"), Err(UnknownSubject::Invalid)));
 }
+
+#[test]
+fn the_expiry_of_a_session_without_nodes_is_routine() {
+    let (mut fixture, _, binding) = recording();
+    fixture.expire(binding.session);
+    let [record] = &records(&fixture, binding.session)[..] else { panic!("one end has one record") };
+    assert_eq!((&*record.action, record.is_routine), ("expired", true));
+}

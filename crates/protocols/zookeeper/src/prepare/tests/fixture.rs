@@ -59,7 +59,7 @@ impl Fixture {
     pub(super) fn decide(&mut self, request: &[u8]) -> CommandReply {
         self.random += 1;
         self.time += 1000;
-        let context = Context { random: self.random, origin: self.origin, term: 1 };
+        let context = Context { random: self.random, origin: self.origin, term: 1, expiry: None };
         let mut transaction = self.state.begin(self.time);
         transaction.set_budget(self.budget, u64::MAX);
         let decision = self.protocol.prepare(&context, &mut transaction, request);
@@ -75,7 +75,7 @@ impl Fixture {
     }
 
     pub(super) fn expire(&mut self, session: LeaseId) {
-        let context = Context { random: 0, origin: NodeId(1), term: 1 };
+        let context = Context { random: 0, origin: NodeId(1), term: 1, expiry: None };
         let mut transaction = self.state.begin(self.time);
         transaction.set_budget(self.budget, u64::MAX);
         self.protocol.expire(&context, &mut transaction, session);

@@ -113,7 +113,8 @@ fn no_two_sessions_have_one_id() {
     let (mut fixture, first) = Fixture::new();
     // The same random number again: the next id is taken.
     let mut transaction = fixture.state.begin(0);
-    let context = node::Context { random: first.session.0.cast_unsigned(), origin: node::NodeId(1), term: 1 };
+    let context =
+        node::Context { random: first.session.0.cast_unsigned(), origin: node::NodeId(1), term: 1, expiry: None };
     let session = crate::tables::Session { timeout_milliseconds: 4000, password: [1; 16] };
     let second = crate::prepare::session::open(&context, &mut transaction, session, None);
     transaction.finish();

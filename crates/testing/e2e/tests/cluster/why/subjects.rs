@@ -120,9 +120,12 @@ fn why_explains_a_partition_a_broker_set_a_lease_and_a_session_also_without_a_qu
     assert_has(&fenced, "evidence", "127.0.0.1:");
     let set = format!("rocketmq/{SET}");
     assert_has(&last_decision(&ensemble, &set, "lost its master"), "cause", "heartbeat");
-    assert_has(&last_decision(&ensemble, &lease, "expired"), "cause", "keep-alive");
+    let expired = last_decision(&ensemble, &lease, "expired");
+    assert_has(&expired, "cause", "keep-alive");
+    assert_has(&expired, "evidence", "s earlier and received no renewal");
     assert_has(&last_decision(&ensemble, &session, "expired"), "cause", "timeout");
-    let all = ["Decision of etcd", "Decision of zookeeper", "Decision of kafka", "Decision of rocketmq"];
+    // The lease and the session held nothing, so their ends are routine and not listed.
+    let all = ["Decision of kafka", "Decision of rocketmq"];
     wait_for_words("why", || why(&ensemble, &[]).output, &all);
     let (_, diary) = get(&leader.admin, "/diary").unwrap();
     assert!(!diary.contains(SET) && !diary.contains("\"protocol\""), "decisions stay out of the diary: {diary}");
@@ -144,6 +147,8 @@ fn why_explains_a_partition_a_broker_set_a_lease_and_a_session_also_without_a_qu
     wait_for_words("why", || why(&ensemble, &["etcd"]).output, &["may be outdated"]);
     let printed = why(&ensemble, &["etcd"]);
     assert!(!printed.output.contains("conclave upgrade status"), "{printed:?}");
+    let (code, body) = get(&follower.admin, "/etcd/why?of=1").unwrap();
+    assert!(code == 503 && body.contains("cannot know") && !body.contains("does not exist"), "{code}: {body}");
 }
 
 #[test]
