@@ -66,7 +66,7 @@ impl ConnectionShare {
         self.open.load(Ordering::Relaxed)
     }
 
-    /// Connections that the budget refused since the start.
+    /// Connections that the budget or a limit of the protocol refused since the start.
     #[must_use]
     pub fn refused(&self) -> u64 {
         self.refused.load(Ordering::Relaxed)
@@ -76,11 +76,16 @@ impl ConnectionShare {
     pub(crate) fn admit(self: &Arc<Self>) -> Option<BudgetPermit> {
         let parts = [&self.reserve, &self.budget.common];
         let Some(permit) = parts.into_iter().find_map(|part| Arc::clone(part).try_acquire_owned().ok()) else {
-            self.refused.fetch_add(1, Ordering::Relaxed);
+            self.count_refusal();
             return None;
         };
         self.open.fetch_add(1, Ordering::Relaxed);
         Some(BudgetPermit { share: Arc::clone(self), _permit: permit })
+    }
+
+    /// Counts a refused connection.
+    pub(crate) fn count_refusal(&self) {
+        self.refused.fetch_add(1, Ordering::Relaxed);
     }
 
     /// The log line for a refused connection.

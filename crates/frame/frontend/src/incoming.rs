@@ -173,8 +173,16 @@ impl Incoming {
                 warn!(%client, "{}", reason());
             }
         };
-        let mut permit =
-            self.options.limiter.acquire(client.ip()).inspect_err(|error| refused(&|| error.to_string())).ok()?;
+        let mut permit = match self.options.limiter.acquire(client.ip()) {
+            Ok(permit) => permit,
+            Err(error) => {
+                if let Some(scope) = &self.scope {
+                    scope.connections.count_refusal();
+                }
+                refused(&|| error.to_string());
+                return None;
+            }
+        };
         if let Some(scope) = &self.scope {
             permit.budget = scope.connections.admit();
             if permit.budget.is_none() {
@@ -357,6 +365,17 @@ mod tests {
         accepted.remove(0);
         let _again = TcpStream::connect(addresses[0]).await.unwrap();
         incoming.accept().await;
+    }
+
+    #[test]
+    fn a_refusal_by_the_limit_of_the_protocol_counts_in_its_scope() {
+        let limiter = ConnectionLimiter::new(ConnectionLimits { connections: 0, connections_per_address: 1 });
+        let share = crate::ConnectionBudget::new(16, 1, "").share();
+        let mut incoming = Incoming::new(Vec::new(), AcceptOptions { limiter, ..AcceptOptions::default() });
+        incoming.scope = Some(Scope::new("test", Arc::clone(&share), Duration::MAX));
+        let permits = [1, 2, 3].map(|port| incoming.permit(SocketAddr::from(([127, 0, 0, 1], port))));
+        assert_eq!(permits.each_ref().map(Option::is_some), [true, false, false]);
+        assert_eq!((share.open(), share.refused()), (1, 2));
     }
 
     #[tokio::test]
