@@ -217,11 +217,13 @@ impl<H: Handler> Task<H> {
         self.release_buffers();
         let head_bytes = if self.http2.is_within_headers() { 4 * HEADER_BYTES as usize } else { 0 };
         if !self.buffers.try_buffers(self.input.capacity() + self.http2.output().capacity() + head_bytes) {
+            self.account.refuse();
             let error = "no memory for its buffers: limits.client_memory_bytes exceeded";
             return Poll::Ready(Err(io::Error::new(io::ErrorKind::OutOfMemory, error)));
         }
         // Without room, the next request is refused.
-        let _ = self.charge();
+        self.charge();
+        self.account.note_streams(self.calls.len() + self.unary_requests.len());
         if let Poll::Ready(ended) = self.poll_deadlines(context) {
             return Poll::Ready(ended);
         }

@@ -35,6 +35,11 @@ pub trait Handler: Send + Sync + 'static {
         false
     }
 
+    /// Whether calls of this path may stay open for ever. They get nothing of the room that a connection has for short calls.
+    fn is_long_lived(&self, _path: &[u8]) -> bool {
+        false
+    }
+
     /// Selects a head for the fast path. The result is cached for later calls with the same head.
     ///
     /// A call still goes to [`Handler::call`] if its message is compressed or spans several frames.

@@ -2,6 +2,7 @@
 
 use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::ops::ControlFlow;
+use std::sync::Arc;
 
 use frontend::MetricsPage;
 use frontend::view::{Client, Page, Problem, ProtocolView, Resource, ResourceKind, Summary};
@@ -43,12 +44,20 @@ impl ProtocolView for EtcdView {
                 problem.add(|| alarm_subject(kind));
             }
         }
+        let streams = Problem::warning(
+            "stream_memory",
+            "connections near their limit of streams and watches",
+            "Find the client in /view/etcd/clients, or raise limits.client_memory_bytes.",
+        );
+        let accounts = self.0.clients.entries_from(0).map(|(_, client)| Arc::clone(&client.account));
+        let near_limit = self.0.budget.count_near_limit(accounts);
         Summary::default()
             .figure("keys", state.len(KEYS))
             .figure("leases", state.lease_count_of(PROTOCOL.0))
             .figure("users", state.count(AUTH, Included(&[USER]), Excluded(&[USER + 1])))
             .figure("revision", state.revision())
             .problem(problem)
+            .problem(streams.with_count(near_limit as u64).local())
     }
 
     fn metrics(&self, page: &mut MetricsPage) {
@@ -81,6 +90,8 @@ impl ProtocolView for EtcdView {
                     .field("port", client.port)
                     .field("connected_seconds", client.connected.elapsed().as_secs())
                     .field("sent_bytes", client.account.sent_bytes())
+                    .field("held_bytes", client.account.resident_bytes())
+                    .field("streams", client.account.streams())
             })
         });
     }

@@ -11,12 +11,13 @@
 
 mod resident;
 
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use node::{Charge, Memory, ProtocolId, Share};
+use node::{Charge, LogThrottle, Memory, ProtocolId, Share};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 use tonic::Status;
@@ -41,13 +42,17 @@ pub struct Budget {
     oversize: Arc<Semaphore>,
     /// Calls that wait for a reservation.
     waiting: AtomicUsize,
+    refusals: AtomicU64,
+    refusal_lines: LogThrottle,
 }
 
 /// The memory of one connection.
 pub struct Account {
     budget: Arc<Budget>,
     share: Share,
+    client: SocketAddr,
     resident: Mutex<usize>,
+    streams: AtomicUsize,
     waiting: AtomicUsize,
     written: AtomicU64,
     is_blocked: AtomicBool,
@@ -71,15 +76,24 @@ impl Budget {
             resident: Mutex::default(),
             oversize,
             waiting: AtomicUsize::new(0),
+            refusals: AtomicU64::new(0),
+            refusal_lines: LogThrottle::default(),
         })
     }
 
-    /// The account of a new connection, which has this share.
-    pub fn account(self: &Arc<Self>, share: Share) -> Arc<Account> {
+    /// How often a connection was refused resident memory, since the start.
+    pub fn refusals(&self) -> u64 {
+        self.refusals.load(Ordering::Relaxed)
+    }
+
+    /// The account of a new connection from `client`, which has this share.
+    pub fn account(self: &Arc<Self>, share: Share, client: SocketAddr) -> Arc<Account> {
         Arc::new(Account {
             budget: Arc::clone(self),
             share,
+            client,
             resident: Mutex::new(0),
+            streams: AtomicUsize::new(0),
             waiting: AtomicUsize::new(0),
             written: AtomicU64::new(0),
             is_blocked: AtomicBool::new(false),
@@ -129,6 +143,36 @@ impl Account {
             return true;
         }
         waiting > self.waiting.load(Ordering::Relaxed) && (self.share.is_reserve_awaited() || self.budget.is_tight())
+    }
+
+    /// The bytes of its open calls, watches and buffers.
+    pub fn resident_bytes(&self) -> usize {
+        *self.resident.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Its open HTTP/2 calls, as of the last time that it had nothing to do.
+    pub fn streams(&self) -> usize {
+        self.streams.load(Ordering::Relaxed)
+    }
+
+    #[inline]
+    pub(crate) fn note_streams(&self, count: usize) {
+        self.streams.store(count, Ordering::Relaxed);
+    }
+
+    /// Counts and logs that it got no resident memory. Returns the protocol's status for that.
+    pub(crate) fn refuse(&self) -> Status {
+        self.budget.refusals.fetch_add(1, Ordering::Relaxed);
+        if self.budget.refusal_lines.allows(std::time::Instant::now()) {
+            let (client, held_bytes, streams) = (self.client, self.resident_bytes(), self.streams());
+            tracing::warn!(
+                %client,
+                held_bytes,
+                streams,
+                "call refused: open streams and watches fill their part of limits.client_memory_bytes; close some, or raise it"
+            );
+        }
+        self.budget.exhausted.clone()
     }
 
     /// The socket took `bytes`, or none because it is full.
@@ -220,12 +264,14 @@ impl StallDetector {
 
 #[cfg(test)]
 mod tests {
+    use std::net::{IpAddr, Ipv4Addr};
     use std::pin::pin;
     use std::task::{Context, Waker};
 
     use super::*;
 
     pub(super) const PROTOCOL: ProtocolId = ProtocolId(7);
+    pub(super) const CLIENT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 1);
 
     pub(super) fn budget(memory: &Arc<Memory>, limit: usize) -> Arc<Budget> {
         Budget::new(memory, limit, PROTOCOL, Status::resource_exhausted("no memory"))
@@ -236,7 +282,7 @@ mod tests {
         const LIMIT: usize = 64 << 20;
         let memory = Memory::new(LIMIT);
         let budget = budget(&memory, LIMIT);
-        let [blocked, other, busy] = [(); 3].map(|()| budget.account(memory.share(PROTOCOL)));
+        let [blocked, other, busy] = [(); 3].map(|()| budget.account(memory.share(PROTOCOL), CLIENT));
         let full = (memory.share(PROTOCOL).charge(LIMIT / 2), busy.charge(LIMIT / 16));
         let mut context = Context::from_waker(Waker::noop());
         let mut first = pin!(blocked.reserve(1 << 20));

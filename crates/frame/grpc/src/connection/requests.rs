@@ -54,12 +54,13 @@ impl<H: Handler> Task<H> {
         }
     }
 
-    /// Charges what the streams hold now.
-    ///
-    /// # Errors
-    /// The protocol's status for a call without memory.
-    pub(super) fn charge(&mut self) -> Result<(), Status> {
-        self.resident.try_resize(self.http2.held_bytes() / UNIT_BYTES * UNIT_BYTES)
+    /// Charges what the streams hold now. False if there is no memory for it.
+    pub(super) fn charge(&mut self) -> bool {
+        self.resident.try_calls(self.held_bytes())
+    }
+
+    fn held_bytes(&self) -> usize {
+        self.http2.held_bytes() / UNIT_BYTES * UNIT_BYTES
     }
 
     /// Ends a call that has not answered yet.
@@ -78,10 +79,16 @@ impl<H: Handler> Task<H> {
         let fields = head.headers.iter().map(|(name, value)| FIELD_BYTES + name.as_str().len() + value.len());
         let head_bytes = head.path.len() + fields.sum::<usize>();
         self.http2.add_overhead(stream, STREAM_BYTES + head_bytes);
-        match self.charge() {
-            Ok(()) => self.exempt = 0,
-            Err(_) if self.handler.is_urgent(&head.path) && self.exempt < EXEMPT_STREAMS => self.exempt += 1,
-            Err(status) => return self.refuse(stream, status),
+        let is_long_lived = self.handler.is_long_lived(&head.path);
+        let fits = if is_long_lived { self.resident.try_stream(self.held_bytes()) } else { self.charge() };
+        if fits {
+            if !self.resident.is_overdrawn() {
+                self.exempt = 0;
+            }
+        } else if self.handler.is_urgent(&head.path) && self.exempt < EXEMPT_STREAMS {
+            self.exempt += 1;
+        } else {
+            return self.refuse(stream, self.account.refuse());
         }
         match (!is_complete).then(|| self.route(head, head_bytes)).flatten() {
             Some(route) if self.handler.is_available(&route.value) => {
@@ -115,11 +122,11 @@ impl<H: Handler> Task<H> {
         if is_complete {
             pieces.complete();
         }
-        if let Err(status) = self.charge() {
+        if !self.charge() {
             // A call that has its memory takes the bytes at once, unless this task has used up its turn.
             self.poll_call(stream);
             if has_budget_remaining() && self.bodies.get(&stream).is_some_and(|pieces| pieces.exceeds(WAITING_BYTES)) {
-                return self.refuse(stream, status);
+                return self.refuse(stream, self.account.refuse());
             }
         }
         if is_complete {
@@ -138,8 +145,8 @@ impl<H: Handler> Task<H> {
             let decoded_bytes = self.handler.decoded_bytes(&pending.route.value, message);
             self.http2.consume(stream, data.len());
             self.http2.retain(stream, 2 * data.len() + decoded_bytes);
-            if let Err(status) = self.charge() {
-                return self.refuse(stream, status);
+            if !self.charge() {
+                return self.refuse(stream, self.account.refuse());
             }
         }
         if is_complete {

@@ -134,7 +134,11 @@ impl TestServer {
                 closed.await;
                 let _ = closing.send(id);
             });
-            TestHandler { id, account: budget.account(memory.share(PROTOCOL)), streams: Arc::clone(&open_streams) }
+            TestHandler {
+                id,
+                account: budget.account(memory.share(PROTOCOL), connection.client),
+                streams: Arc::clone(&open_streams),
+            }
         };
         let incoming = Incoming::new(vec![listener.into()], AcceptOptions::default());
         let task = tokio::spawn(conclave_grpc::serve(incoming, settings, Arc::clone(&traffic), stopped, open));

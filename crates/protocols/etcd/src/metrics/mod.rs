@@ -150,6 +150,8 @@ pub(crate) fn write(page: &mut MetricsPage, shared: &Shared) {
     network::traffic(page, &status.ensemble, &traffic);
     network::calls(page, &shared.metrics);
     member::passwords(page, shared.passwords.work_done());
+    let help = "Calls and watches refused by limits.client_memory_bytes";
+    page.counter("conclave_etcd_memory_refusals_total", help, shared.budget.refusals());
     process::write(page);
 }
 

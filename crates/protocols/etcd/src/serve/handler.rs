@@ -23,6 +23,21 @@ use super::unary::{self, ParsedHead};
 const KEEP_ALIVE_BYTES: usize = 12 * 1024;
 const GATEWAY_BYTES: usize = 32 * 1024;
 
+/// The ends of the paths whose calls may stay open for ever, in gRPC and in the gateway.
+const LONG_LIVED: [&str; 11] = [
+    "/Watch",
+    "/LeaseKeepAlive",
+    "/Lock",
+    "/Campaign",
+    "/Observe",
+    "/ServerReflectionInfo",
+    "/watch",
+    "/keepalive",
+    "/lock",
+    "/campaign",
+    "/observe",
+];
+
 /// The use of a port.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum PortKind {
@@ -98,6 +113,10 @@ impl Handler for EtcdHandler {
 
     fn is_urgent(&self, path: &[u8]) -> bool {
         path == KEEP_ALIVE.as_bytes()
+    }
+
+    fn is_long_lived(&self, path: &[u8]) -> bool {
+        LONG_LIVED.iter().any(|end| path.ends_with(end.as_bytes()))
     }
 
     fn route(&self, head: &RequestHead) -> Option<ParsedHead> {

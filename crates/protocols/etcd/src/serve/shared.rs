@@ -72,7 +72,7 @@ pub(crate) struct Shared {
     pub(crate) clients: Arc<Registry<Client>>,
     /// The open watch streams.
     pub(crate) watch_streams: Arc<Registry<Watchers>>,
-    budget: Arc<Budget>,
+    pub(crate) budget: Arc<Budget>,
     /// Places for what is done on a thread of its own: large ranges, snapshots, hashes of all keys.
     pub(crate) large_ranges: Arc<Semaphore>,
     /// Counts the changes of users, roles and permissions that this member noticed.
@@ -112,7 +112,7 @@ impl Shared {
     /// A new connection.
     pub(super) fn client(&self, connection: &Connection) -> Arc<Client> {
         let handle = self.handle.connection(PROTOCOL);
-        let account = self.budget.account(handle.share().clone());
+        let account = self.budget.account(handle.share().clone(), connection.client);
         Arc::new(Client {
             id: connection.id,
             address: connection.client,

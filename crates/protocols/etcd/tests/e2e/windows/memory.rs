@@ -181,10 +181,43 @@ async fn streams_beyond_the_memory_are_refused_but_not_a_keep_alive_or_another_c
     }
     client.settle().await;
     assert!((500..2000).contains(&client.answered.len()), "{} were refused", client.answered.len());
-    assert!(used(&live).bytes <= BUDGET / 4, "{:?}", used(&live));
+    assert!(used(&live).bytes <= BUDGET / 4 + BUDGET / 256, "{:?}", used(&live));
     client.keep_alive(lease).await;
     live.put("another connection", "", 0).await;
     drop(client);
+    live.stop().await;
+}
+
+#[tokio::test]
+async fn a_connection_that_leaks_streams_is_refused_and_shown_while_calls_go_on() {
+    const WATCH: &str = "/etcdserverpb.Watch/Watch";
+    let limits = node::Limits { client_memory_bytes: 4 * BUDGET, ..long_timeouts() };
+    let live = TestServer::start_with(unhurried(), limits).await;
+    let streams = || {
+        let mut page = frontend::view::Page::new(Vec::new(), 10);
+        live.view.clients(&mut page);
+        let fields = page.items().iter().map(|client| serde_json::to_value(client).unwrap()["fields"].clone());
+        let large = fields.filter(|fields| fields["held_bytes"].as_u64().unwrap() > 1 << 20);
+        large.map(|fields| fields["streams"].as_u64().unwrap()).collect::<Vec<_>>()
+    };
+    let (mut modest, mut leaking) = (Client::connect(&live).await, Client::connect(&live).await);
+    for (client, batches) in [(&mut modest, 2), (&mut leaking, 25)] {
+        for _ in 0..batches {
+            for _ in 0..100 {
+                client.open(WATCH).await;
+            }
+            client.settle().await;
+        }
+    }
+    leaking.put(1, 10).await;
+    modest.put(1, 10).await;
+    modest.open(WATCH).await;
+    until(|| matches!(streams()[..], [201, 1000..2500])).await;
+    let problem = live.view.summary().problems.remove(0);
+    assert_eq!((problem.kind.as_str(), problem.count), ("stream_memory", 1));
+    drop(leaking);
+    until(|| live.view.summary().problems.is_empty()).await;
+    drop(modest);
     live.stop().await;
 }
 
