@@ -253,7 +253,7 @@ pub(super) mod tests {
     /// An account with a budget of its own.
     pub(in crate::watch) fn account(limit: usize) -> Arc<Account> {
         let memory = node::Memory::new(limit);
-        crate::serve::shared::budget(&memory, limit).account(memory.share(PROTOCOL))
+        crate::serve::shared::budget(&memory, limit).account(memory.share(PROTOCOL), ([127, 0, 0, 1], 1).into())
     }
 
     fn response(bytes: usize) -> WatchResponse {
