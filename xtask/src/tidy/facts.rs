@@ -73,7 +73,9 @@ impl Facts {
         for name in line.split('`').skip(1).step_by(2).filter(|name| name.chars().all(is_of_a_name)) {
             if let Some(metric) = name.strip_prefix("conclave_") {
                 let plain = metric.strip_suffix("_total").unwrap_or(metric);
-                if !self.metrics.contains(&format!("\"{plain}\"")) {
+                // A protocol writes the whole name of its own metrics.
+                let is_of_protocol = || self.sources.contains(&format!("(\"{name}\", "));
+                if !self.metrics.contains(&format!("\"{plain}\"")) && !is_of_protocol() {
                     found.push(format!("metric {name}"));
                 }
             } else if name.split_once('.').is_some_and(|(section, key)| SECTIONS.contains(&section) && key != "md")
@@ -121,10 +123,11 @@ mod tests {
         let files = [
             file("docs/configuration.md", "| `quota.hard_bytes` | 1 | 2 | 3 |\n"),
             file("crates/frame/admin/src/metrics.rs", "(\"leader_changes\", 1)\n"),
+            file("crates/protocols/a/src/metrics.rs", "page.gauge(\"conclave_a_leases\", help, 1)\n"),
             file("crates/core/log/src/a.rs", "\"the disk {name} is \\\n        full\"\n"),
         ];
         let facts = Facts::collect(&files, BTreeSet::from(["tidy".to_owned()]));
-        let there = "`quota.hard_bytes` `conclave_leader_changes_total` `cargo xtask tidy`\n## Errors\n| `the disk … is full` | x |\n";
+        let there = "`quota.hard_bytes` `conclave_leader_changes_total` `conclave_a_leases` `cargo xtask tidy`\n## Errors\n| `the disk … is full` | x |\n";
         assert!(facts.check(&file("docs/operations.md", there)).is_empty());
         let gone = "`quota.bytes` `conclave_led`\n`cargo xtask clean`\n## Errors\n| `the disk is full` | x |\n";
         let expected = [

@@ -32,7 +32,7 @@ const LONG_KEY: u8 = 4;
 /// Keys of this length or more are shared, never copied. So the shorter keys of a whole part take less than 16 MiB.
 pub(crate) const LONG_KEY_BYTES: usize = 4096;
 
-/// The changes of a revision that are searched for a long key. A transaction of etcd has no more puts by default.
+/// The changes of a revision that are searched for a long key. Nearly every revision has fewer.
 const SEARCHED_CHANGES: usize = 128;
 
 /// The most bytes that a change has beside its key.
