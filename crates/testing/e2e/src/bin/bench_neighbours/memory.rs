@@ -61,8 +61,8 @@ pub(crate) fn rows() -> Vec<Row> {
 fn run(name: &str, history_mebibytes: usize, send: Send, scale: Scale) -> anyhow::Result<bool> {
     let settings: &[&str] = match name {
         UNREAD_WATCH => &HISTORY,
-        // A smaller history is compacted before the watch sees the delete.
-        HUGE_RESPONSE => &["limits.history_bytes=6GiB"],
+        // A smaller history is compacted before the watch sees the delete. The page faults of 2 GiB of history can take 7 seconds.
+        HUGE_RESPONSE => &["limits.history_bytes=6GiB", "limits.request_timeout=1m"],
         _ => &[],
     };
     // A lone member keeps its log in memory, so the inputs that write much go to the leader of three.
