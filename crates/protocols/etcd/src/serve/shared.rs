@@ -39,6 +39,9 @@ const REPLY_GROWTH: usize = 8;
 /// How often a member looks whether accounts changed.
 const ACCOUNTS_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
+/// The same while no stream is open. Each poll wakes a thread, which costs the other protocols CPU time.
+const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(1);
+
 /// What a client shows of itself with a request. A stream keeps it: what it is worth may change while the stream lives.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Credentials {
@@ -347,9 +350,10 @@ pub(crate) fn budget(memory: &Arc<Memory>, limit: usize) -> Arc<Budget> {
 /// about to be sent is checked anyway; this only ends idle streams soon.
 pub(super) async fn notice_account_changes(handle: Handle, noticed: Sender<u64>) {
     let mut last = accounts::settings_row(&handle.view()).cloned();
-    let mut ticks = tokio::time::interval(ACCOUNTS_POLL_INTERVAL);
     loop {
-        ticks.tick().await;
+        // The first receiver is that of `Shared`. Each further one is a stream.
+        let has_streams = noticed.receiver_count() > 1;
+        tokio::time::sleep(if has_streams { ACCOUNTS_POLL_INTERVAL } else { IDLE_POLL_INTERVAL }).await;
         let now = accounts::settings_row(&handle.view()).cloned();
         if now != last {
             last = now;

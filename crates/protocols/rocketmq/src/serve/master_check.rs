@@ -4,6 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
+use node::Interest;
 use state::State;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -20,6 +22,7 @@ const PAUSE: Duration = Duration::from_millis(250);
 
 /// Asks for an election in each set that needs one, and passes silent replicas to the failure detector. Runs on the leader.
 pub(super) async fn watch(shared: Arc<Shared>) {
+    wait_for_first_set(&shared).await;
     let mut checks = JoinSet::new();
     loop {
         sleep(PAUSE).await;
@@ -41,6 +44,15 @@ pub(super) async fn watch(shared: Arc<Shared>) {
                 decide(&shared.member, Kind::ElectMaster(elect)).await;
             }
         }
+    }
+}
+
+/// A cluster without replica sets needs no timer.
+async fn wait_for_first_set(shared: &Shared) {
+    let mailbox = shared.member.mailbox();
+    mailbox.watch(tables::SETS, Interest::Prefix(Bytes::new()), 0);
+    if shared.member.view().len(tables::SETS) == 0 {
+        mailbox.recv().await;
     }
 }
 

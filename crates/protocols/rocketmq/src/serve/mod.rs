@@ -18,8 +18,8 @@ use std::sync::Arc;
 
 use frontend::{AcceptOptions, ConnectionLimiter, Incoming, Listener, Serving, serve_connections, while_leading};
 use node::{Handle, MemberRole};
-use tokio::sync::Semaphore;
 use tokio::sync::watch::Receiver;
+use tokio::sync::{Notify, Semaphore};
 
 use crate::metrics::Counters;
 use crate::prepare::PROTOCOL;
@@ -96,9 +96,16 @@ pub(crate) fn serve(
 }
 
 async fn run(shared: Arc<Shared>, listeners: Vec<Listener>, options: AcceptOptions) {
+    let connected = Notify::new();
     let served = serve_connections(Incoming::new(listeners, options), shared.stopping.clone(), |connection| {
+        connected.notify_one();
         connection::serve(Arc::clone(&shared), connection)
     });
+    // Only a connected broker refutes a suspicion, so an unused port needs no timer.
+    let refute = async {
+        connected.notified().await;
+        liveness::refute_suspicions(&shared).await;
+    };
     let background = async {
         shared.member.clone().until_caught_up().await;
         tokio::join!(
@@ -106,7 +113,7 @@ async fn run(shared: Arc<Shared>, listeners: Vec<Listener>, options: AcceptOptio
             while_leading(&shared.member, PROTOCOL_NAME, || previous_controllers::follow(Arc::clone(&shared))),
             brokers::notify_of_masters(&shared),
             shared.liveness.detector.run(Arc::clone(&shared)),
-            liveness::refute_suspicions(&shared),
+            refute,
             previous_controllers::log_blocked_sets(&shared),
         )
     };
