@@ -63,7 +63,12 @@ async fn main() -> anyhow::Result<()> {
         if !wanted.is_empty() && !wanted.iter().any(|wanted| way.title.starts_with(wanted.as_str())) {
             continue;
         }
-        let gaps = measure(&way, trace).await.with_context(|| way.title)?;
+        // After a hang the members lengthen their election timeouts, so each hang gets a new ensemble.
+        let rounds = if matches!(way.step, Step::Signal(Signal::STOP)) { 1 } else { way.times };
+        let mut gaps = Vec::new();
+        while gaps.len() < way.times {
+            gaps.extend(measure(&way, rounds, trace).await.with_context(|| way.title)?);
+        }
         let (gone, back): (Vec<Duration>, Vec<Duration>) = gaps.into_iter().unzip();
         let [gone, back] = [gone, back].map(|gaps| {
             let milliseconds = gaps.iter().map(|gap| gap.as_secs_f64() * 1000.0);
@@ -76,11 +81,11 @@ async fn main() -> anyhow::Result<()> {
 
 /// The gaps of one way, when the leader goes and when it comes back, each on the same ensemble, which is whole again
 /// before the next.
-async fn measure(way: &LeaderFailure, trace: bool) -> anyhow::Result<Vec<(Duration, Duration)>> {
+async fn measure(way: &LeaderFailure, rounds: usize, trace: bool) -> anyhow::Result<Vec<(Duration, Duration)>> {
     let mut ensemble = Ensemble::start_as_shipped(3, &[])?;
     let mut gaps = Vec::new();
     let mut promised = BTreeMap::new();
-    for round in 0..way.times {
+    for round in 0..rounds {
         let leader = ensemble.leader_known_by("m1")?;
         let writer = ensemble.members().iter().find(|member| member.name != leader).context("three members")?.clone();
         let load = Load::start(&writer.etcd, round).await?;
