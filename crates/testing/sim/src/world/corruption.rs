@@ -68,6 +68,10 @@ impl World {
         if !self.may_be_harmed(id) {
             return;
         }
+        // The next start meets this error instead of the scrub. A later death would take the error back.
+        if fault == Fault::ReadError && self.host(id).chance.percent(70) {
+            self.die(id, Death::Killed, SECOND);
+        }
         let now = self.now;
         let host = self.hosts.get_mut(&id).expect("every member has a host");
         let place = match fault {
