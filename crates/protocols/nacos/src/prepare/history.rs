@@ -1,0 +1,72 @@
+//! The history of configurations: adds a version for each change, and deletes versions beyond the limits. Knows no variant's rules.
+
+use std::ops::Bound;
+
+use prost::Message as _;
+use state::{LeaseId, Transaction};
+
+use crate::command::Retention;
+use crate::tables::configs::{Author, Config, Version, version_key};
+use crate::tables::{COUNTERS, HISTORY, HISTORY_ORDER};
+
+const LAST_ID: &[u8] = b"id";
+
+/// The most versions that one change deletes for each limit. It adds only one, so the history shrinks to its limits.
+const DELETIONS: usize = 8;
+
+/// An ID that no configuration and no version has had.
+pub(super) fn next_id(transaction: &mut Transaction<'_>) -> u64 {
+    let last = transaction.state().get(COUNTERS, LAST_ID).and_then(|row| row.value().first_chunk::<8>().copied());
+    let id = last.map_or(0, u64::from_be_bytes) + 1;
+    transaction.put(COUNTERS, LAST_ID, &id.to_be_bytes(), LeaseId::NONE);
+    id
+}
+
+/// Adds a version to the configuration with this encoded key.
+pub(super) fn add(
+    transaction: &mut Transaction<'_>,
+    key: &[u8],
+    operation: &str,
+    author: &Author,
+    config: Config,
+    retention: Retention,
+) {
+    let (id, time_milliseconds) = (next_id(transaction), transaction.time_milliseconds());
+    let version = Version { id, operation: operation.to_owned(), time_milliseconds, author: author.clone(), config };
+    let row_key = version_key(key, id);
+    transaction.put(HISTORY, &row_key, &version.encode_to_vec(), LeaseId::NONE);
+    let order = [time_milliseconds.to_be_bytes().as_slice(), row_key.as_slice()].concat();
+    transaction.put(HISTORY_ORDER, &id.to_be_bytes(), &order, LeaseId::NONE);
+    delete_surplus(transaction, key, &row_key, retention.versions);
+    delete_older(transaction, time_milliseconds.saturating_sub(retention.milliseconds));
+}
+
+/// Deletes the oldest versions of one configuration, until it has `most`.
+fn delete_surplus(transaction: &mut Transaction<'_>, key: &[u8], newest: &[u8], most: u64) {
+    let count = transaction.state().count(HISTORY, Bound::Included(key), Bound::Included(newest));
+    let surplus = count.saturating_sub(usize::try_from(most).unwrap_or(usize::MAX));
+    for _ in 0..surplus.min(DELETIONS) {
+        let oldest = transaction.state().prefix(HISTORY, key).next().map(|(oldest, _)| oldest.to_vec());
+        let Some(oldest) = oldest else { return };
+        delete(transaction, &oldest);
+    }
+}
+
+/// Deletes versions of any configuration that are older than this time.
+fn delete_older(transaction: &mut Transaction<'_>, time_milliseconds: u64) {
+    for _ in 0..DELETIONS {
+        let Some((_, row)) = transaction.state().nth(HISTORY_ORDER, 0) else { return };
+        let oldest = match row.value().split_first_chunk::<8>() {
+            Some((time, key)) if u64::from_be_bytes(*time) < time_milliseconds => key.to_vec(),
+            _ => return,
+        };
+        delete(transaction, &oldest);
+    }
+}
+
+fn delete(transaction: &mut Transaction<'_>, version_key: &[u8]) {
+    transaction.delete(HISTORY, version_key);
+    if let Some(id) = version_key.last_chunk::<8>() {
+        transaction.delete(HISTORY_ORDER, id);
+    }
+}

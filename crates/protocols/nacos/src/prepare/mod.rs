@@ -1,0 +1,49 @@
+//! Decisions of the leader about configurations, namespaces, accounts and locks. Knows no connection, clock or file.
+
+pub(crate) mod accounts;
+mod configs;
+mod history;
+pub(crate) mod locks;
+mod namespaces;
+#[cfg(test)]
+mod tests;
+
+use bytes::Bytes;
+use node::{Context, Protocol, ProtocolId};
+use prost::Message as _;
+use state::{LeaseId, TableSpec, Transaction};
+
+use crate::command::{Command, Kind, Outcome};
+use crate::tables::{PROTOCOL, SPECS};
+
+/// The decisions.
+pub(crate) struct Nacos;
+
+impl Protocol for Nacos {
+    fn id(&self) -> ProtocolId {
+        PROTOCOL
+    }
+
+    fn tables(&self) -> &'static [TableSpec] {
+        &SPECS
+    }
+
+    fn prepare(&self, context: &Context, transaction: &mut Transaction<'_>, request: &[u8]) -> Bytes {
+        let Ok(Command { kind: Some(kind) }) = Command::decode(request) else { return Bytes::new() };
+        let outcome: Outcome = match kind {
+            Kind::Publish(publish) => configs::publish(context, transaction, publish),
+            Kind::Remove(remove) => configs::remove(context, transaction, &remove).into(),
+            Kind::CreateNamespace(put) => namespaces::create(context, transaction, &put).into(),
+            Kind::UpdateNamespace(put) => namespaces::update(transaction, &put).into(),
+            Kind::RemoveNamespace(id) => namespaces::remove(transaction, &id).into(),
+            Kind::Account(command) => return accounts::prepare(transaction, command),
+            Kind::Lock(command) => return locks::prepare(context, transaction, command),
+        };
+        outcome.encode_to_vec().into()
+    }
+
+    /// Only locks have leases of this protocol. Those of instances belong to the registry.
+    fn expire(&self, context: &Context, transaction: &mut Transaction<'_>, lease: LeaseId) {
+        locks::expire(context, transaction, lease);
+    }
+}
