@@ -46,6 +46,10 @@ pub(crate) fn clickhouse(root: &Path) -> anyhow::Result<ExitCode> {
 /// `cargo xtask clients`: clients that take minutes to install, or that the tests have in another version.
 pub(crate) fn clients(root: &Path, names: &[OsString]) -> anyhow::Result<ExitCode> {
     let mut run_it = built(root, "clients")?;
+    run_it.envs(pinned::nacos::clients(root, |case| names.is_empty() || names.iter().any(|name| name == case))?);
+    if !names.is_empty() && names.iter().all(|name| name.as_encoded_bytes().starts_with(b"nacos-")) {
+        return run(root, run_it.args(names));
+    }
     // The other cases run without Node.js.
     if names.is_empty() || names.iter().any(|name| name.as_encoded_bytes().starts_with(b"grpc-js")) {
         run_it.env("CONCLAVE_NODE_ETCD", pinned::node_etcd(root)?);
@@ -142,10 +146,17 @@ pub(crate) fn trial(root: &Path, program: &str, arguments: &[OsString]) -> anyho
     match program {
         "oracle_etcd" => run_it.env("CONCLAVE_ETCD", pinned::etcd(root)?),
         "oracle_zookeeper" => run_it.env("CONCLAVE_ZOOKEEPER", pinned::jars(root)?),
+        "bench_nacos" => run_it.env("CONCLAVE_RNACOS", pinned::nacos::rnacos(root)?),
         "storm_kafka" => run_it.env("CONCLAVE_KAFKA", pinned::kafka(root)?),
         _ => &mut run_it,
     };
     run(root, run_it.args(arguments))
+}
+
+/// `cargo xtask replay …`: recorded requests to a member, whose responses are compared with the recorded ones.
+pub(crate) fn replay(root: &Path, protocol: &str, folder: &Path) -> anyhow::Result<ExitCode> {
+    let folder = folder.canonicalize().with_context(|| format!("cannot open the folder {}", folder.display()))?;
+    trial(root, &format!("replay_{protocol}"), &[folder.into_os_string()])
 }
 
 /// `cargo xtask oracle kafka`: the decisions alone are compared, so no member is built.

@@ -75,6 +75,13 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
+    /// Send recorded requests to a member, and compare its responses with the recorded ones: `replay nacos FOLDER`
+    Replay {
+        /// `nacos`
+        protocol: String,
+        /// Folder with the recordings
+        folder: PathBuf,
+    },
     /// Run a load test while servers are killed: `storm etcd`, `storm zookeeper`, and an hour of kills and pauses: `storm kafka`
     Storm {
         /// `etcd`, `zookeeper` or `kafka`
@@ -131,6 +138,7 @@ fn main() -> ExitCode {
         Command::Compare { commit, arguments } => long::compare(&root(), commit.as_deref(), &arguments),
         Command::Oracle { protocol, arguments } if protocol == "kafka" => long::oracle_kafka(&root(), &arguments),
         Command::Oracle { protocol, arguments } => long::trial(&root(), &format!("oracle_{protocol}"), &arguments),
+        Command::Replay { protocol, folder } => long::replay(&root(), &protocol, &folder),
         Command::Storm { protocol, arguments } => long::trial(&root(), &format!("storm_{protocol}"), &arguments),
         Command::Clients { arguments } => long::clients(&root(), &arguments),
         Command::H2spec => long::h2spec(&root()),

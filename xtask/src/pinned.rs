@@ -1,6 +1,8 @@
 //! Real clients and servers of pinned versions, for `cargo xtask clients`, `cargo xtask kubernetes` and the oracles: Go
 //! modules, jars, Python environments, npm packages, and Kubernetes from conda-forge. All of it lies below `target/clients`.
 
+pub(crate) mod nacos;
+
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -241,20 +243,26 @@ pub(crate) fn kubernetes(root: &Path) -> anyhow::Result<PathBuf> {
 /// The folder with Node's client of etcd, our script and its linter. Node.js and npm are those on the `PATH`.
 pub(crate) fn node_etcd(root: &Path) -> anyhow::Result<PathBuf> {
     let folder = folder(root).join("node-etcd");
-    std::fs::create_dir_all(&folder).with_context(|| format!("{} cannot be made", folder.display()))?;
-    let mark = Mark { file: folder.join("installed"), content: NODE_PACKAGES.join(" ") };
-    if !mark.stands() {
-        say(&format!("  installing {} with npm", mark.content));
-        std::fs::write(folder.join("package.json"), "{}")?;
-        let install = ["install", "--save-exact", "--ignore-scripts", "--no-audit", "--no-fund"];
-        must_succeed(Command::new("npm").args(install).args(NODE_PACKAGES).current_dir(&folder))
-            .context("Node.js 18.18 or newer and npm are needed")?;
-        mark.set()?;
-    }
+    npm(&folder, &NODE_PACKAGES)?;
     for file in ["many_calls.mjs", "eslint.config.mjs"] {
         std::fs::copy(root.join("crates/testing/e2e/scripts/node").join(file), folder.join(file))?;
     }
     Ok(folder)
+}
+
+/// Installs these packages of npm in a folder.
+fn npm(folder: &Path, packages: &[&str]) -> anyhow::Result<()> {
+    std::fs::create_dir_all(folder).with_context(|| format!("{} cannot be made", folder.display()))?;
+    let mark = Mark { file: folder.join("installed"), content: packages.join(" ") };
+    if !mark.stands() {
+        say(&format!("  installing {} with npm", mark.content));
+        std::fs::write(folder.join("package.json"), "{}")?;
+        let install = ["install", "--save-exact", "--ignore-scripts", "--no-audit", "--no-fund"];
+        must_succeed(Command::new("npm").args(install).args(packages).current_dir(folder))
+            .context("Node.js 18.18 or newer and npm are needed")?;
+        mark.set()?;
+    }
+    Ok(())
 }
 
 /// The program h2spec.

@@ -49,6 +49,12 @@ pub(crate) enum Benchmark {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
+    /// Queries, beats, memory and pushes to ten thousand listeners of Nacos, beside the server `rnacos`
+    Nacos {
+        /// What the benchmark is told
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
     /// Quiet clients of each protocol beside a heavy load of another one; `memory` for a member's memory under large inputs;
     /// names choose rows, `--scale PERCENT` shrinks them
     Neighbours {
@@ -81,6 +87,7 @@ pub(crate) fn run(root: &Path, benchmark: &Benchmark) -> anyhow::Result<ExitCode
         Benchmark::Ranges { arguments } => long::trial(root, "bench_ranges", arguments),
         Benchmark::Watchers { arguments } => long::trial(root, "bench_watchers", arguments),
         Benchmark::Kafka { arguments } => long::kafka(root, arguments),
+        Benchmark::Nacos { arguments } => long::trial(root, "bench_nacos", arguments),
         Benchmark::Neighbours { arguments } => long::trial(root, "bench_neighbours", arguments),
         Benchmark::Rocketmq => long::rocketmq(root),
         Benchmark::Leases { arguments } => leases::run(root, arguments),

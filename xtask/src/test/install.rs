@@ -175,9 +175,17 @@ fn exists(folder: &Path, file: &str) -> bool {
 
 /// A Python environment of our own with the pinned clients; the path of its interpreter.
 pub(super) async fn python(root: &Path) -> anyhow::Result<PathBuf> {
-    let folder = root.join("target").join("venv");
+    environment(&root.join("target").join("venv"), &PYTHON_PACKAGES).await
+}
+
+/// The same for the client of Nacos, which needs a newer protobuf than etcd3 takes.
+pub(crate) async fn nacos_python(root: &Path) -> anyhow::Result<PathBuf> {
+    environment(&root.join("target/clients/nacos-python"), &["nacos-sdk-python==3.2.0"]).await
+}
+
+async fn environment(folder: &Path, packages: &[&str]) -> anyhow::Result<PathBuf> {
     let python = folder.join("bin").join("python");
-    let mark = Mark { file: folder.join("installed"), content: PYTHON_PACKAGES.join(" ") };
+    let mark = Mark { file: folder.join("installed"), content: packages.join(" ") };
     if mark.stands() {
         say("  Python environment: there");
         return Ok(python);
@@ -186,7 +194,7 @@ pub(super) async fn python(root: &Path) -> anyhow::Result<PathBuf> {
     let folder = folder.to_str().context("the repository's path is not text")?;
     must_succeed(step::command(Path::new("python3"), &["-m", "venv", "--clear", folder])).await?;
     let pip = step::command(&python, &["-m", "pip", "install", "-q", "--disable-pip-version-check"]);
-    must_succeed(pip.and(&PYTHON_PACKAGES)).await?;
+    must_succeed(pip.and(packages)).await?;
     mark.set()?;
     Ok(python)
 }

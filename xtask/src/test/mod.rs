@@ -81,7 +81,8 @@ impl Run<'_> {
             let kafka = async { tokio::task::spawn_blocking(move || pinned::kafka(&root)).await? };
             let (python, go, rocketmq) =
                 (install::python(self.root), install::go(self.root), install::rocketmq(self.root));
-            let (python, go, kafka, ()) = tokio::try_join!(python, go, kafka, rocketmq)?;
+            let nacos = install::nacos_python(self.root);
+            let (python, go, kafka, (), _) = tokio::try_join!(python, go, kafka, rocketmq, nacos)?;
             clients = Some([python, go, kafka]);
             Ok(Count::default())
         };

@@ -12,7 +12,7 @@ const ERRORS: (&str, &str) = ("docs/operations.md", "## Errors");
 /// The source with the names of the metrics.
 const METRICS: &str = "crates/frame/admin/src/metrics.rs";
 /// Sections of the configuration.
-const SECTIONS: [&str; 12] = [
+const SECTIONS: [&str; 13] = [
     "admin",
     "backup",
     "etcd",
@@ -20,6 +20,7 @@ const SECTIONS: [&str; 12] = [
     "limits",
     "listen",
     "members",
+    "nacos",
     "peers",
     "quota",
     "rocketmq",

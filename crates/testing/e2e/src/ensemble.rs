@@ -35,6 +35,8 @@ pub struct Member {
     pub kafka: String,
     /// Where RocketMQ's brokers and clients reach it; empty if they do not.
     pub rocketmq: String,
+    /// The main address for Nacos's clients; empty if it serves none.
+    pub nacos: String,
     /// Where it answers by HTTP.
     pub admin: String,
     /// Its configuration file.
@@ -114,6 +116,7 @@ pub fn members(line: &str) -> anyhow::Result<Vec<Member>> {
             etcd: text("etcd")?,
             kafka: text("kafka").unwrap_or_default(),
             rocketmq: text("rocketmq").unwrap_or_default(),
+            nacos: text("nacos").unwrap_or_default(),
             admin: text("admin")?,
             config,
             data,
@@ -237,6 +240,12 @@ impl Ensemble {
     #[must_use]
     pub fn rocketmq(&self) -> String {
         self.members.iter().map(|member| member.rocketmq.as_str()).collect::<Vec<_>>().join(";")
+    }
+
+    /// All main addresses for Nacos's clients, separated by commas.
+    #[must_use]
+    pub fn nacos(&self) -> String {
+        self.members.iter().map(|member| member.nacos.as_str()).collect::<Vec<_>>().join(",")
     }
 
     /// The name of the leader that the member knows; waits until it knows one that commits.
@@ -423,6 +432,7 @@ impl Ensemble {
             etcd,
             kafka: String::new(),
             rocketmq,
+            nacos: String::new(),
             admin,
             config,
             data,

@@ -10,6 +10,7 @@
 //! | [`rocketmq`] | real brokers of RocketMQ, and programs with its client |
 //! | [`etcd`] | random requests to a real etcd and to a member of ours, compared |
 //! | [`kafka`] | real Kafka brokers with an ensemble as their controllers |
+//! | [`nacos`] | lean clients of Nacos, and kills of members under the official ones |
 //! | [`zookeeper`] | random requests to a real ZooKeeper and to an ensemble of ours, compared |
 //! | [`proxy`] | a proxy between members that breaks once |
 //! | [`relay`] | a proxy between members whose answers can be held back |
@@ -33,6 +34,7 @@ pub mod fill;
 pub mod kafka;
 pub mod load;
 pub mod measure;
+pub mod nacos;
 pub mod process;
 pub mod proxy;
 pub mod relay;

@@ -24,6 +24,7 @@ mod loading;
 mod machines;
 mod manual;
 mod membership;
+mod nacos;
 mod other_clients;
 mod packaging;
 mod pasted;

@@ -4,6 +4,7 @@
 
 mod etcd;
 mod kafka;
+mod nacos;
 mod rocketmq;
 mod rocketmq_move;
 mod zookeeper;
@@ -54,6 +55,16 @@ const SCENARIOS: &[Scenario] = &[
     ("rocketmq-go", rocketmq::go_clients),
     ("rocketmq-dledger", rocketmq::dledger),
     ("rocketmq-split", rocketmq::split_registration),
+    ("nacos-java-1.4", || nacos::java("CONCLAVE_NACOS_JAVA_1")),
+    ("nacos-java-2.5", || nacos::java("CONCLAVE_NACOS_JAVA_2")),
+    ("nacos-java-3.2", || nacos::java("CONCLAVE_NACOS_JAVA_3")),
+    ("nacos-go", || nacos::executable("CONCLAVE_NACOS_GO")),
+    ("nacos-python", nacos::python),
+    ("nacos-rust", || nacos::executable("CONCLAVE_NACOS_RUST")),
+    ("nacos-node", nacos::node),
+    ("nacos-spring", || nacos::framework("Spring", "CONCLAVE_NACOS_SPRING", true)),
+    ("nacos-dubbo", || nacos::framework("Dubbo", "CONCLAVE_NACOS_DUBBO", false)),
+    ("nacos-no-quorum", nacos::without_quorum),
 ];
 
 fn main() -> anyhow::Result<ExitCode> {

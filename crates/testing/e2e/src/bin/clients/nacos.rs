@@ -1,0 +1,181 @@
+//! Official clients of Nacos and two frameworks while members are killed, and a member without a quorum.
+
+use std::path::Path;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, ensure};
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::nacos::failover::{self, Kills};
+use conclave_e2e::nacos::grpc::Connection;
+use conclave_e2e::nacos::{http, python_client, source};
+use conclave_e2e::process::{CommandOutput, Process, run};
+use conclave_e2e::{WAIT_TIMEOUT, free_addresses};
+use serde_json::json;
+use tempfile::TempDir;
+use tokio::runtime::Runtime;
+
+use crate::told;
+
+/// The pause before a query is repeated.
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// One of our Java programs, compiled.
+struct Java {
+    main: &'static str,
+    class_path: String,
+    _classes: TempDir,
+}
+
+impl Java {
+    /// Compiles a class of the package `trial` with the class path in this variable.
+    fn compile(main: &'static str, variable: &str) -> anyhow::Result<Java> {
+        let (jars, classes) = (told(variable)?, tempfile::tempdir()?);
+        let mut javac = Command::new("javac");
+        javac.args(["-proc:none", "-cp", &jars, "-d"]).arg(classes.path()).arg(source(&format!("{main}.java")));
+        let CommandOutput { success, output, errors, .. } = run(&mut javac, "")?;
+        ensure!(success, "javac:\n{output}{errors}");
+        Ok(Java { main, class_path: format!("{}:{jars}", classes.path().display()), _classes: classes })
+    }
+
+    /// The command that runs it. Clients keep logs and caches below `user.home`.
+    fn command(&self, options: &[&str]) -> Command {
+        let mut java = Command::new("java");
+        java.args(["-Xmx256m", "-XX:TieredStopAtLevel=1", "-Duser.home=."]).args(options);
+        java.args(["-cp", &self.class_path, &format!("trial.{}", self.main)]);
+        java
+    }
+}
+
+/// The Java client whose class path is in this variable.
+pub(crate) fn java(variable: &str) -> anyhow::Result<()> {
+    let program = Java::compile("Client", variable)?;
+    failover::run(|| program.command(&[]), Kills::All)
+}
+
+/// The client in the executable that this variable names.
+pub(crate) fn executable(variable: &str) -> anyhow::Result<()> {
+    let program = told(variable)?;
+    failover::run(|| Command::new(&program), Kills::All)
+}
+
+pub(crate) fn python() -> anyhow::Result<()> {
+    failover::run(python_client, Kills::All)
+}
+
+pub(crate) fn node() -> anyhow::Result<()> {
+    let script = Path::new(&told("CONCLAVE_NACOS_NODE")?).join("client.mjs");
+    let client = || {
+        let mut node = Command::new("node");
+        node.arg(&script);
+        node
+    };
+    failover::run(client, Kills::All)
+}
+
+/// A provider or a consumer of a framework. A consumer prints `answer TEXT` or `failed REASON` for each line that it reads.
+struct Application {
+    process: Process,
+    _folder: TempDir,
+}
+
+impl Application {
+    /// Starts the consumer, or a provider with any other name.
+    fn start(program: &Java, servers: &str, name: &str) -> anyhow::Result<Application> {
+        let (folder, [address]) = (tempfile::tempdir()?, free_addresses());
+        // Dubbo takes no loopback address as its host, and would listen on all interfaces. It takes a name.
+        let machine = std::fs::read_to_string("/proc/sys/kernel/hostname")?;
+        std::fs::write(folder.path().join("hosts"), format!("127.0.0.1 localhost provider.test {machine}"))?;
+        let port = address.rsplit_once(':').context("an address has a port")?.1;
+        let mut command = program.command(&["-Djdk.net.hosts.file=hosts"]);
+        let mut process = Process::start(name, command.args([servers, port, name]).current_dir(folder.path()))?;
+        process.wait_for_line("start", |line| line == "ready")?;
+        Ok(Application { process, _folder: folder })
+    }
+
+    /// Calls until this answer comes.
+    fn wait_for_answer(&mut self, wanted: &str) -> anyhow::Result<()> {
+        let deadline = Instant::now() + WAIT_TIMEOUT;
+        loop {
+            self.process.write_line("call")?;
+            let is_outcome = |line: &str| line.starts_with("answer ") || line.starts_with("failed ");
+            let outcome = self.process.wait_for_line("outcome of a call", is_outcome)?;
+            if outcome.strip_prefix("answer ") == Some(wanted) {
+                return Ok(());
+            }
+            ensure!(Instant::now() < deadline, "no answer {wanted:?} within {WAIT_TIMEOUT:?}; the last: {outcome}");
+            std::thread::sleep(PAUSE);
+        }
+    }
+}
+
+/// A consumer finds its provider, and the next one after both that provider and the leader are killed.
+/// With `refresh`, providers answer with a configuration, and a change of it must reach them.
+pub(crate) fn framework(main: &'static str, variable: &str, refresh: bool) -> anyhow::Result<()> {
+    let (program, mut ensemble) = (Java::compile(main, variable)?, Ensemble::start(3)?);
+    let (servers, leader) = (ensemble.nacos(), ensemble.leader_known_by("m1")?);
+    let survivor = ensemble.members().iter().find(|member| member.name != leader).context("three members")?.clone();
+    let server = http::Client::when_up(&survivor.nacos)?;
+    let publish = "/v1/cs/configs?dataId=shop.properties&group=DEFAULT_GROUP&type=properties&content=greeting%3D";
+    server.call("POST", &format!("{publish}hello"))?;
+
+    let first = Application::start(&program, &servers, "first")?;
+    let mut consumer = Application::start(&program, &servers, "consumer")?;
+    consumer.wait_for_answer("hello from first")?;
+    ensemble.kill(&leader)?;
+    ensemble.leader_other_than(&survivor.name, &leader)?;
+    ensemble.restart(&leader)?;
+    http::Client::when_up(&ensemble.member(&leader).nacos)?;
+    drop(first);
+    let second = Application::start(&program, &servers, "second")?;
+    consumer.wait_for_answer("hello from second")?;
+    if refresh {
+        server.call("POST", &format!("{publish}welcome"))?;
+        consumer.wait_for_answer("welcome from second")?;
+    }
+    drop((second, consumer));
+    ensemble.stop()
+}
+
+/// A member without a quorum answers queries and refuses changes. An instance without beats stays until the quorum is back.
+pub(crate) fn without_quorum() -> anyhow::Result<()> {
+    /// Longer than the 30 seconds after which an instance without beats is removed.
+    const OUTAGE: Duration = Duration::from_secs(35);
+    const CONFIG: &str = "/v1/cs/configs?dataId=kept&group=DEFAULT_GROUP";
+    let (mut ensemble, runtime) = (Ensemble::start(3)?, Runtime::new()?);
+    let address = ensemble.member("m1").nacos.clone();
+    let server = http::Client::when_up(&address)?;
+    server.call("POST", &format!("{CONFIG}&content=before"))?;
+    let mut publisher = runtime.block_on(Connection::ready(&address, "naming"))?;
+    runtime.block_on(publisher.register("orders", 8001))?;
+    server.call("POST", "/v1/ns/instance?serviceName=orders&ip=127.0.0.1&port=8002")?;
+    ensemble.kill("m2")?;
+    ensemble.kill("m3")?;
+
+    let end = Instant::now() + OUTAGE;
+    while Instant::now() < end {
+        ensure!(server.call("GET", CONFIG)? == "before", "the configuration has changed");
+        let ports = server.healthy_ports("orders")?;
+        ensure!(ports == [8001, 8002], "an instance has expired without a quorum: {ports:?}");
+        std::thread::sleep(PAUSE);
+    }
+    let mut late = runtime.block_on(Connection::ready(&address, "config"))?;
+    let query = json!({"dataId": "kept", "group": "DEFAULT_GROUP", "tenant": ""});
+    let response = runtime.block_on(late.call("ConfigQueryRequest", &query))?;
+    ensure!(response["content"] == "before", "a new connection gets {response}");
+    let refused = server.send("POST", &format!("{CONFIG}&content=during"), &[http::FORM], "")?;
+    ensure!(refused.status == 503, "a publication without a quorum gets {refused:?}");
+
+    ensemble.restart_together(&["m2", "m3"])?;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
+    loop {
+        let ports = server.healthy_ports("orders")?;
+        if ports == [8001] {
+            break;
+        }
+        ensure!(ports == [8001, 8002] && Instant::now() < deadline, "with a quorum, the instances are {ports:?}");
+        std::thread::sleep(PAUSE);
+    }
+    drop((publisher, late));
+    ensemble.stop()
+}

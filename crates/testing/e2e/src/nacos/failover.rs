@@ -1,0 +1,210 @@
+//! Kills of members under two programs with an official client. It knows no language: all programs speak the same lines.
+//!
+//! A program gets the addresses of all members and a port. It listens to the configuration `shared`, subscribes to the service
+//! `orders`, and registers its port there. It keeps its caches in its working directory.
+//!
+//! | the program reads | the program prints |
+//! |---|---|
+//! | | `ready`, once |
+//! | `publish DATA_ID CONTENT` | `published`, or `refused REASON` |
+//! | | `config CONTENT` for each call of its listener |
+//! | | `instances PORT,PORT` with the healthy instances, for each call of its subscriber |
+
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, ensure};
+use tempfile::TempDir;
+use tokio::runtime::Runtime;
+
+use super::grpc::Connection;
+use super::http;
+use crate::WAIT_TIMEOUT;
+use crate::ensemble::Ensemble;
+use crate::process::Process;
+
+const SERVICE: &str = "orders";
+/// The ports that the two programs register. Nothing connects to an ephemeral instance.
+const PORTS: [u64; 2] = [8001, 8002];
+/// The first port of the instances that the test itself registers.
+const MARKERS: u64 = 9000;
+
+/// The members that are killed, one at a time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kills {
+    /// The leader alone.
+    Leader,
+    /// The leader, then each other member. That includes the member of each client.
+    All,
+}
+
+/// A running program, and the last that it has reported.
+struct Program {
+    process: Process,
+    seen: Seen,
+    _folder: TempDir,
+}
+
+#[derive(Default)]
+struct Seen {
+    ready: bool,
+    content: String,
+    ports: Vec<u64>,
+    /// The outcome of the last publication: the reason, if it was refused.
+    outcome: Option<Result<(), String>>,
+    /// Whether a list has had both programs. From then on every list must have each of them once.
+    complete: bool,
+}
+
+impl Seen {
+    fn read(&mut self, line: &str) -> anyhow::Result<()> {
+        let (word, rest) = line.split_once(' ').unwrap_or((line, ""));
+        match word {
+            "ready" => self.ready = true,
+            "published" => self.outcome = Some(Ok(())),
+            "refused" => self.outcome = Some(Err(rest.to_owned())),
+            "config" => {
+                // Contents have one length and rise.
+                ensure!(*rest >= *self.content, "the listener went back from {} to {rest}", self.content);
+                rest.clone_into(&mut self.content);
+            }
+            "instances" => {
+                self.ports = rest.split_terminator(',').map(str::parse).collect::<Result<_, _>>()?;
+                let complete = PORTS.iter().all(|own| self.ports.iter().filter(|port| *port == own).count() == 1);
+                ensure!(complete || !self.complete, "a living instance is missing or doubled: {:?}", self.ports);
+                self.complete = complete;
+            }
+            // Some clients log to their standard output.
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+impl Program {
+    fn start(mut command: Command, servers: &str, port: u64) -> anyhow::Result<Program> {
+        let folder = tempfile::tempdir()?;
+        command.arg(servers).arg(port.to_string()).current_dir(folder.path());
+        let process = Process::start(&format!("the client of port {port}"), &mut command)?;
+        Ok(Program { process, seen: Seen::default(), _folder: folder })
+    }
+
+    fn wait_until(&mut self, what: &str, wanted: impl Fn(&Seen) -> bool) -> anyhow::Result<()> {
+        let (seen, mut outcome) = (&mut self.seen, Ok(()));
+        if !wanted(seen) {
+            self.process.wait_for_line(what, |line| {
+                outcome = seen.read(line);
+                outcome.is_err() || wanted(seen)
+            })?;
+        }
+        outcome
+    }
+
+    /// Publishes until the client reports a success. Clients report a refusal while they have no connection, and applications try again.
+    fn publish(&mut self, data_id: &str, content: &str) -> anyhow::Result<()> {
+        let deadline = Instant::now() + WAIT_TIMEOUT;
+        loop {
+            self.process.write_line(&format!("publish {data_id} {content}"))?;
+            self.wait_until("outcome of a publication", |seen| seen.outcome.is_some())?;
+            let Some(Err(reason)) = self.seen.outcome.take() else { return Ok(()) };
+            ensure!(Instant::now() < deadline, "{data_id} is still refused after {WAIT_TIMEOUT:?}: {reason}");
+            std::thread::sleep(Duration::from_millis(100));
+        }
+    }
+}
+
+/// The programs, and the publications that were acknowledged to them.
+struct Clients {
+    programs: Vec<Program>,
+    published: Vec<String>,
+    runtime: Runtime,
+}
+
+impl Clients {
+    /// Each program publishes and both listeners hear it. Then both subscribers see a new instance, whose connection is returned.
+    fn exchange(&mut self, member: &str) -> anyhow::Result<(Connection, u64)> {
+        for publisher in 0..self.programs.len() {
+            let content = format!("version-{:03}", self.published.len());
+            self.programs[publisher].publish(&content, &content)?;
+            self.programs[publisher].publish("shared", &content)?;
+            self.wait_until(&content, |seen| seen.content == content)?;
+            self.published.push(content);
+        }
+        let port = MARKERS + u64::try_from(self.published.len())?;
+        let mut connection = self.runtime.block_on(Connection::ready(member, "naming"))?;
+        self.runtime.block_on(connection.register(SERVICE, port))?;
+        self.wait_until("new instance", |seen| seen.complete && seen.ports.contains(&port))?;
+        Ok((connection, port))
+    }
+
+    fn wait_until(&mut self, what: &str, wanted: impl Fn(&Seen) -> bool) -> anyhow::Result<()> {
+        self.programs.iter_mut().try_for_each(|program| program.wait_until(what, &wanted))
+    }
+}
+
+/// Runs two programs on three members while members are killed.
+///
+/// # Errors
+/// Fails if a publication is lost, a listener or subscriber stays silent, or a living instance leaves a list.
+pub fn run(client: impl Fn() -> Command, kills: Kills) -> anyhow::Result<()> {
+    let mut ensemble = Ensemble::start(3)?;
+    let servers = ensemble.nacos();
+    let programs = PORTS.iter().map(|&port| Program::start(client(), &servers, port)).collect::<Result<_, _>>()?;
+    let mut clients = Clients { programs, published: Vec::new(), runtime: Runtime::new()? };
+    clients.wait_until("start", |seen| seen.ready)?;
+
+    let leader = ensemble.leader_known_by("m1")?;
+    let mut victims = ensemble.members().to_vec();
+    victims.sort_by_key(|member| member.name != leader);
+    victims.truncate(if kills == Kills::All { 3 } else { 1 });
+    let mut orphans = Vec::new();
+    for victim in &victims {
+        // This instance loses its member and never returns, like a client that dies at the same time.
+        let (_connection, orphan) = clients.exchange(&victim.nacos)?;
+        orphans.push(orphan);
+        ensemble.kill(&victim.name)?;
+        let survivor = ensemble.members().iter().find(|member| member.name != victim.name).context("three members")?;
+        ensemble.leader_other_than(&survivor.name, &victim.name)?;
+        let (connection, port) = clients.exchange(&survivor.nacos)?;
+        drop(connection);
+        clients.wait_until("end of a closed connection's instance", |seen| !seen.ports.contains(&port))?;
+        ensemble.restart(&victim.name)?;
+        ensemble.leader_known_by(&victim.name)?;
+        http::Client::when_up(&victim.nacos)?;
+    }
+    if kills == Kills::All {
+        // The leases of the programs' former connections end at the same time. Their instances must outlive them.
+        clients
+            .wait_until("end of the dead instances", |seen| orphans.iter().all(|port| !seen.ports.contains(port)))?;
+    }
+    for member in ensemble.members() {
+        // A member that has acknowledged a registration has applied all earlier changes.
+        clients.exchange(&member.nacos)?;
+        let server = http::Client::new(&member.nacos);
+        for content in &clients.published {
+            let stored = server.call("GET", &format!("/v1/cs/configs?dataId={content}&group=DEFAULT_GROUP"))?;
+            ensure!(stored == *content, "{} has {stored:?} in the place of {content}", member.name);
+        }
+    }
+    drop(clients);
+    ensemble.stop()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Seen;
+
+    fn read(lines: &[&str]) -> anyhow::Result<()> {
+        let mut seen = Seen::default();
+        lines.iter().try_for_each(|line| seen.read(line))
+    }
+
+    #[test]
+    fn a_flapping_instance_and_older_content_are_found() {
+        read(&["instances ", "instances 8001", "instances 8002,8001", "instances 8001,8002,9002"]).unwrap();
+        assert!(read(&["instances 8001,8002", "instances 8001"]).is_err());
+        assert!(read(&["instances 8001,8002", "instances 8001,8002,8002"]).is_err());
+        read(&["config version-001", "config version-001", "config version-002"]).unwrap();
+        assert!(read(&["config version-002", "config version-001"]).is_err());
+    }
+}

@@ -1,0 +1,116 @@
+//! Official clients of Nacos, two frameworks and the server `rnacos`, in pinned versions.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use super::{GoProgram, Jar, copied, folder, go, npm};
+use crate::long::must_succeed;
+use crate::screen::say;
+use crate::test::install::{self, Mark};
+
+const GO: GoProgram = GoProgram {
+    name: "nacos-go",
+    module: "github.com/nacos-group/nacos-sdk-go/v2",
+    version: "v2.3.5",
+    source: Some("nacos"),
+};
+
+/// The client of 1.4 leaves the choice of this jar to the application.
+const LOGGING: Jar = ("org.slf4j", "slf4j-api", "2.0.17");
+
+/// Scenarios in Java: the name, the variable with the class path, and the jars.
+const JAVA: [(&str, &str, &[Jar]); 5] = [
+    ("nacos-java-1.4", "CONCLAVE_NACOS_JAVA_1", &[("com.alibaba.nacos", "nacos-client", "1.4.8"), LOGGING]),
+    ("nacos-java-2.5", "CONCLAVE_NACOS_JAVA_2", &[("com.alibaba.nacos", "nacos-client", "2.5.1"), LOGGING]),
+    ("nacos-java-3.2", "CONCLAVE_NACOS_JAVA_3", &[("com.alibaba.nacos", "nacos-client", "3.2.1"), LOGGING]),
+    (
+        "nacos-spring",
+        "CONCLAVE_NACOS_SPRING",
+        &[
+            ("org.springframework.boot", "spring-boot-starter-web", "3.5.16"),
+            ("org.springframework.cloud", "spring-cloud-starter", "4.3.0"),
+            ("com.alibaba.cloud", "spring-cloud-starter-alibaba-nacos-config", "2025.0.0.0"),
+            ("com.alibaba.cloud", "spring-cloud-starter-alibaba-nacos-discovery", "2025.0.0.0"),
+        ],
+    ),
+    (
+        "nacos-dubbo",
+        "CONCLAVE_NACOS_DUBBO",
+        &[("org.apache.dubbo", "dubbo", "3.3.6"), ("com.alibaba.nacos", "nacos-client", "2.5.1"), LOGGING],
+    ),
+];
+
+const NODE: &str = "nacos@2.6.3";
+
+/// The manifest of our program with the Rust client. It is a workspace of its own.
+const RUST: &str = r#"[package]
+name = "nacos-rust"
+edition = "2024"
+
+[[bin]]
+name = "nacos-rust"
+path = "client.rs"
+
+[dependencies]
+nacos-sdk = "=0.8.0"
+tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
+
+[workspace]
+"#;
+
+const RNACOS: &str = "rnacos@0.8.8";
+
+/// Installs the clients of the scenarios that are `wanted`, and returns the variables that name them.
+pub(crate) fn clients(root: &Path, wanted: impl Fn(&str) -> bool) -> anyhow::Result<Vec<(&'static str, OsString)>> {
+    let mut variables = Vec::new();
+    for (name, variable, jars) in JAVA {
+        if wanted(name) {
+            variables.push((variable, copied(&folder(root).join(name), jars)?.join("*")));
+        }
+    }
+    if wanted("nacos-go") {
+        variables.push(("CONCLAVE_NACOS_GO", go(root, &GO)?));
+    }
+    if wanted("nacos-python") {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        variables.push(("CONCLAVE_NACOS_PYTHON", runtime.block_on(install::nacos_python(root))?));
+    }
+    if wanted("nacos-rust") {
+        variables.push(("CONCLAVE_NACOS_RUST", rust(root)?));
+    }
+    if wanted("nacos-node") {
+        let folder = folder(root).join("nacos-node");
+        npm(&folder, &[NODE])?;
+        copy_source(root, "client.mjs", &folder)?;
+        variables.push(("CONCLAVE_NACOS_NODE", folder));
+    }
+    Ok(variables.into_iter().map(|(variable, path)| (variable, path.into_os_string())).collect())
+}
+
+fn copy_source(root: &Path, name: &str, folder: &Path) -> anyhow::Result<()> {
+    std::fs::copy(root.join("crates/testing/e2e/scripts/nacos").join(name), folder.join(name))?;
+    Ok(())
+}
+
+/// Builds our program with the Rust client.
+fn rust(root: &Path) -> anyhow::Result<PathBuf> {
+    let folder = folder(root).join("nacos-rust");
+    std::fs::create_dir_all(&folder)?;
+    std::fs::write(folder.join("Cargo.toml"), RUST)?;
+    copy_source(root, "client.rs", &folder)?;
+    must_succeed(Command::new("cargo").args(["build", "--quiet", "--target-dir", "target"]).current_dir(&folder))?;
+    Ok(folder.join("target/debug/nacos-rust"))
+}
+
+/// The program `rnacos`, another project's server for the clients of Nacos.
+pub(crate) fn rnacos(root: &Path) -> anyhow::Result<PathBuf> {
+    let folder = folder(root).join("rnacos");
+    let mark = Mark { file: folder.join("installed"), content: RNACOS.to_owned() };
+    if !mark.stands() {
+        say(&format!("  building {RNACOS}, which takes minutes"));
+        must_succeed(Command::new("cargo").args(["install", "--quiet", "--force", RNACOS, "--root"]).arg(&folder))?;
+        mark.set()?;
+    }
+    Ok(folder.join("bin/rnacos"))
+}
