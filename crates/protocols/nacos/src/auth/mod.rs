@@ -1,0 +1,172 @@
+//! Authentication and authorization: the user of a request, and its rights. Knows no transport.
+//!
+//! Both read the member's own state, so they work without a quorum. No header, address or built-in key replaces a login.
+
+pub(crate) mod accounts;
+mod passwords;
+mod permissions;
+mod settings;
+mod tokens;
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use frontend::FrontEndError;
+use node::View;
+
+use self::passwords::{PASSWORD_BYTES_MAX, Passwords};
+pub(crate) use self::permissions::{Action, Resource};
+pub(crate) use self::settings::{AuthSettings, KEYS};
+use self::tokens::{Claims, Token};
+use crate::error::Error;
+use crate::serve::{Caller, Shared, now_milliseconds};
+use crate::tables::accounts::{self as rows, ADMINISTRATOR, User};
+
+/// The wait for the newest accounts. Clients give up after 3 s.
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A member's state for logins.
+pub(crate) struct Auth {
+    passwords: Passwords,
+    /// The content of `nacos.admin_password_file`.
+    first_password: Option<String>,
+}
+
+impl Auth {
+    /// Reads the password file, which is relative to `base`.
+    pub(crate) fn open(settings: &AuthSettings, base: &Path) -> Result<Auth, FrontEndError> {
+        let first_password = settings.admin_password_file.as_ref().map(|file| {
+            let file = base.join(file);
+            read_password(&file).map_err(|cause| format!("nacos.admin_password_file = {}: {cause}", file.display()))
+        });
+        let passwords = Passwords::new(settings.password_cost, settings.logins_waiting)?;
+        Ok(Auth { passwords, first_password: first_password.transpose()? })
+    }
+}
+
+/// The password in a file of one line, without outer blanks.
+pub(crate) fn read_password(file: &Path) -> Result<String, String> {
+    let text = ::settings::text::read(file)?;
+    let password = text.trim();
+    if password.is_empty() || password.len() > PASSWORD_BYTES_MAX || password.contains(['\n', '\r']) {
+        return Err(format!("the file must have one line with a password of 1 to {PASSWORD_BYTES_MAX} bytes"));
+    }
+    Ok(password.to_owned())
+}
+
+/// The credentials of one request. A token wins over a password.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Credentials<'a> {
+    /// With or without `Bearer `.
+    pub(crate) token: Option<&'a str>,
+    pub(crate) username: Option<&'a str>,
+    pub(crate) password: Option<&'a str>,
+}
+
+/// The result of a login.
+pub(crate) struct Login {
+    pub(crate) token: String,
+    pub(crate) ttl_seconds: u64,
+    pub(crate) is_administrator: bool,
+}
+
+/// Whether clients must log in.
+pub(crate) fn is_enabled(shared: &Shared) -> bool {
+    let by_default = || shared.auth.first_password.is_some() || has_administrator(shared);
+    shared.settings.auth.authentication.unwrap_or_else(by_default)
+}
+
+pub(crate) fn has_administrator(shared: &Shared) -> bool {
+    rows::has_administrator(&shared.member.view())
+}
+
+/// The user of a request. `None` without credentials, or while authentication is off.
+pub(crate) async fn authenticate(shared: &Shared, credentials: Credentials<'_>) -> Result<Option<String>, Error> {
+    let token = credentials.token.map(|token| token.strip_prefix("Bearer ").unwrap_or(token).trim());
+    match (token.filter(|token| !token.is_empty()), credentials.username.zip(credentials.password)) {
+        (None, None) => Ok(None),
+        _ if !is_enabled(shared) => Ok(None),
+        (Some(token), _) => user_of_token(shared, token).await.map(Some),
+        (None, Some((name, password))) => {
+            let view = shared.member.view();
+            check_password(shared, &view, name, password).await.map(|_| Some(name.to_owned()))
+        }
+    }
+}
+
+/// Refuses a caller without the right to this action, unless authentication is off.
+pub(crate) fn authorize(shared: &Shared, caller: &Caller, action: Action, resource: Resource<'_>) -> Result<(), Error> {
+    if !is_enabled(shared) {
+        return Ok(());
+    }
+    let Some(user) = caller.user.as_deref() else {
+        return Err(denied("user not found! Log in with a user name and a password"));
+    };
+    if permissions::allows(&shared.member.view(), user, action, resource) {
+        return Ok(());
+    }
+    let needed = match (resource.parts(), action) {
+        (Some(parts), Action::Read) => format!("the permission r on {}", parts.join(":")),
+        (Some(parts), Action::Write) => format!("the permission w on {}", parts.join(":")),
+        (None, _) => format!("the role {}", rows::ADMINISTRATOR_ROLE),
+    };
+    Err(Error::Denied(format!("authorization failed! The user {user} lacks {needed}")))
+}
+
+/// Checks a password and issues a token. The first login with the password of the file creates the administrator.
+pub(crate) async fn log_in(shared: &Shared, caller: &Caller, name: &str, password: &str) -> Result<Login, Error> {
+    let mut view = newest_view(shared).await;
+    let is_first = |first: &String| shared.auth.passwords.are_equal(first, password);
+    if name == ADMINISTRATOR
+        && !rows::has_administrator(&view)
+        && shared.auth.first_password.as_ref().is_some_and(is_first)
+    {
+        accounts::create_administrator(shared, caller, password).await?;
+        view = newest_view(shared).await;
+    }
+    let user = check_password(shared, &view, name, password).await?;
+    let ttl_seconds = shared.settings.auth.token_ttl.as_secs();
+    let expiry_seconds = now_milliseconds().div_ceil(1000) + ttl_seconds;
+    let claims = Claims { user: name.to_owned(), expiry_seconds, revision: view.revision() };
+    let token = tokens::issue(&claims, &user.secrets.token_key);
+    Ok(Login { token, ttl_seconds, is_administrator: name == ADMINISTRATOR })
+}
+
+async fn check_password(shared: &Shared, view: &View, name: &str, password: &str) -> Result<User, Error> {
+    let user = rows::user(view, name);
+    let hash = user.as_ref().map(|user| user.secrets.password_hash.as_str());
+    let is_correct = shared.auth.passwords.matches(password, hash).await?;
+    // Clients compare this text. It is the same for an unknown user and a wrong password.
+    user.filter(|_| is_correct).ok_or_else(|| denied("user not found!"))
+}
+
+async fn user_of_token(shared: &Shared, text: &str) -> Result<String, Error> {
+    let token = Token::read(text).ok_or_else(|| denied("token invalid!"))?;
+    let is_valid = |view: &View| {
+        rows::user(view, &token.claims.user).is_some_and(|user| token.is_signed_by(&user.secrets.token_key))
+    };
+    let view = shared.member.view();
+    // Changes of accounts take no revision, so a member at the token's own revision may be behind, too.
+    let is_accepted =
+        is_valid(&view) || (view.revision() <= token.claims.revision && is_valid(&*newest_view(shared).await));
+    if !is_accepted {
+        return Err(denied("token invalid!"));
+    }
+    if token.claims.expiry_seconds <= now_milliseconds() / 1000 {
+        return Err(denied("token expired!"));
+    }
+    Ok(token.claims.user)
+}
+
+/// The newest state, or the member's own one if there is no quorum.
+async fn newest_view(shared: &Shared) -> Arc<View> {
+    match tokio::time::timeout(BARRIER_TIMEOUT, shared.member.barrier()).await {
+        Ok(Ok(view)) => view,
+        _ => shared.member.view(),
+    }
+}
+
+fn denied(message: &str) -> Error {
+    Error::Denied(message.to_owned())
+}

@@ -1,0 +1,124 @@
+//! Permissions: whether the roles of a user allow an action on a resource. Knows no token or connection.
+
+use state::State;
+
+use crate::tables::accounts::{self, ADMINISTRATOR};
+
+/// The name of the default namespace. A permission may also leave it out.
+const PUBLIC: &str = "public";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Action {
+    Read,
+    Write,
+}
+
+/// The object of a request. An empty group or name stands for all of them.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Resource<'a> {
+    Config {
+        namespace: &'a str,
+        group: &'a str,
+        name: &'a str,
+    },
+    Naming {
+        namespace: &'a str,
+        group: &'a str,
+        name: &'a str,
+    },
+    /// Locks have no namespace or group: permissions name them as `:*:lock/KEY`.
+    Lock {
+        key: &'a str,
+    },
+    /// Open to every user.
+    Any,
+    /// Open to the administrator alone.
+    Admin,
+}
+
+impl Resource<'_> {
+    /// Namespace, group and `KIND/NAME`, as permissions spell them.
+    pub(super) fn parts(self) -> Option<[String; 3]> {
+        let (namespace, group, kind, name) = match self {
+            Resource::Config { namespace, group, name } => (namespace, group, "config", name),
+            Resource::Naming { namespace, group, name } => (namespace, group, "naming", name),
+            Resource::Lock { key } => ("", "", "lock", key),
+            Resource::Any | Resource::Admin => return None,
+        };
+        Some([or(namespace, PUBLIC).to_owned(), or(group, "*").to_owned(), format!("{kind}/{}", or(name, "*"))])
+    }
+}
+
+fn or<'a>(text: &'a str, default: &'a str) -> &'a str {
+    if text.is_empty() { default } else { text }
+}
+
+pub(super) fn allows(state: &State, name: &str, action: Action, resource: Resource<'_>) -> bool {
+    let Some(user) = accounts::user(state, name) else { return false };
+    if name == ADMINISTRATOR {
+        return true;
+    }
+    let Some(parts) = resource.parts() else { return matches!(resource, Resource::Any) };
+    let letter = if action == Action::Read { 'r' } else { 'w' };
+    let mut permissions = user.roles.iter().flat_map(|role| accounts::role(state, role).permissions);
+    permissions.any(|permission| permission.action.contains(letter) && covers(&permission.resource, &parts))
+}
+
+/// Each part is compared by itself. Names may hold colons, and must not pass for another group or kind by them.
+fn covers(pattern: &str, [namespace, group, name]: &[String; 3]) -> bool {
+    let Some((namespaces, rest)) = pattern.split_once(':') else { return pattern == "*" };
+    let is_split = |(at, _): (usize, &str)| matches(&rest[..at], group) && matches(&rest[at + 1..], name);
+    matches(or(namespaces, PUBLIC), namespace) && (rest == "*" || rest.match_indices(':').any(is_split))
+}
+
+/// Whether `text` fits a pattern in which `*` stands for any text. Takes linear time.
+pub(super) fn matches(pattern: &str, text: &str) -> bool {
+    let Some((start, rest)) = pattern.split_once('*') else { return pattern == text };
+    let (middle, end) = rest.rsplit_once('*').unwrap_or(("", rest));
+    let inner = text.strip_prefix(start).and_then(|text| text.strip_suffix(end));
+    inner.and_then(|inner| middle.split('*').try_fold(inner, |text, part| Some(text.split_once(part)?.1))).is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::prepare::accounts::Change;
+    use crate::prepare::accounts::tests::{change, permission, with_team};
+
+    fn config<'a>(namespace: &'a str, group: &'a str, name: &'a str) -> Resource<'a> {
+        Resource::Config { namespace, group, name }
+    }
+
+    #[test]
+    fn a_permission_covers_only_the_resources_that_it_names() {
+        for (pattern, resource, is_covered) in [
+            (":*:*", config("public", "G", "a"), true),
+            ("public:*:*", config("", "", ""), true),
+            (":*:*", config("dev", "G", "a"), false),
+            ("dev:*", config("dev", "G", "a"), true),
+            ("dev:G:config/app.*", config("dev", "G", "app.yaml"), true),
+            ("dev:G:config/app.*", config("dev", "G", "appXyaml"), false),
+            ("dev:G:config/app.*", config("dev", "G", ""), false),
+            ("dev:G:*", config("dev", "", "a"), false),
+            ("dev:G:*", config("dev", "G:other", "a"), false),
+            ("dev:G:1:config/a:b", config("dev", "G:1", "a:b"), true),
+            ("*:*:config/*", Resource::Naming { namespace: "dev", group: "G", name: "a:config/b" }, false),
+            (":*:lock/job-*", Resource::Lock { key: "job-1" }, true),
+            ("dev:G:config/a*a", config("dev", "G", "a"), false),
+        ] {
+            assert_eq!(covers(pattern, &resource.parts().unwrap()), is_covered, "{pattern} {resource:?}");
+        }
+    }
+
+    #[test]
+    fn no_permission_makes_an_administrator() {
+        let mut state = with_team();
+        change(&mut state, "team", Change::Grant(permission("*", "r"))).unwrap();
+        assert!(allows(&state, "app", Action::Read, config("dev", "G", "a")));
+        assert!(!allows(&state, "app", Action::Write, config("dev", "G", "a")));
+        assert!(!allows(&state, "app", Action::Read, Resource::Admin));
+        assert!(allows(&state, "app", Action::Read, Resource::Any));
+        assert!(!allows(&state, "unknown", Action::Read, Resource::Any));
+        assert!(allows(&state, ADMINISTRATOR, Action::Write, Resource::Admin));
+    }
+}
