@@ -1,0 +1,92 @@
+//! `conclave config from-nacos`: a server's `application.properties` and `cluster.conf` as one of our files. Settings with a
+//! counterpart are translated, and all others get a remark. It starts nothing and connects to nothing.
+
+mod keys;
+mod members;
+mod security;
+#[cfg(test)]
+mod tests;
+
+use std::path::PathBuf;
+
+use frontend::{CommandError, ProtocolCommand};
+use settings::text;
+use settings::translation::{Document, Schema, SourceSetting, SourceSettings, properties};
+
+/// Convert the configuration of a Nacos server to a Conclave configuration; lists unsupported settings
+#[derive(clap::Parser)]
+#[command(name = "from-nacos")]
+struct Arguments {
+    /// The server's application.properties
+    file: PathBuf,
+    /// The server's cluster.conf [default: the one beside FILE, if it exists]
+    cluster: Option<PathBuf>,
+    /// A system property of the server, as in JAVA_OPT: -Dnacos.standalone=true
+    #[arg(short = 'D', value_name = "NAME=VALUE")]
+    properties: Vec<String>,
+    /// This server, as cluster.conf names it: HOST or HOST:PORT [default: nacos.inetutils.ip-address]
+    #[arg(long)]
+    host: Option<String>,
+}
+
+pub(crate) fn command() -> ProtocolCommand {
+    ProtocolCommand::translation::<Arguments>(|arguments, schema| {
+        translate(arguments, schema).map_err(CommandError::Configuration)
+    })
+}
+
+fn translate(arguments: &Arguments, schema: &dyn Schema) -> Result<String, String> {
+    let settings = read(arguments)?;
+    let mut document = Document::new(schema, &settings);
+    "/var/lib/conclave".clone_into(&mut document.data);
+    "nacos".clone_into(&mut document.ensemble);
+    for (name, setting) in settings.iter() {
+        keys::translate(name, setting, &mut document);
+    }
+    if let Err(problem) = members::translate(&settings, arguments, &mut document) {
+        document.problems.push(problem);
+    }
+    security::translate(&settings, &mut document);
+    document.finish()
+}
+
+/// The settings by their plain names. System properties override the file.
+fn read(arguments: &Arguments) -> Result<SourceSettings, String> {
+    let shown = arguments.file.display().to_string();
+    let text = text::read(&arguments.file).map_err(|problem| format!("{shown}: {problem}"))?;
+    let mut found: Vec<_> = properties::read(&shown, &text).into_iter().map(|(setting, _)| setting).collect();
+    if !found.is_empty() && !found.iter().any(|setting| keys::is_known(&keys::plain(&setting.name))) {
+        return Err(format!("{shown}: no line is a setting of Nacos. Name application.properties first"));
+    }
+    for property in &arguments.properties {
+        let (name, value) = property.split_once('=').ok_or("-D needs a name and a value: write -DNAME=VALUE")?;
+        found.push(SourceSetting { place: "-D".to_owned(), name: name.to_owned(), value: value.trim().to_owned() });
+    }
+    let mut settings = SourceSettings::default();
+    for setting in found {
+        let name = keys::plain(&setting.name);
+        if setting.value.contains("${") && keys::is_translated(&name) {
+            return Err(format!(
+                "{}: the value has a placeholder. Write the value that the server gets from its environment",
+                setting.named()
+            ));
+        }
+        settings.insert(&name, setting);
+    }
+    Ok(settings)
+}
+
+/// The setting with this name, in any of Spring's spellings.
+fn find<'a>(settings: &'a SourceSettings, name: &str) -> Option<&'a SourceSetting> {
+    settings.get(&keys::plain(name))
+}
+
+/// The value of a flag. An invalid one stops the translation.
+fn flag(settings: &SourceSettings, name: &str, document: &mut Document<'_>) -> Option<bool> {
+    let setting = find(settings, name)?;
+    let value = settings::translation::yes_or_no(&setting.value);
+    if value.is_none() {
+        document.refuse(setting, "must be true or false");
+    }
+    value
+}

@@ -1,0 +1,87 @@
+//! Authentication and TLS of a Nacos server. The translation opens nothing that the server kept closed.
+
+use settings::translation::{Document, SourceSettings};
+
+use super::{find, flag};
+
+const TLS: &str = "nacos.remote.server.rpc.tls";
+
+/// The members are listed already.
+pub(super) fn translate(settings: &SourceSettings, document: &mut Document<'_>) {
+    let is_authenticated = authentication(settings, document);
+    let is_encrypted = encryption(settings, document);
+    if (is_authenticated || is_encrypted) && document.members.len() > 1 {
+        document.remarks.push(
+            "members.peer accepts any client until you set peers.tls_certificate, peers.tls_key and peers.tls_authorities"
+                .to_owned(),
+        );
+    }
+}
+
+fn authentication(settings: &SourceSettings, document: &mut Document<'_>) -> bool {
+    let [clients, admin, console] = ["enabled", "admin.enabled", "console.enabled"]
+        .map(|name| flag(settings, &format!("nacos.core.auth.{name}"), document) == Some(true));
+    if !(clients || admin || console) {
+        document.remarks.push("clients need no login until the administrator is created, as before".to_owned());
+        return false;
+    }
+    if let Some(kind) = find(settings, "nacos.core.auth.system.type")
+        && !kind.value.eq_ignore_ascii_case("nacos")
+    {
+        document.remark(kind, "not supported: members know only their own users");
+    }
+    document.put("nacos.authentication", "true");
+    document.put("nacos.admin_password_file", "nacos-admin.password");
+    document.remarks.push(
+        "nacos.admin_password_file: write the password of the user nacos into this file. Then create the other users again"
+            .to_owned(),
+    );
+    if !clients {
+        document.remarks.push(
+            "Nacos asked only operators to log in, but members ask all clients. For clients without a password, set \
+             nacos.authentication = false: it also opens the admin API"
+                .to_owned(),
+        );
+    }
+    true
+}
+
+fn encryption(settings: &SourceSettings, document: &mut Document<'_>) -> bool {
+    let [enable_tls, enable, mutual_enable, mutual, compatibility] =
+        ["enableTls", "enable", "mutualAuthEnable", "mutualAuth", "compatibility"]
+            .map(|name| flag(settings, &format!("{TLS}.{name}"), document));
+    let [certificate, key, authorities] = ["certChainFile", "certPrivateKey", "trustCollectionCertFile"]
+        .map(|name| find(settings, &format!("{TLS}.{name}")));
+    let has_store = find(settings, "server.ssl.key-store").is_some();
+    let is_https = flag(settings, "server.ssl.enabled", document).unwrap_or(has_store);
+    if !is_https && enable_tls.or(enable) != Some(true) {
+        for setting in [certificate, key, authorities].into_iter().flatten() {
+            document.remark(setting, &format!("ignored without {TLS}.enableTls=true"));
+        }
+        return false;
+    }
+    let demands_certificate =
+        find(settings, "server.ssl.client-auth").is_some_and(|setting| setting.value.eq_ignore_ascii_case("need"));
+    let is_mutual = demands_certificate || mutual_enable.or(mutual) == Some(true);
+    let mut files =
+        vec![("nacos.tls_certificate", "certChainFile", certificate), ("nacos.tls_key", "certPrivateKey", key)];
+    if is_mutual {
+        files.push(("nacos.tls_client_authorities", "trustCollectionCertFile", authorities));
+    }
+    for (ours, theirs, setting) in files {
+        match setting {
+            Some(setting) if setting.value.starts_with("classpath:") => {
+                document.refuse(setting, "members have no class path. Name a PEM file");
+            }
+            Some(setting) => document.put(ours, setting.value.strip_prefix("file:").unwrap_or(&setting.value)),
+            None => document.problems.push(format!("TLS needs a PEM file: add -D{TLS}.{theirs}=FILE")),
+        }
+    }
+    if is_https || compatibility == Some(false) {
+        document.put("nacos.tls_mode", "required");
+        document.remarks.push("nacos.tls_mode = required: clients need TLS for both HTTP and gRPC".to_owned());
+    } else {
+        document.put("nacos.tls_mode", "optional");
+    }
+    true
+}
