@@ -1,0 +1,170 @@
+//! Metrics of Nacos, under the names that its usual dashboard reads. `/metrics/nacos` and `/nacos/actuator/prometheus` show them.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use frontend::MetricsPage;
+use frontend::metrics::{Buckets, label};
+use node::SharedHistogram;
+
+use crate::serve::Shared;
+use crate::tables::CONFIGS;
+
+/// The usage of the processors is measured over at least this many clock ticks of all processors together.
+const USAGE_TICKS_MIN: u64 = 100;
+
+/// Counts of the HTTP API since the start.
+#[derive(Debug, Default)]
+pub(crate) struct Metrics {
+    pub(crate) beats: AtomicU64,
+    http_requests: SharedHistogram,
+    /// The ticks at the end of the last measurement, and its result.
+    cpu: Mutex<(Ticks, f64)>,
+}
+
+impl Metrics {
+    /// Counts an answered request.
+    pub(crate) fn http_request(&self, took: Duration) {
+        self.http_requests.note(took);
+    }
+
+    /// The busy part of the machine's processors since the last measurement, from 0 to 1.
+    pub(crate) fn cpu_usage(&self, machine: &Machine) -> f64 {
+        let mut last = self.cpu.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = machine.ticks.all.saturating_sub(last.0.all);
+        if all >= USAGE_TICKS_MIN {
+            let idle = machine.ticks.idle.saturating_sub(last.0.idle).min(all);
+            *last = (machine.ticks, (all - idle) as f64 / all as f64);
+        }
+        last.1
+    }
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Ticks {
+    all: u64,
+    idle: u64,
+}
+
+/// Figures of the machine. They are 0 on a system without `/proc`.
+#[derive(Debug)]
+pub(crate) struct Machine {
+    /// The load average of one minute.
+    pub(crate) load: f64,
+    /// The used part of the memory, from 0 to 1.
+    pub(crate) memory_usage: f64,
+    ticks: Ticks,
+}
+
+impl Machine {
+    pub(crate) fn read() -> Machine {
+        let [load, memory, stat] = ["/proc/loadavg", "/proc/meminfo", "/proc/stat"]
+            .map(|path| std::fs::read_to_string(path).unwrap_or_default());
+        Machine::parse(&load, &memory, &stat)
+    }
+
+    fn parse(load: &str, memory: &str, stat: &str) -> Machine {
+        let numbers = |text: &str, prefix: &str| -> Vec<u64> {
+            let line = text.lines().find_map(|line| line.strip_prefix(prefix)).unwrap_or_default();
+            line.split_whitespace().map_while(|word| word.parse().ok()).collect()
+        };
+        let memory_usage = match (&numbers(memory, "MemTotal:")[..], &numbers(memory, "MemAvailable:")[..]) {
+            (&[total], &[available]) if total > 0 => 1.0 - available as f64 / total as f64,
+            _ => 0.0,
+        };
+        // The fourth and fifth columns are idle time. The columns after the eighth repeat parts of others.
+        let columns = numbers(stat, "cpu ");
+        let ticks = Ticks { all: columns.iter().take(8).sum(), idle: columns.iter().skip(3).take(2).sum() };
+        let load = load.split_whitespace().next().and_then(|word| word.parse().ok()).unwrap_or_default();
+        Machine { load, memory_usage, ticks }
+    }
+}
+
+fn count(counter: &AtomicU64) -> u64 {
+    counter.load(Ordering::Relaxed)
+}
+
+/// Writes all metrics.
+pub(crate) fn write(shared: &Shared, page: &mut MetricsPage) {
+    write_monitor(shared, page);
+    write_requests(shared, page);
+    let counters = &shared.counters;
+    page.counter("nacos_beats_total", "Beats of instances over HTTP.", count(&shared.metrics.beats));
+    page.counter("nacos_pushes_total", "Attempts of pushes to gRPC clients.", count(&counters.pushes));
+    page.counter("nacos_failed_pushes_total", "Attempts without an acknowledgement.", count(&counters.failed_pushes));
+    page.counter(
+        "nacos_unregistered_calls_total",
+        "gRPC calls on a connection without a set-up, as behind a proxy that splits connections.",
+        count(&counters.unregistered_calls),
+    );
+    let machine = Machine::read();
+    page.gauge("system_cpu_usage", "Busy part of the machine's processors.", shared.metrics.cpu_usage(&machine));
+    page.gauge("system_load_average_1m", "Load average of the machine.", machine.load);
+}
+
+/// Nacos has one gauge for all of its figures, also for those that only rise.
+fn write_monitor(shared: &Shared, page: &mut MetricsPage) {
+    let (view, status, counters) = (shared.member.view(), shared.member.status(), &shared.counters);
+    let counts = registry::counts(&view);
+    let waiting: usize = shared.sessions.all().iter().map(|session| session.waiting_pushes()).sum();
+    let average = count(&counters.push_milliseconds).checked_div(count(&counters.acknowledged_pushes));
+    let figures = [
+        ("config", "configCount", view.len(CONFIGS) as u64),
+        ("config", "getConfig", count(&shared.configs.queries)),
+        ("config", "publish", count(&shared.configs.publications)),
+        ("config", "longPolling", shared.configs.long_poll_count() as u64),
+        ("config", "listenerCount", shared.configs.listener_count() as u64),
+        ("config", "notifyTask", waiting as u64),
+        // Nacos counts here the changes that a server has yet to copy from its database.
+        ("config", "dumpTask", status.commit.saturating_sub(status.applied)),
+        ("core", "longConnection", shared.sessions.len() as u64),
+        ("naming", "serviceCount", counts.services as u64),
+        ("naming", "ipCount", counts.instances as u64),
+        ("naming", "subscriberCount", shared.naming.subscriber_count() as u64),
+        ("naming", "totalPush", count(&counters.pushes)),
+        ("naming", "failedPush", count(&counters.failed_pushes)),
+        ("naming", "avgPushCost", average.unwrap_or(0)),
+        ("naming", "maxPushCost", count(&counters.longest_push_milliseconds)),
+        ("naming", "tcpHealthCheck", count(&shared.naming.tcp_checks)),
+        ("naming", "httpHealthCheck", count(&shared.naming.http_checks)),
+        ("naming", "leaderStatus", u64::from(status.leader == Some(status.id))),
+    ];
+    page.head("nacos_monitor", "gauge", "Figures of configurations, services and connections.");
+    for (module, name, value) in figures {
+        page.line("nacos_monitor", &format!("{},{}", label("module", module), label("name", name)), value);
+    }
+}
+
+fn write_requests(shared: &Shared, page: &mut MetricsPage) {
+    page.head("grpc_server_requests_seconds", "summary", "Time to answer a gRPC call.");
+    for (class, calls, took) in shared.counters.requests() {
+        let labels = label("requestClass", class);
+        page.line("grpc_server_requests_seconds_count", &labels, calls);
+        page.line("grpc_server_requests_seconds_sum", &labels, took.as_secs_f64());
+    }
+    let (help, requests) = ("Time to answer an HTTP request.", shared.metrics.http_requests.read());
+    page.histogram("http_server_requests_seconds", help, Buckets::Usual, &requests);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_usage_of_the_processors_counts_from_the_last_measurement() {
+        let metrics = Metrics::default();
+        let usage = |stat: &str| metrics.cpu_usage(&Machine::parse("", "", stat)).to_string();
+        assert_eq!(usage("cpu  100 0 0 200 100 0 0 0 77 0\ncpu0 1 1 1 1\n"), "0.25");
+        assert_eq!(usage("cpu  101 0 0 200 100 0 0 0 77 0\n"), "0.25");
+        assert_eq!(usage("cpu  300 0 0 200 100 0 0 0 77 0\n"), "1");
+    }
+
+    #[test]
+    fn the_figures_of_the_machine_are_0_without_its_files() {
+        let figures = |machine: Machine| format!("{} {}", machine.load, machine.memory_usage);
+        let memory = "MemTotal:  400 kB\nMemFree: 1 kB\nMemAvailable:  100 kB\n";
+        assert_eq!(figures(Machine::parse("1.50 0.2 0.1 1/2 3\n", memory, "")), "1.5 0.75");
+        assert_eq!(figures(Machine::parse("", "", "")), "0 0");
+    }
+}

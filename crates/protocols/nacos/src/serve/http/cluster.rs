@@ -1,0 +1,209 @@
+//! Routes of the cluster: its members, their connections, and Spring's actuator. `conclave member` changes the members.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use axum::http::header::CONTENT_TYPE;
+use axum::http::{HeaderValue, StatusCode};
+use frontend::MetricsPage;
+use node::{MemberStatus, Status};
+use serde_json::{Value, json};
+
+use super::response::{self, Refusal, Reply, Response};
+use super::{Call, Version};
+use crate::auth::{self, Action, Resource};
+use crate::metrics::{self, Machine};
+use crate::serve::now_milliseconds;
+
+/// The name under which `members.nacos` stands among a member's addresses.
+const ADDRESS_KEY: &str = "nacos";
+
+/// Answers the paths below `/v1/core`, `/v2/core`, `/v3/admin/core` and `/actuator`.
+pub(super) async fn route(call: &Call) -> Reply {
+    match call.route() {
+        ("GET", "/actuator/prometheus") => prometheus(call).await,
+        ("GET", "/actuator/health") => Ok(response::json(&json!({"status": "UP"}))),
+        ("GET", "/v1/core/cluster/health" | "/v2/core/cluster/node/self/health") => Ok(data(call, &json!("UP"))),
+        (method, path) => match path.split_once("/core/") {
+            Some((_, rest)) => administer(call, method, rest),
+            None => Ok(response::unknown_path(call)),
+        },
+    }
+}
+
+fn administer(call: &Call, method: &str, path: &str) -> Reply {
+    let handler: fn(&Call) -> Reply = match (method, path) {
+        ("GET", "cluster/self" | "cluster/node/self") => own_node,
+        ("GET", "cluster/nodes" | "cluster/node/list") => nodes,
+        ("GET", "cluster/simple/nodes") => addresses,
+        ("GET", "loader/cluster") => load,
+        ("GET", "loader/current") => connections,
+        ("GET" | "POST", "loader/reloadClient") => move_client,
+        ("GET" | "POST", "loader/reloadCurrent") => move_clients,
+        ("POST", "cluster/server/leave") | ("PUT", "cluster/node/list") | ("DELETE", "cluster/nodes") => {
+            |_| Err(Refusal::invalid("the members cannot be changed on this port: use `conclave member`"))
+        }
+        _ => return Ok(response::unknown_path(call)),
+    };
+    auth::authorize(&call.shared, &call.caller, Action::Write, Resource::Admin)?;
+    handler(call)
+}
+
+/// The page has counts and no names of users' data, so it needs no token.
+async fn prometheus(call: &Call) -> Reply {
+    let shared = Arc::clone(&call.shared);
+    let written = tokio::task::spawn_blocking(move || {
+        let mut page = MetricsPage::default();
+        metrics::write(&shared, &mut page);
+        page.into_text()
+    });
+    let failed = |_| Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, 30000, "the page failed: see the member's log");
+    let mut answer = response::text(written.await.map_err(failed)?);
+    answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(frontend::metrics::CONTENT_TYPE));
+    Ok(answer)
+}
+
+fn data(call: &Call, data: &Value) -> Response {
+    if call.version == Version::V1 { response::rest(None, data) } else { response::success(data) }
+}
+
+/// The members that serve Nacos, each with its address.
+fn serving(status: &Status) -> impl Iterator<Item = (&MemberStatus, &str)> {
+    status.members.iter().filter_map(|member| Some((member, member.client.get(ADDRESS_KEY)?.as_str())))
+}
+
+fn node_state(member: &MemberStatus) -> &'static str {
+    if member.connected { "UP" } else { "DOWN" }
+}
+
+fn own_address(status: &Status) -> &str {
+    serving(status).find(|(member, _)| member.id == status.id).map_or("", |(_, address)| address)
+}
+
+/// Nacos's `Member`.
+fn describe(status: &Status, member: &MemberStatus, address: &str) -> Value {
+    let (ip, port) = address.rsplit_once(':').unwrap_or((address, ""));
+    let leader = status.members.iter().find(|other| Some(other.id) == status.leader).map(|leader| &leader.peer);
+    let voters: Vec<&String> = status.members.iter().filter(|other| other.voter).map(|voter| &voter.peer).collect();
+    let group = json!({"leader": leader, "raftGroupMember": voters, "term": status.term});
+    json!({
+        "ip": ip,
+        "port": port.parse::<u16>().unwrap_or_default(),
+        "address": address,
+        "state": node_state(member),
+        "failAccessCnt": 0,
+        "grpcReportEnabled": true,
+        "abilities": {"remoteAbility": {"supportRemoteConnection": true}},
+        "extendInfo": {
+            "name": member.name,
+            "version": member.release.as_ref().map(|(version, _)| version),
+            "lastRefreshTime": now_milliseconds(),
+            "raftMetaData": {"metaDataMap": {"conclave": group}},
+        },
+    })
+}
+
+fn own_node(call: &Call) -> Reply {
+    let status = call.shared.member.status();
+    let Some(member) = status.members.iter().find(|member| member.id == status.id) else {
+        let message = "this member is not in the cluster: ask another one";
+        return Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, 30000, message));
+    };
+    Ok(data(call, &describe(&status, member, own_address(&status))))
+}
+
+fn nodes(call: &Call) -> Reply {
+    let status = call.shared.member.status();
+    let (prefix, state) =
+        (call.parameters.or("address", call.parameters.text("keyword")), call.parameters.get("state"));
+    let found = serving(&status).filter(|(member, address)| {
+        address.starts_with(prefix) && state.is_none_or(|state| state.eq_ignore_ascii_case(node_state(member)))
+    });
+    Ok(data(call, &found.map(|(member, address)| describe(&status, member, address)).collect()))
+}
+
+fn addresses(call: &Call) -> Reply {
+    let status = call.shared.member.status();
+    Ok(data(call, &serving(&status).filter(|(member, _)| member.connected).map(|(_, address)| address).collect()))
+}
+
+/// Version 2 answers the paths of the loader without its envelope.
+fn loader_data(call: &Call, data: &Value) -> Response {
+    if call.version == Version::V3 { response::success(data) } else { response::json(data) }
+}
+
+/// The load of this member. Members do not ask each other, so `completed` is true only for a single member.
+fn load(call: &Call) -> Reply {
+    let (status, machine, count) = (call.shared.member.status(), Machine::read(), call.shared.sessions.len());
+    let members = serving(&status).count().max(1);
+    let metric = json!({
+        "conCount": count.to_string(),
+        "sdkConCount": count.to_string(),
+        "cpu": call.shared.metrics.cpu_usage(&machine).to_string(),
+        "load": machine.load.to_string(),
+    });
+    let figures = json!({
+        "detail": [{"address": own_address(&status), "metric": metric}],
+        "memberCount": members,
+        "metricsCount": 1,
+        "completed": members == 1,
+        "total": count,
+        "min": count,
+        "avg": count,
+        "max": count,
+        "threshold": count as f64 * 1.1,
+    });
+    Ok(loader_data(call, &figures))
+}
+
+fn connections(call: &Call) -> Reply {
+    let sessions = call.shared.sessions.all();
+    let described = sessions.iter().map(|session| {
+        let labels: &BTreeMap<String, String> = &session.labels;
+        let about = json!({
+            "connectType": "GRPC",
+            "connectionId": session.name,
+            "clientIp": session.address.to_string(),
+            "remoteIp": session.peer.ip().to_string(),
+            "remotePort": session.peer.port(),
+            "version": session.client_version,
+            "appName": session.label("AppName").unwrap_or("-"),
+            "namespaceId": session.tenant,
+            "createTime": session.opened_milliseconds,
+            "labels": labels,
+        });
+        (session.name.as_str(), json!({"connected": true, "metaInfo": about}))
+    });
+    Ok(loader_data(call, &described.collect()))
+}
+
+/// `redirectAddress`. Without it, a client chooses another server of its list.
+fn redirect(call: &Call) -> Result<Option<(&str, u16)>, Refusal> {
+    let Some(address) = call.parameters.get("redirectAddress") else { return Ok(None) };
+    let parsed = address.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse::<u16>().ok()?)));
+    parsed.map(Some).ok_or_else(|| Refusal::invalid(format!("invalid redirectAddress {address:.100}: give HOST:PORT")))
+}
+
+fn moved(call: &Call) -> Response {
+    if call.version == Version::V3 { response::success(&"success") } else { response::text("success") }
+}
+
+fn move_client(call: &Call) -> Reply {
+    let id = call.parameters.required("connectionId")?;
+    let Some(session) = call.shared.sessions.by_name(id) else {
+        let message =
+            format!("this member has no connection {id:.200}: ask the member that the client is connected to");
+        return Err(Refusal::new(StatusCode::NOT_FOUND, 20004, message));
+    };
+    session.reset(redirect(call)?);
+    Ok(moved(call))
+}
+
+/// Keeps the oldest `count` connections, and asks the other clients to move.
+fn move_clients(call: &Call) -> Reply {
+    let (kept, target) = (call.parameters.required_number::<usize>("count")?, redirect(call)?);
+    for session in call.shared.sessions.all().iter().skip(kept) {
+        session.reset(target);
+    }
+    Ok(moved(call))
+}
