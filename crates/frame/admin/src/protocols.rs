@@ -106,6 +106,12 @@ impl ProtocolSlot {
         self.options.front_end.name()
     }
 
+    /// Empty while the protocol's server does not run.
+    pub(crate) fn explain_local(&self, subject: &str) -> Vec<String> {
+        let server = lock(&self.server).clone();
+        server.map(|server| server.view.explain_local(subject)).unwrap_or_default()
+    }
+
     /// The last registration must be dropped by now.
     pub(crate) fn register(
         self: &Arc<Self>,

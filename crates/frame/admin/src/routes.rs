@@ -79,7 +79,9 @@ pub(crate) fn router(shared: &Arc<Shared>) -> Router {
 fn explanations(shared: &Shared) -> Router {
     shared.admin.protocols.iter().fold(Router::new(), |all, slot| {
         let admin = Arc::clone(&shared.admin);
-        let route = frontend::why::route(slot.options.front_end, move || admin.handle.get().cloned());
+        let served = Arc::clone(slot);
+        let explain_local = move |subject: &str| served.explain_local(subject);
+        let route = frontend::why::route(slot.options.front_end, move || admin.handle.get().cloned(), explain_local);
         all.merge(slot.in_scope(route))
     })
 }

@@ -35,4 +35,9 @@ pub trait ProtocolView: Send + Sync {
 
     /// Offers the clients that are connected to this member, in the same way.
     fn clients(&self, page: &mut Page<Client>);
+
+    /// Sentences about a subject of `conclave why` that only this member knows. They follow those of [`crate::FrontEnd::explain`].
+    fn explain_local(&self, _subject: &str) -> Vec<String> {
+        Vec::new()
+    }
 }

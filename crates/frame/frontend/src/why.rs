@@ -57,6 +57,9 @@ struct Parameters {
     of: String,
 }
 
+/// Calls [`crate::ProtocolView::explain_local`] if the member serves the protocol.
+type ExplainLocal = dyn Fn(&str) -> Vec<String> + Send + Sync;
+
 /// The route of one protocol.
 #[derive(Clone)]
 struct Route {
@@ -65,6 +68,7 @@ struct Route {
     /// `None` for a protocol without tables.
     log: Option<DecisionLog>,
     permits: Arc<Semaphore>,
+    explain_local: Arc<ExplainLocal>,
 }
 
 /// The page `/NAME/why?of=SUBJECT` of one protocol. Without a subject it lists the newest decisions that are not routine.
@@ -73,6 +77,7 @@ struct Route {
 pub fn route(
     front_end: &'static dyn FrontEnd,
     member: impl Fn() -> Option<Handle> + Clone + Send + Sync + 'static,
+    explain_local: impl Fn(&str) -> Vec<String> + Send + Sync + 'static,
 ) -> Router {
     let protocol = front_end.protocol(&front_end.settings());
     let route = Route {
@@ -80,6 +85,7 @@ pub fn route(
         protocol: protocol.id(),
         log: protocol.tables().first().map(|table| DecisionLog::of(table.id)),
         permits: Arc::new(Semaphore::new(PARALLEL_EXPLANATIONS)),
+        explain_local: Arc::new(explain_local),
     };
     let page = move |Query(parameters): Query<Parameters>| route.respond(member(), parameters.of);
     Router::new().route(&format!("/{}/why", front_end.name()), get(page))
@@ -128,6 +134,7 @@ impl Route {
         let explained = if subject.is_empty() { Ok(self.list(&view)) } else { self.front_end.explain(&view, subject) };
         let (status, error) = match explained {
             Ok(mut explanation) => {
+                explanation.answer.extend((self.explain_local)(subject));
                 explanation.answer.extend(notes);
                 return Json(WhyResponse { explanation, is_current, index: view.index }).into_response();
             }
