@@ -37,6 +37,9 @@ const PINNED: &str = "\
 9 0x98 EventsOnly replicas
 9 0x99 Unversioned living replicas
 10 0xa0 Unversioned live imports
+11 0xb0 EventsOnly registry.services
+11 0xb1 EventsOnly registry.instances
+11 0xb2 EventsOnly registry.overrides
 ";
 
 #[test]

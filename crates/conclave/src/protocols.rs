@@ -4,21 +4,22 @@
 
 use std::sync::Arc;
 
-use frontend::FrontEnd;
 use frontend::live::LiveImport;
 use frontend::live::load::Guarded;
+use frontend::{Dataset, FrontEnd, shared_protocols};
 
 /// All protocols, in the order in which people read of them.
 pub(crate) static FRONT_ENDS: &[&dyn FrontEnd] =
-    &[&etcd::FRONT_END, &zookeeper::FRONT_END, &kafka::FRONT_END, &rocketmq::FRONT_END];
+    &[&etcd::FRONT_END, &zookeeper::FRONT_END, &kafka::FRONT_END, &rocketmq::FRONT_END, &nacos::FRONT_END];
 
 /// All protocols, as far as their tables go: for commands that read what those hold.
 pub(crate) fn all() -> Vec<Arc<dyn node::Protocol>> {
     with_imports(FRONT_ENDS.iter().map(|front_end| front_end.protocol(&front_end.settings())).collect())
 }
 
-/// These protocols, and what decides about live imports and loads of their data.
-pub(crate) fn with_imports(protocols: Vec<Arc<dyn node::Protocol>>) -> Vec<Arc<dyn node::Protocol>> {
+/// These protocols of front ends, the protocols that they share, and what decides about live imports and loads of their data.
+pub(crate) fn with_imports(mut protocols: Vec<Arc<dyn node::Protocol>>) -> Vec<Arc<dyn node::Protocol>> {
+    protocols.extend(shared_protocols(FRONT_ENDS).iter().map(|shared| (shared.protocol)()));
     let imports: Arc<dyn node::Protocol> = Arc::new(imports(&protocols));
     let guarded = protocols.into_iter().map(|protocol| Arc::new(Guarded(protocol)) as Arc<dyn node::Protocol>);
     guarded.chain([imports]).collect()
@@ -26,8 +27,21 @@ pub(crate) fn with_imports(protocols: Vec<Arc<dyn node::Protocol>>) -> Vec<Arc<d
 
 /// What decides about live imports and loads of these protocols' data.
 pub(crate) fn imports(protocols: &[Arc<dyn node::Protocol>]) -> LiveImport {
-    FRONT_ENDS.iter().fold(LiveImport::new(protocols), |imports, front_end| {
-        imports.with_rules(front_end.protocol(&front_end.settings()).id(), front_end.load_rules())
+    datasets()
+        .iter()
+        .fold(LiveImport::new(protocols), |imports, data| imports.with_rules(data.protocol.id(), data.load_rules))
+}
+
+/// The data of all front ends and of the protocols that they share.
+pub(crate) fn datasets() -> Vec<Dataset> {
+    frontend::datasets(FRONT_ENDS)
+}
+
+/// The dataset with this name.
+pub(crate) fn dataset(name: &str) -> anyhow::Result<Dataset> {
+    datasets().into_iter().find(|data| data.name == name).ok_or_else(|| {
+        let names: Vec<_> = datasets().iter().map(|data| data.name).collect();
+        anyhow::anyhow!("unknown protocol {name}: use one of {}", names.join(", "))
     })
 }
 

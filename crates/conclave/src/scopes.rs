@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use frontend::{ConnectionBudget, Scope};
+use frontend::{ConnectionBudget, FrontEnd, Scope};
 use node::{FileBudget, ProtocolId};
 
 use crate::config::Configuration;
@@ -57,9 +57,13 @@ impl Scopes {
         }
     }
 
-    /// The scope in which the decisions of this protocol count.
+    /// The scope in which the decisions of this protocol count. A shared protocol counts for its first front end.
     pub(crate) fn of(&self, protocol: ProtocolId) -> &Arc<Scope> {
-        self.front_ends().find(|(id, _)| *id == protocol).map_or(&self.import, |(_, scope)| scope)
+        let shares =
+            |front_end: &dyn FrontEnd| front_end.shared().is_some_and(|shared| (shared.protocol)().id() == protocol);
+        let mut all = self.front_ends().zip(FRONT_ENDS);
+        let found = all.find(|((id, _), front_end)| *id == protocol || shares(**front_end));
+        found.map_or(&self.import, |((_, scope), _)| scope)
     }
 
     pub(crate) fn front_ends(&self) -> impl Iterator<Item = &(ProtocolId, Arc<Scope>)> {

@@ -18,7 +18,7 @@ use frontend::live::load::finish_in_backup;
 use self::origin::unfinished_imports;
 pub(crate) use self::origin::{check_format, warnings};
 use crate::cluster::Cluster;
-use crate::{config, deferred_start, protocols, restore, terminal};
+use crate::{config, protocols, restore, terminal};
 
 /// Saves, checks, restores and loads backups.
 #[derive(clap::Args)]
@@ -89,8 +89,7 @@ pub(crate) fn read_protocol(file: &Path, name: &str) -> anyhow::Result<Backup> {
          open {name}`",
         file.display()
     );
-    let (imports, protocol) =
-        (protocols::imports(&protocols::all()), deferred_start::protocol_id(protocols::named(name)?));
+    let (imports, protocol) = (protocols::imports(&protocols::all()), protocols::dataset(name)?.protocol.id());
     finish_in_backup(&imports, &mut backup.state, protocol).map_err(anyhow::Error::msg)?;
     Ok(backup)
 }

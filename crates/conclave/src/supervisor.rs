@@ -11,7 +11,7 @@ use anyhow::{Context as _, Error};
 use frontend::live::load::{self, generation};
 use frontend::scoped_runtime::ScopedRuntime;
 use frontend::{FrontEnd, OpenContext, OpenedFrontEnd, Scope, is_stopping, wait_for_shutdown};
-use node::Handle;
+use node::{Handle, ProtocolId};
 use tokio::sync::watch::Receiver;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
@@ -19,7 +19,7 @@ use tracing::{error, info, warn};
 
 use crate::config::{Configuration, Port};
 use crate::deferred_start;
-use crate::protocols::FRONT_ENDS;
+use crate::protocols::datasets;
 
 /// The pause before a start after a failure, and between attempts to open the ports.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -75,10 +75,12 @@ impl Supervisor {
     /// Serves the protocol's ports, and its view on the admin address. `None`: a load has closed the protocol.
     pub(crate) async fn listen(&self, opened: Opened, member: &Handle) -> anyhow::Result<Option<Server>> {
         let (Opened { threads, front_end }, protocol) = (opened, deferred_start::protocol_id(self.front_end));
-        let Some(served) = generation(&member.view(), protocol) else { return Ok(None) };
-        let Some(member) = member.until(move |state| generation(state, protocol) != Some(served)) else {
-            return Ok(None);
-        };
+        let view = member.view();
+        let served = self.protocols().into_iter().map(|id| Some((id, generation(&view, id)?)));
+        let Some(served) = served.collect::<Option<Vec<_>>>() else { return Ok(None) };
+        drop(view);
+        let cut = member.until(move |state| served.iter().any(|(id, served)| generation(state, *id) != Some(*served)));
+        let Some(member) = cut else { return Ok(None) };
         let (connection, stop) = (member.connection(protocol), self.stop.clone());
         // A socket belongs to the runtime on which it begins to listen.
         let listening = threads.handle().spawn(async move { front_end.serve(connection, stop) });
@@ -128,8 +130,13 @@ impl Supervisor {
         if deferred_start::awaits(&self.configuration, self.front_end) {
             deferred_start::until_imported(self.front_end, member).await;
         }
-        let protocol = deferred_start::protocol_id(self.front_end);
-        member.wait_for_state(move |state| generation(state, protocol).is_some()).await;
+        let protocols = self.protocols();
+        member.wait_for_state(move |state| protocols.iter().all(|id| generation(state, *id).is_some())).await;
+    }
+
+    /// The protocols whose tables the server reads.
+    fn protocols(&self) -> Vec<ProtocolId> {
+        frontend::datasets(&[self.front_end]).iter().map(|data| data.protocol.id()).collect()
     }
 
     /// Waits until the server ends or must start again, and says whether it has failed. Its connections close then.
@@ -165,7 +172,7 @@ impl Supervisor {
 
 /// Finishes loads whenever this member leads, until it is told to stop.
 pub(crate) async fn finish_loads(member: Handle, stop: Receiver<bool>) {
-    let protocols: Vec<_> = FRONT_ENDS.iter().map(|front_end| deferred_start::protocol_id(*front_end)).collect();
+    let protocols: Vec<_> = datasets().iter().map(|data| data.protocol.id()).collect();
     tokio::select! {
         () = load::finish_loads(&member, &protocols) => {}
         () = wait_for_shutdown(stop) => {}

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use admin::{LoadReport, UpgradeReport};
 use anyhow::{Context as _, Error, bail, ensure};
+use frontend::Dataset;
 use frontend::live::load::{self, DataUsage, Loaded, NEEDS_UPGRADE, PEER_VERSION, Source, staged_bytes};
 
 use super::progress::ProgressBar;
@@ -34,9 +35,8 @@ pub(super) struct Arguments {
 }
 
 pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
-    let front_end = protocols::named(&arguments.protocol)?;
-    let (name, rules, file) = (front_end.name(), front_end.load_rules(), arguments.file.display());
-    let protocol = front_end.protocol(&front_end.settings());
+    let Dataset { name, protocol, load_rules: rules, .. } = protocols::dataset(&arguments.protocol)?;
+    let file = arguments.file.display();
     let mut backup = super::read_protocol(&arguments.file, name)?;
     let warnings = super::warnings(&arguments.file, &backup);
     let revision = backup.state.revision();
@@ -72,6 +72,10 @@ pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
     bar.end();
     let Loaded { revision, renumbered_leases } = finished.map_err(Error::msg)?;
     terminal::print_line(&format!("loaded {name}: its clients are served from revision {revision} on"));
+    if let Some(shared) = protocols::named(name).ok().and_then(frontend::FrontEnd::shared) {
+        let (title, name) = (shared.title, shared.name);
+        terminal::print_line(&format!("note: the {title} is unchanged: load it with --protocol {name}"));
+    }
     if renumbered_leases > 0 {
         terminal::print_line(&format!(
             "warning: leases with a new ID, because the cluster used theirs: {renumbered_leases}. They expire after their time to live"

@@ -154,6 +154,10 @@ fn protocols(current: &Report, ranked: &[(&Report, &Answer)]) -> Vec<ProtocolRow
             names.push(&report.name);
         }
     }
+    // A shared protocol has no server, so its row has only bytes.
+    for shared in frontend::shared_protocols(FRONT_ENDS) {
+        names.extend(current.protocol_bytes.get(shared.name).filter(|bytes| **bytes > 0).map(|_| shared.name));
+    }
     let row = |name: &str| {
         let own = || reports.iter().filter(|report| report.name == name);
         let best = own().min_by_key(|report| !has_summary(report));

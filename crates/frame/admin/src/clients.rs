@@ -54,6 +54,9 @@ impl ClientsReport {
             let usage = Usage { connections, connections_refused, panics: scope.panic_count(), ..Usage::default() };
             clients.insert(scope.name, with_work(*protocol, with_memory(*protocol, usage)));
         }
+        for shared in admin.protocols.iter().filter_map(|slot| slot.options.front_end.shared()) {
+            clients.insert(shared.name, with_work((shared.protocol)().id(), Usage::default()));
+        }
         let import = &admin.import_scope;
         let usage = Usage { panics: import.panic_count(), ..Usage::default() };
         clients.insert(import.name, with_work(frontend::live::PROTOCOL, usage));

@@ -37,10 +37,10 @@ pub(crate) async fn show(State(shared): State<Arc<Shared>>) -> Response {
         Ok(view) => view,
         Err(unconfirmed) => return (StatusCode::SERVICE_UNAVAILABLE, format!("{unconfirmed}\n")).into_response(),
     };
-    let holdings = |front_end: &dyn frontend::FrontEnd| {
-        let protocol = front_end.protocol(&front_end.settings());
-        (front_end.name().to_owned(), DataUsage::of(&view, protocol.id(), protocol.tables(), front_end.load_rules()))
+    let holdings = |data: &frontend::Dataset| {
+        (data.name.to_owned(), DataUsage::of(&view, data.protocol.id(), data.protocol.tables(), data.load_rules))
     };
+    let front_ends: Vec<_> = shared.admin.protocols.iter().map(|slot| slot.options.front_end).collect();
     let quotas = handle.limits().protocol_quotas.iter();
     let report = LoadReport {
         quota_reserve_bytes: handle.limits().quota_reserve_bytes(),
@@ -48,7 +48,7 @@ pub(crate) async fn show(State(shared): State<Arc<Shared>>) -> Response {
         state_bytes: view.bytes(),
         quota_hard_bytes: handle.limits().quota_hard_bytes,
         request_bytes: handle.limits().request_bytes,
-        protocols: shared.admin.protocols.iter().map(|slot| holdings(slot.options.front_end)).collect(),
+        protocols: frontend::datasets(&front_ends).iter().map(holdings).collect(),
     };
     Json(report).into_response()
 }

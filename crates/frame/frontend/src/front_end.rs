@@ -61,6 +61,11 @@ pub trait FrontEnd: Send + Sync {
     /// What decides its requests. Every member has it, whether it serves clients of this protocol or not.
     fn protocol(&self, settings: &Section) -> Arc<dyn Protocol>;
 
+    /// A further protocol whose tables it uses, as other front ends may. A load of those tables also restarts its server.
+    fn shared(&self) -> Option<&'static crate::SharedProtocol> {
+        None
+    }
+
     /// Reads the files that the settings name and binds further ports. Nothing is served yet. It runs on the protocol's own runtime,
     /// and again for each restart of its server.
     ///

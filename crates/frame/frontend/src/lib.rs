@@ -3,6 +3,7 @@
 //! | module | content |
 //! |---|---|
 //! | [`front_end`] | the description of a protocol: its names, settings and ports, and its server |
+//! | [`dataset`] | protocols without a port that front ends share, and the names of all data |
 //! | [`register`] | the rules for the numbers of protocols and tables |
 //! | [`listen`] | named ports with offsets, and binding them |
 //! | [`listener_settings`], [`tls_files`] | the configuration keys for limits and TLS |
@@ -25,6 +26,7 @@
 
 pub mod command;
 pub mod connection_budget;
+pub mod dataset;
 pub mod decisions;
 pub mod explanation;
 pub mod failure_detector;
@@ -53,6 +55,7 @@ pub use command::{
     ProtocolCommand,
 };
 pub use connection_budget::{ConnectionBudget, ConnectionShare};
+pub use dataset::{Dataset, SharedProtocol, datasets, shared_protocols};
 pub use decisions::{Decision, DecisionLog, DecisionRecord};
 pub use explanation::{Explanation, ProtocolEvent, SubjectForm, UnknownSubject};
 pub use external_sort::Scratch;

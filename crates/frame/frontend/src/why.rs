@@ -67,6 +67,8 @@ struct Route {
     protocol: ProtocolId,
     /// `None` for a protocol without tables.
     log: Option<DecisionLog>,
+    /// The number and the log of its shared protocol.
+    shared: Option<(ProtocolId, DecisionLog)>,
     permits: Arc<Semaphore>,
     explain_local: Arc<ExplainLocal>,
 }
@@ -80,10 +82,12 @@ pub fn route(
     explain_local: impl Fn(&str) -> Vec<String> + Send + Sync + 'static,
 ) -> Router {
     let protocol = front_end.protocol(&front_end.settings());
+    let shared = front_end.shared().map(|shared| (shared.protocol)());
     let route = Route {
         front_end,
         protocol: protocol.id(),
         log: protocol.tables().first().map(|table| DecisionLog::of(table.id)),
+        shared: shared.and_then(|shared| Some((shared.id(), DecisionLog::of(shared.tables().first()?.id)))),
         permits: Arc::new(Semaphore::new(PARALLEL_EXPLANATIONS)),
         explain_local: Arc::new(explain_local),
     };
@@ -127,7 +131,8 @@ impl Route {
     fn explain(&self, member: &Handle, current: Option<Arc<View>>, subject: &str) -> Response {
         let (is_current, name) = (current.is_some(), self.front_end.name());
         let view = current.unwrap_or_else(|| member.view());
-        if generation(&view, self.protocol).is_none() {
+        let is_loading = |protocol| generation(&view, protocol).is_none();
+        if is_loading(self.protocol) || self.shared.is_some_and(|(shared, _)| is_loading(shared)) {
             return unavailable(&format!("`conclave snapshot load` is replacing the data of {name}: retry"));
         }
         let notes = self.notes(member, &view, is_current, subject);
@@ -158,8 +163,13 @@ impl Route {
     }
 
     fn list(&self, state: &State) -> Explanation {
-        let decisions = self.log.map(|log| log.newest(state, EXPLAINED_RECORDS, |decision| !decision.is_routine));
-        let (decisions, title) = (decisions.unwrap_or_default(), self.front_end.title());
+        let notable = |log: DecisionLog| log.newest(state, EXPLAINED_RECORDS, |decision| !decision.is_routine);
+        let (mut decisions, title) = (self.log.map(notable).unwrap_or_default(), self.front_end.title());
+        if let Some((_, log)) = self.shared {
+            decisions.extend(notable(log));
+            decisions.sort_by_key(|decision| (decision.term, decision.unix_milliseconds));
+            decisions.drain(..decisions.len().saturating_sub(EXPLAINED_RECORDS));
+        }
         let summary = match decisions.len() {
             0 => format!("{title} has no recorded decision, routine ones aside."),
             _ => format!("The last decisions of {title}, routine ones aside."),
