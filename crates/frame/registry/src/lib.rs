@@ -1,0 +1,50 @@
+//! The service registry: services, their instances, and the leases by which instances live.
+//!
+//! It is a [`node::Protocol`] without a port. Front ends name [`SHARED`], write with [`submit`], and read the member's state with
+//! the functions of this crate. It knows no HTTP, gRPC or JSON, and checks no syntax of names.
+//!
+//! | [`Publisher`] | an instance ends | it is unhealthy |
+//! |---|---|---|
+//! | a session | with the lease of the client's connection | if the client says so |
+//! | beats | after [`Timeouts::removal_milliseconds`] without a beat | after [`Timeouts::unhealthy_milliseconds`] |
+//! | persistent | when it is deregistered | if a check or an operator says so |
+//!
+//! Several publishers can publish one address, as a client does that moves to another member. Readers see the address once.
+//! An operator's override wins over all of them.
+//!
+//! | module | content |
+//! |---|---|
+//! | `model`, `tables` | the values, and their rows and keys |
+//! | `command`, `reply`, `client` | requests to the leader, its answers, and the calls of a front end |
+//! | `prepare` | the leader's decisions |
+//! | `read`, `explain` | reads of a state, and the answers of `conclave why` |
+
+#![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
+
+mod client;
+mod command;
+mod explain;
+mod model;
+mod prepare;
+mod read;
+mod reply;
+mod tables;
+#[cfg(test)]
+mod tests;
+
+pub use client::{Done, Error, submit, watch_again, watch_all};
+pub use command::{
+    Action, CreateService, DeleteService, Deregister, EndSession, Limits, Publish, Register, Revive, SetCluster,
+    SetHealth, SetOverride, UpdateService,
+};
+pub use explain::{INSTANCE_SUBJECT, SERVICE_SUBJECT, explain};
+pub use model::{
+    Address, CheckKind, Cluster, Instance, Metadata, Publisher, Service, ServiceName, SessionId, Timeouts,
+};
+pub use prepare::SHARED;
+pub use read::{
+    Beat, Counts, Listed, Selection, beat, counts, has_session, instance, instances, publication_count, publications,
+    select, service, services, session_instances,
+};
+pub use reply::Refusal;
+pub use tables::{INSTANCES, OVERRIDES, PROTOCOL, SERVICES, TABLES};

@@ -1,0 +1,201 @@
+//! Decisions about instances: publications of sessions, registrations, and health.
+
+use std::collections::BTreeMap;
+
+use prost::Message as _;
+use state::{LeaseId, Row};
+
+use super::{Decider, Reason, check_weight, exceeds};
+use crate::command::{Deregister, Publish, Register, Revive, SetHealth};
+use crate::explain::instance_subject;
+use crate::model::{Address, ServiceName, SessionId, Timeouts};
+use crate::read::has_session;
+use crate::reply::Refusal;
+use crate::tables::{
+    self, INSTANCES, NO_SESSION, OVERRIDES, PROTOCOL, Publication, count_publications, decode, instance_key,
+    service_of, split_instance_key,
+};
+
+/// A time to live between a second and a day.
+fn clamp_ttl(milliseconds: u64) -> u64 {
+    milliseconds.clamp(1000, 86_400_000)
+}
+
+impl Timeouts {
+    fn clamped(self) -> Timeouts {
+        let removal_milliseconds = clamp_ttl(self.removal_milliseconds);
+        let unhealthy_milliseconds = clamp_ttl(self.unhealthy_milliseconds).min(removal_milliseconds);
+        Timeouts { unhealthy_milliseconds, removal_milliseconds }
+    }
+}
+
+impl Decider<'_, '_> {
+    pub(super) fn publish(&mut self, publish: Publish) -> Result<(), Refusal> {
+        let Publish { service, session, ttl_milliseconds, instances, client } = publish;
+        let (session, prefix, limit) = (SessionId(session), service.key(), self.limits.session_instances);
+        if !instances.is_empty() {
+            self.open_session(session, clamp_ttl(ttl_milliseconds))?;
+            self.admit(&service, false)?;
+        } else if !has_session(self.state(), session) {
+            return Ok(());
+        }
+        let (lease, in_service) = (session.lease(), count_publications(self.state(), &prefix));
+        let in_session = self.state().lease_row_count(lease);
+        let keyed =
+            instances.into_iter().map(|instance| (instance_key(&service, &instance.address, session), instance));
+        let new: BTreeMap<_, _> = keyed.collect();
+        let old = self.keys_of_session(session, &prefix);
+        if exceeds(in_session, in_session - old.len() + new.len(), limit) {
+            return Err(Refusal::TooManySessionInstances { limit });
+        }
+        let displaced = Reason {
+            action: "was replaced",
+            cause: "its connection published another list: a connection has one list for each service",
+            evidence: &client,
+            is_routine: false,
+        };
+        let reason = if new.is_empty() { Reason::asked("was deregistered", &client) } else { displaced };
+        let dropped: Vec<Vec<u8>> = old.into_iter().filter(|key| !new.contains_key(key)).collect();
+        // New instances come first, so that the service is not empty in between.
+        for (key, instance) in new {
+            self.store(&service, &key, &Publication { instance, timeouts: None, client: client.clone() }, lease)?;
+        }
+        for key in dropped {
+            let removed = self.remove(&key, reason);
+            self.outcome.affected.extend(removed);
+        }
+        self.check_service_size(&prefix, in_service)
+    }
+
+    fn open_session(&mut self, session: SessionId, ttl_milliseconds: u64) -> Result<(), Refusal> {
+        let exists = self.state().lease(session.lease()).is_some();
+        if session == NO_SESSION || (exists && !has_session(self.state(), session)) {
+            return Err(Refusal::Unavailable(format!("session {session} has ended: connect again")));
+        }
+        if !exists {
+            self.transaction.grant(session.lease(), ttl_milliseconds, PROTOCOL.0);
+            self.outcome.opened_session = true;
+        }
+        Ok(())
+    }
+
+    /// The keys of a session's publications in one service. It visits the rows of the session or of the service, whichever are fewer.
+    fn keys_of_session(&self, session: SessionId, prefix: &[u8]) -> Vec<Vec<u8>> {
+        let (state, lease, mut keys) = (self.state(), session.lease(), Vec::new());
+        if state.lease_row_count(lease) < count_publications(state, prefix) {
+            let mut rows = state.lease_rows(lease);
+            while let Some((table, key)) = rows.next() {
+                keys.extend((table == INSTANCES && key.starts_with(prefix)).then(|| key.to_vec()));
+            }
+        } else {
+            let mut rows = state.prefix(INSTANCES, prefix);
+            while let Some((key, row)) = rows.next() {
+                keys.extend((row.lease() == lease).then(|| key.to_vec()));
+            }
+        }
+        keys
+    }
+
+    pub(super) fn register(&mut self, register: Register) -> Result<(), Refusal> {
+        let Register { service, instance, timeouts, client } = register;
+        self.admit(&service, timeouts.is_none())?;
+        let (prefix, key) = (service.key(), instance_key(&service, &instance.address, NO_SESSION));
+        let (in_service, timeouts) = (count_publications(self.state(), &prefix), timeouts.map(Timeouts::clamped));
+        let lease = match timeouts {
+            None => LeaseId::NONE,
+            Some(timeouts) if instance.healthy => self.grant_own(&key, timeouts.unhealthy_milliseconds),
+            Some(timeouts) => self.grant_own(&key, timeouts.removal_milliseconds),
+        };
+        self.store(&service, &key, &Publication { instance, timeouts, client }, lease)?;
+        self.check_service_size(&prefix, in_service)
+    }
+
+    /// Starts the time of an instance that lives by beats. It keeps its lease.
+    pub(super) fn grant_own(&mut self, key: &[u8], ttl_milliseconds: u64) -> LeaseId {
+        let own = self.state().get(INSTANCES, key).map(Row::lease).filter(|lease| *lease != LeaseId::NONE);
+        let Some(lease) = own else { return self.grant_new(ttl_milliseconds) };
+        self.transaction.grant(lease, ttl_milliseconds, PROTOCOL.0);
+        lease
+    }
+
+    pub(super) fn deregister(&mut self, deregister: &Deregister) {
+        let key = instance_key(&deregister.service, &deregister.address, NO_SESSION);
+        let Some(lease) = self.state().get(INSTANCES, &key).map(Row::lease) else { return };
+        let removed = self.remove(&key, Reason::asked("was deregistered", &deregister.client));
+        self.outcome.affected.extend(removed);
+        if lease != LeaseId::NONE {
+            self.transaction.revoke(lease);
+        }
+    }
+
+    pub(super) fn revive(&mut self, revive: &Revive) -> Result<(), Refusal> {
+        let key = instance_key(&revive.service, &revive.address, NO_SESSION);
+        let publication: Publication = tables::get(self.state(), INSTANCES, &key).ok_or(Refusal::NoInstance)?;
+        if let Some(timeouts) = publication.timeouts {
+            self.grant_own(&key, timeouts.unhealthy_milliseconds);
+            self.change_health(&key, true, "a beat arrived", "");
+        }
+        Ok(())
+    }
+
+    pub(super) fn set_health(&mut self, change: &SetHealth) -> Result<(), Refusal> {
+        let key = instance_key(&change.service, &change.address, NO_SESSION);
+        if self.state().get(INSTANCES, &key).is_none_or(|row| row.lease() != LeaseId::NONE) {
+            return Err(Refusal::NoInstance);
+        }
+        self.change_health(&key, change.healthy, &change.cause, &change.evidence);
+        Ok(())
+    }
+
+    pub(super) fn change_health(&mut self, key: &[u8], healthy: bool, cause: &str, evidence: &str) {
+        let Some(row) = self.state().get(INSTANCES, key) else { return };
+        let (mut publication, lease) = (decode::<Publication>(row), row.lease());
+        if publication.instance.healthy != healthy {
+            publication.instance.healthy = healthy;
+            self.transaction.put(INSTANCES, key, &publication.encode_to_vec(), lease);
+            let action = if healthy { "became healthy" } else { "became unhealthy" };
+            let subject = instance_subject(&service_of(key), &publication.instance.address);
+            self.record(&subject, Reason { action, cause, evidence, is_routine: healthy });
+        }
+    }
+
+    fn store(
+        &mut self,
+        service: &ServiceName,
+        key: &[u8],
+        publication: &Publication,
+        lease: LeaseId,
+    ) -> Result<(), Refusal> {
+        let Publication { instance, client, .. } = publication;
+        check_weight(instance.weight)?;
+        if self.put(INSTANCES, key, publication, lease)? {
+            self.set_needed(OVERRIDES, split_instance_key(key).0, true);
+            let action = if instance.healthy { "was registered" } else { "was registered as unhealthy" };
+            self.record(&instance_subject(service, &instance.address), Reason::asked(action, client));
+        }
+        Ok(())
+    }
+
+    /// Deletes one publication, and begins the grace periods of its override and its service. Returns its address.
+    pub(super) fn remove(&mut self, key: &[u8], reason: Reason<'_>) -> Option<Address> {
+        let publication: Publication = tables::get(self.state(), INSTANCES, key)?;
+        self.transaction.delete(INSTANCES, key);
+        let (service, address_key) = (service_of(key), split_instance_key(key).0);
+        let subject = instance_subject(&service, &publication.instance.address);
+        if count_publications(self.state(), address_key) > 0 {
+            let action = "lost one registration and stays listed by another";
+            self.record(&subject, Reason { action, is_routine: true, ..reason });
+        } else {
+            self.record(&subject, reason);
+            self.set_needed(OVERRIDES, address_key, false);
+            self.release(&service);
+        }
+        Some(publication.instance.address)
+    }
+
+    fn check_service_size(&self, prefix: &[u8], before: usize) -> Result<(), Refusal> {
+        let limit = self.limits.service_instances;
+        let is_exceeded = exceeds(before, count_publications(self.state(), prefix), limit);
+        if is_exceeded { Err(Refusal::TooManyServiceInstances { limit }) } else { Ok(()) }
+    }
+}

@@ -1,0 +1,205 @@
+//! Decisions of the leader. Knows no connection, clock or file.
+//!
+//! Invariants, after each decision:
+//!
+//! - The service of each instance exists and has the instance's kind.
+//! - A service has a lease exactly while it is empty and not configured.
+//! - An override has a lease exactly while its address has no instance.
+
+mod expiry;
+mod instances;
+mod services;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use frontend::live::load::LoadRules;
+use frontend::{Decision, SharedProtocol};
+use node::{Context, Protocol, ProtocolId};
+use prost::Message;
+use state::{LeaseId, State, TableId, TableSpec, Transaction};
+
+use crate::command::{Action, Command, Limits};
+use crate::reply::{self, Outcome, Refusal};
+use crate::tables::{DECISIONS, PROTOCOL, SPECS};
+
+/// The registry, for `FrontEnd::shared`.
+pub static SHARED: SharedProtocol = SharedProtocol {
+    name: "registry",
+    title: "service registry",
+    protocol: || Arc::new(Registry),
+    load_rules: &RegistryLoadRules,
+};
+
+/// The time for which an empty service and the override of a removed instance stay.
+pub(crate) const GRACE_MILLISECONDS: u64 = 60_000;
+
+/// The bounds of the format. The limits of front ends are far lower, but repeated changes can add up in one row.
+const KEY_BYTES: usize = 4 << 10;
+const VALUE_BYTES: usize = 256 << 10;
+
+/// One decision writes at most this many records.
+const RECORDS_PER_DECISION: usize = 256;
+
+struct RegistryLoadRules;
+
+impl LoadRules for RegistryLoadRules {
+    fn consequences(&self) -> &'static str {
+        "Clients of service discovery are disconnected and register again. The backup's ephemeral instances stay until they expire."
+    }
+}
+
+pub(crate) struct Registry;
+
+impl Protocol for Registry {
+    fn id(&self) -> ProtocolId {
+        PROTOCOL
+    }
+
+    fn tables(&self) -> &'static [TableSpec] {
+        &SPECS
+    }
+
+    fn prepare(&self, context: &Context, transaction: &mut Transaction<'_>, request: &[u8]) -> Bytes {
+        let Ok(Command { limits, action: Some(action) }) = Command::decode(request) else {
+            let reason = "the leader does not know this request: finish the upgrade of all members";
+            return reply::encode(Err(Refusal::Unavailable(reason.to_owned())));
+        };
+        let before = transaction.savepoint();
+        let result = Decider::new(context, transaction, limits).decide(action);
+        if result.is_err() {
+            transaction.rollback(&before);
+        }
+        reply::encode(result)
+    }
+
+    /// A full quota keeps no dead instance listed, and no living one unhealthy.
+    fn is_essential(&self, request: &[u8]) -> bool {
+        match Command::decode(request).ok().and_then(|command| command.action) {
+            Some(Action::Publish(publish)) => publish.instances.is_empty(),
+            Some(Action::EndSession(_) | Action::Deregister(_) | Action::Revive(_) | Action::SetHealth(_)) => true,
+            _ => false,
+        }
+    }
+
+    fn expire(&self, context: &Context, transaction: &mut Transaction<'_>, lease: LeaseId) {
+        Decider::new(context, transaction, Limits::default()).expire(lease);
+    }
+}
+
+/// One decision. After a refusal the caller rolls its writes back.
+struct Decider<'a, 'state> {
+    context: &'a Context,
+    transaction: &'a mut Transaction<'state>,
+    limits: Limits,
+    /// The lease of all grace periods that begin with this decision.
+    grace: Option<LeaseId>,
+    records: usize,
+    outcome: Outcome,
+}
+
+/// The texts of a record, except its subject.
+#[derive(Clone, Copy)]
+struct Reason<'a> {
+    action: &'a str,
+    cause: &'a str,
+    evidence: &'a str,
+    is_routine: bool,
+}
+
+impl<'a> Reason<'a> {
+    /// A change that a client asked for in normal operation.
+    fn asked(action: &'a str, client: &'a str) -> Reason<'a> {
+        Reason { action, cause: "a client asked for it", evidence: client, is_routine: true }
+    }
+}
+
+impl<'a, 'state> Decider<'a, 'state> {
+    fn new(context: &'a Context, transaction: &'a mut Transaction<'state>, limits: Limits) -> Decider<'a, 'state> {
+        Decider { context, transaction, limits, grace: None, records: 0, outcome: Outcome::default() }
+    }
+
+    fn decide(mut self, action: Action) -> Result<Outcome, Refusal> {
+        match action {
+            Action::Publish(publish) => self.publish(publish)?,
+            Action::EndSession(end) => self.end_session(&end),
+            Action::Register(register) => self.register(register)?,
+            Action::Deregister(deregister) => self.deregister(&deregister),
+            Action::Revive(revive) => self.revive(&revive)?,
+            Action::SetHealth(health) => self.set_health(&health)?,
+            Action::SetOverride(change) => self.set_override(&change)?,
+            Action::CreateService(create) => self.create_service(create)?,
+            Action::UpdateService(update) => self.update_service(update)?,
+            Action::SetCluster(change) => self.set_cluster(change)?,
+            Action::DeleteService(delete) => self.delete_service(&delete)?,
+        }
+        Ok(self.outcome)
+    }
+
+    fn state(&self) -> &State {
+        self.transaction.state()
+    }
+
+    /// Puts a row that a client supplied, and says whether it changed. An equal row wakes no subscriber.
+    fn put(&mut self, table: TableId, key: &[u8], row: &impl Message, lease: LeaseId) -> Result<bool, Refusal> {
+        let value = row.encode_to_vec();
+        for (part, bytes, limit) in [("names", key.len(), KEY_BYTES), ("values", value.len(), VALUE_BYTES)] {
+            if bytes > limit {
+                return Err(Refusal::Invalid(format!("the {part} have {bytes} bytes, the limit is {limit}")));
+            }
+        }
+        let is_changed = self.state().get(table, key).is_none_or(|old| old.value() != value || old.lease() != lease);
+        if is_changed {
+            self.transaction.put(table, key, &value, lease);
+        }
+        Ok(is_changed)
+    }
+
+    fn grant_new(&mut self, ttl_milliseconds: u64) -> LeaseId {
+        let lease = self.state().unused_lease(self.context.random);
+        self.transaction.grant(lease, ttl_milliseconds, PROTOCOL.0);
+        lease
+    }
+
+    /// The lease for a row that is needed or not. A grace period that has begun goes on.
+    fn lease_for(&mut self, table: TableId, key: &[u8], is_needed: bool) -> LeaseId {
+        if is_needed {
+            return LeaseId::NONE;
+        }
+        let running = self.state().get(table, key).map(state::Row::lease).filter(|lease| *lease != LeaseId::NONE);
+        running.or(self.grace).unwrap_or_else(|| {
+            let lease = self.grant_new(GRACE_MILLISECONDS);
+            *self.grace.insert(lease)
+        })
+    }
+
+    /// Begins or ends the grace period of a row, if the row exists.
+    fn set_needed(&mut self, table: TableId, key: &[u8], is_needed: bool) {
+        let row = self.state().get(table, key).filter(|row| (row.lease() == LeaseId::NONE) != is_needed);
+        if let Some(value) = row.map(state::Row::value_bytes) {
+            let lease = self.lease_for(table, key, is_needed);
+            self.transaction.put(table, key, &value, lease);
+        }
+    }
+
+    fn record(&mut self, subject: &str, reason: Reason<'_>) {
+        self.records += 1;
+        if self.records <= RECORDS_PER_DECISION {
+            let Reason { action, cause, evidence, is_routine } = reason;
+            DECISIONS.record(self.context, self.transaction, Decision { subject, action, cause, evidence, is_routine });
+        }
+    }
+}
+
+/// Whether a count has grown beyond a limit. The limit 0 is none.
+fn exceeds(before: usize, after: usize, limit: u64) -> bool {
+    limit > 0 && after > before && after as u64 > limit
+}
+
+fn check_weight(weight: f64) -> Result<(), Refusal> {
+    if weight.is_finite() && weight >= 0.0 {
+        Ok(())
+    } else {
+        Err(Refusal::Invalid(format!("invalid weight {weight}: use a number of 0 or more")))
+    }
+}

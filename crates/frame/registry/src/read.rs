@@ -1,0 +1,196 @@
+//! Reads of one state: services, merged instances and sessions. They need no quorum. Changes nothing.
+
+use state::{LeaseId, Row, State};
+
+use crate::model::{Address, Instance, Publisher, Service, ServiceName, SessionId};
+use crate::tables::{
+    self, INSTANCES, NO_SESSION, OVERRIDES, Override, PROTOCOL, Publication, PublicationHealth, SERVICES, address_key,
+    count_publications, decode, instance_key, key_of, service_of, split_instance_key,
+};
+
+/// An instance as readers see it.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Listed {
+    /// The registration, with the operator's override applied.
+    pub instance: Instance,
+    /// The source of its life.
+    pub publisher: Publisher,
+    /// The client that registered it.
+    pub client: String,
+    /// The revision of the publication's last change.
+    pub revision: u64,
+}
+
+impl Listed {
+    /// Whether it ends without signs of life.
+    #[must_use]
+    pub fn is_ephemeral(&self) -> bool {
+        self.publisher != Publisher::Persistent
+    }
+
+    fn of(state: &State, key: &[u8], row: &Row) -> Listed {
+        let Publication { mut instance, timeouts, client } = decode(row);
+        let (address, session) = split_instance_key(key);
+        if let Some(values) = tables::get::<Override>(state, OVERRIDES, address) {
+            values.apply(&mut instance);
+        }
+        let publisher = match timeouts {
+            Some(_) => Publisher::Beats,
+            None if session == NO_SESSION => Publisher::Persistent,
+            None => Publisher::Session(session),
+        };
+        Listed { instance, publisher, client, revision: row.modified() }
+    }
+
+    /// The publication with the highest rank stands for its address.
+    fn rank(&self) -> (bool, u64) {
+        (self.instance.healthy, self.revision)
+    }
+}
+
+/// The instances that a client gets.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Selection {
+    /// The instances, sorted by address.
+    pub instances: Vec<Listed>,
+    /// Whether the protection threshold is reached. All instances are shown as healthy then.
+    pub is_protected: bool,
+}
+
+/// The work that a beat needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Beat {
+    /// Call `Handle::touch`, which writes no log entry.
+    Touch(LeaseId),
+    /// Submit [`Revive`](crate::Revive).
+    Revive,
+    /// Nothing: the instance is persistent or belongs to a session.
+    Held,
+    /// This state has no such instance.
+    Unknown,
+}
+
+/// The size of the registry.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Counts {
+    /// Services.
+    pub services: usize,
+    /// Publications. An address counts once for each publisher.
+    pub instances: usize,
+    /// Overrides.
+    pub overrides: usize,
+}
+
+/// The settings of a service, if it exists.
+#[must_use]
+pub fn service(state: &State, name: &ServiceName) -> Option<Service> {
+    tables::get(state, SERVICES, &name.key())
+}
+
+/// All services, or those of a namespace, or those of a group in that namespace. They are sorted by name.
+pub fn services<'a>(
+    state: &'a State,
+    namespace: Option<&str>,
+    group: Option<&str>,
+) -> impl Iterator<Item = (ServiceName, Service)> + use<'a> {
+    let parts: Vec<&str> = [namespace, group].into_iter().map_while(|part| part).collect();
+    let mut rows = state.prefix(SERVICES, &key_of(&parts));
+    std::iter::from_fn(move || rows.next().map(|(key, row)| (service_of(key), decode(row))))
+}
+
+fn publications_below(state: &State, prefix: &[u8]) -> Vec<Listed> {
+    let mut rows = state.prefix(INSTANCES, prefix);
+    std::iter::from_fn(|| rows.next().map(|(key, row)| Listed::of(state, key, row))).collect()
+}
+
+/// The instances of all publishers of a service, sorted by address.
+#[must_use]
+pub fn publications(state: &State, name: &ServiceName) -> Vec<Listed> {
+    publications_below(state, &name.key())
+}
+
+/// Counts [`publications`] without visiting them.
+#[must_use]
+pub fn publication_count(state: &State, name: &ServiceName) -> usize {
+    count_publications(state, &name.key())
+}
+
+/// One instance for each address of a service, sorted, also the disabled ones. The newest healthy publication wins.
+#[must_use]
+pub fn instances(state: &State, name: &ServiceName) -> Vec<Listed> {
+    let mut all = publications(state, name);
+    all.dedup_by(|next, kept| {
+        let is_same = next.instance.address == kept.instance.address;
+        if is_same && next.rank() >= kept.rank() {
+            std::mem::swap(next, kept);
+        }
+        is_same
+    });
+    all
+}
+
+/// One of [`instances`].
+#[must_use]
+pub fn instance(state: &State, name: &ServiceName, address: &Address) -> Option<Listed> {
+    publications_below(state, &address_key(name, address)).into_iter().max_by_key(Listed::rank)
+}
+
+/// The enabled instances in these clusters, or in all if none is named.
+///
+/// Only a configured service has a protection threshold. It is measured after `healthy_only` has dropped the unhealthy instances.
+#[must_use]
+pub fn select(state: &State, name: &ServiceName, clusters: &[&str], healthy_only: bool) -> Selection {
+    let mut selected = instances(state, name);
+    selected.retain(|listed| {
+        let Instance { address, healthy, enabled, .. } = &listed.instance;
+        *enabled && (*healthy || !healthy_only) && (clusters.is_empty() || clusters.contains(&address.cluster.as_str()))
+    });
+    let healthy = selected.iter().filter(|listed| listed.instance.healthy).count();
+    let is_reached = |service: Service| {
+        service.configured && healthy as f32 / selected.len() as f32 <= service.protect_threshold.max(0.0)
+    };
+    let is_protected = !selected.is_empty() && service(state, name).is_some_and(is_reached);
+    if is_protected {
+        for listed in &mut selected {
+            listed.instance.healthy = true;
+        }
+    }
+    Selection { instances: selected, is_protected }
+}
+
+/// The publications of a session, sorted by service and address.
+#[must_use]
+pub fn session_instances(state: &State, session: SessionId) -> Vec<(ServiceName, Listed)> {
+    let (mut rows, mut found) = (state.lease_rows(session.lease()), Vec::new());
+    while let Some((table, key)) = rows.next() {
+        if let Some(row) = state.get(table, key).filter(|_| table == INSTANCES) {
+            found.push((service_of(key), Listed::of(state, key, row)));
+        }
+    }
+    found
+}
+
+/// Whether a session is open. It outlives its last instance.
+#[must_use]
+pub fn has_session(state: &State, session: SessionId) -> bool {
+    state.lease(session.lease()).is_some_and(|lease| lease.owner == PROTOCOL.0 && lease.ttl_milliseconds > 0)
+}
+
+/// The work that a beat of this instance needs.
+#[must_use]
+pub fn beat(state: &State, name: &ServiceName, address: &Address) -> Beat {
+    let key = instance_key(name, address, NO_SESSION);
+    match state.get(INSTANCES, &key) {
+        Some(row) if row.lease() == LeaseId::NONE => Beat::Held,
+        Some(row) if decode::<PublicationHealth>(row).instance.healthy => Beat::Touch(row.lease()),
+        Some(_) => Beat::Revive,
+        None if count_publications(state, split_instance_key(&key).0) > 0 => Beat::Held,
+        None => Beat::Unknown,
+    }
+}
+
+/// Counts without visiting rows.
+#[must_use]
+pub fn counts(state: &State) -> Counts {
+    Counts { services: state.len(SERVICES), instances: state.len(INSTANCES), overrides: state.len(OVERRIDES) }
+}
