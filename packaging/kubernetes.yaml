@@ -20,6 +20,7 @@ data:
     zookeeper = "conclave-0.conclave:2181"
     kafka = "conclave-0.conclave:9093"
     rocketmq = "conclave-0.conclave:9876"
+    nacos = "conclave-0.conclave:8848"
     admin = "conclave-0.conclave:7281"
 
     [[members]]
@@ -30,6 +31,7 @@ data:
     zookeeper = "conclave-1.conclave:2181"
     kafka = "conclave-1.conclave:9093"
     rocketmq = "conclave-1.conclave:9876"
+    nacos = "conclave-1.conclave:8848"
     admin = "conclave-1.conclave:7281"
 
     [[members]]
@@ -40,6 +42,7 @@ data:
     zookeeper = "conclave-2.conclave:2181"
     kafka = "conclave-2.conclave:9093"
     rocketmq = "conclave-2.conclave:9876"
+    nacos = "conclave-2.conclave:8848"
     admin = "conclave-2.conclave:7281"
 
     # A pod does not find itself by its name before it runs.
@@ -49,6 +52,7 @@ data:
     zookeeper = "0.0.0.0:2181"
     kafka = "0.0.0.0:9093"
     rocketmq = "0.0.0.0:9876"
+    nacos = "0.0.0.0:8848"
     admin = "0.0.0.0:7281"
 ---
 apiVersion: v1
@@ -64,6 +68,8 @@ spec:
     - { name: zookeeper, port: 2181 }
     - { name: kafka, port: 9093 }
     - { name: rocketmq, port: 9876 }
+    - { name: nacos, port: 8848 }
+    - { name: nacos-grpc, port: 9848 }
     - { name: peer, port: 7271 }
     - { name: admin, port: 7281 }
 ---
@@ -100,6 +106,8 @@ spec:
             - { name: zookeeper, containerPort: 2181 }
             - { name: kafka, containerPort: 9093 }
             - { name: rocketmq, containerPort: 9876 }
+            - { name: nacos, containerPort: 8848 }
+            - { name: nacos-grpc, containerPort: 9848 }
             - { name: peer, containerPort: 7271 }
             - { name: admin, containerPort: 7281 }
           # The limit has room for the default quota: see Sizing in docs/operations.md. A CPU limit would delay heartbeats.

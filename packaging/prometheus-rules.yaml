@@ -188,3 +188,19 @@ groups:
         annotations:
           summary: "The RocketMQ broker set {{ $labels.set }} has no slave in sync"
           action: Start the slaves, or check their disks and network.
+  - name: conclave-nacos
+    rules:
+      - alert: ConclaveNacosFailedPushes
+        expr: increase(nacos_failed_pushes_total{job=~"conclave.*"}[5m]) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Nacos clients of {{ $labels.instance }} do not acknowledge pushes"
+          action: Find the client with waiting pushes in the list of clients on the admin address.
+      - alert: ConclaveNacosSplitConnections
+        expr: increase(nacos_unregistered_calls_total{job=~"conclave.*"}[5m]) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Calls of Nacos clients reach {{ $labels.instance }} without their stream"
+          action: Let the proxy pass on the gRPC port as TCP. The member's log names the address.

@@ -20,7 +20,7 @@ const UNIT: &str = include_str!("../../../../../packaging/conclave.service");
 const BACKUP: &str = include_str!("../../../../../docs/backup.md");
 
 /// How the names of metrics begin.
-const PREFIXES: [&str; 4] = ["conclave_", "etcd_", "kafka_", "rocketmq_"];
+const PREFIXES: [&str; 5] = ["conclave_", "etcd_", "kafka_", "rocketmq_", "nacos_"];
 
 /// The metrics that a text names.
 fn metrics(text: &str) -> BTreeSet<&str> {
@@ -87,7 +87,7 @@ fn value<'a>(text: &'a str, beginning: &str) -> &'a str {
 fn each_port_of_the_manual_is_in_the_example_the_image_and_the_manifest() {
     let rows = MANUAL.lines().filter_map(|line| line.strip_prefix("| ")?.split_once(" | `members."));
     let ports: Vec<(&str, &str)> = rows.map(|(port, rest)| (rest.split('`').next().unwrap(), port)).collect();
-    assert_eq!(ports.len(), 6, "{ports:?}");
+    assert_eq!(ports.len(), 7, "{ports:?}");
     for (name, port) in ports {
         assert!(value(DOCKERFILE, "EXPOSE ").split(' ').any(|exposed| exposed == port), "{name}");
         assert!(EXAMPLE.contains(&format!("{name} = \"10.0.0.3:{port}\"")), "{name}");
@@ -99,6 +99,10 @@ fn each_port_of_the_manual_is_in_the_example_the_image_and_the_manifest() {
         ] {
             assert!(KUBERNETES.contains(&line), "the manifest lacks {line}");
         }
+    }
+    assert!(value(DOCKERFILE, "EXPOSE ").split(' ').any(|exposed| exposed == "9848"));
+    for line in ["{ name: nacos-grpc, port: 9848 }", "{ name: nacos-grpc, containerPort: 9848 }"] {
+        assert!(KUBERNETES.contains(line), "the manifest lacks {line}");
     }
 }
 
@@ -120,7 +124,9 @@ fn the_unit_may_write_to_the_folders_of_the_manual() {
 fn the_health_check_of_the_image_works_with_the_example() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("conclave.toml");
-    let mut text = EXAMPLE.replace("/var/lib/conclave", "data");
+    // The second port of Nacos would not be reserved.
+    let lines: Vec<&str> = EXAMPLE.lines().filter(|line| !line.starts_with("nacos = ")).collect();
+    let mut text = lines.join("\n").replace("/var/lib/conclave", "data");
     for address in EXAMPLE.split('"').filter(|quoted| quoted.starts_with("10.0.0.")) {
         let [free] = free_addresses();
         text = text.replace(address, &free.replace("127.0.0.1", "127.0.0.2"));
