@@ -40,6 +40,16 @@ const PINNED: &str = "\
 11 0xb0 EventsOnly registry.services
 11 0xb1 EventsOnly registry.instances
 11 0xb2 EventsOnly registry.overrides
+12 0xc0 Unversioned nacos_configs
+12 0xc1 Unversioned nacos_variants
+12 0xc2 EventsOnly nacos_checksums
+12 0xc3 Unversioned nacos_config_ids
+12 0xc4 Unversioned nacos_history
+12 0xc5 Unversioned nacos_history_order
+12 0xc6 Unversioned nacos_namespaces
+12 0xc7 Unversioned nacos_counters
+12 0xc8 Unversioned nacos_accounts
+12 0xc9 EventsOnly nacos_locks
 ";
 
 #[test]

@@ -24,7 +24,8 @@ pub(super) fn screen(overview: &Overview, style: Style) -> String {
     text += "\n";
     if overview.problems.is_empty() {
         // A member without summaries may have problems of its protocols.
-        let is_complete = overview.protocols.iter().all(|protocol| protocol.state.is_some());
+        let is_complete =
+            overview.protocols.iter().all(|protocol| protocol.state.is_some() || shared(protocol).is_some());
         let line = if is_complete { "No open problems." } else { "No open problems of the members." };
         let _ = writeln!(text, "{}", style.paint(Paint::Good, line));
     }
@@ -54,13 +55,21 @@ fn member(row: &MemberRow) -> [String; 6] {
     [row.name.clone(), row.role.clone(), behind, data, cell(row.version.as_ref()), row.admin.clone()]
 }
 
+/// The shared protocol that a row stands for. It has no server, and so no state.
+fn shared(row: &ProtocolRow) -> Option<&'static frontend::SharedProtocol> {
+    frontend::shared_protocols(crate::protocols::FRONT_ENDS).into_iter().find(|shared| shared.name == row.name)
+}
+
 fn protocol(row: &ProtocolRow) -> [String; 4] {
     let figures = row.figures.iter().map(|(name, value)| format!("{} {value}", name.replace('_', " ")));
     let summary = match row.state {
         Some(ProtocolState::Serving) => figures.collect::<Vec<_>>().join(", "),
         Some(ProtocolState::AwaitingImport) => format!("closed until `conclave import open {}`", row.name),
         Some(ProtocolState::Closed) => "closed".to_owned(),
-        None => "unknown: no member that serves it gives a summary".to_owned(),
+        None => match shared(row) {
+            Some(shared) => format!("data of the {}", shared.title),
+            None => "unknown: no member that serves it gives a summary".to_owned(),
+        },
     };
     [row.name.clone(), cell(row.connections), cell(row.bytes.map(size)), summary]
 }
