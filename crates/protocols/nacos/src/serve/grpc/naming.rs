@@ -1,0 +1,145 @@
+//! Requests of service discovery over gRPC: parses them and writes their responses. Checks no name and no right.
+
+use registry::{Instance, ServiceName};
+
+use super::Call;
+use crate::error::Error;
+use crate::serve::naming::{self, Watched};
+use crate::wire::naming::{
+    FuzzyWatchRequest, GivenInstance, InstanceList, InstanceResponse, ServiceListResponse, ServiceRequest,
+};
+use crate::wire::{self, NoFields, Payload};
+
+const REGISTER: &str = "registerInstance";
+const REGISTER_BATCH: &str = "batchRegisterInstance";
+const DEREGISTER: &str = "deregisterInstance";
+
+const FUZZY_WATCH_RESPONSE: &str = "NamingFuzzyWatchResponse";
+const TOO_MANY_PATTERNS: u32 = 50_310;
+const TOO_MANY_MATCHES: u32 = 50_311;
+
+/// Answers a request. As in Nacos, a missing right is refused in the type of the response, and all else as `ErrorResponse`.
+pub(crate) async fn answer(call: &Call<'_>) -> Result<Payload, Error> {
+    let (response, answered) = match call.type_name {
+        "InstanceRequest" => ("InstanceResponse", ephemeral_instance(call).await),
+        "PersistentInstanceRequest" => ("InstanceResponse", persistent_instance(call).await),
+        "BatchInstanceRequest" => ("BatchInstanceResponse", batch(call).await),
+        "ServiceQueryRequest" => ("QueryServiceResponse", query(call)),
+        "SubscribeServiceRequest" => ("SubscribeServiceResponse", subscribe(call).await),
+        "ServiceListRequest" => ("ServiceListResponse", list(call)),
+        "NamingFuzzyWatchRequest" => (FUZZY_WATCH_RESPONSE, fuzzy_watch(call).await),
+        _ => return Err(call.unknown()),
+    };
+    match answered {
+        Err(error @ Error::Denied(_)) if response == "ServiceListResponse" => {
+            Ok(wire::refusal(response, &error, &ServiceListResponse::default()))
+        }
+        Err(error @ Error::Denied(_)) => Ok(wire::refusal(response, &error, &NoFields {})),
+        other => other,
+    }
+}
+
+fn parse(call: &Call<'_>) -> Result<(ServiceName, ServiceRequest), Error> {
+    let request: ServiceRequest = call.parse()?;
+    Ok((naming::service_name(&request.namespace, &request.group_name, &request.service_name)?, request))
+}
+
+fn instance(given: GivenInstance) -> Result<Instance, Error> {
+    Ok(Instance {
+        address: naming::address(&given.ip, given.port, &given.cluster_name)?,
+        weight: given.weight.unwrap_or(1.0),
+        healthy: given.healthy,
+        enabled: given.enabled,
+        metadata: given.metadata,
+        id: given.instance_id,
+    })
+}
+
+fn unknown_type(given: &str, known: &[&str]) -> Error {
+    Error::Invalid(format!("invalid type '{given:.40}': use {}", known.join(" or ")))
+}
+
+/// The type of the request decides the kind of the instance, whatever its field `ephemeral` says.
+async fn ephemeral_instance(call: &Call<'_>) -> Result<Payload, Error> {
+    let (service, request) = parse(call)?;
+    let instances = match request.operation.as_str() {
+        REGISTER => vec![instance(request.instance.ok_or(Error::Missing("instance"))?)?],
+        DEREGISTER => Vec::new(),
+        other => return Err(unknown_type(other, &[REGISTER, DEREGISTER])),
+    };
+    naming::publish(call.shared, &call.caller, call.session, &service, instances).await?;
+    Ok(wire::success("InstanceResponse", &InstanceResponse { operation: &request.operation }))
+}
+
+async fn persistent_instance(call: &Call<'_>) -> Result<Payload, Error> {
+    let (service, request) = parse(call)?;
+    let instance = instance(request.instance.ok_or(Error::Missing("instance"))?)?;
+    match request.operation.as_str() {
+        REGISTER => naming::register(call.shared, &call.caller, &service, instance, false).await?,
+        DEREGISTER => naming::deregister(call.shared, &call.caller, &service, instance.address).await?,
+        other => return Err(unknown_type(other, &[REGISTER, DEREGISTER])),
+    }
+    Ok(wire::success("InstanceResponse", &InstanceResponse { operation: &request.operation }))
+}
+
+async fn batch(call: &Call<'_>) -> Result<Payload, Error> {
+    let (service, request) = parse(call)?;
+    if request.operation != REGISTER_BATCH {
+        return Err(unknown_type(&request.operation, &[REGISTER_BATCH]));
+    }
+    let instances = request.instances.into_iter().map(instance).collect::<Result<Vec<_>, _>>()?;
+    naming::publish(call.shared, &call.caller, call.session, &service, instances).await?;
+    Ok(wire::success("BatchInstanceResponse", &InstanceResponse { operation: REGISTER_BATCH }))
+}
+
+fn query(call: &Call<'_>) -> Result<Payload, Error> {
+    let (service, request) = parse(call)?;
+    let service_info = naming::query(call.shared, &call.caller, &service, &request.cluster, request.healthy_only)?;
+    Ok(wire::success("QueryServiceResponse", &InstanceList { service_info, message: None }))
+}
+
+async fn subscribe(call: &Call<'_>) -> Result<Payload, Error> {
+    let (service, request) = parse(call)?;
+    let (shared, caller, clusters) = (call.shared, &call.caller, &request.clusters);
+    if request.subscribe {
+        naming::subscribe(shared, caller, call.session, &service, clusters).await?;
+    } else {
+        naming::unsubscribe(shared, call.session, &service, clusters);
+    }
+    let service_info = naming::query(shared, caller, &service, clusters, false)?;
+    Ok(wire::success("SubscribeServiceResponse", &InstanceList { service_info, message: Some("success") }))
+}
+
+fn list(call: &Call<'_>) -> Result<Payload, Error> {
+    let request: ServiceRequest = call.parse()?;
+    let services = naming::services(call.shared, &call.caller, &request.namespace, Some(&request.group_name))?;
+    let size = usize::try_from(request.page_size).unwrap_or(0);
+    let skipped = usize::try_from(request.page_no).unwrap_or(0).saturating_sub(1).saturating_mul(size);
+    let count = services.len();
+    let service_names = services.into_iter().skip(skipped).take(size).map(|(service, _)| service.name).collect();
+    Ok(wire::success("ServiceListResponse", &ServiceListResponse { count, service_names }))
+}
+
+async fn fuzzy_watch(call: &Call<'_>) -> Result<Payload, Error> {
+    let request: FuzzyWatchRequest = call.parse()?;
+    let watched = match request.watch_type.as_str() {
+        "WATCH" => naming::watch_pattern(call.shared, &call.caller, call.session, request).await?,
+        "CANCEL_WATCH" => {
+            naming::unwatch_pattern(call.shared, call.session, &request.group_key_pattern);
+            return Ok(wire::success(FUZZY_WATCH_RESPONSE, &NoFields {}));
+        }
+        other => return Err(unknown_type(other, &["WATCH", "CANCEL_WATCH"])),
+    };
+    let (code, message) = match watched {
+        Watched::All => return Ok(wire::success(FUZZY_WATCH_RESPONSE, &NoFields {})),
+        Watched::TooManyPatterns { limit } => (
+            TOO_MANY_PATTERNS,
+            format!("too many fuzzy watches on this connection: the limit is nacos.service_patterns = {limit}"),
+        ),
+        Watched::TooManyMatches { limit } => (
+            TOO_MANY_MATCHES,
+            format!("the pattern matches too many services: the limit is nacos.service_pattern_matches = {limit}"),
+        ),
+    };
+    Ok(wire::refusal_with(FUZZY_WATCH_RESPONSE, 500, code, &message, &NoFields {}))
+}

@@ -1,0 +1,146 @@
+//! Health checks of persistent instances: which member probes an instance, and when results change its health. Only a change is
+//! written to the log.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use node::{Status, StreamId, View};
+use registry::{Address, CheckKind, Cluster, ServiceName, SetHealth};
+use tokio::task::JoinSet;
+
+use super::probe::probe;
+use crate::serve::Shared;
+use crate::tables::configs::md5_of;
+
+/// For each instance, the results in a row that contradict its stored health, and that health.
+type Streaks = BTreeMap<(ServiceName, Address), (bool, usize)>;
+
+/// An instance that this member checks.
+struct Target {
+    service: ServiceName,
+    address: Address,
+    cluster: Arc<Cluster>,
+    is_healthy: bool,
+}
+
+/// Checks this member's instances in rounds, until the future is dropped.
+pub(super) async fn run(shared: &Arc<Shared>) {
+    let settings = &shared.settings.naming;
+    if !settings.has_checks {
+        return;
+    }
+    let (mut streaks, mut empty_at) = (Streaks::new(), None);
+    loop {
+        tokio::time::sleep(settings.check_interval).await;
+        let (view, status) = (shared.member.view(), shared.member.status());
+        let (revision, members) = (view.revision(), checking_members(&status));
+        let is_idle = registry::counts(&view).instances == 0 || empty_at == Some((revision, members.clone()));
+        // Without a leader no result can be stored, and this member may be the one that is cut off.
+        if is_idle || status.leader.is_none() {
+            streaks.clear();
+            continue;
+        }
+        let among = members.clone();
+        let Ok(targets) = tokio::task::spawn_blocking(move || targets(&view, &status.name, &among)).await else {
+            continue;
+        };
+        empty_at = targets.is_empty().then_some((revision, members));
+        streaks = round(shared, targets, streaks).await;
+    }
+}
+
+/// This member, and the others that serve Nacos and are connected.
+fn checking_members(status: &Status) -> Vec<String> {
+    let others = status.members.iter().filter(|member| member.id != status.id);
+    let serving = others.filter(|member| member.connected && member.client.contains_key("nacos"));
+    serving.map(|member| member.name.clone()).chain([status.name.clone()]).collect()
+}
+
+/// Rendezvous hashing: if a member fails, only its own instances move.
+fn checker<'a>(members: &'a [String], address: &Address) -> Option<&'a str> {
+    members.iter().max_by_key(|member| md5_of(&format!("{member} {address}"))).map(String::as_str)
+}
+
+fn targets(view: &View, own_name: &str, members: &[String]) -> Vec<Target> {
+    let (mut targets, default) = (Vec::new(), Arc::new(Cluster::default()));
+    for (service, row) in registry::services(view, None, None).filter(|(_, row)| row.persistent) {
+        let clusters: BTreeMap<_, _> = row.clusters.into_iter().map(|(name, one)| (name, Arc::new(one))).collect();
+        for listed in registry::instances(view, &service) {
+            let (address, is_healthy) = (listed.instance.address, listed.instance.healthy);
+            let cluster = clusters.get(&address.cluster).unwrap_or(&default);
+            if cluster.check() != CheckKind::None && checker(members, &address) == Some(own_name) {
+                targets.push(Target { service: service.clone(), address, cluster: Arc::clone(cluster), is_healthy });
+            }
+        }
+    }
+    targets
+}
+
+/// Checks each target once, and returns the streaks that go on.
+async fn round(shared: &Arc<Shared>, targets: Vec<Target>, mut earlier: Streaks) -> Streaks {
+    let (mut waiting, mut running, mut streaks) = (targets.into_iter(), JoinSet::new(), Streaks::new());
+    loop {
+        for target in waiting.by_ref().take(shared.settings.naming.concurrent_checks - running.len()) {
+            let (shared, key) = (Arc::clone(shared), (target.service.clone(), target.address.clone()));
+            let streak = earlier.remove(&key).filter(|(was_healthy, _)| *was_healthy == target.is_healthy);
+            running.spawn(async move {
+                let streak = check(&shared, &target, streak.map_or(0, |(_, count)| count)).await;
+                (key, (target.is_healthy, streak))
+            });
+        }
+        match running.join_next().await {
+            Some(Ok((key, streak))) if streak.1 > 0 => {
+                streaks.insert(key, streak);
+            }
+            Some(_) => {}
+            None => return streaks,
+        }
+    }
+}
+
+/// Probes a target that has contradicted its stored health `streak` times, and returns the new count.
+async fn check(shared: &Shared, target: &Target, streak: usize) -> usize {
+    let (settings, naming) = (&shared.settings.naming, &shared.naming);
+    let is_http = target.cluster.check() == CheckKind::Http;
+    let (kind, counter) = if is_http { ("HTTP", &naming.http_checks) } else { ("TCP", &naming.tcp_checks) };
+    counter.fetch_add(1, Ordering::Relaxed);
+    let (healthy, evidence) = match probe(&target.address, &target.cluster, settings.check_timeout).await {
+        Ok(evidence) => (true, evidence),
+        Err(evidence) => (false, evidence),
+    };
+    let streak = if healthy == target.is_healthy { 0 } else { streak + 1 };
+    if streak < settings.check_times {
+        return streak;
+    }
+    // An operator may have changed the check during the round.
+    let row = registry::service(&shared.member.view(), &target.service);
+    if row.and_then(|mut row| row.clusters.remove(&target.address.cluster)).unwrap_or_default() != *target.cluster {
+        return 0;
+    }
+    let outcome = if healthy { "passed" } else { "failed" };
+    let cause = format!("{streak} {kind} checks in a row {outcome} on member {}", shared.member.status().name);
+    let (service, address) = (target.service.clone(), target.address.clone());
+    let change = SetHealth { service, address, healthy, cause, evidence };
+    // After a failure the streak goes on, so the next round submits the change again.
+    let stored = registry::submit(&shared.member, StreamId::NONE, settings.limits(), change).await;
+    if stored.is_ok() { 0 } else { streak }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn members_share_the_instances_and_take_over_only_those_of_a_failed_member() {
+        let (three, two) = (["a", "b", "c"].map(String::from), ["b", "a"].map(String::from));
+        let mut counts = BTreeMap::new();
+        for port in 0..300 {
+            let address = Address::new("10.0.0.1", port, "DEFAULT");
+            let before = checker(&three, &address).unwrap();
+            assert!(before == "c" || checker(&two, &address) == Some(before), "{address}");
+            *counts.entry(before).or_insert(0) += 1;
+        }
+        assert!(counts.len() == 3 && counts.values().all(|count| *count > 60), "{counts:?}");
+    }
+}
