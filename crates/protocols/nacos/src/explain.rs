@@ -66,7 +66,7 @@ fn of_config(state: &State, key: &ConfigKey) -> Result<Explanation, UnknownSubje
     let mut variants = configs::checksums(state, key).variants;
     variants.retain(|checksum| !checksum.variant.is_empty());
     let summary = match configs::config(state, key, &Variant::Formal) {
-        Some(config) => format!("Configuration {name} has the MD5 {} and {} bytes.", config.md5, config.content.len()),
+        Some(config) => format!("Configuration {name} has the MD5 {} (bytes: {}).", config.md5, config.content.len()),
         None if !variants.is_empty() => format!("Configuration {name} has only beta or tagged variants."),
         None if decisions.is_empty() => return Err(UnknownSubject::NotFound(format!("Nacos configuration {name}"))),
         None => format!("Configuration {name} is deleted."),
@@ -100,7 +100,7 @@ fn versions(member: &str, listeners: &[Listener]) -> Vec<String> {
         by_version.entry((listener.is_current, &listener.md5)).or_default().push(listener);
     }
     let outdated = listeners.iter().filter(|listener| !listener.is_current).count();
-    let total = format!("Listeners on member {member}: {}, of which {outdated} are outdated.", listeners.len());
+    let total = format!("Listeners on member {member}: {}. Outdated: {outdated}.", listeners.len());
     let sentences = by_version.into_iter().take(LISTED_MAX).map(|((is_current, md5), listeners)| {
         let version = if md5.is_empty() { "no content".to_owned() } else { format!("the MD5 {}", printable(md5)) };
         let clients = list(listeners.into_iter().map(|listener| {

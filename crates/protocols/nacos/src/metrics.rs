@@ -1,5 +1,6 @@
 //! Metrics of Nacos, under the names that its usual dashboard reads. `/metrics/nacos` and `/nacos/actuator/prometheus` show them.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -14,19 +15,53 @@ use crate::tables::CONFIGS;
 /// The usage of the processors is measured over at least this many clock ticks of all processors together.
 const USAGE_TICKS_MIN: u64 = 100;
 
-/// Counts of the HTTP API since the start.
+/// The number of calls and the sum of their times, by the type of request.
+type Calls = BTreeMap<&'static str, (u64, Duration)>;
+
+/// Counts since the start.
 #[derive(Debug, Default)]
-pub(crate) struct Metrics {
+pub(crate) struct Counters {
+    /// Beats of instances over HTTP.
     pub(crate) beats: AtomicU64,
+    /// Clients whose use of the ports shows a wrong address.
+    pub(crate) wrong_ports: AtomicU64,
+    /// gRPC calls on a connection without a set-up.
+    pub(crate) split_connections: AtomicU64,
+    pushes: AtomicU64,
+    failed_pushes: AtomicU64,
+    /// The sum over the acknowledged pushes.
+    push_milliseconds: AtomicU64,
+    longest_push_milliseconds: AtomicU64,
+    grpc_requests: Mutex<Calls>,
     http_requests: SharedHistogram,
     /// The ticks at the end of the last measurement, and its result.
     cpu: Mutex<(Ticks, f64)>,
 }
 
-impl Metrics {
+impl Counters {
+    /// Counts an answered call. `class` is one of the known types, never a client's text.
+    pub(crate) fn grpc_request(&self, class: &'static str, took: Duration) {
+        let mut requests = self.grpc_requests.lock().unwrap_or_else(PoisonError::into_inner);
+        let (calls, sum) = requests.entry(class).or_default();
+        *calls += 1;
+        *sum = sum.saturating_add(took);
+    }
+
     /// Counts an answered request.
     pub(crate) fn http_request(&self, took: Duration) {
         self.http_requests.note(took);
+    }
+
+    /// Counts one attempt of a push.
+    pub(crate) fn push(&self, took: Duration, is_acknowledged: bool) {
+        self.pushes.fetch_add(1, Ordering::Relaxed);
+        if is_acknowledged {
+            let milliseconds = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
+            self.push_milliseconds.fetch_add(milliseconds, Ordering::Relaxed);
+            self.longest_push_milliseconds.fetch_max(milliseconds, Ordering::Relaxed);
+        } else {
+            self.failed_pushes.fetch_add(1, Ordering::Relaxed);
+        }
     }
 
     /// The busy part of the machine's processors since the last measurement, from 0 to 1.
@@ -90,16 +125,18 @@ pub(crate) fn write(shared: &Shared, page: &mut MetricsPage) {
     write_monitor(shared, page);
     write_requests(shared, page);
     let counters = &shared.counters;
-    page.counter("nacos_beats_total", "Beats of instances over HTTP.", count(&shared.metrics.beats));
+    page.counter("nacos_beats_total", "Beats of instances over HTTP.", count(&shared.counters.beats));
     page.counter("nacos_pushes_total", "Attempts of pushes to gRPC clients.", count(&counters.pushes));
     page.counter("nacos_failed_pushes_total", "Attempts without an acknowledgement.", count(&counters.failed_pushes));
+    page.counter("nacos_config_pushes_total", "Changes announced to listeners.", count(&shared.configs.pushes));
+    page.counter("nacos_wrong_ports_total", "Signs of clients with a wrong port.", count(&counters.wrong_ports));
     page.counter(
         "nacos_unregistered_calls_total",
         "gRPC calls on a connection without a set-up, as behind a proxy that splits connections.",
-        count(&counters.unregistered_calls),
+        count(&counters.split_connections),
     );
     let machine = Machine::read();
-    page.gauge("system_cpu_usage", "Busy part of the machine's processors.", shared.metrics.cpu_usage(&machine));
+    page.gauge("system_cpu_usage", "Busy part of the machine's processors.", shared.counters.cpu_usage(&machine));
     page.gauge("system_load_average_1m", "Load average of the machine.", machine.load);
 }
 
@@ -108,7 +145,8 @@ fn write_monitor(shared: &Shared, page: &mut MetricsPage) {
     let (view, status, counters) = (shared.member.view(), shared.member.status(), &shared.counters);
     let counts = registry::counts(&view);
     let waiting: usize = shared.sessions.all().iter().map(|session| session.waiting_pushes()).sum();
-    let average = count(&counters.push_milliseconds).checked_div(count(&counters.acknowledged_pushes));
+    let acknowledged = count(&counters.pushes).saturating_sub(count(&counters.failed_pushes));
+    let average = count(&counters.push_milliseconds).checked_div(acknowledged);
     let figures = [
         ("config", "configCount", view.len(CONFIGS) as u64),
         ("config", "getConfig", count(&shared.configs.queries)),
@@ -138,12 +176,13 @@ fn write_monitor(shared: &Shared, page: &mut MetricsPage) {
 
 fn write_requests(shared: &Shared, page: &mut MetricsPage) {
     page.head("grpc_server_requests_seconds", "summary", "Time to answer a gRPC call.");
-    for (class, calls, took) in shared.counters.requests() {
+    let calls = shared.counters.grpc_requests.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    for (class, (calls, took)) in calls {
         let labels = label("requestClass", class);
         page.line("grpc_server_requests_seconds_count", &labels, calls);
         page.line("grpc_server_requests_seconds_sum", &labels, took.as_secs_f64());
     }
-    let (help, requests) = ("Time to answer an HTTP request.", shared.metrics.http_requests.read());
+    let (help, requests) = ("Time to answer an HTTP request.", shared.counters.http_requests.read());
     page.histogram("http_server_requests_seconds", help, Buckets::Usual, &requests);
 }
 
@@ -153,8 +192,8 @@ mod tests {
 
     #[test]
     fn the_usage_of_the_processors_counts_from_the_last_measurement() {
-        let metrics = Metrics::default();
-        let usage = |stat: &str| metrics.cpu_usage(&Machine::parse("", "", stat)).to_string();
+        let counters = Counters::default();
+        let usage = |stat: &str| counters.cpu_usage(&Machine::parse("", "", stat)).to_string();
         assert_eq!(usage("cpu  100 0 0 200 100 0 0 0 77 0\ncpu0 1 1 1 1\n"), "0.25");
         assert_eq!(usage("cpu  101 0 0 200 100 0 0 0 77 0\n"), "0.25");
         assert_eq!(usage("cpu  300 0 0 200 100 0 0 0 77 0\n"), "1");

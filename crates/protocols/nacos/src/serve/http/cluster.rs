@@ -57,7 +57,9 @@ async fn prometheus(call: &Call) -> Reply {
         metrics::write(&shared, &mut page);
         page.into_text()
     });
-    let failed = |_| Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, 30000, "the page failed: see the member's log");
+    let failed = |_| {
+        Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, response::SERVER_ERROR, "the page failed: see the member's log")
+    };
     let mut answer = response::text(written.await.map_err(failed)?);
     answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(frontend::metrics::CONTENT_TYPE));
     Ok(answer)
@@ -107,7 +109,7 @@ fn own_node(call: &Call) -> Reply {
     let status = call.shared.member.status();
     let Some(member) = status.members.iter().find(|member| member.id == status.id) else {
         let message = "this member is not in the cluster: ask another one";
-        return Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, 30000, message));
+        return Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, response::SERVER_ERROR, message));
     };
     Ok(data(call, &describe(&status, member, own_address(&status))))
 }
@@ -139,7 +141,7 @@ fn load(call: &Call) -> Reply {
     let metric = json!({
         "conCount": count.to_string(),
         "sdkConCount": count.to_string(),
-        "cpu": call.shared.metrics.cpu_usage(&machine).to_string(),
+        "cpu": call.shared.counters.cpu_usage(&machine).to_string(),
         "load": machine.load.to_string(),
     });
     let figures = json!({

@@ -24,7 +24,7 @@ fn address_id(listed: &Listed) -> Option<String> {
 
 /// All publications. It reads each instance, so it belongs into [`scan`].
 fn all_publications(state: &State) -> impl Iterator<Item = (ServiceName, Listed)> {
-    registry::services(state, None, None).flat_map(|(name, _)| {
+    registry::services(state, None, None).flat_map(move |(name, _)| {
         registry::publications(state, &name).into_iter().map(move |listed| (name.clone(), listed))
     })
 }

@@ -36,7 +36,7 @@ pub(super) async fn register_or_beat(call: &Call) -> Reply {
     if call.parameters.flag("heartBeat")? != Some(true) {
         return register(call).await;
     }
-    call.shared.metrics.beats.fetch_add(1, Ordering::Relaxed);
+    call.shared.counters.beats.fetch_add(1, Ordering::Relaxed);
     let (service, address) = (input::service(call)?, input::address(call)?);
     Ok(match naming::beat(&call.shared, &call.caller, &service, &address, None).await? {
         Some(_) => ok(call),
@@ -60,7 +60,7 @@ struct BeatResponse {
 
 /// A beat with the parameter `beat` registers an unknown instance. Version 2 also answers without its envelope.
 pub(super) async fn beat(call: &Call) -> Reply {
-    call.shared.metrics.beats.fetch_add(1, Ordering::Relaxed);
+    call.shared.counters.beats.fetch_add(1, Ordering::Relaxed);
     let service = input::service(call)?;
     let (address, instance) = match call.parameters.json::<JsonInstance>("beat")? {
         Some(beat) => {

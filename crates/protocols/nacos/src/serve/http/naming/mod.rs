@@ -24,7 +24,6 @@ mod code {
     pub(super) const NO_INSTANCE: i32 = 21003;
     pub(super) const SELECTOR: i32 = 21006;
     pub(super) const NO_SERVICE: i32 = 21008;
-    pub(super) const SERVER: i32 = 30000;
 }
 
 /// Answers the paths below `/v1/ns`, `/v2/ns`, `/v3/client/ns` and `/v3/admin/ns`.
@@ -99,6 +98,6 @@ async fn scan<T: Send + 'static>(
 ) -> Result<T, Refusal> {
     let (shared, caller) = (Arc::clone(&call.shared), call.caller.clone());
     tokio::task::spawn_blocking(move || work(&shared, &caller)).await.map_err(|_| {
-        Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, code::SERVER, "the list failed: see the member's log")
+        Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, response::SERVER_ERROR, "the list failed: see the member's log")
     })?
 }

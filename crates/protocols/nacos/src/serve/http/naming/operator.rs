@@ -33,7 +33,7 @@ pub(super) async fn metrics(call: &Call) -> Reply {
             "persistentIpPortClientCount": addresses.len() - ephemeral,
             // Each member takes the beats of each instance.
             "responsibleClientCount": connections + addresses.len(),
-            "cpu": shared.metrics.cpu_usage(&machine),
+            "cpu": shared.counters.cpu_usage(&machine),
             "load": machine.load,
             "mem": machine.memory_usage,
         });
