@@ -1,0 +1,85 @@
+//! Checks of names, and patterns of names. Knows no row.
+
+use super::{ConfigKey, Variant};
+use crate::error::Error;
+
+pub(super) const DATA_ID_BYTES: usize = 256;
+pub(super) const GROUP_BYTES: usize = 128;
+const NAMESPACE_BYTES: usize = 64;
+pub(super) const TAG_BYTES: usize = 16;
+
+/// The characters of a name beside ASCII letters and digits.
+const MARKS: &str = "_-.:";
+
+pub(super) fn check_key(key: &ConfigKey) -> Result<(), Error> {
+    for (parameter, name, most) in [("dataId", &key.data_id, DATA_ID_BYTES), ("group", &key.group, GROUP_BYTES)] {
+        if name.is_empty() {
+            return Err(Error::Missing(parameter));
+        }
+        check(parameter, name, most, MARKS)?;
+    }
+    check_namespace(&key.namespace)
+}
+
+pub(crate) fn check_namespace(id: &str) -> Result<(), Error> {
+    check("namespaceId", id, NAMESPACE_BYTES, "_-")
+}
+
+pub(super) fn check_variant(variant: &Variant) -> Result<(), Error> {
+    match variant {
+        Variant::Tag(tag) => check("tag", tag, TAG_BYTES, MARKS),
+        Variant::Formal | Variant::Beta => Ok(()),
+    }
+}
+
+fn check(parameter: &str, name: &str, most: usize, marks: &str) -> Result<(), Error> {
+    if name.len() > most {
+        return Err(Error::Invalid(format!(
+            "Param '{parameter}' is illegal: it has {} bytes, the limit is {most}",
+            name.len()
+        )));
+    }
+    if !name.chars().all(|character| character.is_ascii_alphanumeric() || marks.contains(character)) {
+        return Err(Error::Invalid(format!(
+            "Param '{parameter}' is illegal: {name:?} may have only letters, digits and {marks}"
+        )));
+    }
+    Ok(())
+}
+
+/// Whether a text fits a pattern in which `*` stands for any text. The time is linear in both.
+pub(super) fn is_match(pattern: &str, text: &str) -> bool {
+    let Some((first, others)) = pattern.split_once('*') else { return pattern == text };
+    let (middle, last) = others.rsplit_once('*').unwrap_or(("", others));
+    let Some(inner) = text.strip_prefix(first).and_then(|rest| rest.strip_suffix(last)) else { return false };
+    middle.split('*').try_fold(inner, |rest, part| rest.split_once(part).map(|(_, after)| after)).is_some()
+}
+
+/// The name that a right must cover for all matches of a pattern. The empty name stands for all names.
+pub(super) fn covering(pattern: &str) -> &str {
+    if pattern.contains('*') { "" } else { pattern }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_star_stands_for_any_text() {
+        for (pattern, text) in [("*", ""), ("a", "a"), ("a*", "ab"), ("*b", "ab"), ("*b*", "abc"), ("a*c*e", "abcde")] {
+            assert!(is_match(pattern, text), "{pattern} {text}");
+        }
+        for (pattern, text) in [("a", "ab"), ("a*a", "a"), ("*b", "ba"), ("*b*", "ac"), ("*c*b*", "abc")] {
+            assert!(!is_match(pattern, text), "{pattern} {text}");
+        }
+    }
+
+    #[test]
+    fn no_name_has_a_separator_or_any_length() {
+        assert_eq!(check_key(&ConfigKey::new("n-1", "G", "a.B:1.0::provider_x")), Ok(()));
+        for data_id in ["", "a\0b", "a+b", "a/b", "a b", "a%b", "a".repeat(257).as_str()] {
+            assert!(check_key(&ConfigKey::new("", "G", data_id)).is_err(), "{data_id}");
+        }
+        assert!(check_key(&ConfigKey::new("a:b", "G", "a")).is_err());
+    }
+}

@@ -1,0 +1,185 @@
+//! Changes of configurations: checks a request, and submits it to the leader. Decides nothing.
+
+use std::sync::atomic::Ordering;
+
+use prost::Message as _;
+
+use super::{Config, ConfigKey, Details, Policy, Variant, admit, names, newest_view, read, submit};
+use crate::auth::Action;
+use crate::command::{Kind, Outcome, Publish, Remove, Retention, Verdict, Write};
+use crate::error::Error;
+use crate::serve::{Caller, Shared};
+use crate::tables::NAMESPACES;
+use crate::tables::configs::{Author, md5_of};
+
+/// The types of content. Any other becomes the first.
+const KINDS: [&str; 7] = ["text", "json", "xml", "yaml", "html", "properties", "toml"];
+
+const DAY_MILLISECONDS: u64 = 86_400_000;
+
+/// A new content. Absent texts are empty.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Publication {
+    pub(crate) key: ConfigKey,
+    pub(crate) content: String,
+    pub(crate) details: Details,
+    /// Makes it a tagged variant.
+    pub(crate) tag: String,
+    /// Makes it the beta variant, whatever the tag is. Commas separate the addresses.
+    pub(crate) beta_addresses: String,
+    /// The MD5 that the variant must have if it exists.
+    pub(crate) cas_md5: String,
+    /// The author that the client names. A user that has logged in takes its place.
+    pub(crate) source_user: String,
+}
+
+impl Publication {
+    fn variant(&self) -> Variant {
+        if self.beta_addresses.trim().is_empty() { Variant::of_tag(&self.tag) } else { Variant::Beta }
+    }
+}
+
+/// The result of an import.
+#[derive(Debug, Default)]
+pub(crate) struct Imported {
+    pub(crate) written: usize,
+    pub(crate) skipped: Vec<ConfigKey>,
+    /// The configurations that exist already, if they stopped the import.
+    pub(crate) failed: Vec<ConfigKey>,
+}
+
+/// Writes one variant of a configuration.
+pub(crate) async fn publish(shared: &Shared, caller: &Caller, publication: Publication) -> Result<(), Error> {
+    let write = checked(shared, caller, publication)?;
+    write_all(shared, caller, vec![write], Policy::Overwrite).await?;
+    shared.configs.publications.fetch_add(1, Ordering::Relaxed);
+    Ok(())
+}
+
+/// Writes formal variants into namespaces that exist, in one transaction.
+pub(crate) async fn import(
+    shared: &Shared,
+    caller: &Caller,
+    publications: Vec<Publication>,
+    policy: Policy,
+) -> Result<Imported, Error> {
+    let view = newest_view(shared).await;
+    let (mut keys, mut writes) = (Vec::new(), Vec::new());
+    for publication in publications {
+        let key = publication.key.clone();
+        let formal = Publication { tag: String::new(), beta_addresses: String::new(), ..publication };
+        writes.push(checked(shared, caller, formal).map_err(|error| with_name(error, &key))?);
+        if !key.namespace.is_empty() && view.get(NAMESPACES, key.namespace.as_bytes()).is_none() {
+            return Err(Error::NoNamespace(format!("namespace {} does not exist: create it first", key.namespace)));
+        }
+        keys.push(key);
+    }
+    let outcome = write_all(shared, caller, writes, policy).await?;
+    let (mut existing, mut others) = (Vec::new(), Vec::new());
+    for (index, key) in (0..).zip(keys) {
+        if outcome.existing.binary_search(&index).is_ok() {
+            existing.push(key);
+        } else {
+            others.push(key);
+        }
+    }
+    Ok(match outcome.verdict() {
+        Verdict::Done => Imported { written: others.len(), skipped: existing, failed: Vec::new() },
+        _ => Imported { written: 0, skipped: others, failed: existing },
+    })
+}
+
+/// Names the configuration in the refusal of an import.
+fn with_name(error: Error, key: &ConfigKey) -> Error {
+    let named = |error: &Error| {
+        let name: String = format!("{}/{}", key.group, key.data_id).chars().take(400).collect();
+        format!("cannot import {name:?}: {error}")
+    };
+    match error {
+        Error::Invalid(_) | Error::Missing(_) => Error::Invalid(named(&error)),
+        Error::TooLarge(_) => Error::TooLarge(named(&error)),
+        _ => error,
+    }
+}
+
+fn checked(shared: &Shared, caller: &Caller, publication: Publication) -> Result<Write, Error> {
+    let variant = publication.variant();
+    let Publication { key, content, mut details, beta_addresses, cas_md5, source_user, .. } = publication;
+    admit(shared, caller, Action::Write, &key)?;
+    names::check_variant(&variant)?;
+    if content.trim().is_empty() {
+        return Err(Error::Missing("content"));
+    }
+    let settings = &shared.settings.config;
+    let details_bytes = details.encoded_len() + beta_addresses.len() + cas_md5.len() + source_user.len();
+    for (what, bytes, name, limit) in [
+        ("content has", content.len(), "max_content_bytes", settings.max_content_bytes),
+        ("texts beside the content have", details_bytes, "max_details_bytes", settings.max_details_bytes),
+    ] {
+        if bytes > limit {
+            return Err(Error::TooLarge(format!("the {what} {bytes} bytes: the limit is nacos.{name} = {limit}")));
+        }
+    }
+    details.kind =
+        KINDS.into_iter().find(|kind| kind.eq_ignore_ascii_case(&details.kind)).unwrap_or(KINDS[0]).to_owned();
+    let config = Config {
+        md5: md5_of(&content),
+        content,
+        details,
+        author: author(caller, source_user),
+        variant: variant.name(),
+        beta_addresses,
+        ..Config::default()
+    };
+    Ok(Write { key: key.encode(), config, cas_md5: cas_md5.trim().to_owned() })
+}
+
+async fn write_all(shared: &Shared, caller: &Caller, writes: Vec<Write>, policy: Policy) -> Result<Outcome, Error> {
+    let max_variants = shared.settings.config.max_variants as u64;
+    let publish = Publish { writes, policy: policy.into(), retention: retention(shared), max_variants };
+    let outcome = submit(caller, Kind::Publish(publish)).await?;
+    match outcome.verdict() {
+        // Applications look for this text, because gRPC has no code for a conflict.
+        Verdict::Changed => Err(Error::Conflict("Cas publish fail, server md5 may have changed.".to_owned())),
+        Verdict::TooMany => Err(Error::Invalid(format!(
+            "too many variants of this configuration: the limit is nacos.max_variants = {max_variants}"
+        ))),
+        _ => Ok(outcome),
+    }
+}
+
+/// Deletes one variant, if it exists. The other variants stay.
+pub(crate) async fn remove(shared: &Shared, caller: &Caller, key: &ConfigKey, variant: &Variant) -> Result<(), Error> {
+    names::check_variant(variant)?;
+    remove_all(shared, caller, std::slice::from_ref(key), variant).await
+}
+
+/// Deletes the formal variants with these IDs, in one transaction.
+pub(crate) async fn remove_by_ids(shared: &Shared, caller: &Caller, ids: &[u64]) -> Result<(), Error> {
+    let view = newest_view(shared).await;
+    remove_all(shared, caller, &read::keys_of(&view, ids), &Variant::Formal).await
+}
+
+async fn remove_all(shared: &Shared, caller: &Caller, keys: &[ConfigKey], variant: &Variant) -> Result<(), Error> {
+    keys.iter().try_for_each(|key| admit(shared, caller, Action::Write, key))?;
+    let remove = Remove {
+        keys: keys.iter().map(ConfigKey::encode).collect(),
+        variant: variant.name(),
+        author: author(caller, String::new()),
+        retention: retention(shared),
+    };
+    submit(caller, Kind::Remove(remove)).await?;
+    Ok(())
+}
+
+fn author(caller: &Caller, source_user: String) -> Author {
+    Author { user: caller.user.clone().unwrap_or(source_user), address: caller.address.to_canonical().to_string() }
+}
+
+fn retention(shared: &Shared) -> Retention {
+    let settings = &shared.settings.config;
+    Retention {
+        milliseconds: settings.history_days as u64 * DAY_MILLISECONDS,
+        versions: settings.history_versions as u64,
+    }
+}
