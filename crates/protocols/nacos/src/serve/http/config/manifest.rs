@@ -1,0 +1,255 @@
+//! Maps configurations to the entries of an exported archive, and back. Knows no zip format and no request.
+//!
+//! Each configuration is the entry `GROUP/DATA_ID`. `.metadata.yml` lists them with their attributes. The older `.meta.yml` has only
+//! lines `GROUP.DATA~ID.app=NAME`.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+
+use saphyr_parser::{Event, Parser, ScalarStyle};
+
+use super::archive::Entry;
+use crate::serve::http::response::excerpt;
+
+const METADATA: &str = ".metadata.yml";
+const OLD_METADATA: &str = ".meta.yml";
+
+/// A configuration in an archive. Absent attributes are empty.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct Item {
+    pub(super) group: String,
+    pub(super) data_id: String,
+    pub(super) content: String,
+    pub(super) content_type: String,
+    pub(super) description: String,
+    pub(super) app_name: String,
+    pub(super) tags: String,
+    pub(super) encrypted_data_key: String,
+}
+
+impl Item {
+    /// The name of its entry.
+    pub(super) fn name(&self) -> String {
+        format!("{}/{}", self.group, self.data_id)
+    }
+
+    fn old_key(&self) -> String {
+        match self.data_id.rsplit_once('.') {
+            Some((stem, extension)) => format!("{}.{stem}~{extension}.app", self.group),
+            None => format!("{}.{}.app", self.group, self.data_id),
+        }
+    }
+}
+
+/// The content of an archive.
+#[derive(Debug, Default)]
+pub(super) struct Contents {
+    pub(super) items: Vec<Item>,
+    /// Entries that are no configuration, and listed configurations without an entry.
+    pub(super) unrecognized: Vec<String>,
+}
+
+/// The entries for `items`. `is_old` selects `.meta.yml`.
+pub(super) fn to_entries(items: Vec<Item>, is_old: bool) -> Vec<Entry> {
+    let (name, metadata) = if is_old { (OLD_METADATA, old_metadata(&items)) } else { (METADATA, metadata(&items)) };
+    let metadata = (!metadata.is_empty()).then(|| Entry { name: name.to_owned(), content: metadata.into_bytes() });
+    let entries = items.into_iter().map(|item| Entry { name: item.name(), content: item.content.into_bytes() });
+    entries.chain(metadata).collect()
+}
+
+fn old_metadata(items: &[Item]) -> String {
+    let mut text = String::new();
+    // The format has no escapes.
+    for item in items.iter().filter(|item| !item.app_name.is_empty()) {
+        let _ = write!(text, "{}={}\r\n", item.old_key(), item.app_name.replace(['\r', '\n', '=', '|'], "_"));
+    }
+    text
+}
+
+fn metadata(items: &[Item]) -> String {
+    let mut text = String::from(if items.is_empty() { "metadata: []\n" } else { "metadata:\n" });
+    for item in items {
+        let _ = writeln!(text, "- group: {}", quote(&item.group));
+        let fields = [
+            ("dataId", &item.data_id),
+            ("type", &item.content_type),
+            ("appName", &item.app_name),
+            ("desc", &item.description),
+            ("configTags", &item.tags),
+            // Nacos does not write this key, but encrypted content is unreadable without it.
+            ("encryptedDataKey", &item.encrypted_data_key),
+        ];
+        for (key, value) in fields.into_iter().filter(|(_, value)| !value.is_empty()) {
+            let _ = writeln!(text, "  {key}: {}", quote(value));
+        }
+    }
+    text
+}
+
+/// A scalar of YAML in double quotes.
+fn quote(text: &str) -> String {
+    let mut quoted = String::from('"');
+    for character in text.chars() {
+        let is_special =
+            matches!(character, '"' | '\\' | '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}');
+        if is_special || character.is_control() {
+            let _ = write!(quoted, "\\u{:04x}", u32::from(character));
+        } else {
+            quoted.push(character);
+        }
+    }
+    quoted.push('"');
+    quoted
+}
+
+/// The configurations in `entries`. The metadata may list `limit` of them. The error names the entry.
+pub(super) fn from_entries(entries: Vec<Entry>, limit: usize) -> Result<Contents, String> {
+    let mut files: BTreeMap<_, _> = entries.into_iter().map(|entry| (entry.name, entry.content)).collect();
+    let mut take = |name: &str| files.remove(name).map(|content| text(name, content)).transpose();
+    let (metadata, old_metadata) = (take(METADATA)?, take(OLD_METADATA)?);
+    let listed = match metadata {
+        Some(metadata) => parse_metadata(&metadata, limit).map_err(|problem| invalid(METADATA, &problem))?,
+        None => list_by_names(files.keys(), &old_metadata.unwrap_or_default())?,
+    };
+    let mut contents = Contents::default();
+    for item in listed {
+        let name = item.name();
+        match files.remove(&name) {
+            Some(content) => contents.items.push(Item { content: text(&name, content)?, ..item }),
+            None => contents.unrecognized.push(name),
+        }
+    }
+    contents.unrecognized.extend(files.into_keys());
+    Ok(contents)
+}
+
+fn text(name: &str, content: Vec<u8>) -> Result<String, String> {
+    String::from_utf8(content).map_err(|_| invalid(name, "it is not UTF-8 text"))
+}
+
+fn invalid(name: &str, problem: &str) -> String {
+    format!("zip entry {:?} is invalid: {problem}", excerpt(name))
+}
+
+/// Without `.metadata.yml`, the name of an entry gives group, data ID and type.
+fn list_by_names<'a>(names: impl Iterator<Item = &'a String>, old_metadata: &str) -> Result<Vec<Item>, String> {
+    let mut items = BTreeMap::new();
+    for (group, data_id) in names.filter_map(|name| name.split_once('/')) {
+        if data_id.contains('/') || group == "__MACOSX" {
+            continue;
+        }
+        let content_type = match data_id.rsplit_once('.').map_or("", |(_, extension)| extension) {
+            "yml" => "yaml",
+            "htm" => "html",
+            known @ ("yaml" | "json" | "xml" | "html" | "properties" | "toml") => known,
+            _ => "text",
+        };
+        let (group, data_id, content_type) = (group.to_owned(), data_id.to_owned(), content_type.to_owned());
+        let item = Item { group, data_id, content_type, ..Item::default() };
+        items.entry(item.old_key()).or_insert_with(Vec::new).push(item);
+    }
+    for line in old_metadata.split(['\r', '\n']).filter(|line| !line.is_empty()) {
+        let (key, app_name) = line.split_once('=').ok_or_else(|| invalid(OLD_METADATA, "a line has no `=`"))?;
+        for item in items.get_mut(key).into_iter().flatten() {
+            app_name.clone_into(&mut item.app_name);
+        }
+    }
+    Ok(items.into_values().flatten().collect())
+}
+
+/// Parses a mapping that holds a list of flat mappings. Deeper nesting and aliases are refused.
+fn parse_metadata(text: &str, limit: usize) -> Result<Vec<Item>, String> {
+    let mut parser = Parser::new_from_str(text.trim_start_matches('\u{feff}'));
+    let (mut items, mut depth, mut key) = (Vec::<Item>::new(), 0, None::<String>);
+    while let Some(event) = parser.next_event() {
+        let (event, span) = event.map_err(|error| format!("line {}: {}", error.marker().line(), error.info()))?;
+        match (event, depth) {
+            (Event::MappingStart(..), 0) | (Event::SequenceStart(..), 1) => depth += 1,
+            (Event::MappingStart(..), 2) if items.len() == limit => {
+                return Err(format!("its list exceeds nacos.max_zip_entries = {limit}"));
+            }
+            (Event::MappingStart(..), 2) => {
+                depth += 1;
+                items.push(Item::default());
+            }
+            (Event::MappingEnd | Event::SequenceEnd, _) => depth -= 1,
+            (Event::Scalar(value, style, ..), 3) => match (key.take(), items.last_mut()) {
+                (Some(_), _) if style == ScalarStyle::Plain && ["~", "null"].contains(&&*value) => {}
+                (Some(key), Some(item)) => set(item, &key, &value),
+                _ => key = Some(value.to_string()),
+            },
+            (Event::MappingStart(..) | Event::SequenceStart(..) | Event::Alias(_), _) | (Event::Scalar(..), 0 | 2) => {
+                return Err(format!("line {}: expected `metadata:` with a list of plain mappings", span.start.line()));
+            }
+            (Event::StreamEnd, _) => break,
+            _ => {}
+        }
+    }
+    match items.iter().position(|item| item.group.is_empty() || item.data_id.is_empty()) {
+        Some(index) => Err(format!("item {} has no group or no dataId", index + 1)),
+        None => Ok(items),
+    }
+}
+
+fn set(item: &mut Item, key: &str, value: &str) {
+    let field = match key {
+        "group" => &mut item.group,
+        "dataId" => &mut item.data_id,
+        "type" => &mut item.content_type,
+        "desc" => &mut item.description,
+        "appName" => &mut item.app_name,
+        "configTags" => &mut item.tags,
+        "encryptedDataKey" => &mut item.encrypted_data_key,
+        _ => return,
+    };
+    value.clone_into(field);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn item() -> Item {
+        let [group, data_id, content, content_type, app_name] =
+            ["G", "a.b.yml", "a: 1", "yaml", "shop"].map(String::from);
+        Item { group, data_id, content, content_type, app_name, ..Item::default() }
+    }
+
+    fn entries<const N: usize>(files: [(&str, &str); N]) -> Vec<Entry> {
+        files.map(|(name, content)| Entry { name: name.to_owned(), content: content.into() }).into()
+    }
+
+    #[test]
+    fn any_description_stays_text_in_the_metadata() {
+        for description in ["null", "\"\n- group: x\\", "\0\u{85}\u{2028}\u{feff} 中 😀 ", "*a #b"] {
+            let item = Item { description: description.to_owned(), ..item() };
+            assert_eq!(from_entries(to_entries(vec![item.clone()], false), 1).unwrap().items, [item]);
+        }
+    }
+
+    #[test]
+    fn the_old_format_keeps_the_application_and_takes_the_type_from_the_name() {
+        let entries = to_entries(vec![item()], true);
+        assert_eq!(entries[1].content, b"G.a.b~yml.app=shop\r\n");
+        assert_eq!(from_entries(entries, 1).unwrap().items, [item()]);
+    }
+
+    #[test]
+    fn entries_and_metadata_without_their_counterpart_are_reported() {
+        let metadata = "metadata:\n- appName: shop\n  dataId: a.b.yml\n  desc: null\n  group: G\n  type: yaml\n\
+            - {dataId: lost, group: G, type: text}\n";
+        let contents =
+            from_entries(entries([(METADATA, metadata), ("G/a.b.yml", "a: 1"), ("../../x", "")]), 2).unwrap();
+        assert_eq!(contents.items, [item()]);
+        assert_eq!(contents.unrecognized, ["G/lost", "../../x"]);
+    }
+
+    #[test]
+    fn metadata_with_aliases_nesting_or_too_many_items_is_refused() {
+        let two = "metadata: [{group: G, dataId: a}, {group: G, dataId: b}]";
+        for metadata in ["a: &a x\nmetadata: [*a]", "metadata: [[[[[[]]]]]]", "metadata: [{group: G}]", "{", two] {
+            let error = from_entries(entries([(METADATA, metadata)]), 1).unwrap_err();
+            assert!(error.starts_with("zip entry \".metadata.yml\" is invalid"), "{metadata}: {error}");
+        }
+    }
+}

@@ -1,0 +1,229 @@
+//! Serves the export, import and cloning of configurations. An import or a clone writes all of its configurations or none.
+
+use std::collections::BTreeMap;
+
+use axum::http::StatusCode;
+use serde::{Deserialize, Serialize};
+use tokio::task::spawn_blocking;
+
+use super::archive::{self, Limits};
+use super::manifest::{self, Contents, Item};
+use super::{ids, inspect, namespace, set_header, source_user};
+use crate::auth::{self, Action, Resource};
+use crate::error::Error;
+use crate::serve::config::{self, Config, ConfigKey, Details, Policy, Publication};
+use crate::serve::http::response::{self, Refusal, Reply, Response, excerpt, timestamp};
+use crate::serve::http::{Call, Version};
+use crate::serve::now_milliseconds;
+use crate::wire::lenient;
+
+const PARSING_FAILED: i32 = 100_004;
+const DATA_EMPTY: i32 = 100_005;
+const NOTHING_SELECTED: i32 = 100_006;
+
+/// The directory of a zip file takes up to this multiple of the file's size in memory.
+const DIRECTORY_FACTOR: usize = 8;
+
+pub(super) async fn export(call: &Call) -> Reply {
+    let ids = ids(call)?;
+    let configs = if ids.is_empty() {
+        config::search(&call.shared, &call.caller, inspect::filter(call), config::Paging::ALL).await?.items
+    } else {
+        config::by_ids(&call.shared, &call.caller, &ids).await?
+    };
+    let charge = call.account.charge(configs.iter().map(|(_, config)| 2 * config.content.len()).sum());
+    // A repeated ID gives one entry.
+    let configs: BTreeMap<ConfigKey, Config> = configs.into_iter().collect();
+    let items: Vec<_> = configs.into_iter().map(|(key, config)| item(key, config)).collect();
+    let is_old = call.parameters.text("export") == "true";
+    let packed = off_the_runtime(move || {
+        let _charge = charge;
+        archive::write(&manifest::to_entries(items, is_old))
+    });
+    let packed = packed.await?.map_err(|error| {
+        Error::Invalid(format!("cannot write the zip file: {error}; export one namespace at a time"))
+    })?;
+    let mut response = response::bytes("application/zip", packed);
+    let time: String = timestamp(now_milliseconds()).chars().filter(char::is_ascii_digit).take(14).collect();
+    set_header(&mut response, "content-disposition", &format!("attachment;filename=nacos_config_export_{time}.zip"))?;
+    Ok(response)
+}
+
+async fn off_the_runtime<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Error> {
+    spawn_blocking(frontend::inherit_scope(work))
+        .await
+        .map_err(|error| Error::Internal(format!("cannot process the zip file: {error}")))
+}
+
+fn item(key: ConfigKey, config: Config) -> Item {
+    let Details { kind, app_name, description, config_tags, encrypted_data_key, .. } = config.details;
+    let ConfigKey { group, data_id, .. } = key;
+    Item {
+        group,
+        data_id,
+        content: config.content,
+        content_type: kind,
+        description,
+        app_name,
+        tags: config_tags,
+        encrypted_data_key,
+    }
+}
+
+fn publication(call: &Call, namespace: &str, item: Item) -> Publication {
+    let Item { group, data_id, content, content_type, description, app_name, tags, encrypted_data_key } = item;
+    Publication {
+        key: ConfigKey::new(namespace, &group, &data_id),
+        content,
+        details: Details {
+            kind: content_type,
+            app_name,
+            description,
+            config_tags: tags,
+            encrypted_data_key,
+            ..Details::default()
+        },
+        source_user: source_user(call),
+        ..Publication::default()
+    }
+}
+
+pub(super) async fn import(call: &Call) -> Reply {
+    let (namespace, policy) = (call.parameters.or("namespace", namespace(call)), policy(call)?);
+    // The permission for each configuration is checked later. This check spares the unpacking for clients without a login.
+    auth::authorize(&call.shared, &call.caller, Action::Read, Resource::Any)?;
+    if call.body.is_empty() {
+        return Ok(failure(DATA_EMPTY, "the request has no zip file: send it as the multipart field `file`"));
+    }
+    let settings = &call.shared.settings;
+    let limits = Limits { entries: settings.http.max_zip_entries, bytes: settings.http.max_zip_bytes };
+    // The call holds the memory of its body, so it may not wait for more.
+    let reserved =
+        call.account.try_reserve(2 * limits.bytes + DIRECTORY_FACTOR * call.body.len()).ok_or_else(|| {
+            Error::Unavailable("limits.client_memory_bytes has no room to unpack the zip file: try again".to_owned())
+        })?;
+    let packed = call.body.clone();
+    let unpack = move || (unpack(&packed, limits), reserved);
+    let (contents, _reserved) = off_the_runtime(unpack).await?;
+    let Contents { items, unrecognized } = match contents {
+        Ok(contents) if contents.items.is_empty() => {
+            return Ok(failure(DATA_EMPTY, "the zip file has no configuration: name its entries GROUP/DATA_ID"));
+        }
+        Ok(contents) => contents,
+        Err(problem) => return Ok(failure(PARSING_FAILED, &problem)),
+    };
+    let publications = items.into_iter().map(|item| publication(call, namespace, item)).collect();
+    let imported = config::import(&call.shared, &call.caller, publications, policy).await?;
+    Ok(call.wrapped(Some("import success"), &Report::new(&imported, &unrecognized)))
+}
+
+fn unpack(packed: &[u8], limits: Limits) -> Result<Contents, String> {
+    manifest::from_entries(archive::read(packed, limits)?, limits.entries)
+}
+
+/// A configuration to clone. Its copy keeps the names that are empty here.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Selection {
+    #[serde(alias = "configId", deserialize_with = "lenient::number")]
+    cfg_id: u64,
+    #[serde(default, alias = "targetDataId", deserialize_with = "lenient::text")]
+    data_id: String,
+    #[serde(default, alias = "targetGroupName", deserialize_with = "lenient::text")]
+    group: String,
+}
+
+pub(super) async fn clone(call: &Call) -> Reply {
+    let (policy, limit) = (policy(call)?, call.shared.settings.http.max_zip_entries);
+    auth::authorize(&call.shared, &call.caller, Action::Read, Resource::Any)?;
+    let selections: Vec<Selection> = serde_json::from_slice(&call.body).map_err(|error| {
+        Refusal::invalid(format!("the body is not a JSON list of configurations: {}", excerpt(&error.to_string())))
+    })?;
+    if selections.len() > limit {
+        let count = selections.len();
+        return Err(Refusal::invalid(format!(
+            "{count} configurations exceed nacos.max_zip_entries = {limit}: clone fewer"
+        )));
+    }
+    // As in Nacos, a configuration is cloned once, by its first selection.
+    let mut selections: BTreeMap<u64, Selection> = selections.into_iter().rev().map(|one| (one.cfg_id, one)).collect();
+    let ids: Vec<u64> = selections.keys().copied().collect();
+    let mut publications = Vec::new();
+    for (key, config) in config::by_ids(&call.shared, &call.caller, &ids).await? {
+        let Some(selection) = selections.remove(&config.id) else { continue };
+        let mut item = item(key, config);
+        for (name, new_name) in [(&mut item.data_id, selection.data_id), (&mut item.group, selection.group)] {
+            if !new_name.trim().is_empty() {
+                *name = new_name;
+            }
+        }
+        publications.push(publication(call, namespace(call), item));
+    }
+    if publications.is_empty() {
+        let name = if call.version == Version::V3 { "configId" } else { "cfgId" };
+        return Ok(failure(
+            NOTHING_SELECTED,
+            &format!("no configuration has a given {name}: search for the current IDs"),
+        ));
+    }
+    let imported = config::import(&call.shared, &call.caller, publications, policy).await?;
+    Ok(call.wrapped(Some("Clone Completed Successfully"), &Report::new(&imported, &[])))
+}
+
+fn policy(call: &Call) -> Result<Policy, Refusal> {
+    match call.parameters.or("policy", "ABORT").to_ascii_uppercase().as_str() {
+        "ABORT" => Ok(Policy::Abort),
+        "SKIP" => Ok(Policy::Skip),
+        "OVERWRITE" => Ok(Policy::Overwrite),
+        other => {
+            Err(Refusal::invalid(format!("parameter 'policy' is {:?}: use ABORT, SKIP or OVERWRITE", excerpt(other))))
+        }
+    }
+}
+
+/// The refusal of a whole import or clone.
+fn failure(code: i32, message: &str) -> Response {
+    response::with_status(StatusCode::BAD_REQUEST, response::envelope(code, Some(message), &Report::default()))
+}
+
+#[derive(Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Report<'a> {
+    succ_count: usize,
+    skip_count: usize,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    skip_data: Vec<Name<'a>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    fail_data: Vec<Name<'a>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unrecognized_count: Option<usize>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    unrecognized_data: Vec<Unrecognized<'a>>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Name<'a> {
+    data_id: &'a str,
+    group: &'a str,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Unrecognized<'a> {
+    item_name: &'a str,
+}
+
+impl<'a> Report<'a> {
+    fn new(imported: &'a config::Imported, unrecognized: &'a [String]) -> Report<'a> {
+        let name = |key: &'a ConfigKey| Name { data_id: &key.data_id, group: &key.group };
+        Report {
+            succ_count: imported.written,
+            skip_count: imported.skipped.len(),
+            skip_data: imported.skipped.iter().map(name).collect(),
+            fail_data: imported.failed.iter().map(name).collect(),
+            unrecognized_count: Some(unrecognized.len()).filter(|&count| count > 0),
+            unrecognized_data: unrecognized.iter().map(|name| Unrecognized { item_name: name }).collect(),
+        }
+    }
+}
