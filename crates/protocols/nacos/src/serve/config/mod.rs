@@ -25,7 +25,7 @@ pub(crate) use self::listeners::Listener;
 pub(crate) use self::names::check_namespace;
 pub(crate) use self::read::{by_ids, count, detail, query};
 pub(crate) use self::search::{Found, Paging, Search, search};
-pub(crate) use self::write::{Imported, Publication, import, publish, remove, remove_by_ids};
+pub(crate) use self::write::{Imported, Publication, check_publication, import, publish, remove, remove_by_ids};
 use super::{Caller, Shared};
 use crate::auth::{Action, Resource, authorize};
 pub(crate) use crate::command::Policy;

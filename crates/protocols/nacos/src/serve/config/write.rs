@@ -102,11 +102,11 @@ fn with_name(error: Error, key: &ConfigKey) -> Error {
     }
 }
 
-fn checked(shared: &Shared, caller: &Caller, publication: Publication) -> Result<Write, Error> {
-    let variant = publication.variant();
-    let Publication { key, content, mut details, beta_addresses, cas_md5, source_user, .. } = publication;
-    admit(shared, caller, Action::Write, &key)?;
-    names::check_variant(&variant)?;
+/// Checks the names and sizes of a publication, and no right.
+pub(crate) fn check_publication(shared: &Shared, publication: &Publication) -> Result<(), Error> {
+    let Publication { key, content, details, beta_addresses, cas_md5, source_user, .. } = publication;
+    names::check_key(key)?;
+    names::check_variant(&publication.variant())?;
     if content.trim().is_empty() {
         return Err(Error::Missing("content"));
     }
@@ -120,6 +120,14 @@ fn checked(shared: &Shared, caller: &Caller, publication: Publication) -> Result
             return Err(Error::TooLarge(format!("the {what} {bytes} bytes: the limit is nacos.{name} = {limit}")));
         }
     }
+    Ok(())
+}
+
+fn checked(shared: &Shared, caller: &Caller, publication: Publication) -> Result<Write, Error> {
+    admit(shared, caller, Action::Write, &publication.key)?;
+    check_publication(shared, &publication)?;
+    let variant = publication.variant();
+    let Publication { key, content, mut details, beta_addresses, cas_md5, source_user, .. } = publication;
     details.kind =
         KINDS.into_iter().find(|kind| kind.eq_ignore_ascii_case(&details.kind)).unwrap_or(KINDS[0]).to_owned();
     let config = Config {
