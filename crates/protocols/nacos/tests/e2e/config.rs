@@ -60,7 +60,7 @@ async fn a_configuration_is_published_swapped_and_removed() {
 
 #[tokio::test]
 async fn input_beyond_a_limit_gets_a_typed_refusal() {
-    let keys = [("nacos.max_content_bytes", "1024"), ("nacos.max_listeners_per_connection", "1")];
+    let keys = [("nacos.max_content_bytes", "1KiB"), ("nacos.max_listeners_per_connection", "1")];
     let member = Member::alone(&keys).await;
     let client = Client::connect(&member, "config").await;
     let large = "x".repeat(1025);
