@@ -40,8 +40,9 @@ fn check(parameter: &str, name: &str, most: usize, marks: &str) -> Result<(), Er
         )));
     }
     if !name.chars().all(|character| character.is_ascii_alphanumeric() || marks.contains(character)) {
+        // The text of Nacos, which tools compare.
         return Err(Error::Invalid(format!(
-            "Param '{parameter}' is illegal: {name:?} may have only letters, digits and {marks}"
+            "Param '{parameter}' is illegal, illegal characters should not appear in the param."
         )));
     }
     Ok(())

@@ -41,13 +41,13 @@ impl Default for ConfigSettings {
 pub(crate) const KEYS: &[SettingKey<Settings>] = &[
     key(
         "nacos.max_content_bytes",
-        Kind::Size(Number::Word(|s| &mut s.config.max_content_bytes), KIB, 10 * MIB),
+        Kind::Bytes(Number::Word(|s| &mut s.config.max_content_bytes), KIB, 10 * MIB),
         Presence::Default,
         "Maximum size of a configuration's content. Nacos: `maxContent`.",
     ),
     key(
         "nacos.max_details_bytes",
-        Kind::Size(Number::Word(|s| &mut s.config.max_details_bytes), KIB, 256 * KIB),
+        Kind::Bytes(Number::Word(|s| &mut s.config.max_details_bytes), KIB, 256 * KIB),
         Presence::Default,
         "Maximum size of all other texts of a configuration or a namespace, such as its description and beta addresses.",
     ),
