@@ -4,7 +4,14 @@ use serde_json::{Value, json};
 
 use crate::{Client, HttpAnswer, Member, eventually};
 
-const FIRST: &str = "serviceName=orders&ip=10.0.0.1&port=80";
+const FIRST: &str = "serviceName=orders&ip=127.0.0.1&port=80";
+/// Metadata with which no instance expires during a test.
+const LASTING: &str = "preserved.heart.beat.timeout=3600000,preserved.ip.delete.timeout=3600000";
+
+/// A member whose persistent instances keep their health, however long a test takes.
+pub(crate) async fn without_checks() -> Member {
+    Member::alone(&[("nacos.health_checks", "false")]).await
+}
 
 /// `request` is the method and the path below `/nacos`, with its query.
 pub(crate) async fn ask(member: &Member, request: &str, form: &[(&str, &str)]) -> HttpAnswer {
@@ -25,16 +32,17 @@ async fn hosts(member: &Member) -> Vec<Value> {
 
 #[tokio::test]
 async fn an_instance_of_one_version_is_listed_in_all() {
-    let member = Member::alone(&[]).await;
+    let member = without_checks().await;
     assert!(hosts(&member).await.is_empty());
     let text = "\"<\\\n\u{4e2d}";
-    let form = [("weight", "2"), ("metadata", &json!({"a": text}).to_string())];
-    assert_eq!(ok(&member, &format!("POST /v1/ns/instance?{FIRST}"), &form).await, "ok");
+    let metadata = json!({"a": text}).to_string();
+    let form = [("weight", "2"), ("metadata", metadata.as_str())];
+    assert_eq!(ok(&member, &format!("POST /v1/ns/instance?ephemeral=false&{FIRST}"), &form).await, "ok");
 
     let first = ok(&member, "GET /v1/ns/instance/list?serviceName=DEFAULT_GROUP@@orders", &[]).await;
     assert_eq!(first["name"], "DEFAULT_GROUP@@orders");
     let host = &first["hosts"][0];
-    assert_eq!(host["instanceId"], "10.0.0.1#80#DEFAULT#DEFAULT_GROUP@@orders");
+    assert_eq!(host["instanceId"], "127.0.0.1#80#DEFAULT#DEFAULT_GROUP@@orders");
     assert_eq!((&host["weight"], &host["metadata"]), (&json!(2.0), &json!({"a": text})));
     assert_eq!(&ok(&member, "GET /v2/ns/instance/list?serviceName=orders", &[]).await["data"]["hosts"][0], host);
     for path in ["client", "admin"] {
@@ -55,10 +63,11 @@ async fn only_a_full_beat_registers_an_unknown_instance_and_beats_change_no_stat
     assert_eq!(ok(&member, &light, &[]).await["code"], 20404);
     assert_eq!(ok(&member, &third, &[]).await["code"], 21003);
 
-    let beat = json!({"ip": "10.0.0.1", "port": "80", "cluster": null, "metadata": {"n": 1}, "scheduled": true});
+    let metadata = json!({"preserved.heart.beat.timeout": 3_600_000, "preserved.ip.delete.timeout": "3600000"});
+    let beat = json!({"ip": "127.0.0.1", "port": "80", "cluster": null, "metadata": metadata, "scheduled": true});
     let answer = ok(&member, "PUT /v1/ns/instance/beat?serviceName=orders", &[("beat", &beat.to_string())]).await;
     assert_eq!(answer, json!({"clientBeatInterval": 5000, "code": 10200, "lightBeatEnabled": true}));
-    assert_eq!(hosts(&member).await[0]["metadata"], json!({"n": "1"}));
+    assert_eq!(hosts(&member).await[0]["metadata"]["preserved.heart.beat.timeout"], "3600000");
 
     let before = member.handle().barrier().await.unwrap().revision();
     assert_eq!(ok(&member, &light, &[]).await["code"], 10200);
@@ -73,20 +82,20 @@ async fn an_instance_without_beats_becomes_unhealthy_and_a_beat_revives_it() {
         "preserved.heart.beat.interval=500,preserved.heart.beat.timeout=1000,preserved.ip.delete.timeout=3600000";
     ok(&member, &format!("POST /v1/ns/instance?{FIRST}"), &[("metadata", timeouts)]).await;
     let statuses = async || ok(&member, "GET /v1/ns/instance/statuses?key=orders", &[]).await["ips"].clone();
-    eventually(async || statuses().await == json!(["10.0.0.1:80_false"])).await;
+    eventually(async || statuses().await == json!(["127.0.0.1:80_false"])).await;
     eventually(async || {
         let answer = ok(&member, &format!("PUT /v2/ns/instance/beat?{FIRST}"), &[]).await;
         assert_eq!((&answer["code"], &answer["clientBeatInterval"]), (&json!(10200), &json!(500)));
-        statuses().await == json!(["10.0.0.1:80_true"])
+        statuses().await == json!(["127.0.0.1:80_true"])
     })
     .await;
 }
 
 #[tokio::test]
 async fn an_operators_change_outlives_a_new_registration_and_stays_in_its_service() {
-    let member = Member::alone(&[]).await;
-    let [register, other] =
-        ["orders", "users"].map(|name| format!("POST /v1/ns/instance?serviceName={name}&ip=10.0.0.1&port=80"));
+    let member = without_checks().await;
+    let [register, other] = ["orders", "users"]
+        .map(|name| format!("POST /v1/ns/instance?ephemeral=false&serviceName={name}&ip=127.0.0.1&port=80"));
     ok(&member, &register, &[("metadata", "a=1")]).await;
     ok(&member, &format!("PUT /v1/ns/instance?{FIRST}"), &[("weight", "5"), ("metadata", "z=9")]).await;
     ok(&member, &format!("PATCH /v1/ns/instance?{FIRST}"), &[("enabled", "false")]).await;
@@ -103,15 +112,15 @@ async fn an_operators_change_outlives_a_new_registration_and_stays_in_its_servic
 
 #[tokio::test]
 async fn a_batch_changes_the_metadata_of_the_listed_instances_only() {
-    let member = Member::alone(&[]).await;
-    for ip in ["10.0.0.1", "10.0.0.2"] {
-        ok(&member, "POST /v2/ns/instance?serviceName=orders&port=80", &[("ip", ip)]).await;
+    let member = without_checks().await;
+    for ip in ["127.0.0.1", "127.0.0.2"] {
+        ok(&member, "POST /v2/ns/instance?ephemeral=false&serviceName=orders&port=80", &[("ip", ip)]).await;
     }
     let metadata = async || hosts(&member).await.iter().map(|host| host["metadata"].clone()).collect::<Value>();
     let path = "/ns/instance/metadata/batch?serviceName=orders";
-    let form = [("instances", r#"[{"ip":"10.0.0.2","port":"80"},{"ip":"10.0.0.3","port":80}]"#), ("metadata", "m=b")];
+    let form = [("instances", r#"[{"ip":"127.0.0.2","port":"80"},{"ip":"127.0.0.3","port":80}]"#), ("metadata", "m=b")];
     let answer = ok(&member, &format!("PUT /v1{path}"), &form).await;
-    assert_eq!(answer, json!({"updated": ["10.0.0.2:80:unknown:DEFAULT:ephemeral"]}));
+    assert_eq!(answer, json!({"updated": ["127.0.0.2:80:unknown:DEFAULT:persist"]}));
     let invalid = [("instances", "[{"), ("metadata", "x=y")];
     assert_eq!(ask(&member, &format!("PUT /v1{path}"), &invalid).await.status, 400);
     assert_eq!(metadata().await, json!([{}, {"m": "b"}]));
@@ -150,7 +159,7 @@ async fn bad_input_is_refused_with_its_cause_and_registers_nothing() {
     let member = Member::alone(&[]).await;
     for (request, cause) in [
         ("POST /v1/ns/instance?serviceName=orders&port=1".to_owned(), "Param 'ip' is required."),
-        ("POST /v1/ns/instance?serviceName=orders&ip=10.0.0.1&port=70000".to_owned(), "port"),
+        ("POST /v1/ns/instance?serviceName=orders&ip=127.0.0.1&port=70000".to_owned(), "port"),
         (format!("POST /v1/ns/instance?{FIRST}&weight=NaN"), "weight"),
         (format!("POST /v2/ns/instance?{FIRST}&weight=20000"), "21001"),
         (format!("POST /v1/ns/instance?{FIRST}&metadata=a"), "metadata"),
@@ -166,13 +175,13 @@ async fn bad_input_is_refused_with_its_cause_and_registers_nothing() {
 #[tokio::test]
 async fn clients_are_listed_with_their_publications_and_subscriptions() {
     let member = Member::alone(&[]).await;
-    ok(&member, &format!("POST /v1/ns/instance?{FIRST}"), &[]).await;
+    ok(&member, &format!("POST /v1/ns/instance?{FIRST}"), &[("metadata", LASTING)]).await;
     let client = Client::connect(&member, "naming").await;
     let subscription = json!({"namespace": "public", "serviceName": "orders", "subscribe": true});
     client.ok("SubscribeServiceRequest", subscription).await;
 
-    assert_eq!(ok(&member, "GET /v2/ns/client/list", &[]).await["data"], json!(["10.0.0.1:80#true", client.id]));
-    let published = ok(&member, "GET /v3/admin/ns/client/publish/list?clientId=10.0.0.1:80%23true", &[]).await;
+    assert_eq!(ok(&member, "GET /v2/ns/client/list", &[]).await["data"], json!(["127.0.0.1:80#true", client.id]));
+    let published = ok(&member, "GET /v3/admin/ns/client/publish/list?clientId=127.0.0.1:80%23true", &[]).await;
     assert_eq!(published["data"][0]["publisherInfo"]["port"], 80);
     let subscribed = ok(&member, &format!("GET /v2/ns/client/subscribe/list?clientId={}", client.id), &[]).await;
     assert_eq!(subscribed["data"][0]["serviceName"], "orders");

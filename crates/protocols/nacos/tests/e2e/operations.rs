@@ -5,7 +5,7 @@ use frontend::view::Page;
 use frontend::{FrontEnd as _, UnknownSubject};
 use serde_json::json;
 
-use crate::http_naming::ok;
+use crate::http_naming::{ok, without_checks};
 use crate::{Client, Member};
 
 /// The MD5 of `a`.
@@ -13,10 +13,10 @@ const MD5: &str = "0cc175b9c0f1b6a831c399e269772661";
 
 #[tokio::test]
 async fn the_actuator_has_the_figures_of_the_usual_dashboard() {
-    let member = Member::alone(&[]).await;
+    let member = without_checks().await;
     ok(&member, "POST /v1/cs/configs?dataId=app&group=G&content=a", &[]).await;
     for port in ["80", "81"] {
-        ok(&member, "POST /v1/ns/instance?serviceName=orders&ip=10.0.0.1", &[("port", port)]).await;
+        ok(&member, "POST /v1/ns/instance?ephemeral=false&serviceName=orders&ip=127.0.0.1", &[("port", port)]).await;
     }
     let page = ok(&member, "GET /actuator/prometheus", &[]).await;
     for (module, name, value) in [
@@ -74,9 +74,10 @@ async fn why_tells_which_client_has_which_version() {
 
 #[tokio::test]
 async fn the_pages_of_the_view_have_each_instance_once_and_why_knows_it() {
-    let member = Member::alone(&[]).await;
+    let member = without_checks().await;
     for (service, port) in [("a", "1"), ("a", "2"), ("a", "3"), ("ab", "1")] {
-        ok(&member, "POST /v1/ns/instance?ip=10.0.0.1", &[("serviceName", service), ("port", port)]).await;
+        ok(&member, "POST /v1/ns/instance?ephemeral=false&ip=127.0.0.1", &[("serviceName", service), ("port", port)])
+            .await;
     }
     let (mut start, mut names) = (Some(Vec::new()), Vec::new());
     while let Some(cursor) = start {
@@ -88,5 +89,5 @@ async fn the_pages_of_the_view_have_each_instance_once_and_why_knows_it() {
         }
         start = page.next().map(<[u8]>::to_vec);
     }
-    assert_eq!(names, ["a/10.0.0.1:1", "a/10.0.0.1:2", "a/10.0.0.1:3", "ab/10.0.0.1:1"]);
+    assert_eq!(names, ["a/127.0.0.1:1", "a/127.0.0.1:2", "a/127.0.0.1:3", "ab/127.0.0.1:1"]);
 }
