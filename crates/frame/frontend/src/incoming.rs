@@ -256,7 +256,13 @@ async fn encrypt(
         return Ok(MaybeTls::Plain(socket));
     }
     let _permit = handshakes.acquire().await.map_err(io::Error::other)?;
-    let encrypted = timeout(handshake_timeout, acceptor.accept(socket)).await??;
+    let explain = |error: io::Error| {
+        if is_encrypted {
+            return error;
+        }
+        io::Error::new(error.kind(), format!("{error}: this port requires TLS, but the client does not use it"))
+    };
+    let encrypted = timeout(handshake_timeout, acceptor.accept(socket)).await?.map_err(explain)?;
     Ok(MaybeTls::Encrypted(Box::new(encrypted.into())))
 }
 

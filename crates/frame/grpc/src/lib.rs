@@ -25,6 +25,7 @@ mod gate;
 mod handler;
 mod http1;
 mod message;
+pub mod sample;
 mod server;
 mod socket;
 mod timeout;

@@ -2,9 +2,10 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use frontend::{Connection, Incoming, serve_connections};
+use node::LogThrottle;
 use tokio::sync::Semaphore;
 use tokio::sync::watch::Receiver;
 use tokio::time::timeout;
@@ -41,9 +42,17 @@ pub struct Settings {
 pub(crate) struct Server {
     pub(crate) settings: Settings,
     pub(crate) http1_permits: Semaphore,
+    tls_lines: LogThrottle,
 }
 
 impl Server {
+    fn log_unexpected_tls(&self, client: SocketAddr) {
+        if self.tls_lines.allows(Instant::now()) {
+            let section = self.settings.section;
+            tracing::warn!(%client, "the client uses TLS, but this port does not: set {section}.tls_certificate, or turn off TLS in the client");
+        }
+    }
+
     pub(crate) fn log_stalled(&self, client: SocketAddr) {
         let Settings { section, unread_timeout, .. } = self.settings;
         tracing::warn!(
@@ -62,15 +71,21 @@ pub async fn serve<H: Handler>(
     open: impl Fn(&Connection) -> H,
 ) {
     let http1_permits = Semaphore::new(settings.client_memory_bytes / http1::CONNECTION_BYTES);
-    let (server, stopped) = (Arc::new(Server { settings, http1_permits }), shutdown.clone());
+    let (server, stopped) =
+        (Arc::new(Server { settings, http1_permits, tls_lines: LogThrottle::default() }), shutdown.clone());
     let serve_one = move |connection: Connection| {
         let (server, shutdown, handler) = (Arc::clone(&server), stopped.clone(), open(&connection));
         let mut socket = Socket::new(connection, &traffic, Arc::clone(handler.account()));
         async move {
             match timeout(server.settings.receive_timeout, socket.speaks_http2()).await {
                 Ok(Ok(true)) => connection::serve(socket, server, handler, shutdown).await,
-                // Boxed, so that the task of every other connection stays small.
-                Ok(Ok(false)) => Box::pin(http1::serve(socket, server, handler, shutdown)).await,
+                Ok(Ok(false)) => {
+                    if socket.begins_with_tls() {
+                        server.log_unexpected_tls(socket.client());
+                    }
+                    // Boxed, so that the task of every other connection stays small.
+                    Box::pin(http1::serve(socket, server, handler, shutdown)).await;
+                }
                 Ok(Err(_)) | Err(_) => {}
             }
         }

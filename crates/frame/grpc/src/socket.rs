@@ -14,6 +14,9 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 
 use crate::budget::Account;
 
+/// The type of a handshake record, and the major version of TLS.
+const TLS_HANDSHAKE: [u8; 2] = [0x16, 3];
+
 /// Bytes of all connections so far.
 #[derive(Debug, Default)]
 pub struct Traffic {
@@ -59,6 +62,11 @@ impl Socket {
         }
         self.early = early;
         Ok(speaks_http2)
+    }
+
+    /// Whether the bytes that [`Socket::speaks_http2`] has read are the start of a TLS handshake.
+    pub(crate) fn begins_with_tls(&self) -> bool {
+        self.early.starts_with(&TLS_HANDSHAKE)
     }
 
     fn count_sent(&self, written: &Poll<io::Result<usize>>) {
