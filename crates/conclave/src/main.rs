@@ -67,8 +67,8 @@ use clap::{Parser, Subcommand};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Coordination server: one cluster in place of etcd, ZooKeeper, the controllers of Kafka, and the name servers and controllers of
-/// RocketMQ.
+/// Coordination server: one cluster in place of etcd, ZooKeeper, the controllers of Kafka, the name servers and controllers of
+/// RocketMQ, and Nacos.
 #[derive(Parser)]
 #[command(name = "conclave", version)]
 struct Arguments {

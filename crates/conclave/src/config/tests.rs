@@ -314,7 +314,9 @@ fn a_protocol_without_an_address_is_off() {
     assert_eq!(listening.configuration.listen_on("zookeeper"), None);
     assert_eq!(
         load(&[etcd, zookeeper], "").warnings,
-        ["m1 serves no clients: set members.etcd or members.zookeeper or members.kafka or members.rocketmq"]
+        [
+            "m1 serves no clients: set members.etcd or members.zookeeper or members.kafka or members.rocketmq or members.nacos"
+        ]
     );
 }
 

@@ -1,0 +1,24 @@
+//! The Nacos protocol: configuration and service discovery, over gRPC and the HTTP APIs v1, v2 and v3.
+//!
+//! Each subject has one set of operations in `serve`, which knows no transport. `serve::grpc` and `serve::http` parse a request, call
+//! an operation, and write its answer. Services and instances lie in the crate `registry`. `docs/protocols.md` has the job of each module.
+
+#![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
+
+mod auth;
+mod command;
+mod error;
+mod explain;
+mod front_end;
+mod metrics;
+mod migration;
+mod prepare;
+mod sample;
+mod serve;
+mod settings;
+mod tables;
+mod translate;
+mod view;
+mod wire;
+
+pub use front_end::{FRONT_END, NacosFrontEnd};

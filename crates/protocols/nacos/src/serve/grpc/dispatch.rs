@@ -1,0 +1,206 @@
+//! Dispatch of unary calls by their type, within the memory of their connection. Knows no field of a request.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Instant;
+
+use axum::body::Body;
+use axum::http::Response;
+use bytes::Bytes;
+use grpc::budget::{Reserved, SMALL_BYTES, with_guard};
+use grpc::unary;
+use http_body::Frame;
+use http_body_util::StreamBody;
+use tokio::time::timeout;
+use tonic::Status;
+
+use super::connection::{response, trailers};
+use super::reader::{Reader, incomplete};
+use super::{Call, Session, Stage, config, locks, naming, unknown};
+use crate::auth::{Credentials, authenticate};
+use crate::error::Error;
+use crate::serve::transport::Transport;
+use crate::serve::{Caller, ports};
+use crate::wire::connection::ServerCheck;
+use crate::wire::{self, NoFields, Payload};
+
+/// The copies of a request that a call holds at most: as read, as parsed, and as a command.
+const REQUEST_COPIES: usize = 3;
+
+/// The memory of a parsed JSON value beside its text.
+const VALUE_BYTES: usize = 96;
+
+#[derive(Clone, Copy)]
+enum Subject {
+    Health,
+    Config,
+    Naming,
+    Locks,
+}
+
+/// Whether a request may be answered twice. Its first answer is dropped if there is no memory for it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Repeat {
+    Allowed,
+    Never,
+}
+
+const SERVER_CHECK: &str = "ServerCheckRequest";
+
+/// The types that need a set-up, the frequent ones first.
+const REQUEST_TYPES: &[(&str, Subject, Repeat)] = &[
+    ("HealthCheckRequest", Subject::Health, Repeat::Never),
+    ("ConfigQueryRequest", Subject::Config, Repeat::Allowed),
+    ("ServiceQueryRequest", Subject::Naming, Repeat::Allowed),
+    ("ConfigBatchListenRequest", Subject::Config, Repeat::Never),
+    ("InstanceRequest", Subject::Naming, Repeat::Never),
+    ("SubscribeServiceRequest", Subject::Naming, Repeat::Allowed),
+    ("ConfigPublishRequest", Subject::Config, Repeat::Never),
+    ("ConfigRemoveRequest", Subject::Config, Repeat::Never),
+    ("ConfigFuzzyWatchRequest", Subject::Config, Repeat::Never),
+    ("BatchInstanceRequest", Subject::Naming, Repeat::Never),
+    ("PersistentInstanceRequest", Subject::Naming, Repeat::Never),
+    ("ServiceListRequest", Subject::Naming, Repeat::Allowed),
+    ("NamingFuzzyWatchRequest", Subject::Naming, Repeat::Never),
+    ("LockOperationRequest", Subject::Locks, Repeat::Never),
+];
+
+/// Answers a call whose message came in one frame.
+pub(in crate::serve) async fn answer_message(transport: Arc<Transport>, message: Bytes) -> unary::Response {
+    match answer(&transport, message, None).await {
+        Ok(message) => unary::Response::Message(message),
+        Err(status) => unary::Response::Http(status.into_http()),
+    }
+}
+
+/// Answers any other call. Its message is read once there is memory for it.
+pub(in crate::serve) async fn answer_body(transport: Arc<Transport>, body: Body) -> Response<Body> {
+    let answered = async {
+        let settings = &transport.shared.settings;
+        let (time_limit, late) = (settings.connection.receive_timeout, |_| incomplete(&settings.connection));
+        let mut reader = Reader::new(body, ("nacos.max_request_bytes", settings.listener.max_request_bytes));
+        let bytes = timeout(time_limit, reader.length()).await.map_err(late)??;
+        let reserved =
+            if bytes > SMALL_BYTES { Some(transport.account.reserve(REQUEST_COPIES * bytes).await) } else { None };
+        let message = timeout(time_limit, reader.message()).await.map_err(late)??;
+        answer(&transport, message, reserved).await
+    };
+    match answered.await {
+        Ok(message) => {
+            let frames = [Frame::data(message), trailers(&Status::ok(""))].map(Ok::<_, Infallible>);
+            response(Body::new(StreamBody::new(tokio_stream::iter(frames))))
+        }
+        Err(status) => status.into_http(),
+    }
+}
+
+/// The response with its prefix. `reserved` is the memory of the request, and then that of the response.
+async fn answer(transport: &Transport, message: Bytes, mut reserved: Option<Reserved>) -> Result<Bytes, Status> {
+    let payload =
+        dispatch(transport, message, &mut reserved).await.unwrap_or_else(|error| wire::error_response(&error));
+    let message = unary::encode(&payload)?;
+    if message.len() <= SMALL_BYTES {
+        return Ok(message);
+    }
+    let mut reserved = reserved.unwrap_or_else(|| transport.account.charge(0));
+    reserved.resize(message.len());
+    Ok(with_guard(message, reserved))
+}
+
+async fn dispatch(transport: &Transport, message: Bytes, reserved: &mut Option<Reserved>) -> Result<Payload, Error> {
+    let (shared, started) = (&transport.shared, Instant::now());
+    let Payload { metadata, body } = Payload::read(message, shared.settings.connection.max_setup_bytes)?;
+    if metadata.type_name == SERVER_CHECK {
+        let checked = check_server(transport).await;
+        shared.counters.grpc_request(SERVER_CHECK, started.elapsed());
+        return checked;
+    }
+    let session = session_of(transport).await?;
+    session.note_activity(started);
+    let known = REQUEST_TYPES.iter().find(|(name, ..)| *name == metadata.type_name);
+    let &(type_name, subject, repeat) = known.ok_or_else(|| unknown(&metadata.type_name))?;
+    let values = charge_values(transport, &body.value)?;
+    let caller = Caller {
+        address: metadata.client_ip.parse().unwrap_or(session.address),
+        peer: transport.peer,
+        user: None,
+        labels: Arc::clone(&session.labels),
+        member: transport.member.clone(),
+        stream: node::StreamId::NONE,
+        session: Some(Arc::clone(&session)),
+    };
+    let mut call = Call { shared, caller, session: &session, type_name, headers: metadata.headers, body: body.value };
+    if !matches!(subject, Subject::Health) {
+        call.caller.user = user_of(&call).await;
+    }
+    let mut answered = run(&call, subject).await;
+    let bytes = answered.as_ref().map_or(0, |payload| payload.body.value.len());
+    if bytes > SMALL_BYTES && repeat == Repeat::Allowed {
+        // A call never waits for memory while it holds some.
+        drop((values, reserved.take()));
+        *reserved = transport.account.try_reserve(bytes);
+        if reserved.is_none() {
+            drop(answered);
+            *reserved = Some(transport.account.reserve(bytes).await);
+            answered = run(&call, subject).await;
+        }
+    }
+    shared.counters.grpc_request(type_name, started.elapsed());
+    answered
+}
+
+/// Boxes the futures of the subjects, so that a call holds only its own.
+async fn run(call: &Call<'_>, subject: Subject) -> Result<Payload, Error> {
+    match subject {
+        Subject::Health => Ok(wire::success("HealthCheckResponse", &NoFields {})),
+        Subject::Config => Box::pin(config::answer(call)).await,
+        Subject::Naming => Box::pin(naming::answer(call)).await,
+        Subject::Locks => Box::pin(locks::answer(call)).await,
+    }
+}
+
+/// A refusal makes the client try its next server.
+async fn check_server(transport: &Transport) -> Result<Payload, Error> {
+    transport.member.caught_up_soon().await.map_err(|error| Error::Unavailable(error.to_string()))?;
+    let fields = ServerCheck { connection_id: &transport.name(), support_ability_negotiation: true };
+    Ok(wire::success("ServerCheckResponse", &fields))
+}
+
+/// Waits for a set-up that is under way: older clients get no acknowledgement of it, and call at once.
+async fn session_of(transport: &Transport) -> Result<Arc<Session>, Error> {
+    let mut stage = transport.stage.borrow().clone();
+    if matches!(stage, Stage::Opening) {
+        let mut changes = transport.stage.subscribe();
+        let settled = changes.wait_for(|stage| !matches!(stage, Stage::Opening)).await;
+        stage = settled.map_or(Stage::Closed, |stage| stage.clone());
+    }
+    match stage {
+        Stage::Open(session) if !session.is_closed() => Ok(session),
+        Stage::NoStream => Err(ports::note_split_connection(transport)),
+        _ => Err(Error::Unregistered("Connection is unregistered. Cause: its stream has ended.".to_owned())),
+    }
+}
+
+/// Invalid credentials count as none. The operation then refuses in the type of its response, after which a client logs in again.
+async fn user_of(call: &Call<'_>) -> Option<String> {
+    let credentials = Credentials {
+        token: call.header("accessToken").or_else(|| call.header("Authorization")),
+        username: call.header("username"),
+        password: call.header("password"),
+    };
+    authenticate(call.shared, credentials).await.ok().flatten()
+}
+
+/// Charges what the values of a body take once they are parsed. A list of empty objects takes 30 times its text.
+fn charge_values(transport: &Transport, json: &[u8]) -> Result<Option<Reserved>, Error> {
+    if json.len() <= SMALL_BYTES {
+        return Ok(None);
+    }
+    let (values, limit) = (wire::count_values(json), transport.member.share().limit() / VALUE_BYTES);
+    if values > limit {
+        return Err(Error::TooLarge(format!(
+            "request too large: it has {values} JSON values, and limits.client_memory_bytes allows {limit}"
+        )));
+    }
+    Ok(Some(transport.account.charge(values * VALUE_BYTES)))
+}

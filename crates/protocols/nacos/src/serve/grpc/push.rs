@@ -1,0 +1,209 @@
+//! The queue of one connection's pushes, as a plain value. Knows no socket and no clock.
+//!
+//! Invariants: a key has at most one attempt under way. A key leaves the queue only after an acknowledgement of an attempt that
+//! began after its last `add`, or when its maker has nothing to send.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use serde::Serialize;
+
+use crate::wire::{self, Payload};
+
+type Action = Arc<dyn Fn(&Bytes) + Send + Sync>;
+
+/// Makes the push for each attempt, so that an attempt has the newest state. `None`: the push is no longer needed.
+pub(super) type Maker = Arc<dyn Fn() -> Option<Push> + Send + Sync>;
+
+/// A request of the member to a client. Clones share the encoded fields.
+#[derive(Clone)]
+pub(crate) struct Push {
+    type_name: &'static str,
+    /// The JSON behind `requestId`.
+    tail: Bytes,
+    action: Option<Action>,
+}
+
+impl Push {
+    /// `fields` is a struct with the fields beside `requestId`, `headers` and `module`.
+    pub(crate) fn new(type_name: &'static str, module: &'static str, fields: &impl Serialize) -> Push {
+        let head = format!(r#","headers":{{}},"module":"{module}""#);
+        Push { type_name, tail: wire::object(head.as_bytes(), fields).into(), action: None }
+    }
+
+    /// Runs `action` when the client acknowledges this push.
+    pub(crate) fn on_ack(self, action: impl Fn() + Send + Sync + 'static) -> Push {
+        self.on_response(move |_| action())
+    }
+
+    /// The same with the JSON of the acknowledgement. Earlier actions run first.
+    pub(super) fn on_response(self, action: impl Fn(&Bytes) + Send + Sync + 'static) -> Push {
+        let earlier = self.action;
+        let both = move |json: &Bytes| {
+            if let Some(earlier) = &earlier {
+                earlier(json);
+            }
+            action(json);
+        };
+        Push { type_name: self.type_name, tail: self.tail, action: Some(Arc::new(both)) }
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.tail.len()
+    }
+
+    pub(super) fn payload(&self, request_id: u64) -> Payload {
+        let head = format!(r#"{{"requestId":"{request_id}""#);
+        Payload::new(self.type_name, [head.as_bytes(), &self.tail[..]].concat())
+    }
+}
+
+struct Waiting {
+    make: Maker,
+    /// Attempts in a row without an acknowledgement.
+    failures: usize,
+    /// The key was added since its last attempt began.
+    is_changed: bool,
+}
+
+/// A push that was sent.
+pub(super) struct Attempt {
+    key: Arc<str>,
+    pub(super) sent: Instant,
+    pub(super) action: Option<Action>,
+}
+
+/// Each key of `waiting` is in `ready`, in `attempts`, or between [`Queue::take`] and [`Queue::begin`] or [`Queue::finish`].
+#[derive(Default)]
+pub(super) struct Queue {
+    waiting: BTreeMap<Arc<str>, Waiting>,
+    ready: VecDeque<Arc<str>>,
+    /// By their `requestId`, and so by their time.
+    attempts: BTreeMap<u64, Attempt>,
+    last_request_id: u64,
+}
+
+impl Queue {
+    pub(super) fn len(&self) -> usize {
+        self.waiting.len()
+    }
+
+    /// Queues a push. Returns the maker that it replaces.
+    pub(super) fn add(&mut self, key: Arc<str>, make: Maker) -> Option<Maker> {
+        match self.waiting.entry(key) {
+            Entry::Occupied(entry) => {
+                let waiting = entry.into_mut();
+                waiting.is_changed = true;
+                Some(std::mem::replace(&mut waiting.make, make))
+            }
+            Entry::Vacant(entry) => {
+                self.ready.push_back(Arc::clone(entry.key()));
+                entry.insert(Waiting { make, failures: 0, is_changed: true });
+                None
+            }
+        }
+    }
+
+    /// Whether a push may be sent while at most `limit` are under way.
+    pub(super) fn has_ready(&self, limit: usize) -> bool {
+        !self.ready.is_empty() && self.attempts.len() < limit
+    }
+
+    /// The next push to send.
+    pub(super) fn take(&mut self) -> Option<(Arc<str>, Maker)> {
+        let key = self.ready.pop_front()?;
+        let waiting = self.waiting.get_mut(&key)?;
+        waiting.is_changed = false;
+        Some((key, Arc::clone(&waiting.make)))
+    }
+
+    /// Notes that a push is sent. Returns its `requestId`.
+    pub(super) fn begin(&mut self, key: Arc<str>, push: &Push, now: Instant) -> u64 {
+        self.last_request_id += 1;
+        self.attempts.insert(self.last_request_id, Attempt { key, sent: now, action: push.action.clone() });
+        self.last_request_id
+    }
+
+    /// Ends a push, or queues it again if its key was added meanwhile.
+    pub(super) fn finish(&mut self, key: &Arc<str>) {
+        match self.waiting.get_mut(key) {
+            Some(waiting) if waiting.is_changed => {
+                waiting.failures = 0;
+                self.ready.push_back(Arc::clone(key));
+            }
+            _ => drop(self.waiting.remove(key)),
+        }
+    }
+
+    /// Takes an acknowledgement. `None`: the attempt is unknown, or has timed out.
+    pub(super) fn acknowledge(&mut self, request_id: u64) -> Option<Attempt> {
+        let attempt = self.attempts.remove(&request_id)?;
+        self.finish(&attempt.key);
+        Some(attempt)
+    }
+
+    /// When the oldest attempt times out.
+    pub(super) fn deadline(&self, timeout: Duration) -> Option<Instant> {
+        self.attempts.first_key_value().map(|(_, attempt)| attempt.sent + timeout)
+    }
+
+    /// Queues the oldest attempt again if it has timed out. Returns how often in a row its push has failed.
+    pub(super) fn expire(&mut self, timeout: Duration, now: Instant) -> Option<usize> {
+        let attempt = self.attempts.first_entry().filter(|entry| entry.get().sent + timeout <= now)?.remove();
+        let waiting = self.waiting.get_mut(&attempt.key)?;
+        waiting.failures += 1;
+        self.ready.push_back(attempt.key);
+        Some(waiting.failures)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TIMEOUT: Duration = Duration::from_secs(3);
+
+    fn add(queue: &mut Queue, key: &str, version: u32) {
+        queue.add(key.into(), Arc::new(move || Some(Push::new("A", "config", &BTreeMap::from([("v", version)])))));
+    }
+
+    fn send(queue: &mut Queue, now: Instant) -> Bytes {
+        let (key, make) = queue.take().unwrap();
+        let push = make().unwrap();
+        push.payload(queue.begin(key, &push, now)).body.value
+    }
+
+    #[test]
+    fn pushes_with_one_key_collapse_and_a_change_during_an_attempt_is_sent_after_it() {
+        let (mut queue, now) = (Queue::default(), Instant::now());
+        add(&mut queue, "a", 1);
+        add(&mut queue, "a", 2);
+        assert_eq!(send(&mut queue, now), r#"{"requestId":"1","headers":{},"module":"config","v":2}"#);
+        add(&mut queue, "a", 3);
+        assert!(!queue.has_ready(10));
+        assert!(queue.acknowledge(1).is_some());
+        assert!(send(&mut queue, now).ends_with(br#""v":3}"#));
+        assert!(queue.acknowledge(2).is_some());
+        assert_eq!((queue.len(), queue.deadline(TIMEOUT)), (0, None));
+    }
+
+    #[test]
+    fn a_push_is_repeated_until_its_newest_attempt_is_acknowledged() {
+        let (mut queue, start) = (Queue::default(), Instant::now());
+        add(&mut queue, "a", 1);
+        add(&mut queue, "b", 1);
+        send(&mut queue, start);
+        assert!(!queue.has_ready(1) && queue.has_ready(2));
+        assert_eq!(queue.expire(TIMEOUT, start + TIMEOUT / 2), None);
+        assert_eq!(queue.expire(TIMEOUT, start + TIMEOUT), Some(1));
+        assert!(queue.acknowledge(1).is_none());
+        send(&mut queue, start + TIMEOUT);
+        send(&mut queue, start + TIMEOUT);
+        assert!(queue.acknowledge(2).is_some());
+        assert_eq!(queue.expire(TIMEOUT, start + 2 * TIMEOUT), Some(2));
+        assert_eq!(queue.len(), 1);
+    }
+}

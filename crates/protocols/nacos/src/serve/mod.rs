@@ -1,0 +1,150 @@
+//! The server of both ports, the state that its connections share, and the caller of an operation. Decides nothing: changes go to the leader.
+
+pub(crate) mod config;
+pub(crate) mod grpc;
+pub(crate) mod http;
+pub(crate) mod locks;
+pub(crate) mod namespaces;
+pub(crate) mod naming;
+mod ports;
+mod transport;
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use ::grpc::Traffic;
+use ::grpc::budget::Budget;
+use bytes::Bytes;
+use frontend::{AcceptOptions, Connection, Incoming, ListenError, OpenedFrontEnd, Port, Serving, listen_on};
+use node::{Handle, ProtocolId, Reply, StreamId};
+use tokio::sync::watch::Receiver;
+use tokio::task::JoinSet;
+use tonic::Status;
+
+use self::grpc::{Session, Sessions};
+use self::ports::PortAdvice;
+use self::transport::Handler;
+use crate::auth::Auth;
+use crate::error::Error;
+use crate::metrics::Counters;
+use crate::settings::Settings;
+use crate::tables::PROTOCOL;
+
+/// The name of the port that clients compute from the main one. Both ports serve gRPC and HTTP.
+pub(crate) const GRPC_PORT: &str = "grpc";
+
+/// The labels of a gRPC connection, by name.
+pub(crate) type Labels = BTreeMap<String, String>;
+
+/// The ports, before clients are served.
+pub(crate) struct OpenPorts {
+    pub(crate) ports: Vec<Port>,
+    pub(crate) settings: Settings,
+    pub(crate) options: AcceptOptions,
+    pub(crate) auth: Auth,
+}
+
+/// The state that all connections and the view share.
+pub(crate) struct Shared {
+    pub(crate) member: Handle,
+    pub(crate) settings: Settings,
+    pub(crate) shutdown: Receiver<bool>,
+    pub(crate) sessions: Sessions,
+    pub(crate) traffic: Arc<Traffic>,
+    pub(crate) counters: Counters,
+    pub(crate) configs: config::Configs,
+    pub(crate) naming: naming::Naming,
+    pub(crate) auth: Auth,
+    advice: PortAdvice,
+}
+
+/// The client of one request.
+#[derive(Clone)]
+pub(crate) struct Caller {
+    /// The address that a gRPC client states, or that a trusted proxy forwards. Otherwise that of `peer`.
+    pub(crate) address: IpAddr,
+    pub(crate) peer: SocketAddr,
+    /// `None` without valid credentials, and while authentication is off.
+    pub(crate) user: Option<String>,
+    pub(crate) labels: Arc<Labels>,
+    /// Has the connection's share of the memory, and its turns at the leader.
+    pub(crate) member: Handle,
+    /// The calls of a connection have no order, so that one failure does not fail the later ones.
+    pub(crate) stream: StreamId,
+    /// `None` over HTTP.
+    pub(crate) session: Option<Arc<Session>>,
+}
+
+impl Caller {
+    /// A caller without a user, labels or a session.
+    pub(crate) fn new(member: Handle, peer: SocketAddr) -> Caller {
+        let (address, labels) = (peer.ip(), Arc::default());
+        Caller { address, peer, user: None, labels, member, stream: StreamId::NONE, session: None }
+    }
+
+    /// The value of a label, unless it is empty.
+    pub(crate) fn label(&self, name: &str) -> Option<&str> {
+        self.labels.get(name).map(String::as_str).filter(|value| !value.is_empty())
+    }
+
+    /// Hands a command to the leader, and waits until this member has applied it.
+    pub(crate) async fn submit(&self, protocol: ProtocolId, request: Bytes) -> Result<Reply, Error> {
+        Ok(self.member.submit(protocol, self.stream, request).await?)
+    }
+}
+
+impl OpenedFrontEnd for OpenPorts {
+    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<Serving, ListenError> {
+        let OpenPorts { ports, settings, options, auth } = *self;
+        let advice = PortAdvice::new(&ports);
+        let incoming = Incoming::new(listen_on(ports)?, options);
+        let shared = Arc::new(Shared {
+            member,
+            settings,
+            shutdown,
+            sessions: Sessions::default(),
+            traffic: Arc::default(),
+            counters: Counters::default(),
+            configs: config::Configs::default(),
+            naming: naming::Naming::default(),
+            auth,
+            advice,
+        });
+        Ok(Serving::new(run(Arc::clone(&shared), incoming), shared))
+    }
+}
+
+/// Serves connections until the member stops.
+async fn run(shared: Arc<Shared>, incoming: Incoming) {
+    // Dropping the set ends its tasks.
+    let mut background = JoinSet::new();
+    background.spawn(config::run(Arc::clone(&shared)));
+    background.spawn(naming::run(Arc::clone(&shared)));
+
+    let (limits, client_memory_bytes) = (shared.settings.connection, shared.member.limits().client_memory_bytes);
+    let settings = ::grpc::Settings {
+        section: "nacos",
+        max_streams_per_connection: limits.max_streams,
+        max_waiting_request_bytes: limits.max_waiting_request_bytes,
+        receive_timeout: limits.receive_timeout,
+        unread_timeout: limits.unread_timeout,
+        // A session ends first, with its cause. Pings then close the socket.
+        keepalive_interval: limits.keepalive_interval + limits.keepalive_timeout,
+        keepalive_timeout: limits.keepalive_interval,
+        client_memory_bytes,
+        incomplete: self::grpc::incomplete(&limits),
+    };
+    let exhausted = Status::resource_exhausted("too many open calls: limits.client_memory_bytes exceeded");
+    let budget = Budget::new(shared.member.memory(), client_memory_bytes, PROTOCOL, exhausted);
+    let (traffic, shutdown) = (Arc::clone(&shared.traffic), shared.shutdown.clone());
+    let open = move |connection: &Connection| Handler::new(&shared, &budget, connection);
+    ::grpc::serve(incoming, settings, traffic, shutdown, open).await;
+}
+
+/// The time of this member's clock since 1970.
+pub(crate) fn now_milliseconds() -> u64 {
+    let elapsed = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX)
+}

@@ -1,0 +1,96 @@
+//! Diagnosis of clients that use a wrong port, or a proxy that splits their connection: log lines, and the page `/nacos`. Refuses nothing.
+
+use std::sync::atomic::Ordering;
+use std::time::Instant;
+
+use frontend::{CLIENT_PORT, Port};
+use node::LogThrottle;
+use tracing::{info, warn};
+
+use super::GRPC_PORT;
+use super::transport::Transport;
+use crate::error::Error;
+
+const SPLIT: &str = "a gRPC call came on a connection without a set-up. A proxy must forward the gRPC port as TCP (nginx: `stream`), \
+    because a gRPC or HTTP/2 proxy spreads the calls of one client over several connections";
+
+/// The numbers of the ports, and a throttle for each log line.
+pub(super) struct PortAdvice {
+    main: u16,
+    grpc: u16,
+    wrong_port_lines: LogThrottle,
+    missing_port_lines: LogThrottle,
+    split_lines: LogThrottle,
+}
+
+impl PortAdvice {
+    pub(super) fn new(ports: &[Port]) -> PortAdvice {
+        let number = |name: &str| {
+            let port = ports.iter().find(|port| port.name() == name);
+            port.and_then(|port| port.local_addr().ok()).map_or(0, |address| address.port())
+        };
+        PortAdvice {
+            main: number(CLIENT_PORT),
+            grpc: number(GRPC_PORT),
+            wrong_port_lines: LogThrottle::default(),
+            missing_port_lines: LogThrottle::default(),
+            split_lines: LogThrottle::default(),
+        }
+    }
+
+    fn wrong_port(&self) -> String {
+        let PortAdvice { main, grpc, .. } = self;
+        format!(
+            "an HTTP request came to the gRPC port {grpc}. Set the client's server address to port {main}: it adds 1000 for gRPC"
+        )
+    }
+
+    fn missing_port(&self) -> String {
+        let grpc = self.grpc;
+        format!(
+            "If a client reports \"Client not connected\", open the gRPC port {grpc} in firewalls, containers and load balancers"
+        )
+    }
+}
+
+/// Looks for signs of a wrong port in a request of HTTP/1.
+pub(super) fn note_http_request(transport: &Transport, path: &str) {
+    let (shared, client) = (&transport.shared, transport.peer);
+    let advice = &shared.advice;
+    if transport.port == GRPC_PORT {
+        shared.counters.wrong_ports.fetch_add(1, Ordering::Relaxed);
+        if advice.wrong_port_lines.allows(Instant::now()) {
+            warn!(%client, "wrong port: {}", advice.wrong_port());
+        }
+    } else if path.ends_with("/login") && shared.sessions.len() == 0 && advice.missing_port_lines.allows(Instant::now())
+    {
+        // The login is all that a member sees of a client that cannot reach the gRPC port.
+        info!(%client, "login on a member without gRPC clients. {}", advice.missing_port());
+    }
+}
+
+/// Counts and logs a call on a connection that never had a stream. Returns its refusal.
+pub(super) fn note_split_connection(transport: &Transport) -> Error {
+    let shared = &transport.shared;
+    shared.counters.split_connections.fetch_add(1, Ordering::Relaxed);
+    if shared.advice.split_lines.allows(Instant::now()) {
+        warn!(client = %transport.peer, "connection is unregistered: {SPLIT}");
+    }
+    Error::Unregistered(format!("Connection is unregistered. Cause: {SPLIT}."))
+}
+
+/// The text at `/nacos`, where Nacos has its console. It needs no login, so it names no client.
+pub(super) fn page(transport: &Transport) -> String {
+    let (advice, counters) = (&transport.shared.advice, &transport.shared.counters);
+    let mut lines = vec![
+        format!("Conclave serves Nacos clients on port {}, and their gRPC calls on port {}.", advice.main, advice.grpc),
+        format!("{}.", advice.missing_port()),
+    ];
+    if counters.wrong_ports.load(Ordering::Relaxed) > 0 {
+        lines.push(format!("Since the start, {}.", advice.wrong_port()));
+    }
+    if counters.split_connections.load(Ordering::Relaxed) > 0 {
+        lines.push(format!("Since the start, {SPLIT}."));
+    }
+    lines.join("\n") + "\n"
+}
