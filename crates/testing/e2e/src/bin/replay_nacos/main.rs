@@ -29,7 +29,7 @@ type Outcome = anyhow::Result<Option<String>>;
 
 fn main() -> anyhow::Result<ExitCode> {
     let folder = PathBuf::from(std::env::args_os().nth(1).context("name the folder with the recordings")?);
-    let ensemble = Ensemble::start_with(1, &["nacos.trusted_proxies=[\"127.0.0.1\"]"])?;
+    let ensemble = Ensemble::start_with(1, &["nacos.trusted_proxies=127.0.0.1"])?;
     let address = ensemble.nacos();
     // The member connects to persistent instances. They all get this port, so that it reaches no foreign program.
     let instance = TcpListener::bind("127.0.0.1:0")?;
