@@ -101,7 +101,7 @@ pub(super) fn check_clusters(clusters: &str) -> Result<(), Error> {
 
 /// `group@@name`.
 pub(crate) fn grouped_name(service: &ServiceName) -> String {
-    [&service.group, SEPARATOR, &service.name].concat()
+    [service.group.as_str(), SEPARATOR, service.name.as_str()].concat()
 }
 
 /// The ID that the client chose, or `ip#port#cluster#group@@name`.

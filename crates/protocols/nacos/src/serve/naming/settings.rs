@@ -81,7 +81,7 @@ pub(crate) const KEYS: &[SettingKey<Settings>] = &[
     ),
     key(
         "nacos.metadata_bytes",
-        Kind::Size(Number::Word(|s| &mut s.naming.metadata_bytes), KIB, MIB),
+        Kind::Bytes(Number::Word(|s| &mut s.naming.metadata_bytes), KIB, MIB),
         Presence::Default,
         "Maximum size of the metadata of an instance, a service or a cluster, keys and values together.",
     ),

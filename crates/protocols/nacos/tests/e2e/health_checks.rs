@@ -1,0 +1,63 @@
+//! Health checks of persistent instances, against servers that the tests start on loopback.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU16, Ordering};
+
+use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::net::{TcpListener, TcpSocket};
+
+use crate::http_naming::ok;
+use crate::naming::{hosts, registration};
+use crate::{Client, Member, eventually};
+
+const FAST_CHECKS: &[(&str, &str)] = &[("nacos.health_check_interval", "20ms")];
+
+/// A service with an operator's settings has a protection threshold, which hides the health from clients. So this asks as an operator.
+async fn wait_for_health(member: &Member, port: u16, is_healthy: bool) {
+    let request = format!("GET /v1/ns/instance?serviceName=database&ip=127.0.0.1&port={port}");
+    eventually(async || ok(member, &request, &[]).await["healthy"] == is_healthy).await;
+}
+
+/// Answers `GET /ready` with the header `X-Check: 1` with `status`, and other requests with 400.
+async fn serve_http(listener: TcpListener, status: Arc<AtomicU16>) {
+    while let Ok((mut stream, _)) = listener.accept().await {
+        let (mut lines, mut head) = (BufReader::new(&mut stream).lines(), Vec::new());
+        while let Some(line) = lines.next_line().await.ok().flatten().filter(|line| !line.is_empty()) {
+            head.push(line.to_lowercase());
+        }
+        let is_check = ["get /ready http/1.1", "x-check: 1"].iter().all(|line| head.iter().any(|got| got == line));
+        let status = if is_check { status.load(Ordering::Relaxed) } else { 400 };
+        // A TCP check has closed its connection by now.
+        let _ = stream.write_all(format!("HTTP/1.1 {status} X\r\nContent-Length: 0\r\n\r\n").as_bytes()).await;
+    }
+}
+
+#[tokio::test]
+async fn a_tcp_check_on_one_of_three_members_follows_the_port_of_an_instance() {
+    let members = Member::three(FAST_CHECKS).await;
+    // A bound socket keeps its port, and refuses connections until it listens.
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let port = socket.local_addr().unwrap().port();
+    let client = Client::connect(&members[0], "naming").await;
+    client.ok("PersistentInstanceRequest", registration("database", port)).await;
+    eventually(async || hosts(&client, "database").await[0]["healthy"] == false).await;
+    tokio::spawn(serve_http(socket.listen(128).unwrap(), Arc::default()));
+    wait_for_health(&members[0], port, true).await;
+}
+
+#[tokio::test]
+async fn an_http_check_sends_its_path_and_headers_and_follows_the_status() {
+    let member = Member::alone(FAST_CHECKS).await;
+    let (listener, status) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), Arc::new(AtomicU16::new(200)));
+    let port = listener.local_addr().unwrap().port();
+    tokio::spawn(serve_http(listener, Arc::clone(&status)));
+    let client = Client::connect(&member, "naming").await;
+    client.ok("PersistentInstanceRequest", registration("database", port)).await;
+    let checker = r#"{"type":"HTTP","path":"/ready","headers":"X-Check:1","expectedResponseCode":204}"#;
+    let request = "PUT /v1/ns/cluster?serviceName=database&clusterName=DEFAULT&checkPort=80&useInstancePort4Check=true";
+    ok(&member, request, &[("healthChecker", checker)]).await;
+    wait_for_health(&member, port, false).await;
+    status.store(204, Ordering::Relaxed);
+    wait_for_health(&member, port, true).await;
+}
