@@ -52,7 +52,7 @@ pub(crate) const KEYS: &[SettingKey<Settings>] = &[
         "nacos.max_zip_bytes",
         Kind::Bytes(Number::Word(|s| &mut s.http.max_zip_bytes), KIB, 64 * MIB),
         Presence::Default,
-        "Maximum unpacked size of an imported zip file. An import is one transaction, so raise `limits.request_bytes` and `limits.change_bytes` with it.",
+        "Maximum unpacked size of an imported zip file. Raise `limits.request_bytes` and `limits.change_bytes` with it.",
     ),
     key(
         "nacos.max_zip_entries",

@@ -64,7 +64,7 @@ pub(crate) struct Call {
 impl Call {
     /// The method and the path.
     pub(crate) fn route(&self) -> (&str, &str) {
-        (self.method.as_str(), &self.path)
+        (self.method.as_str(), self.path.as_str())
     }
 
     /// The value of a header, unless it is empty or not ASCII.

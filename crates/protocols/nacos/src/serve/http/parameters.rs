@@ -39,11 +39,6 @@ impl Parameters {
         Ok(())
     }
 
-    /// The value, also if it is empty.
-    pub(crate) fn raw(&self, name: &str) -> Option<&str> {
-        self.0.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
-    }
-
     /// The first value that is not empty.
     pub(crate) fn get(&self, name: &str) -> Option<&str> {
         self.0.iter().find(|(known, value)| known == name && !value.is_empty()).map(|(_, value)| value.as_str())
@@ -200,7 +195,6 @@ mod tests {
         let parameters = parse("port=&healthy=&text=a+b%2B%E4%B8%AD=&text=second").unwrap();
         assert_eq!(parameters.number::<u16>("port").unwrap(), None);
         assert_eq!(parameters.flag("healthy").unwrap(), None);
-        assert_eq!(parameters.raw("port"), Some(""));
         assert_eq!(parameters.required("port").unwrap_err().code, PARAMETER_MISSING);
         assert_eq!(parameters.text("text"), "a b+中=");
     }

@@ -133,7 +133,7 @@ fn invalid(name: &str, problem: &str) -> String {
 
 /// Without `.metadata.yml`, the name of an entry gives group, data ID and type.
 fn list_by_names<'a>(names: impl Iterator<Item = &'a String>, old_metadata: &str) -> Result<Vec<Item>, String> {
-    let mut items = BTreeMap::new();
+    let mut items = BTreeMap::<String, Vec<Item>>::new();
     for (group, data_id) in names.filter_map(|name| name.split_once('/')) {
         if data_id.contains('/') || group == "__MACOSX" {
             continue;
@@ -146,7 +146,7 @@ fn list_by_names<'a>(names: impl Iterator<Item = &'a String>, old_metadata: &str
         };
         let (group, data_id, content_type) = (group.to_owned(), data_id.to_owned(), content_type.to_owned());
         let item = Item { group, data_id, content_type, ..Item::default() };
-        items.entry(item.old_key()).or_insert_with(Vec::new).push(item);
+        items.entry(item.old_key()).or_default().push(item);
     }
     for line in old_metadata.split(['\r', '\n']).filter(|line| !line.is_empty()) {
         let (key, app_name) = line.split_once('=').ok_or_else(|| invalid(OLD_METADATA, "a line has no `=`"))?;
