@@ -70,7 +70,7 @@ async fn a_damaged_or_oversized_zip_is_refused_whole_with_the_name_of_the_entry(
     ] {
         let answer = import(&member, "OVERWRITE", &archive).await;
         let text = answer.text();
-        assert!(matches!(answer.status, 400 | 413) && text.contains(name) && text.contains(cause), "{text}");
+        assert!(answer.status == 400 && text.contains(name) && text.contains(cause), "{text}");
         assert_eq!(content(&member, "good").await, None);
     }
 }

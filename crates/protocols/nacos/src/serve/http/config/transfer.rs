@@ -112,7 +112,14 @@ pub(super) async fn import(call: &Call) -> Reply {
         Ok(contents) => contents,
         Err(problem) => return Ok(failure(PARSING_FAILED, &problem)),
     };
-    let publications = items.into_iter().map(|item| publication(call, namespace, item)).collect();
+    let mut publications = Vec::with_capacity(items.len());
+    for item in items {
+        let (name, publication) = (item.name(), publication(call, namespace, item));
+        if let Err(error) = config::check_publication(&call.shared, &publication) {
+            return Ok(failure(PARSING_FAILED, &format!("zip entry {:?} is invalid: {error}", excerpt(&name))));
+        }
+        publications.push(publication);
+    }
     let imported = config::import(&call.shared, &call.caller, publications, policy).await?;
     Ok(call.wrapped(Some("import success"), &Report::new(&imported, &unrecognized)))
 }
