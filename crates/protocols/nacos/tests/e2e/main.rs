@@ -5,11 +5,13 @@ mod auth;
 mod client;
 mod config;
 mod connection;
+mod health_checks;
 mod http_config;
 mod http_naming;
 mod http_zip;
 mod import;
 mod member;
+mod naming;
 mod operations;
 
 use std::time::Duration;

@@ -171,10 +171,6 @@ impl Session {
 pub(crate) struct Sessions(Mutex<BTreeMap<ConnectionId, Arc<Session>>>);
 
 impl Sessions {
-    pub(crate) fn get(&self, id: ConnectionId) -> Option<Arc<Session>> {
-        self.lock().get(&id).cloned()
-    }
-
     pub(crate) fn by_name(&self, name: &str) -> Option<Arc<Session>> {
         self.lock().values().find(|session| session.name == name).cloned()
     }
