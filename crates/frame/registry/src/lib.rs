@@ -25,6 +25,7 @@ mod client;
 mod command;
 mod explain;
 mod model;
+mod offline;
 mod prepare;
 mod read;
 mod reply;
@@ -41,6 +42,7 @@ pub use explain::{INSTANCE_SUBJECT, SERVICE_SUBJECT, explain};
 pub use model::{
     Address, CheckKind, Cluster, Instance, Metadata, Publisher, Service, ServiceName, SessionId, Timeouts,
 };
+pub use offline::decide;
 pub use prepare::SHARED;
 pub use read::{
     Beat, Counts, Listed, Selection, beat, counts, has_session, instance, instances, publication_count, publications,
