@@ -41,7 +41,8 @@ pub(super) fn translate(
     document.member = name;
     let listened = match find(settings, "server.address") {
         Some(setting) => host_of(&setting.value).ok_or_else(|| format!("{}: must be a host", setting.shown()))?,
-        None => if peer.host.starts_with('[') { "[::]" } else { "0.0.0.0" }.to_owned(),
+        None if peer.host.starts_with('[') => "[::]".to_owned(),
+        None => "0.0.0.0".to_owned(),
     };
     document.put("listen.nacos", &Address::on(&listened, servers[place].port).to_string());
     if servers.len() == 1 {

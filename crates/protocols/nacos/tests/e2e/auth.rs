@@ -1,0 +1,124 @@
+//! Logins, rights and locks, as clients see them.
+
+use serde_json::{Value, json};
+
+use crate::{Client, HttpAnswer, Member, encode_form};
+
+pub(crate) const FAST_HASHES: (&str, &str) = ("nacos.password_cost", "4");
+const CONFIG: &str = "/nacos/v1/cs/configs?dataId=a&group=G&content=one";
+
+async fn log_in(member: &Member, username: &str, password: &str) -> HttpAnswer {
+    member.http("POST", &format!("/nacos/v1/auth/users/login?username={username}"), &[("password", password)]).await
+}
+
+async fn token(member: &Member, username: &str, password: &str) -> String {
+    log_in(member, username, password).await.json()["accessToken"].as_str().unwrap().to_owned()
+}
+
+async fn status(member: &Member, token: &str, method: &str, path: &str) -> u16 {
+    member.http(method, &format!("{path}&accessToken={token}"), &[]).await.status
+}
+
+/// Creates the administrator, and the user `app` that may read the namespace `dev`. Returns the token of each.
+async fn create_users(member: &Member) -> (String, String) {
+    let created = member.http("POST", "/nacos/v3/auth/user/admin", &[]).await.json();
+    let admin = token(member, "nacos", created["data"]["password"].as_str().unwrap()).await;
+    let permission = encode_form(&[("role", "team"), ("resource", "dev:*:*"), ("action", "r")]);
+    for path in [
+        "/nacos/v1/auth/users?username=app&password=secret",
+        "/nacos/v3/auth/role?role=team&username=app",
+        &format!("/nacos/v1/auth/permissions?{permission}"),
+        &format!("{CONFIG}&tenant=dev"),
+    ] {
+        assert_eq!(status(member, &admin, "POST", path).await, 200, "{path}");
+    }
+    (admin, token(member, "app", "secret").await)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_default_password_and_no_header_replaces_a_login() {
+    let member = Member::alone(&[FAST_HASHES, ("nacos.authentication", "true")]).await;
+    let refused = log_in(&member, "nacos", "nacos").await;
+    assert_eq!((refused.status, refused.text().as_str()), (403, "user not found!"));
+    for header in [("User-Agent", "Nacos-Server"), ("serverIdentity", "security"), ("Authorization", "Bearer a.b.c")] {
+        for (method, path) in [("POST", CONFIG), ("GET", "/nacos/v1/auth/users/?pageNo=1&pageSize=9")] {
+            assert_eq!(member.http_with(method, path, &[header], Vec::new()).await.status, 403, "{header:?} {path}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_user_has_only_the_rights_of_its_roles_also_after_a_restart() {
+    let member = Member::alone(&[FAST_HASHES]).await;
+    let (_, app) = create_users(&member).await;
+    let member = member.restart().await;
+    let in_dev = format!("{CONFIG}&tenant=dev");
+    assert_eq!(status(&member, &app, "GET", &in_dev).await, 200);
+    assert_eq!(status(&member, "", "GET", &format!("{in_dev}&username=app&password=secret")).await, 200);
+    for (token, method, path) in [
+        ("", "GET", in_dev.as_str()),
+        (app.as_str(), "POST", in_dev.as_str()),
+        (app.as_str(), "GET", CONFIG),
+        (app.as_str(), "POST", "/nacos/v1/auth/roles?role=more&username=app"),
+        (app.as_str(), "PUT", "/nacos/v1/auth/users?username=nacos&newPassword=taken"),
+    ] {
+        assert_eq!(status(&member, token, method, path).await, 403, "{method} {path}");
+    }
+    assert_eq!(member.http("POST", "/nacos/v1/auth/users/admin", &[("password", "again")]).await.json()["code"], 409);
+    let mut client = Client::connect(&member, "config").await;
+    let query = json!({"dataId": "a", "group": "G", "tenant": "dev"});
+    assert_eq!(client.call("ConfigQueryRequest", query.clone()).await.body["errorCode"], 403);
+    client.headers.insert("accessToken".to_owned(), app);
+    assert_eq!(client.ok("ConfigQueryRequest", query).await["content"], "one");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_password_or_a_deletion_ends_the_tokens_of_a_user() {
+    let member = Member::alone(&[FAST_HASHES]).await;
+    let (admin, first) = create_users(&member).await;
+    let (change, read) = ("/nacos/v3/auth/user?username=app&newPassword=other", format!("{CONFIG}&tenant=dev"));
+    assert_eq!(status(&member, &first, "PUT", change).await, 200);
+    assert_eq!(status(&member, &first, "GET", &read).await, 403);
+    assert_eq!(log_in(&member, "app", "secret").await.status, 403);
+    let second = token(&member, "app", "other").await;
+    assert_eq!(status(&member, &second, "GET", &read).await, 200);
+    assert_eq!(status(&member, &admin, "DELETE", "/nacos/v3/auth/user?username=app").await, 200);
+    assert_eq!(status(&member, &second, "GET", &read).await, 403);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn with_a_password_file_no_other_client_becomes_the_administrator() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("password");
+    std::fs::write(&file, "from the file\r\n").unwrap();
+    let member = Member::alone(&[FAST_HASHES, ("nacos.admin_password_file", file.to_str().unwrap())]).await;
+    assert_eq!(status(&member, "", "POST", CONFIG).await, 403);
+    for password in ["", "other"] {
+        assert_eq!(member.http("POST", "/nacos/v1/auth/users/admin", &[("password", password)]).await.status, 403);
+    }
+    let admin = token(&member, "nacos", "from the file").await;
+    assert_eq!(status(&member, &admin, "POST", CONFIG).await, 200);
+}
+
+async fn lock(client: &Client, operation: &str, milliseconds: i64) -> Value {
+    let instance = json!({"key": "job", "expiredTime": milliseconds, "lockType": "NACOS_LOCK", "params": null});
+    client.ok("LockOperationRequest", json!({"lockInstance": instance, "lockOperationEnum": operation})).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lock_passes_on_at_its_expiry_with_a_greater_fencing_token() {
+    let member = Member::alone(&[]).await;
+    let (first, second) = (Client::connect(&member, "lock").await, Client::connect(&member, "lock").await);
+    let earlier = lock(&first, "ACQUIRE", 100).await["fencingToken"].as_u64().unwrap();
+    let mut later = None;
+    crate::eventually(async || {
+        later = lock(&second, "ACQUIRE", 1_800_000).await["fencingToken"].as_u64();
+        later.is_some()
+    })
+    .await;
+    assert!(later.unwrap() > earlier);
+    assert_eq!(lock(&first, "RELEASE", -1).await["result"], false);
+    assert_eq!(lock(&first, "ACQUIRE", -1).await["result"], false);
+    assert_eq!(lock(&second, "RELEASE", -1).await["result"], true);
+    assert_eq!(lock(&first, "ACQUIRE", -1).await["result"], true);
+}
