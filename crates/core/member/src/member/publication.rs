@@ -56,7 +56,7 @@ impl Member {
     }
 
     /// Gives back memory of compacted history: a bounded part, but always more than was added since the last time. Comes after the
-    /// state was shown, so that whoever follows the changes finds them in one that was shown.
+    /// state was shown, so that a watcher finds its changes in a state that was shown.
     pub(super) fn reclaim(&mut self) {
         if self.has_branch() {
             return;
