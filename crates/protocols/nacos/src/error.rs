@@ -43,8 +43,6 @@ pub(crate) enum Error {
     ServiceNotEmpty(String),
     #[error("{0}")]
     NoNamespace(String),
-    #[error("{0}")]
-    NamespaceExists(String),
     /// The member cannot serve at present. The client may repeat the request.
     #[error("{0}")]
     Unavailable(String),
@@ -106,7 +104,6 @@ impl Error {
             Error::ServiceExists(_) => (400, StatusCode::BAD_REQUEST, 21_007),
             Error::ServiceNotEmpty(_) => (400, StatusCode::BAD_REQUEST, 21_009),
             Error::NoNamespace(_) => (404, StatusCode::NOT_FOUND, 22_001),
-            Error::NamespaceExists(_) => (409, StatusCode::BAD_REQUEST, 22_002),
             Error::Unregistered(_) => (301, StatusCode::BAD_REQUEST, 30_000),
             Error::NoHandler(_) => (302, StatusCode::NOT_FOUND, 30_000),
             Error::Unavailable(_) => UNAVAILABLE,

@@ -63,9 +63,8 @@ pub(crate) struct Shared {
 /// The client of one request.
 #[derive(Clone)]
 pub(crate) struct Caller {
-    /// The address that a gRPC client states, or that a trusted proxy forwards. Otherwise that of `peer`.
+    /// The address that a gRPC client states, or that a trusted proxy forwards. Otherwise that of the connection.
     pub(crate) address: IpAddr,
-    pub(crate) peer: SocketAddr,
     /// `None` without valid credentials, and while authentication is off.
     pub(crate) user: Option<String>,
     pub(crate) labels: Arc<Labels>,
@@ -81,7 +80,7 @@ impl Caller {
     /// A caller without a user, labels or a session.
     pub(crate) fn new(member: Handle, peer: SocketAddr) -> Caller {
         let (address, labels) = (peer.ip(), Arc::default());
-        Caller { address, peer, user: None, labels, member, stream: StreamId::NONE, session: None }
+        Caller { address, user: None, labels, member, stream: StreamId::NONE, session: None }
     }
 
     /// The value of a label, unless it is empty.

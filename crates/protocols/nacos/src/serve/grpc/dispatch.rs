@@ -122,7 +122,6 @@ async fn dispatch(transport: &Transport, message: Bytes, reserved: &mut Option<R
     let values = charge_values(transport, &body.value)?;
     let caller = Caller {
         address: metadata.client_ip.parse().unwrap_or(session.address),
-        peer: transport.peer,
         user: None,
         labels: Arc::clone(&session.labels),
         member: transport.member.clone(),
