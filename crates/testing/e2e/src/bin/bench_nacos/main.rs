@@ -54,7 +54,7 @@ fn main() -> anyhow::Result<()> {
     let leader = &ensemble.member(&ensemble.leader_known_by("m1")?).admin;
     let entries = || admin::status(leader)?["commit"].as_u64().context("the status has no commit");
 
-    say("| | Conclave, three members | rnacos, one server |\n|---|---|---|")?;
+    say("| | Conclave, three members | rnacos, one server | ratio |\n|---|---|---|---|")?;
     for load in [Load::Beats, Load::ConfigQueries, Load::ServiceQueries] {
         sides.iter().try_for_each(|side| rates::prepare(side, load))?;
         let before = entries()?;
@@ -65,11 +65,11 @@ fn main() -> anyhow::Result<()> {
             }
         }
         for (place, unit) in ["second", "CPU second"].into_iter().enumerate() {
-            let medians = rounds.each_ref().map(|side| with_commas(median(side.iter().map(|round| round[place]))));
-            say(&format!("| {} per {unit} | {} |", load.title(), medians.join(" | ")))?;
+            let [ours, theirs] = rounds.each_ref().map(|side| median(side.iter().map(|round| round[place])));
+            row(&format!("{} per {unit}", load.title()), [ours, theirs], "", ours / theirs)?;
         }
         if load == Load::Beats {
-            say(&format!("| log entries during all beats | {} | – |", entries()? - before))?;
+            say(&format!("| log entries during all beats | {} | – | – |", entries()? - before))?;
         }
     }
 
@@ -78,10 +78,21 @@ fn main() -> anyhow::Result<()> {
     ensemble.stop()?;
     let theirs = runtime.block_on(scale::measure(&sides[1], listeners, instances))?;
     let [listeners, instances] = [listeners, instances].map(|count| with_commas(count as f64));
-    let (our_time, their_time) = (ours.push_milliseconds, theirs.push_milliseconds);
-    say(&format!("| time until a change has reached {listeners} listeners | {our_time:.0} ms | {their_time:.0} ms |"))?;
-    let [ours, theirs] = [ours, theirs].map(|side| side.resident_bytes / 1_000_000);
-    say(&format!("| memory of the largest process with them and {instances} instances | {ours} MB | {theirs} MB |"))
+    let times = [ours.push_milliseconds, theirs.push_milliseconds];
+    row(&format!("time until a change has reached {listeners} listeners"), times, " ms", times[1] / times[0])?;
+    let sizes = [ours, theirs].map(|side| side.resident_bytes as f64 / 1e6);
+    row(
+        &format!("memory of the largest process with them and {instances} instances"),
+        sizes,
+        " MB",
+        sizes[1] / sizes[0],
+    )
+}
+
+/// Prints the figures of both sides. A ratio above 1 means that Conclave is faster or smaller.
+fn row(title: &str, figures: [f64; 2], unit: &str, ratio: f64) -> anyhow::Result<()> {
+    let [ours, theirs] = figures.map(with_commas);
+    say(&format!("| {title} | {ours}{unit} | {theirs}{unit} | {ratio:.2} |"))
 }
 
 /// Starts `rnacos` on loopback without its console. Returns it with its main address.
