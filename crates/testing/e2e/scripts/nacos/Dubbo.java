@@ -2,6 +2,7 @@ package trial;
 
 import java.util.Scanner;
 import org.apache.dubbo.config.ApplicationConfig;
+import org.apache.dubbo.config.MetricsConfig;
 import org.apache.dubbo.config.ProtocolConfig;
 import org.apache.dubbo.config.ReferenceConfig;
 import org.apache.dubbo.config.RegistryConfig;
@@ -28,6 +29,8 @@ public class Dubbo {
     }
 
     public static void main(String[] arguments) {
+        // Dubbo would probe the address of each network interface.
+        System.setProperty("dubbo.network.interface.ignored", ".*");
         boolean consumes = arguments[2].equals("consumer");
         ApplicationConfig application = new ApplicationConfig(consumes ? "consumer" : "shop");
         application.setQosEnable(false);
@@ -37,6 +40,9 @@ public class Dubbo {
         ProtocolConfig protocol = new ProtocolConfig("dubbo", Integer.parseInt(arguments[1]));
         protocol.setHost("provider.test");
         DubboBootstrap bootstrap = DubboBootstrap.getInstance().application(application).registry(registry).protocol(protocol);
+        MetricsConfig metrics = new MetricsConfig();
+        metrics.setExportMetricsService(false);
+        bootstrap.metrics(metrics);
         ReferenceConfig<Greeter> reference = new ReferenceConfig<>();
         if (consumes) {
             reference.setInterface(Greeter.class);

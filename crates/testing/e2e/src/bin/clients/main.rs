@@ -58,6 +58,7 @@ const SCENARIOS: &[Scenario] = &[
     ("nacos-java-1.4", || nacos::java("CONCLAVE_NACOS_JAVA_1")),
     ("nacos-java-2.5", || nacos::java("CONCLAVE_NACOS_JAVA_2")),
     ("nacos-java-3.2", || nacos::java("CONCLAVE_NACOS_JAVA_3")),
+    ("nacos-features", nacos::features),
     ("nacos-go", || nacos::executable("CONCLAVE_NACOS_GO")),
     ("nacos-python", nacos::python),
     ("nacos-rust", || nacos::executable("CONCLAVE_NACOS_RUST")),

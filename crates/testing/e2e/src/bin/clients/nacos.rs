@@ -5,6 +5,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
+use conclave_e2e::certificates::certificates;
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::nacos::failover::{self, Kills};
 use conclave_e2e::nacos::grpc::Connection;
@@ -20,11 +21,22 @@ use crate::told;
 /// The pause before a query is repeated.
 const PAUSE: Duration = Duration::from_millis(200);
 
+/// Options for a quick start on few cores.
+const SMALL_JVM: [&str; 3] = ["-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
+
+/// Clients take no server and no namespace from a cloud's environment. They keep logs and caches below `user.home`.
+const LOCAL_CLIENT: [&str; 4] = [
+    "-Dnacos.use.endpoint.parsing.rule=false",
+    "-Dnacos.use.cloud.namespace.parsing=false",
+    "-Dcom.alibaba.nacos.client.local.ip=127.0.0.1",
+    "-Duser.home=.",
+];
+
 /// One of our Java programs, compiled.
 struct Java {
     main: &'static str,
     class_path: String,
-    _classes: TempDir,
+    classes: TempDir,
 }
 
 impl Java {
@@ -32,16 +44,21 @@ impl Java {
     fn compile(main: &'static str, variable: &str) -> anyhow::Result<Java> {
         let (jars, classes) = (told(variable)?, tempfile::tempdir()?);
         let mut javac = Command::new("javac");
+        javac.args(SMALL_JVM.map(|option| format!("-J{option}")));
         javac.args(["-proc:none", "-cp", &jars, "-d"]).arg(classes.path()).arg(source(&format!("{main}.java")));
         let CommandOutput { success, output, errors, .. } = run(&mut javac, "")?;
         ensure!(success, "javac:\n{output}{errors}");
-        Ok(Java { main, class_path: format!("{}:{jars}", classes.path().display()), _classes: classes })
+        // This file replaces DNS. Dubbo takes no loopback address as its host, and would listen on all interfaces. It takes a name.
+        let machine = std::fs::read_to_string("/proc/sys/kernel/hostname")?;
+        std::fs::write(classes.path().join("hosts"), format!("127.0.0.1 localhost provider.test {machine}"))?;
+        Ok(Java { main, class_path: format!("{}:{jars}", classes.path().display()), classes })
     }
 
-    /// The command that runs it. Clients keep logs and caches below `user.home`.
+    /// The command that runs it.
     fn command(&self, options: &[&str]) -> Command {
         let mut java = Command::new("java");
-        java.args(["-Xmx256m", "-XX:TieredStopAtLevel=1", "-Duser.home=."]).args(options);
+        java.args(SMALL_JVM).args(LOCAL_CLIENT).args(options);
+        java.arg(format!("-Djdk.net.hosts.file={}", self.classes.path().join("hosts").display()));
         java.args(["-cp", &self.class_path, &format!("trial.{}", self.main)]);
         java
     }
@@ -51,6 +68,40 @@ impl Java {
 pub(crate) fn java(variable: &str) -> anyhow::Result<()> {
     let program = Java::compile("Client", variable)?;
     failover::run(|| program.command(&[]), Kills::All)
+}
+
+/// The Java client 3.x over TLS and with limited rights: variants, fuzzy watches, locks, batches and persistent instances.
+pub(crate) fn features() -> anyhow::Result<()> {
+    const PASSWORD: &str = "password-of-the-administrator";
+    /// The first three are for gRPC, the others for the login over HTTP.
+    const TLS: [&str; 6] = [
+        "-Dnacos.remote.client.rpc.tls.enable=true",
+        "-Dnacos.remote.client.rpc.tls.trustAll=false",
+        "-Dnacos.remote.client.rpc.tls.trustCollectionChainPath=file:ca.crt",
+        "-Dtls.enable=true",
+        "-Dtls.client.authServer=true",
+        "-Dtls.client.trustCertPath=ca.crt",
+    ];
+    let (program, folder) = (Java::compile("Features", "CONCLAVE_NACOS_JAVA_3")?, tempfile::tempdir()?);
+    certificates(folder.path(), &[])?;
+    std::fs::write(folder.path().join("password"), PASSWORD)?;
+    let files = [("tls_certificate", "server.crt"), ("tls_key", "server.key"), ("admin_password_file", "password")];
+    let [certificate, key, password] =
+        files.map(|(key, file)| format!("nacos.{key}={}", folder.path().join(file).display()));
+    let mut ensemble = Ensemble::start_with(3, &[&certificate, &key, &password, "nacos.tls_mode=required"])?;
+
+    let mut command = program.command(&TLS);
+    let mut client = Process::start("the client", command.arg(ensemble.nacos()).arg(PASSWORD).current_dir(&folder))?;
+    client.wait_for_line("request for restarts", |line| line == "restart")?;
+    for name in ["m1", "m2", "m3"] {
+        ensemble.kill(name)?;
+        ensemble.restart(name)?;
+        ensemble.leader_known_by(name)?;
+    }
+    ensemble.leader_known_by("m1")?;
+    client.write_line("restarted")?;
+    client.wait_for_line("end", |line| line == "done")?;
+    ensemble.stop()
 }
 
 /// The client in the executable that this variable names.
@@ -67,7 +118,9 @@ pub(crate) fn node() -> anyhow::Result<()> {
     let script = Path::new(&told("CONCLAVE_NACOS_NODE")?).join("client.mjs");
     let client = || {
         let mut node = Command::new("node");
-        node.arg(&script);
+        // Configuration clients on one machine share one connection, unless each has its own port to find the others.
+        let [address] = free_addresses();
+        node.arg(&script).envs(address.rsplit_once(':').map(|(_, port)| ("NODE_CLUSTER_CLIENT_PORT", port)));
         node
     };
     failover::run(client, Kills::All)
@@ -83,11 +136,8 @@ impl Application {
     /// Starts the consumer, or a provider with any other name.
     fn start(program: &Java, servers: &str, name: &str) -> anyhow::Result<Application> {
         let (folder, [address]) = (tempfile::tempdir()?, free_addresses());
-        // Dubbo takes no loopback address as its host, and would listen on all interfaces. It takes a name.
-        let machine = std::fs::read_to_string("/proc/sys/kernel/hostname")?;
-        std::fs::write(folder.path().join("hosts"), format!("127.0.0.1 localhost provider.test {machine}"))?;
         let port = address.rsplit_once(':').context("an address has a port")?.1;
-        let mut command = program.command(&["-Djdk.net.hosts.file=hosts"]);
+        let mut command = program.command(&[]);
         let mut process = Process::start(name, command.args([servers, port, name]).current_dir(folder.path()))?;
         process.wait_for_line("start", |line| line == "ready")?;
         Ok(Application { process, _folder: folder })
