@@ -42,6 +42,13 @@ pub(crate) async fn create_administrator(
     if has_administrator(shared) {
         return Ok(None);
     }
+    // The administrator would turn authentication on, so any client could lock all others out.
+    if shared.auth.first_password.is_none() && shared.settings.auth.authentication.is_none() {
+        return Err(Error::Denied(
+            "cannot create the administrator: authentication is off. Set nacos.admin_password_file on the members"
+                .to_owned(),
+        ));
+    }
     if shared.auth.first_password.as_ref().is_some_and(|first| !shared.auth.passwords.are_equal(first, password)) {
         return Err(Error::Denied("wrong password: use the one in nacos.admin_password_file".to_owned()));
     }
@@ -61,12 +68,17 @@ pub(crate) async fn create_user(shared: &Shared, caller: &Caller, name: &str, pa
     submit(shared, caller, name, Change::CreateUser(secrets)).await
 }
 
-/// A user may change its own password. All tokens of the user end.
+/// A user may change its own password. All tokens of the user end, unless the password is the same: scripts set it at each run,
+/// and most clients log in again only shortly before their token expires.
 pub(crate) async fn set_password(shared: &Shared, caller: &Caller, name: &str, password: &str) -> Result<(), Error> {
     if caller.user.as_deref() != Some(name) {
         check_change(shared, caller, "username", name)?;
     }
-    let secrets = secrets(shared, password).await?;
+    let present = rows::user(&*newest_view(shared).await, name).map(|user| user.secrets);
+    let secrets = match present {
+        Some(present) if shared.auth.passwords.matches(password, Some(&present.password_hash)).await? => present,
+        _ => secrets(shared, password).await?,
+    };
     submit(shared, caller, name, Change::SetPassword(secrets)).await
 }
 

@@ -9,8 +9,6 @@ mod settings;
 mod tokens;
 
 use std::path::Path;
-use std::sync::Arc;
-use std::time::Duration;
 
 use frontend::FrontEndError;
 use node::View;
@@ -20,11 +18,9 @@ pub(crate) use self::permissions::{Action, Resource};
 pub(crate) use self::settings::{AuthSettings, KEYS};
 use self::tokens::{Claims, Token};
 use crate::error::Error;
+use crate::serve::config::newest_view;
 use crate::serve::{Caller, Shared, now_milliseconds};
 use crate::tables::accounts::{self as rows, ADMINISTRATOR, User};
-
-/// The wait for the newest accounts. Clients give up after 3 s.
-const BARRIER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A member's state for logins.
 pub(crate) struct Auth {
@@ -157,14 +153,6 @@ async fn user_of_token(shared: &Shared, text: &str) -> Result<String, Error> {
         return Err(denied("token expired!"));
     }
     Ok(token.claims.user)
-}
-
-/// The newest state, or the member's own one if there is no quorum.
-async fn newest_view(shared: &Shared) -> Arc<View> {
-    match tokio::time::timeout(BARRIER_TIMEOUT, shared.member.barrier()).await {
-        Ok(Ok(view)) => view,
-        _ => shared.member.view(),
-    }
 }
 
 fn denied(message: &str) -> Error {

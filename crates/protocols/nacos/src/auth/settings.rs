@@ -47,13 +47,13 @@ pub(crate) const KEYS: &[SettingKey<Settings>] = &[
         "nacos.authentication",
         Kind::OptionalFlag(|settings| &mut settings.auth.authentication, "auto"),
         Presence::Default,
-        "Whether clients must log in. By default they must once the administrator exists, or with nacos.admin_password_file.",
+        "Whether clients must log in. By default they must with nacos.admin_password_file, or if the administrator exists.",
     ),
     key(
         "nacos.admin_password_file",
         Kind::OptionalText(|settings| &mut settings.auth.admin_password_file),
         Presence::Default,
-        "File with the first password of the administrator `nacos`. Without it, the first client that asks sets that password.",
+        "File with the first password of the administrator `nacos`. Setting it turns authentication on.",
     ),
     key(
         "nacos.token_ttl",

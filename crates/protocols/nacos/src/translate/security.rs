@@ -22,7 +22,9 @@ fn authentication(settings: &SourceSettings, document: &mut Document<'_>) -> boo
     let [clients, admin, console] = ["enabled", "admin.enabled", "console.enabled"]
         .map(|name| flag(settings, &format!("nacos.core.auth.{name}"), document) == Some(true));
     if !(clients || admin || console) {
-        document.remarks.push("clients need no login until the administrator is created, as before".to_owned());
+        document
+            .remarks
+            .push("clients need no login, as before. To change that, set nacos.admin_password_file".to_owned());
         return false;
     }
     if let Some(kind) = find(settings, "nacos.core.auth.system.type")

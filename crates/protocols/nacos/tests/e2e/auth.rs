@@ -1,10 +1,13 @@
 //! Logins, rights and locks, as clients see them.
 
+use std::time::{Duration, SystemTime};
+
 use serde_json::{Value, json};
 
 use crate::{Client, HttpAnswer, Member, encode_form};
 
 pub(crate) const FAST_HASHES: (&str, &str) = ("nacos.password_cost", "4");
+const LOGINS: (&str, &str) = ("nacos.authentication", "true");
 const CONFIG: &str = "/nacos/v1/cs/configs?dataId=a&group=G&content=one";
 
 async fn log_in(member: &Member, username: &str, password: &str) -> HttpAnswer {
@@ -37,7 +40,7 @@ async fn create_users(member: &Member) -> (String, String) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_default_password_and_no_header_replaces_a_login() {
-    let member = Member::alone(&[FAST_HASHES, ("nacos.authentication", "true")]).await;
+    let member = Member::alone(&[FAST_HASHES, LOGINS]).await;
     let refused = log_in(&member, "nacos", "nacos").await;
     assert_eq!((refused.status, refused.text().as_str()), (403, "user not found!"));
     for header in [("User-Agent", "Nacos-Server"), ("serverIdentity", "security"), ("Authorization", "Bearer a.b.c")] {
@@ -49,7 +52,7 @@ async fn no_default_password_and_no_header_replaces_a_login() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_user_has_only_the_rights_of_its_roles_also_after_a_restart() {
-    let member = Member::alone(&[FAST_HASHES]).await;
+    let member = Member::alone(&[FAST_HASHES, LOGINS]).await;
     let (_, app) = create_users(&member).await;
     let member = member.restart().await;
     let in_dev = format!("{CONFIG}&tenant=dev");
@@ -74,9 +77,11 @@ async fn a_user_has_only_the_rights_of_its_roles_also_after_a_restart() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_password_or_a_deletion_ends_the_tokens_of_a_user() {
-    let member = Member::alone(&[FAST_HASHES]).await;
+    let member = Member::alone(&[FAST_HASHES, LOGINS]).await;
     let (admin, first) = create_users(&member).await;
     let (change, read) = ("/nacos/v3/auth/user?username=app&newPassword=other", format!("{CONFIG}&tenant=dev"));
+    assert_eq!(status(&member, &admin, "PUT", "/nacos/v3/auth/user?username=app&newPassword=secret").await, 200);
+    assert_eq!(status(&member, &first, "GET", &read).await, 200, "the same password keeps the tokens");
     assert_eq!(status(&member, &first, "PUT", change).await, 200);
     assert_eq!(status(&member, &first, "GET", &read).await, 403);
     assert_eq!(log_in(&member, "app", "secret").await.status, 403);
@@ -100,6 +105,45 @@ async fn with_a_password_file_no_other_client_becomes_the_administrator() {
     assert_eq!(status(&member, &admin, "POST", CONFIG).await, 200);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn no_client_can_lock_the_others_out_of_a_cluster_without_authentication() {
+    let member = Member::alone(&[FAST_HASHES]).await;
+    for path in ["/nacos/v1/auth/users/admin", "/nacos/v3/auth/user/admin"] {
+        let refused = member.http("POST", path, &[("password", "mine")]).await;
+        assert!(refused.status == 403 && refused.text().contains("nacos.admin_password_file"), "{}", refused.text());
+    }
+    assert_eq!(status(&member, "", "POST", CONFIG).await, 200);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_token_expires() {
+    let member = Member::alone(&[FAST_HASHES, LOGINS, ("nacos.token_ttl", "1s")]).await;
+    member.http("POST", "/nacos/v3/auth/user/admin", &[("password", "secret")]).await;
+    let (began, token) = (SystemTime::now(), token(&member, "nacos", "secret").await);
+    let read = format!("{CONFIG}&accessToken={token}");
+    crate::eventually(async || member.http("GET", &read, &[]).await.text() == "token expired!").await;
+    assert!(began.elapsed().unwrap() >= Duration::from_secs(1));
+    let mut client = Client::connect(&member, "config").await;
+    client.headers.insert("accessToken".to_owned(), token);
+    assert_eq!(client.call("ConfigQueryRequest", json!({"dataId": "a", "group": "G"})).await.body["errorCode"], 403);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tokens_and_passwords_count_on_all_members_and_without_a_quorum() {
+    let [first, second, third] = Member::three(&[FAST_HASHES, LOGINS]).await;
+    let (admin, app) = create_users(&first).await;
+    let read = format!("{CONFIG}&tenant=dev");
+    for member in [&second, &third] {
+        member.is_ready().await;
+        assert_eq!(status(member, &app, "GET", &read).await, 200);
+    }
+    assert_eq!(status(&second, &admin, "PUT", "/nacos/v3/auth/user?username=app&newPassword=other").await, 200);
+    third.is_ready().await;
+    let _stopped = (first.stop().await, second.stop().await);
+    assert_eq!(status(&third, &app, "GET", &read).await, 403);
+    assert_eq!(status(&third, &token(&third, "app", "other").await, "GET", &read).await, 200);
+}
+
 async fn lock(client: &Client, operation: &str, milliseconds: i64) -> Value {
     let instance = json!({"key": "job", "expiredTime": milliseconds, "lockType": "NACOS_LOCK", "params": null});
     client.ok("LockOperationRequest", json!({"lockInstance": instance, "lockOperationEnum": operation})).await
@@ -121,4 +165,21 @@ async fn a_lock_passes_on_at_its_expiry_with_a_greater_fencing_token() {
     assert_eq!(lock(&first, "ACQUIRE", -1).await["result"], false);
     assert_eq!(lock(&second, "RELEASE", -1).await["result"], true);
     assert_eq!(lock(&first, "ACQUIRE", -1).await["result"], true);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lock_outlives_the_leader_and_its_next_holder_has_a_greater_fencing_token() {
+    let mut members = Vec::from(Member::three(&[]).await);
+    let leader = members.remove(members.iter().position(Member::is_leader).unwrap());
+    let holder = Client::connect(&leader, "lock").await;
+    let earlier = lock(&holder, "ACQUIRE", 1_800_000).await["fencingToken"].as_u64().unwrap();
+    drop(holder);
+    let _stopped = leader.stop().await;
+    crate::eventually(async || members.iter().any(Member::is_leader)).await;
+    members[0].is_ready().await;
+    let client = Client::connect(&members[0], "lock").await;
+    assert_eq!(lock(&client, "ACQUIRE", -1).await["result"], false);
+    let instance = json!({"key": "job", "params": {"fencingToken": earlier}});
+    client.ok("LockOperationRequest", json!({"lockInstance": instance, "lockOperationEnum": "RELEASE"})).await;
+    assert!(lock(&client, "ACQUIRE", -1).await["fencingToken"].as_u64().unwrap() > earlier);
 }

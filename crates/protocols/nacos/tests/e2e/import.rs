@@ -26,7 +26,8 @@ async fn import(member: &Member, options: &[&str]) -> Result<(u64, String), Stri
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_import_reads_all_pages_and_only_persistent_instances_through_both_apis() {
-    let member = Member::alone(&[FAST_HASHES]).await;
+    let member = Member::alone(&[FAST_HASHES, ("nacos.authentication", "true")]).await;
+    member.http("POST", "/nacos/v1/auth/users/admin", &[("password", "secret")]).await;
     let configs = (0..45).map(|number| format!("cs/configs?tenant=dev&group=G&dataId=c{number}&content=one"));
     let others = [
         "console/namespaces?customNamespaceId=dev&namespaceName=dev",
@@ -34,12 +35,12 @@ async fn an_import_reads_all_pages_and_only_persistent_instances_through_both_ap
         "cs/configs?tenant=unlisted&group=G&dataId=a&content=one",
         "ns/instance?serviceName=store&groupName=G&ip=127.0.0.1&port=PORT&ephemeral=false&enabled=false",
         "ns/instance?serviceName=web&ip=127.0.0.1&port=PORT&metadata=preserved.ip.delete.timeout%3D3600000",
-        "auth/users/admin?password=secret",
     ];
     // The member checks the persistent instance, so that is its own port.
     let port = member.address.rsplit_once(':').unwrap().1;
     for path in configs.chain(others.map(|path| path.replace("PORT", port))) {
-        assert_eq!(member.http("POST", &format!("/nacos/v1/{path}"), &[]).await.status, 200, "{path}");
+        let login = [("username", "nacos"), ("password", "secret")];
+        assert_eq!(member.http("POST", &format!("/nacos/v1/{path}"), &login).await.status, 200, "{path}");
     }
     let refusal = import(&member, &[]).await.unwrap_err();
     assert!(refusal.contains("403") && refusal.contains("--password-file"), "{refusal}");

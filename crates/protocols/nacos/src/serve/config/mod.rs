@@ -70,7 +70,7 @@ async fn catch_up(shared: &Shared) -> bool {
 }
 
 /// The newest state, or this member's own if it has no quorum.
-pub(super) async fn newest_view(shared: &Shared) -> Arc<View> {
+pub(crate) async fn newest_view(shared: &Shared) -> Arc<View> {
     catch_up(shared).await;
     shared.member.view()
 }
