@@ -92,6 +92,9 @@ pub(crate) struct Retention {
     /// The most versions of one configuration.
     #[prost(uint64, tag = "2")]
     pub(crate) versions: u64,
+    /// The most bytes of all versions, as the quota counts them.
+    #[prost(uint64, tag = "3")]
+    pub(crate) bytes: u64,
 }
 
 /// Deletes one variant of each of these configurations, if it exists.

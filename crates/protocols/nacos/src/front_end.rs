@@ -51,6 +51,10 @@ impl FrontEnd for NacosFrontEnd {
         Arc::new(Nacos)
     }
 
+    fn load_rules(&self) -> &'static dyn frontend::live::load::LoadRules {
+        &crate::prepare::loading::Loading
+    }
+
     fn shared(&self) -> Option<&'static SharedProtocol> {
         Some(&registry::SHARED)
     }

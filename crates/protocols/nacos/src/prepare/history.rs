@@ -2,16 +2,17 @@
 
 use std::ops::Bound;
 
+use node::Limits;
 use prost::Message as _;
-use state::{LeaseId, Transaction};
+use state::{LeaseId, State, Transaction};
 
 use crate::command::Retention;
 use crate::tables::configs::{Author, Config, Version, version_key};
-use crate::tables::{COUNTERS, HISTORY, HISTORY_ORDER};
+use crate::tables::{COUNTERS, HISTORY, HISTORY_ORDER, PROTOCOL, SPECS};
 
 const LAST_ID: &[u8] = b"id";
 
-/// The most versions that one change deletes for each limit. It adds only one, so the history shrinks to its limits.
+/// The most versions that one change deletes for their number or age. It adds only one, so the history shrinks to its limits.
 const DELETIONS: usize = 8;
 
 /// An ID that no configuration and no version has had.
@@ -33,12 +34,42 @@ pub(super) fn add(
 ) {
     let (id, time_milliseconds) = (next_id(transaction), transaction.time_milliseconds());
     let version = Version { id, operation: operation.to_owned(), time_milliseconds, author: author.clone(), config };
-    let row_key = version_key(key, id);
+    let (row_key, before) = (version_key(key, id), bytes(transaction.state()));
     transaction.put(HISTORY, &row_key, &version.encode_to_vec(), LeaseId::NONE);
     let order = [time_milliseconds.to_be_bytes().as_slice(), row_key.as_slice()].concat();
     transaction.put(HISTORY_ORDER, &id.to_be_bytes(), &order, LeaseId::NONE);
+    // A history far beyond its limit shrinks by the size of each new version, so that the work of one change is bounded.
+    let added = bytes(transaction.state()) - before;
     delete_surplus(transaction, key, &row_key, retention.versions);
+    shrink(transaction, retention.bytes.max(before.saturating_sub(added)));
     delete_older(transaction, time_milliseconds.saturating_sub(retention.milliseconds));
+}
+
+/// The size of the history, as the quota counts it.
+pub(super) fn bytes(state: &State) -> u64 {
+    state.table_bytes(HISTORY) + state.table_bytes(HISTORY_ORDER)
+}
+
+/// Half of the quota that all other data leaves. The history gives way to that data, so a removal frees space when it is scarce.
+pub(crate) fn room(state: &State, limits: &Limits) -> u64 {
+    let history = bytes(state);
+    let (own, all) = (node::bytes_used(state, PROTOCOL, &SPECS) - history, state.bytes().saturating_sub(history));
+    let in_shared = limits.quota_hard_bytes.saturating_sub(all).max(limits.quota_reserve_bytes().saturating_sub(own));
+    limits.quota_bytes_of(PROTOCOL).map_or(in_shared, |quota| in_shared.min(quota.saturating_sub(own))) / 2
+}
+
+/// Deletes the oldest versions of any configuration, until the history has at most `most` bytes.
+fn shrink(transaction: &mut Transaction<'_>, most: u64) {
+    while bytes(transaction.state()) > most {
+        let Some((_, key)) = oldest(transaction.state()) else { return };
+        delete(transaction, &key);
+    }
+}
+
+/// The time and the key of the oldest version of all.
+fn oldest(state: &State) -> Option<(u64, Vec<u8>)> {
+    let (_, row) = state.nth(HISTORY_ORDER, 0)?;
+    row.value().split_first_chunk::<8>().map(|(time, key)| (u64::from_be_bytes(*time), key.to_vec()))
 }
 
 /// Deletes the oldest versions of one configuration, until it has `most`.
@@ -55,12 +86,8 @@ fn delete_surplus(transaction: &mut Transaction<'_>, key: &[u8], newest: &[u8], 
 /// Deletes versions of any configuration that are older than this time.
 fn delete_older(transaction: &mut Transaction<'_>, time_milliseconds: u64) {
     for _ in 0..DELETIONS {
-        let Some((_, row)) = transaction.state().nth(HISTORY_ORDER, 0) else { return };
-        let oldest = match row.value().split_first_chunk::<8>() {
-            Some((time, key)) if u64::from_be_bytes(*time) < time_milliseconds => key.to_vec(),
-            _ => return,
-        };
-        delete(transaction, &oldest);
+        let Some((_, key)) = oldest(transaction.state()).filter(|(time, _)| *time < time_milliseconds) else { return };
+        delete(transaction, &key);
     }
 }
 

@@ -2,7 +2,8 @@
 
 pub(crate) mod accounts;
 mod configs;
-mod history;
+pub(crate) mod history;
+pub(crate) mod loading;
 pub(crate) mod locks;
 mod namespaces;
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Tests of the decisions about configurations, their history and namespaces, on a state without a member.
 
-use node::{Context, NodeId, Protocol as _};
+use node::{Context, Limits, NodeId, Protocol as _};
 use prost::Message as _;
 use state::State;
 
@@ -9,7 +9,7 @@ use crate::command::{Kind, Outcome, Policy, Publish, PutNamespace, Remove, Reten
 use crate::tables::configs::{Author, Config, ConfigKey, Variant, Version, checksums, config, md5_of};
 use crate::tables::{CHECKSUMS, CONFIGS, HISTORY, HISTORY_ORDER, IDS, NAMESPACES, SPECS, VARIANTS, decode};
 
-const RETENTION: Retention = Retention { milliseconds: 1000, versions: 3 };
+const RETENTION: Retention = Retention { milliseconds: 1000, versions: 3, bytes: 10_000 };
 
 fn decide_bytes(state: &mut State, time_milliseconds: u64, request: &[u8]) -> Outcome {
     let mut transaction = state.begin(time_milliseconds);
@@ -103,6 +103,28 @@ fn the_history_has_the_old_content_of_each_change_up_to_its_limits() {
     assert_eq!((history(&state, "a").len(), state.len(HISTORY_ORDER)), (3, 4));
     decide_bytes(&mut state, 1001, &publish(formal("ab", "two")).request());
     assert_eq!((history(&state, "a").len(), state.len(HISTORY), state.len(HISTORY_ORDER)), (0, 2, 2));
+}
+
+#[test]
+fn a_large_version_displaces_enough_of_the_oldest_small_ones() {
+    let mut state = State::new(&SPECS);
+    for number in 0..200 {
+        decide(&mut state, publish(formal(&format!("small{number}"), "one")));
+    }
+    decide(&mut state, publish(formal("large", &"x".repeat(8000))));
+    assert!((9000..=RETENTION.bytes).contains(&super::history::bytes(&state)));
+    assert_eq!(["small0", "small199", "large"].map(|data_id| history(&state, data_id).len()), [0, 1, 1]);
+    assert_eq!(state.len(HISTORY), state.len(HISTORY_ORDER));
+}
+
+#[test]
+fn a_removal_frees_space_when_the_quota_is_full() {
+    let mut state = State::new(&SPECS);
+    decide(&mut state, publish(formal("a", &"x".repeat(2000))));
+    let limits = Limits { quota_hard_bytes: state.bytes(), ..Limits::default() };
+    let retention = Retention { bytes: super::history::room(&state, &limits), ..RETENTION };
+    decide(&mut state, Kind::Remove(Remove { keys: vec![key("a").encode()], retention, ..Remove::default() }));
+    assert!(state.bytes() + 2000 <= limits.quota_hard_bytes, "{} of {}", state.bytes(), limits.quota_hard_bytes);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use settings::{KIB, Kind, MIB, Number, Presence, SettingKey, key, seconds};
+use settings::{GIB, KIB, Kind, MIB, Number, Presence, SettingKey, key, seconds};
 
 use crate::settings::Settings;
 
@@ -14,11 +14,13 @@ pub(crate) struct ConfigSettings {
     pub(crate) max_variants: usize,
     pub(crate) history_days: usize,
     pub(crate) history_versions: usize,
+    pub(crate) history_bytes: u64,
     pub(crate) max_listeners: usize,
     pub(crate) max_patterns: usize,
     pub(crate) max_matches: usize,
     pub(crate) max_namespaces: usize,
     pub(crate) confirm_timeout: Duration,
+    pub(crate) isolation_timeout: Duration,
 }
 
 impl Default for ConfigSettings {
@@ -29,11 +31,13 @@ impl Default for ConfigSettings {
             max_variants: 10,
             history_days: 30,
             history_versions: 100,
+            history_bytes: 128 << 20,
             max_listeners: 10_000,
             max_patterns: 20,
             max_matches: 500,
             max_namespaces: 10_000,
             confirm_timeout: Duration::from_secs(1),
+            isolation_timeout: Duration::from_secs(10),
         }
     }
 }
@@ -70,6 +74,12 @@ pub(crate) const KEYS: &[SettingKey<Settings>] = &[
         "Maximum number of versions in the history of one configuration. Beyond it the oldest are deleted.",
     ),
     key(
+        "nacos.history_bytes",
+        Kind::Bytes(Number::Wide(|s| &mut s.config.history_bytes), KIB, 1024 * GIB),
+        Presence::Default,
+        "Maximum size of the history of all configurations. Beyond it the oldest versions are deleted.",
+    ),
+    key(
         "nacos.max_listeners_per_connection",
         Kind::Count(Number::Word(|s| &mut s.config.max_listeners), 1, 100_000),
         Presence::Default,
@@ -98,5 +108,11 @@ pub(crate) const KEYS: &[SettingKey<Settings>] = &[
         Kind::Time(|s| &mut s.config.confirm_timeout, seconds(1), seconds(60)),
         Presence::Default,
         "Time for the leader to confirm a read of configurations. Beyond it the member answers from its own state.",
+    ),
+    key(
+        "nacos.isolation_timeout",
+        Kind::Time(|s| &mut s.config.isolation_timeout, seconds(1), seconds(86_400)),
+        Presence::Default,
+        "Time without a leader after which a member asks its gRPC clients to move. Keep it below nacos.session_timeout.",
     ),
 ];

@@ -8,6 +8,7 @@ use super::{Config, ConfigKey, Details, Policy, Variant, admit, names, newest_vi
 use crate::auth::Action;
 use crate::command::{Kind, Outcome, Publish, Remove, Retention, Verdict, Write};
 use crate::error::Error;
+use crate::prepare::history;
 use crate::serve::{Caller, Shared};
 use crate::tables::NAMESPACES;
 use crate::tables::configs::{Author, md5_of};
@@ -189,5 +190,6 @@ fn retention(shared: &Shared) -> Retention {
     Retention {
         milliseconds: settings.history_days as u64 * DAY_MILLISECONDS,
         versions: settings.history_versions as u64,
+        bytes: settings.history_bytes.min(history::room(&shared.member.view(), shared.member.limits())),
     }
 }
