@@ -3,6 +3,7 @@
 pub(crate) mod config;
 pub(crate) mod grpc;
 pub(crate) mod http;
+mod isolation;
 pub(crate) mod locks;
 pub(crate) mod namespaces;
 pub(crate) mod naming;
@@ -58,6 +59,7 @@ pub(crate) struct Shared {
     pub(crate) naming: naming::Naming,
     pub(crate) auth: Auth,
     advice: PortAdvice,
+    passes: http::blocking::Passes,
 }
 
 /// The client of one request.
@@ -110,6 +112,7 @@ impl OpenedFrontEnd for OpenPorts {
             naming: naming::Naming::default(),
             auth,
             advice,
+            passes: http::blocking::Passes::default(),
         });
         Ok(Serving::new(run(Arc::clone(&shared), incoming), shared))
     }
@@ -120,6 +123,7 @@ async fn run(shared: Arc<Shared>, incoming: Incoming) {
     // Dropping the set ends its tasks.
     let mut background = JoinSet::new();
     background.spawn(config::run(Arc::clone(&shared)));
+    background.spawn(isolation::run(Arc::clone(&shared)));
     background.spawn(naming::run(Arc::clone(&shared)));
 
     let (limits, client_memory_bytes) = (shared.settings.connection, shared.member.limits().client_memory_bytes);

@@ -161,16 +161,33 @@ async fn a_member_that_is_behind_takes_no_client_back_to_old_content() {
     let [first, second, third] = Member::three(&[]).await;
     publish(&Client::connect(&first, "config").await, "a", "one").await;
     publish(&Client::connect(&first, "config").await, "a", "two").await;
-    let mut client = Client::connect(&first, "config").await;
+    let (mut client, mut notified) = (Client::connect(&first, "config").await, Client::connect(&first, "config").await);
+    listen(&notified, "", "b", "").await;
+    publish(&client, "b", "one").await;
+    notified.acknowledged_push().await;
+    listen(&notified, "", "b", ONE).await;
+    publish(&client, "b", "two").await;
+    notified.acknowledged_push().await;
     let (second, _third) = (second.stop().await, third.stop().await);
     assert_eq!(query(&client, "a").await["md5"], TWO);
-    // For all that the member knows, this content is newer than its own. The history shows that the other one is older.
-    assert_eq!(listen(&client, "", "a", "0123456789abcdef0123456789abcdef").await, json!([]));
-    let other = Client::connect(&first, "config").await;
-    assert_eq!(listen(&other, "", "a", ONE).await, json!([name("", "a")]));
+    // For all that the member knows, the others have rolled back to this content.
+    assert_eq!(listen(&client, "", "a", ONE).await, json!([]));
+    // This client had its content from the member itself, so the difference is a newer change.
+    assert_eq!(listen(&notified, "", "b", ONE).await, json!([name("", "b")]));
 
     let _second = second.start().await;
     assert_eq!(client.acknowledged_push().await.body["dataId"], "a");
+}
+
+#[tokio::test]
+async fn a_member_without_a_leader_asks_its_listeners_to_move_and_still_answers() {
+    let [first, second, third] = Member::three(&[("nacos.isolation_timeout", "1s")]).await;
+    let mut client = Client::connect(&first, "config").await;
+    publish(&client, "a", "one").await;
+    listen(&client, "", "a", ONE).await;
+    let _stopped = (second.stop().await, third.stop().await);
+    assert_eq!(client.acknowledged_push().await.type_name, "ConnectResetRequest");
+    assert_eq!(query(&Client::connect(&first, "config").await, "a").await["md5"], ONE);
 }
 
 #[tokio::test]

@@ -29,7 +29,8 @@ const STEADY: Timing = Timing {
 };
 
 /// Timeouts that no stall of a busy machine reaches. A test that needs one sets it.
-const PATIENT: [(&str, &str); 2] = [("nacos.receive_timeout", "1h"), ("nacos.keepalive_timeout", "1h")];
+const PATIENT: &[(&str, &str)] =
+    &[("nacos.isolation_timeout", "1h"), ("nacos.receive_timeout", "1h"), ("nacos.keepalive_timeout", "1h")];
 
 /// A member that does not run, with its data.
 pub(crate) struct Stopped {

@@ -10,9 +10,6 @@ use crate::serve::{Caller, Shared};
 use crate::tables::configs::version_key;
 use crate::tables::{HISTORY, decode};
 
-/// The number of recent versions in which [`is_replaced`] looks.
-const RECENT_VERSIONS: usize = 16;
-
 /// A [`Version`] that is decoded without a copy of its content.
 #[derive(Clone, PartialEq, Message)]
 struct VersionHead {
@@ -24,14 +21,12 @@ struct VersionHead {
 struct ConfigHead {
     #[prost(uint64, tag = "1")]
     id: u64,
-    #[prost(string, tag = "3")]
-    md5: String,
 }
 
 /// The rows of a configuration's versions, newest first.
-fn rows<'a>(state: &'a State, key: &ConfigKey, most: usize) -> Vec<&'a Row> {
+fn rows<'a>(state: &'a State, key: &ConfigKey) -> Vec<&'a Row> {
     let mut range = state.prefix(HISTORY, &key.encode());
-    std::iter::from_fn(|| range.next_back().map(|(_, row)| row)).take(most).collect()
+    std::iter::from_fn(|| range.next_back().map(|(_, row)| row)).collect()
 }
 
 /// One page of the versions, newest first and without their contents.
@@ -43,7 +38,7 @@ pub(crate) async fn history(
 ) -> Result<Found<Version>, Error> {
     admit(shared, caller, Action::Read, key)?;
     let view = newest_view(shared).await;
-    let rows = rows(&view, key, usize::MAX);
+    let rows = rows(&view, key);
     let mut found = Found { total: rows.len(), items: Vec::new() };
     for (index, row) in rows.into_iter().enumerate() {
         if paging.contains(index) {
@@ -77,11 +72,6 @@ pub(crate) async fn previous_version(
 ) -> Result<Option<Version>, Error> {
     admit(shared, caller, Action::Read, key)?;
     let view = newest_view(shared).await;
-    let row = rows(&view, key, usize::MAX).into_iter().find(|row| decode::<VersionHead>(row).config.id == config_id);
+    let row = rows(&view, key).into_iter().find(|row| decode::<VersionHead>(row).config.id == config_id);
     Ok(row.map(decode))
-}
-
-/// Whether a recent version of the configuration has this MD5.
-pub(super) fn is_replaced(state: &State, key: &ConfigKey, md5: &str) -> bool {
-    rows(state, key, RECENT_VERSIONS).into_iter().any(|row| decode::<VersionHead>(row).config.md5 == md5)
 }

@@ -15,7 +15,7 @@ use tokio::sync::Notify;
 
 use super::listeners::{Channel, Entry, Owner, OwnerId, Standing};
 use super::read::Audience;
-use super::{ConfigKey, Listener, admit, catch_up, history};
+use super::{ConfigKey, Listener, admit, catch_up};
 use crate::auth::{Action, Resource, authorize};
 use crate::error::Error;
 use crate::serve::grpc::{Push, Session};
@@ -52,11 +52,12 @@ impl Listen {
         audience.md5(&checksums(state, &self.key)) == self.md5
     }
 
-    /// Without a leader's confirmation, an unknown MD5 may be that of a newer content.
+    /// Without a leader's confirmation, another MD5 may be that of a newer content. So may one from the history: a
+    /// rollback publishes it again.
     fn standing(&self, state: &State, audience: &Audience, is_confirmed: bool) -> Standing {
         if self.is_current(state, audience) {
             Standing::Current
-        } else if is_confirmed || self.md5.is_empty() || history::is_replaced(state, &self.key, &self.md5) {
+        } else if is_confirmed || self.md5.is_empty() {
             Standing::Notified
         } else {
             Standing::Unconfirmed
@@ -132,17 +133,20 @@ async fn add(shared: &Shared, caller: &Caller, owner: &Arc<Owner>, listens: &[Li
     if listens.len() > shared.settings.config.max_listeners {
         return Err(too_many(shared));
     }
-    let mut is_current = true;
+    let mut is_known = true;
     for listen in listens {
         admit(shared, caller, Action::Read, &listen.key)?;
         if listen.md5.len() > MD5_BYTES || listen.tenant.len() > MD5_BYTES {
             return Err(Error::Invalid(format!("the md5 or the tenant of a listener has more than {MD5_BYTES} bytes")));
         }
-        is_current = is_current && listen.is_current(&shared.member.view(), &owner.audience);
+        // Java's client listens again after each push, with its old MD5. That needs no question to the leader.
+        is_known = is_known
+            && (listen.is_current(&shared.member.view(), &owner.audience)
+                || shared.configs.lock_listeners().is_confirmed(owner.id, &listen.key, &listen.md5));
         tokio::task::coop::consume_budget().await;
     }
-    // If the member had the client's contents a moment ago, each difference from now on is a newer change.
-    let is_confirmed = is_current || catch_up(shared).await;
+    // If the member had the client's contents earlier, each difference is a newer change.
+    let is_confirmed = is_known || catch_up(shared).await;
     let mut differs = false;
     for listen in listens {
         differs |= add_one(shared, caller, owner, listen, is_confirmed)?;
@@ -231,7 +235,7 @@ async fn notify(shared: &Shared, key: &ConfigKey, is_confirmed: bool) {
         listeners.compare(&shared.member.view(), key, is_confirmed)
     };
     shared.configs.pushes.fetch_add(due.len() as u64, Ordering::Relaxed);
-    let mut pushes: BTreeMap<String, Push> = BTreeMap::new();
+    let (subject, mut pushes) = (key.subject(), BTreeMap::<String, Push>::new());
     for (owner, tenant) in due {
         match &owner.channel {
             Channel::Poll(woken) => woken.notify_one(),
@@ -241,7 +245,7 @@ async fn notify(shared: &Shared, key: &ConfigKey, is_confirmed: bool) {
                     Push::new("ConfigChangeNotifyRequest", MODULE, &fields)
                 };
                 let push = pushes.entry(tenant).or_insert_with_key(encode).clone();
-                session.push(key.subject(), move || Some(push.clone()));
+                session.push(subject.clone(), move || Some(push.clone()));
             }
         }
         tokio::task::coop::consume_budget().await;

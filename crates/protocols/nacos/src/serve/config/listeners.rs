@@ -94,6 +94,12 @@ impl Listeners {
         Some(self.by_key.get(key)?.get(&owner)?.standing)
     }
 
+    /// Whether the member knows that the client's content with this MD5 is not newer than its own.
+    pub(super) fn is_confirmed(&self, owner: OwnerId, key: &ConfigKey, md5: &str) -> bool {
+        let entry = self.by_key.get(key).and_then(|entries| entries.get(&owner));
+        entry.is_some_and(|entry| entry.standing != Standing::Unconfirmed && entry.md5 == md5)
+    }
+
     /// Adds a listener, or replaces it.
     pub(super) fn insert(&mut self, key: &ConfigKey, entry: Entry) {
         let key = self.by_key.get_key_value(key).map_or_else(|| Arc::new(key.clone()), |(key, _)| Arc::clone(key));

@@ -11,7 +11,7 @@ use crate::auth::Action;
 use crate::error::Error;
 use crate::serve::{Caller, Shared};
 use crate::tables::configs::{Checksum, Checksums, checksums, config, place};
-use crate::tables::{CONFIGS, IDS, decode};
+use crate::tables::{CONFIGS, IDS, VARIANTS, decode};
 
 /// The facts about a client that select its variant. Queries and listeners use the same ones: else a client queries for ever.
 pub(super) struct Audience {
@@ -39,15 +39,19 @@ impl Audience {
     pub(super) fn md5<'a>(&self, checksums: &'a Checksums) -> &'a str {
         self.variant(checksums, "").map_or("", |checksum| checksum.md5.as_str())
     }
+}
 
-    fn config(&self, state: &State, key: &ConfigKey, asked_tag: &str) -> Option<Config> {
-        let checksums = checksums(state, key);
-        let (table, row_key) = place(&key.encode(), &self.variant(&checksums, asked_tag)?.variant);
-        state.get(table, &row_key).map(decode)
+fn variant_of(caller: &Caller, state: &State, key: &ConfigKey, asked_tag: &str) -> Option<Config> {
+    if asked_tag.is_empty() && state.is_empty(VARIANTS) {
+        return state.get(CONFIGS, &key.encode()).map(decode);
     }
+    let checksums = checksums(state, key);
+    let (table, row_key) = place(&key.encode(), &Audience::of(caller).variant(&checksums, asked_tag)?.variant);
+    state.get(table, &row_key).map(decode)
 }
 
 /// The caller's variant of a configuration. The leader confirms an absence, because the client then drops its own copy.
+/// A member that is far behind its leader catches up first.
 pub(crate) async fn query(
     shared: &Shared,
     caller: &Caller,
@@ -57,11 +61,11 @@ pub(crate) async fn query(
     admit(shared, caller, Action::Read, key)?;
     names::check_variant(&Variant::of_tag(tag))?;
     shared.configs.queries.fetch_add(1, Ordering::Relaxed);
-    let audience = Audience::of(caller);
-    let mut found = audience.config(&shared.member.view(), key, tag);
+    let is_recent = shared.member.status().can_read;
+    let mut found = is_recent.then(|| variant_of(caller, &shared.member.view(), key, tag)).flatten();
     if found.is_none() {
         let view = newest_view(shared).await;
-        found = audience.config(&view, key, tag);
+        found = variant_of(caller, &view, key, tag);
     }
     if let Some(session) = &caller.session {
         let md5 = found.as_ref().map_or("", |config| config.md5.as_str());
