@@ -1,9 +1,6 @@
 // Nacos's Node.js client behind the lines that src/nacos/failover.rs describes. Arguments: SERVERS PORT.
-import { once } from "node:events";
-import { connect, createServer } from "node:net";
 import process from "node:process";
 import { createInterface } from "node:readline";
-import { pipeline } from "node:stream";
 import nacos from "nacos";
 
 const GROUP = "DEFAULT_GROUP";
@@ -12,15 +9,7 @@ const say = (line) => process.stdout.write(`${line}\n`);
 const note = (error) => say(`note ${error}`);
 const logger = { debug() {}, info() {}, warn: note, error: note };
 
-// The configuration client takes one address only, so its users put a load balancer before the servers.
-let turn = 0;
-const balancer = createServer((client) => {
-  const [host, port] = servers[turn++ % servers.length].split(":");
-  pipeline(client, connect(Number(port), host), client, () => client.destroy());
-});
-await once(balancer.listen(0, "127.0.0.1"), "listening");
-
-const config = new nacos.NacosConfigClient({ serverAddr: `127.0.0.1:${balancer.address().port}`, cacheDir: "cache" });
+const config = new nacos.NacosConfigClient({ serverAddr: servers, cacheDir: "cache" });
 const naming = new nacos.NacosNamingClient({ serverList: servers, namespace: "public", logger });
 config.on("error", note);
 naming.on("error", note);

@@ -1,4 +1,7 @@
-"""Nacos's Python client behind the lines that src/nacos/failover.rs describes. Arguments: SERVERS PORT."""
+"""Nacos's Python client behind the lines that src/nacos/failover.rs describes. Arguments: SERVERS PORT.
+
+The variable TIMEOUT_MILLISECONDS replaces the client's timeouts of a few seconds, which a busy machine can miss.
+"""
 
 import asyncio
 import os
@@ -7,28 +10,35 @@ import sys
 from v2.nacos import (
     ClientConfigBuilder,
     ConfigParam,
+    Instance,
     NacosConfigService,
+    NacosException,
     NacosNamingService,
     RegisterInstanceParam,
     SubscribeServiceParam,
 )
+from v2.nacos.transport.rpc_client import RpcClient
 
 GROUP = "DEFAULT_GROUP"
 
 
-async def on_config(_tenant, _group, _data_id, content):
+async def on_config(_tenant: str, _group: str, _data_id: str, content: str) -> None:
     print("config", content)
 
 
-async def on_instances(instances):
+async def on_instances(instances: list[Instance]) -> None:
     print("instances", ",".join(str(instance.port) for instance in instances if instance.healthy))
 
 
-async def main(servers, port):
+async def main(servers: str, port: str) -> None:
     builder = ClientConfigBuilder().server_address(servers)
     settings = builder.log_dir(os.path.abspath("logs")).cache_dir(os.path.abspath("cache")).build()
     # By default the client hides an empty list, and the test must see one.
     settings.update_cache_when_empty = True
+    if timeout := int(os.environ.get("TIMEOUT_MILLISECONDS", "0")):
+        settings.grpc_config.grpc_timeout = settings.grpc_config.capability_negotiation_timeout = timeout
+        # Health checks have no setting.
+        RpcClient.DEFAULT_TIMEOUT_MILLS = timeout
     config = await NacosConfigService.create_config_service(settings)
     naming = await NacosNamingService.create_naming_service(settings)
     await config.add_listener("shared", GROUP, on_config)
@@ -40,7 +50,7 @@ async def main(servers, port):
         try:
             accepted = await config.publish_config(ConfigParam(data_id=data_id, group=GROUP, content=content))
             print("published" if accepted else "refused without a reason")
-        except Exception as error:  # The client raises its own errors and those of gRPC.
+        except NacosException as error:
             print("refused", repr(error))
 
 

@@ -27,11 +27,13 @@ impl NamingEventListener for Printer {
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<String> = std::env::args().collect();
-    let settings = ClientProps::new().env_first(false).server_addr(&arguments[1]).cache_dir("cache");
+    let settings = ClientProps::new().env_first(false).server_addr(&arguments[1]);
     // By default the client hides an empty list, and the test must see one.
     let settings = settings.naming_push_empty_protection(false);
     let config = ConfigServiceBuilder::new(settings.clone()).build().await?;
     let naming = NamingServiceBuilder::new(settings).build().await?;
+    // The client does not report the first content of a configuration that is missing when its listener is added.
+    config.publish_config("shared".into(), GROUP.into(), "initial".into(), None).await?;
     config.add_listener("shared".into(), GROUP.into(), Arc::new(Printer)).await?;
     naming.subscribe("orders".into(), Some(GROUP.into()), Vec::new(), Arc::new(Printer)).await?;
     let instance = ServiceInstance { ip: "127.0.0.1".into(), port: arguments[2].parse()?, ..Default::default() };

@@ -1,7 +1,7 @@
 //! Kills of members under two programs with an official client. It knows no language: all programs speak the same lines.
 //!
 //! A program gets the addresses of all members and a port. It listens to the configuration `shared`, subscribes to the service
-//! `orders`, and registers its port there. It keeps its caches in its working directory.
+//! `orders`, and registers its port there. It keeps its caches in its working directory, which is also its home.
 //!
 //! | the program reads | the program prints |
 //! |---|---|
@@ -11,16 +11,18 @@
 //! | | `instances PORT,PORT` with the healthy instances, for each call of its subscriber |
 
 use std::process::Command;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
+use serde_json::Value;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
 use super::grpc::Connection;
 use super::http;
 use crate::WAIT_TIMEOUT;
-use crate::ensemble::Ensemble;
+use crate::ensemble::{Ensemble, Member};
 use crate::process::Process;
 
 const SERVICE: &str = "orders";
@@ -28,13 +30,17 @@ const SERVICE: &str = "orders";
 const PORTS: [u64; 2] = [8001, 8002];
 /// The first port of the instances that the test itself registers.
 const MARKERS: u64 = 9000;
+/// The pause before a request is repeated.
+const PAUSE: Duration = Duration::from_millis(100);
+/// Settings with which no stall of a busy machine ends an instance or a request.
+const PATIENT: [&str; 3] = ["limits.request_timeout=60s", "nacos.session_timeout=1h", "nacos.keepalive_timeout=1h"];
 
 /// The members that are killed, one at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kills {
-    /// The leader alone.
+    /// One member, which leads and serves a subscriber. Instances have no timeout.
     Leader,
-    /// The leader, then each other member. That includes the member of each client.
+    /// Each member, so each client loses its own. The first and the last one lead. Timeouts have their defaults.
     All,
 }
 
@@ -68,15 +74,17 @@ impl Seen {
                 ensure!(*rest >= *self.content, "the listener went back from {} to {rest}", self.content);
                 rest.clone_into(&mut self.content);
             }
-            "instances" => {
-                self.ports = rest.split_terminator(',').map(str::parse).collect::<Result<_, _>>()?;
-                let complete = PORTS.iter().all(|own| self.ports.iter().filter(|port| *port == own).count() == 1);
-                ensure!(complete || !self.complete, "a living instance is missing or doubled: {:?}", self.ports);
-                self.complete = complete;
-            }
+            "instances" => self.list(rest.split_terminator(',').map(str::parse).collect::<Result<_, _>>()?)?,
             // Some clients log to their standard output.
             _ => {}
         }
+        Ok(())
+    }
+
+    fn list(&mut self, ports: Vec<u64>) -> anyhow::Result<()> {
+        let complete = PORTS.iter().all(|own| ports.iter().filter(|port| *port == own).count() == 1);
+        ensure!(complete || !self.complete, "a living instance is missing or doubled: {ports:?}");
+        (self.ports, self.complete) = (ports, complete);
         Ok(())
     }
 }
@@ -84,7 +92,7 @@ impl Seen {
 impl Program {
     fn start(mut command: Command, servers: &str, port: u64) -> anyhow::Result<Program> {
         let folder = tempfile::tempdir()?;
-        command.arg(servers).arg(port.to_string()).current_dir(folder.path());
+        command.arg(servers).arg(port.to_string()).current_dir(folder.path()).env("HOME", folder.path());
         let process = Process::start(&format!("the client of port {port}"), &mut command)?;
         Ok(Program { process, seen: Seen::default(), _folder: folder })
     }
@@ -100,16 +108,25 @@ impl Program {
         outcome
     }
 
-    /// Publishes until the client reports a success. Clients report a refusal while they have no connection, and applications try again.
-    fn publish(&mut self, data_id: &str, content: &str) -> anyhow::Result<()> {
+    fn begin_publication(&mut self, data_id: &str, content: &str) -> anyhow::Result<()> {
+        self.process.write_line(&format!("publish {data_id} {content}"))
+    }
+
+    /// Repeats a begun publication until the client reports a success. Clients report a refusal while they have no connection.
+    fn finish_publication(&mut self, data_id: &str, content: &str) -> anyhow::Result<()> {
         let deadline = Instant::now() + WAIT_TIMEOUT;
         loop {
-            self.process.write_line(&format!("publish {data_id} {content}"))?;
             self.wait_until("outcome of a publication", |seen| seen.outcome.is_some())?;
             let Some(Err(reason)) = self.seen.outcome.take() else { return Ok(()) };
             ensure!(Instant::now() < deadline, "{data_id} is still refused after {WAIT_TIMEOUT:?}: {reason}");
-            std::thread::sleep(Duration::from_millis(100));
+            std::thread::sleep(PAUSE);
+            self.begin_publication(data_id, content)?;
         }
+    }
+
+    fn publish(&mut self, data_id: &str, content: &str) -> anyhow::Result<()> {
+        self.begin_publication(data_id, content)?;
+        self.finish_publication(data_id, content)
     }
 }
 
@@ -137,6 +154,20 @@ impl Clients {
         Ok((connection, port))
     }
 
+    /// Kills a member while each program publishes.
+    fn publish_during_kill(&mut self, ensemble: &mut Ensemble, victim: &str) -> anyhow::Result<()> {
+        let names = PORTS.map(|port| format!("kill-{victim}-{port}"));
+        for (program, name) in self.programs.iter_mut().zip(&names) {
+            program.begin_publication(name, name)?;
+        }
+        ensemble.kill(victim)?;
+        for (program, name) in self.programs.iter_mut().zip(names) {
+            program.finish_publication(&name, &name)?;
+            self.published.push(name);
+        }
+        Ok(())
+    }
+
     fn wait_until(&mut self, what: &str, wanted: impl Fn(&Seen) -> bool) -> anyhow::Result<()> {
         self.programs.iter_mut().try_for_each(|program| program.wait_until(what, &wanted))
     }
@@ -147,23 +178,48 @@ impl Clients {
 /// # Errors
 /// Fails if a publication is lost, a listener or subscriber stays silent, or a living instance leaves a list.
 pub fn run(client: impl Fn() -> Command, kills: Kills) -> anyhow::Result<()> {
-    let mut ensemble = Ensemble::start(3)?;
-    let servers = ensemble.nacos();
+    let mut ensemble = Ensemble::start_with(3, if kills == Kills::Leader { &PATIENT } else { &[] })?;
+    let (servers, members) = (ensemble.nacos(), ensemble.members().to_vec());
     let programs = PORTS.iter().map(|&port| Program::start(client(), &servers, port)).collect::<Result<_, _>>()?;
     let mut clients = Clients { programs, published: Vec::new(), runtime: Runtime::new()? };
     clients.wait_until("start", |seen| seen.ready)?;
 
-    let leader = ensemble.leader_known_by("m1")?;
-    let mut victims = ensemble.members().to_vec();
-    victims.sort_by_key(|member| member.name != leader);
-    victims.truncate(if kills == Kills::All { 3 } else { 1 });
+    let (running, end) = channel();
+    let observer = std::thread::spawn(move || observe(&members, &end));
+    let outcome = kill_members(&mut ensemble, &mut clients, kills).and_then(|()| check_stored(&ensemble, &clients));
+    drop(running);
+    observer.join().ok().context("the observer panicked")??;
+    outcome?;
+    drop(clients);
+    ensemble.stop()
+}
+
+/// Checks the list of each member until the end. Clients that poll would miss a short gap.
+fn observe(members: &[Member], end: &Receiver<()>) -> anyhow::Result<()> {
+    let mut servers: Vec<_> =
+        members.iter().map(|member| (http::Client::new(&member.nacos), Seen::default())).collect();
+    while end.recv_timeout(PAUSE) == Err(RecvTimeoutError::Timeout) {
+        for (member, (server, seen)) in members.iter().zip(&mut servers) {
+            // A member that is killed or starts gives no list.
+            if let Ok(ports) = server.healthy_ports(SERVICE) {
+                seen.list(ports).with_context(|| format!("the list of {}", member.name))?;
+            }
+        }
+    }
+    Ok(())
+}
+
+fn kill_members(ensemble: &mut Ensemble, clients: &mut Clients, kills: Kills) -> anyhow::Result<()> {
+    let members = ensemble.members().to_vec();
+    let victims = if kills == Kills::All { members.clone() } else { vec![member_of_a_subscriber(&members)?] };
     let mut orphans = Vec::new();
-    for victim in &victims {
+    for (round, victim) in victims.iter().enumerate() {
+        let survivor = members.iter().find(|member| member.name != victim.name).context("three members")?;
+        ensemble.make_leader(if round == 1 { &survivor.name } else { &victim.name })?;
         // This instance loses its member and never returns, like a client that dies at the same time.
         let (_connection, orphan) = clients.exchange(&victim.nacos)?;
         orphans.push(orphan);
-        ensemble.kill(&victim.name)?;
-        let survivor = ensemble.members().iter().find(|member| member.name != victim.name).context("three members")?;
+        clients.publish_during_kill(ensemble, &victim.name)?;
         ensemble.leader_other_than(&survivor.name, &victim.name)?;
         let (connection, port) = clients.exchange(&survivor.nacos)?;
         drop(connection);
@@ -173,21 +229,38 @@ pub fn run(client: impl Fn() -> Command, kills: Kills) -> anyhow::Result<()> {
         http::Client::when_up(&victim.nacos)?;
     }
     if kills == Kills::All {
-        // The leases of the programs' former connections end at the same time. Their instances must outlive them.
+        // The last new leader starts all leases again. So those of the programs' former connections end at the same time.
         clients
             .wait_until("end of the dead instances", |seen| orphans.iter().all(|port| !seen.ports.contains(port)))?;
     }
+    clients.exchange(&victims[0].nacos).map(drop)
+}
+
+fn member_of_a_subscriber(members: &[Member]) -> anyhow::Result<Member> {
+    for member in members {
+        let path = format!("/v1/ns/service/subscribers?serviceName={SERVICE}");
+        let page: Value = serde_json::from_str(&http::Client::new(&member.nacos).call("GET", &path)?)?;
+        if page["count"].as_u64().context("the list of subscribers has no count")? > 0 {
+            return Ok(member.clone());
+        }
+    }
+    anyhow::bail!("no member lists a subscriber of {SERVICE}")
+}
+
+/// Checks that each member has each acknowledged publication.
+fn check_stored(ensemble: &Ensemble, clients: &Clients) -> anyhow::Result<()> {
     for member in ensemble.members() {
         // A member that has acknowledged a registration has applied all earlier changes.
-        clients.exchange(&member.nacos)?;
+        clients
+            .runtime
+            .block_on(async { Connection::ready(&member.nacos, "naming").await?.register("barrier", MARKERS).await })?;
         let server = http::Client::new(&member.nacos);
         for content in &clients.published {
             let stored = server.call("GET", &format!("/v1/cs/configs?dataId={content}&group=DEFAULT_GROUP"))?;
             ensure!(stored == *content, "{} has {stored:?} in the place of {content}", member.name);
         }
     }
-    drop(clients);
-    ensemble.stop()
+    Ok(())
 }
 
 #[cfg(test)]

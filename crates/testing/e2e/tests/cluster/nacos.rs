@@ -5,5 +5,11 @@ use conclave_e2e::nacos::python_client;
 
 #[test]
 fn nacos_clients_publish_and_discover_while_the_leader_dies() {
-    failover::run(python_client, Kills::Leader).unwrap();
+    let client = || {
+        let mut client = python_client();
+        // After one late health check, the client closes its connection, and that ends its instance.
+        client.env("TIMEOUT_MILLISECONDS", "60000");
+        client
+    };
+    failover::run(client, Kills::Leader).unwrap();
 }
