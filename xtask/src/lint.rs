@@ -3,19 +3,39 @@
 use std::path::Path;
 use std::process::{Command, ExitCode};
 
+use anyhow::Context as _;
+
 use crate::long::must_succeed;
 use crate::pinned;
 use crate::test::install;
 
 const SHELL_SCRIPTS: [&str; 2] = [".ci/run", "packaging/debian/conclave.postinst"];
+const PYTHON_SCRIPTS: [&str; 1] = ["crates/testing/e2e/scripts/nacos/client.py"];
 
 /// Installs the linters, and fails at the first finding.
 pub(crate) fn run(root: &Path) -> anyhow::Result<ExitCode> {
-    install::need(&["shellcheck", "golang-go", "npm"])?;
+    install::need(&["shellcheck", "golang-go", "npm", "python3-venv"])?;
     must_succeed(Command::new("shellcheck").args(SHELL_SCRIPTS).current_dir(root))?;
-    pinned::vet_rocketmq_producer(root)?;
-    let folder = pinned::node_etcd(root)?;
-    let mut eslint = Command::new(folder.join("node_modules/.bin/eslint"));
-    must_succeed(eslint.args(["--max-warnings", "0", "many_calls.mjs"]).current_dir(&folder))?;
+    // The modules of Nacos's Go client take longest to download.
+    std::thread::scope(|scope| {
+        let nacos = scope.spawn(|| pinned::nacos::vet_go_client(root));
+        pinned::vet_rocketmq_producer(root)?;
+        eslint(root)?;
+        ruff(root)?;
+        nacos.join().ok().context("the thread of go vet panicked")?
+    })?;
     Ok(ExitCode::SUCCESS)
+}
+
+fn eslint(root: &Path) -> anyhow::Result<()> {
+    let folder = pinned::node_etcd(root)?;
+    pinned::nacos::copy_source(root, "client.mjs", &folder)?;
+    let mut eslint = Command::new(folder.join("node_modules/.bin/eslint"));
+    must_succeed(eslint.args(["--max-warnings", "0", "many_calls.mjs", "client.mjs"]).current_dir(&folder))
+}
+
+/// The default rules, and `ANN`, which asks for type annotations.
+fn ruff(root: &Path) -> anyhow::Result<()> {
+    let check = ["check", "--quiet", "--isolated", "--no-cache", "--extend-select", "ANN"];
+    must_succeed(Command::new(pinned::ruff(root)?).args(check).args(PYTHON_SCRIPTS).current_dir(root))
 }

@@ -86,6 +86,8 @@ const fn rocketmq_producer(name: &'static str, version: &'static str) -> GoProgr
 /// Kafka's C client, for Python.
 const LIBRDKAFKA: &str = "confluent-kafka==2.16.1";
 
+const RUFF: &str = "ruff==0.17.5";
+
 const KUBERNETES: [&str; 2] = ["kubernetes-server=1.34.3", "kubernetes-client=1.34.3"];
 
 /// h2spec has no `go.mod`, so the modules that it is built from are pinned here.
@@ -154,7 +156,11 @@ pub(crate) fn old_zookeepers(root: &Path) -> anyhow::Result<String> {
 
 /// Runs `go vet` on our producer with RocketMQ's Go client.
 pub(crate) fn vet_rocketmq_producer(root: &Path) -> anyhow::Result<()> {
-    let (program, folder, mut vet) = (&ROCKETMQ_GO[0], folder(root), Command::new("go"));
+    vet(root, &ROCKETMQ_GO[0])
+}
+
+fn vet(root: &Path, program: &GoProgram) -> anyhow::Result<()> {
+    let (folder, mut vet) = (folder(root), Command::new("go"));
     go(root, program)?;
     vet.arg("vet").current_dir(folder.join(program.name)).env("CGO_ENABLED", "0");
     must_succeed(vet.env("GOMODCACHE", folder.join("modules")).env("GOCACHE", folder.join("cache")))
@@ -182,6 +188,11 @@ pub(crate) fn kafka(root: &Path) -> anyhow::Result<PathBuf> {
 /// The same of the oldest release.
 pub(crate) fn kafka_oldest(root: &Path) -> anyhow::Result<PathBuf> {
     copied(&folder(root).join("kafka-oldest"), &KAFKA_OLDEST)
+}
+
+/// Ruff, the linter of Python.
+pub(crate) fn ruff(root: &Path) -> anyhow::Result<PathBuf> {
+    Ok(python_with(root, RUFF)?.with_file_name("ruff"))
 }
 
 /// The Python interpreter with librdkafka.

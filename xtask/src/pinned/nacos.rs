@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::{GoProgram, Jar, copied, folder, go, npm};
+use super::{GoProgram, Jar, copied, folder, go, npm, vet};
 use crate::long::must_succeed;
 use crate::screen::say;
 use crate::test::install::{self, Mark};
@@ -56,8 +56,25 @@ path = "client.rs"
 nacos-sdk = "=0.8.0"
 tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 
+[patch.crates-io]
+local_ipaddress = { path = "loopback" }
+
+[lints]
+rust.warnings = "deny"
+clippy.pedantic = "warn"
+
+[profile.dev]
+debug = false
+
 [workspace]
 "#;
+
+/// The files of a crate in the place of `local_ipaddress`. The Rust client has no setting for its own address, and that crate
+/// connects a socket to a public address to find it.
+const LOOPBACK: [(&str, &str); 2] = [
+    ("Cargo.toml", "[package]\nname = \"local_ipaddress\"\nversion = \"0.1.3\"\nedition = \"2024\"\n"),
+    ("src/lib.rs", "pub fn get() -> Option<String> { Some(\"127.0.0.1\".to_owned()) }\n"),
+];
 
 const RNACOS: &str = "rnacos@0.8.8";
 
@@ -65,7 +82,7 @@ const RNACOS: &str = "rnacos@0.8.8";
 pub(crate) fn clients(root: &Path, wanted: impl Fn(&str) -> bool) -> anyhow::Result<Vec<(&'static str, OsString)>> {
     let mut variables = Vec::new();
     for (name, variable, jars) in JAVA {
-        if wanted(name) {
+        if wanted(name) || (name == "nacos-java-3.2" && wanted("nacos-features")) {
             variables.push((variable, copied(&folder(root).join(name), jars)?.join("*")));
         }
     }
@@ -88,18 +105,28 @@ pub(crate) fn clients(root: &Path, wanted: impl Fn(&str) -> bool) -> anyhow::Res
     Ok(variables.into_iter().map(|(variable, path)| (variable, path.into_os_string())).collect())
 }
 
-fn copy_source(root: &Path, name: &str, folder: &Path) -> anyhow::Result<()> {
+/// Runs `go vet` on our program with the Go client.
+pub(crate) fn vet_go_client(root: &Path) -> anyhow::Result<()> {
+    vet(root, &GO)
+}
+
+pub(crate) fn copy_source(root: &Path, name: &str, folder: &Path) -> anyhow::Result<()> {
     std::fs::copy(root.join("crates/testing/e2e/scripts/nacos").join(name), folder.join(name))?;
     Ok(())
 }
 
-/// Builds our program with the Rust client.
+/// Builds our program with the Rust client. Clippy checks it in the same build.
 fn rust(root: &Path) -> anyhow::Result<PathBuf> {
     let folder = folder(root).join("nacos-rust");
-    std::fs::create_dir_all(&folder)?;
+    std::fs::create_dir_all(folder.join("loopback/src"))?;
+    for (name, content) in LOOPBACK {
+        std::fs::write(folder.join("loopback").join(name), content)?;
+    }
     std::fs::write(folder.join("Cargo.toml"), RUST)?;
     copy_source(root, "client.rs", &folder)?;
-    must_succeed(Command::new("cargo").args(["build", "--quiet", "--target-dir", "target"]).current_dir(&folder))?;
+    let mut build = Command::new("cargo");
+    build.args(["build", "--quiet", "--target-dir", "target"]).current_dir(&folder);
+    must_succeed(build.env("RUSTC_WORKSPACE_WRAPPER", "clippy-driver"))?;
     Ok(folder.join("target/debug/nacos-rust"))
 }
 
