@@ -1,16 +1,18 @@
 //! `conclave why PROTOCOL/SUBJECT`: asks all members at once, and shows the explanation from the newest state. Knows protocols only by
 //! their descriptions.
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::time::Duration;
 
+use admin::LOCAL_SENTENCE;
 use anyhow::{Context as _, anyhow, bail};
 use frontend::why::{FORMS_HEADING, MAX_SUBJECT_BYTES, WhyResponse, subject_forms};
 use frontend::{Explanation, FrontEnd, ProtocolEvent};
 use hyper::StatusCode;
 use node::Encryption;
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::admin_client::{HttpError, get_json_slow};
 use crate::cluster::Source;
@@ -20,6 +22,9 @@ use crate::time_format::date_and_time;
 
 /// The wait for a member's answer. It ends earlier when another member has a current one.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The further wait for the other members, which know their own clients.
+const LOCAL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The decisions of each protocol that `conclave why` without a subject shows.
 const LAST_DECISIONS: usize = 3;
@@ -39,11 +44,12 @@ pub(super) async fn explain(
     subject: &Subject,
     encryption: impl FnOnce() -> anyhow::Result<Option<Encryption>>,
 ) -> anyhow::Result<WhyResponse> {
-    let mut reply = ask_all(members.to_vec(), subject.path(), None).await;
+    let patience = if subject.name.is_empty() { Duration::ZERO } else { LOCAL_TIMEOUT };
+    let mut reply = ask_all(members.to_vec(), subject.path(), None, patience).await;
     if matches!(reply, Reply::Failed(_))
         && let Some(encryption) = encryption()?
     {
-        reply = ask_all(members.to_vec(), subject.path(), Some(encryption)).await;
+        reply = ask_all(members.to_vec(), subject.path(), Some(encryption), patience).await;
     }
     let forms = subject_forms(&[subject.front_end]);
     match reply {
@@ -57,7 +63,7 @@ pub(super) async fn explain(
 pub(super) async fn last_decisions(members: &[Source], encryption: Option<&Encryption>) -> Vec<String> {
     let asked = FRONT_ENDS.iter().map(|&front_end| {
         let path = Subject { front_end, name: String::new() }.path();
-        (front_end.name(), tokio::spawn(ask_all(members.to_vec(), path, encryption.cloned())))
+        (front_end.name(), tokio::spawn(ask_all(members.to_vec(), path, encryption.cloned(), Duration::ZERO)))
     });
     let mut lines = Vec::new();
     for (protocol, reply) in asked.collect::<Vec<_>>() {
@@ -70,26 +76,37 @@ pub(super) async fn last_decisions(members: &[Source], encryption: Option<&Encry
     lines
 }
 
-/// Returns with the first answer from the newest state. Without one, the member that has applied the most entries wins.
-async fn ask_all(members: Vec<Source>, path: String, encryption: Option<Encryption>) -> Reply {
+/// Takes the first answer from the newest state, and waits `patience` longer for the local sentences of the others. Without such an
+/// answer, the member that has applied the most entries wins.
+async fn ask_all(members: Vec<Source>, path: String, encryption: Option<Encryption>, patience: Duration) -> Reply {
+    let mut missing: BTreeSet<String> = members.iter().map(|member| member.name.clone()).collect();
     let mut asked = JoinSet::new();
     for member in members {
         let (path, encryption) = (path.clone(), encryption.clone());
         asked.spawn(async move {
             let response = get_json_slow::<WhyResponse>(&member.admin, member.certified(encryption.as_ref()), &path);
             let response = timeout(ANSWER_TIMEOUT, response).await;
-            response.with_context(|| format!("{}: timed out after {ANSWER_TIMEOUT:?}", member.admin))?
+            let response = response.with_context(|| format!("{}: timed out after {ANSWER_TIMEOUT:?}", member.admin));
+            (member.name, response.flatten())
         });
     }
-    let (mut outdated, mut errors) = (Vec::new(), Vec::new());
-    while let Some(response) = asked.join_next().await {
-        match response.expect("asking a member does not panic and is not cancelled") {
-            Ok(response) if response.is_current => return Reply::Explained(response),
-            Ok(response) => outdated.push(response),
-            Err(error) => match error.downcast_ref::<HttpError>() {
+    let (mut responses, mut errors, mut deadline) = (Vec::new(), Vec::new(), None);
+    loop {
+        let next = match deadline {
+            Some(deadline) => timeout_at(deadline, asked.join_next()).await.unwrap_or(None),
+            None => asked.join_next().await,
+        };
+        let Some(next) = next else { break };
+        match next.expect("asking a member does not panic and is not cancelled") {
+            (name, Ok(response)) => {
+                deadline = deadline.or_else(|| response.is_current.then(|| Instant::now() + patience));
+                missing.remove(&name);
+                responses.push(response);
+            }
+            (_, Err(error)) => match error.downcast_ref::<HttpError>() {
                 // An older member also answers 404 for a newer form, and from an outdated state.
                 Some(HttpError { status: StatusCode::NOT_FOUND, reason, .. })
-                    if reason.lines().any(|line| line == FORMS_HEADING) =>
+                    if deadline.is_none() && reason.lines().any(|line| line == FORMS_HEADING) =>
                 {
                     return Reply::Unknown(first_line(reason));
                 }
@@ -98,7 +115,24 @@ async fn ask_all(members: Vec<Source>, path: String, encryption: Option<Encrypti
         }
     }
     errors.sort();
-    outdated.into_iter().max_by_key(|response| response.index).map_or(Reply::Failed(errors), Reply::Explained)
+    merged(responses, missing).map_or(Reply::Failed(errors), Reply::Explained)
+}
+
+/// The response from the newest state, with the local sentences of all. `missing` names the members that gave no response.
+fn merged(mut responses: Vec<WhyResponse>, missing: BTreeSet<String>) -> Option<WhyResponse> {
+    let take_local = |response: &mut WhyResponse| -> Vec<String> {
+        response.explanation.answer.extract_if(.., |line| line.starts_with(LOCAL_SENTENCE)).collect()
+    };
+    let mut local: Vec<Vec<String>> = responses.iter_mut().map(take_local).filter(|lines| !lines.is_empty()).collect();
+    if !local.is_empty() {
+        let unknown =
+            |name| vec![format!("{LOCAL_SENTENCE}{name}: the clients are unknown, because it gives no answer.")];
+        local.extend(missing.into_iter().map(unknown));
+    }
+    local.sort();
+    let mut newest = responses.into_iter().max_by_key(|response| (response.is_current, response.index))?;
+    newest.explanation.answer.extend(local.into_iter().flatten());
+    Some(newest)
 }
 
 /// The error of a member without its list of forms.
@@ -180,7 +214,7 @@ mod tests {
         let older = member(StatusCode::NOT_FOUND, "unknown Kafka partition broker/1\n").await;
         let explaining = member(StatusCode::OK, r#"{"answer":["Broker 1 is fenced."],"events":[]}"#).await;
         let newer = member(StatusCode::NOT_FOUND, "unknown Kafka broker 1\nValid subjects:\n  kafka/broker/ID\n").await;
-        let ask = |members: Vec<Source>| ask_all(members, "/kafka/why?of=broker%2F1".to_owned(), None);
+        let ask = |members: Vec<Source>| ask_all(members, "/kafka/why?of=broker%2F1".to_owned(), None, Duration::ZERO);
         assert!(matches!(ask(vec![older.clone(), explaining]).await, Reply::Explained(_)));
         let unknown = ask(vec![older.clone(), newer]).await;
         assert!(matches!(unknown, Reply::Unknown(error) if error == "unknown Kafka broker 1"));

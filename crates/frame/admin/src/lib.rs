@@ -66,6 +66,8 @@ pub use view::{ProtocolReport, ProtocolState, ViewReport};
 pub const ADMIN: &str = "admin";
 /// The name of the port for the other members, in the same places.
 pub const PEER: &str = "peer";
+/// The start of each sentence of `/PROTOCOL/why` that only the asked member knows. `conclave why` gathers those of all members.
+pub const LOCAL_SENTENCE: &str = "On member ";
 
 /// The settings of an admin address.
 pub struct Options {

@@ -10,7 +10,7 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::{get, post};
 
 use crate::access::{Role, require};
-use crate::{Shared, diary, import, load, members, metrics, snapshot, status, upgrade, view};
+use crate::{LOCAL_SENTENCE, Shared, diary, import, load, members, metrics, snapshot, status, upgrade, view};
 
 const INDEX: &str = "\
 conclave admin address
@@ -79,8 +79,9 @@ pub(crate) fn router(shared: &Arc<Shared>) -> Router {
 fn explanations(shared: &Shared) -> Router {
     shared.admin.protocols.iter().fold(Router::new(), |all, slot| {
         let admin = Arc::clone(&shared.admin);
-        let served = Arc::clone(slot);
-        let explain_local = move |subject: &str| served.explain_local(subject);
+        let (served, start) = (Arc::clone(slot), format!("{LOCAL_SENTENCE}{}: ", admin.member));
+        let explain_local =
+            move |subject: &str| served.explain_local(subject).iter().map(|line| format!("{start}{line}")).collect();
         let route = frontend::why::route(slot.options.front_end, move || admin.handle.get().cloned(), explain_local);
         all.merge(slot.in_scope(route))
     })

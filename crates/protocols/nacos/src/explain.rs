@@ -36,18 +36,17 @@ pub(crate) fn explain(state: &State, subject: &str) -> Result<Explanation, Unkno
     }
 }
 
-/// Sentences about the listeners or subscribers that are connected to this member.
+/// Sentences about the listeners or subscribers that are connected to this member. Each one follows the member's name.
 pub(crate) fn explain_local(shared: &Shared, subject: &str) -> Vec<String> {
-    let member = shared.member.status().name.clone();
     if let Some(key) = config_key(subject) {
-        return versions(&member, &shared.configs.listeners(&shared.member.view(), |other| *other == key));
+        return versions(&shared.configs.listeners(&shared.member.view(), |other| *other == key));
     }
     let Some([namespace, group, name]) = parts(subject, "service/") else { return Vec::new() };
     let service = ServiceName::new(namespace, group, name);
     let subscribers = shared.naming.subscribers(|subscriber| subscriber.service == service);
     let waiting = subscribers.iter().filter(|subscriber| subscriber.is_push_pending);
     let waiting = list(waiting.map(|subscriber| client(&subscriber.address.to_string(), &subscriber.application)));
-    vec![format!("Subscribers on member {member}: {}. With an unacknowledged push: {waiting}.", subscribers.len())]
+    vec![format!("subscribers: {}. With an unacknowledged push: {waiting}.", subscribers.len())]
 }
 
 fn parts<'a>(subject: &'a str, prefix: &str) -> Option<[&'a str; 3]> {
@@ -94,20 +93,20 @@ fn of_lock(state: &State, subject: &str, key: &str) -> Result<Explanation, Unkno
 }
 
 /// One sentence for each version that listeners have. Outdated versions come first.
-fn versions(member: &str, listeners: &[Listener]) -> Vec<String> {
+fn versions(listeners: &[Listener]) -> Vec<String> {
     let mut by_version: BTreeMap<(bool, &str), Vec<&Listener>> = BTreeMap::new();
     for listener in listeners {
         by_version.entry((listener.is_current, &listener.md5)).or_default().push(listener);
     }
     let outdated = listeners.iter().filter(|listener| !listener.is_current).count();
-    let total = format!("Listeners on member {member}: {}. Outdated: {outdated}.", listeners.len());
+    let total = format!("listeners: {}. Outdated: {outdated}.", listeners.len());
     let sentences = by_version.into_iter().take(LISTED_MAX).map(|((is_current, md5), listeners)| {
         let version = if md5.is_empty() { "no content".to_owned() } else { format!("the MD5 {}", printable(md5)) };
         let clients = list(listeners.into_iter().map(|listener| {
             let push = if listener.is_push_pending { " with an unacknowledged push" } else { "" };
             client(&listener.address, &listener.application) + push
         }));
-        format!("{} clients with {version}: {clients}.", if is_current { "Current" } else { "Outdated" })
+        format!("{} clients with {version}: {clients}.", if is_current { "current" } else { "outdated" })
     });
     std::iter::once(total).chain(sentences).collect()
 }

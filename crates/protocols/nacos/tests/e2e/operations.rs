@@ -23,11 +23,14 @@ async fn the_actuator_has_the_figures_of_the_usual_dashboard() {
         ("config", "configCount", 1),
         ("config", "publish", 1),
         ("naming", "serviceCount", 1),
+        ("naming", "domCount", 1),
         ("naming", "ipCount", 2),
     ] {
         let line = format!("nacos_monitor{{module=\"{module}\",name=\"{name}\"}} {value}");
         assert!(page.as_str().unwrap().lines().any(|other| other == line), "{line}: {page}");
     }
+    let by_path = "http_server_requests_seconds_count{method=\"POST\",uri=\"/v1/ns/instance\"} 2\n";
+    assert!(page.as_str().unwrap().contains(by_path), "{page}");
 }
 
 #[tokio::test]
@@ -65,7 +68,7 @@ async fn why_tells_which_client_has_which_version() {
     }
     let local = member.view.explain_local(subject);
     assert!(local[0].ends_with(": 2. Outdated: 1."), "{local:?}");
-    assert!(local[1].starts_with("Outdated clients with no content") && local[1].contains("(old)"), "{local:?}");
+    assert!(local[1].starts_with("outdated clients with no content") && local[1].contains("(old)"), "{local:?}");
     assert!(local[2].contains(MD5) && local[2].contains("(new)"), "{local:?}");
 
     ok(&member, "DELETE /v1/cs/configs?dataId=app&group=G", &[]).await;
