@@ -6,8 +6,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use frontend::MetricsPage;
-use frontend::metrics::{Buckets, label};
-use node::SharedHistogram;
+use frontend::metrics::label;
 
 use crate::serve::Shared;
 use crate::tables::CONFIGS;
@@ -17,6 +16,42 @@ const USAGE_TICKS_MIN: u64 = 100;
 
 /// The number of calls and the sum of their times, by the type of request.
 type Calls = BTreeMap<&'static str, (u64, Duration)>;
+
+/// The paths that have a label `uri` of their own. The last one stands for all others, so clients cannot add labels.
+const URIS: [&str; 12] = [
+    "/v1/cs/configs",
+    "/v1/cs/configs/listener",
+    "/v1/ns/instance",
+    "/v1/ns/instance/beat",
+    "/v1/ns/instance/list",
+    "/v2/cs/config",
+    "/v2/ns/instance",
+    "/v2/ns/instance/list",
+    "/v3/client/cs/config",
+    "/v3/client/ns/instance",
+    "/v3/client/ns/instance/list",
+    "other",
+];
+/// The same for the label `method`.
+const METHODS: [&str; 5] = ["GET", "POST", "PUT", "DELETE", "other"];
+
+/// The labels of an HTTP request, as places in [`URIS`] and [`METHODS`].
+#[derive(Clone, Copy)]
+pub(crate) struct HttpLabels(usize, usize);
+
+impl HttpLabels {
+    /// `path` includes the context path.
+    pub(crate) fn of(method: &str, path: &str) -> HttpLabels {
+        let place = |all: &[&str], one| all.iter().position(|known| *known == one).unwrap_or(all.len() - 1);
+        HttpLabels(place(&URIS, path.strip_prefix("/nacos").unwrap_or_default()), place(&METHODS, method))
+    }
+}
+
+#[derive(Debug, Default)]
+struct HttpRequests {
+    count: AtomicU64,
+    microseconds: AtomicU64,
+}
 
 /// Counts since the start.
 #[derive(Debug, Default)]
@@ -33,7 +68,7 @@ pub(crate) struct Counters {
     push_milliseconds: AtomicU64,
     longest_push_milliseconds: AtomicU64,
     grpc_requests: Mutex<Calls>,
-    http_requests: SharedHistogram,
+    http_requests: [[HttpRequests; METHODS.len()]; URIS.len()],
     /// The ticks at the end of the last measurement, and its result.
     cpu: Mutex<(Ticks, f64)>,
 }
@@ -48,8 +83,10 @@ impl Counters {
     }
 
     /// Counts an answered request.
-    pub(crate) fn http_request(&self, took: Duration) {
-        self.http_requests.note(took);
+    pub(crate) fn http_request(&self, HttpLabels(uri, method): HttpLabels, took: Duration) {
+        let requests = &self.http_requests[uri][method];
+        requests.count.fetch_add(1, Ordering::Relaxed);
+        requests.microseconds.fetch_add(u64::try_from(took.as_micros()).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
     /// Counts one attempt of a push.
@@ -135,6 +172,7 @@ pub(crate) fn write(shared: &Shared, page: &mut MetricsPage) {
         "gRPC calls on a connection without a set-up, as behind a proxy that splits connections.",
         count(&counters.split_connections),
     );
+    page.gauge("nacos_config_subscriber", "Pairs of a client and a configuration.", shared.configs.listener_count());
     let machine = Machine::read();
     page.gauge("system_cpu_usage", "Busy part of the machine's processors.", shared.counters.cpu_usage(&machine));
     page.gauge("system_load_average_1m", "Load average of the machine.", machine.load);
@@ -154,10 +192,13 @@ fn write_monitor(shared: &Shared, page: &mut MetricsPage) {
         ("config", "longPolling", shared.configs.long_poll_count() as u64),
         ("config", "listenerCount", shared.configs.listener_count() as u64),
         ("config", "notifyTask", waiting as u64),
+        ("config", "notifyClientTask", waiting as u64),
         // Nacos counts here the changes that a server has yet to copy from its database.
         ("config", "dumpTask", status.commit.saturating_sub(status.applied)),
         ("core", "longConnection", shared.sessions.len() as u64),
         ("naming", "serviceCount", counts.services as u64),
+        // The name of that figure in the older dashboard.
+        ("naming", "domCount", counts.services as u64),
         ("naming", "ipCount", counts.instances as u64),
         ("naming", "subscriberCount", shared.naming.subscriber_count() as u64),
         ("naming", "totalPush", count(&counters.pushes)),
@@ -182,8 +223,15 @@ fn write_requests(shared: &Shared, page: &mut MetricsPage) {
         page.line("grpc_server_requests_seconds_count", &labels, calls);
         page.line("grpc_server_requests_seconds_sum", &labels, took.as_secs_f64());
     }
-    let (help, requests) = ("Time to answer an HTTP request.", shared.counters.http_requests.read());
-    page.histogram("http_server_requests_seconds", help, Buckets::Usual, &requests);
+    page.head("http_server_requests_seconds", "summary", "Time to answer an HTTP request.");
+    for (uri, by_method) in URIS.iter().zip(&shared.counters.http_requests) {
+        for (method, requests) in METHODS.iter().zip(by_method).filter(|(_, requests)| count(&requests.count) > 0) {
+            let labels = format!("{},{}", label("method", method), label("uri", uri));
+            let seconds = Duration::from_micros(count(&requests.microseconds)).as_secs_f64();
+            page.line("http_server_requests_seconds_count", &labels, count(&requests.count));
+            page.line("http_server_requests_seconds_sum", &labels, seconds);
+        }
+    }
 }
 
 #[cfg(test)]
