@@ -40,6 +40,11 @@ const KEYS: &[(&str, Translation)] = &[
         Number("nacos.max_request_bytes", "B"),
     ),
     ("nacos.config.push.maxRetryTime", Number("nacos.push_attempts", "")),
+    ("nacos.config.retention.days", Number("nacos.history_days", "")),
+    ("nacos.config.fuzzy.watch.max.pattern.count", Number("nacos.max_config_patterns", "")),
+    ("nacos.config.fuzzy.watch.max.pattern.match.config.count", Number("nacos.max_config_matches", "")),
+    ("nacos.naming.fuzzy.watch.max.pattern.count", Number("nacos.service_patterns", "")),
+    ("nacos.naming.fuzzy.watch.max.pattern.match.service.count", Number("nacos.service_pattern_matches", "")),
     ("nacos.lock.default_expire_time", Number("nacos.lock_duration", "ms")),
     ("nacos.lock.max_expire_time", Number("nacos.max_lock_duration", "ms")),
     (

@@ -87,6 +87,10 @@ fn servers(settings: &SourceSettings, arguments: &Arguments, port: u16) -> Resul
     let servers: Result<Vec<_>, _> =
         entries.filter(|entry| !entry.is_empty()).map(|entry| address(entry, port)).collect();
     let mut servers = servers.map_err(|problem| format!("{place}: {problem}"))?;
+    // Otherwise each server would get an ensemble of its own.
+    if servers.is_empty() && arguments.cluster.is_some() {
+        return Err(format!("{place} lists no server. For a single server, add -Dnacos.standalone=true"));
+    }
     servers.sort();
     servers.dedup();
     Ok(servers)

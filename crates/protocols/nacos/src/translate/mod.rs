@@ -7,6 +7,7 @@ mod security;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use frontend::{CommandError, ProtocolCommand};
@@ -21,7 +22,7 @@ struct Arguments {
     file: PathBuf,
     /// The server's cluster.conf [default: the one beside FILE, if it exists]
     cluster: Option<PathBuf>,
-    /// A system property of the server, as in JAVA_OPT: -Dnacos.standalone=true
+    /// A system property of the server, as in JAVA_OPT (-Dnacos.standalone=true), or a variable that the file uses
     #[arg(short = 'D', value_name = "NAME=VALUE")]
     properties: Vec<String>,
     /// This server, as cluster.conf names it: HOST or HOST:PORT [default: nacos.inetutils.ip-address]
@@ -58,22 +59,49 @@ fn read(arguments: &Arguments) -> Result<SourceSettings, String> {
     if !found.is_empty() && !found.iter().any(|setting| keys::is_known(&keys::plain(&setting.name))) {
         return Err(format!("{shown}: no line is a setting of Nacos. Name application.properties first"));
     }
+    let in_file = found.len();
     for property in &arguments.properties {
         let (name, value) = property.split_once('=').ok_or("-D needs a name and a value: write -DNAME=VALUE")?;
         found.push(SourceSetting { place: "-D".to_owned(), name: name.to_owned(), value: value.trim().to_owned() });
     }
+    let variables: Variables = found[in_file..].iter().map(|given| (given.name.clone(), given.value.clone())).collect();
+    let is_variable = |name: &str| [':', '}'].iter().any(|end| text.contains(&format!("${{{name}{end}")));
     let mut settings = SourceSettings::default();
-    for setting in found {
+    for mut setting in found {
         let name = keys::plain(&setting.name);
-        if setting.value.contains("${") && keys::is_translated(&name) {
-            return Err(format!(
-                "{}: the value has a placeholder. Write the value that the server gets from its environment",
-                setting.named()
-            ));
+        if keys::is_known(&name) || !is_variable(&setting.name) {
+            setting.value = resolved(&setting.value, &variables);
+            settings.insert(&name, setting);
         }
-        settings.insert(&name, setting);
     }
-    Ok(settings)
+    // A default is not taken: the server's environment may have turned authentication on.
+    let open = settings.iter().filter(|(name, _)| keys::is_translated(name)).filter_map(|(_, setting)| {
+        let (_, variable, _) = placeholder(&setting.value)?;
+        Some(format!("{}: the value has a placeholder. Add -D{variable}=VALUE, as on the server", setting.named()))
+    });
+    let open: Vec<String> = open.collect();
+    if open.is_empty() { Ok(settings) } else { Err(open.join("\n")) }
+}
+
+type Variables = BTreeMap<String, String>;
+
+/// The text before the first `${NAME}` or `${NAME:DEFAULT}`, the name, and the text behind it.
+fn placeholder(value: &str) -> Option<(&str, &str, &str)> {
+    let (before, rest) = value.split_once("${")?;
+    let (inner, behind) = rest.split_once('}')?;
+    Some((before, inner.split_once(':').map_or(inner, |(name, _)| name), behind))
+}
+
+/// Replaces placeholders, up to the first one without a variable.
+fn resolved(mut value: &str, variables: &Variables) -> String {
+    let mut text = String::new();
+    while let Some((before, name, behind)) = placeholder(value)
+        && let Some(given) = variables.get(name)
+    {
+        text.extend([before, given]);
+        value = behind;
+    }
+    text + value
 }
 
 /// The setting with this name, in any of Spring's spellings.

@@ -38,6 +38,8 @@ fn each_server_gets_the_same_members_in_any_order_of_its_list() {
         assert_eq!(["member", "listen.nacos"].map(|key| translated.get(key).unwrap()), [member, listened]);
     }
     assert!(attempt("", Some(lists[0]), &[]).err().unwrap().contains("add --host"));
+    let empty = tempfile::NamedTempFile::new().unwrap();
+    assert!(attempt("", None, &[empty.path().to_str().unwrap()]).err().unwrap().contains("lists no server"));
     let alone = attempt("", Some(lists[0]), &["-Dnacos.standalone=true"]).unwrap();
     assert_eq!(alone.members("nacos"), ["127.0.0.1:8848"]);
 }
@@ -59,6 +61,18 @@ fn authentication_and_tls_stay_on_and_no_secret_is_repeated() {
         "{}",
         translated.text
     );
+}
+
+#[test]
+fn the_placeholders_of_a_container_get_their_values_from_options() {
+    let properties = "server.port=${PORT:8848}\nnacos.core.auth.enabled=${AUTH:false}\nnacos.config.retention.days=${DAYS}0\n\
+                      db.password=${PASSWORD:hidden}\n";
+    let refusal = attempt(properties, None, &[]).err().unwrap();
+    assert!(["-DPORT=", "-DAUTH=", "-DDAYS="].iter().all(|option| refusal.contains(option)), "{refusal}");
+    let translated = attempt(properties, None, &["-Dserver.port=8850", "-DAUTH=true", "-DDAYS=9"]).unwrap();
+    let stated = ["listen.nacos", "nacos.authentication", "nacos.history_days"].map(|key| translated.get(key).unwrap());
+    assert_eq!(stated, ["0.0.0.0:8850", "true", "90"]);
+    assert!(!translated.text.contains("unknown"), "{}", translated.text);
 }
 
 #[test]
