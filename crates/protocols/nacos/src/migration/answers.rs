@@ -103,6 +103,9 @@ pub(super) struct Cluster {
     #[serde(deserialize_with = "lenient::text_map")]
     pub(super) metadata: BTreeMap<String, String>,
     healthy_check_port: Option<u16>,
+    /// Nacos 1 checks this port, and leaves `defaultCheckPort` at 80.
+    #[serde(rename = "defCkport")]
+    port_of_version_1: Option<u16>,
     default_check_port: Option<u16>,
     use_instance_port_for_check: Option<bool>,
     #[serde(rename = "useIPPort4Check")]
@@ -113,7 +116,7 @@ pub(super) struct Cluster {
 
 impl Cluster {
     pub(super) fn check_port(&self) -> u32 {
-        self.healthy_check_port.or(self.default_check_port).unwrap_or(80).into()
+        self.healthy_check_port.or(self.port_of_version_1).or(self.default_check_port).unwrap_or(80).into()
     }
 
     pub(super) fn checks_instance_port(&self) -> bool {

@@ -5,6 +5,8 @@ mod answers;
 mod client;
 mod rows;
 mod source;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -73,7 +75,12 @@ fn copy(arguments: &Arguments, password: Option<&str>) -> Result<Rows, String> {
             added.map_err(|cause| format!("cannot import {:?}: {cause}", key.subject()))?;
         }
         for name in source.services(namespace)? {
-            let (service, instances) = source.service(namespace, &name)?;
+            let (service, instances) = match source.service(namespace, &name) {
+                Ok(found) => found,
+                // The server deletes a service a minute after its last instance.
+                Err(_) if source.services(namespace).is_ok_and(|names| !names.contains(&name)) => continue,
+                Err(error) => return Err(error),
+            };
             let name = ServiceName::new(shown_id(namespace), &name.group, &name.name);
             let added = rows.add_service(&name, service, instances);
             added.map_err(|cause| format!("cannot import the service {:?}: {cause}", name.to_string()))?;

@@ -17,14 +17,14 @@ use crate::tables::namespaces::Description;
 const CLIENT: &str = "conclave import nacos";
 
 pub(super) struct Rows {
-    state: State,
+    pub(super) state: State,
     tables: Vec<TableSpec>,
     time_milliseconds: u64,
     namespaces: usize,
     configs: usize,
     services: usize,
     instances: usize,
-    notes: Vec<String>,
+    pub(super) notes: Vec<String>,
 }
 
 impl Rows {
@@ -70,7 +70,7 @@ impl Rows {
         self.decide(Kind::Publish(Publish {
             writes: vec![Write { key: key.encode(), config, cas_md5: String::new() }],
             policy: Policy::Overwrite.into(),
-            retention: Retention { milliseconds: u64::MAX, versions: 1 },
+            retention: Retention { milliseconds: u64::MAX, versions: 1, bytes: 0 },
             max_variants: 0,
         }))
     }
@@ -84,6 +84,11 @@ impl Rows {
     ) -> Result<(), String> {
         let answers::Service { ephemeral, protect_threshold, metadata, selector, cluster_map } = source;
         let is_empty = instances.is_empty();
+        let disabled = instances.iter().filter(|instance| instance.ephemeral && !instance.enabled).count();
+        if disabled > 0 {
+            let name = name.to_string();
+            self.notes.push(format!("service {name:?}: disabled ephemeral instances: {disabled}. Disable them again"));
+        }
         instances.retain(|instance| !instance.ephemeral);
         let persistent = ephemeral.map_or(!instances.is_empty(), |ephemeral| !ephemeral);
         if !["", "none"].contains(&selector.kind.as_str()) {

@@ -58,7 +58,8 @@ impl Source {
     pub(super) fn configs(&mut self, namespace: &str) -> Result<BTreeSet<Name>, String> {
         let query = [
             self.config_namespace(namespace),
-            ("search", "blur"),
+            // In a blurred search of older servers, the `_` of a namespace matches any character.
+            ("search", "accurate"),
             ("dataId", ""),
             (self.choose("group", "groupName"), ""),
             ("pageSize", CONFIG_PAGE),
