@@ -83,15 +83,20 @@ pub(crate) fn read(file: &Path) -> anyhow::Result<Backup> {
 /// Reads a backup for the data of one protocol, and refuses it if it has only a part of them.
 pub(crate) fn read_protocol(file: &Path, name: &str) -> anyhow::Result<Backup> {
     let mut backup = read(file)?;
+    complete(file, &mut backup, name)?;
+    Ok(backup)
+}
+
+/// Finishes a committed load of this dataset in the backup. An unfinished live import is an error.
+fn complete(file: &Path, backup: &mut Backup, name: &str) -> anyhow::Result<()> {
     ensure!(
-        !unfinished_imports(&backup).contains(&name),
+        !unfinished_imports(backup).contains(&name),
         "{} has only a part of the data, because the live import of {name} was not over. Save a backup after `conclave import \
          open {name}`",
         file.display()
     );
     let (imports, protocol) = (protocols::imports(&protocols::all()), protocols::dataset(name)?.protocol.id());
-    finish_in_backup(&imports, &mut backup.state, protocol).map_err(anyhow::Error::msg)?;
-    Ok(backup)
+    finish_in_backup(&imports, &mut backup.state, protocol).map_err(anyhow::Error::msg)
 }
 
 /// A line about a backup that was read.

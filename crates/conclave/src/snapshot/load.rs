@@ -1,6 +1,7 @@
 //! `conclave snapshot load`: shows what the data of one protocol in a backup would replace in a running cluster, asks, and loads them.
-//! Knows no protocol by name.
+//! The dataset that the protocol shares with others follows in a load of its own. Knows no protocol by name.
 
+use std::fmt::Write as _;
 use std::io::{BufRead as _, IsTerminal as _};
 use std::path::PathBuf;
 
@@ -24,6 +25,9 @@ pub(super) struct Arguments {
     /// The protocol to load, as named in the configuration file
     #[arg(long, value_name = "NAME")]
     protocol: String,
+    /// Leave the dataset that this protocol shares with others as it is, such as the service registry
+    #[arg(long)]
+    skip_shared: bool,
     /// Replace the data that the cluster has of this protocol
     #[arg(long)]
     replace: bool,
@@ -34,48 +38,94 @@ pub(super) struct Arguments {
     cluster: Cluster,
 }
 
+/// One dataset of a load.
+struct Part<'a> {
+    data: &'a Dataset,
+    source: Source<'a>,
+    /// The data of the backup, and those of the cluster.
+    loaded: DataUsage,
+    present: DataUsage,
+}
+
 pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
-    let Dataset { name, protocol, load_rules: rules, .. } = protocols::dataset(&arguments.protocol)?;
-    let file = arguments.file.display();
-    let mut backup = super::read_protocol(&arguments.file, name)?;
-    let warnings = super::warnings(&arguments.file, &backup);
-    let revision = backup.state.revision();
-    let saved = DataUsage::of(&backup.state, protocol.id(), protocol.tables(), rules);
-    ensure!(saved.rows > 0, "{file} has no data of {name}: check the file and --protocol");
-    rules.adapt(&mut backup.state);
-    let loaded = DataUsage::of(&backup.state, protocol.id(), protocol.tables(), rules);
-    let source = Source { state: &backup.state, protocol: protocol.id(), tables: protocol.tables() };
+    let (file, protocol) = (arguments.file.display(), &arguments.protocol);
+    let datasets = match protocols::named(protocol) {
+        Ok(front_end) if !arguments.skip_shared => frontend::datasets(&[front_end]),
+        _ => vec![protocols::dataset(protocol)?],
+    };
+    let mut backup = super::read(&arguments.file)?;
+    datasets.iter().try_for_each(|data| super::complete(&arguments.file, &mut backup, data.name))?;
+    let (warnings, revision) = (super::warnings(&arguments.file, &backup), backup.state.revision());
+    let has_data = datasets.iter().any(|data| usage(&backup, data).rows > 0);
+    ensure!(has_data, "{file} has no data of {protocol}: check the file and --protocol");
+    for data in &datasets {
+        data.load_rules.adapt(&mut backup.state);
+    }
 
     let reached = connect_cluster(&arguments.cluster).await?;
     let (ensemble, report) = look(&reached).await?;
-    let present =
-        report.protocols.get(name).with_context(|| format!("the members do not have {name}: upgrade them"))?;
-    let replaced = if present.holds_data { amount(present) } else { "no data".to_owned() };
-    terminal::print(&format!(
-        "load:    {} of {name} from {file}, at revision {revision}\nreplace: {replaced} of {name} in the cluster {ensemble}\n\
-         {}\n{warnings}",
-        amount(&loaded),
-        rules.consequences()
-    ));
-    ensure!(
-        arguments.replace || !present.holds_data,
-        "the cluster has data of {name}: add --replace to replace them. Nothing was changed"
-    );
-    check_room(&report, name, present, staged_bytes(&source))?;
+    let (mut parts, mut shown) = (Vec::new(), String::new());
+    for data in &datasets {
+        let (name, loaded) = (data.name, usage(&backup, data));
+        let present =
+            *report.protocols.get(name).with_context(|| format!("the members do not have {name}: upgrade them"))?;
+        if datasets.len() > 1 && loaded.rows == 0 && !present.holds_data {
+            continue;
+        }
+        let replaced = if present.holds_data { amount(&present) } else { "no data".to_owned() };
+        let _ = writeln!(
+            shown,
+            "load:    {} of {name} from {file}, at revision {revision}\nreplace: {replaced} of {name} in the cluster {ensemble}\n{}",
+            amount(&loaded),
+            data.load_rules.consequences()
+        );
+        let source = Source { state: &backup.state, protocol: data.protocol.id(), tables: data.protocol.tables() };
+        parts.push(Part { data, source, loaded, present });
+    }
+    terminal::print(&(shown + &warnings));
+    check(&parts, &report, arguments.replace)?;
     if !arguments.yes {
         confirm()?;
     }
 
+    let mut done = None;
+    for part in &parts {
+        let (name, sent) = (part.data.name, send(&reached, part, arguments.replace, report.request_bytes).await);
+        match done.replace(name) {
+            None => sent?,
+            Some(done) => {
+                sent.with_context(|| format!("{done} is loaded, but {name} failed (repeat with --protocol {name})"))?;
+            }
+        }
+    }
+    Ok(())
+}
+
+fn usage(backup: &backup::Backup, data: &Dataset) -> DataUsage {
+    DataUsage::of(&backup.state, data.protocol.id(), data.protocol.tables(), data.load_rules)
+}
+
+/// Checks all parts before the first one changes the cluster.
+fn check(parts: &[Part<'_>], report: &LoadReport, may_replace: bool) -> anyhow::Result<()> {
+    let mut report = report.clone();
+    for Part { data: Dataset { name, .. }, source, loaded, present } in parts {
+        ensure!(
+            may_replace || !present.holds_data,
+            "the cluster has data of {name}: add --replace to replace them. Nothing was changed"
+        );
+        check_room(&report, name, present, staged_bytes(source))?;
+        report.state_bytes = (report.state_bytes + loaded.bytes).saturating_sub(present.bytes + present.staged_bytes);
+    }
+    Ok(())
+}
+
+async fn send(reached: &ClusterClient, part: &Part<'_>, may_replace: bool, request_bytes: usize) -> anyhow::Result<()> {
     let mut bar = ProgressBar::default();
     let mut show = |progress| bar.show(progress);
-    let finished = load::load(&reached, &source, arguments.replace, report.request_bytes, &mut show).await;
+    let finished = load::load(reached, &part.source, may_replace, request_bytes, &mut show).await;
     bar.end();
     let Loaded { revision, renumbered_leases } = finished.map_err(Error::msg)?;
-    terminal::print_line(&format!("loaded {name}: its clients are served from revision {revision} on"));
-    if let Some(shared) = protocols::named(name).ok().and_then(frontend::FrontEnd::shared) {
-        let (title, name) = (shared.title, shared.name);
-        terminal::print_line(&format!("note: the {title} is unchanged: load it with --protocol {name}"));
-    }
+    terminal::print_line(&format!("loaded {}: its clients are served from revision {revision} on", part.data.name));
     if renumbered_leases > 0 {
         terminal::print_line(&format!(
             "warning: leases with a new ID, because the cluster used theirs: {renumbered_leases}. They expire after their time to live"

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use conclave_e2e::clients::{etcdctl, etcdctl_going_on};
 use conclave_e2e::ensemble::{Ensemble, Member};
 use conclave_e2e::fill::{Fill, fill};
+use conclave_e2e::nacos::http::Client;
 use conclave_e2e::process::run;
 use conclave_e2e::zookeeper::connection::{Connection, Session};
 use conclave_e2e::zookeeper::nodes::create;
@@ -20,7 +21,7 @@ use crate::backups::refused;
 use crate::storage::{text, well};
 
 /// Waits until an attempt succeeds: a member opens its ports a moment after the load.
-fn once_served<T>(mut attempt: impl FnMut() -> anyhow::Result<T>) -> T {
+pub(crate) fn once_served<T>(mut attempt: impl FnMut() -> anyhow::Result<T>) -> T {
     let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         match attempt() {
@@ -37,12 +38,17 @@ fn save(ensemble: &Ensemble, name: &str) -> PathBuf {
     file
 }
 
-fn loading<'a>(member: &'a Member, backup: &'a Path, protocol: &'a str, options: &[&'a str]) -> Vec<&'a str> {
+pub(crate) fn loading<'a>(
+    member: &'a Member,
+    backup: &'a Path,
+    protocol: &'a str,
+    options: &[&'a str],
+) -> Vec<&'a str> {
     [&["snapshot", "load", text(backup), "--protocol", protocol, "--admin", &member.admin], options].concat()
 }
 
 /// Loads, and waits until this member has the new data.
-fn load(member: &Member, backup: &Path, protocol: &str, options: &[&str]) -> String {
+pub(crate) fn load(member: &Member, backup: &Path, protocol: &str, options: &[&str]) -> String {
     let told = well(&loading(member, backup, protocol, &[options, &["--yes"]].concat()));
     page(member, "/load");
     told
@@ -303,4 +309,36 @@ mod slow {
         assert_eq!(ask(&mut client, "start later").unwrap(), "started");
         ask(&mut client, "advance 10").unwrap();
     }
+}
+
+#[test]
+fn the_registry_of_a_backup_replaces_the_services_and_leaves_the_configurations() {
+    let ensemble = Ensemble::start_with(1, &["nacos.health_checks=false"]).unwrap();
+    let member = &ensemble.members()[0];
+    let nacos = Client::when_up(&member.nacos).unwrap();
+    let lasting = "metadata=preserved.heart.beat.timeout%3D3600000,preserved.ip.delete.timeout%3D3600000";
+    let (database, web) = ("serviceName=database&ip=127.0.0.1&ephemeral=false", "serviceName=web&ip=127.0.0.1&port=80");
+    let change = |method: &str, query: String| nacos.call(method, &format!("/v1/ns/instance?{query}")).unwrap();
+    change("POST", format!("{database}&port=1"));
+    change("POST", format!("{database}&port=2"));
+    change("PUT", format!("{database}&port=2&enabled=false"));
+    change("POST", format!("{web}&{lasting}"));
+    let backup = save(&ensemble, "services");
+    change("DELETE", format!("{database}&port=1"));
+    change("PUT", format!("{database}&port=2&enabled=true"));
+    change("POST", format!("{database}&port=3"));
+    change("DELETE", web.to_owned());
+    nacos.call("POST", "/v1/cs/configs?dataId=a&group=G&content=later").unwrap();
+
+    load(member, &backup, "registry", &["--replace"]);
+    once_served(|| {
+        let ports = nacos.healthy_ports("database")?;
+        anyhow::ensure!(ports == [1], "the member lists {ports:?}");
+        Ok(())
+    });
+    assert_eq!(nacos.healthy_ports("web").unwrap(), [80]);
+    assert!(nacos.call("PUT", &format!("/v1/ns/instance/beat?{web}")).unwrap().contains("10200"));
+    assert_eq!(nacos.call("GET", "/v1/cs/configs?dataId=a&group=G").unwrap(), "later");
+    change("DELETE", web.to_owned());
+    assert!(nacos.healthy_ports("web").unwrap().is_empty());
 }

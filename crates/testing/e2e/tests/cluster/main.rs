@@ -25,6 +25,7 @@ mod machines;
 mod manual;
 mod membership;
 mod nacos;
+mod nacos_operations;
 mod other_clients;
 mod packaging;
 mod pasted;
