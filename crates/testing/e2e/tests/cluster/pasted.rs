@@ -1,4 +1,4 @@
-//! The lines for brokers that the manual shows, and those that `conclave dev` prints, are the same.
+//! The lines for brokers and clients that the manual shows, and those that `conclave dev` prints, are the same.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -10,14 +10,16 @@ use rustix::process::Signal;
 
 /// A block of properties below a line that begins like this is not compared.
 const NOT_PRINTED: &str = "<!-- not printed: ";
+/// The starts of the commands that are compared.
+const COMMANDS: [&str; 2] = ["kafka-storage.sh format", "curl 127.0.0.1:8848/nacos/v1/cs/configs -d"];
 /// The settings that each Kafka broker chooses for itself.
 const OWN: [&str; 3] = ["node.id=", "listeners=", "log.dirs="];
 
 /// A line without what differs between ensembles: addresses, the cluster ID and the user.
 fn general(line: &str) -> String {
     let mut general = String::new();
-    for piece in line.trim().split_inclusive(['=', ',', ';', ' ']) {
-        let word = piece.trim_end_matches(['=', ',', ';', ' ']);
+    for piece in line.trim().split_inclusive(['=', ',', ';', ' ', '/']) {
+        let word = piece.trim_end_matches(['=', ',', ';', ' ', '/']);
         let shown = match word {
             _ if word.parse::<SocketAddr>().is_ok() => "ADDRESS",
             _ if general.ends_with("format -t ") => "CLUSTER_ID",
@@ -29,14 +31,14 @@ fn general(line: &str) -> String {
     general
 }
 
-/// The lines of a page's blocks of properties, and its commands that format a broker.
+/// The lines of a page's blocks of properties, and its [`COMMANDS`].
 fn shown(page: &str) -> BTreeSet<String> {
     let text = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs").join(page)).unwrap();
     let (mut lines, mut is_compared, mut before) = (BTreeSet::new(), false, "");
     for line in text.lines().map(str::trim).filter(|line| !line.is_empty()) {
         if line.starts_with("```") {
             is_compared = line == "```properties" && !before.starts_with(NOT_PRINTED);
-        } else if (is_compared || line.starts_with("kafka-storage.sh format"))
+        } else if (is_compared || COMMANDS.iter().any(|command| line.starts_with(command)))
             && !OWN.iter().any(|own| line.starts_with(own))
         {
             lines.insert(general(line));
@@ -77,7 +79,7 @@ fn dev_prints_the_lines_for_brokers_that_the_manual_shows() {
     let files = [("sasl_users", "users"), ("tls_certificate", "server.crt"), ("tls_key", "server.key")];
     let secure = files.map(|(key, file)| format!("kafka.{key}={}", folder.path().join(file).display()));
     let welcomes = [welcome(&folder.path().join("plain"), &[]), welcome(&folder.path().join("secure"), &secure)];
-    for (title, page) in [("RocketMQ", "rocketmq.md"), ("Kafka", "kafka.md")] {
+    for (title, page) in [("RocketMQ", "rocketmq.md"), ("Kafka", "kafka.md"), ("Nacos", "nacos.md")] {
         let printed: BTreeSet<String> = welcomes.iter().flat_map(|welcome| printed(welcome, title)).collect();
         assert_eq!(
             printed,
