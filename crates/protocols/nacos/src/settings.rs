@@ -103,7 +103,7 @@ const CONNECTION_KEYS: &[SettingKey<Settings>] = &[
         "nacos.max_setup_bytes",
         Kind::Bytes(Number::Word(|s| &mut s.connection.max_setup_bytes), KIB, MIB),
         Presence::Default,
-        "Maximum size of a gRPC client's set-up with its labels, of its acknowledgement of a push, and of the headers of a call.",
+        "Maximum size of a gRPC client's set-up with its labels, and of the headers of a call.",
     ),
     key(
         "nacos.receive_timeout",

@@ -5,14 +5,19 @@ use std::time::Instant;
 
 use frontend::{CLIENT_PORT, Port};
 use node::LogThrottle;
+use tonic::Status;
 use tracing::{info, warn};
 
 use super::GRPC_PORT;
 use super::transport::Transport;
 use crate::error::Error;
 
-const SPLIT: &str = "a gRPC call came on a connection without a set-up. A proxy must forward the gRPC port as TCP (nginx: `stream`), \
-    because a gRPC or HTTP/2 proxy spreads the calls of one client over several connections";
+const SPLIT: &str = "a gRPC call came on a connection without a set-up. That is normal just after a restart or a broken connection. \
+    If it goes on, a gRPC or HTTP/2 proxy spreads the calls of one client over several connections. \
+    A proxy must forward the gRPC port as TCP (nginx: `stream`)";
+
+const SHARED: &str = "this connection has had a stream already. \
+    A proxy must forward the gRPC port as TCP (nginx: `stream`), with one connection for each client";
 
 /// The numbers of the ports, and a throttle for each log line.
 pub(super) struct PortAdvice {
@@ -21,6 +26,7 @@ pub(super) struct PortAdvice {
     wrong_port_lines: LogThrottle,
     missing_port_lines: LogThrottle,
     split_lines: LogThrottle,
+    shared_lines: LogThrottle,
 }
 
 impl PortAdvice {
@@ -35,6 +41,7 @@ impl PortAdvice {
             wrong_port_lines: LogThrottle::default(),
             missing_port_lines: LogThrottle::default(),
             split_lines: LogThrottle::default(),
+            shared_lines: LogThrottle::default(),
         }
     }
 
@@ -67,6 +74,14 @@ pub(super) fn note_http_request(transport: &Transport, path: &str) {
         // The login is all that a member sees of a client that cannot reach the gRPC port.
         info!(%client, "login on a member without gRPC clients. {}", advice.missing_port());
     }
+}
+
+/// Logs a second stream on one connection. Returns its refusal.
+pub(super) fn note_shared_connection(transport: &Transport) -> Status {
+    if transport.shared.advice.shared_lines.allows(Instant::now()) {
+        warn!(client = %transport.peer, "gRPC set-up refused: {SHARED}");
+    }
+    Status::already_exists(SHARED)
 }
 
 /// Counts and logs a call on a connection that never had a stream. Returns its refusal.

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
 use axum::body::Body;
@@ -30,6 +31,8 @@ pub(super) struct Transport {
     pub(super) member: Handle,
     pub(super) account: Arc<Account>,
     pub(super) stage: watch::Sender<Stage>,
+    /// A health check was refused for want of a session.
+    pub(super) has_failed_check: AtomicBool,
 }
 
 impl Transport {
@@ -51,9 +54,10 @@ impl Transport {
             return (StatusCode::SERVICE_UNAVAILABLE, error.to_string()).into_response();
         }
         let caller = Caller::new(self.member.clone(), self.peer);
+        let labels = crate::metrics::HttpLabels::of(request.method().as_str(), request.uri().path());
         let started = Instant::now();
         let response = http::serve(Arc::clone(&self.shared), caller, Arc::clone(&self.account), request).await;
-        self.shared.counters.http_request(started.elapsed());
+        self.shared.counters.http_request(labels, started.elapsed());
         response
     }
 }
@@ -73,6 +77,7 @@ impl Handler {
             account: budget.account(member.share().clone(), connection.client),
             member,
             stage: watch::Sender::new(Stage::NoStream),
+            has_failed_check: AtomicBool::new(false),
         }))
     }
 }

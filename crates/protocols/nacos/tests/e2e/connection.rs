@@ -112,9 +112,15 @@ async fn a_client_that_answers_no_detection_loses_its_stream() {
     let transport = Transport::to(&member.grpc_address).await;
     let (stream, mut pushes) = transport.stream().await.unwrap();
     stream.send(empty("ConnectionSetupRequest")).unwrap();
-    while let Ok(Some(push)) = within(pushes.message()).await {
-        assert_eq!(push.read().type_name, "ClientDetectionRequest");
-    }
+    let status = loop {
+        match within(pushes.message()).await {
+            Ok(push) => assert_eq!(push.expect("the status is not OK").read().type_name, "ClientDetectionRequest"),
+            Err(status) => break status,
+        }
+    };
+    // Python's client connects again only after an error.
+    assert_eq!(status.code(), Code::Unavailable, "{status}");
+    assert!(status.message().contains("nacos.keepalive_timeout"), "{status}");
     member.stop().await;
 }
 
@@ -147,4 +153,42 @@ async fn a_member_that_stops_sends_its_clients_to_another_one() {
     let reset = client.push().await;
     assert_eq!((reset.type_name.as_str(), &reset.body["connectionId"]), ("ConnectResetRequest", &json!(client.id)));
     assert!(reset.body.get("serverIp").is_none() && client.next_push().await.is_none());
+}
+
+/// The clients for Go and Python take the code 301 for a passed health check.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_second_health_check_without_a_session_fails_as_a_call() {
+    let member = Member::alone(&[]).await;
+    let transport = Transport::to(&member.grpc_address).await;
+    assert_eq!(refusal(&transport.call(empty("HealthCheckRequest")).await.unwrap()), ("ErrorResponse", 301));
+    let status = transport.call(empty("HealthCheckRequest")).await.unwrap_err();
+    assert_eq!(status.code(), Code::Unavailable, "{status}");
+    assert_eq!(refusal(&transport.call(empty("ConfigQueryRequest")).await.unwrap()), ("ErrorResponse", 301));
+    member.stop().await;
+}
+
+/// Java's client answers a request for its metrics with the content of a configuration.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_large_acknowledgement_counts() {
+    let member = Member::alone(&[("nacos.push_timeout", "1h"), ("nacos.keepalive_interval", "1h")]).await;
+    let transport = Transport::to(&member.grpc_address).await;
+    let (stream, mut pushes) = transport.stream().await.unwrap();
+    stream.send(empty("ConnectionSetupRequest")).unwrap();
+    let listen = json!({"configListenContexts": [{"dataId": "a", "group": "G", "md5": ""}]});
+    transport.call(Payload::new("ConfigBatchListenRequest", &listen)).await.unwrap();
+    let publisher = Client::connect(&member, "config").await;
+    // The second push waits for the acknowledgement of the first.
+    for content in ["one", "two"] {
+        publisher.ok("ConfigPublishRequest", json!({"dataId": "a", "group": "G", "content": content})).await;
+        let push = within(pushes.message()).await.unwrap().unwrap().read();
+        let response = json!({"requestId": push.body["requestId"], "metrics": {"a": "x".repeat(1 << 20)}});
+        stream.send(Payload::new("ConfigChangeNotifyResponse", &response)).unwrap();
+        let listen = json!({"configListenContexts": [{"dataId": "a", "group": "G", "md5": md5_of(&publisher).await}]});
+        transport.call(Payload::new("ConfigBatchListenRequest", &listen)).await.unwrap();
+    }
+    member.stop().await;
+}
+
+async fn md5_of(client: &Client) -> serde_json::Value {
+    client.ok("ConfigQueryRequest", json!({"dataId": "a", "group": "G"})).await["md5"].take()
 }

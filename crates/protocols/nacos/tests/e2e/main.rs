@@ -7,12 +7,14 @@ mod config;
 mod connection;
 mod health_checks;
 mod http_config;
+mod http_guards;
 mod http_naming;
 mod http_zip;
 mod import;
 mod member;
 mod naming;
 mod operations;
+mod ports;
 
 use std::time::Duration;
 

@@ -8,20 +8,22 @@ use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, Response, header};
 use bytes::Bytes;
 use frontend::wait_for_shutdown;
-use grpc::budget::{Resident, SMALL_BYTES, with_guard};
+use grpc::budget::{Reserved, Resident, SMALL_BYTES, with_guard};
 use grpc::unary;
 use http_body::Frame;
 use http_body_util::StreamBody;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, sleep_until, timeout, timeout_at};
+use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status};
 use tracing::{debug, info};
 
+use super::push::Maker;
 use super::reader::{Reader, incomplete};
 use super::{Push, Session, Stage};
 use crate::serve::transport::Transport;
-use crate::serve::{config, naming};
+use crate::serve::{config, naming, ports};
 use crate::wire::connection::{Acknowledgement, MODULE, SETUP_ACKNOWLEDGEMENT, Setup};
 use crate::wire::{self, NoFields, Payload};
 
@@ -30,21 +32,19 @@ pub(in crate::serve) const CLOSED_BY_CLIENT: &str = "the client closed its conne
 const STOPPING: &str = "the member stops";
 const SILENT: &str = "the client did not answer within nacos.keepalive_timeout";
 const UNACKNOWLEDGED: &str = "the client did not acknowledge a push in nacos.push_attempts";
-const INVALID: &str = "the client sent an invalid message";
+const INVALID: &str = "the client sent an invalid, incomplete or oversized message";
 const FAILED: &str = "the task of the connection failed";
 
 /// The memory of a label beside its text.
 const LABEL_BYTES: usize = 128;
 
-type Output = mpsc::Sender<Result<Frame<Bytes>, Infallible>>;
+/// Frames are boxed, because a channel allocates room for 32 of them whatever its limit.
+type Output = mpsc::Sender<Box<Frame<Bytes>>>;
 
 /// Answers the call that opens the stream. Its task ends with the connection.
 pub(in crate::serve) fn open(transport: Arc<Transport>, body: Body) -> Response<Body> {
     if !advance(&transport, |stage| matches!(stage, Stage::NoStream), Stage::Opening) {
-        return Status::already_exists(
-            "this connection has had a stream already: a proxy must forward the gRPC port as TCP, one connection for each client",
-        )
-        .into_http();
+        return ports::note_shared_connection(&transport).into_http();
     }
     let (output, frames) = mpsc::channel(1);
     tokio::spawn(async move {
@@ -52,13 +52,14 @@ pub(in crate::serve) fn open(transport: Arc<Transport>, body: Body) -> Response<
         let mut reader = Reader::new(body, ("nacos.max_setup_bytes", settings.max_setup_bytes));
         let registration = Registration { transport, session: None };
         let status = match registration.serve(&mut reader, &output).await {
-            Ok(cause) => Status::ok(cause),
+            // After the status OK, Python's client does not connect again.
+            Ok(cause) => Status::unavailable(format!("connection closed: {cause}")),
             Err(status) => status,
         };
         // A client that reads nothing gets no status.
-        let _ = timeout(settings.unread_timeout, output.send(Ok(trailers(&status)))).await;
+        let _ = timeout(settings.unread_timeout, output.send(Box::new(trailers(&status)))).await;
     });
-    response(Body::new(StreamBody::new(ReceiverStream::new(frames))))
+    response(Body::new(StreamBody::new(ReceiverStream::new(frames).map(|frame| Ok::<_, Infallible>(*frame)))))
 }
 
 /// The response to a gRPC call. `body` ends with [`trailers`].
@@ -96,7 +97,7 @@ impl Registration {
     /// Returns the cause for which the session ends.
     async fn serve(mut self, reader: &mut Reader, output: &Output) -> Result<&'static str, Status> {
         let transport = Arc::clone(&self.transport);
-        let (setup, client_ip, _labels) = read_setup(&transport, reader).await.inspect_err(|status| {
+        let (setup, client_ip, _labels) = Box::pin(read_setup(&transport, reader)).await.inspect_err(|status| {
             if status.code() != Code::Cancelled {
                 info!(client = %transport.peer, "gRPC set-up refused: {}", status.message());
             }
@@ -104,7 +105,7 @@ impl Registration {
         if setup.ability_table.is_some() {
             // It is the first message, so the channel has room.
             let message = unary::encode(&Payload::new("SetupAckRequest", SETUP_ACKNOWLEDGEMENT))?;
-            let _ = output.try_send(Ok(Frame::data(message)));
+            let _ = output.try_send(Box::new(Frame::data(message)));
         }
         let session = Arc::new(Session::new(&transport, setup, &client_ip));
         transport.shared.sessions.lock().insert(session.id, Arc::clone(&session));
@@ -112,6 +113,7 @@ impl Registration {
         if !advance(&transport, |stage| matches!(stage, Stage::Opening), Stage::Open(Arc::clone(&session))) {
             session.close(CLOSED_BY_CLIENT);
         }
+        reader.set_limit(("nacos.max_request_bytes", transport.shared.settings.listener.max_request_bytes));
         let stream = Stream { transport: &transport, session: &session, output };
         let cause = tokio::select! {
             biased;
@@ -125,7 +127,7 @@ impl Registration {
         if cause == STOPPING {
             // The member's stop bounds the wait.
             let message = unary::encode(&session.reset_request(None).payload(0))?;
-            let _ = output.send(Ok(Frame::data(message))).await;
+            let _ = output.send(Box::new(Frame::data(message))).await;
         }
         Ok(session.close_cause().unwrap_or(cause))
     }
@@ -178,17 +180,25 @@ impl Stream<'_> {
     async fn read_acknowledgements(&self, reader: &mut Reader) -> &'static str {
         let shared = &self.transport.shared;
         loop {
-            let payload = match reader.message().await {
-                Ok(message) => Payload::read(message, shared.settings.connection.max_setup_bytes),
+            // A response can be large: the metrics of Java's client hold the content of a configuration.
+            let read = match reader.length().await {
+                // Boxed, so that the task of an idle connection stays small.
+                Ok(_) => Box::pin(reader.charged_message(self.transport)).await,
+                Err(status) => Err(status),
+            };
+            let (message, _reserved) = match read {
+                Ok(read) => read,
                 Err(status) if status.code() == Code::Cancelled => return CLOSED_BY_CLIENT,
                 Err(_) => return INVALID,
             };
+            let payload = Payload::read(message, shared.settings.connection.max_setup_bytes);
             let Ok(Payload { body, .. }) = payload else { return INVALID };
             let now = Instant::now();
             self.session.note_activity(now);
             // A refused push stays under way, and is repeated after its timeout.
             let response = serde_json::from_slice(&body.value).ok().filter(Acknowledgement::is_success);
-            if let Some(attempt) = response.and_then(|response| self.session.queue().acknowledge(response.request_id)) {
+            let attempt = response.and_then(|response| self.session.queue().acknowledge(response.request_id, now));
+            if let Some(attempt) = attempt {
                 shared.counters.push(now.saturating_duration_since(attempt.sent), true);
                 if let Some(action) = attempt.action {
                     action(&body.value);
@@ -213,7 +223,7 @@ impl Stream<'_> {
             }
             let has_ready = session.queue().has_ready(settings.pushes_in_flight);
             if has_ready {
-                if let Err(cause) = self.send_next().await {
+                if let Err(cause) = Box::pin(self.send_next()).await {
                     return cause;
                 }
                 continue;
@@ -235,16 +245,31 @@ impl Stream<'_> {
         let room = room.map_err(|_| CLOSED_BY_CLIENT)?;
         let next = self.session.queue().take();
         let Some((key, make)) = next else { return Ok(()) };
-        let Some(push) = make() else {
+        let Some((push, reserved)) = self.charged_push(&make).await else {
             self.session.queue().finish(&key);
             return Ok(());
         };
-        let reserved =
-            if push.bytes() > SMALL_BYTES { Some(self.transport.account.reserve(push.bytes()).await) } else { None };
         let request_id = self.session.queue().begin(key, &push, Instant::now());
         let message = unary::encode(&push.payload(request_id)).map_err(|_| FAILED)?;
-        room.send(Ok(Frame::data(if reserved.is_some() { with_guard(message, reserved) } else { message })));
+        room.send(Box::new(Frame::data(if reserved.is_some() { with_guard(message, reserved) } else { message })));
         Ok(())
+    }
+
+    /// A push with its memory. It is made again after a wait, so that a waiting connection holds no old one.
+    async fn charged_push(&self, make: &Maker) -> Option<(Push, Option<Reserved>)> {
+        let (account, push) = (&self.transport.account, make()?);
+        let bytes = push.bytes();
+        if bytes <= SMALL_BYTES {
+            return Some((push, None));
+        }
+        if let Some(reserved) = account.try_reserve(bytes) {
+            return Some((push, Some(reserved)));
+        }
+        drop(push);
+        let mut reserved = account.reserve(bytes).await;
+        let push = make()?;
+        reserved.resize(push.bytes());
+        Some((push, Some(reserved)))
     }
 
     /// Asks the client itself, because a proxy may answer the pings of HTTP/2 for a dead one.

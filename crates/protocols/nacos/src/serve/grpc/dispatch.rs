@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use axum::body::Body;
@@ -11,11 +12,10 @@ use grpc::budget::{Reserved, SMALL_BYTES, with_guard};
 use grpc::unary;
 use http_body::Frame;
 use http_body_util::StreamBody;
-use tokio::time::timeout;
 use tonic::Status;
 
 use super::connection::{response, trailers};
-use super::reader::{Reader, incomplete};
+use super::reader::Reader;
 use super::{Call, Session, Stage, config, locks, naming, unknown};
 use crate::auth::{Credentials, authenticate};
 use crate::error::Error;
@@ -23,9 +23,6 @@ use crate::serve::transport::Transport;
 use crate::serve::{Caller, ports};
 use crate::wire::connection::ServerCheck;
 use crate::wire::{self, NoFields, Payload};
-
-/// The copies of a request that a call holds at most: as read, as parsed, and as a command.
-const REQUEST_COPIES: usize = 3;
 
 /// The memory of a parsed JSON value beside its text.
 const VALUE_BYTES: usize = 96;
@@ -45,11 +42,12 @@ enum Repeat {
     Never,
 }
 
+const HEALTH_CHECK: &str = "HealthCheckRequest";
 const SERVER_CHECK: &str = "ServerCheckRequest";
 
 /// The types that need a set-up, the frequent ones first.
 const REQUEST_TYPES: &[(&str, Subject, Repeat)] = &[
-    ("HealthCheckRequest", Subject::Health, Repeat::Never),
+    (HEALTH_CHECK, Subject::Health, Repeat::Never),
     ("ConfigQueryRequest", Subject::Config, Repeat::Allowed),
     ("ServiceQueryRequest", Subject::Naming, Repeat::Allowed),
     ("ConfigBatchListenRequest", Subject::Config, Repeat::Never),
@@ -76,13 +74,8 @@ pub(in crate::serve) async fn answer_message(transport: Arc<Transport>, message:
 /// Answers any other call. Its message is read once there is memory for it.
 pub(in crate::serve) async fn answer_body(transport: Arc<Transport>, body: Body) -> Response<Body> {
     let answered = async {
-        let settings = &transport.shared.settings;
-        let (time_limit, late) = (settings.connection.receive_timeout, |_| incomplete(&settings.connection));
-        let mut reader = Reader::new(body, ("nacos.max_request_bytes", settings.listener.max_request_bytes));
-        let bytes = timeout(time_limit, reader.length()).await.map_err(late)??;
-        let reserved =
-            if bytes > SMALL_BYTES { Some(transport.account.reserve(REQUEST_COPIES * bytes).await) } else { None };
-        let message = timeout(time_limit, reader.message()).await.map_err(late)??;
+        let limit = ("nacos.max_request_bytes", transport.shared.settings.listener.max_request_bytes);
+        let (message, reserved) = Reader::new(body, limit).charged_message(&transport).await?;
         answer(&transport, message, reserved).await
     };
     match answered.await {
@@ -96,8 +89,22 @@ pub(in crate::serve) async fn answer_body(transport: Arc<Transport>, body: Body)
 
 /// The response with its prefix. `reserved` is the memory of the request, and then that of the response.
 async fn answer(transport: &Transport, message: Bytes, mut reserved: Option<Reserved>) -> Result<Bytes, Status> {
-    let payload =
-        dispatch(transport, message, &mut reserved).await.unwrap_or_else(|error| wire::error_response(&error));
+    let payload = match Payload::read(message, transport.shared.settings.connection.max_setup_bytes) {
+        Ok(request) => {
+            let is_health_check = request.metadata.type_name == HEALTH_CHECK;
+            match dispatch(transport, request, &mut reserved).await {
+                // The clients for Go and Python take the code 301 for a passed check, and would never connect again.
+                Err(Error::Unregistered(cause))
+                    if is_health_check && transport.has_failed_check.swap(true, Ordering::Relaxed) =>
+                {
+                    return Err(Status::unavailable(cause));
+                }
+                answered => answered,
+            }
+        }
+        Err(error) => Err(error),
+    };
+    let payload = payload.unwrap_or_else(|error| wire::error_response(&error));
     let message = unary::encode(&payload)?;
     if message.len() <= SMALL_BYTES {
         return Ok(message);
@@ -107,11 +114,11 @@ async fn answer(transport: &Transport, message: Bytes, mut reserved: Option<Rese
     Ok(with_guard(message, reserved))
 }
 
-async fn dispatch(transport: &Transport, message: Bytes, reserved: &mut Option<Reserved>) -> Result<Payload, Error> {
+async fn dispatch(transport: &Transport, request: Payload, reserved: &mut Option<Reserved>) -> Result<Payload, Error> {
     let (shared, started) = (&transport.shared, Instant::now());
-    let Payload { metadata, body } = Payload::read(message, shared.settings.connection.max_setup_bytes)?;
+    let Payload { metadata, body } = request;
     if metadata.type_name == SERVER_CHECK {
-        let checked = check_server(transport).await;
+        let checked = Box::pin(check_server(transport)).await;
         shared.counters.grpc_request(SERVER_CHECK, started.elapsed());
         return checked;
     }
@@ -140,7 +147,7 @@ async fn dispatch(transport: &Transport, message: Bytes, reserved: &mut Option<R
         *reserved = transport.account.try_reserve(bytes);
         if reserved.is_none() {
             drop(answered);
-            *reserved = Some(transport.account.reserve(bytes).await);
+            *reserved = Some(Box::pin(transport.account.reserve(bytes)).await);
             answered = run(&call, subject).await;
         }
     }
@@ -148,7 +155,7 @@ async fn dispatch(transport: &Transport, message: Bytes, reserved: &mut Option<R
     answered
 }
 
-/// Boxes the futures of the subjects, so that a call holds only its own.
+/// Boxes the futures of the subjects, like the rare waits in this file, so that a call holds only its own.
 async fn run(call: &Call<'_>, subject: Subject) -> Result<Payload, Error> {
     match subject {
         Subject::Health => Ok(wire::success("HealthCheckResponse", &NoFields {})),
@@ -170,7 +177,7 @@ async fn session_of(transport: &Transport) -> Result<Arc<Session>, Error> {
     let mut stage = transport.stage.borrow().clone();
     if matches!(stage, Stage::Opening) {
         let mut changes = transport.stage.subscribe();
-        let settled = changes.wait_for(|stage| !matches!(stage, Stage::Opening)).await;
+        let settled = Box::pin(changes.wait_for(|stage| !matches!(stage, Stage::Opening))).await;
         stage = settled.map_or(Stage::Closed, |stage| stage.clone());
     }
     match stage {
@@ -187,7 +194,8 @@ async fn user_of(call: &Call<'_>) -> Option<String> {
         username: call.header("username"),
         password: call.header("password"),
     };
-    authenticate(call.shared, credentials).await.ok().flatten()
+    credentials.token.or(credentials.username)?;
+    Box::pin(authenticate(call.shared, &call.caller, credentials)).await.ok().flatten()
 }
 
 /// Charges what the values of a body take once they are parsed. A list of empty objects takes 30 times its text.

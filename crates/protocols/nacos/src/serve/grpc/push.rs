@@ -84,6 +84,9 @@ pub(super) struct Queue {
     /// By their `requestId`, and so by their time.
     attempts: BTreeMap<u64, Attempt>,
     last_request_id: u64,
+    /// When the client last acknowledged an attempt before all that are under way. It works through its backlog then, and
+    /// repetitions would only lengthen that.
+    progress: Option<Instant>,
 }
 
 impl Queue {
@@ -136,10 +139,17 @@ impl Queue {
             }
             _ => drop(self.waiting.remove(key)),
         }
+        if self.waiting.is_empty() {
+            // Empty collections keep their memory, and most connections are idle.
+            *self = Queue { last_request_id: self.last_request_id, ..Queue::default() };
+        }
     }
 
     /// Takes an acknowledgement. `None`: the attempt is unknown, or has timed out.
-    pub(super) fn acknowledge(&mut self, request_id: u64) -> Option<Attempt> {
+    pub(super) fn acknowledge(&mut self, request_id: u64, now: Instant) -> Option<Attempt> {
+        if request_id > 0 && self.attempts.first_key_value().is_some_and(|(oldest, _)| request_id <= *oldest) {
+            self.progress = Some(now);
+        }
         let attempt = self.attempts.remove(&request_id)?;
         self.finish(&attempt.key);
         Some(attempt)
@@ -147,12 +157,14 @@ impl Queue {
 
     /// When the oldest attempt times out.
     pub(super) fn deadline(&self, timeout: Duration) -> Option<Instant> {
-        self.attempts.first_key_value().map(|(_, attempt)| attempt.sent + timeout)
+        let (_, oldest) = self.attempts.first_key_value()?;
+        Some(self.progress.map_or(oldest.sent, |progress| progress.max(oldest.sent)) + timeout)
     }
 
     /// Queues the oldest attempt again if it has timed out. Returns how often in a row its push has failed.
     pub(super) fn expire(&mut self, timeout: Duration, now: Instant) -> Option<usize> {
-        let attempt = self.attempts.first_entry().filter(|entry| entry.get().sent + timeout <= now)?.remove();
+        self.deadline(timeout).filter(|deadline| *deadline <= now)?;
+        let (_, attempt) = self.attempts.pop_first()?;
         let waiting = self.waiting.get_mut(&attempt.key)?;
         waiting.failures += 1;
         self.ready.push_back(attempt.key);
@@ -184,9 +196,9 @@ mod tests {
         assert_eq!(send(&mut queue, now), r#"{"requestId":"1","headers":{},"module":"config","v":2}"#);
         add(&mut queue, "a", 3);
         assert!(!queue.has_ready(10));
-        assert!(queue.acknowledge(1).is_some());
+        assert!(queue.acknowledge(1, now).is_some());
         assert!(send(&mut queue, now).ends_with(br#""v":3}"#));
-        assert!(queue.acknowledge(2).is_some());
+        assert!(queue.acknowledge(2, now).is_some());
         assert_eq!((queue.len(), queue.deadline(TIMEOUT)), (0, None));
     }
 
@@ -199,11 +211,37 @@ mod tests {
         assert!(!queue.has_ready(1) && queue.has_ready(2));
         assert_eq!(queue.expire(TIMEOUT, start + TIMEOUT / 2), None);
         assert_eq!(queue.expire(TIMEOUT, start + TIMEOUT), Some(1));
-        assert!(queue.acknowledge(1).is_none());
+        assert!(queue.acknowledge(1, start + TIMEOUT).is_none());
         send(&mut queue, start + TIMEOUT);
         send(&mut queue, start + TIMEOUT);
-        assert!(queue.acknowledge(2).is_some());
+        assert!(queue.acknowledge(2, start + TIMEOUT).is_some());
         assert_eq!(queue.expire(TIMEOUT, start + 2 * TIMEOUT), Some(2));
         assert_eq!(queue.len(), 1);
+    }
+
+    #[test]
+    fn a_slow_client_gets_no_repetition_while_it_works_through_its_backlog() {
+        let (mut queue, start) = (Queue::default(), Instant::now());
+        for key in 0..20 {
+            add(&mut queue, &key.to_string(), 1);
+            send(&mut queue, start);
+        }
+        for second in 1..=20 {
+            let now = start + Duration::from_secs(second);
+            assert_eq!(queue.expire(TIMEOUT, now), None, "after {second} s");
+            assert!(queue.acknowledge(second, now).is_some());
+        }
+        assert_eq!(queue.len(), 0);
+    }
+
+    #[test]
+    fn acknowledgements_of_later_pushes_do_not_delay_the_repetition_of_a_lost_one() {
+        let (mut queue, start) = (Queue::default(), Instant::now());
+        for key in ["lost", "later"] {
+            add(&mut queue, key, 1);
+            send(&mut queue, start);
+        }
+        assert!(queue.acknowledge(2, start + TIMEOUT / 2).is_some());
+        assert_eq!(queue.expire(TIMEOUT, start + TIMEOUT), Some(1));
     }
 }

@@ -2,13 +2,19 @@
 
 use axum::body::Body;
 use bytes::{Buf as _, Bytes, BytesMut};
+use grpc::budget::{Reserved, SMALL_BYTES};
 use http_body_util::BodyExt as _;
+use tokio::time::timeout;
 use tonic::Status;
 
+use crate::serve::transport::Transport;
 use crate::settings::ConnectionSettings;
 
 /// The flag for compression, and the length.
 const PREFIX_BYTES: usize = 5;
+
+/// The copies of a message that a call holds at most: as read, as parsed, and as a command.
+const COPIES: usize = 3;
 
 /// The messages of one call. Nothing is lost if one of its futures is dropped.
 pub(super) struct Reader {
@@ -21,6 +27,19 @@ pub(super) struct Reader {
 impl Reader {
     pub(super) fn new(body: Body, limit: (&'static str, usize)) -> Reader {
         Reader { body, buffer: BytesMut::new(), limit }
+    }
+
+    pub(super) fn set_limit(&mut self, limit: (&'static str, usize)) {
+        self.limit = limit;
+    }
+
+    /// The next message, once its connection has memory for it, and that memory. Each part must come within `nacos.receive_timeout`.
+    pub(super) async fn charged_message(&mut self, transport: &Transport) -> Result<(Bytes, Option<Reserved>), Status> {
+        let settings = &transport.shared.settings.connection;
+        let late = |_| incomplete(settings);
+        let bytes = timeout(settings.receive_timeout, self.length()).await.map_err(late)??;
+        let reserved = if bytes > SMALL_BYTES { Some(transport.account.reserve(COPIES * bytes).await) } else { None };
+        Ok((timeout(settings.receive_timeout, self.message()).await.map_err(late)??, reserved))
     }
 
     /// The length of the next message. It reads no further, so the client may not send much more yet.

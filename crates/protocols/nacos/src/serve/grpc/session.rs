@@ -117,6 +117,7 @@ impl Session {
     }
 
     /// Sends one push until the client acknowledges it, and returns the JSON of the acknowledgement. `None`: the session is closed.
+    /// The repetitions end if the future is dropped.
     pub(crate) async fn deliver(&self, push: Push) -> Option<Bytes> {
         let (sender, response) = oneshot::channel();
         let sender = Mutex::new(Some(sender));
@@ -127,7 +128,9 @@ impl Session {
             }
         });
         let number = self.deliveries.fetch_add(1, Ordering::Relaxed);
-        self.push(format!("\0delivery {number}"), move || Some(push.clone()));
+        let waiting = Arc::new(());
+        let waiter = Arc::downgrade(&waiting);
+        self.push(format!("\0delivery {number}"), move || waiter.upgrade().map(|_| push.clone()));
         response.await.ok()
     }
 
