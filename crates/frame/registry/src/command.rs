@@ -9,7 +9,7 @@ pub(crate) struct Command {
     #[prost(message, required, tag = "1")]
     pub(crate) limits: Limits,
     /// `None` for an action that only a newer version knows.
-    #[prost(oneof = "Action", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
+    #[prost(oneof = "Action", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13")]
     pub(crate) action: Option<Action>,
 }
 
@@ -63,6 +63,9 @@ pub enum Action {
     /// See [`DeleteService`].
     #[prost(message, tag = "12")]
     DeleteService(DeleteService),
+    /// See [`Confirm`].
+    #[prost(message, tag = "13")]
+    Confirm(Confirm),
 }
 
 macro_rules! into_action {
@@ -86,7 +89,8 @@ into_action!(
     CreateService,
     UpdateService,
     SetCluster,
-    DeleteService
+    DeleteService,
+    Confirm
 );
 
 /// Replaces the instances of one session in one service. It affects the addresses that the session no longer publishes.
@@ -107,6 +111,20 @@ pub struct Publish {
     /// The client, for `conclave why`.
     #[prost(string, tag = "5")]
     pub client: String,
+    /// The address that a deregistration names. If the session is not open, its client may have published it in an earlier one.
+    #[prost(message, optional, tag = "6")]
+    pub deregistered: Option<Address>,
+}
+
+/// Lists the superseded publications of a session in one service again, because its client is still connected.
+#[derive(Clone, PartialEq, Message)]
+pub struct Confirm {
+    /// The service.
+    #[prost(message, required, tag = "1")]
+    pub service: ServiceName,
+    /// The number of the [`SessionId`](crate::SessionId).
+    #[prost(uint64, tag = "2")]
+    pub session: u64,
 }
 
 /// Removes all instances of a session. A member that stops does not send it, so that its clients have time to move.

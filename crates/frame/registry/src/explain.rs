@@ -103,7 +103,8 @@ fn publication(listed: &Listed) -> String {
         Publisher::Persistent => "is persistent".to_owned(),
     };
     let (client, cluster) = (&listed.client, &listed.instance.address.cluster);
-    format!("The registration by {client} in cluster {cluster} {life}, and is {}.", condition(listed))
+    let condition = if listed.is_superseded { "superseded by a later connection" } else { condition(listed) };
+    format!("The registration by {client} in cluster {cluster} {life}, and is {condition}.")
 }
 
 fn protection(state: &State, name: &ServiceName) -> Option<String> {

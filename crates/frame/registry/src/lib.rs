@@ -12,6 +12,9 @@
 //! Several publishers can publish one address, as a client does that moves to another member. Readers see the address once.
 //! An operator's override wins over all of them.
 //!
+//! A session that publishes an address supersedes the last session that did. Readers skip the superseded publication, so it cannot
+//! outlive a client that has moved. If its client is still connected, its member sends [`Confirm`].
+//!
 //! | module | content |
 //! |---|---|
 //! | `model`, `tables` | the values, and their rows and keys |
@@ -35,8 +38,8 @@ mod tests;
 
 pub use client::{Done, Error, submit, watch_again, watch_all};
 pub use command::{
-    Action, CreateService, DeleteService, Deregister, EndSession, Limits, Publish, Register, Revive, SetCluster,
-    SetHealth, SetOverride, UpdateService,
+    Action, Confirm, CreateService, DeleteService, Deregister, EndSession, Limits, Publish, Register, Revive,
+    SetCluster, SetHealth, SetOverride, UpdateService,
 };
 pub use explain::{INSTANCE_SUBJECT, SERVICE_SUBJECT, explain};
 pub use model::{
@@ -45,8 +48,9 @@ pub use model::{
 pub use offline::decide;
 pub use prepare::SHARED;
 pub use read::{
-    Beat, Counts, Listed, Selection, beat, counts, has_session, instance, instances, publication_count, publications,
-    select, service, services, session_instances,
+    Beat, Counts, Listed, Selection, Version, all_superseded, beat, counts, has_session, instance, instances,
+    publication_count, publications, select, service, service_page, services, session_instances, superseded_session,
+    version,
 };
 pub use reply::Refusal;
 pub use tables::{INSTANCES, OVERRIDES, PROTOCOL, SERVICES, TABLES};

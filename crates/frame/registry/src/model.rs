@@ -157,7 +157,7 @@ pub enum CheckKind {
     None = 2,
 }
 
-/// The life of an instance without beats. Both times count from the last beat, and are clamped to between a second and a day.
+/// The life of an instance without beats. The first two times count from the last beat, and are clamped to between a second and a day.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Timeouts {
     /// The time until it is unhealthy.
@@ -166,6 +166,9 @@ pub struct Timeouts {
     /// The time until it is removed.
     #[prost(uint64, tag = "2")]
     pub removal_milliseconds: u64,
+    /// The pause between two beats. It is only stored, for the answer to a beat.
+    #[prost(uint64, tag = "3")]
+    pub beat_milliseconds: u64,
 }
 
 /// The lease of one client connection. The connection's member chooses it, so a repeated request opens no second session.

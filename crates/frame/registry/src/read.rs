@@ -1,11 +1,14 @@
 //! Reads of one state: services, merged instances and sessions. They need no quorum. Changes nothing.
 
+use std::ops::Bound;
+
 use state::{LeaseId, Row, State};
 
 use crate::model::{Address, Instance, Publisher, Service, ServiceName, SessionId};
 use crate::tables::{
-    self, INSTANCES, NO_SESSION, OVERRIDES, Override, PROTOCOL, Publication, PublicationHealth, SERVICES, address_key,
-    count_publications, decode, instance_key, key_of, service_of, split_instance_key,
+    self, INSTANCES, NO_SESSION, OVERRIDES, Override, PROTOCOL, Publication, PublicationHealth, SERVICES, TABLES,
+    address_key, count_publications, decode, end_of, instance_key, is_superseded, key_of, service_of,
+    split_instance_key,
 };
 
 /// An instance as readers see it.
@@ -17,8 +20,10 @@ pub struct Listed {
     pub publisher: Publisher,
     /// The client that registered it.
     pub client: String,
-    /// The revision of the publication's last change.
+    /// The revision at which its publisher first registered it.
     pub revision: u64,
+    /// Whether a later session has published or deregistered the address. [`instances`] skips it then.
+    pub is_superseded: bool,
 }
 
 impl Listed {
@@ -29,7 +34,7 @@ impl Listed {
     }
 
     fn of(state: &State, key: &[u8], row: &Row) -> Listed {
-        let Publication { mut instance, timeouts, client } = decode(row);
+        let Publication { mut instance, timeouts, client, is_superseded } = decode(row);
         let (address, session) = split_instance_key(key);
         if let Some(values) = tables::get::<Override>(state, OVERRIDES, address) {
             values.apply(&mut instance);
@@ -39,7 +44,7 @@ impl Listed {
             None if session == NO_SESSION => Publisher::Persistent,
             None => Publisher::Session(session),
         };
-        Listed { instance, publisher, client, revision: row.modified() }
+        Listed { instance, publisher, client, revision: row.created(), is_superseded }
     }
 
     /// The publication with the highest rank stands for its address.
@@ -60,14 +65,21 @@ pub struct Selection {
 /// The work that a beat needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Beat {
-    /// Call `Handle::touch`, which writes no log entry.
-    Touch(LeaseId),
-    /// Submit [`Revive`](crate::Revive).
-    Revive,
-    /// Nothing: the instance is persistent or belongs to a session.
+    /// Call `Handle::touch`, which writes no log entry. The number is `Timeouts::beat_milliseconds`.
+    Touch(LeaseId, u64),
+    /// Submit [`Revive`](crate::Revive). The number is the same.
+    Revive(u64),
+    /// Nothing: the instance is persistent.
     Held,
-    /// This state has no such instance.
+    /// This state has no such instance, or only sessions publish it.
     Unknown,
+}
+
+/// Equal for a service in two states only if all its rows are equal. That does not hold across a load.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Version {
+    rows: usize,
+    newest_revision: u64,
 }
 
 /// The size of the registry.
@@ -98,6 +110,53 @@ pub fn services<'a>(
     std::iter::from_fn(move || rows.next().map(|(key, row)| (service_of(key), decode(row))))
 }
 
+/// The number of services in a group, and at most `size` of them behind the first `skipped` ones.
+#[must_use]
+pub fn service_page(
+    state: &State,
+    namespace: &str,
+    group: &str,
+    skipped: usize,
+    size: usize,
+) -> (usize, Vec<ServiceName>) {
+    let prefix = key_of(&[namespace, group]);
+    let count = state.count(SERVICES, Bound::Included(&prefix), Bound::Excluded(&end_of(&prefix)));
+    let mut rows = state.prefix(SERVICES, &prefix);
+    for _ in 0..skipped.min(count) {
+        rows.next();
+    }
+    (count, std::iter::from_fn(|| rows.next().map(|(key, _)| service_of(key))).take(size).collect())
+}
+
+/// Visits the rows of a service, but decodes none.
+#[must_use]
+pub fn version(state: &State, name: &ServiceName) -> Version {
+    let (prefix, mut version) = (name.key(), Version::default());
+    for table in TABLES {
+        let mut rows = state.prefix(table, &prefix);
+        while let Some((_, row)) = rows.next() {
+            version = Version { rows: version.rows + 1, newest_revision: version.newest_revision.max(row.modified()) };
+        }
+    }
+    version
+}
+
+/// The session of the row with this key in [`INSTANCES`], if that publication is superseded.
+#[must_use]
+pub fn superseded_session(state: &State, key: &[u8]) -> Option<SessionId> {
+    state.get(INSTANCES, key).filter(|row| is_superseded(row)).map(|_| split_instance_key(key).1)
+}
+
+/// The session and the service of each superseded publication. It visits all instances.
+#[must_use]
+pub fn all_superseded(state: &State) -> Vec<(SessionId, ServiceName)> {
+    let (mut rows, mut found) = (state.prefix(INSTANCES, &[]), Vec::new());
+    while let Some((key, row)) = rows.next() {
+        found.extend(is_superseded(row).then(|| (split_instance_key(key).1, service_of(key))));
+    }
+    found
+}
+
 fn publications_below(state: &State, prefix: &[u8]) -> Vec<Listed> {
     let mut rows = state.prefix(INSTANCES, prefix);
     std::iter::from_fn(|| rows.next().map(|(key, row)| Listed::of(state, key, row))).collect()
@@ -119,6 +178,7 @@ pub fn publication_count(state: &State, name: &ServiceName) -> usize {
 #[must_use]
 pub fn instances(state: &State, name: &ServiceName) -> Vec<Listed> {
     let mut all = publications(state, name);
+    all.retain(|listed| !listed.is_superseded);
     all.dedup_by(|next, kept| {
         let is_same = next.instance.address == kept.instance.address;
         if is_same && next.rank() >= kept.rank() {
@@ -132,7 +192,10 @@ pub fn instances(state: &State, name: &ServiceName) -> Vec<Listed> {
 /// One of [`instances`].
 #[must_use]
 pub fn instance(state: &State, name: &ServiceName, address: &Address) -> Option<Listed> {
-    publications_below(state, &address_key(name, address)).into_iter().max_by_key(Listed::rank)
+    publications_below(state, &address_key(name, address))
+        .into_iter()
+        .filter(|listed| !listed.is_superseded)
+        .max_by_key(Listed::rank)
 }
 
 /// The enabled instances in these clusters, or in all if none is named.
@@ -179,13 +242,12 @@ pub fn has_session(state: &State, session: SessionId) -> bool {
 /// The work that a beat of this instance needs.
 #[must_use]
 pub fn beat(state: &State, name: &ServiceName, address: &Address) -> Beat {
-    let key = instance_key(name, address, NO_SESSION);
-    match state.get(INSTANCES, &key) {
-        Some(row) if row.lease() == LeaseId::NONE => Beat::Held,
-        Some(row) if decode::<PublicationHealth>(row).instance.healthy => Beat::Touch(row.lease()),
-        Some(_) => Beat::Revive,
-        None if count_publications(state, split_instance_key(&key).0) > 0 => Beat::Held,
-        None => Beat::Unknown,
+    let Some(row) = state.get(INSTANCES, &instance_key(name, address, NO_SESSION)) else { return Beat::Unknown };
+    let PublicationHealth { instance, timeouts, .. } = decode(row);
+    match timeouts {
+        None => Beat::Held,
+        Some(timeouts) if instance.healthy => Beat::Touch(row.lease(), timeouts.beat_milliseconds),
+        Some(timeouts) => Beat::Revive(timeouts.beat_milliseconds),
     }
 }
 

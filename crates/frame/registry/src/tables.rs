@@ -52,13 +52,20 @@ pub(crate) struct Publication {
     pub(crate) timeouts: Option<Timeouts>,
     #[prost(string, tag = "3")]
     pub(crate) client: String,
+    /// Whether a later session has published or deregistered the address.
+    #[prost(bool, tag = "4")]
+    pub(crate) is_superseded: bool,
 }
 
-/// The part of a [`Publication`] that a beat reads. Decoding it allocates nothing.
+/// The part of a [`Publication`] without texts. Decoding it allocates nothing.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct PublicationHealth {
     #[prost(message, required, tag = "1")]
     pub(crate) instance: InstanceHealth,
+    #[prost(message, optional, tag = "2")]
+    pub(crate) timeouts: Option<Timeouts>,
+    #[prost(bool, tag = "4")]
+    pub(crate) is_superseded: bool,
 }
 
 /// The part of an [`Instance`] that a beat reads.
@@ -169,4 +176,8 @@ pub(crate) fn end_of(prefix: &[u8]) -> Vec<u8> {
 /// Counts the publications of a service or an address without visiting them.
 pub(crate) fn count_publications(state: &State, prefix: &[u8]) -> usize {
     state.count(INSTANCES, Bound::Included(prefix), Bound::Excluded(&end_of(prefix)))
+}
+
+pub(crate) fn is_superseded(publication: &Row) -> bool {
+    decode::<PublicationHealth>(publication).is_superseded
 }

@@ -27,7 +27,7 @@ impl Decider<'_, '_> {
             Some((key, instance.healthy, timeouts?))
         });
         match by_beats {
-            Some((key, true, Timeouts { unhealthy_milliseconds, removal_milliseconds }))
+            Some((key, true, Timeouts { unhealthy_milliseconds, removal_milliseconds, .. }))
                 if removal_milliseconds > unhealthy_milliseconds =>
             {
                 let rest = removal_milliseconds - unhealthy_milliseconds;

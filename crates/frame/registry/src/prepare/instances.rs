@@ -6,15 +6,18 @@ use prost::Message as _;
 use state::{LeaseId, Row};
 
 use super::{Decider, Reason, check_weight, exceeds};
-use crate::command::{Deregister, Publish, Register, Revive, SetHealth};
+use crate::command::{Confirm, Deregister, Publish, Register, Revive, SetHealth};
 use crate::explain::instance_subject;
 use crate::model::{Address, ServiceName, SessionId, Timeouts};
 use crate::read::has_session;
 use crate::reply::Refusal;
 use crate::tables::{
-    self, INSTANCES, NO_SESSION, OVERRIDES, PROTOCOL, Publication, count_publications, decode, instance_key,
-    service_of, split_instance_key,
+    self, INSTANCES, NO_SESSION, OVERRIDES, PROTOCOL, Publication, address_key, count_publications, decode,
+    instance_key, is_superseded, service_of, split_instance_key,
 };
+
+/// A client that moves has two publications for a while. So known addresses may exceed the limit of a service by this factor.
+const MOVING_FACTOR: u64 = 4;
 
 /// A time to live between a second and a day.
 fn clamp_ttl(milliseconds: u64) -> u64 {
@@ -25,22 +28,30 @@ impl Timeouts {
     fn clamped(self) -> Timeouts {
         let removal_milliseconds = clamp_ttl(self.removal_milliseconds);
         let unhealthy_milliseconds = clamp_ttl(self.unhealthy_milliseconds).min(removal_milliseconds);
-        Timeouts { unhealthy_milliseconds, removal_milliseconds }
+        Timeouts { unhealthy_milliseconds, removal_milliseconds, ..self }
     }
 }
 
 impl Decider<'_, '_> {
     pub(super) fn publish(&mut self, publish: Publish) -> Result<(), Refusal> {
-        let Publish { service, session, ttl_milliseconds, instances, client } = publish;
+        let Publish { service, session, ttl_milliseconds, instances, client, deregistered } = publish;
         let (session, prefix, limit) = (SessionId(session), service.key(), self.limits.session_instances);
         if !instances.is_empty() {
             self.open_session(session, clamp_ttl(ttl_milliseconds))?;
             self.admit(&service, false)?;
         } else if !has_session(self.state(), session) {
+            if let Some(address) = deregistered
+                && self.supersede(&address_key(&service, &address))
+            {
+                self.record(&instance_subject(&service, &address), Reason::asked("was deregistered", &client));
+            }
             return Ok(());
         }
         let (lease, in_service) = (session.lease(), count_publications(self.state(), &prefix));
-        let in_session = self.state().lease_row_count(lease);
+        let (in_session, service_limit) = (self.state().lease_row_count(lease), self.limits.service_instances);
+        if exceeds(in_service, instances.len(), service_limit) {
+            return Err(Refusal::TooManyServiceInstances { limit: service_limit });
+        }
         let keyed =
             instances.into_iter().map(|instance| (instance_key(&service, &instance.address, session), instance));
         let new: BTreeMap<_, _> = keyed.collect();
@@ -56,15 +67,59 @@ impl Decider<'_, '_> {
         };
         let reason = if new.is_empty() { Reason::asked("was deregistered", &client) } else { displaced };
         let dropped: Vec<Vec<u8>> = old.into_iter().filter(|key| !new.contains_key(key)).collect();
+        let mut factor = MOVING_FACTOR;
         // New instances come first, so that the service is not empty in between.
         for (key, instance) in new {
-            self.store(&service, &key, &Publication { instance, timeouts: None, client: client.clone() }, lease)?;
+            let address = split_instance_key(&key).0;
+            if count_publications(self.state(), address) == 0 {
+                factor = 1;
+            } else if self.state().get(INSTANCES, &key).is_none() {
+                self.supersede(address);
+            }
+            let publication = Publication { instance, timeouts: None, client: client.clone(), is_superseded: false };
+            self.store(&service, &key, &publication, lease)?;
         }
         for key in dropped {
             let removed = self.remove(&key, reason);
             self.outcome.affected.extend(removed);
         }
-        self.check_service_size(&prefix, in_service)
+        self.check_service_size(&prefix, in_service, factor)
+    }
+
+    /// Supersedes the newest publication that a session has at an address, and says whether that changed it.
+    fn supersede(&mut self, address: &[u8]) -> bool {
+        let (mut rows, mut newest) = (self.state().prefix(INSTANCES, address), None);
+        while let Some((key, row)) = rows.next() {
+            let session = split_instance_key(key).1;
+            if session != NO_SESSION {
+                newest = newest.max(Some((row.created(), session)));
+            }
+        }
+        newest.is_some_and(|(_, session)| self.set_superseded(&[address, &session.0.to_be_bytes()].concat(), true))
+    }
+
+    pub(super) fn confirm(&mut self, confirm: &Confirm) {
+        let session = SessionId(confirm.session);
+        if has_session(self.state(), session) {
+            for key in self.keys_of_session(session, &confirm.service.key()) {
+                self.set_superseded(&key, false);
+            }
+        }
+    }
+
+    fn set_superseded(&mut self, key: &[u8], value: bool) -> bool {
+        let Some(row) = self.state().get(INSTANCES, key).filter(|row| is_superseded(row) != value) else {
+            return false;
+        };
+        let (publication, lease) = (Publication { is_superseded: value, ..decode(row) }, row.lease());
+        self.transaction.put(INSTANCES, key, &publication.encode_to_vec(), lease);
+        true
+    }
+
+    /// Whether readers see an address.
+    fn is_listed(&self, address: &[u8]) -> bool {
+        let mut rows = self.state().prefix(INSTANCES, address);
+        std::iter::from_fn(|| rows.next().map(|(_, row)| is_superseded(row))).any(|is_skipped| !is_skipped)
     }
 
     fn open_session(&mut self, session: SessionId, ttl_milliseconds: u64) -> Result<(), Refusal> {
@@ -106,8 +161,8 @@ impl Decider<'_, '_> {
             Some(timeouts) if instance.healthy => self.grant_own(&key, timeouts.unhealthy_milliseconds),
             Some(timeouts) => self.grant_own(&key, timeouts.removal_milliseconds),
         };
-        self.store(&service, &key, &Publication { instance, timeouts, client }, lease)?;
-        self.check_service_size(&prefix, in_service)
+        self.store(&service, &key, &Publication { instance, timeouts, client, is_superseded: false }, lease)?;
+        self.check_service_size(&prefix, in_service, 1)
     }
 
     /// Starts the time of an instance that lives by beats. It keeps its lease.
@@ -182,20 +237,22 @@ impl Decider<'_, '_> {
         self.transaction.delete(INSTANCES, key);
         let (service, address_key) = (service_of(key), split_instance_key(key).0);
         let subject = instance_subject(&service, &publication.instance.address);
-        if count_publications(self.state(), address_key) > 0 {
+        if self.is_listed(address_key) {
             let action = "lost one registration and stays listed by another";
             self.record(&subject, Reason { action, is_routine: true, ..reason });
-        } else {
+        } else if !publication.is_superseded {
             self.record(&subject, reason);
+        }
+        if count_publications(self.state(), address_key) == 0 {
             self.set_needed(OVERRIDES, address_key, false);
             self.release(&service);
         }
         Some(publication.instance.address)
     }
 
-    fn check_service_size(&self, prefix: &[u8], before: usize) -> Result<(), Refusal> {
+    fn check_service_size(&self, prefix: &[u8], before: usize, factor: u64) -> Result<(), Refusal> {
         let limit = self.limits.service_instances;
-        let is_exceeded = exceeds(before, count_publications(self.state(), prefix), limit);
+        let is_exceeded = exceeds(before, count_publications(self.state(), prefix), limit.saturating_mul(factor));
         if is_exceeded { Err(Refusal::TooManyServiceInstances { limit }) } else { Ok(()) }
     }
 }

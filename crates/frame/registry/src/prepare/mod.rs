@@ -77,7 +77,13 @@ impl Protocol for Registry {
     fn is_essential(&self, request: &[u8]) -> bool {
         match Command::decode(request).ok().and_then(|command| command.action) {
             Some(Action::Publish(publish)) => publish.instances.is_empty(),
-            Some(Action::EndSession(_) | Action::Deregister(_) | Action::Revive(_) | Action::SetHealth(_)) => true,
+            Some(
+                Action::EndSession(_)
+                | Action::Confirm(_)
+                | Action::Deregister(_)
+                | Action::Revive(_)
+                | Action::SetHealth(_),
+            ) => true,
             _ => false,
         }
     }
@@ -122,6 +128,7 @@ impl<'a, 'state> Decider<'a, 'state> {
     fn decide(mut self, action: Action) -> Result<Outcome, Refusal> {
         match action {
             Action::Publish(publish) => self.publish(publish)?,
+            Action::Confirm(confirm) => self.confirm(&confirm),
             Action::EndSession(end) => self.end_session(&end),
             Action::Register(register) => self.register(register)?,
             Action::Deregister(deregister) => self.deregister(&deregister),

@@ -7,9 +7,9 @@ use super::{BEATS, Ensemble, address, disable, name, publish, register};
 use crate::prepare::GRACE_MILLISECONDS;
 use crate::tables::instance_key;
 use crate::{
-    Beat, Counts, CreateService, DeleteService, Deregister, EndSession, Limits, Metadata, Refusal, Register, Revive,
-    ServiceName, SessionId, SetHealth, SetOverride, UpdateService, beat, counts, explain, has_session, instance, reply,
-    select, services, session_instances,
+    Beat, Confirm, Counts, CreateService, DeleteService, Deregister, EndSession, Limits, Metadata, Publish, Refusal,
+    Register, Revive, ServiceName, SessionId, SetHealth, SetOverride, UpdateService, all_superseded, beat, counts,
+    explain, has_session, instance, reply, select, services, session_instances,
 };
 
 const FIRST: &str = "instance/public/group/a/10.0.0.1:1";
@@ -48,6 +48,63 @@ fn an_instance_is_listed_once_and_without_a_gap_while_its_client_moves() {
 }
 
 #[test]
+fn a_client_that_has_moved_leaves_no_instance_behind() {
+    let moves = || publish("a", 2, &[1]).into();
+    let endings: [Vec<crate::Action>; 4] = [
+        vec![moves(), publish("a", 2, &[]).into()],
+        vec![moves(), end(2).into()],
+        vec![moves(), publish("a", 3, &[1]).into(), end(3).into()],
+        vec![Publish { deregistered: Some(address(1)), ..publish("a", 2, &[]) }.into()],
+    ];
+    for ending in endings {
+        let mut ensemble = Ensemble::new();
+        ensemble.ask(publish("a", 1, &[1])).unwrap();
+        for action in ending {
+            assert_eq!(ensemble.ports("a"), [1]);
+            ensemble.ask(action).unwrap();
+        }
+        assert!(ensemble.ports("a").is_empty());
+        ensemble.expire_after(20_000);
+        let why = ensemble.why(FIRST);
+        assert!(why.contains("is gone") && !why.contains("no sign of life"), "{why}");
+    }
+}
+
+#[test]
+fn a_confirmed_publication_outlives_a_later_one_but_does_not_win_over_it() {
+    let mut ensemble = Ensemble::new();
+    let weight = |ensemble: &Ensemble| instance(&ensemble.state, &name("a"), &address(1)).unwrap().instance.weight;
+    let mut later = publish("a", 2, &[1]);
+    later.instances[0].weight = 5.0;
+    ensemble.ask(publish("a", 1, &[1])).unwrap();
+    ensemble.ask(later).unwrap();
+    assert_eq!(all_superseded(&ensemble.state), [(SessionId(1), name("a"))]);
+    ensemble.ask(Confirm { service: name("a"), session: 1 }).unwrap();
+    assert_eq!((all_superseded(&ensemble.state), weight(&ensemble)), (vec![], 5.0));
+    for _ in 0..2 {
+        ensemble.ask(Publish { deregistered: Some(address(1)), ..publish("a", 2, &[]) }).unwrap();
+        assert_eq!((ensemble.ports("a"), weight(&ensemble)), (vec![1], 1.0));
+    }
+}
+
+#[test]
+fn the_clients_of_a_full_service_can_move_but_not_without_a_limit() {
+    let mut ensemble = Ensemble::new();
+    ensemble.limits.service_instances = 2;
+    for session in 1..=4 {
+        ensemble.ask(publish("a", session, &[1, 2])).unwrap();
+    }
+    assert_eq!(ensemble.ask(publish("a", 5, &[1])), Err(Refusal::TooManyServiceInstances { limit: 2 }));
+}
+
+#[test]
+fn a_beat_does_not_rely_on_the_publication_of_a_session() {
+    let mut ensemble = Ensemble::new();
+    ensemble.ask(publish("a", 1, &[1])).unwrap();
+    assert_eq!(beat(&ensemble.state, &name("a"), &address(1)), Beat::Unknown);
+}
+
+#[test]
 fn a_second_instance_of_a_session_replaces_the_first_and_is_recorded() {
     let mut ensemble = Ensemble::new();
     ensemble.ask(publish("a", 1, &[1])).unwrap();
@@ -73,11 +130,11 @@ fn an_instance_without_beats_becomes_unhealthy_and_is_then_removed() {
     let mut ensemble = Ensemble::new();
     let beaten = |ensemble: &Ensemble| beat(&ensemble.state, &name("a"), &address(1));
     ensemble.ask(register("a", 1, BEATS)).unwrap();
-    let Beat::Touch(lease) = beaten(&ensemble) else { panic!("the beat of a healthy instance is a touch") };
-    assert_eq!((ensemble.expire_after(15_000), beaten(&ensemble)), (1, Beat::Revive));
+    let Beat::Touch(lease, 4000) = beaten(&ensemble) else { panic!("the beat of a healthy instance is a touch") };
+    assert_eq!((ensemble.expire_after(15_000), beaten(&ensemble)), (1, Beat::Revive(4000)));
     assert!(ensemble.why(FIRST).contains("no beat for 15000 ms"));
     ensemble.ask(Revive { service: name("a"), address: address(1) }).unwrap();
-    assert_eq!(beaten(&ensemble), Beat::Touch(lease));
+    assert_eq!(beaten(&ensemble), Beat::Touch(lease, 4000));
     assert_eq!((ensemble.expire_after(15_000), ensemble.expire_after(25_000)), (1, 1));
     assert_eq!(beaten(&ensemble), Beat::Unknown);
     assert!(ensemble.why(FIRST).contains("no beat for 40000 ms"));

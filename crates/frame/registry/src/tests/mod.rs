@@ -15,7 +15,8 @@ use crate::{
     Action, Address, Instance, Limits, Publish, Refusal, Register, ServiceName, SetOverride, Timeouts, instances,
 };
 
-const BEATS: Option<Timeouts> = Some(Timeouts { unhealthy_milliseconds: 15_000, removal_milliseconds: 40_000 });
+const BEATS: Option<Timeouts> =
+    Some(Timeouts { unhealthy_milliseconds: 15_000, removal_milliseconds: 40_000, beat_milliseconds: 4000 });
 
 /// A leader's state, and that of a follower which applies its deltas.
 struct Ensemble {
@@ -90,7 +91,14 @@ fn address(port: u32) -> Address {
 
 fn publish(service: &str, session: u64, ports: &[u32]) -> Publish {
     let instances = ports.iter().map(|port| Instance::new(address(*port))).collect();
-    Publish { service: name(service), session, ttl_milliseconds: 20_000, instances, client: "10.0.0.9".to_owned() }
+    Publish {
+        service: name(service),
+        session,
+        ttl_milliseconds: 20_000,
+        instances,
+        client: "10.0.0.9".to_owned(),
+        deregistered: None,
+    }
 }
 
 fn register(service: &str, port: u32, timeouts: Option<Timeouts>) -> Register {

@@ -7,8 +7,8 @@ use state::{LeaseId, State};
 use super::{BEATS, Ensemble, address, disable, name, publish, register};
 use crate::tables::{count_publications, key_of};
 use crate::{
-    Action, DeleteService, Deregister, EndSession, INSTANCES, Limits, OVERRIDES, Revive, SERVICES, ServiceName,
-    UpdateService, instance, instances, publications, services,
+    Action, Confirm, DeleteService, Deregister, EndSession, INSTANCES, Limits, OVERRIDES, Revive, SERVICES,
+    ServiceName, UpdateService, instance, instances, publications, services, version,
 };
 
 const SERVICE_NAMES: [&str; 3] = ["a", "ab", "a\0"];
@@ -21,7 +21,7 @@ enum Event {
 }
 
 fn action() -> impl Strategy<Value = Action> {
-    (0..9, 0..SERVICE_NAMES.len(), 1..4_u64, 1..4_u32, vec(1..4_u32, 0..3)).prop_map(
+    (0..10, 0..SERVICE_NAMES.len(), 1..4_u64, 1..4_u32, vec(1..4_u32, 0..3)).prop_map(
         |(kind, place, session, port, ports)| -> Action {
             let (service, client) = (SERVICE_NAMES[place], String::new());
             match kind {
@@ -33,6 +33,7 @@ fn action() -> impl Strategy<Value = Action> {
                 5 => Revive { service: name(service), address: address(port) }.into(),
                 6 => disable(service, port).into(),
                 7 => UpdateService { service: name(service), ..UpdateService::default() }.into(),
+                8 => Confirm { service: name(service), session }.into(),
                 _ => DeleteService { service: name(service), client }.into(),
             }
         },
@@ -54,7 +55,11 @@ fn check_invariants(state: &State) {
         assert!(published.iter().all(|listed| listed.is_ephemeral() != service.persistent));
         let has_lease = state.get(SERVICES, &name.key()).unwrap().lease() != LeaseId::NONE;
         assert_eq!(has_lease, published.is_empty() && !service.configured);
-        let mut addresses: Vec<_> = published.into_iter().map(|listed| listed.instance.address).collect();
+        let mut addresses: Vec<_> = published
+            .into_iter()
+            .filter(|listed| !listed.is_superseded)
+            .map(|listed| listed.instance.address)
+            .collect();
         addresses.dedup();
         let each: Vec<_> = addresses.iter().map(|address| instance(state, &name, address).unwrap()).collect();
         assert_eq!(instances(state, &name), each);
@@ -76,6 +81,8 @@ proptest! {
         ensemble.limits = Limits { services: 2, service_instances: 4, session_instances: 3 };
         ensemble.budget = if in_steps { 1 } else { u64::MAX };
         let lease_at = |state: &State, place: usize| state.leases().nth(place).map(|(id, _)| id);
+        let read = |state: &State| (version(state, &name("a")), publications(state, &name("a")));
+        let mut seen = vec![read(&ensemble.state)];
         for event in events {
             match event {
                 // The ensemble checks that a refusal writes nothing.
@@ -87,6 +94,9 @@ proptest! {
                 }
             }
             check_invariants(&ensemble.state);
+            let now = read(&ensemble.follower);
+            assert!(seen.iter().all(|earlier| earlier.0 != now.0 || earlier.1 == now.1), "a version has one list");
+            seen.push(now);
         }
         for _ in 0..1000 {
             let Some(lease) = lease_at(&ensemble.state, 0) else { break };

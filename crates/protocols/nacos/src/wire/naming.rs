@@ -1,9 +1,11 @@
 //! Messages of service discovery, as JSON. Knows no connection, and checks no name.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use registry::{Listed, Metadata, ServiceName};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
+use serde_json::value::{RawValue, to_raw_value};
 
 use super::lenient;
 use crate::serve::naming::{Intervals, grouped_name, instance_id};
@@ -106,6 +108,27 @@ impl Host {
     }
 }
 
+/// A list of [`Host`] as JSON. Clones share it.
+#[derive(Clone, Debug)]
+pub(crate) struct Hosts(Arc<RawValue>);
+
+impl Hosts {
+    pub(crate) fn new(service: &ServiceName, instances: Vec<Listed>) -> Hosts {
+        let hosts: Vec<Host> = instances.into_iter().map(|listed| Host::new(service, listed)).collect();
+        Hosts(to_raw_value(&hosts).expect("the keys of metadata are strings").into())
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.0.get().len()
+    }
+}
+
+impl Serialize for Hosts {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.0.as_ref().serialize(serializer)
+    }
+}
+
 /// The instances of a service.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -115,7 +138,7 @@ pub(crate) struct ServiceInfo {
     /// As the client wrote them: they are part of the key of its cache.
     pub(crate) clusters: String,
     pub(crate) cache_millis: u64,
-    pub(crate) hosts: Vec<Host>,
+    pub(crate) hosts: Hosts,
     /// Milliseconds since 1970. Clients drop a list that is older than their own.
     pub(crate) last_ref_time: u64,
     pub(crate) checksum: &'static str,

@@ -4,7 +4,8 @@ use node::StreamId;
 use registry::{EndSession, Limits, Publisher, ServiceName};
 use serde_json::{Value, json};
 
-use crate::http_naming::ok;
+use crate::auth::FAST_HASHES;
+use crate::http_naming::{ask, ok};
 use crate::{Client, Member, eventually};
 
 /// No lease expires during a test.
@@ -23,6 +24,15 @@ fn ports(hosts: &[Value]) -> Vec<u64> {
     let mut ports: Vec<u64> = hosts.iter().map(|host| host["port"].as_u64().unwrap()).collect();
     ports.sort_unstable();
     ports
+}
+
+fn deregistration(service: &str, port: u16) -> Value {
+    json!({ "serviceName": service, "type": "deregisterInstance", "instance": { "ip": "127.0.0.1", "port": port } })
+}
+
+fn batch(service: &str, ports: std::ops::Range<u16>) -> Value {
+    let instances: Vec<Value> = ports.map(|port| json!({ "ip": "127.0.0.1", "port": port })).collect();
+    json!({ "serviceName": service, "type": "batchRegisterInstance", "instances": instances })
 }
 
 fn subscription(service: &str, clusters: &str) -> Value {
@@ -96,9 +106,7 @@ async fn a_connection_has_one_publication_for_each_service() {
     assert_eq!(client.ok("BatchInstanceRequest", batch).await["type"], "batchRegisterInstance");
     assert_eq!(ports(&hosts(&client, "orders").await), [82, 83]);
 
-    let mut deregistration = registration("orders", 1);
-    deregistration["type"] = json!("deregisterInstance");
-    client.ok("InstanceRequest", deregistration).await;
+    client.ok("InstanceRequest", deregistration("orders", 1)).await;
     assert!(hosts(&client, "orders").await.is_empty());
     assert_eq!(ports(&hosts(&client, "stock").await), [90]);
 
@@ -174,14 +182,171 @@ async fn an_instance_is_listed_exactly_once_while_its_client_moves_to_another_me
     let leaving = members.remove(members.iter().position(|member| !member.is_leader()).unwrap());
     let before = Client::connect(&leaving, "naming").await;
     before.ok("InstanceRequest", registration("orders", 80)).await;
+    before.ok("InstanceRequest", registration("stock", 80)).await;
     let _stopped = leaving.stop().await;
     drop(before);
 
     let after = Client::connect(&members[0], "naming").await;
+    after.ok("InstanceRequest", deregistration("stock", 80)).await;
+    assert!(hosts(&after, "stock").await.is_empty());
     assert_eq!(publications(&members[0]).await.len(), 1);
     after.ok("InstanceRequest", registration("orders", 80)).await;
     assert_eq!(publications(&members[0]).await.len(), 2);
     assert_eq!(ports(&hosts(&after, "orders").await), [80]);
+    after.ok("InstanceRequest", deregistration("orders", 80)).await;
+    assert!(hosts(&after, "orders").await.is_empty());
+}
+
+#[tokio::test]
+async fn an_address_of_two_living_clients_stays_until_both_have_deregistered() {
+    let member = Member::alone(LONG_SESSIONS).await;
+    let (first, second) = (Client::connect(&member, "naming").await, Client::connect(&member, "naming").await);
+    first.ok("InstanceRequest", registration("orders", 80)).await;
+    second.ok("InstanceRequest", registration("orders", 80)).await;
+    eventually(async || publications(&member).await.iter().all(|listed| !listed.is_superseded)).await;
+    second.ok("InstanceRequest", deregistration("orders", 80)).await;
+    assert_eq!(ports(&hosts(&second, "orders").await), [80]);
+    first.ok("InstanceRequest", deregistration("orders", 80)).await;
+    assert!(hosts(&second, "orders").await.is_empty());
+}
+
+#[tokio::test]
+async fn without_a_leader_beats_are_refused_and_a_failed_registration_leads_to_a_new_connection() {
+    let [first, second, last] = Member::three(&[("nacos.session_timeout", "2s")]).await;
+    let instance = "serviceName=web&ip=127.0.0.1&port=80";
+    ok(&last, &format!("POST /v1/ns/instance?{instance}"), &[]).await;
+    let mut client = Client::connect(&last, "naming").await;
+    let (first, _second) = (first.stop().await, second.stop().await);
+    eventually(async || last.handle().status().leader.is_none()).await;
+    let refused = ask(&last, &format!("PUT /v1/ns/instance/beat?{instance}"), &[]).await;
+    assert!(refused.status == 503 && refused.text().contains("another member"), "{}", refused.text());
+
+    assert_eq!(client.call("InstanceRequest", registration("orders", 80)).await.body["errorCode"], 500);
+    let _first = first.start().await;
+    // After a stall, the member closes the connection before the reset is sent.
+    while let Some(push) = client.next_push().await {
+        assert_eq!(push.type_name, "ConnectResetRequest");
+    }
+}
+
+#[tokio::test]
+async fn the_list_of_a_large_service_has_each_change_at_once() {
+    let member = Member::alone(LONG_SESSIONS).await;
+    let (client, other) = (Client::connect(&member, "naming").await, Client::connect(&member, "naming").await);
+    let listed = async || ports(&hosts(&client, "orders").await);
+    let range = |from: u64, to: u64| (from..to).collect::<Vec<_>>();
+    client.ok("BatchInstanceRequest", batch("orders", 1..41)).await;
+    assert_eq!((listed().await, listed().await), (range(1, 41), range(1, 41)));
+    other.ok("InstanceRequest", registration("orders", 41)).await;
+    assert_eq!(listed().await, range(1, 42));
+    client.ok("BatchInstanceRequest", batch("orders", 2..41)).await;
+    assert_eq!(listed().await, range(2, 42));
+    ok(&member, "PUT /v1/ns/instance?serviceName=orders&ip=127.0.0.1&port=2&enabled=false", &[]).await;
+    assert_eq!(listed().await, range(3, 42));
+}
+
+#[tokio::test]
+async fn subscribers_get_all_instances_as_healthy_while_the_protection_threshold_is_reached() {
+    let member = Member::alone(LONG_SESSIONS).await;
+    let mut client = Client::connect(&member, "naming").await;
+    let mut instances = batch("orders", 80..82);
+    instances["instances"][1]["healthy"] = json!(false);
+    client.ok("BatchInstanceRequest", instances).await;
+    client.ok("SubscribeServiceRequest", subscription("orders", "")).await;
+    for (threshold, is_reached) in [("0.5", true), ("0.4", false)] {
+        ok(&member, "PUT /v1/ns/service?serviceName=orders", &[("protectThreshold", threshold)]).await;
+        let mut list = pushed(&mut client, &[80, 81]).await;
+        while list["reachProtectionThreshold"] != is_reached {
+            list = pushed(&mut client, &[80, 81]).await;
+        }
+        assert_eq!(list["hosts"][1]["healthy"], is_reached);
+        assert_eq!(hosts(&client, "orders").await[1]["healthy"], is_reached);
+        let stored = ok(&member, "GET /v1/ns/instance?serviceName=orders&ip=127.0.0.1&port=81", &[]).await;
+        assert_eq!(stored["healthy"], false);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_operation_on_a_service_needs_its_right() {
+    let keys = [FAST_HASHES, LONG_SESSIONS[0], ("nacos.authentication", "true"), ("nacos.health_checks", "false")];
+    let member = Member::alone(&keys).await;
+    let log_in = async |name: &str| {
+        let answer = ok(&member, "POST /v1/auth/users/login", &[("username", name), ("password", "secret")]).await;
+        answer["accessToken"].as_str().unwrap().to_owned()
+    };
+    ok(&member, "POST /v1/auth/users/admin?password=secret", &[]).await;
+    let admin = log_in("nacos").await;
+    for path in [
+        "users?username=app&password=secret",
+        "roles?role=team&username=app",
+        "permissions?role=team&resource=public:*:naming/own&action=rw",
+        "permissions?role=team&resource=public:*:naming/seen&action=r",
+    ] {
+        ok(&member, &format!("POST /v1/auth/{path}"), &[("accessToken", &admin)]).await;
+    }
+    let (token, mut client) = (log_in("app").await, Client::connect(&member, "naming").await);
+    client.headers.insert("accessToken".to_owned(), token.clone());
+    for (service, may_read, may_write) in [("own", true, true), ("seen", true, false), ("other", false, false)] {
+        for (request, body, is_allowed) in [
+            ("BatchInstanceRequest", batch(service, 80..82), may_write),
+            ("InstanceRequest", registration(service, 80), may_write),
+            ("PersistentInstanceRequest", registration(service, 80), may_write),
+            ("InstanceRequest", deregistration(service, 80), may_write),
+            ("ServiceQueryRequest", subscription(service, ""), may_read),
+            ("SubscribeServiceRequest", subscription(service, ""), may_read),
+            ("NamingFuzzyWatchRequest", fuzzy_watch(&format!("public>>*>>{service}"), &[]), may_read),
+            ("NamingFuzzyWatchRequest", fuzzy_watch(&format!("public>>*>>{service}*"), &[]), false),
+            ("ServiceListRequest", subscription(service, ""), false),
+        ] {
+            let answer = client.call(request, body).await.body;
+            assert_eq!(answer["errorCode"] != 403, is_allowed, "{request} {service}: {answer}");
+        }
+        let query =
+            format!("serviceName={service}&ip=127.0.0.1&port=80&metadata=a%3Db&protectThreshold=0&healthy=true");
+        let writes = [
+            "POST /v1/ns/instance",
+            "PUT /v1/ns/instance",
+            "PATCH /v1/ns/instance",
+            "PUT /v1/ns/instance/beat",
+            "PUT /v1/ns/instance/metadata/batch",
+            "DELETE /v1/ns/instance/metadata/batch",
+            "PUT /v1/ns/health/instance",
+            "DELETE /v1/ns/instance",
+            "POST /v1/ns/service",
+            "PUT /v1/ns/service",
+            "DELETE /v1/ns/service",
+        ];
+        let reads =
+            ["GET /v1/ns/instance", "GET /v1/ns/instance/list", "GET /v1/ns/service", "GET /v1/ns/service/subscribers"];
+        for (request, is_allowed) in
+            writes.map(|one| (one, may_write)).into_iter().chain(reads.map(|one| (one, may_read)))
+        {
+            let answer = ask(&member, &format!("{request}?{query}&accessToken={token}"), &[]).await;
+            assert_eq!(answer.status != 403, is_allowed, "{request} {service}: {}", answer.text());
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_beat_at_a_follower_renews_the_lease_at_the_leader_and_writes_no_log_entry() {
+    let members = Member::three(&[]).await;
+    let follower = members.iter().find(|member| !member.is_leader()).unwrap();
+    // The log notes the rest of longer leases from time to time.
+    let metadata = "preserved.heart.beat.timeout=119000,preserved.ip.delete.timeout=3600000";
+    let instance = "serviceName=orders&ip=127.0.0.1&port=80";
+    ok(follower, &format!("POST /v1/ns/instance?{instance}"), &[("metadata", metadata)]).await;
+    let (handle, service) = (follower.handle(), ServiceName::new("public", "DEFAULT_GROUP", "orders"));
+    let (view, address) = (handle.view(), registry::Address::new("127.0.0.1", 80, "DEFAULT"));
+    let registry::Beat::Touch(lease, 5000) = registry::beat(&view, &service, &address) else { panic!("no lease") };
+    let remaining = async || handle.remaining(lease).await.ok().flatten().map(|left| left.ttl_milliseconds);
+    eventually(async || {
+        let before = remaining().await;
+        ok(follower, &format!("PUT /v1/ns/instance/beat?{instance}"), &[]).await;
+        let after = remaining().await;
+        before.is_some() && after > before
+    })
+    .await;
+    assert_eq!(handle.view().hash(), view.hash());
 }
 
 #[tokio::test]

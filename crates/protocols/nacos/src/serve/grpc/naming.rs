@@ -26,7 +26,7 @@ pub(crate) async fn answer(call: &Call<'_>) -> Result<Payload, Error> {
         "BatchInstanceRequest" => ("BatchInstanceResponse", batch(call).await),
         "ServiceQueryRequest" => ("QueryServiceResponse", query(call)),
         "SubscribeServiceRequest" => ("SubscribeServiceResponse", subscribe(call).await),
-        "ServiceListRequest" => ("ServiceListResponse", list(call)),
+        "ServiceListRequest" => ("ServiceListResponse", list(call).await),
         "NamingFuzzyWatchRequest" => (FUZZY_WATCH_RESPONSE, fuzzy_watch(call).await),
         _ => return Err(call.unknown()),
     };
@@ -62,12 +62,18 @@ fn unknown_type(given: &str, known: &[&str]) -> Error {
 /// The type of the request decides the kind of the instance, whatever its field `ephemeral` says.
 async fn ephemeral_instance(call: &Call<'_>) -> Result<Payload, Error> {
     let (service, request) = parse(call)?;
-    let instances = match request.operation.as_str() {
-        REGISTER => vec![instance(request.instance.ok_or(Error::Missing("instance"))?)?],
-        DEREGISTER => Vec::new(),
+    let (shared, caller, given) = (call.shared, &call.caller, request.instance.map(instance));
+    match request.operation.as_str() {
+        REGISTER => {
+            let instance = given.ok_or(Error::Missing("instance"))??;
+            naming::publish(shared, caller, call.session, &service, vec![instance]).await?;
+        }
+        DEREGISTER => {
+            let address = given.and_then(Result::ok).map(|instance| instance.address);
+            naming::unpublish(shared, caller, call.session, &service, address).await?;
+        }
         other => return Err(unknown_type(other, &[REGISTER, DEREGISTER])),
-    };
-    naming::publish(call.shared, &call.caller, call.session, &service, instances).await?;
+    }
     Ok(wire::success("InstanceResponse", &InstanceResponse { operation: &request.operation }))
 }
 
@@ -101,22 +107,21 @@ fn query(call: &Call<'_>) -> Result<Payload, Error> {
 async fn subscribe(call: &Call<'_>) -> Result<Payload, Error> {
     let (service, request) = parse(call)?;
     let (shared, caller, clusters) = (call.shared, &call.caller, &request.clusters);
-    if request.subscribe {
-        naming::subscribe(shared, caller, call.session, &service, clusters).await?;
+    let service_info = if request.subscribe {
+        naming::subscribe(shared, caller, call.session, &service, clusters).await?
     } else {
         naming::unsubscribe(shared, call.session, &service, clusters);
-    }
-    let service_info = naming::query(shared, caller, &service, clusters, false)?;
+        naming::query(shared, caller, &service, clusters, false)?
+    };
     Ok(wire::success("SubscribeServiceResponse", &InstanceList { service_info, message: Some("success") }))
 }
 
-fn list(call: &Call<'_>) -> Result<Payload, Error> {
+async fn list(call: &Call<'_>) -> Result<Payload, Error> {
     let request: ServiceRequest = call.parse()?;
-    let services = naming::services(call.shared, &call.caller, &request.namespace, Some(&request.group_name))?;
     let size = usize::try_from(request.page_size).unwrap_or(0);
     let skipped = usize::try_from(request.page_no).unwrap_or(0).saturating_sub(1).saturating_mul(size);
-    let count = services.len();
-    let service_names = services.into_iter().skip(skipped).take(size).map(|(service, _)| service.name).collect();
+    let (count, service_names) =
+        naming::service_page(call.shared, &call.caller, &request.namespace, &request.group_name, skipped, size).await?;
     Ok(wire::success("ServiceListResponse", &ServiceListResponse { count, service_names }))
 }
 

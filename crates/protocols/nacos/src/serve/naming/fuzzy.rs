@@ -12,7 +12,7 @@ use tokio::task::AbortHandle;
 
 use super::names::{SEPARATOR, namespace_or_default};
 use super::publishers::connection_closed;
-use super::{lock, newest_view};
+use super::{lock, newest_view, scan};
 use crate::auth::{self, Action, Resource};
 use crate::error::Error;
 use crate::serve::grpc::{Push, Session};
@@ -118,13 +118,14 @@ impl Difference {
 
     /// Reads all services of a namespace, so it runs beside the threads of the connections.
     async fn find(view: Arc<View>, pattern: Arc<Pattern>, known: BTreeSet<String>, limit: usize) -> Option<Difference> {
-        let found = tokio::task::spawn_blocking(move || {
-            let matching = registry::services(&view, Some(&pattern.namespace), None)
+        let found = scan(move || {
+            let group = Some(pattern.group.as_str()).filter(|group| !group.contains('*'));
+            let matching = registry::services(&view, Some(&pattern.namespace), group)
                 .filter(|(service, _)| pattern.matches(service))
                 .map(|(service, _)| [service.namespace, service.group, service.name].join(SEPARATOR));
             Difference::new(known, matching, limit)
         });
-        found.await.ok()
+        found.await
     }
 
     fn bytes(&self) -> usize {

@@ -6,7 +6,7 @@ use registry::{
 };
 
 use super::names::{self, Intervals, grouped_name};
-use super::{authorize, describe, newest_view, refused, submit};
+use super::{BARRIER_TIMEOUT, authorize, describe, newest_view, refused, submit};
 use crate::auth::Action;
 use crate::error::Error;
 use crate::serve::{Caller, Shared};
@@ -30,8 +30,9 @@ pub(crate) async fn register(
 ) -> Result<(), Error> {
     authorize(shared, caller, Action::Write, service)?;
     names::check_instance(&mut instance, shared.settings.naming.metadata_bytes)?;
-    let Intervals { unhealthy_milliseconds, removal_milliseconds, .. } = Intervals::of(&instance.metadata);
-    let timeouts = is_ephemeral.then_some(Timeouts { unhealthy_milliseconds, removal_milliseconds });
+    let Intervals { unhealthy_milliseconds, removal_milliseconds, beat_milliseconds } =
+        Intervals::of(&instance.metadata);
+    let timeouts = is_ephemeral.then_some(Timeouts { unhealthy_milliseconds, removal_milliseconds, beat_milliseconds });
     let register = Register { service: service.clone(), instance, timeouts, client: describe(caller) };
     submit(shared, caller, service, register).await.map(drop)
 }
@@ -59,37 +60,46 @@ pub(crate) async fn beat(
     instance: Option<Instance>,
 ) -> Result<Option<u64>, Error> {
     authorize(shared, caller, Action::Write, service)?;
-    let mut view = caller.member.view();
-    let mut beat = registry::beat(&view, service, address);
+    require_leader(caller).await?;
+    let mut beat = registry::beat(&caller.member.view(), service, address);
     if matches!(beat, Beat::Unknown) {
         // The instance may have registered at another member a moment ago.
-        view = newest_view(caller).await;
+        let view = newest_view(caller).await;
         beat = registry::beat(&view, service, address);
     }
-    let is_known = match beat {
-        Beat::Touch(lease) => {
+    match beat {
+        Beat::Touch(lease, interval) => {
             caller.member.touch(lease);
-            true
+            return Ok(Some(interval));
         }
-        Beat::Revive => {
+        Beat::Revive(interval) => {
             let revive = Revive { service: service.clone(), address: address.clone() };
             match submit(shared, caller, service, revive).await {
-                Ok(_) => true,
-                Err(Error::NoInstance(_) | Error::NoService(_)) => false,
+                Ok(_) => return Ok(Some(interval)),
+                Err(Error::NoInstance(_) | Error::NoService(_)) => {}
                 Err(error) => return Err(error),
             }
         }
-        Beat::Held => true,
-        Beat::Unknown => false,
-    };
-    if is_known {
-        let metadata = registry::instance(&view, service, address).map(|listed| listed.instance.metadata);
-        return Ok(Some(Intervals::of(&metadata.unwrap_or_default()).beat_milliseconds));
+        Beat::Held => return Ok(Some(Intervals::of(&Metadata::new()).beat_milliseconds)),
+        Beat::Unknown => {}
     }
     let Some(instance) = instance else { return Ok(None) };
     let interval = Intervals::of(&instance.metadata).beat_milliseconds;
     register(shared, caller, service, instance, true).await?;
     Ok(Some(interval))
+}
+
+/// A member that is cut off cannot pass a beat on, while the others count the time. After a refusal the client tries its next server.
+async fn require_leader(caller: &Caller) -> Result<(), Error> {
+    if caller.member.status().leader.is_some() {
+        return Ok(());
+    }
+    let mut changes = caller.member.leadership_changes();
+    let elected = async { changes.wait_for(|status| status.leader.is_some()).await.is_ok() };
+    if tokio::time::timeout(BARRIER_TIMEOUT, elected).await == Ok(true) {
+        return Ok(());
+    }
+    Err(Error::Unavailable("this member has no leader: send the beat to another member".to_owned()))
 }
 
 /// Overrides values of an instance. The service must exist, and the instance may register later.
@@ -133,7 +143,13 @@ pub(crate) async fn update_metadata(
     let limit = shared.settings.naming.metadata_bytes;
     names::check_metadata(&metadata, limit)?;
     let addresses = or_all(caller, service, addresses).await;
-    let view = caller.member.view();
+    let (view, change_limit) = (caller.member.view(), caller.member.limits().change_bytes);
+    let bytes = addresses.len() * metadata.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>();
+    if bytes > change_limit {
+        return Err(Error::TooLarge(format!(
+            "the metadata of all instances have {bytes} bytes, the limit is limits.change_bytes = {change_limit}: name fewer instances"
+        )));
+    }
     // Without this check, repeated additions would grow an instance without a limit.
     for listed in addresses.iter().filter_map(|address| registry::instance(&view, service, address)) {
         let mut merged = listed.instance.metadata;

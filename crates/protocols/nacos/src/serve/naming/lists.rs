@@ -3,19 +3,72 @@
 //! Clients drop a list that is not newer than their own. So the time never falls, and it is read before the state: a list that
 //! lacks a change is never newer than that change.
 
+use std::collections::BTreeMap;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use registry::ServiceName;
+use registry::{ServiceName, Version};
+use state::State;
 
-use super::{authorize, names};
+use super::{authorize, lock, names};
 use crate::auth::Action;
 use crate::error::Error;
 use crate::serve::{Caller, Shared, now_milliseconds};
-use crate::wire::naming::{Host, ServiceInfo};
+use crate::wire::naming::{Hosts, ServiceInfo};
 
 /// The pause between two queries of a client that gets no pushes.
 const CACHE_MILLISECONDS: u64 = 10_000;
+
+/// The list of a service with fewer publications is encoded for each request.
+const CACHED_PUBLICATIONS: usize = 32;
+
+/// From this size on, the response to a subscription may be older than the state.
+const LARGE_PUBLICATIONS: usize = 1000;
+
+/// The memory of a cached list beside its JSON and its names.
+const ENTRY_BYTES: usize = 512;
+
+/// The service, the clusters, and whether only healthy instances are wanted.
+type Filter = (ServiceName, String, bool);
+
+#[derive(Clone)]
+struct Entry {
+    version: Version,
+    encoded: Instant,
+    list: ServiceInfo,
+}
+
+impl Entry {
+    fn bytes(&self) -> usize {
+        ENTRY_BYTES + self.list.hosts.bytes() + 2 * (self.list.name.len() + self.list.clusters.len())
+    }
+}
+
+/// Encoded lists, so that the clients of a large service share the work. It is emptied at its limit.
+#[derive(Default)]
+pub(super) struct Cache(Mutex<(BTreeMap<Filter, Entry>, usize)>);
+
+impl Cache {
+    fn get(&self, filter: &Filter) -> Option<Entry> {
+        lock(&self.0).0.get(filter).cloned()
+    }
+
+    fn insert(&self, filter: Filter, entry: Entry, limit: usize) {
+        let mut guard = lock(&self.0);
+        let (entries, bytes) = &mut *guard;
+        *bytes -= entries.remove(&filter).map_or(0, |old| old.bytes());
+        if entry.bytes() > limit {
+            return;
+        }
+        if *bytes + entry.bytes() > limit {
+            entries.clear();
+            *bytes = 0;
+        }
+        *bytes += entry.bytes();
+        entries.insert(filter, entry);
+    }
+}
 
 /// The time of day, which goes on from its old value if the system's clock is set back.
 pub(super) struct Clock {
@@ -55,16 +108,42 @@ pub(crate) fn query(
     Ok(list(shared, service, clusters, healthy_only))
 }
 
+/// The list for the response to a subscription. A large one may be `nacos.push_delay` old, because a push follows.
+///
+/// After a restart, all subscribers of a service come while its instances register. Each would need a list of its own otherwise.
+pub(super) fn first_list(shared: &Shared, service: &ServiceName, clusters: &str) -> ServiceInfo {
+    let is_large = registry::publication_count(&shared.member.view(), service) >= LARGE_PUBLICATIONS;
+    let age = if is_large { shared.settings.naming.push_delay } else { Duration::ZERO };
+    let cached = shared.naming.lists.get(&(service.clone(), clusters.to_owned(), false));
+    cached
+        .filter(|entry| entry.encoded.elapsed() < age)
+        .map_or_else(|| list(shared, service, clusters, false), |entry| entry.list)
+}
+
 pub(super) fn list(shared: &Shared, service: &ServiceName, clusters: &str, healthy_only: bool) -> ServiceInfo {
-    let last_ref_time = shared.naming.clock.now();
+    let (last_ref_time, view) = (shared.naming.clock.now(), shared.member.view());
+    if registry::publication_count(&view, service) < CACHED_PUBLICATIONS {
+        return encode(&view, service, clusters, healthy_only, last_ref_time);
+    }
+    let (filter, version) = ((service.clone(), clusters.to_owned(), healthy_only), registry::version(&view, service));
+    if let Some(entry) = shared.naming.lists.get(&filter).filter(|entry| entry.version == version) {
+        return ServiceInfo { last_ref_time, ..entry.list };
+    }
+    let list = encode(&view, service, clusters, healthy_only, last_ref_time);
+    let entry = Entry { version, encoded: Instant::now(), list: list.clone() };
+    shared.naming.lists.insert(filter, entry, shared.settings.naming.list_cache_bytes);
+    list
+}
+
+fn encode(state: &State, service: &ServiceName, clusters: &str, healthy_only: bool, last_ref_time: u64) -> ServiceInfo {
     let wanted: Vec<&str> = clusters.split(',').map(str::trim).filter(|name| !name.is_empty()).collect();
-    let selection = registry::select(&shared.member.view(), service, &wanted, healthy_only);
+    let selection = registry::select(state, service, &wanted, healthy_only);
     ServiceInfo {
         name: service.name.clone(),
         group_name: service.group.clone(),
         clusters: clusters.to_owned(),
         cache_millis: CACHE_MILLISECONDS,
-        hosts: selection.instances.into_iter().map(|listed| Host::new(service, listed)).collect(),
+        hosts: Hosts::new(service, selection.instances),
         last_ref_time,
         checksum: "",
         all_addresses: false,
@@ -77,6 +156,30 @@ pub(super) fn list(shared: &Shared, service: &ServiceName, clusters: &str, healt
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_cache_stays_within_its_limit() {
+        let (cache, service) = (Cache::default(), ServiceName::new("n", "g", "a"));
+        let list = ServiceInfo {
+            name: service.name.clone(),
+            group_name: service.group.clone(),
+            clusters: String::new(),
+            cache_millis: 0,
+            hosts: Hosts::new(&service, Vec::new()),
+            last_ref_time: 0,
+            checksum: "",
+            all_addresses: false,
+            all_ips: false,
+            reach_protection_threshold: false,
+            valid: true,
+        };
+        let entry = Entry { version: Version::default(), encoded: Instant::now(), list };
+        let counts = [("a", 2), ("a", 2), ("b", 2), ("c", 2), ("d", 0)].map(|(clusters, room)| {
+            cache.insert((service.clone(), clusters.to_owned(), false), entry.clone(), room * entry.bytes());
+            lock(&cache.0).0.len()
+        });
+        assert_eq!(counts, [1, 1, 2, 1, 1]);
+    }
 
     #[test]
     fn the_time_of_a_list_grows_when_the_system_clock_is_set_back() {

@@ -11,6 +11,7 @@ mod publishers;
 mod pushes;
 mod services;
 mod settings;
+mod standing;
 mod subscriptions;
 
 use std::sync::atomic::AtomicU64;
@@ -19,6 +20,7 @@ use std::time::Duration;
 
 use node::View;
 use registry::{Action, Done, Refusal, ServiceName};
+use tokio::sync::Semaphore;
 
 pub(crate) use self::fuzzy::{Watched, unwatch_pattern, watch_pattern};
 pub(crate) use self::instances::{
@@ -27,9 +29,9 @@ pub(crate) use self::instances::{
 };
 pub(crate) use self::lists::query;
 pub(crate) use self::names::{Intervals, address, grouped_name, instance_id, service_name};
-pub(crate) use self::publishers::publish;
+pub(crate) use self::publishers::{publish, unpublish};
 pub(crate) use self::services::{
-    ServiceOptions, create_service, delete_service, service, services, update_cluster, update_service,
+    ServiceOptions, create_service, delete_service, service, service_page, services, update_cluster, update_service,
 };
 pub(crate) use self::settings::{KEYS, NamingSettings};
 pub(crate) use self::subscriptions::{Subscriber, subscribe, subscribers, unsubscribe};
@@ -48,6 +50,7 @@ pub(crate) struct Naming {
     subscriptions: subscriptions::Subscriptions,
     watches: fuzzy::Watches,
     clock: lists::Clock,
+    lists: lists::Cache,
     /// Health checks by TCP since the member's start.
     pub(crate) tcp_checks: AtomicU64,
     /// Health checks by HTTP since the member's start.
@@ -68,6 +71,17 @@ pub(crate) fn closed(shared: &Arc<Shared>, session: &Arc<Session>) {
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Runs a read of many rows beside the threads of the connections. Two run at a time, so they cannot take all cores.
+async fn scan<T: Send + 'static>(read: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+    static TURNS: Semaphore = Semaphore::const_new(2);
+    let turn = TURNS.acquire().await.ok()?;
+    let done = tokio::task::spawn_blocking(move || {
+        let _turn = turn;
+        read()
+    });
+    done.await.ok()
 }
 
 fn authorize(shared: &Shared, caller: &Caller, action: auth::Action, service: &ServiceName) -> Result<(), Error> {

@@ -1,6 +1,6 @@
 //! Probes of one persistent instance, by TCP or HTTP. Knows no earlier result and no other instance.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::time::Duration;
 
 use hyper::Request;
@@ -11,6 +11,13 @@ use tokio::net::{TcpStream, lookup_host};
 
 /// The longest head of a response that is read.
 const HEAD_BYTES: usize = 16 << 10;
+
+/// The metadata services that are not link-local: Alibaba Cloud's, and those of AWS and Google Cloud on IPv6.
+const METADATA_SERVICES: [IpAddr; 3] = [
+    IpAddr::V4(Ipv4Addr::new(100, 100, 100, 200)),
+    IpAddr::V6(Ipv6Addr::new(0xfd00, 0xec2, 0, 0, 0, 0, 0, 0x254)),
+    IpAddr::V6(Ipv6Addr::new(0xfd20, 0xce, 0, 0, 0, 0, 0, 0x254)),
+];
 
 /// Checks the settings of a cluster before they are stored.
 pub(super) fn validate(cluster: &Cluster) -> Result<(), String> {
@@ -53,14 +60,14 @@ fn is_allowed(ip: IpAddr) -> bool {
         IpAddr::V4(ip) => ip.is_link_local() || ip.is_broadcast() || ip.is_unspecified() || ip.is_multicast(),
         IpAddr::V6(ip) => ip.is_unicast_link_local() || ip.is_unspecified() || ip.is_multicast(),
     };
-    !is_local
+    !is_local && !METADATA_SERVICES.contains(&ip.to_canonical())
 }
 
 async fn connect(host: &str, port: u16) -> Result<TcpStream, String> {
     let mut failure = "the name has no address".to_owned();
     for address in lookup_host((host, port)).await.map_err(|error| error.to_string())? {
         if !is_allowed(address.ip()) {
-            failure = "link-local, multicast and unspecified addresses are not checked".to_owned();
+            failure = "link-local, multicast, unspecified and cloud metadata addresses are not checked".to_owned();
             continue;
         }
         match TcpStream::connect(address).await {
@@ -115,7 +122,10 @@ mod tests {
         for ip in ["169.254.1.2", "::ffff:169.254.1.2", "fe80::1", "0.0.0.0", "::", "224.0.0.1"] {
             assert!(!is_allowed(ip.parse().unwrap()), "{ip}");
         }
-        for ip in ["10.0.0.1", "127.0.0.1", "fd00::1"] {
+        for ip in ["100.100.100.200", "::ffff:100.100.100.200", "fd00:ec2::254", "fd20:ce::254"] {
+            assert!(!is_allowed(ip.parse().unwrap()), "{ip}");
+        }
+        for ip in ["10.0.0.1", "127.0.0.1", "100.100.100.1", "fd00::1"] {
             assert!(is_allowed(ip.parse().unwrap()), "{ip}");
         }
     }

@@ -11,7 +11,7 @@ use registry::ServiceName;
 use tokio::time::{MissedTickBehavior, sleep};
 
 use super::subscriptions::Subscription;
-use super::{lists, lock};
+use super::{lists, lock, publishers};
 use crate::serve::Shared;
 use crate::serve::grpc::Push;
 use crate::wire::naming::InstanceList;
@@ -24,7 +24,7 @@ const CLOCK_SKEW: Duration = Duration::from_secs(60);
 const CLOCK_STEP: Duration = Duration::from_millis(2);
 
 /// Pushes changes until the future is dropped.
-pub(super) async fn run(shared: &Shared) {
+pub(super) async fn run(shared: &Arc<Shared>) {
     let (mailbox, subscriptions) = (shared.member.mailbox().without_large_values(), &shared.naming.subscriptions);
     registry::watch_all(&mailbox);
     let mut repetitions = tokio::time::interval(CLOCK_SKEW);
@@ -52,14 +52,19 @@ pub(super) async fn run(shared: &Shared) {
     }
 }
 
-fn note(shared: &Shared, mailbox: &Mailbox, delivery: Delivery) {
+fn note(shared: &Arc<Shared>, mailbox: &Mailbox, delivery: Delivery) {
     let naming = &shared.naming;
     match delivery {
         Delivery::Changes { changes, .. } => {
+            let view = shared.member.view();
             for (_, change) in changes {
                 let Some(service) = ServiceName::of_key(&change.key) else { continue };
                 if change.table == registry::SERVICES {
                     naming.watches.note_change(Some(&service));
+                } else if change.table == registry::INSTANCES
+                    && let Some(session) = registry::superseded_session(&view, &change.key)
+                {
+                    publishers::superseded(shared, session, service.clone());
                 }
                 naming.subscriptions.note_change(service);
             }
@@ -68,6 +73,7 @@ fn note(shared: &Shared, mailbox: &Mailbox, delivery: Delivery) {
             registry::watch_again(mailbox, token);
             naming.watches.note_change(None);
             naming.subscriptions.note_unknown_changes();
+            naming.publishers.note_unknown_changes();
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use registry::{Cluster, CreateService, DeleteService, Metadata, Service, ServiceName, SetCluster, UpdateService};
 
-use super::{authorize, describe, names, probe, submit};
+use super::{authorize, describe, names, probe, scan, submit};
 use crate::auth::{self, Action, Resource};
 use crate::error::Error;
 use crate::serve::{Caller, Shared};
@@ -100,4 +100,23 @@ pub(crate) fn services(
     auth::authorize(shared, caller, Action::Read, resource)?;
     let view = caller.member.view();
     Ok(registry::services(&view, Some(namespace), group).collect())
+}
+
+/// The number of services in a group, and the names of at most `size` of them behind the first `skipped` ones.
+pub(crate) async fn service_page(
+    shared: &Shared,
+    caller: &Caller,
+    namespace: &str,
+    group: &str,
+    skipped: usize,
+    size: usize,
+) -> Result<(usize, Vec<String>), Error> {
+    let (namespace, group) = (names::namespace_or_default(namespace), names::group_or_default(group));
+    auth::authorize(shared, caller, Action::Read, Resource::Naming { namespace, group, name: "" })?;
+    let (view, namespace, group) = (caller.member.view(), namespace.to_owned(), group.to_owned());
+    let page = scan(move || {
+        let (count, services) = registry::service_page(&view, &namespace, &group, skipped, size);
+        (count, services.into_iter().map(|service| service.name).collect())
+    });
+    page.await.ok_or_else(|| Error::Unavailable("cannot list the services: retry".to_owned()))
 }

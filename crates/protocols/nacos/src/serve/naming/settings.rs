@@ -18,6 +18,7 @@ pub(crate) struct NamingSettings {
     pub(crate) subscriptions: usize,
     pub(crate) cluster_filters: usize,
     pub(crate) push_delay: Duration,
+    pub(crate) list_cache_bytes: usize,
     pub(crate) patterns: usize,
     pub(crate) pattern_matches: usize,
     pub(crate) has_checks: bool,
@@ -38,6 +39,7 @@ impl Default for NamingSettings {
             subscriptions: 10_000,
             cluster_filters: 16,
             push_delay: Duration::from_millis(100),
+            list_cache_bytes: 32 << 20,
             patterns: 20,
             pattern_matches: 500,
             has_checks: true,
@@ -108,6 +110,12 @@ pub(crate) const KEYS: &[SettingKey<Settings>] = &[
         Kind::Time(|s| &mut s.naming.push_delay, milliseconds(1), seconds(10)),
         Presence::Default,
         "Time in which the changes of a service gather for one push. Nacos: `nacos.naming.push.pushTaskDelay`.",
+    ),
+    key(
+        "nacos.list_cache_bytes",
+        Kind::Bytes(Number::Word(|s| &mut s.naming.list_cache_bytes), KIB, 1024 * MIB),
+        Presence::Default,
+        "Memory for the encoded instance lists of large services. At the limit, the lists are encoded again.",
     ),
     key(
         "nacos.service_patterns",

@@ -12,11 +12,12 @@ use registry::ServiceName;
 use tokio::sync::Notify;
 
 use super::publishers::connection_closed;
-use super::{Naming, NamingSettings, authorize, lock, names, newest_view};
+use super::{Naming, NamingSettings, authorize, lists, lock, names, newest_view};
 use crate::auth::Action;
 use crate::error::Error;
 use crate::serve::grpc::{Push, Session};
 use crate::serve::{Caller, Shared};
+use crate::wire::naming::ServiceInfo;
 
 /// The memory of a subscription beside its names.
 const SUBSCRIPTION_BYTES: usize = 384;
@@ -211,12 +212,13 @@ pub(crate) async fn subscribe(
     session: &Arc<Session>,
     service: &ServiceName,
     clusters: &str,
-) -> Result<(), Error> {
+) -> Result<ServiceInfo, Error> {
     authorize(shared, caller, Action::Read, service)?;
     names::check_clusters(clusters)?;
     // The client may come from a member that is ahead of this one, and must not get an older list.
     newest_view(caller).await;
-    shared.naming.subscriptions.add(session, service, clusters, &shared.settings.naming)
+    shared.naming.subscriptions.add(session, service, clusters, &shared.settings.naming)?;
+    Ok(lists::first_list(shared, service, clusters))
 }
 
 /// Ends a subscription, if the connection has it.
