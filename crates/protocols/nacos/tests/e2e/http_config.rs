@@ -57,6 +57,9 @@ async fn a_form_is_utf8_whatever_its_charset_says_and_html_stays_plain_text() {
     assert_eq!(post(&member, CONFIGS, &headers, &form).await.status, 200);
     let answer = get(&member, "/v1/cs/configs?dataId=a&group=G").await;
     assert_eq!((answer.text().as_str(), answer.header("content-type")), (form[3].1, Some("text/plain;charset=UTF-8")));
+    for path in ["/v1/cs/configs?dataId=a&group=G&show=all", "/v2/cs/config?dataId=a&group=G"] {
+        assert_eq!(get(&member, path).await.header("content-type"), Some("application/json;charset=UTF-8"), "{path}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,7 +1,9 @@
 //! Tests of the export, import and cloning of configurations.
 
 use std::io::{Cursor, Write as _};
+use std::time::Duration;
 
+use frontend::{ConnectionBudget, Scope};
 use serde_json::json;
 use zip::write::SimpleFileOptions;
 use zip::{CompressionMethod, ZipWriter};
@@ -55,6 +57,19 @@ async fn an_exported_zip_is_imported_by_each_policy() {
     assert_eq!(content(&target, "b").await.as_deref(), Some("new"));
 }
 
+#[test]
+fn a_zip_is_exported_and_imported_on_threads_that_have_a_scope_as_in_the_program() {
+    let scope = Scope::new("nacos", ConnectionBudget::new(1024, 1, "").share(), Duration::from_secs(3600));
+    let runtime =
+        tokio::runtime::Builder::new_multi_thread().on_thread_start(move || scope.enter()).enable_all().build();
+    runtime.unwrap().block_on(async {
+        let member = Member::alone(&[]).await;
+        publish(&member, "a", "1").await;
+        let archive = get(&member, "/v1/cs/configs?exportV2=true").await.body;
+        assert_eq!(import(&member, "OVERWRITE", &archive).await.json()["data"]["succCount"], 1);
+    });
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_damaged_or_oversized_zip_is_refused_whole_with_the_name_of_the_entry() {
     let member = Member::alone(&[("nacos.max_zip_bytes", "4096"), ("nacos.max_content_bytes", "1024")]).await;
@@ -65,6 +80,7 @@ async fn a_damaged_or_oversized_zip_is_refused_whole_with_the_name_of_the_entry(
     for (archive, name, cause) in [
         (damaged, "G/damaged", "is damaged"),
         (with("G/huge", &"x".repeat(4096)), "G/huge", "nacos.max_zip_bytes"),
+        (with("G/megabytes", &"x".repeat(6 << 20)), "G/megabytes", "nacos.max_zip_bytes"),
         (with("G/large", &"x".repeat(1025)), "G/large", "nacos.max_content_bytes"),
         (with("G/a b", "1"), "G/a b", "illegal"),
     ] {

@@ -3,6 +3,7 @@
 //! The modules below only parse parameters, call the operations of `serve`, and write the answer in the form of their API.
 
 mod auth;
+pub(crate) mod blocking;
 mod body;
 mod cluster;
 mod config;
@@ -117,7 +118,7 @@ impl Call {
         // In the calls on accounts, these parameters name the account that changes.
         let [username, password] =
             ["username", "password"].map(|name| self.parameters.get(name).filter(|_| area != Area::Auth));
-        let user = authenticate(&self.shared, Credentials { token, username, password }).await?;
+        let user = authenticate(&self.shared, &self.caller, Credentials { token, username, password }).await?;
         self.caller.user = user;
         Ok(())
     }

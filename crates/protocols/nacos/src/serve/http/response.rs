@@ -18,6 +18,7 @@ pub(crate) const SERVER_ERROR: i32 = 30_000;
 
 pub(super) const TEXT: &str = "text/plain;charset=UTF-8";
 pub(super) const JSON: &str = "application/json";
+pub(super) const JSON_UTF8: &str = "application/json;charset=UTF-8";
 
 /// The `message` that the APIs v2 and v3 send with a code.
 const TITLES: [(i32, &str); 25] = [

@@ -1,5 +1,6 @@
 //! Reads and writes zip archives in memory. Knows no configuration. No entry's name ever becomes a path.
 
+use std::collections::BTreeSet;
 use std::io::{Cursor, Read as _, Write as _};
 
 use zip::result::ZipResult;
@@ -7,6 +8,33 @@ use zip::write::SimpleFileOptions;
 use zip::{CompressionMethod, ZipArchive, ZipWriter};
 
 use crate::serve::http::response::excerpt;
+
+/// The layout of a header with the name of an entry.
+struct Header {
+    signature: &'static [u8],
+    /// The offset of the name's length. Further lengths follow it.
+    lengths: usize,
+    /// The offset of the name.
+    name: usize,
+}
+
+/// The header before the content of an entry.
+const LOCAL: Header = Header { signature: b"PK\x03\x04", lengths: 26, name: 30 };
+/// The record of an entry in the directory at the end.
+const RECORD: Header = Header { signature: b"PK\x01\x02", lengths: 28, name: 46 };
+
+impl Header {
+    /// The length with this index, of the header at `start`.
+    fn length(&self, packed: &[u8], start: usize, index: usize) -> Option<usize> {
+        let header = packed.get(start..).filter(|header| header.starts_with(self.signature))?;
+        Some(usize::from(u16::from_le_bytes(*header.get(self.lengths + 2 * index..)?.first_chunk()?)))
+    }
+
+    fn name(&self, packed: &[u8], start: usize) -> Option<String> {
+        let length = self.length(packed, start, 0)?;
+        Some(with_slashes(&String::from_utf8_lossy(packed.get(start + self.name..)?.get(..length)?)))
+    }
+}
 
 /// The bounds of an archive.
 #[derive(Clone, Copy)]
@@ -30,9 +58,10 @@ pub(super) fn read(packed: &[u8], limits: Limits) -> Result<Vec<Entry>, String> 
         Some(name) => format!("the zip file is damaged at or after entry {:?}: {error}", excerpt(&name)),
         None => format!("the file is not a zip file: {error}"),
     })?;
+    check_directory(&mut archive, packed)?;
     let (mut entries, mut room) = (Vec::new(), limits.bytes);
     for index in 0..archive.len() {
-        let name = archive.name_for_index(index).unwrap_or_default().to_owned();
+        let name = with_slashes(archive.name_for_index(index).unwrap_or_default());
         let refuse = |problem: String| format!("zip entry {:?} {problem}", excerpt(&name));
         if name.ends_with('/') {
             continue;
@@ -53,11 +82,39 @@ pub(super) fn read(packed: &[u8], limits: Limits) -> Result<Vec<Entry>, String> 
     Ok(entries)
 }
 
+/// Some programs on Windows write backslashes.
+fn with_slashes(name: &str) -> String {
+    name.replace('\\', "/")
+}
+
+/// No checksum covers the directory. Without this check, its damage would rename or drop an entry.
+fn check_directory(archive: &mut ZipArchive<Cursor<&[u8]>>, packed: &[u8]) -> Result<(), String> {
+    let offset = |start: u64| usize::try_from(start).unwrap_or(usize::MAX);
+    let refuse = |name: &str, problem: &str| format!("zip entry {:?} {problem}", excerpt(name));
+    let mut listed = BTreeSet::new();
+    for index in 0..archive.len() {
+        let name = with_slashes(archive.name_for_index(index).unwrap_or_default());
+        let file = archive.by_index_raw(index).map_err(|error| refuse(&name, &format!("is unreadable: {error}")))?;
+        let record = offset(file.central_header_start());
+        if LOCAL.name(packed, offset(file.header_start())) != RECORD.name(packed, record) {
+            return Err(refuse(&name, "is damaged: its header has another name"));
+        }
+        listed.insert(record);
+    }
+    let (mut record, mut names) = (offset(archive.central_directory_start()), BTreeSet::new());
+    while let Some(name) = RECORD.name(packed, record) {
+        if !listed.contains(&record) || !names.insert(name.clone()) {
+            return Err(refuse(&name, "is repeated, or the directory of the zip file is damaged"));
+        }
+        // The name, the extra fields and the comment follow the record.
+        record += RECORD.name + (0..3).filter_map(|index| RECORD.length(packed, record, index)).sum::<usize>();
+    }
+    Ok(())
+}
+
 /// The name in the last local header. A truncated archive has no directory, but it has these headers.
 fn last_entry_name(packed: &[u8]) -> Option<String> {
-    let header = &packed[memchr::memmem::rfind(packed, b"PK\x03\x04")?..];
-    let length = usize::from(u16::from_le_bytes([*header.get(26)?, *header.get(27)?]));
-    Some(String::from_utf8_lossy(header.get(30..30 + length)?).into_owned())
+    LOCAL.name(packed, memchr::memmem::rfind(packed, LOCAL.signature)?)
 }
 
 /// Packs files with different names.
@@ -101,14 +158,26 @@ mod tests {
     }
 
     #[test]
-    fn no_changed_byte_of_a_zip_gives_other_content() {
+    fn no_changed_bit_of_a_zip_renames_changes_or_drops_an_entry() {
         let packed = write(&entries()).unwrap();
-        for index in 0..packed.len() {
+        for bit in 0..packed.len() * 8 {
             let mut damaged = packed.clone();
-            damaged[index] ^= 0xff;
-            for entry in read(&damaged, LIMITS).unwrap_or_default() {
-                assert_eq!(entry.content, [b'x'; 1000], "byte {index}");
-            }
+            damaged[bit / 8] ^= 1 << (bit % 8);
+            // An import refuses an archive without entries.
+            let found = read(&damaged, LIMITS).unwrap_or_default();
+            assert!(found.is_empty() || found == entries(), "bit {bit}");
         }
+    }
+
+    #[test]
+    fn a_backslash_separates_as_a_slash_does_and_a_repeated_name_is_refused() {
+        let pack =
+            |names: [&str; 2]| write(&names.map(|name| Entry { name: name.to_owned(), content: vec![] })).unwrap();
+        assert_eq!(read(&pack(["G\\a", "G/b"]), LIMITS).unwrap()[0].name, "G/a");
+        let mut repeated = pack(["G/first", "G/other"]);
+        while let Some(place) = memchr::memmem::find(&repeated, b"other") {
+            repeated[place..place + 5].copy_from_slice(b"first");
+        }
+        assert!(read(&repeated, LIMITS).unwrap_err().contains("\"G/first\" is repeated"));
     }
 }

@@ -5,7 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use axum::http::StatusCode;
 use serde::Serialize;
 
-use super::{ids, key, set_header, source_user, uncached};
+use super::{ids, key, set_header, source_user, uncached, with_charset, without_names};
 use crate::error::Error;
 use crate::serve::config::{self, Config, Details, Publication, Variant};
 use crate::serve::http::parameters::encode;
@@ -31,10 +31,10 @@ pub(super) async fn query(call: &Call) -> Reply {
 fn with_headers(call: &Call, mut config: Config) -> Reply {
     let content = std::mem::take(&mut config.content);
     let mut response = match (call.version, config.details.kind.as_str()) {
-        (Version::V1, "json") => response::bytes("application/json;charset=UTF-8", content),
+        (Version::V1, "json") => response::bytes(JSON, content),
         // HTML and XML are plain text too, so that a browser runs no script of a configuration.
         (Version::V1, _) => response::bytes(TEXT, content),
-        _ => response::success(&content),
+        _ => with_charset(response::success(&content)),
     };
     set_header(&mut response, "content-md5", &config.md5)?;
     set_header(
@@ -126,7 +126,7 @@ pub(super) async fn remove(call: &Call) -> Reply {
 
 pub(super) async fn remove_by_ids(call: &Call) -> Reply {
     call.parameters.required("ids")?;
-    config::remove_by_ids(&call.shared, &call.caller, &ids(call)?).await?;
+    config::remove_by_ids(&call.shared, &call.caller, &ids(call)?).await.map_err(without_names)?;
     Ok(call.wrapped(None, &true))
 }
 

@@ -14,6 +14,9 @@ use crate::serve::http::response::excerpt;
 const METADATA: &str = ".metadata.yml";
 const OLD_METADATA: &str = ".meta.yml";
 
+/// The longest line of `.meta.yml`. Many entries may have the key of one line, and each gets a copy of its value.
+const OLD_LINE_BYTES: usize = 4096;
+
 /// A configuration in an archive. Absent attributes are empty.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Item {
@@ -135,7 +138,7 @@ fn invalid(name: &str, problem: &str) -> String {
 fn list_by_names<'a>(names: impl Iterator<Item = &'a String>, old_metadata: &str) -> Result<Vec<Item>, String> {
     let mut items = BTreeMap::<String, Vec<Item>>::new();
     for (group, data_id) in names.filter_map(|name| name.split_once('/')) {
-        if data_id.contains('/') || group == "__MACOSX" {
+        if data_id.contains('/') || group == "__MACOSX" || data_id == ".DS_Store" {
             continue;
         }
         let content_type = match data_id.rsplit_once('.').map_or("", |(_, extension)| extension) {
@@ -149,6 +152,9 @@ fn list_by_names<'a>(names: impl Iterator<Item = &'a String>, old_metadata: &str
         items.entry(item.old_key()).or_default().push(item);
     }
     for line in old_metadata.split(['\r', '\n']).filter(|line| !line.is_empty()) {
+        if line.len() > OLD_LINE_BYTES {
+            return Err(invalid(OLD_METADATA, &format!("a line has more than {OLD_LINE_BYTES} bytes")));
+        }
         let (key, app_name) = line.split_once('=').ok_or_else(|| invalid(OLD_METADATA, "a line has no `=`"))?;
         for item in items.get_mut(key).into_iter().flatten() {
             app_name.clone_into(&mut item.app_name);
@@ -242,6 +248,18 @@ mod tests {
             from_entries(entries([(METADATA, metadata), ("G/a.b.yml", "a: 1"), ("../../x", "")]), 2).unwrap();
         assert_eq!(contents.items, [item()]);
         assert_eq!(contents.unrecognized, ["G/lost", "../../x"]);
+    }
+
+    #[test]
+    fn the_files_that_macos_adds_are_no_configurations() {
+        let contents = from_entries(entries([("G/a", "1"), ("G/.DS_Store", "\0"), ("__MACOSX/._G", "\0")]), 3).unwrap();
+        assert_eq!(contents.unrecognized, ["G/.DS_Store", "__MACOSX/._G"]);
+    }
+
+    #[test]
+    fn an_oversized_line_of_the_old_format_is_refused() {
+        let line = format!("G.a.app={}", "x".repeat(OLD_LINE_BYTES));
+        assert!(from_entries(entries([("G/a", "1"), (OLD_METADATA, &line)]), 2).unwrap_err().contains(OLD_METADATA));
     }
 
     #[test]

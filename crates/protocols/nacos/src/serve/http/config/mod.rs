@@ -10,16 +10,22 @@ mod manifest;
 mod shapes;
 mod transfer;
 
-use axum::http::header::{CACHE_CONTROL, PRAGMA};
+use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, PRAGMA};
 use axum::http::{HeaderName, HeaderValue};
 
 use super::parameters::Paging;
-use super::response::{self, Refusal, Reply, Response};
+use super::response::{self, JSON, JSON_UTF8, Refusal, Reply, Response};
 use super::{Call, Version, console};
+use crate::auth::{self, Action, Resource};
 use crate::error::Error;
 use crate::serve::config::{self, ConfigKey};
 
 pub(super) async fn route(call: &Call) -> Reply {
+    let response = route_by_path(call).await?;
+    Ok(if call.version == Version::V1 { with_charset(response) } else { response })
+}
+
+async fn route_by_path(call: &Call) -> Reply {
     match call.route() {
         (_, "/v1/cs/configs") => route_by_parameters(call).await,
         ("POST", "/v1/cs/configs/listener") => long_poll::answer(call).await,
@@ -101,9 +107,20 @@ fn key(call: &Call) -> Result<ConfigKey, Refusal> {
     Ok(ConfigKey::new(namespace(call), call.parameters.required(group_parameter(call))?, data_id))
 }
 
-/// The parameter `ids`.
+/// The parameter `ids`. It needs a login, because an unknown ID has no permission to check.
 fn ids(call: &Call) -> Result<Vec<u64>, Refusal> {
+    auth::authorize(&call.shared, &call.caller, Action::Read, Resource::Any)?;
     call.parameters.numbers("ids", call.shared.settings.http.max_zip_entries)
+}
+
+/// The refusal of a call by IDs. A user without the permission may not learn the name of the configuration.
+fn without_names(error: Error) -> Error {
+    match error {
+        Error::Denied(_) => {
+            Error::Denied("authorization failed! The user lacks the permission for one of the IDs".to_owned())
+        }
+        other => other,
+    }
 }
 
 /// The author that a call states.
@@ -121,6 +138,14 @@ fn set_header(response: &mut Response, name: &'static str, value: &str) -> Resul
         .map_err(|_| Error::Invalid(format!("the value of the header {name} contains a control character")))?;
     response.headers_mut().insert(HeaderName::from_static(name), value);
     Ok(())
+}
+
+/// Names the charset of JSON, as Nacos does for configurations. Without it, older HTTP libraries read ISO-8859-1.
+fn with_charset(mut response: Response) -> Response {
+    if let Some(content_type) = response.headers_mut().get_mut(CONTENT_TYPE).filter(|value| **value == JSON) {
+        *content_type = HeaderValue::from_static(JSON_UTF8);
+    }
+    response
 }
 
 /// Forbids proxies to keep the response.

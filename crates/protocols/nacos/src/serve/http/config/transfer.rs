@@ -1,14 +1,14 @@
 //! Serves the export, import and cloning of configurations. An import or a clone writes all of its configurations or none.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
-use tokio::task::spawn_blocking;
 
 use super::archive::{self, Limits};
 use super::manifest::{self, Contents, Item};
-use super::{ids, inspect, namespace, set_header, source_user};
+use super::{ids, inspect, namespace, set_header, source_user, without_names};
 use crate::auth::{self, Action, Resource};
 use crate::error::Error;
 use crate::serve::config::{self, Config, ConfigKey, Details, Policy, Publication};
@@ -29,14 +29,14 @@ pub(super) async fn export(call: &Call) -> Reply {
     let configs = if ids.is_empty() {
         config::search(&call.shared, &call.caller, inspect::filter(call), config::Paging::ALL).await?.items
     } else {
-        config::by_ids(&call.shared, &call.caller, &ids).await?
+        config::by_ids(&call.shared, &call.caller, &ids).await.map_err(without_names)?
     };
     let charge = call.account.charge(configs.iter().map(|(_, config)| 2 * config.content.len()).sum());
     // A repeated ID gives one entry.
     let configs: BTreeMap<ConfigKey, Config> = configs.into_iter().collect();
     let items: Vec<_> = configs.into_iter().map(|(key, config)| item(key, config)).collect();
     let is_old = call.parameters.text("export") == "true";
-    let packed = off_the_runtime(move || {
+    let packed = call.shared.passes.run(move || {
         let _charge = charge;
         archive::write(&manifest::to_entries(items, is_old))
     });
@@ -47,12 +47,6 @@ pub(super) async fn export(call: &Call) -> Reply {
     let time: String = timestamp(now_milliseconds()).chars().filter(char::is_ascii_digit).take(14).collect();
     set_header(&mut response, "content-disposition", &format!("attachment;filename=nacos_config_export_{time}.zip"))?;
     Ok(response)
-}
-
-async fn off_the_runtime<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Error> {
-    spawn_blocking(frontend::inherit_scope(work))
-        .await
-        .map_err(|error| Error::Internal(format!("cannot process the zip file: {error}")))
 }
 
 fn item(key: ConfigKey, config: Config) -> Item {
@@ -97,14 +91,15 @@ pub(super) async fn import(call: &Call) -> Reply {
     }
     let settings = &call.shared.settings;
     let limits = Limits { entries: settings.http.max_zip_entries, bytes: settings.http.max_zip_bytes };
-    // The call holds the memory of its body, so it may not wait for more.
-    let reserved =
-        call.account.try_reserve(2 * limits.bytes + DIRECTORY_FACTOR * call.body.len()).ok_or_else(|| {
-            Error::Unavailable("limits.client_memory_bytes has no room to unpack the zip file: try again".to_owned())
-        })?;
-    let packed = call.body.clone();
-    let unpack = move || (unpack(&packed, limits), reserved);
-    let (contents, _reserved) = off_the_runtime(unpack).await?;
+    let (packed, account) = (call.body.clone(), Arc::clone(&call.account));
+    let unpacked = call.shared.passes.run(move || {
+        // The call holds the memory of its body, so it may not wait for more. The number of passes bounds these charges.
+        let mut charge = account.charge(2 * limits.bytes + DIRECTORY_FACTOR * packed.len());
+        let contents = unpack(&packed, limits);
+        charge.resize(2 * limits.bytes);
+        (contents, charge)
+    });
+    let (contents, _charge) = unpacked.await?;
     let Contents { items, unrecognized } = match contents {
         Ok(contents) if contents.items.is_empty() => {
             return Ok(failure(DATA_EMPTY, "the zip file has no configuration: name its entries GROUP/DATA_ID"));
@@ -156,7 +151,7 @@ pub(super) async fn clone(call: &Call) -> Reply {
     let mut selections: BTreeMap<u64, Selection> = selections.into_iter().rev().map(|one| (one.cfg_id, one)).collect();
     let ids: Vec<u64> = selections.keys().copied().collect();
     let mut publications = Vec::new();
-    for (key, config) in config::by_ids(&call.shared, &call.caller, &ids).await? {
+    for (key, config) in config::by_ids(&call.shared, &call.caller, &ids).await.map_err(without_names)? {
         let Some(selection) = selections.remove(&config.id) else { continue };
         let mut item = item(key, config);
         for (name, new_name) in [(&mut item.data_id, selection.data_id), (&mut item.group, selection.group)] {
@@ -164,7 +159,12 @@ pub(super) async fn clone(call: &Call) -> Reply {
                 *name = new_name;
             }
         }
-        publications.push(publication(call, namespace(call), item));
+        // Each publication has a copy of the call's parameters, so an oversized one ends the loop.
+        let (name, publication) = (item.name(), publication(call, namespace(call), item));
+        if let Err(error) = config::check_publication(&call.shared, &publication) {
+            return Err(Refusal::invalid(format!("cannot clone to {:?}: {error}", excerpt(&name))));
+        }
+        publications.push(publication);
     }
     if publications.is_empty() {
         let name = if call.version == Version::V3 { "configId" } else { "cfgId" };

@@ -1,16 +1,36 @@
 //! Routes of the catalog: services and instances as consoles list them, with disabled instances and without the protection threshold.
 
 use registry::Listed;
+use serde::Serialize;
+use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Value, json};
 
 use super::services::{self, Detail};
 use super::{clusters, input, scan};
+use crate::error::Error;
 use crate::serve::http::response::{self, Reply};
 use crate::serve::http::{Call, Version};
 use crate::serve::naming;
 use crate::wire::naming::Host;
 
 const PAGE_SIZE: usize = 100;
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Overviews {
+    count: usize,
+    service_list: Vec<Box<RawValue>>,
+}
+
+/// An instance in the catalog.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct CatalogHost {
+    #[serde(flatten)]
+    host: Host,
+    /// `simple` builds the ID from the address and the service.
+    instance_id_generator: &'static str,
+}
 
 /// A page of the services whose name and group contain the given parts.
 pub(super) async fn services(call: &Call) -> Reply {
@@ -27,14 +47,24 @@ pub(super) async fn services(call: &Call) -> Reply {
                 && (!is_empty_hidden || registry::publication_count(&view, name) > 0)
         });
         let page = paging.cut(services);
-        let items = page.page_items.into_iter().map(|(name, service)| {
+        let (mut items, mut bytes, limit) = (Vec::new(), 0, caller.member.share().limit());
+        for (name, service) in page.page_items {
             let detail = Detail { instances: registry::instances(&view, &name), name, service };
-            if has_hosts { detail.to_json(version, true) } else { overview(&detail) }
-        });
-        let items: Vec<Value> = items.collect();
+            // As text, a service takes a tenth of the memory of its `Value`.
+            let item = to_raw_value(&if has_hosts { detail.to_json(version, true) } else { overview(&detail) });
+            let item = item.map_err(|error| Error::Internal(format!("cannot encode JSON: {error}")))?;
+            bytes += item.get().len();
+            if bytes > limit {
+                let message = format!(
+                    "the page has more than {limit} bytes: lower pageSize, or raise limits.client_memory_bytes"
+                );
+                return Err(Error::TooLarge(message).into());
+            }
+            items.push(item);
+        }
         Ok(match version {
             Version::V1 if has_hosts => response::json(&items),
-            Version::V1 => response::json(&json!({"count": page.total_count, "serviceList": items})),
+            Version::V1 => response::json(&Overviews { count: page.total_count, service_list: items }),
             Version::V2 | Version::V3 => response::success(&paging.page(page.total_count, items)),
         })
     })
@@ -85,7 +115,10 @@ pub(super) fn instances(call: &Call) -> Reply {
         healthy.is_none_or(|wanted| listed.instance.healthy == wanted)
             && enabled.is_none_or(|wanted| listed.instance.enabled == wanted)
     })?;
-    let page = call.parameters.paging(PAGE_SIZE)?.cut(hosts);
+    let page = call
+        .parameters
+        .paging(PAGE_SIZE)?
+        .cut(hosts.into_iter().map(|host| CatalogHost { host, instance_id_generator: "simple" }));
     Ok(call.data(&match call.version {
         Version::V1 => json!({"count": page.total_count, "list": page.page_items}),
         _ if page.page_items.is_empty() => json!({"count": page.total_count}),

@@ -1,12 +1,14 @@
 //! Routes of health checks: the check of a service's cluster, and the health of an instance without a check.
 
+use axum::http::StatusCode;
 use registry::{CheckKind, Cluster};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{input, ok};
-use crate::serve::http::Call;
-use crate::serve::http::response::{Refusal, Reply, Response};
+use super::{code, input, ok};
+use crate::error::Error;
+use crate::serve::http::response::{Refusal, Reply, Response, SERVER_ERROR};
+use crate::serve::http::{Call, Version};
 use crate::serve::naming;
 
 pub(super) const DEFAULT_CHECK_PORT: u32 = 80;
@@ -54,8 +56,15 @@ pub(super) async fn set_health(call: &Call) -> Reply {
     let Some(is_healthy) = call.parameters.flag("healthy")?.or(call.parameters.flag("valid")?) else {
         return Err(Refusal::invalid("Param 'healthy' is required."));
     };
-    naming::set_health(&call.shared, &call.caller, &service, address, is_healthy).await?;
-    Ok(ok(call))
+    match naming::set_health(&call.shared, &call.caller, &service, address, is_healthy).await {
+        Ok(()) => Ok(ok(call)),
+        // The cluster has a health check.
+        Err(Error::Invalid(message)) => {
+            let code = if call.version == Version::V3 { code::HEALTH_CHECK_RUNNING } else { SERVER_ERROR };
+            Err(Refusal::new(StatusCode::BAD_REQUEST, code, message))
+        }
+        Err(error) => Err(error.into()),
+    }
 }
 
 /// The supported checks with their defaults.

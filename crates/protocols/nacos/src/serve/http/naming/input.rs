@@ -5,13 +5,19 @@ use registry::{Address, Metadata, ServiceName};
 use serde::Deserialize;
 
 use super::code;
-use crate::serve::http::response::Refusal;
+use crate::error::Error;
+use crate::serve::http::response::{Refusal, excerpt};
 use crate::serve::http::{Call, Version};
 use crate::serve::naming;
 use crate::wire::lenient;
 
 const WEIGHT_MAX: f64 = 10_000.0;
 const POSITIVE_WEIGHT_MIN: f64 = 0.01;
+
+/// As JSON, metadata has up to this multiple of its bytes.
+const JSON_FACTOR: usize = 8;
+/// Room for the names and the address beside the metadata of a beat.
+const NAMES_BYTES: usize = 4096;
 
 /// An instance within a JSON parameter: `beat`, or an item of `instances`.
 #[derive(Debug, Deserialize)]
@@ -40,6 +46,23 @@ impl JsonInstance {
 
 #[derive(Deserialize)]
 struct JsonMetadata(#[serde(deserialize_with = "lenient::text_map")] Metadata);
+
+/// Refuses an oversized parameter before it is parsed, because its parsed form takes many times its size.
+pub(super) fn check_sizes(call: &Call) -> Result<(), Error> {
+    for (name, value) in call.parameters.all() {
+        let (limit, key) = match name {
+            "instances" => (call.shared.member.limits().request_bytes, "limits.request_bytes"),
+            _ => (JSON_FACTOR * call.shared.settings.naming.metadata_bytes + NAMES_BYTES, "nacos.metadata_bytes"),
+        };
+        if value.len() > limit {
+            let (name, bytes) = (excerpt(name), value.len());
+            return Err(Error::TooLarge(format!(
+                "parameter {name:?} has {bytes} bytes, and the limit is {limit}: shorten it, or raise {key}"
+            )));
+        }
+    }
+    Ok(())
+}
 
 /// `namespaceId`, `groupName` and `serviceName`.
 pub(super) fn service(call: &Call) -> Result<ServiceName, Refusal> {

@@ -1,5 +1,6 @@
 //! Routes of instances: registration, beats, queries, and changes by operators.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
 use axum::http::StatusCode;
@@ -108,7 +109,8 @@ pub(super) async fn change_metadata(call: &Call, is_added: bool) -> Reply {
     call.parameters.required("metadata")?;
     let metadata = input::metadata(call)?.unwrap_or_default();
     let listed = call.parameters.json::<Vec<JsonInstance>>("instances")?.unwrap_or_default();
-    let addresses = listed.iter().map(|instance| instance.address("")).collect::<Result<Vec<_>, _>>()?;
+    let addresses = listed.iter().map(|instance| instance.address("")).collect::<Result<BTreeSet<_>, _>>()?;
+    let addresses = Vec::from_iter(addresses);
     let changed = if is_added {
         naming::update_metadata(shared, caller, &service, addresses, metadata).await?
     } else {

@@ -10,8 +10,6 @@ mod services;
 
 use std::sync::Arc;
 
-use axum::http::StatusCode;
-
 use super::response::{self, Refusal, Reply, Response};
 use super::{Call, Version};
 use crate::serve::{Caller, Shared};
@@ -24,10 +22,12 @@ mod code {
     pub(super) const NO_INSTANCE: i32 = 21003;
     pub(super) const SELECTOR: i32 = 21006;
     pub(super) const NO_SERVICE: i32 = 21008;
+    pub(super) const HEALTH_CHECK_RUNNING: i32 = 21011;
 }
 
 /// Answers the paths below `/v1/ns`, `/v2/ns`, `/v3/client/ns` and `/v3/admin/ns`.
 pub(super) async fn route(call: &Call) -> Reply {
+    input::check_sizes(call)?;
     let (method, path) = call.route();
     match path.split_once("/ns/") {
         Some(("/v1" | "/v2" | "/v3/admin", rest)) => route_versions(call, method, rest).await,
@@ -97,7 +97,5 @@ async fn scan<T: Send + 'static>(
     work: impl FnOnce(&Shared, &Caller) -> Result<T, Refusal> + Send + 'static,
 ) -> Result<T, Refusal> {
     let (shared, caller) = (Arc::clone(&call.shared), call.caller.clone());
-    tokio::task::spawn_blocking(move || work(&shared, &caller)).await.map_err(|_| {
-        Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, response::SERVER_ERROR, "the list failed: see the member's log")
-    })?
+    call.shared.passes.run(move || work(&shared, &caller)).await?
 }
