@@ -1,9 +1,10 @@
 //! `cargo xtask replay nacos FOLDER`: recorded requests to a new member, and the differences of its responses.
 //!
-//! The folder has `http.jsonl` and `grpc.jsonl`, with one exchange a line. `$RUN` stands for a name that is new in each run.
-//! The wording of refusals is not compared, and any refusal may replace a recorded status 500.
+//! The folder has `http.jsonl` and `grpc.jsonl`, with one exchange a line. `$RUN` stands for a name that is new in each file.
+//! Status, type, headers and body must be equal, also in refusals. The module `deliberate` lists the exceptions.
 
 mod compare;
+mod deliberate;
 
 use std::collections::BTreeMap;
 use std::net::TcpListener;
@@ -11,21 +12,24 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, ensure};
 use conclave_e2e::command_line::say;
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::nacos::grpc::{Connection, Received};
 use conclave_e2e::nacos::http::{self, FORM, Response};
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 use tokio::runtime::Runtime;
 
-use compare::difference;
+use compare::differences;
 
 /// The longest wait for a push. The one to a silent connection comes after 20 seconds.
 const PUSH_TIMEOUT: Duration = Duration::from_secs(40);
 
-/// The first difference of an exchange, if it has one.
-type Outcome = anyhow::Result<Option<String>>;
+/// The recordings have these headers wherever the server has sent them.
+const RECORDED_HEADERS: [&str; 3] = ["config-type", "content-md5", "isbeta"];
+
+/// The differences of an exchange.
+type Outcome = anyhow::Result<Vec<String>>;
 
 fn main() -> anyhow::Result<ExitCode> {
     let folder = PathBuf::from(std::env::args_os().nth(1).context("name the folder with the recordings")?);
@@ -37,40 +41,35 @@ fn main() -> anyhow::Result<ExitCode> {
 
     let server = http::Client::when_up(&address)?;
     let mut by_http = HttpReplay { server, port, recorded_port: String::new(), history_id: String::new() };
-    let mut differences = replay(&folder.join("http.jsonl"), |case| by_http.exchange(case))?;
+    let mut failures = replay(&folder, "http", |case| by_http.exchange(case))?;
     let (runtime, mut by_grpc) = (Runtime::new()?, GrpcReplay { address, port, connections: BTreeMap::new() });
-    differences += replay(&folder.join("grpc.jsonl"), |case| runtime.block_on(by_grpc.exchange(case)))?;
+    failures += replay(&folder, "grpc", |case| runtime.block_on(by_grpc.exchange(case)))?;
     drop(by_grpc);
     ensemble.stop()?;
-    Ok(if differences == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Ok(if failures == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 /// Prints the exchanges of a file that differ, and returns their number.
-fn replay(file: &Path, mut exchange: impl FnMut(&Value) -> Outcome) -> anyhow::Result<usize> {
-    let lines = std::fs::read_to_string(file).with_context(|| format!("cannot read {}", file.display()))?;
-    let mut differences = 0;
-    for (number, line) in (1..).zip(lines.replace("$RUN", "replay").lines()) {
-        let case: Value = serde_json::from_str(line).with_context(|| format!("{}:{number}", file.display()))?;
-        if let Some(found) = exchange(&case).unwrap_or_else(|error| Some(format!("{error:#}"))) {
-            differences += 1;
-            say(&format!("{}: {found}", text(&case["name"])))?;
+fn replay(folder: &Path, name: &str, mut exchange: impl FnMut(&Value) -> Outcome) -> anyhow::Result<usize> {
+    let file = folder.join(format!("{name}.jsonl"));
+    let lines = std::fs::read_to_string(&file).with_context(|| format!("cannot read {}", file.display()))?;
+    let (count, mut failures, mut intended) = (lines.lines().count(), 0, 0);
+    ensure!(count > 0, "{} has no exchange", file.display());
+    for (number, line) in (1..).zip(lines.replace("$RUN", name).lines()) {
+        let mut case: Value = serde_json::from_str(line).with_context(|| format!("{}:{number}", file.display()))?;
+        intended += usize::from(deliberate::apply(&mut case)?);
+        let found = exchange(&case).unwrap_or_else(|error| vec![format!("{error:#}")]);
+        if !found.is_empty() {
+            failures += 1;
+            say(&format!("{}: {}", text(&case["name"]), found.join("; ")))?;
         }
     }
-    say(&format!("{}: {differences} of {} exchanges differ", file.display(), lines.lines().count()))?;
-    Ok(differences)
+    say(&format!("{}: {failures} of {count} exchanges fail, and {intended} differ on purpose", file.display()))?;
+    Ok(failures)
 }
 
 fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
-}
-
-/// A recorded refusal without its wording.
-fn without_wording(body: &Value) -> Value {
-    let mut body = body.clone();
-    if let Some(fields) = body.as_object_mut() {
-        fields.retain(|name, _| name != "message" && name != "data");
-    }
-    body
 }
 
 struct HttpReplay {
@@ -130,30 +129,16 @@ impl HttpReplay {
         Ok(body.to_string())
     }
 
-    fn compare(&mut self, case: &Value, response: &Response) -> Option<String> {
-        if case["status"] == 500 && response.status >= 400 {
-            return None;
-        }
-        if case["status"] != response.status {
-            return Some(format!("status {} in the place of {}: {}", response.status, case["status"], response.body));
-        }
-        let header = |name: &str| response.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
-        for (name, value) in case["headers"].as_object().into_iter().flatten() {
-            if header(name) != text(value) {
-                return Some(format!("header {name}: {:?} in the place of {value}", header(name)));
-            }
-        }
-        let media_type = text(&case["type"]).split(';').next().unwrap_or_default();
-        if !header("content-type").starts_with(media_type) {
-            return Some(format!("type {:?} in the place of {media_type}", header("content-type")));
-        }
+    fn compare(&mut self, case: &Value, response: &Response) -> Vec<String> {
+        let header = |name: &str| response.headers.get(name).and_then(|value| value.to_str().ok());
+        let recorded_names = case["headers"].as_object().into_iter().flat_map(Map::keys).map(String::as_str);
+        let names = recorded_names.chain(RECORDED_HEADERS);
+        let headers: BTreeMap<_, _> = names.filter_map(|name| Some((name, header(name)?))).collect();
         let body = ["\"port\":", "#"].iter().fold(response.body.clone(), |body, before| {
             body.replace(&format!("{before}{}", self.port), &format!("{before}{}", self.recorded_port))
         });
-        let (recorded, is_refusal) = (&case["body"], response.status >= 400);
         let got: Value = match serde_json::from_str(&body) {
-            _ if recorded.is_string() && is_refusal => return None,
-            Ok(parsed) if !recorded.is_string() => parsed,
+            Ok(parsed) if !case["body"].is_string() => parsed,
             _ => Value::String(body),
         };
         if text(&case["request"]).contains("/history") {
@@ -162,8 +147,10 @@ impl HttpReplay {
                 id.clone_into(&mut self.history_id);
             }
         }
-        let recorded = if is_refusal { without_wording(recorded) } else { recorded.clone() };
-        difference(&recorded, &got, case["shape"] == true).map(|found| format!("body{found}"))
+        let content_type = header("content-type").unwrap_or_default();
+        let got = json!({"status": response.status, "type": content_type, "headers": headers, "body": got});
+        let compare = |part: &str| differences(&format!("/{part}"), &case[part], &got[part], case["shape"] == true);
+        ["status", "type", "headers", "body"].into_iter().flat_map(compare).collect()
     }
 }
 
@@ -202,7 +189,7 @@ impl GrpcReplay {
         }
         // Pushes of earlier states may come first.
         let mut found = differs(case, &connection.push(text(&case["type"]), PUSH_TIMEOUT).await?);
-        while found.is_some() {
+        while !found.is_empty() {
             let Ok(push) = connection.push(text(&case["type"]), PUSH_TIMEOUT / 8).await else { break };
             found = differs(case, &push);
         }
@@ -210,11 +197,7 @@ impl GrpcReplay {
     }
 }
 
-fn differs(case: &Value, got: &Received) -> Option<String> {
-    if got.kind != text(&case["type"]) {
-        return Some(format!("type {} in the place of {}: {}", got.kind, case["type"], got.body));
-    }
-    let recorded = &case["body"];
-    let recorded = if recorded["success"] == false { without_wording(recorded) } else { recorded.clone() };
-    difference(&recorded, &got.body, false).map(|found| format!("body{found}"))
+fn differs(case: &Value, got: &Received) -> Vec<String> {
+    let of_type = differences("/type", &case["type"], &json!(got.kind), false);
+    [of_type, differences("/body", &case["body"], &got.body, false)].concat()
 }
