@@ -15,10 +15,15 @@ use crate::member::Member;
 /// The most bytes of one read.
 const READ_BYTES: usize = 64 << 10;
 
+/// The largest value for a shared protocol, whose rows may be small.
+const SHARED_VALUE_BYTES: usize = 4 << 10;
+
 /// One connection. An answer of `None` means that the member has closed it.
 pub(crate) struct Connection {
     socket: TcpStream,
     client: Box<dyn SampleClient>,
+    /// The name of the shared protocol that stores its values. It stands before each key.
+    shared: Option<&'static str>,
     input: Vec<u8>,
     /// Bytes that the socket has not taken yet.
     pub(crate) output: Vec<u8>,
@@ -31,7 +36,8 @@ impl Connection {
         socket.bind((Ipv4Addr::new(127, 0, 0, 1 + host), 0).into())?;
         let socket = socket.connect(member.address(protocol.name())?).await.context("the port is closed")?;
         socket.set_nodelay(true)?;
-        Ok(Connection { socket, client: protocol.sample_client(), input: Vec::new(), output: Vec::new() })
+        let shared = protocol.shared().map(|shared| shared.name).filter(|name| member.shared == Some(*name));
+        Ok(Connection { socket, client: protocol.sample_client(), shared, input: Vec::new(), output: Vec::new() })
     }
 
     /// Connects and sends the opening. `None`: the member refuses the connection.
@@ -41,12 +47,21 @@ impl Connection {
     }
 
     pub(crate) fn largest_value(&self) -> usize {
-        self.client.largest_value()
+        if self.shared.is_some() { SHARED_VALUE_BYTES } else { self.client.largest_value() }
     }
 
     /// Adds a request to the output.
     pub(crate) fn queue(&mut self, sample: Sample<'_>) {
-        self.client.send(sample, &mut self.output);
+        let output = &mut self.output;
+        match (self.shared, sample) {
+            (Some(name), Sample::Write { key, bytes }) => {
+                self.client.send(Sample::Write { key: &format!("{name}-{key}"), bytes }, output);
+            }
+            (Some(name), Sample::Read { key, bytes }) => {
+                self.client.send(Sample::Read { key: &format!("{name}-{key}"), bytes }, output);
+            }
+            _ => self.client.send(sample, output),
+        }
     }
 
     /// Sends as much of the output as the socket takes without waiting. False: the connection is closed.

@@ -39,21 +39,24 @@ enum Members {
     OneEach,
 }
 
-/// Runs a case for each protocol, and reports all protocols that fail it.
+/// Runs a case for each protocol, and once more for its shared protocol. Reports all that fail it.
 async fn for_each_protocol(
     members: Members,
     settings: &[&str],
     case: impl AsyncFn(&Member, &'static dyn FrontEnd) -> anyhow::Result<()>,
 ) {
     let (mut kept, mut failures) = (None, Vec::new());
-    for &protocol in FRONT_ENDS {
-        let member = match kept.take() {
+    let shared = FRONT_ENDS.iter().filter_map(|&protocol| Some((protocol, Some(protocol.shared()?.name))));
+    for (protocol, shared) in FRONT_ENDS.iter().map(|&protocol| (protocol, None)).chain(shared) {
+        // A case counts from the start of a member, so it meets each front end once there.
+        let mut member = match kept.take().filter(|_| shared.is_none()) {
             Some(member) => member,
             None => Member::start(settings).await.expect("a member starts"),
         };
+        member.shared = shared;
         match case(&member, protocol).await {
             Ok(()) => kept = (members == Members::Shared).then_some(member),
-            Err(error) => failures.push(format!("{}: {error:#}", protocol.name())),
+            Err(error) => failures.push(format!("{}: {error:#}", shared.unwrap_or(protocol.name()))),
         }
     }
     assert!(failures.is_empty(), "\n{}", failures.join("\n"));
@@ -256,10 +259,15 @@ async fn a_full_quota_stops_only_the_protocol_that_filled_it() {
         client.writes_and_reads("first", 100).await?;
         // Smaller and smaller values, until not even the smallest one fits.
         let (mut bytes, mut stored) = (client.largest_value().min(64 << 10), 0);
+        // Values may end with their connection.
+        let mut earlier = Vec::new();
         while bytes > 0 {
             match client.write(&member.new_key(), bytes).await? {
                 Some(Done) => stored += bytes,
-                _ => (client, bytes) = (connection(member, protocol).await?, bytes / 8),
+                _ => {
+                    earlier.push(std::mem::replace(&mut client, connection(member, protocol).await?));
+                    bytes /= 8;
+                }
             }
             ensure!(stored <= QUOTA_BYTES, "{stored} bytes are stored: the quota is {QUOTA_BYTES}");
         }
@@ -319,7 +327,7 @@ async fn write_together(
     clients: &mut [Connection],
     rounds: usize,
 ) -> anyhow::Result<usize> {
-    let work = format!("conclave_protocol_work_total{{protocol=\"{}\"}}", protocol.name());
+    let work = format!("conclave_protocol_work_total{{protocol=\"{}\"}}", member.shared.unwrap_or(protocol.name()));
     let counts = async || member.metrics([&work, "conclave_requests_prepared_total "]).await;
     let [work_before, requests_before] = counts().await?;
     let bytes = clients[0].largest_value().min(10 << 10);

@@ -43,6 +43,8 @@ pub(crate) struct Member {
     described: Value,
     /// How many keys [`Member::new_key`] has made.
     keys: std::cell::Cell<usize>,
+    /// The name of the shared protocol that the requests of new connections go to, if their front end uses it.
+    pub(crate) shared: Option<&'static str>,
     _folder: TempDir,
 }
 
@@ -71,7 +73,7 @@ impl Member {
         let mut dev = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
         let mut line = String::new();
         BufReader::new(dev.stdout.as_mut().context("its output is piped")?).read_line(&mut line)?;
-        let mut member = Member { dev, described: Value::Null, keys: 0.into(), _folder: folder };
+        let mut member = Member { dev, described: Value::Null, keys: 0.into(), shared: None, _folder: folder };
         member.described =
             serde_json::from_str::<Value>(&line).context("the member did not start")?["members"][0].take();
         for &protocol in FRONT_ENDS {

@@ -1,9 +1,12 @@
 //! Sample requests, for the tests that every protocol gets: a set-up, publications and queries by gRPC. Knows no socket.
+//!
+//! A key with the registry's name as its prefix is a service, and its value the metadata of an ephemeral instance.
 
 use frontend::sample::{Sample, SampleAnswer, SampleClient, sample_value};
 use grpc::sample::{Calls, Received};
 use prost::Message as _;
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 
 use crate::error::Error;
 use crate::wire::{Payload, REQUEST_PATH, STREAM_PATH};
@@ -20,6 +23,12 @@ pub(crate) struct Client {
 #[serde(rename_all = "camelCase")]
 struct Outcome {
     error_code: u32,
+    service_info: Option<Service>,
+}
+
+#[derive(Deserialize)]
+struct Service {
+    hosts: Vec<IgnoredAny>,
 }
 
 impl Client {
@@ -44,6 +53,15 @@ impl SampleClient for Client {
                 let setup = r#"{"clientVersion":"sample","labels":{"module":"config"},"abilityTable":{}}"#;
                 self.call(STREAM_PATH, "ConnectionSetupRequest", setup.to_owned());
             }
+            Sample::Write { key, bytes } if key.starts_with(registry::SHARED.name) => {
+                let value = sample_value(self.requests, bytes);
+                let instance = format!(r#"{{"ip":"127.0.0.1","port":80,"metadata":{{"value":"{value}"}}}}"#);
+                let json = format!(r#"{{"serviceName":"{key}","type":"registerInstance","instance":{instance}}}"#);
+                self.call(REQUEST_PATH, "InstanceRequest", json);
+            }
+            Sample::Read { key, .. } if key.starts_with(registry::SHARED.name) => {
+                self.call(REQUEST_PATH, "ServiceQueryRequest", format!(r#"{{"serviceName":"{key}"}}"#));
+            }
             Sample::Write { key, bytes } => {
                 let content = sample_value(self.requests, bytes);
                 let json = format!(r#"{{"dataId":"{key}","group":"sample","content":"{content}"}}"#);
@@ -67,16 +85,18 @@ impl SampleClient for Client {
             }
             Received::Opened | Received::Begun(_) => None,
             Received::Ended(STREAM_PATH, _) => (!*is_set_up).then_some(SampleAnswer::Refused),
-            Received::Ended(_, message) => Some(match message.and_then(error_code) {
-                Some(0) => SampleAnswer::Done,
-                Some(code) if code == Error::NoConfig.grpc_code() => SampleAnswer::Missing,
-                _ => SampleAnswer::Refused,
-            }),
+            Received::Ended(_, message) => Some(message.and_then(judge).unwrap_or(SampleAnswer::Refused)),
         })
     }
 }
 
-fn error_code(message: &[u8]) -> Option<u32> {
-    let outcome: Outcome = serde_json::from_slice(&Payload::decode(message).ok()?.body.value).ok()?;
-    Some(outcome.error_code)
+fn judge(message: &[u8]) -> Option<SampleAnswer> {
+    let Outcome { error_code, service_info } =
+        serde_json::from_slice(&Payload::decode(message).ok()?.body.value).ok()?;
+    Some(match error_code {
+        0 if service_info.is_some_and(|service| service.hosts.is_empty()) => SampleAnswer::Missing,
+        0 => SampleAnswer::Done,
+        code if code == Error::NoConfig.grpc_code() => SampleAnswer::Missing,
+        _ => SampleAnswer::Refused,
+    })
 }
