@@ -9,6 +9,7 @@ mod settings;
 mod tokens;
 
 use std::path::Path;
+use std::sync::Arc;
 
 use frontend::FrontEndError;
 use node::View;
@@ -78,14 +79,18 @@ pub(crate) fn has_administrator(shared: &Shared) -> bool {
 }
 
 /// The user of a request. `None` without credentials, or while authentication is off.
-pub(crate) async fn authenticate(shared: &Shared, credentials: Credentials<'_>) -> Result<Option<String>, Error> {
+pub(crate) async fn authenticate(
+    shared: &Shared,
+    caller: &Caller,
+    credentials: Credentials<'_>,
+) -> Result<Option<String>, Error> {
     let token = credentials.token.map(|token| token.strip_prefix("Bearer ").unwrap_or(token).trim());
     match (token.filter(|token| !token.is_empty()), credentials.username.zip(credentials.password)) {
         (None, None) => Ok(None),
         _ if !is_enabled(shared) => Ok(None),
         (Some(token), _) => user_of_token(shared, token).await.map(Some),
         (None, Some((name, password))) => {
-            let view = shared.member.view();
+            let view = with_administrator(shared, caller, shared.member.view(), name, password).await?;
             check_password(shared, &view, name, password).await.map(|_| Some(name.to_owned()))
         }
     }
@@ -110,23 +115,35 @@ pub(crate) fn authorize(shared: &Shared, caller: &Caller, action: Action, resour
     Err(Error::Denied(format!("authorization failed! The user {user} lacks {needed}")))
 }
 
-/// Checks a password and issues a token. The first login with the password of the file creates the administrator.
+/// Checks a password and issues a token.
 pub(crate) async fn log_in(shared: &Shared, caller: &Caller, name: &str, password: &str) -> Result<Login, Error> {
-    let mut view = newest_view(shared).await;
-    let is_first = |first: &String| shared.auth.passwords.are_equal(first, password);
-    if name == ADMINISTRATOR
-        && !rows::has_administrator(&view)
-        && shared.auth.first_password.as_ref().is_some_and(is_first)
-    {
-        accounts::create_administrator(shared, caller, password).await?;
-        view = newest_view(shared).await;
-    }
+    let view = with_administrator(shared, caller, newest_view(shared).await, name, password).await?;
     let user = check_password(shared, &view, name, password).await?;
     let ttl_seconds = shared.settings.auth.token_ttl.as_secs();
     let expiry_seconds = now_milliseconds().div_ceil(1000) + ttl_seconds;
     let claims = Claims { user: name.to_owned(), expiry_seconds, revision: view.revision() };
     let token = tokens::issue(&claims, &user.secrets.token_key);
     Ok(Login { token, ttl_seconds, is_administrator: name == ADMINISTRATOR })
+}
+
+/// Creates the administrator at the first use of the file's password. Node's client never logs in: each request has the password.
+async fn with_administrator(
+    shared: &Shared,
+    caller: &Caller,
+    view: Arc<View>,
+    name: &str,
+    password: &str,
+) -> Result<Arc<View>, Error> {
+    let is_first = |first: &String| shared.auth.passwords.are_equal(first, password);
+    if name == ADMINISTRATOR
+        && !rows::has_administrator(&view)
+        && shared.auth.first_password.as_ref().is_some_and(is_first)
+    {
+        // Boxed, so that the future of each request stays small.
+        Box::pin(accounts::create_administrator(shared, caller, password)).await?;
+        return Ok(newest_view(shared).await);
+    }
+    Ok(view)
 }
 
 async fn check_password(shared: &Shared, view: &View, name: &str, password: &str) -> Result<User, Error> {

@@ -106,6 +106,18 @@ async fn with_a_password_file_no_other_client_becomes_the_administrator() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_password_of_the_file_works_in_a_request_before_any_login() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("password");
+    std::fs::write(&file, "secret").unwrap();
+    let member = Member::alone(&[FAST_HASHES, ("nacos.admin_password_file", file.to_str().unwrap())]).await;
+    for (username, password, wanted) in [("nacos", "other", 403), ("app", "secret", 403), ("nacos", "secret", 200)] {
+        let answer = member.http("POST", CONFIG, &[("username", username), ("password", password)]).await;
+        assert_eq!(answer.status, wanted, "{username} with {password}: {}", answer.text());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn no_client_can_lock_the_others_out_of_a_cluster_without_authentication() {
     let member = Member::alone(&[FAST_HASHES]).await;
     for path in ["/nacos/v1/auth/users/admin", "/nacos/v3/auth/user/admin"] {
