@@ -83,7 +83,7 @@ const LISTENER_KEYS: &[SettingKey<Settings>] = frontend::listener_keys!("nacos",
     tls_key: "Nacos: `nacos.remote.server.rpc.tls.certPrivateKey`.",
     tls_client_authorities: "Nacos: `nacos.remote.server.rpc.tls.trustCollectionCertFile`.",
     tls_client_optional: "",
-    tls_mode: "It applies to both ports. Nacos: `nacos.remote.server.rpc.tls.compatibility`.",
+    tls_mode: "It applies to both ports. Nacos: `-Dnacos.remote.server.rpc.tls.compatibility`.",
 });
 
 const CONNECTION_KEYS: &[SettingKey<Settings>] = &[

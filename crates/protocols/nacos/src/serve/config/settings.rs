@@ -59,13 +59,13 @@ pub(crate) const KEYS: &[SettingKey<Settings>] = &[
         "nacos.max_variants",
         Kind::Count(Number::Word(|s| &mut s.config.max_variants), 1, 1000),
         Presence::Default,
-        "Maximum number of beta and tagged variants of one configuration. Nacos: `nacos.config.gray.version.max.count`.",
+        "Maximum number of beta and tagged variants of one configuration. Nacos: `-Dnacos.config.gray.version.max.count`.",
     ),
     key(
         "nacos.history_days",
         Kind::Count(Number::Word(|s| &mut s.config.history_days), 1, 36_500),
         Presence::Default,
-        "Age in days beyond which later changes delete a version from the history. Nacos: `nacos.config.retention.days`.",
+        "Age in days beyond which later changes delete a version from the history. Nacos: `-Dnacos.config.retention.days`.",
     ),
     key(
         "nacos.history_versions",
