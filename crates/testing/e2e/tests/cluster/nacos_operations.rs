@@ -73,7 +73,8 @@ fn one_load_brings_the_configurations_and_the_services_of_an_import() {
 async fn why_has_the_listeners_of_all_members_also_without_a_quorum() {
     /// The MD5 of `a`.
     const MD5: &str = "0cc175b9c0f1b6a831c399e269772661";
-    let mut ensemble = Ensemble::start(3).unwrap();
+    // No timer sends the listeners away.
+    let mut ensemble = Ensemble::start_with(3, &["nacos.isolation_timeout=1h", "nacos.keepalive_interval=1h"]).unwrap();
     ask(&ensemble.members()[0], "POST", &format!("{CONFIG}&content=a"));
     let mut clients = Vec::new();
     for (name, md5) in [("m1", MD5), ("m3", "")] {
