@@ -245,8 +245,10 @@ fn limits_refuse_only_growth() {
     ensemble.limits = Limits { services: 1, service_instances: 2, session_instances: 2 };
     assert_eq!(ensemble.ask(register("b", 1, None)), Err(Refusal::TooManyServices { limit: 1 }));
     assert_eq!(ensemble.ask(publish("a", 2, &[4])), Err(Refusal::TooManyServiceInstances { limit: 2 }));
-    assert_eq!(ensemble.ask(publish("a", 1, &[1, 2, 3, 4])), Err(Refusal::TooManySessionInstances { limit: 2 }));
+    assert_eq!(ensemble.ask(publish("a", 1, &[1, 2, 3, 4])), Err(Refusal::TooManyServiceInstances { limit: 2 }));
     ensemble.ask(publish("a", 1, &[4, 5, 6])).unwrap();
+    ensemble.limits.service_instances = 4;
+    assert_eq!(ensemble.ask(publish("a", 1, &[1, 2, 3, 4])), Err(Refusal::TooManySessionInstances { limit: 2 }));
 }
 
 #[test]
