@@ -243,9 +243,17 @@ public class Features {
         await("a removed match after the restarts", false, () -> watchedConfigs.contains("route-1"));
         await("a new service after the restarts", true, () -> watchedServices.contains("store-late"));
         await("the provider's connection", "UP", provider::getServerStatus);
+        // The client repeats its registrations in the background, and would overwrite a smaller batch with the old one.
+        provider.registerInstance("marker", GROUP, "127.0.0.1", 8000);
+        await("the repeated batch", true, () -> publishers("workers").stream().anyMatch(publishers("marker")::contains));
         expect("the batch after the restarts", "8001,8003", workers.get());
         provider.batchDeregisterInstance("workers", GROUP, instances(8001));
         await("a smaller batch after the restarts", "8003", workers::get);
+    }
+
+    private List<String> publishers(String service) throws Exception {
+        String path = "/v2/ns/client/service/publisher/list?namespaceId=shop&groupName=ORDERS&serviceName=" + service;
+        return JacksonUtils.toObj(administer("GET", path)).findValuesAsText("clientId");
     }
 
     private Properties properties(String password) {
