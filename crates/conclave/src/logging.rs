@@ -49,7 +49,7 @@ impl Drop for Logging {
 
 /// Starts logging to standard error.
 pub(crate) fn start(format: Format) -> anyhow::Result<Logging> {
-    let filter = filter(&std::env::var(FILTER).unwrap_or_default())?;
+    let filter = without_tls_warnings(filter(&std::env::var(FILTER).unwrap_or_default())?);
     let queue = Arc::new(Queue::default());
     // A line that cannot be written, on a full disk for example, is lost. Telling of that in the same place panics.
     let lines = tracing_subscriber::fmt::layer().with_writer(queue.clone()).log_internal_errors(false);
@@ -87,6 +87,16 @@ fn filter(chosen: &str) -> anyhow::Result<Targets> {
     };
     let filter = text.parse().ok().filter(|_| text.split(',').all(is_known));
     filter.with_context(|| format!("invalid {FILTER} = {chosen:?}: use error, warn, info or debug"))
+}
+
+/// Java's clients end each TLS 1.3 connection with an alert that rustls logs as a warning. The level `debug` keeps those lines.
+fn without_tls_warnings(filter: Targets) -> Targets {
+    let is_shown = |level| filter.would_enable("rustls", &level);
+    if is_shown(tracing::Level::WARN) && !is_shown(tracing::Level::DEBUG) {
+        filter.with_target("rustls", LevelFilter::ERROR)
+    } else {
+        filter
+    }
 }
 
 const BLOCKED: &str = "standard error was blocked";
@@ -186,6 +196,14 @@ mod tests {
             let problem = chosen(wrong).unwrap_err().to_string();
             assert_eq!(problem, format!("invalid CONCLAVE_LOG = {wrong:?}: use error, warn, info or debug"));
         }
+    }
+
+    #[test]
+    fn warnings_of_the_tls_library_need_the_level_debug() {
+        let warns =
+            |text, target| without_tls_warnings(filter(text).unwrap()).would_enable(target, &tracing::Level::WARN);
+        assert!(!warns("", "rustls::common_state") && warns("", "conclave_frontend"));
+        assert!(warns("debug", "rustls::common_state") && warns("info,rustls=debug", "rustls::common_state"));
     }
 
     /// Shows what it was given, and hangs until it may go on.
