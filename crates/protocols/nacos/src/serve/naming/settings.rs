@@ -35,7 +35,7 @@ impl Default for NamingSettings {
             instances_per_service: 10_000,
             instances_per_connection: 100_000,
             metadata_bytes: 8 << 10,
-            session_timeout: Duration::from_secs(30),
+            session_timeout: Duration::from_secs(40),
             subscriptions: 10_000,
             cluster_filters: 16,
             push_delay: Duration::from_millis(100),
