@@ -1,6 +1,7 @@
 """Nacos's Python client behind the lines that src/nacos/failover.rs describes. Arguments: SERVERS PORT.
 
 The variable TIMEOUT_MILLISECONDS replaces the client's timeouts of a few seconds, which a busy machine can miss.
+It also makes the client register and subscribe again within a second after a reconnect.
 """
 
 import asyncio
@@ -30,6 +31,12 @@ async def on_instances(instances: list[Instance]) -> None:
     print("instances", ",".join(str(instance.port) for instance in instances if instance.healthy))
 
 
+def wake_redo_task(naming: NacosNamingService) -> None:
+    """By itself, the task runs every 30 seconds. That has no setting."""
+    naming.grpc_client_proxy.redo_service._execute_redo_channel.put_nowait(None)
+    asyncio.get_running_loop().call_later(1, wake_redo_task, naming)
+
+
 async def main(servers: str, port: str) -> None:
     builder = ClientConfigBuilder().server_address(servers)
     settings = builder.log_dir(os.path.abspath("logs")).cache_dir(os.path.abspath("cache")).build()
@@ -44,6 +51,8 @@ async def main(servers: str, port: str) -> None:
     await config.add_listener("shared", GROUP, on_config)
     await naming.subscribe(SubscribeServiceParam(service_name="orders", subscribe_callback=on_instances))
     await naming.register_instance(RegisterInstanceParam(service_name="orders", ip="127.0.0.1", port=int(port)))
+    if timeout:
+        wake_redo_task(naming)
     print("ready")
     while line := await asyncio.to_thread(sys.stdin.readline):
         _, data_id, content = line.split()
