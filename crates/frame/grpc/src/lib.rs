@@ -31,6 +31,7 @@ mod socket;
 mod timeout;
 pub mod unary;
 mod wake_queue;
+mod whole_body;
 
 pub use gate::Gate;
 pub use handler::{CALL_BYTES, Handler};
@@ -39,3 +40,4 @@ pub use message::MessageCounter;
 pub use server::{Settings, serve};
 pub use socket::Traffic;
 pub use timeout::GrpcTimeout;
+pub use whole_body::{BodyError, BodyLimits, read_body};
