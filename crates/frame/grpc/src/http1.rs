@@ -1,8 +1,10 @@
 //! The task of a connection that speaks HTTP/1.1. Knows no method.
 
 use std::convert::Infallible;
+use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use axum::body::Body;
@@ -17,6 +19,7 @@ use tokio::sync::watch::Receiver;
 use tokio::time::{sleep, timeout};
 
 use crate::budget::{Account, StallDetector};
+use crate::gate::Gate;
 use crate::handler::Handler;
 use crate::server::Server;
 use crate::socket::Socket;
@@ -51,12 +54,15 @@ pub(crate) async fn serve(mut socket: Socket, server: Arc<Server>, handler: impl
     let mut builder = Builder::new();
     // With `writev`, an answer waits in its own buffer, which is charged, and not in a copy.
     builder.max_buf_size(BUFFER_BYTES).writev(true);
-    builder.timer(TokioTimer::new()).header_read_timeout(server.settings.receive_timeout);
+    builder.timer(TokioTimer::new()).header_read_timeout(server.settings.idle_timeout);
     let mut connection = pin!(builder.serve_connection(TokioIo::new(socket), answer));
+    let gate = Gate::default();
     let ended = tokio::select! {
+        // The connection comes first: `stalled` looks at the result of its last write.
+        biased;
         ended = &mut connection => ended,
         () = stalled(handler.account(), server.settings.unread_timeout) => return server.log_stalled(address),
-        () = wait_for_shutdown(shutdown) => {
+        () = gate.before(wait_for_shutdown(shutdown)) => {
             connection.as_mut().graceful_shutdown();
             connection.await
         }
@@ -66,10 +72,20 @@ pub(crate) async fn serve(mut socket: Socket, server: Arc<Server>, handler: impl
     }
 }
 
-/// Resolves when the client does not read while others wait for memory.
+/// Resolves when the client does not read while others wait for memory. It must be polled after each poll of the connection.
+///
+/// Its timer runs only while the socket is full, so an idle connection does not wake up.
 async fn stalled(account: &Account, time_limit: Duration) {
     let mut stall_detector = StallDetector::default();
-    while !stall_detector.is_stalled(account, account.is_blocked(), time_limit) {
-        sleep(time_limit).await;
+    loop {
+        let is_blocked = account.is_blocked();
+        if stall_detector.is_stalled(account, is_blocked, time_limit) {
+            return;
+        }
+        if is_blocked {
+            sleep(time_limit).await;
+        } else {
+            poll_fn(|_| if account.is_blocked() { Poll::Ready(()) } else { Poll::Pending }).await;
+        }
     }
 }

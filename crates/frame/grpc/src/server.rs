@@ -26,6 +26,8 @@ pub struct Settings {
     pub max_waiting_request_bytes: usize,
     /// Time for the first request of a connection, and for the rest of a half-sent head or message of the fast path.
     pub receive_timeout: Duration,
+    /// Time for the head of the next request on an HTTP/1.1 connection. Beyond it the connection is closed.
+    pub idle_timeout: Duration,
     /// Time after which unread responses are cancelled, if other connections wait for memory.
     pub unread_timeout: Duration,
     /// Interval of pings on idle connections.

@@ -117,6 +117,7 @@ impl TestServer {
             max_streams_per_connection: 100,
             max_waiting_request_bytes: 2 << 20,
             receive_timeout: hour,
+            idle_timeout: hour,
             unread_timeout: hour,
             keepalive_interval: hour,
             keepalive_timeout: hour,

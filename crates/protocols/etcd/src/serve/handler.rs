@@ -61,6 +61,7 @@ pub(super) async fn serve(
         max_streams_per_connection: options.max_streams_per_connection,
         max_waiting_request_bytes: options.max_waiting_request_bytes,
         receive_timeout: options.receive_timeout,
+        idle_timeout: options.receive_timeout,
         unread_timeout: options.unread_timeout,
         keepalive_interval: options.keepalive_interval,
         keepalive_timeout: options.keepalive_timeout,

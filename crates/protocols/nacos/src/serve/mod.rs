@@ -132,6 +132,7 @@ async fn run(shared: Arc<Shared>, incoming: Incoming) {
         max_streams_per_connection: limits.max_streams,
         max_waiting_request_bytes: limits.max_waiting_request_bytes,
         receive_timeout: limits.receive_timeout,
+        idle_timeout: limits.receive_timeout,
         unread_timeout: limits.unread_timeout,
         // A session ends first, with its cause. Pings then close the socket.
         keepalive_interval: limits.keepalive_interval + limits.keepalive_timeout,
