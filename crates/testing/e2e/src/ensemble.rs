@@ -37,6 +37,8 @@ pub struct Member {
     pub rocketmq: String,
     /// The main address for Nacos's clients; empty if it serves none.
     pub nacos: String,
+    /// Where Eureka's clients reach it; empty if it serves none.
+    pub eureka: String,
     /// Where it answers by HTTP.
     pub admin: String,
     /// Its configuration file.
@@ -117,6 +119,7 @@ pub fn members(line: &str) -> anyhow::Result<Vec<Member>> {
             kafka: text("kafka").unwrap_or_default(),
             rocketmq: text("rocketmq").unwrap_or_default(),
             nacos: text("nacos").unwrap_or_default(),
+            eureka: text("eureka").unwrap_or_default(),
             admin: text("admin")?,
             config,
             data,
@@ -433,6 +436,7 @@ impl Ensemble {
             kafka: String::new(),
             rocketmq,
             nacos: String::new(),
+            eureka: String::new(),
             admin,
             config,
             data,

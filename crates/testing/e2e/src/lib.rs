@@ -9,6 +9,7 @@
 //! | [`clients`] | etcdctl, zkCli.sh, Python and Go programs |
 //! | [`rocketmq`] | real brokers of RocketMQ, and programs with its client |
 //! | [`etcd`] | random requests to a real etcd and to a member of ours, compared |
+//! | [`eureka`] | a lean client of Eureka, and the real server |
 //! | [`kafka`] | real Kafka brokers with an ensemble as their controllers |
 //! | [`nacos`] | lean clients of Nacos, and kills of members under the official ones |
 //! | [`zookeeper`] | random requests to a real ZooKeeper and to an ensemble of ours, compared |
@@ -30,6 +31,7 @@ pub mod command_line;
 pub mod cpu_clock;
 pub mod ensemble;
 pub mod etcd;
+pub mod eureka;
 pub mod fill;
 pub mod kafka;
 pub mod load;
