@@ -1,0 +1,139 @@
+//! The typed view of Eureka for the admin address: figures, problems, resources and clients. It shows no metadata, and changes nothing.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
+use frontend::view::{Client, Page, Problem, Resource, ResourceKind, Summary};
+use frontend::{ConnectionId, MetricsPage, ProtocolView};
+use registry::eureka::{self, Entry, Scope, Status};
+use state::State;
+
+use crate::serve::Shared;
+
+const KINDS: &[ResourceKind] = &[
+    ResourceKind { name: "applications", about: "applications with the numbers of their instances" },
+    ResourceKind { name: "instances", about: "instances of all applications, with their status" },
+];
+
+/// The open connections, each with its client and its start. Clones share them.
+#[derive(Clone, Default)]
+pub(crate) struct Clients(Arc<Mutex<BTreeMap<u64, (SocketAddr, Instant)>>>);
+
+/// One connection of [`Clients`]. Dropping it removes the connection.
+pub(crate) struct ClientEntry {
+    clients: Clients,
+    id: ConnectionId,
+}
+
+impl Clients {
+    /// Lists a connection for as long as the result lives.
+    pub(crate) fn add(&self, id: ConnectionId, peer: SocketAddr) -> ClientEntry {
+        self.lock().insert(id.0, (peer, Instant::now()));
+        ClientEntry { clients: self.clone(), id }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, (SocketAddr, Instant)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for ClientEntry {
+    fn drop(&mut self) {
+        self.clients.lock().remove(&self.id.0);
+    }
+}
+
+impl ProtocolView for Shared {
+    fn summary(&self) -> Summary {
+        let (view, scope, limit) = (self.member.view(), &self.scope, self.settings.listener.connections);
+        let (services, _) = registry::service_page(&view, &scope.namespace, &scope.group, 0, 0);
+        let is_full = limit > 0 && self.clients.lock().len() >= limit;
+        let full = Problem::warning("connection_limit", "members that refuse connections", "Raise eureka.connections.");
+        Summary::default()
+            .figure("services", services)
+            .figure("registered_instances", eureka::registered_count(&view, scope))
+            .problem(full.with_count(u64::from(is_full)).local())
+    }
+
+    fn metrics(&self, page: &mut MetricsPage) {
+        crate::metrics::write(self, page);
+    }
+
+    fn kinds(&self) -> &'static [ResourceKind] {
+        KINDS
+    }
+
+    fn resources(&self, kind: &str, page: &mut Page<Resource>) {
+        match kind {
+            "applications" => offer_applications(&self.member.view(), &self.scope, page),
+            "instances" => offer_instances(&self.member.view(), &self.scope, page),
+            _ => {}
+        }
+    }
+
+    fn clients(&self, page: &mut Page<Client>) {
+        // A copy, so that no connection waits for the page. The limits of connections bound it.
+        let clients = self.clients.lock().clone();
+        for (id, (peer, connected)) in clients {
+            let seconds = connected.elapsed().as_secs();
+            let client = || Client::new(peer).field("connection", id).field("connected_seconds", seconds);
+            if page.offer(&id.to_be_bytes(), client).is_break() {
+                break;
+            }
+        }
+    }
+}
+
+fn offer_applications(state: &State, scope: &Scope, page: &mut Page<Resource>) {
+    for application in eureka::applications(state, scope) {
+        let name = &application.name;
+        if name.as_bytes() < page.start() {
+            continue;
+        }
+        let entries = eureka::entries(state, &application);
+        let resource = || {
+            Resource::new(name)
+                .subject(name.clone())
+                .field("instances", entries.len())
+                .field("up", entries.iter().filter(|entry| entry.standing.status() == Status::Up).count())
+                .field("of_other_protocols", entries.iter().filter(|entry| entry.is_foreign).count())
+        };
+        if !entries.is_empty() && page.offer(name.as_bytes(), resource).is_break() {
+            break;
+        }
+    }
+}
+
+/// The cursor is the application, a zero byte, and the ID.
+fn offer_instances(state: &State, scope: &Scope, page: &mut Page<Resource>) {
+    for application in eureka::applications(state, scope) {
+        let name = &application.name;
+        if format!("{name}\u{1}").as_bytes() <= page.start() {
+            continue;
+        }
+        for entry in eureka::entries(state, &application) {
+            let cursor = format!("{name}\0{}", entry.registration.id);
+            if page.offer(cursor.as_bytes(), || instance(name, entry)).is_break() {
+                return;
+            }
+        }
+    }
+}
+
+fn instance(application: &str, entry: Entry) -> Resource {
+    let Entry { registration, standing, is_foreign } = entry;
+    let name = format!("{application}/{}", registration.id);
+    let lease_seconds = (!is_foreign).then(|| registration.lease_seconds());
+    let port = if registration.secure_port.enabled { registration.secure_port } else { registration.port };
+    Resource::new(&name)
+        .subject(name)
+        .field("status", standing.status().name())
+        .field("override", standing.overridden().map(Status::name))
+        .field("host", registration.host_name)
+        .field("ip", registration.ip)
+        .field("port", port.number)
+        .field("lease_seconds", lease_seconds)
+        .field("of_other_protocol", is_foreign)
+}
