@@ -315,9 +315,24 @@ fn a_protocol_without_an_address_is_off() {
     assert_eq!(
         load(&[etcd, zookeeper], "").warnings,
         [
-            "m1 serves no clients: set members.etcd or members.zookeeper or members.kafka or members.rocketmq or members.nacos"
+            "m1 serves no clients: set members.etcd or members.zookeeper or members.kafka or members.rocketmq or members.nacos or members.eureka"
         ]
     );
+}
+
+#[test]
+fn a_login_for_only_one_of_two_protocols_with_shared_data_gets_a_warning() {
+    let warnings = |sections: &[&str]| load(&file("", &sections.join("\n"))).unwrap().warnings;
+    let (nacos, eureka) = ("nacos = \"127.0.0.1:8848\"", "eureka = \"127.0.0.1:8761\"");
+    let (login, password) = ("[nacos]\nadmin_password_file = \"p\"", "[eureka]\nuser = \"u\"\npassword_file = \"p\"");
+    let open = "nacos requires a login, but eureka does not, and both change the registry: \
+                set a password file in [eureka], or remove members.eureka";
+    assert_eq!(warnings(&[nacos, eureka, login]), [open]);
+    assert_eq!(warnings(&[nacos, eureka, "[nacos]\nauthentication = true"]), [open]);
+    assert!(warnings(&[nacos, eureka, password])[0].starts_with("eureka requires a login, but nacos does not"));
+    assert_eq!(warnings(&[nacos, login]), Vec::<String>::new());
+    assert_eq!(warnings(&[nacos, eureka, login, password]), Vec::<String>::new());
+    assert_eq!(warnings(&[nacos, eureka, login, "authentication = false"]), Vec::<String>::new());
 }
 
 #[test]
