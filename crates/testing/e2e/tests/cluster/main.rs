@@ -13,6 +13,7 @@ mod etcd_clients;
 mod etcd_data;
 mod etcd_logins;
 mod etcd_metrics;
+mod eureka;
 mod everyday;
 mod failover;
 mod flags;
