@@ -21,6 +21,7 @@ data:
     kafka = "conclave-0.conclave:9093"
     rocketmq = "conclave-0.conclave:9876"
     nacos = "conclave-0.conclave:8848"
+    eureka = "conclave-0.conclave:8761"
     admin = "conclave-0.conclave:7281"
 
     [[members]]
@@ -32,6 +33,7 @@ data:
     kafka = "conclave-1.conclave:9093"
     rocketmq = "conclave-1.conclave:9876"
     nacos = "conclave-1.conclave:8848"
+    eureka = "conclave-1.conclave:8761"
     admin = "conclave-1.conclave:7281"
 
     [[members]]
@@ -43,6 +45,7 @@ data:
     kafka = "conclave-2.conclave:9093"
     rocketmq = "conclave-2.conclave:9876"
     nacos = "conclave-2.conclave:8848"
+    eureka = "conclave-2.conclave:8761"
     admin = "conclave-2.conclave:7281"
 
     # A pod does not find itself by its name before it runs.
@@ -53,6 +56,7 @@ data:
     kafka = "0.0.0.0:9093"
     rocketmq = "0.0.0.0:9876"
     nacos = "0.0.0.0:8848"
+    eureka = "0.0.0.0:8761"
     admin = "0.0.0.0:7281"
 ---
 apiVersion: v1
@@ -70,6 +74,7 @@ spec:
     - { name: rocketmq, port: 9876 }
     - { name: nacos, port: 8848 }
     - { name: nacos-grpc, port: 9848 }
+    - { name: eureka, port: 8761 }
     - { name: peer, port: 7271 }
     - { name: admin, port: 7281 }
 ---
@@ -108,6 +113,7 @@ spec:
             - { name: rocketmq, containerPort: 9876 }
             - { name: nacos, containerPort: 8848 }
             - { name: nacos-grpc, containerPort: 9848 }
+            - { name: eureka, containerPort: 8761 }
             - { name: peer, containerPort: 7271 }
             - { name: admin, containerPort: 7281 }
           # The limit has room for the default quota: see Sizing in docs/operations.md. A CPU limit would delay heartbeats.

@@ -204,3 +204,19 @@ groups:
         annotations:
           summary: "Calls of Nacos clients reach {{ $labels.instance }} without their stream"
           action: Let the proxy pass on the gRPC port as TCP. The member's log names the address.
+  - name: conclave-eureka
+    rules:
+      - alert: ConclaveEurekaUnknownRenewals
+        expr: increase(eureka_unknown_renewals_total{job=~"conclave.*"}[5m]) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Eureka clients of {{ $labels.instance }} must register again and again"
+          action: Find the expired instances with `conclave why eureka`, and raise their lease duration.
+      - alert: ConclaveEurekaUnconfirmedAnswers
+        expr: increase(eureka_unconfirmed_answers_total{job=~"conclave.*"}[2m]) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Eureka clients of {{ $labels.instance }} get lists that may be outdated"
+          action: The member reaches no leader in time. Run `conclave status`.

@@ -12,10 +12,11 @@ const ERRORS: (&str, &str) = ("docs/operations.md", "## Errors");
 /// The source with the names of the metrics.
 const METRICS: &str = "crates/frame/admin/src/metrics.rs";
 /// Sections of the configuration.
-const SECTIONS: [&str; 13] = [
+const SECTIONS: [&str; 14] = [
     "admin",
     "backup",
     "etcd",
+    "eureka",
     "kafka",
     "limits",
     "listen",

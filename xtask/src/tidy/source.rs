@@ -20,7 +20,7 @@ const WITHOUT_PROTOCOLS: [&str; 5] =
     ["crates/core/raft/", "crates/core/log/", "crates/core/state/", "crates/core/member/", "crates/core/node/"];
 
 /// Words of protocols.
-const PROTOCOL_WORDS: [&str; 13] = [
+const PROTOCOL_WORDS: [&str; 14] = [
     "etcd",
     "etcdctl",
     "zookeeper",
@@ -33,6 +33,7 @@ const PROTOCOL_WORDS: [&str; 13] = [
     "grpc",
     "kafka",
     "nacos",
+    "eureka",
     "rocketmq",
 ];
 

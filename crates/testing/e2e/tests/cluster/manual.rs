@@ -61,7 +61,13 @@ pub(crate) fn blocks(page: &str) -> Vec<Block> {
 fn addresses(ensemble: &Ensemble) -> BTreeMap<String, String> {
     let mut known = BTreeMap::new();
     for (member, place) in ensemble.members().iter().zip(0..) {
-        let served = [(2379, &member.etcd), (2181, &member.zookeeper), (8848, &member.nacos), (7281, &member.admin)];
+        let served = [
+            (2379, &member.etcd),
+            (2181, &member.zookeeper),
+            (8848, &member.nacos),
+            (8761, &member.eureka),
+            (7281, &member.admin),
+        ];
         known.extend(served.map(|(first, address)| (format!("{HOST}{}", first + place), address.clone())));
     }
     known

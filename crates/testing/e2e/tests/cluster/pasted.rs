@@ -11,7 +11,8 @@ use rustix::process::Signal;
 /// A block of properties below a line that begins like this is not compared.
 const NOT_PRINTED: &str = "<!-- not printed: ";
 /// The starts of the commands that are compared.
-const COMMANDS: [&str; 2] = ["kafka-storage.sh format", "curl 127.0.0.1:8848/nacos/v1/cs/configs -d"];
+const COMMANDS: [&str; 3] =
+    ["kafka-storage.sh format", "curl 127.0.0.1:8848/nacos/v1/cs/configs -d", "curl 127.0.0.1:8761/eureka/apps"];
 /// The settings that each Kafka broker chooses for itself.
 const OWN: [&str; 3] = ["node.id=", "listeners=", "log.dirs="];
 
@@ -79,7 +80,9 @@ fn dev_prints_the_lines_for_brokers_that_the_manual_shows() {
     let files = [("sasl_users", "users"), ("tls_certificate", "server.crt"), ("tls_key", "server.key")];
     let secure = files.map(|(key, file)| format!("kafka.{key}={}", folder.path().join(file).display()));
     let welcomes = [welcome(&folder.path().join("plain"), &[]), welcome(&folder.path().join("secure"), &secure)];
-    for (title, page) in [("RocketMQ", "rocketmq.md"), ("Kafka", "kafka.md"), ("Nacos", "nacos.md")] {
+    for (title, page) in
+        [("RocketMQ", "rocketmq.md"), ("Kafka", "kafka.md"), ("Nacos", "nacos.md"), ("Eureka", "eureka.md")]
+    {
         let printed: BTreeSet<String> = welcomes.iter().flat_map(|welcome| printed(welcome, title)).collect();
         assert_eq!(
             printed,
