@@ -1,0 +1,110 @@
+//! The description of Eureka for the program: its names, port and settings, and its start. Knows no request.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use frontend::{
+    BoxFuture, CLIENT_PORT, Ensemble, Explanation, FrontEnd, FrontEndError, NamedPort, OpenContext, OpenedFrontEnd,
+    SharedProtocol, SubjectForm, UnknownSubject,
+};
+use node::{Context, Protocol, ProtocolId};
+use settings::Section;
+use state::{LeaseId, State, TableSpec, Transaction};
+
+use crate::auth::Auth;
+use crate::serve::OpenPorts;
+use crate::settings::{KEYS, Settings};
+
+/// The memory of Eureka's connections counts under this number.
+pub(crate) const PROTOCOL: ProtocolId = ProtocolId(13);
+
+/// The protocol, for the program's list.
+pub static FRONT_END: EurekaFrontEnd = EurekaFrontEnd;
+
+/// Describes Eureka.
+pub struct EurekaFrontEnd;
+
+/// Eureka has no table, request or lease of its own: the registry decides all its changes.
+struct Eureka;
+
+impl Protocol for Eureka {
+    fn id(&self) -> ProtocolId {
+        PROTOCOL
+    }
+
+    fn tables(&self) -> &'static [TableSpec] {
+        &[]
+    }
+
+    fn prepare(&self, _: &Context, _: &mut Transaction<'_>, _: &[u8]) -> Bytes {
+        Bytes::new()
+    }
+
+    fn expire(&self, _: &Context, _: &mut Transaction<'_>, _: LeaseId) {}
+}
+
+impl FrontEnd for EurekaFrontEnd {
+    fn name(&self) -> &'static str {
+        "eureka"
+    }
+
+    fn title(&self) -> &'static str {
+        "Eureka"
+    }
+
+    fn ports(&self) -> &'static [NamedPort] {
+        &[NamedPort { name: CLIENT_PORT, number: 8761 }]
+    }
+
+    fn settings(&self) -> Section {
+        Section::new(KEYS)
+    }
+
+    fn check(&self, settings: &Section) -> Vec<String> {
+        settings.values::<Settings>().check()
+    }
+
+    fn check_files(&self, settings: &Section, base: &Path) -> Vec<String> {
+        Auth::open(settings.values::<Settings>(), base).err().into_iter().collect()
+    }
+
+    fn largest_request(&self, settings: &Section) -> Option<(&'static str, usize)> {
+        Some(("eureka.max_request_bytes", settings.values::<Settings>().listener.max_request_bytes))
+    }
+
+    fn protocol(&self, _: &Section) -> Arc<dyn Protocol> {
+        Arc::new(Eureka)
+    }
+
+    fn shared(&self) -> Option<&'static SharedProtocol> {
+        Some(&registry::SHARED)
+    }
+
+    fn open<'a>(&'a self, context: OpenContext<'a>) -> BoxFuture<'a, Result<Box<dyn OpenedFrontEnd>, FrontEndError>> {
+        Box::pin(async move {
+            let settings = context.settings.values::<Settings>().clone();
+            let options = settings.listener.open(self.name(), context.base, &["http/1.1"])?;
+            let auth = Auth::open(&settings, context.base)?;
+            Ok(Box::new(OpenPorts { ports: context.ports, settings, options, auth }) as Box<dyn OpenedFrontEnd>)
+        })
+    }
+
+    fn example(&self, ensemble: &Ensemble<'_>) -> String {
+        let first = ensemble.addresses.split(',').next().unwrap_or_default();
+        let urls: Vec<_> = ensemble.addresses.split(',').map(|address| format!("http://{address}/eureka")).collect();
+        format!("curl {first}/eureka/apps\neureka.client.serviceUrl.defaultZone={}", urls.join(","))
+    }
+
+    fn sample_client(&self) -> Box<dyn frontend::sample::SampleClient> {
+        Box::<crate::sample::Client>::default()
+    }
+
+    fn subjects(&self) -> &'static [SubjectForm] {
+        crate::explain::SUBJECTS
+    }
+
+    fn explain(&self, state: &State, subject: &str) -> Result<Explanation, UnknownSubject> {
+        crate::explain::explain(state, subject)
+    }
+}

@@ -1,0 +1,20 @@
+//! The Eureka protocol: service discovery over HTTP, in JSON and XML.
+//!
+//! It has no table of its own. Its instances lie in the crate `registry`, beside those of other protocols, and `mapping` converts
+//! between the registry's values and Eureka's. `docs/protocols.md` has the job of each other module.
+
+#![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
+
+mod auth;
+mod error;
+mod explain;
+mod front_end;
+mod mapping;
+mod metrics;
+mod sample;
+mod serve;
+mod settings;
+mod view;
+mod wire;
+
+pub use front_end::{EurekaFrontEnd, FRONT_END};

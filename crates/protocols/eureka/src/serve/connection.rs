@@ -1,0 +1,116 @@
+//! The handler of one connection: it authenticates each request, and hands it to its call. Knows no format.
+
+use std::convert::Infallible;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Instant;
+
+use axum::body::Body;
+use axum::http::Request;
+use axum::http::request::Parts;
+use axum::response::IntoResponse as _;
+use bytes::Bytes;
+use frontend::{BoxFuture, Connection};
+use grpc::budget::{Account, Budget, Reserved};
+use grpc::unary::{self, UnaryCall};
+use grpc::{BodyLimits, read_body};
+use node::Handle;
+
+use super::routes::{Operation, Route};
+use super::{Response, Shared, instances, lists};
+use crate::error::Error;
+use crate::front_end::PROTOCOL;
+use crate::view::ClientEntry;
+
+/// A body is in memory as bytes, as an instance, and as a command.
+const BODY_COPIES: usize = 3;
+
+/// One connection.
+pub(crate) struct Caller {
+    pub(crate) shared: Arc<Shared>,
+    /// Has the connection's share of the memory, and its turns at the leader.
+    pub(crate) member: Handle,
+    pub(crate) account: Arc<Account>,
+    pub(crate) peer: SocketAddr,
+    _entry: ClientEntry,
+}
+
+/// Lives as long as its connection.
+pub(super) struct Handler(Arc<Caller>);
+
+impl Handler {
+    pub(super) fn new(shared: &Arc<Shared>, budget: &Arc<Budget>, connection: &Connection) -> Handler {
+        let (member, peer) = (shared.member.connection(PROTOCOL), connection.client);
+        Handler(Arc::new(Caller {
+            shared: Arc::clone(shared),
+            account: budget.account(member.share().clone(), peer),
+            member,
+            peer,
+            _entry: shared.clients.add(connection.id, peer),
+        }))
+    }
+}
+
+impl grpc::Handler for Handler {
+    type Route = Infallible;
+
+    fn account(&self) -> &Arc<Account> {
+        &self.0.account
+    }
+
+    fn call(&self, request: Request<Body>) -> BoxFuture<'static, Response> {
+        let caller = Arc::clone(&self.0);
+        Box::pin(async move {
+            let (started, (head, body)) = (Instant::now(), request.into_parts());
+            let route = Route::of(&head.method, head.uri.path());
+            let operation = route.as_ref().map_or(Operation::Other, Route::operation);
+            let response = caller.answer(route, &head, body).await.unwrap_or_else(Error::into_response);
+            caller.shared.counters.request(operation, response.status(), started.elapsed());
+            response
+        })
+    }
+
+    fn begin(&mut self, _: Arc<unary::Route<Infallible>>, _: Bytes) -> UnaryCall {
+        unreachable!("Eureka selects no route for the fast path of gRPC")
+    }
+}
+
+impl Caller {
+    /// All calls but the renewal are boxed, so that the future of a renewal stays small.
+    async fn answer(&self, route: Result<Route<'_>, Error>, head: &Parts, body: Body) -> Result<Response, Error> {
+        if !matches!(route, Ok(Route::Home)) && !self.shared.auth.allows(&head.headers) {
+            // To close a socket with unread bytes can discard the answer.
+            drop(Box::pin(self.read(body)).await);
+            return Err(Error::Unauthorized);
+        }
+        let query = head.uri.query().unwrap_or_default();
+        match route? {
+            Route::Renew(target) => instances::renew(self, &target, query).await,
+            Route::Home => Ok(self.home().into_response()),
+            Route::Read(read) => Box::pin(lists::answer(self, read, &head.headers)).await,
+            Route::Register(app) => Box::pin(instances::register(self, &app, &head.headers, body)).await,
+            Route::Cancel(target) => Box::pin(instances::cancel(self, &target)).await,
+            Route::SetStatus(target) => Box::pin(instances::set_status(self, &target, query, false)).await,
+            Route::RemoveStatus(target) => Box::pin(instances::set_status(self, &target, query, true)).await,
+            Route::Metadata(target) => Box::pin(instances::merge_metadata(self, &target, query)).await,
+        }
+    }
+
+    /// The whole body, with the memory that its request may use.
+    pub(super) async fn read(&self, body: Body) -> Result<(Bytes, Option<Reserved>), Error> {
+        let settings = &self.shared.settings;
+        let limits = BodyLimits {
+            section: "eureka",
+            max_request_bytes: settings.listener.max_request_bytes,
+            receive_timeout: settings.receive_timeout,
+            copies: BODY_COPIES,
+        };
+        Ok(read_body(body, &self.account, limits).await?)
+    }
+
+    /// The text at `/`. It needs no password, so it shows nothing of the registry.
+    fn home(&self) -> String {
+        let credentials = if self.shared.auth.is_enabled() { " Clients need a user and a password." } else { "" };
+        format!("Conclave serves Eureka clients at /eureka. The path /eureka/apps lists all instances.{credentials}\n")
+    }
+}

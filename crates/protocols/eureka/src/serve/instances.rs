@@ -1,0 +1,200 @@
+//! Calls that change one instance, and its renewal. Decides nothing: the leader decides in the registry.
+
+use std::borrow::Cow;
+
+use axum::body::Body;
+use axum::http::header::CONTENT_TYPE;
+use axum::http::{HeaderMap, HeaderValue, StatusCode};
+use node::StreamId;
+use registry::eureka::{self, Cancel, MergeMetadata, Renewal, SetStatus, Status};
+use registry::{Action, Metadata, Refusal};
+use state::State;
+use tokio::time::timeout;
+
+use super::routes::Target;
+use super::{Caller, Response};
+use crate::error::Error;
+use crate::mapping;
+use crate::settings::Settings;
+use crate::wire::{self, Format};
+
+/// `POST apps/APP`.
+pub(super) async fn register(caller: &Caller, app: &str, headers: &HeaderMap, body: Body) -> Result<Response, Error> {
+    let (body, _reserved) = caller.read(body).await?;
+    let content_type = headers.get(CONTENT_TYPE).map(HeaderValue::as_bytes).unwrap_or_default();
+    let format = Format::of_content_type(content_type).ok_or(Error::UnsupportedType)?;
+    let settings = &caller.shared.settings;
+    let instance = wire::read_registration(format, &body, app, settings.body);
+    let instance = instance.map_err(|error| Error::Invalid(error.to_string()))?;
+    let register = mapping::register(caller.shared.scope.clone(), instance, describe(caller));
+    check_metadata(&register.registration.metadata, settings)?;
+    submit(caller, register.into()).await?;
+    Ok(empty(StatusCode::NO_CONTENT))
+}
+
+/// `PUT apps/APP/ID`. A known instance costs a look-up: no log entry, and no message of its own to the leader.
+pub(super) async fn renew(caller: &Caller, target: &Target<'_>, query: &str) -> Result<Response, Error> {
+    let (member, dirty_milliseconds) = (&caller.member, dirty_timestamp(query)?);
+    if !has_leader(caller) {
+        Box::pin(wait_for_leader(caller)).await?;
+    }
+    let look_up =
+        |state: &State| eureka::renewal(state, &caller.shared.scope, &target.app, &target.id, dirty_milliseconds);
+    let mut renewal = look_up(&member.view());
+    if !matches!(renewal, Renewal::Touch(_)) {
+        // The instance may have registered at another member a moment ago.
+        let newest = Box::pin(member.barrier()).await?;
+        renewal = look_up(&newest);
+    }
+    match renewal {
+        Renewal::Touch(lease) => {
+            member.touch(lease);
+            Ok(empty(StatusCode::OK))
+        }
+        Renewal::Outdated => Err(Error::NotFound("the registration is out of date: register again".to_owned())),
+        Renewal::Unknown => Err(unknown_instance()),
+    }
+}
+
+/// `DELETE apps/APP/ID`.
+pub(super) async fn cancel(caller: &Caller, target: &Target<'_>) -> Result<Response, Error> {
+    let cancel = Cancel { target: in_scope(caller, target), client: describe(caller) };
+    submit(caller, cancel.into()).await?;
+    Ok(empty(StatusCode::OK))
+}
+
+/// `PUT apps/APP/ID/status`, or with `ends_override` its `DELETE`.
+pub(super) async fn set_status(
+    caller: &Caller,
+    target: &Target<'_>,
+    query: &str,
+    ends_override: bool,
+) -> Result<Response, Error> {
+    let status = match parameter(query, "value") {
+        None if ends_override => Status::Unknown,
+        word => {
+            let word = word.unwrap_or_default();
+            Status::named(&word).ok_or_else(|| {
+                let words = Status::ALL.map(Status::name).join(", ");
+                Error::Invalid(format!("value = {word:?} is no status: use one of {words}"))
+            })?
+        }
+    };
+    let change = SetStatus {
+        target: in_scope(caller, target),
+        status: status.into(),
+        ends_override,
+        dirty_milliseconds: dirty_timestamp(query)?,
+        client: describe(caller),
+    };
+    submit(caller, change.into()).await?;
+    Ok(empty(StatusCode::OK))
+}
+
+/// `PUT apps/APP/ID/metadata`. Of a repeated key, the first value counts.
+pub(super) async fn merge_metadata(caller: &Caller, target: &Target<'_>, query: &str) -> Result<Response, Error> {
+    let mut metadata = Metadata::new();
+    for (key, value) in form_urlencoded::parse(query.as_bytes()).into_owned() {
+        metadata.entry(key).or_insert(value);
+    }
+    wait_for_leader(caller).await?;
+    // Without this check, repeated additions would grow an instance up to the limit of a row.
+    let newest = caller.member.barrier().await?;
+    let entry = eureka::entry(&newest, &caller.shared.scope, &target.app, &target.id).ok_or_else(unknown_instance)?;
+    drop(newest);
+    let mut merged = entry.registration.metadata;
+    merged.extend(metadata.clone());
+    check_metadata(&merged, &caller.shared.settings)?;
+    let change = MergeMetadata { target: in_scope(caller, target), metadata, client: describe(caller) };
+    submit(caller, change.into()).await?;
+    Ok(empty(StatusCode::OK))
+}
+
+fn empty(status: StatusCode) -> Response {
+    let mut response = Response::new(Body::empty());
+    *response.status_mut() = status;
+    response
+}
+
+fn parameter<'a>(query: &'a str, name: &str) -> Option<Cow<'a, str>> {
+    form_urlencoded::parse(query.as_bytes()).find(|(key, _)| key == name).map(|(_, value)| value)
+}
+
+fn dirty_timestamp(query: &str) -> Result<Option<i64>, Error> {
+    let Some(text) = parameter(query, "lastDirtyTimestamp") else { return Ok(None) };
+    let invalid =
+        |_| Error::Invalid(format!("lastDirtyTimestamp = {text:?} is no number: send milliseconds since 1970"));
+    text.parse().map(Some).map_err(invalid)
+}
+
+fn check_metadata(metadata: &Metadata, settings: &Settings) -> Result<(), Error> {
+    let bytes = metadata.iter().map(|(key, value)| key.len() + value.len()).sum();
+    let sizes =
+        [("bytes", bytes, settings.metadata_bytes), ("entries", metadata.len(), settings.body.metadata_entries)];
+    match sizes.into_iter().find(|(_, size, limit)| size > limit) {
+        Some((unit, size, limit)) => Err(Error::TooLarge(format!(
+            "the metadata have {size} {unit}, and eureka.metadata_{unit} is {limit}: send less, or raise it"
+        ))),
+        None => Ok(()),
+    }
+}
+
+fn in_scope(caller: &Caller, target: &Target<'_>) -> eureka::Target {
+    let (application, id) = (target.app.to_string(), target.id.to_string());
+    eureka::Target { scope: caller.shared.scope.clone(), application, id }
+}
+
+/// The caller, in the words of the decision log.
+fn describe(caller: &Caller) -> String {
+    format!("Eureka client {}", caller.peer.ip())
+}
+
+fn unknown_instance() -> Error {
+    Error::NotFound("instance not found".to_owned())
+}
+
+/// Whether this member has a leader, and a state that is not older than before its start.
+fn has_leader(caller: &Caller) -> bool {
+    caller.member.has_caught_up() && caller.member.status().leader.is_some()
+}
+
+/// A member that is cut off cannot pass a renewal on, while the others count the time. After a 503 the client tries its next URL.
+async fn wait_for_leader(caller: &Caller) -> Result<(), Error> {
+    if has_leader(caller) {
+        return Ok(());
+    }
+    let (mut changes, time_limit) = (caller.member.leadership_changes(), caller.shared.settings.leader_timeout);
+    let elected = async { changes.wait_for(|status| status.leader.is_some()).await.is_ok() };
+    if timeout(time_limit, elected).await != Ok(true) {
+        return Err(Error::Unavailable(format!(
+            "this member has no leader after eureka.leader_timeout = {time_limit:?}: try another member"
+        )));
+    }
+    caller.member.caught_up().await.map_err(|error| Error::Unavailable(error.to_string()))
+}
+
+/// Has the leader decide a change, and waits until this member has applied it.
+async fn submit(caller: &Caller, action: Action) -> Result<(), Error> {
+    wait_for_leader(caller).await?;
+    // Without a stream, one failure does not fail the later requests of the connection.
+    match registry::submit(&caller.member, StreamId::NONE, caller.shared.settings.limits(), action).await {
+        Ok(_) => Ok(()),
+        Err(registry::Error::Refused(refusal)) => Err(refused(refusal)),
+        Err(registry::Error::Failed(failure)) => Err(failure.into()),
+    }
+}
+
+fn refused(refusal: Refusal) -> Error {
+    let over = |what: &str, key: &str, limit: u64| {
+        Error::OverLimit(format!("too many {what}: the limit is eureka.{key} = {limit}. Raise it"))
+    };
+    match refusal {
+        Refusal::NoInstance | Refusal::NoService => unknown_instance(),
+        Refusal::TooManyServices { limit } => over("applications", "applications", limit),
+        Refusal::TooManyServiceInstances { limit } => {
+            over("instances of the application", "instances_per_application", limit)
+        }
+        Refusal::Unavailable(message) => Error::Unavailable(message),
+        other => Error::Invalid(other.to_string()),
+    }
+}

@@ -1,0 +1,93 @@
+//! The server of the port, and the state that its connections share. Decides nothing: changes go to the leader.
+
+mod connection;
+mod instances;
+pub(crate) mod lists;
+mod routes;
+
+use std::sync::Arc;
+
+use frontend::{AcceptOptions, Connection, Incoming, ListenError, OpenedFrontEnd, Port, Serving, listen_on};
+use grpc::Traffic;
+use grpc::budget::Budget;
+use node::Handle;
+use registry::eureka::Scope;
+use tokio::sync::watch::Receiver;
+use tonic::Status;
+
+pub(crate) use self::connection::Caller;
+use self::connection::Handler;
+pub(crate) use self::routes::Operation;
+use crate::auth::Auth;
+use crate::front_end::PROTOCOL;
+use crate::metrics::Counters;
+use crate::settings::Settings;
+use crate::view::Clients;
+
+/// Eureka's clients speak HTTP/1.1. A client that begins with HTTP/2 gets the limits that the standard recommends.
+const HTTP2_STREAMS: u32 = 100;
+const HTTP2_WAITING_BYTES: usize = 2 << 20;
+
+pub(crate) type Response = axum::http::Response<axum::body::Body>;
+
+/// The ports, before clients are served.
+pub(crate) struct OpenPorts {
+    pub(crate) ports: Vec<Port>,
+    pub(crate) settings: Settings,
+    pub(crate) options: AcceptOptions,
+    pub(crate) auth: Auth,
+}
+
+/// The state that all connections and the view share.
+pub(crate) struct Shared {
+    pub(crate) member: Handle,
+    pub(crate) settings: Settings,
+    /// The namespace and the group of the settings.
+    pub(crate) scope: Scope,
+    pub(crate) auth: Auth,
+    pub(crate) traffic: Arc<Traffic>,
+    pub(crate) clients: Clients,
+    pub(crate) counters: Counters,
+    pub(crate) lists: lists::Lists,
+}
+
+impl OpenedFrontEnd for OpenPorts {
+    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<Serving, ListenError> {
+        let OpenPorts { ports, settings, options, auth } = *self;
+        let incoming = Incoming::new(listen_on(ports)?, options);
+        let shared = Arc::new(Shared {
+            member,
+            scope: Scope::new(&settings.namespace, &settings.group),
+            settings,
+            auth,
+            traffic: Arc::default(),
+            clients: Clients::default(),
+            counters: Counters::default(),
+            lists: lists::Lists::default(),
+        });
+        Ok(Serving::new(run(Arc::clone(&shared), incoming, shutdown), shared))
+    }
+}
+
+/// Serves connections until the member stops.
+async fn run(shared: Arc<Shared>, incoming: Incoming, shutdown: Receiver<bool>) {
+    let Settings { receive_timeout, idle_timeout, unread_timeout, .. } = shared.settings;
+    let client_memory_bytes = shared.member.limits().client_memory_bytes;
+    let settings = grpc::Settings {
+        section: "eureka",
+        max_streams_per_connection: HTTP2_STREAMS,
+        max_waiting_request_bytes: HTTP2_WAITING_BYTES,
+        receive_timeout,
+        idle_timeout,
+        unread_timeout,
+        keepalive_interval: idle_timeout,
+        keepalive_timeout: receive_timeout,
+        client_memory_bytes,
+        incomplete: Status::deadline_exceeded("the request is incomplete after eureka.receive_timeout: send it again"),
+    };
+    let exhausted = Status::resource_exhausted("too many open calls: limits.client_memory_bytes exceeded");
+    let budget = Budget::new(shared.member.memory(), client_memory_bytes, PROTOCOL, exhausted);
+    let traffic = Arc::clone(&shared.traffic);
+    let open = move |connection: &Connection| Handler::new(&shared, &budget, connection);
+    grpc::serve(incoming, settings, traffic, shutdown, open).await;
+}

@@ -1,0 +1,195 @@
+//! Refusals of invalid requests, limits, timeouts, Basic authentication and TLS.
+
+use std::sync::Arc;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use conclave_eureka::FRONT_END;
+use frontend::FrontEnd as _;
+use serde_json::json;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::crypto::ring;
+use tokio_rustls::rustls::{ClientConfig, RootCertStore};
+
+use crate::{Answer, Member, instance, within};
+
+const JSON: (&str, &str) = ("content-type", "application/json");
+
+fn assert_refused(answer: &Answer, status: u16, part: &str) {
+    assert!(answer.status == status && answer.text().contains(part), "{} {}", answer.status, answer.text());
+}
+
+/// Sends bytes, and reads until the member closes the connection.
+async fn until_closed(socket: &mut TcpStream, request: &str) -> String {
+    socket.write_all(request.as_bytes()).await.unwrap();
+    let mut answer = Vec::new();
+    // A member that closes with unread bytes resets the connection.
+    let _ = within(socket.read_to_end(&mut answer)).await;
+    String::from_utf8_lossy(&answer).into_owned()
+}
+
+async fn connect(member: &Member) -> TcpStream {
+    TcpStream::connect(&member.address).await.unwrap()
+}
+
+#[tokio::test]
+async fn invalid_requests_get_their_reason_as_plain_text() {
+    let member = Member::alone(&[]).await;
+    for (field, message) in [
+        ("hostName", "Missing hostname"),
+        ("ipAddr", "Missing ip address"),
+        ("dataCenterInfo", "Missing dataCenterInfo"),
+    ] {
+        let mut incomplete = instance("ORDERS", "one");
+        incomplete.as_object_mut().unwrap().remove(field);
+        let answer = member.post(&incomplete).await;
+        assert_eq!((answer.status, answer.text().as_str()), (400, message));
+        assert_eq!(answer.header("content-type"), Some("text/plain; charset=utf-8"));
+    }
+    let body = json!({"instance": instance("B", "one")}).to_string();
+    let mismatched = member.send("POST", "apps/a", &[JSON], body.clone()).await;
+    assert_refused(&mismatched, 400, "Mismatched appName, expecting A but was B");
+    assert_eq!(member.send("POST", "apps/B", &[JSON], &body[..40]).await.status, 400);
+    assert_refused(&member.send("POST", "apps/B", &[("content-type", "text/plain")], body).await, 415, "Content-Type");
+    assert_refused(&member.call("GET", "/apps").await, 404, "must end with /eureka");
+    assert_refused(&member.call("PUT", "apps/B/one/status/more/parts").await, 404, "unknown path");
+    assert_refused(&member.call("DELETE", "apps").await, 405, "DELETE");
+    assert_eq!(member.json("apps").await["applications"]["application"], json!([]));
+}
+
+#[tokio::test]
+async fn xml_with_entities_or_deep_nesting_is_refused() {
+    let member = Member::alone(&[]).await;
+    let fields = "<hostName>h</hostName><app>A</app><ipAddr>127.0.0.11</ipAddr><dataCenterInfo><name>MyOwn</name></dataCenterInfo>";
+    let nested = "<a>".repeat(5000) + &"</a>".repeat(5000);
+    for (body, expected) in [
+        (format!("<!DOCTYPE instance [<!ENTITY e \"text\">]><instance>{fields}<sid>&e;</sid></instance>"), 400),
+        (format!("<instance>{fields}{nested}</instance>"), 400),
+        (format!("<instance>{fields}</instance>"), 204),
+    ] {
+        let answer = member.send("POST", "apps/A", &[("content-type", "application/xml")], body).await;
+        assert_eq!(answer.status, expected, "{}", answer.text());
+    }
+}
+
+#[tokio::test]
+async fn each_limit_names_its_key() {
+    let keys =
+        [("eureka.applications", "1"), ("eureka.instances_per_application", "1"), ("eureka.metadata_bytes", "1KiB")];
+    let member = Member::alone(&keys).await;
+    let mut one = instance("ORDERS", "one");
+    one["metadata"] = json!({"a": "x".repeat(1024)});
+    assert_refused(&member.post(&one).await, 413, "eureka.metadata_bytes is 1024");
+    one["metadata"] = json!({"a": "x".repeat(1023)});
+    member.register(&one).await;
+    assert_refused(&member.call("PUT", "apps/ORDERS/one/metadata?b=1").await, 413, "eureka.metadata_bytes");
+    assert_refused(&member.post(&instance("ORDERS", "two")).await, 429, "eureka.instances_per_application = 1");
+    assert_refused(&member.post(&instance("OTHER", "one")).await, 429, "eureka.applications = 1");
+    member.register(&one).await;
+
+    let head = "POST /eureka/apps/ORDERS HTTP/1.1\r\nhost: h\r\ncontent-length: 65537\r\n\r\n";
+    let answer = until_closed(&mut connect(&member).await, head).await;
+    assert!(answer.starts_with("HTTP/1.1 413") && answer.contains("eureka.max_request_bytes"), "{answer}");
+}
+
+#[tokio::test]
+async fn a_registration_may_come_in_chunks() {
+    let member = Member::alone(&[]).await;
+    let body = json!({"instance": instance("ORDERS", "one")}).to_string();
+    let chunks = [&body[..10], &body[10..], ""].map(|chunk| format!("{:x}\r\n{chunk}\r\n", chunk.len())).concat();
+    let head = "POST /eureka/apps/ORDERS HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\
+        content-type: application/json;charset=UTF-8\r\ntransfer-encoding: chunked\r\n\r\n";
+    let answer = until_closed(&mut connect(&member).await, &format!("{head}{chunks}")).await;
+    assert!(answer.starts_with("HTTP/1.1 204"), "{answer}");
+}
+
+#[tokio::test]
+async fn an_idle_connection_outlives_a_half_sent_request() {
+    let member = Member::alone(&[("eureka.receive_timeout", "1s")]).await;
+    let mut idle = loop {
+        // After a stall of the machine, the timeout may end a connection before its first request.
+        let mut socket = connect(&member).await;
+        let is_sent = socket.write_all(b"GET / HTTP/1.1\r\nhost: h\r\n\r\n").await.is_ok();
+        if is_sent && within(socket.peek(&mut [0])).await.is_ok_and(|bytes| bytes > 0) {
+            break socket;
+        }
+    };
+    let half = "POST /eureka/apps/ORDERS HTTP/1.1\r\nhost: h\r\ncontent-length: 100\r\n\r\n{";
+    for _ in 0..2 {
+        let answer = until_closed(&mut connect(&member).await, half).await;
+        assert!(answer.is_empty() || answer.starts_with("HTTP/1.1 408"), "{answer}");
+    }
+    let answers = until_closed(&mut idle, "GET / HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n").await;
+    assert_eq!(answers.matches("HTTP/1.1 200").count(), 2, "{answers}");
+}
+
+#[tokio::test]
+async fn an_idle_connection_ends_with_its_timeout() {
+    let member = Member::alone(&[("eureka.idle_timeout", "1s")]).await;
+    let answer = until_closed(&mut connect(&member).await, "GET / HTTP/1.1\r\nhost: h\r\n\r\n").await;
+    assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+}
+
+#[tokio::test]
+async fn with_a_password_each_call_needs_it() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "sé:cret\n").unwrap();
+    let member =
+        Member::alone(&[("eureka.user", "app"), ("eureka.password_file", file.path().to_str().unwrap())]).await;
+    let basic = |credentials: &str| format!("Basic {}", STANDARD.encode(credentials));
+    let (right, body) = (basic("app:sé:cret"), json!({"instance": instance("ORDERS", "one")}).to_string());
+    let wrong = ["app:sé:cre", "app:sé:crett", "App:sé:cret", "app:", ""].map(basic);
+    for header in wrong.iter().chain([&right.replace("Basic", "Bearer"), &String::new()]) {
+        let answer = member.send("POST", "apps/ORDERS", &[JSON, ("authorization", header)], body.clone()).await;
+        assert_eq!(answer.status, 401, "{header}");
+    }
+    let allowed = [JSON, ("authorization", right.as_str())];
+    assert_eq!(member.send("GET", "apps/ORDERS", &allowed, "").await.status, 404);
+    assert_eq!(member.send("POST", "apps/ORDERS", &allowed, body).await.status, 204);
+    for (method, path) in [("GET", "apps"), ("PUT", "apps/ORDERS/one"), ("DELETE", "apps/ORDERS/one"), ("GET", "/x")] {
+        let answer = member.call(method, path).await;
+        assert_eq!(answer.status, 401, "{method} {path}");
+        assert!(answer.header("www-authenticate").unwrap().starts_with("Basic "));
+    }
+    let lower = right.replace("Basic", "basic");
+    assert_eq!(member.send("PUT", "apps/ORDERS/one", &[("authorization", &lower)], "").await.status, 200);
+    assert!(member.call("GET", "/").await.text().contains("need a user and a password"));
+}
+
+#[test]
+fn incomplete_credentials_are_refused_in_the_configuration() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut settings = FRONT_END.settings();
+    assert!(FRONT_END.check(&settings).is_empty());
+    settings.read("eureka.password_file", "password").unwrap();
+    assert!(FRONT_END.check(&settings).concat().contains("set both"));
+    settings.read("eureka.user", "a:b").unwrap();
+    assert!(FRONT_END.check(&settings).concat().contains("colon"));
+    std::fs::write(folder.path().join("password"), "\n").unwrap();
+    assert!(FRONT_END.check_files(&settings, folder.path()).concat().contains("one line with a password"));
+}
+
+#[tokio::test]
+async fn with_a_certificate_only_tls_is_served() {
+    let (folder, key) = (tempfile::tempdir().unwrap(), rcgen::KeyPair::generate().unwrap());
+    let certificate = rcgen::CertificateParams::new(["localhost".to_owned()]).unwrap().self_signed(&key).unwrap();
+    let files = ["server.pem", "server.key"].map(|name| folder.path().join(name).display().to_string());
+    std::fs::write(&files[0], certificate.pem()).unwrap();
+    std::fs::write(&files[1], key.serialize_pem()).unwrap();
+    let member = Member::alone(&[("eureka.tls_certificate", &files[0]), ("eureka.tls_key", &files[1])]).await;
+
+    let mut roots = RootCertStore::empty();
+    roots.add(certificate.der().clone()).unwrap();
+    let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
+    let config = config.with_safe_default_protocol_versions().unwrap().with_root_certificates(roots);
+    let connector = TlsConnector::from(Arc::new(config.with_no_client_auth()));
+    let encrypted = within(connector.connect("localhost".try_into().unwrap(), connect(&member).await)).await.unwrap();
+    let body = json!({"instance": instance("ORDERS", "one")}).to_string();
+    assert_eq!(Answer::over(encrypted, "POST", "apps/ORDERS", &[JSON], body.into()).await.status, 204);
+
+    let plain = "GET /eureka/apps HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n";
+    let answer = until_closed(&mut connect(&member).await, plain).await;
+    assert!(!answer.contains("ORDERS"), "{answer}");
+}

@@ -1,0 +1,48 @@
+//! Eureka on members in one process, with clients on sockets.
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod guards;
+mod instances;
+mod lists;
+mod member;
+mod operations;
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::member::{Answer, Member};
+
+/// How long anything may take before the test fails.
+const TEST_TIMEOUT: Duration = Duration::from_secs(180);
+
+async fn within<T>(work: impl Future<Output = T>) -> T {
+    tokio::time::timeout(TEST_TIMEOUT, work).await.expect("the event comes within the timeout of a test")
+}
+
+/// Waits for something that has no event.
+async fn eventually(mut check: impl AsyncFnMut() -> bool) {
+    within(async {
+        while !check().await {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    })
+    .await;
+}
+
+/// An instance that is up, with a lease that outlives the test.
+fn instance(app: &str, id: &str) -> Value {
+    json!({
+        "instanceId": id,
+        "hostName": "h1",
+        "app": app,
+        "ipAddr": "127.0.0.11",
+        "status": "UP",
+        "port": {"$": 8080, "@enabled": "true"},
+        "securePort": {"$": 443, "@enabled": "false"},
+        "dataCenterInfo": {"@class": "com.netflix.appinfo.InstanceInfo$DefaultDataCenterInfo", "name": "MyOwn"},
+        "leaseInfo": {"renewalIntervalInSecs": 30, "durationInSecs": 3600},
+        "vipAddress": app.to_lowercase(),
+        "secureVipAddress": app.to_lowercase(),
+    })
+}
