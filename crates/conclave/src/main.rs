@@ -68,7 +68,7 @@ use clap::{Parser, Subcommand};
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Coordination server: one cluster in place of etcd, ZooKeeper, the controllers of Kafka, the name servers and controllers of
-/// RocketMQ, and Nacos.
+/// RocketMQ, Nacos, and Eureka.
 #[derive(Parser)]
 #[command(name = "conclave", version)]
 struct Arguments {

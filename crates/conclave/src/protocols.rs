@@ -9,8 +9,14 @@ use frontend::live::load::Guarded;
 use frontend::{Dataset, FrontEnd, shared_protocols};
 
 /// All protocols, in the order in which people read of them.
-pub(crate) static FRONT_ENDS: &[&dyn FrontEnd] =
-    &[&etcd::FRONT_END, &zookeeper::FRONT_END, &kafka::FRONT_END, &rocketmq::FRONT_END, &nacos::FRONT_END];
+pub(crate) static FRONT_ENDS: &[&dyn FrontEnd] = &[
+    &etcd::FRONT_END,
+    &zookeeper::FRONT_END,
+    &kafka::FRONT_END,
+    &rocketmq::FRONT_END,
+    &nacos::FRONT_END,
+    &eureka::FRONT_END,
+];
 
 /// All protocols, as far as their tables go: for commands that read what those hold.
 pub(crate) fn all() -> Vec<Arc<dyn node::Protocol>> {

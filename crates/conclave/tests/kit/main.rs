@@ -39,7 +39,17 @@ enum Members {
     OneEach,
 }
 
-/// Runs a case for each protocol, and once more for its shared protocol. Reports all that fail it.
+/// Whether a protocol has tables. Otherwise all its data lie in its shared protocol.
+fn has_tables(protocol: &dyn FrontEnd) -> bool {
+    !protocol.protocol(&protocol.settings()).tables().is_empty()
+}
+
+/// Whether the present case stores the values of this protocol in a shared protocol.
+fn uses_shared(member: &Member, protocol: &dyn FrontEnd) -> bool {
+    protocol.shared().is_some_and(|shared| member.shared == Some(shared.name))
+}
+
+/// Runs a case for each protocol with tables, and for the shared protocol of each. Reports all that fail it.
 async fn for_each_protocol(
     members: Members,
     settings: &[&str],
@@ -47,7 +57,8 @@ async fn for_each_protocol(
 ) {
     let (mut kept, mut failures) = (None, Vec::new());
     let shared = FRONT_ENDS.iter().filter_map(|&protocol| Some((protocol, Some(protocol.shared()?.name))));
-    for (protocol, shared) in FRONT_ENDS.iter().map(|&protocol| (protocol, None)).chain(shared) {
+    let own = FRONT_ENDS.iter().filter(|protocol| has_tables(**protocol)).map(|&protocol| (protocol, None));
+    for (protocol, shared) in own.chain(shared) {
         // A case counts from the start of a member, so it meets each front end once there.
         let mut member = match kept.take().filter(|_| shared.is_none()) {
             Some(member) => member,
@@ -56,7 +67,7 @@ async fn for_each_protocol(
         member.shared = shared;
         match case(&member, protocol).await {
             Ok(()) => kept = (members == Members::Shared).then_some(member),
-            Err(error) => failures.push(format!("{}: {error:#}", shared.unwrap_or(protocol.name()))),
+            Err(error) => failures.push(format!("{} ({}): {error:#}", protocol.name(), shared.unwrap_or("own data"))),
         }
     }
     assert!(failures.is_empty(), "\n{}", failures.join("\n"));
@@ -276,7 +287,8 @@ async fn a_full_quota_stops_only_the_protocol_that_filled_it() {
         wait_until("a refusal by the quota", is_counted).await?;
         let answer = client.ask(Sample::Read { key: "first", bytes: 100 }).await?;
         ensure!(answer == Some(Done), "a read is answered with {answer:?}");
-        for &other in FRONT_ENDS.iter().filter(|other| other.name() != protocol.name()) {
+        for &other in FRONT_ENDS.iter().filter(|other| other.name() != protocol.name() && !uses_shared(member, **other))
+        {
             member.serves(other, QUOTA_BYTES / 64).await?;
         }
         Ok(())
@@ -294,16 +306,18 @@ async fn arm_panic(member: &Member, protocol: &dyn FrontEnd, site: &str) -> anyh
 #[tokio::test]
 async fn a_panic_fails_only_its_request_or_connection() {
     for_each_protocol(Members::Shared, &[], async |member, protocol| {
-        let metric = format!("conclave_protocol_panics_total{{protocol=\"{}\"}}", protocol.name());
-        let counted = async |panics| {
+        // The decisions of a shared protocol count for its first front end.
+        let decider = FRONT_ENDS.iter().copied().find(|other| uses_shared(member, *other)).unwrap_or(protocol);
+        let counted = async |name: &str, panics: usize| {
+            let metric = format!("conclave_protocol_panics_total{{protocol=\"{name}\"}}");
             wait_until("the count of the panic", async || Ok(member.metric(&metric).await? == panics)).await
         };
         let (mut client, mut bystander) = (connection(member, protocol).await?, connection(member, protocol).await?);
 
-        arm_panic(member, protocol, "decision").await?;
+        arm_panic(member, decider, "decision").await?;
         let key = &member.new_key();
         let written = client.write(key, 100).await?;
-        counted(1).await?;
+        counted(decider.name(), 1).await?;
         // The write succeeds if the protocol's own work took the panic.
         match (written, bystander.ask(Sample::Read { key, bytes: 100 }).await?) {
             (Some(Done), Some(Done)) | (None | Some(Refused), Some(Missing)) => {}
@@ -313,7 +327,7 @@ async fn a_panic_fails_only_its_request_or_connection() {
 
         arm_panic(member, protocol, "connection").await?;
         ensure!(Connection::open(member, protocol, 1).await?.is_none(), "the connection outlives its panic");
-        counted(2).await?;
+        counted(protocol.name(), 1 + usize::from(decider.name() == protocol.name())).await?;
         bystander.writes_and_reads(&member.new_key(), 100).await?;
         member.serves_all().await
     })

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use frontend::Dataset;
 use settings::{GIB, KIB, Kind, Presence, SettingKey, key};
 
 use crate::config::Configuration;
@@ -11,15 +12,24 @@ use crate::protocols::datasets;
 /// The value of each of these keys, by the name of the key.
 pub(crate) type Quotas = BTreeMap<&'static str, Option<usize>>;
 
+/// The protocols that have a key. One without tables has all its data in a shared protocol, whose key applies.
+fn with_tables() -> impl Iterator<Item = Dataset> {
+    datasets().into_iter().filter(|data| !data.protocol.tables().is_empty())
+}
+
+fn key_name(data: &Dataset) -> String {
+    format!("{}.quota_bytes", data.name)
+}
+
 /// The keys, in the order of the protocols.
 pub(super) static KEYS: LazyLock<Vec<SettingKey<Option<usize>>>> = LazyLock::new(|| {
-    let keys = datasets().into_iter().map(|data| {
+    let keys = with_tables().map(|data| {
         let help = format!(
             "Maximum size of the {} data. Beyond it, writes that add data are refused in this protocol only.",
             data.title
         );
         let kind = Kind::OptionalBytes(|bytes| bytes, 64 * KIB, 1024 * GIB, "no limit");
-        key(format!("{}.quota_bytes", data.name).leak(), kind, Presence::Default, help.leak())
+        key(key_name(&data).leak(), kind, Presence::Default, help.leak())
     });
     keys.collect()
 });
@@ -27,10 +37,10 @@ pub(super) static KEYS: LazyLock<Vec<SettingKey<Option<usize>>>> = LazyLock::new
 impl Configuration {
     /// The name and the quota of each protocol. The list lives as long as the program, so that the limits stay a plain value.
     pub(in crate::config) fn protocol_quotas(&self) -> &'static [node::ProtocolQuota] {
-        let quotas = datasets().into_iter().zip(KEYS.iter()).map(|(data, key)| node::ProtocolQuota {
+        let quotas = datasets().into_iter().map(|data| node::ProtocolQuota {
             protocol: data.protocol.id(),
             name: data.name,
-            bytes: self.quotas.get(key.name).copied().flatten().map(|bytes| bytes as u64),
+            bytes: self.quotas.get(key_name(&data).as_str()).copied().flatten().map(|bytes| bytes as u64),
         });
         quotas.collect::<Vec<_>>().leak()
     }
@@ -43,7 +53,7 @@ mod tests {
 
     #[test]
     fn each_protocol_has_a_quota_of_its_own() {
-        for data in datasets() {
+        for data in with_tables() {
             let text = format!("{}\n[{}]\nquota_bytes = \"1MiB\"\n", example(), data.name);
             let configuration = crate::config::parse("conclave.toml".as_ref(), &text).unwrap().configuration;
             let quotas = configuration.node_options().limits.protocol_quotas;
