@@ -40,6 +40,8 @@ const PINNED: &str = "\
 11 0xb0 EventsOnly registry.services
 11 0xb1 EventsOnly registry.instances
 11 0xb2 EventsOnly registry.overrides
+11 0xb3 Unversioned registry.ids
+11 0xb4 Unversioned registry.recent
 12 0xc0 Unversioned nacos_configs
 12 0xc1 Unversioned nacos_variants
 12 0xc2 EventsOnly nacos_checksums

@@ -2,6 +2,7 @@
 
 use prost::{Message, Oneof};
 
+use crate::eureka::{self, Cancel, MergeMetadata, SetStatus};
 use crate::model::{Address, Cluster, Instance, Metadata, ServiceName, Timeouts};
 
 #[derive(Clone, PartialEq, Message)]
@@ -9,7 +10,7 @@ pub(crate) struct Command {
     #[prost(message, required, tag = "1")]
     pub(crate) limits: Limits,
     /// `None` for an action that only a newer version knows.
-    #[prost(oneof = "Action", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13")]
+    #[prost(oneof = "Action", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17")]
     pub(crate) action: Option<Action>,
 }
 
@@ -66,6 +67,24 @@ pub enum Action {
     /// See [`Confirm`].
     #[prost(message, tag = "13")]
     Confirm(Confirm),
+    /// See [`eureka::Register`].
+    #[prost(message, tag = "14")]
+    RegisterById(Box<eureka::Register>),
+    /// See [`Cancel`].
+    #[prost(message, tag = "15")]
+    Cancel(Cancel),
+    /// See [`SetStatus`].
+    #[prost(message, tag = "16")]
+    SetStatus(SetStatus),
+    /// See [`MergeMetadata`].
+    #[prost(message, tag = "17")]
+    MergeMetadata(MergeMetadata),
+}
+
+impl From<eureka::Register> for Action {
+    fn from(action: eureka::Register) -> Action {
+        Action::RegisterById(Box::new(action))
+    }
 }
 
 macro_rules! into_action {
@@ -90,7 +109,10 @@ into_action!(
     UpdateService,
     SetCluster,
     DeleteService,
-    Confirm
+    Confirm,
+    Cancel,
+    SetStatus,
+    MergeMetadata
 );
 
 /// Replaces the instances of one session in one service. It affects the addresses that the session no longer publishes.

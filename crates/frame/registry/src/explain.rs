@@ -1,7 +1,7 @@
 //! Answers to `conclave why` about services and instances, from the state and the decision log. Changes nothing.
 
 use frontend::decisions::EXPLAINED_RECORDS;
-use frontend::{Explanation, SubjectForm, UnknownSubject};
+use frontend::{Decision, Explanation, SubjectForm, UnknownSubject};
 use state::State;
 
 use crate::model::{Address, Publisher, ServiceName};
@@ -19,12 +19,29 @@ pub const INSTANCE_SUBJECT: SubjectForm = SubjectForm {
     meaning: "an instance: why it is unhealthy, disabled or gone",
 };
 
+/// A subject of at most this length was not cut.
+const UNCUT_BYTES: usize = 316;
+
 pub(crate) fn service_subject(service: &ServiceName) -> String {
     format!("service/{service}")
 }
 
 pub(crate) fn instance_subject(service: &ServiceName, address: &Address) -> String {
     format!("instance/{service}/{address}")
+}
+
+/// Whether a record has this subject. The log cuts long ones.
+pub(crate) fn is_subject(decision: &Decision<'_>, subject: &str) -> bool {
+    decision.subject == subject || (decision.subject.len() > UNCUT_BYTES && subject.starts_with(decision.subject))
+}
+
+/// The subject of the address in a record. A record about an instance of Eureka has it at the start of its evidence.
+fn address_subject<'a>(decision: &Decision<'a>) -> &'a str {
+    if decision.subject.starts_with("instance/") || decision.subject.starts_with("service/") {
+        decision.subject
+    } else {
+        decision.evidence.split_once(", ").map_or("", |(subject, _)| subject)
+    }
 }
 
 /// Explains a [`SERVICE_SUBJECT`] or an [`INSTANCE_SUBJECT`].
@@ -46,7 +63,8 @@ pub fn explain(state: &State, subject: &str) -> Result<Explanation, UnknownSubje
 fn explain_service(state: &State, name: &ServiceName) -> Result<Explanation, UnknownSubject> {
     let (own, of_instances) = (service_subject(name), format!("instance/{name}/"));
     let decisions = DECISIONS.newest(state, EXPLAINED_RECORDS, |decision| {
-        decision.subject == own || decision.subject.strip_prefix(&of_instances).is_some_and(|rest| !rest.contains('/'))
+        decision.subject == own
+            || address_subject(decision).strip_prefix(&of_instances).is_some_and(|rest| !rest.contains('/'))
     });
     let Some(service) = read::service(state, name) else {
         if decisions.is_empty() {
@@ -66,7 +84,10 @@ fn explain_service(state: &State, name: &ServiceName) -> Result<Explanation, Unk
 }
 
 fn explain_instance(state: &State, name: &ServiceName, address: &str) -> Result<Explanation, UnknownSubject> {
-    let decisions = DECISIONS.about(state, &format!("instance/{name}/{address}"));
+    let subject = format!("instance/{name}/{address}");
+    let decisions = DECISIONS.newest(state, EXPLAINED_RECORDS, |decision| {
+        is_subject(decision, &subject) || address_subject(decision) == subject
+    });
     let is_meant = |listed: &Listed| listed.instance.address.to_string() == address;
     let merged: Vec<Listed> = read::instances(state, name).into_iter().filter(is_meant).collect();
     let Some(first) = merged.first() else {
@@ -100,6 +121,7 @@ fn publication(listed: &Listed) -> String {
     let life = match listed.publisher {
         Publisher::Session(session) => format!("lives with the client's connection (session {session})"),
         Publisher::Beats => "lives by beats".to_owned(),
+        Publisher::Renewals => "lives by Eureka's renewals".to_owned(),
         Publisher::Persistent => "is persistent".to_owned(),
     };
     let (client, cluster) = (&listed.client, &listed.instance.address.cluster);

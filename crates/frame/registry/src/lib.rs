@@ -8,6 +8,7 @@
 //! | a session | with the lease of the client's connection | if the client says so |
 //! | beats | after [`Timeouts::removal_milliseconds`] without a beat | after [`Timeouts::unhealthy_milliseconds`] |
 //! | persistent | when it is deregistered | if a check or an operator says so |
+//! | renewals | after its own lease without a renewal | unless its status in [`eureka`] is `UP` |
 //!
 //! Several publishers can publish one address, as a client does that moves to another member. Readers see the address once.
 //! An operator's override wins over all of them.
@@ -21,11 +22,13 @@
 //! | `command`, `reply`, `client` | requests to the leader, its answers, and the calls of a front end |
 //! | `prepare` | the leader's decisions |
 //! | `read`, `explain` | reads of a state, and the answers of `conclave why` |
+//! | [`eureka`] | the values, requests and reads of Eureka's front end |
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
 
 mod client;
 mod command;
+pub mod eureka;
 mod explain;
 mod model;
 mod offline;

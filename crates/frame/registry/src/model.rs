@@ -204,4 +204,6 @@ pub enum Publisher {
     Beats,
     /// It needs no sign of life.
     Persistent,
+    /// The renewals of a client of Eureka.
+    Renewals,
 }

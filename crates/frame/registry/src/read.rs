@@ -1,5 +1,6 @@
 //! Reads of one state: services, merged instances and sessions. They need no quorum. Changes nothing.
 
+use std::collections::BTreeSet;
 use std::ops::Bound;
 
 use state::{LeaseId, Row, State};
@@ -7,8 +8,8 @@ use state::{LeaseId, Row, State};
 use crate::model::{Address, Instance, Publisher, Service, ServiceName, SessionId};
 use crate::tables::{
     self, INSTANCES, NO_SESSION, OVERRIDES, Override, PROTOCOL, Publication, PublicationHealth, SERVICES, TABLES,
-    address_key, count_publications, decode, end_of, instance_key, is_superseded, key_of, service_of,
-    split_instance_key,
+    address_key, count_publications, decode, end_of, endpoint_key, instance_key, is_slot, is_superseded, key_of,
+    service_of, split_instance_key,
 };
 
 /// An instance as readers see it.
@@ -33,15 +34,21 @@ impl Listed {
         self.publisher != Publisher::Persistent
     }
 
-    fn of(state: &State, key: &[u8], row: &Row) -> Listed {
-        let Publication { mut instance, timeouts, client, is_superseded } = decode(row);
+    pub(crate) fn of(state: &State, key: &[u8], row: &Row) -> Listed {
+        let Publication { mut instance, timeouts, client, is_superseded, registration, .. } = decode(row);
         let (address, session) = split_instance_key(key);
+        let is_out_of_service = registration.is_some() && !instance.enabled;
+        if let Some(registration) = registration {
+            registration.complete(&mut instance);
+        }
         if let Some(values) = tables::get::<Override>(state, OVERRIDES, address) {
             values.apply(&mut instance);
+            instance.enabled &= !is_out_of_service;
         }
         let publisher = match timeouts {
             Some(_) => Publisher::Beats,
             None if session == NO_SESSION => Publisher::Persistent,
+            None if is_slot(session) => Publisher::Renewals,
             None => Publisher::Session(session),
         };
         Listed { instance, publisher, client, revision: row.created(), is_superseded }
@@ -80,6 +87,24 @@ pub enum Beat {
 pub struct Version {
     rows: usize,
     newest_revision: u64,
+    /// The rows in `recent` and their newest revision. Only the version of a part of Eureka's delta has them.
+    marks: (usize, u64),
+}
+
+impl Version {
+    /// The version of the rows of both.
+    pub(crate) fn and(self, other: Version) -> Version {
+        Version {
+            rows: self.rows + other.rows,
+            newest_revision: self.newest_revision.max(other.newest_revision),
+            marks: (self.marks.0 + other.marks.0, self.marks.1.max(other.marks.1)),
+        }
+    }
+
+    /// The version of one row in `recent`.
+    pub(crate) fn of_mark(revision: u64) -> Version {
+        Version { marks: (1, revision), ..Version::default() }
+    }
 }
 
 /// The size of the registry.
@@ -135,7 +160,7 @@ pub fn version(state: &State, name: &ServiceName) -> Version {
     for table in TABLES {
         let mut rows = state.prefix(table, &prefix);
         while let Some((_, row)) = rows.next() {
-            version = Version { rows: version.rows + 1, newest_revision: version.newest_revision.max(row.modified()) };
+            version = version.and(Version { rows: 1, newest_revision: row.modified(), ..Version::default() });
         }
     }
     version
@@ -175,10 +200,22 @@ pub fn publication_count(state: &State, name: &ServiceName) -> usize {
 }
 
 /// One instance for each address of a service, sorted, also the disabled ones. The newest healthy publication wins.
+///
+/// An instance of Eureka is left out if another publisher has its IP address and port.
 #[must_use]
 pub fn instances(state: &State, name: &ServiceName) -> Vec<Listed> {
-    let mut all = publications(state, name);
+    merge(publications(state, name))
+}
+
+/// Makes [`instances`] of sorted publications.
+pub(crate) fn merge(mut all: Vec<Listed>) -> Vec<Listed> {
     all.retain(|listed| !listed.is_superseded);
+    let is_renewed = |listed: &Listed| listed.publisher == Publisher::Renewals;
+    if all.iter().any(is_renewed) {
+        let endpoint = |listed: &Listed| (listed.instance.address.ip.clone(), listed.instance.address.port);
+        let others: BTreeSet<_> = all.iter().filter(|listed| !is_renewed(listed)).map(endpoint).collect();
+        all.retain(|listed| !is_renewed(listed) || !others.contains(&endpoint(listed)));
+    }
     all.dedup_by(|next, kept| {
         let is_same = next.instance.address == kept.instance.address;
         if is_same && next.rank() >= kept.rank() {
@@ -192,9 +229,15 @@ pub fn instances(state: &State, name: &ServiceName) -> Vec<Listed> {
 /// One of [`instances`].
 #[must_use]
 pub fn instance(state: &State, name: &ServiceName, address: &Address) -> Option<Listed> {
+    let all = merge(publications_below(state, &endpoint_key(name, address)));
+    all.into_iter().find(|listed| listed.instance.address == *address)
+}
+
+/// The instance at an address, unless only Eureka has registered it.
+pub(crate) fn foreign_instance(state: &State, name: &ServiceName, address: &Address) -> Option<Listed> {
     publications_below(state, &address_key(name, address))
         .into_iter()
-        .filter(|listed| !listed.is_superseded)
+        .filter(|listed| !listed.is_superseded && listed.publisher != Publisher::Renewals)
         .max_by_key(Listed::rank)
 }
 

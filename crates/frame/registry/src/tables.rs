@@ -3,8 +3,10 @@
 //! | table | key | row | lease |
 //! |---|---|---|---|
 //! | services | namespace, group, name | [`Service`](crate::Service) | a grace period, while it is empty and not configured |
-//! | instances | service, IP, port, cluster, session or 0 | [`Publication`] | the session's, its own, or none |
+//! | instances | service, IP, port, cluster, session or slot or 0 | [`Publication`] | the session's, its own, or none |
 //! | overrides | service, IP, port, cluster | [`Override`] | a grace period, while its address has no instance |
+//! | ids | namespace, group, Eureka's application and ID | the key in `instances` | the instance's |
+//! | recent | see [`crate::eureka::rows`] | | |
 //!
 //! A zero byte ends each text in a key. A zero byte within a text becomes `0xff`, which UTF-8 never has. So the key of one service is
 //! never the prefix of another one. Numbers are big-endian.
@@ -16,6 +18,7 @@ use node::ProtocolId;
 use prost::Message;
 use state::{History, Row, State, TableId, TableSpec};
 
+use crate::eureka::{Registration, Standing};
 use crate::model::{Address, Instance, Metadata, ServiceName, SessionId, Timeouts};
 
 /// The registry's number.
@@ -27,20 +30,33 @@ pub const SERVICES: TableId = TableId(0xb0);
 pub const INSTANCES: TableId = TableId(0xb1);
 /// One row for each address with an operator's override.
 pub const OVERRIDES: TableId = TableId(0xb2);
+/// One row for each instance that Eureka registered.
+pub(crate) const IDS: TableId = TableId(0xb3);
+/// One row for each instance that changed in the last minutes.
+pub(crate) const RECENT: TableId = TableId(0xb4);
 
-/// All tables. Each of their keys begins with [`ServiceName::key`].
+/// The tables whose changes can be watched. Each of their keys begins with [`ServiceName::key`].
 pub const TABLES: [TableId; 3] = [SERVICES, INSTANCES, OVERRIDES];
 
-pub(crate) const SPECS: [TableSpec; 3] = [
+pub(crate) const SPECS: [TableSpec; 5] = [
     TableSpec { id: SERVICES, name: "registry.services", history: History::EventsOnly },
     TableSpec { id: INSTANCES, name: "registry.instances", history: History::EventsOnly },
     TableSpec { id: OVERRIDES, name: "registry.overrides", history: History::EventsOnly },
+    TableSpec { id: IDS, name: "registry.ids", history: History::Unversioned },
+    TableSpec { id: RECENT, name: "registry.recent", history: History::Unversioned },
 ];
 
 pub(crate) const DECISIONS: DecisionLog = DecisionLog::of(SERVICES);
 
 /// Stands in the key of an instance that belongs to no session.
 pub(crate) const NO_SESSION: SessionId = SessionId(0);
+
+/// A *slot* stands in place of the session in the key of Eureka's instance. It tells apart the IDs at one address.
+pub(crate) const FIRST_SLOT: u64 = 1 << 63;
+
+pub(crate) fn is_slot(session: SessionId) -> bool {
+    session.0 >= FIRST_SLOT
+}
 
 /// An instance as one publisher registered it.
 #[derive(Clone, PartialEq, Message)]
@@ -55,6 +71,12 @@ pub(crate) struct Publication {
     /// Whether a later session has published or deregistered the address.
     #[prost(bool, tag = "4")]
     pub(crate) is_superseded: bool,
+    /// Set in a slot. The metadata stand only here then.
+    #[prost(message, optional, tag = "5")]
+    pub(crate) registration: Option<Registration>,
+    /// Set in a slot.
+    #[prost(message, optional, tag = "6")]
+    pub(crate) standing: Option<Standing>,
 }
 
 /// The part of a [`Publication`] without texts. Decoding it allocates nothing.
@@ -93,6 +115,11 @@ impl Override {
         instance.metadata.extend(self.metadata);
     }
 
+    /// Whether it takes its address out of the traffic.
+    pub(crate) fn disables(&self) -> bool {
+        self.enabled == Some(false) || self.weight.is_some_and(|weight| weight <= 0.0)
+    }
+
     /// Its values, for `conclave why`. Metadata may hold secrets, so they are only counted.
     pub(crate) fn describe(&self) -> String {
         let enabled = self.enabled.map(|enabled| format!("enabled = {enabled}"));
@@ -111,12 +138,8 @@ impl ServiceName {
 
     /// The service to which a key of any of the [`TABLES`] belongs.
     #[must_use]
-    pub fn of_key(key: &[u8]) -> Option<ServiceName> {
-        let mut parts = key.splitn(4, |byte| *byte == 0);
-        let mut text = || {
-            let bytes = parts.next()?.iter().map(|byte| if *byte == 0xff { 0 } else { *byte });
-            String::from_utf8(bytes.collect()).ok()
-        };
+    pub fn of_key(mut key: &[u8]) -> Option<ServiceName> {
+        let mut text = || take_text(&mut key);
         Some(ServiceName { namespace: text()?, group: text()?, name: text()? })
     }
 }
@@ -135,11 +158,24 @@ fn push_text(key: &mut Vec<u8>, text: &str) {
     key.push(0);
 }
 
-/// The key of an override, and the prefix of the address's publications.
-pub(crate) fn address_key(service: &ServiceName, address: &Address) -> Vec<u8> {
+/// Takes the text of [`push_text`] from the start of a key.
+pub(crate) fn take_text(key: &mut &[u8]) -> Option<String> {
+    let (text, rest) = key.split_at(key.iter().position(|byte| *byte == 0)?);
+    *key = &rest[1..];
+    String::from_utf8(text.iter().map(|byte| if *byte == 0xff { 0 } else { *byte }).collect()).ok()
+}
+
+/// The prefix of the publications at one IP address and port, in all clusters.
+pub(crate) fn endpoint_key(service: &ServiceName, address: &Address) -> Vec<u8> {
     let mut key = service.key();
     push_text(&mut key, &address.ip);
     key.extend(address.port.to_be_bytes());
+    key
+}
+
+/// The key of an override, and the prefix of the address's publications.
+pub(crate) fn address_key(service: &ServiceName, address: &Address) -> Vec<u8> {
+    let mut key = endpoint_key(service, address);
     push_text(&mut key, &address.cluster);
     key
 }

@@ -157,6 +157,7 @@ fn instance(service: &ServiceName, listed: Listed) -> Resource {
     let held_by = match listed.publisher {
         Publisher::Session(_) => "connection",
         Publisher::Beats => "beats",
+        Publisher::Renewals => "eureka",
         Publisher::Persistent => "persistent",
     };
     Resource::new(&name)

@@ -1,4 +1,4 @@
-//! Ends of leases: sessions, instances without beats, and grace periods.
+//! Ends of leases: sessions, instances without beats or renewals, grace periods, and marks of changes.
 //!
 //! The rows of a lease tell its kind. A large session ends in steps: its lease has no time meanwhile, and takes no new instance.
 
@@ -9,7 +9,9 @@ use crate::command::EndSession;
 use crate::explain::service_subject;
 use crate::model::{SessionId, Timeouts};
 use crate::read::has_session;
-use crate::tables::{self, INSTANCES, PROTOCOL, Publication, SERVICES, service_of};
+use crate::tables::{
+    self, INSTANCES, PROTOCOL, Publication, RECENT, SERVICES, is_slot, service_of, split_instance_key,
+};
 
 impl Decider<'_, '_> {
     pub(super) fn end_session(&mut self, end: &EndSession) {
@@ -22,6 +24,9 @@ impl Decider<'_, '_> {
     pub(super) fn expire(&mut self, lease: LeaseId) {
         let Some(ttl_milliseconds) = self.state().lease(lease).map(|lease| lease.ttl_milliseconds) else { return };
         let first = self.first_row(lease).filter(|(table, _)| *table == INSTANCES);
+        if let Some((_, key)) = first.as_ref().filter(|(_, key)| is_slot(split_instance_key(key).1)) {
+            return self.evict(key);
+        }
         let by_beats = first.and_then(|(_, key)| {
             let Publication { instance, timeouts, .. } = tables::get(self.state(), INSTANCES, &key)?;
             Some((key, instance.healthy, timeouts?))
@@ -59,6 +64,9 @@ impl Decider<'_, '_> {
                 self.remove(&key, Reason { action: "was removed", cause, evidence: &evidence, is_routine });
             } else {
                 self.transaction.delete(table, &key);
+            }
+            if table == RECENT {
+                self.raise_revision();
             }
             if table == SERVICES {
                 let cause = format!("it had no instance for {} s", GRACE_MILLISECONDS / 1000);

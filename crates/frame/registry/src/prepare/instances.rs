@@ -13,7 +13,7 @@ use crate::read::has_session;
 use crate::reply::Refusal;
 use crate::tables::{
     self, INSTANCES, NO_SESSION, OVERRIDES, PROTOCOL, Publication, address_key, count_publications, decode,
-    instance_key, is_superseded, service_of, split_instance_key,
+    instance_key, is_slot, is_superseded, service_of, split_instance_key,
 };
 
 /// A client that moves has two publications for a while. So known addresses may exceed the limit of a service by this factor.
@@ -76,7 +76,7 @@ impl Decider<'_, '_> {
             } else if self.state().get(INSTANCES, &key).is_none() {
                 self.supersede(address);
             }
-            let publication = Publication { instance, timeouts: None, client: client.clone(), is_superseded: false };
+            let publication = Publication { instance, client: client.clone(), ..Publication::default() };
             self.store(&service, &key, &publication, lease)?;
         }
         for key in dropped {
@@ -91,7 +91,7 @@ impl Decider<'_, '_> {
         let (mut rows, mut newest) = (self.state().prefix(INSTANCES, address), None);
         while let Some((key, row)) = rows.next() {
             let session = split_instance_key(key).1;
-            if session != NO_SESSION {
+            if session != NO_SESSION && !is_slot(session) {
                 newest = newest.max(Some((row.created(), session)));
             }
         }
@@ -113,18 +113,26 @@ impl Decider<'_, '_> {
         };
         let (publication, lease) = (Publication { is_superseded: value, ..decode(row) }, row.lease());
         self.transaction.put(INSTANCES, key, &publication.encode_to_vec(), lease);
+        self.mark_loss(split_instance_key(key).0, publication);
         true
     }
 
-    /// Whether readers see an address.
+    /// Marks an address that may have lost its last listed publication.
+    fn mark_loss(&mut self, address: &[u8], publication: Publication) {
+        let last = Publication { instance: publication.instance, ..Publication::default() };
+        self.mark_address(address, Some(last).filter(|_| !self.is_listed(address)), false);
+    }
+
+    /// Whether readers see an address, apart from Eureka's instances.
     fn is_listed(&self, address: &[u8]) -> bool {
         let mut rows = self.state().prefix(INSTANCES, address);
-        std::iter::from_fn(|| rows.next().map(|(_, row)| is_superseded(row))).any(|is_skipped| !is_skipped)
+        std::iter::from_fn(|| rows.next().map(|(key, row)| is_slot(split_instance_key(key).1) || is_superseded(row)))
+            .any(|is_skipped| !is_skipped)
     }
 
     fn open_session(&mut self, session: SessionId, ttl_milliseconds: u64) -> Result<(), Refusal> {
         let exists = self.state().lease(session.lease()).is_some();
-        if session == NO_SESSION || (exists && !has_session(self.state(), session)) {
+        if session == NO_SESSION || is_slot(session) || (exists && !has_session(self.state(), session)) {
             return Err(Refusal::Unavailable(format!("session {session} has ended: connect again")));
         }
         if !exists {
@@ -161,7 +169,7 @@ impl Decider<'_, '_> {
             Some(timeouts) if instance.healthy => self.grant_own(&key, timeouts.unhealthy_milliseconds),
             Some(timeouts) => self.grant_own(&key, timeouts.removal_milliseconds),
         };
-        self.store(&service, &key, &Publication { instance, timeouts, client, is_superseded: false }, lease)?;
+        self.store(&service, &key, &Publication { instance, timeouts, client, ..Publication::default() }, lease)?;
         self.check_service_size(&prefix, in_service, 1)
     }
 
@@ -208,6 +216,7 @@ impl Decider<'_, '_> {
         if publication.instance.healthy != healthy {
             publication.instance.healthy = healthy;
             self.transaction.put(INSTANCES, key, &publication.encode_to_vec(), lease);
+            self.mark_address(split_instance_key(key).0, None, false);
             let action = if healthy { "became healthy" } else { "became unhealthy" };
             let subject = instance_subject(&service_of(key), &publication.instance.address);
             self.record(&subject, Reason { action, cause, evidence, is_routine: healthy });
@@ -224,7 +233,10 @@ impl Decider<'_, '_> {
         let Publication { instance, client, .. } = publication;
         check_weight(instance.weight)?;
         if self.put(INSTANCES, key, publication, lease)? {
-            self.set_needed(OVERRIDES, split_instance_key(key).0, true);
+            let address = split_instance_key(key).0;
+            self.set_needed(OVERRIDES, address, true);
+            let is_created = self.state().get(INSTANCES, key).is_some_and(|row| row.version() == 1);
+            self.mark_address(address, None, is_created && count_publications(self.state(), address) == 1);
             let action = if instance.healthy { "was registered" } else { "was registered as unhealthy" };
             self.record(&instance_subject(service, &instance.address), Reason::asked(action, client));
         }
@@ -243,14 +255,21 @@ impl Decider<'_, '_> {
         } else if !publication.is_superseded {
             self.record(&subject, reason);
         }
-        if count_publications(self.state(), address_key) == 0 {
-            self.set_needed(OVERRIDES, address_key, false);
-            self.release(&service);
-        }
-        Some(publication.instance.address)
+        self.release_address(&service, address_key);
+        let address = publication.instance.address.clone();
+        self.mark_loss(address_key, publication);
+        Some(address)
     }
 
-    fn check_service_size(&self, prefix: &[u8], before: usize, factor: u64) -> Result<(), Refusal> {
+    /// Begins the grace periods of an override and its service, if the address has no publication.
+    pub(super) fn release_address(&mut self, service: &ServiceName, address_key: &[u8]) {
+        if count_publications(self.state(), address_key) == 0 {
+            self.set_needed(OVERRIDES, address_key, false);
+            self.release(service);
+        }
+    }
+
+    pub(super) fn check_service_size(&self, prefix: &[u8], before: usize, factor: u64) -> Result<(), Refusal> {
         let limit = self.limits.service_instances;
         let is_exceeded = exceeds(before, count_publications(self.state(), prefix), limit.saturating_mul(factor));
         if is_exceeded { Err(Refusal::TooManyServiceInstances { limit }) } else { Ok(()) }

@@ -2,12 +2,15 @@
 //!
 //! Invariants, after each decision:
 //!
-//! - The service of each instance exists and has the instance's kind.
+//! - The service of each instance exists and has the instance's kind. Eureka's instances fit both kinds.
 //! - A service has a lease exactly while it is empty and not configured.
 //! - An override has a lease exactly while its address has no instance.
+//! - Each change that Eureka's clients can see has a mark in `recent`, or its scope is marked as incomplete.
 
+mod eureka;
 mod expiry;
 mod instances;
+mod recent;
 mod services;
 
 use std::sync::Arc;
@@ -20,8 +23,11 @@ use prost::Message;
 use state::{LeaseId, State, TableId, TableSpec, Transaction};
 
 use crate::command::{Action, Command, Limits};
+use crate::eureka::rows::REVISION;
 use crate::reply::{self, Outcome, Refusal};
-use crate::tables::{DECISIONS, PROTOCOL, SPECS};
+use crate::tables::{DECISIONS, PROTOCOL, RECENT, SPECS, TABLES};
+#[cfg(test)]
+pub(crate) use recent::RECENT_MILLISECONDS;
 
 /// The registry, for `FrontEnd::shared`.
 pub static SHARED: SharedProtocol = SharedProtocol {
@@ -44,6 +50,17 @@ const RECORDS_PER_DECISION: usize = 256;
 struct RegistryLoadRules;
 
 impl LoadRules for RegistryLoadRules {
+    fn holds_data(&self, state: &State, _tables: &[TableSpec]) -> bool {
+        TABLES.iter().any(|table| !state.is_empty(*table))
+    }
+
+    /// Some clients of Eureka skip a delta whose version they have seen.
+    fn merge(&self, table: TableId, key: &[u8], present: &[u8], loaded: Option<&[u8]>) -> Option<Vec<u8>> {
+        let number = |value: &[u8]| u64::decode(value).unwrap_or_default();
+        let raised = || number(present).max(loaded.map_or(0, number)).saturating_add(1).encode_to_vec();
+        (table == RECENT && key == REVISION).then(raised)
+    }
+
     fn consequences(&self) -> &'static str {
         "Clients of service discovery are disconnected and register again. The backup's ephemeral instances stay until they expire."
     }
@@ -65,12 +82,7 @@ impl Protocol for Registry {
             let reason = "the leader does not know this request: finish the upgrade of all members";
             return reply::encode(Err(Refusal::Unavailable(reason.to_owned())));
         };
-        let before = transaction.savepoint();
-        let result = Decider::new(context, transaction, limits).decide(action);
-        if result.is_err() {
-            transaction.rollback(&before);
-        }
-        reply::encode(result)
+        reply::encode(decide(context, transaction, limits, action, true))
     }
 
     /// A full quota keeps no dead instance listed, and no living one unhealthy.
@@ -82,15 +94,35 @@ impl Protocol for Registry {
                 | Action::Confirm(_)
                 | Action::Deregister(_)
                 | Action::Revive(_)
-                | Action::SetHealth(_),
+                | Action::SetHealth(_)
+                | Action::Cancel(_)
+                | Action::SetStatus(_),
             ) => true,
             _ => false,
         }
     }
 
     fn expire(&self, context: &Context, transaction: &mut Transaction<'_>, lease: LeaseId) {
-        Decider::new(context, transaction, Limits::default()).expire(lease);
+        // Leases also end during an upgrade, while some members lack the table. A request has written to it only if all have it.
+        let marks_changes = !transaction.state().is_empty(RECENT);
+        Decider::new(context, transaction, Limits::default(), marks_changes).expire(lease);
     }
+}
+
+/// Decides a request. A refusal writes nothing.
+pub(crate) fn decide(
+    context: &Context,
+    transaction: &mut Transaction<'_>,
+    limits: Limits,
+    action: Action,
+    marks_changes: bool,
+) -> Result<Outcome, Refusal> {
+    let before = transaction.savepoint();
+    let result = Decider::new(context, transaction, limits, marks_changes).decide(action);
+    if result.is_err() {
+        transaction.rollback(&before);
+    }
+    result
 }
 
 /// One decision. After a refusal the caller rolls its writes back.
@@ -101,6 +133,10 @@ struct Decider<'a, 'state> {
     /// The lease of all grace periods that begin with this decision.
     grace: Option<LeaseId>,
     records: usize,
+    /// Whether it writes the table `recent`.
+    marks_changes: bool,
+    /// The number to which it has raised Eureka's revision.
+    revision: Option<u64>,
     outcome: Outcome,
 }
 
@@ -121,8 +157,14 @@ impl<'a> Reason<'a> {
 }
 
 impl<'a, 'state> Decider<'a, 'state> {
-    fn new(context: &'a Context, transaction: &'a mut Transaction<'state>, limits: Limits) -> Decider<'a, 'state> {
-        Decider { context, transaction, limits, grace: None, records: 0, outcome: Outcome::default() }
+    fn new(
+        context: &'a Context,
+        transaction: &'a mut Transaction<'state>,
+        limits: Limits,
+        marks_changes: bool,
+    ) -> Decider<'a, 'state> {
+        let outcome = Outcome::default();
+        Decider { context, transaction, limits, grace: None, records: 0, marks_changes, revision: None, outcome }
     }
 
     fn decide(mut self, action: Action) -> Result<Outcome, Refusal> {
@@ -139,6 +181,10 @@ impl<'a, 'state> Decider<'a, 'state> {
             Action::UpdateService(update) => self.update_service(update)?,
             Action::SetCluster(change) => self.set_cluster(change)?,
             Action::DeleteService(delete) => self.delete_service(&delete)?,
+            Action::RegisterById(register) => self.register_own(*register)?,
+            Action::Cancel(cancel) => self.cancel(&cancel)?,
+            Action::SetStatus(change) => self.set_status(&change)?,
+            Action::MergeMetadata(change) => self.merge_metadata(change)?,
         }
         Ok(self.outcome)
     }
@@ -150,16 +196,16 @@ impl<'a, 'state> Decider<'a, 'state> {
     /// Puts a row that a client supplied, and says whether it changed. An equal row wakes no subscriber.
     fn put(&mut self, table: TableId, key: &[u8], row: &impl Message, lease: LeaseId) -> Result<bool, Refusal> {
         let value = row.encode_to_vec();
-        for (part, bytes, limit) in [("names", key.len(), KEY_BYTES), ("values", value.len(), VALUE_BYTES)] {
-            if bytes > limit {
-                return Err(Refusal::Invalid(format!("the {part} have {bytes} bytes, the limit is {limit}")));
-            }
-        }
+        check_size(key, &value)?;
+        Ok(self.put_if_changed(table, key, &value, lease))
+    }
+
+    fn put_if_changed(&mut self, table: TableId, key: &[u8], value: &[u8], lease: LeaseId) -> bool {
         let is_changed = self.state().get(table, key).is_none_or(|old| old.value() != value || old.lease() != lease);
         if is_changed {
-            self.transaction.put(table, key, &value, lease);
+            self.transaction.put(table, key, value, lease);
         }
-        Ok(is_changed)
+        is_changed
     }
 
     fn grant_new(&mut self, ttl_milliseconds: u64) -> LeaseId {
@@ -201,6 +247,15 @@ impl<'a, 'state> Decider<'a, 'state> {
 /// Whether a count has grown beyond a limit. The limit 0 is none.
 fn exceeds(before: usize, after: usize, limit: u64) -> bool {
     limit > 0 && after > before && after as u64 > limit
+}
+
+fn check_size(key: &[u8], value: &[u8]) -> Result<(), Refusal> {
+    for (part, bytes, limit) in [("names", key.len(), KEY_BYTES), ("values", value.len(), VALUE_BYTES)] {
+        if bytes > limit {
+            return Err(Refusal::Invalid(format!("the {part} have {bytes} bytes, the limit is {limit}")));
+        }
+    }
+    Ok(())
 }
 
 fn check_weight(weight: f64) -> Result<(), Refusal> {

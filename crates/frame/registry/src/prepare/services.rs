@@ -7,10 +7,13 @@ use state::LeaseId;
 use super::{Decider, Reason, check_weight, exceeds};
 use crate::command::{CreateService, DeleteService, SetCluster, SetOverride, UpdateService};
 use crate::explain::{instance_subject, service_subject};
-use crate::model::{Service, ServiceName};
+use crate::model::{Address, Service, ServiceName};
 use crate::read;
 use crate::reply::Refusal;
-use crate::tables::{self, OVERRIDES, Override, SERVICES, address_key, count_publications, end_of};
+use crate::tables::{
+    self, INSTANCES, OVERRIDES, Override, SERVICES, address_key, count_publications, end_of, is_slot,
+    split_instance_key,
+};
 
 impl Decider<'_, '_> {
     /// Makes sure that a service exists and stays for an instance of this kind.
@@ -20,9 +23,24 @@ impl Decider<'_, '_> {
                 self.set_needed(SERVICES, &name.key(), true);
                 Ok(())
             }
+            Some(service) if !service.configured && self.has_only_slots(name) => {
+                self.put_service(name, &Service { persistent, ..service }).map(drop)
+            }
             Some(service) => Err(Refusal::WrongKind { persistent: service.persistent }),
             None => self.put_service(name, &Service { persistent, ..Service::default() }).map(drop),
         }
+    }
+
+    /// Makes sure that a service exists and stays for an instance of Eureka.
+    pub(super) fn admit_any(&mut self, name: &ServiceName) -> Result<(), Refusal> {
+        self.admit(name, read::service(self.state(), name).is_some_and(|service| service.persistent))
+    }
+
+    /// Whether a service has instances, and all are Eureka's. They do not decide its kind.
+    fn has_only_slots(&self, name: &ServiceName) -> bool {
+        let mut rows = self.state().prefix(INSTANCES, &name.key());
+        let mut slots = std::iter::from_fn(|| rows.next().map(|(key, _)| is_slot(split_instance_key(key).1)));
+        slots.next() == Some(true) && slots.all(|is_own| is_own)
     }
 
     /// Begins the grace period of a service, if it is empty and not configured.
@@ -106,21 +124,35 @@ impl Decider<'_, '_> {
                 continue;
             }
             let values = changed(tables::get(self.state(), OVERRIDES, &key).unwrap_or_default(), change);
-            let is_changed = if values == Override::default() {
-                self.transaction.delete(OVERRIDES, &key)
-            } else {
-                let lease = self.lease_for(OVERRIDES, &key, is_listed);
-                self.put(OVERRIDES, &key, &values, lease)?
-            };
+            self.store_override(&change.service, address, &values, &change.client)?;
             if exceeds(before, self.count_overrides(&prefix), limit) {
                 return Err(Refusal::TooManyServiceInstances { limit });
             }
-            if is_changed {
-                let (action, cause) = (format!("got the override {}", values.describe()), "an operator asked for it");
-                let reason = Reason { action: &action, cause, evidence: &change.client, is_routine: false };
-                self.record(&instance_subject(&change.service, address), reason);
-            }
             self.outcome.affected.push(address.clone());
+        }
+        Ok(())
+    }
+
+    /// Replaces the override of an address. One without values is deleted.
+    pub(super) fn store_override(
+        &mut self,
+        service: &ServiceName,
+        address: &Address,
+        values: &Override,
+        client: &str,
+    ) -> Result<(), Refusal> {
+        let key = address_key(service, address);
+        let is_changed = if *values == Override::default() {
+            self.transaction.delete(OVERRIDES, &key)
+        } else {
+            let lease = self.lease_for(OVERRIDES, &key, count_publications(self.state(), &key) > 0);
+            self.put(OVERRIDES, &key, values, lease)?
+        };
+        if is_changed {
+            self.mark_all(&key);
+            let (action, cause) = (format!("got the override {}", values.describe()), "an operator asked for it");
+            let reason = Reason { action: &action, cause, evidence: client, is_routine: false };
+            self.record(&instance_subject(service, address), reason);
         }
         Ok(())
     }

@@ -4,7 +4,7 @@ use frontend::UnknownSubject;
 use state::LeaseId;
 
 use super::{BEATS, Ensemble, address, disable, name, publish, register};
-use crate::prepare::GRACE_MILLISECONDS;
+use crate::prepare::{GRACE_MILLISECONDS, RECENT_MILLISECONDS};
 use crate::tables::instance_key;
 use crate::{
     Beat, Confirm, Counts, CreateService, DeleteService, Deregister, EndSession, Limits, Metadata, Publish, Refusal,
@@ -157,6 +157,7 @@ fn an_override_outlives_a_restart_of_its_instance_and_stays_in_its_service() {
     assert!(ensemble.why(FIRST).contains("override sets enabled = false"));
     ensemble.ask(end(2)).unwrap();
     ensemble.expire_after(GRACE_MILLISECONDS);
+    ensemble.expire_after(RECENT_MILLISECONDS);
     assert_eq!((counts(&ensemble.state), ensemble.state.lease_count()), (Counts::default(), 0));
 }
 

@@ -1,6 +1,8 @@
 //! Tests of the decisions and the reads together, on a state in memory.
 
 mod cases;
+mod eureka;
+mod eureka_properties;
 mod properties;
 
 use node::{Context, NodeId, Protocol as _};
@@ -25,19 +27,21 @@ struct Ensemble {
     limits: Limits,
     /// The cost of one step.
     budget: u64,
+    /// The leader's time, in milliseconds.
+    now: u64,
 }
 
 impl Ensemble {
     fn new() -> Ensemble {
         let mut state = State::new(&SPECS);
         state.write_as(Formats::Fifth);
-        Ensemble { follower: state.clone(), state, limits: Limits::default(), budget: u64::MAX }
+        Ensemble { follower: state.clone(), state, limits: Limits::default(), budget: u64::MAX, now: 0 }
     }
 
     fn run<T>(&mut self, decide: impl FnOnce(&Context, &mut Transaction<'_>) -> T) -> T {
         // The leader's leases stay clear of the small numbers that the tests give to sessions.
         let context = Context { random: 1000, origin: NodeId(1), term: 1, expiry: None };
-        let mut transaction = self.state.begin(0);
+        let mut transaction = self.state.begin(self.now);
         transaction.set_budget(self.budget, u64::MAX);
         let result = decide(&context, &mut transaction);
         if let Some(delta) = transaction.finish() {

@@ -7,11 +7,11 @@ use state::{LeaseId, State};
 use super::{BEATS, Ensemble, address, disable, name, publish, register};
 use crate::tables::{count_publications, key_of};
 use crate::{
-    Action, Confirm, DeleteService, Deregister, EndSession, INSTANCES, Limits, OVERRIDES, Revive, SERVICES,
+    Action, Confirm, DeleteService, Deregister, EndSession, INSTANCES, Limits, OVERRIDES, Publisher, Revive, SERVICES,
     ServiceName, UpdateService, instance, instances, publications, services, version,
 };
 
-const SERVICE_NAMES: [&str; 3] = ["a", "ab", "a\0"];
+pub(super) const SERVICE_NAMES: [&str; 4] = ["a", "A", "ab", "a\0"];
 
 #[derive(Clone, Debug)]
 enum Event {
@@ -20,7 +20,7 @@ enum Event {
     Expiry(usize),
 }
 
-fn action() -> impl Strategy<Value = Action> {
+pub(super) fn action() -> impl Strategy<Value = Action> {
     (0..10, 0..SERVICE_NAMES.len(), 1..4_u64, 1..4_u32, vec(1..4_u32, 0..3)).prop_map(
         |(kind, place, session, port, ports)| -> Action {
             let (service, client) = (SERVICE_NAMES[place], String::new());
@@ -47,12 +47,13 @@ fn event() -> impl Strategy<Value = Event> {
     ]
 }
 
-fn check_invariants(state: &State) {
+pub(super) fn check_invariants(state: &State) {
     let mut in_services = 0;
     for (name, service) in services(state, None, None) {
         let published = publications(state, &name);
         in_services += published.len();
-        assert!(published.iter().all(|listed| listed.is_ephemeral() != service.persistent));
+        let mut of_a_kind = published.iter().filter(|listed| listed.publisher != Publisher::Renewals);
+        assert!(of_a_kind.all(|listed| listed.is_ephemeral() != service.persistent));
         let has_lease = state.get(SERVICES, &name.key()).unwrap().lease() != LeaseId::NONE;
         assert_eq!(has_lease, published.is_empty() && !service.configured);
         let mut addresses: Vec<_> = published

@@ -66,7 +66,8 @@ fn targets(view: &View, own_name: &str, members: &[String]) -> Vec<Target> {
     let (mut targets, default) = (Vec::new(), Arc::new(Cluster::default()));
     for (service, row) in registry::services(view, None, None).filter(|(_, row)| row.persistent) {
         let clusters: BTreeMap<_, _> = row.clusters.into_iter().map(|(name, one)| (name, Arc::new(one))).collect();
-        for listed in registry::instances(view, &service) {
+        // An instance of Eureka has its own lease and status, also in a persistent service.
+        for listed in registry::instances(view, &service).into_iter().filter(|listed| !listed.is_ephemeral()) {
             let (address, is_healthy) = (listed.instance.address, listed.instance.healthy);
             let cluster = clusters.get(&address.cluster).unwrap_or(&default);
             if cluster.check() != CheckKind::None && checker(members, &address) == Some(own_name) {

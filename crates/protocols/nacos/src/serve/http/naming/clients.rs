@@ -166,7 +166,7 @@ pub(super) fn publishers_of_service(call: &Call) -> Reply {
                 let local = sessions.iter().find(|(_, other)| *other == session);
                 local.map_or_else(|| session.to_string(), |(connection, _)| connection.clone())
             }
-            Publisher::Beats | Publisher::Persistent => address_id(listed).unwrap_or_default(),
+            Publisher::Beats | Publisher::Persistent | Publisher::Renewals => address_id(listed).unwrap_or_default(),
         };
         publisher(call.version, &id, listed)
     });

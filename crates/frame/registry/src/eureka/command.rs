@@ -1,0 +1,88 @@
+//! Requests of Eureka's front end to the leader. Members of different versions exchange them, so a tag is never used twice.
+
+use prost::Message;
+
+use super::model::{Registration, Scope, Status};
+use crate::model::Metadata;
+
+/// The name of one instance.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct Target {
+    /// The namespace and the group.
+    #[prost(message, required, tag = "1")]
+    pub scope: Scope,
+    /// The application, in any case.
+    #[prost(string, tag = "2")]
+    pub application: String,
+    /// The identity within the application.
+    #[prost(string, tag = "3")]
+    pub id: String,
+}
+
+/// Registers an instance, or replaces it. With an older dirty timestamp than the stored one, it only renews the lease.
+#[derive(Clone, PartialEq, Message)]
+pub struct Register {
+    /// The namespace and the group.
+    #[prost(message, required, tag = "1")]
+    pub scope: Scope,
+    /// The instance.
+    #[prost(message, required, tag = "2")]
+    pub registration: Registration,
+    /// The status that the client sent.
+    #[prost(enumeration = "Status", tag = "3")]
+    pub status: i32,
+    /// The override that the client sent. It counts if none is stored, unless it is `UNKNOWN`.
+    #[prost(enumeration = "Status", optional, tag = "4")]
+    pub status_override: Option<i32>,
+    /// Eureka's `lastDirtyTimestamp`. `None`: the leader's time.
+    #[prost(int64, optional, tag = "5")]
+    pub dirty_milliseconds: Option<i64>,
+    /// The client, for `conclave why`.
+    #[prost(string, tag = "6")]
+    pub client: String,
+}
+
+/// Removes an instance and its override. An instance of another protocol counts as unknown.
+#[derive(Clone, PartialEq, Message)]
+pub struct Cancel {
+    /// The instance.
+    #[prost(message, required, tag = "1")]
+    pub target: Target,
+    /// The client, for `conclave why`.
+    #[prost(string, tag = "2")]
+    pub client: String,
+}
+
+/// Sets or ends the override of an instance's status. An instance of another protocol is disabled by any status except `UP`.
+#[derive(Clone, PartialEq, Message)]
+pub struct SetStatus {
+    /// The instance.
+    #[prost(message, required, tag = "1")]
+    pub target: Target,
+    /// The new status.
+    #[prost(enumeration = "Status", tag = "2")]
+    pub status: i32,
+    /// Whether the override ends. Nothing changes then if there is none.
+    #[prost(bool, tag = "3")]
+    pub ends_override: bool,
+    /// Eureka's `lastDirtyTimestamp`. It is stored if it is newer.
+    #[prost(int64, optional, tag = "4")]
+    pub dirty_milliseconds: Option<i64>,
+    /// The client, for `conclave why`.
+    #[prost(string, tag = "5")]
+    pub client: String,
+}
+
+/// Adds metadata to an instance until its next registration. An instance of another protocol gets them as an override.
+#[derive(Clone, PartialEq, Message)]
+pub struct MergeMetadata {
+    /// The instance.
+    #[prost(message, required, tag = "1")]
+    pub target: Target,
+    /// The metadata to add.
+    #[prost(btree_map = "string, string", tag = "2")]
+    pub metadata: Metadata,
+    /// The client, for `conclave why`.
+    #[prost(string, tag = "3")]
+    pub client: String,
+}
