@@ -10,7 +10,7 @@ use conclave_eureka::FRONT_END;
 use frontend::{FrontEnd as _, Listen, OpenContext, ProtocolView, Serving, bind};
 use http_body_util::BodyExt as _;
 use hyper_util::rt::TokioIo;
-use node::{Handle, Limits, MemberAddress, MemberRole, NodeId, Options, Running, Timing, start};
+use node::{Handle, Limits, MemberAddress, NodeId, Options, Running, Timing, start};
 use serde_json::{Value, json};
 use settings::Section;
 use tempfile::TempDir;
@@ -130,10 +130,6 @@ impl Member {
 
     pub(crate) fn handle(&self) -> Handle {
         self.running.handle()
-    }
-
-    pub(crate) fn is_leader(&self) -> bool {
-        self.handle().status().role == MemberRole::Leader
     }
 
     /// Waits until there is a leader, and this member has caught up.
