@@ -10,7 +10,8 @@ use crate::pinned;
 use crate::test::install;
 
 const SHELL_SCRIPTS: [&str; 2] = [".ci/run", "packaging/debian/conclave.postinst"];
-const PYTHON_SCRIPTS: [&str; 1] = ["crates/testing/e2e/scripts/nacos/client.py"];
+const PYTHON_SCRIPTS: [&str; 2] =
+    ["crates/testing/e2e/scripts/nacos/client.py", "crates/testing/e2e/scripts/eureka/client.py"];
 
 /// Installs the linters, and fails at the first finding.
 pub(crate) fn run(root: &Path) -> anyhow::Result<ExitCode> {
@@ -30,8 +31,10 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<ExitCode> {
 fn eslint(root: &Path) -> anyhow::Result<()> {
     let folder = pinned::node_etcd(root)?;
     pinned::nacos::copy_source(root, "client.mjs", &folder)?;
+    pinned::eureka::copy_script(root, &folder)?;
     let mut eslint = Command::new(folder.join("node_modules/.bin/eslint"));
-    must_succeed(eslint.args(["--max-warnings", "0", "many_calls.mjs", "client.mjs"]).current_dir(&folder))
+    eslint.args(["--max-warnings", "0", "many_calls.mjs", "client.mjs", "eureka.mjs"]);
+    must_succeed(eslint.current_dir(&folder))
 }
 
 /// The default rules, and `ANN`, which asks for type annotations.

@@ -46,8 +46,10 @@ pub(crate) fn clickhouse(root: &Path) -> anyhow::Result<ExitCode> {
 /// `cargo xtask clients`: clients that take minutes to install, or that the tests have in another version.
 pub(crate) fn clients(root: &Path, names: &[OsString]) -> anyhow::Result<ExitCode> {
     let mut run_it = built(root, "clients")?;
-    run_it.envs(pinned::nacos::clients(root, |case| names.is_empty() || names.iter().any(|name| name == case))?);
-    if !names.is_empty() && names.iter().all(|name| name.as_encoded_bytes().starts_with(b"nacos-")) {
+    let wanted = |case: &str| names.is_empty() || names.iter().any(|name| name == case);
+    run_it.envs(pinned::nacos::clients(root, wanted)?).envs(pinned::eureka::clients(root, wanted)?);
+    let is_installed = |name: &[u8]| name.starts_with(b"nacos-") || name.starts_with(b"eureka-");
+    if !names.is_empty() && names.iter().all(|name| is_installed(name.as_encoded_bytes())) {
         return run(root, run_it.args(names));
     }
     // The other cases run without Node.js.
@@ -147,6 +149,7 @@ pub(crate) fn trial(root: &Path, program: &str, arguments: &[OsString]) -> anyho
         "oracle_etcd" => run_it.env("CONCLAVE_ETCD", pinned::etcd(root)?),
         "oracle_zookeeper" => run_it.env("CONCLAVE_ZOOKEEPER", pinned::jars(root)?),
         "bench_nacos" => run_it.env("CONCLAVE_RNACOS", pinned::nacos::rnacos(root)?),
+        "oracle_eureka" | "bench_eureka" => run_it.env("CONCLAVE_EUREKA_SERVER", pinned::eureka_server(root)?),
         "storm_kafka" => run_it.env("CONCLAVE_KAFKA", pinned::kafka(root)?),
         _ => &mut run_it,
     };

@@ -1,6 +1,7 @@
 //! Real clients and servers of pinned versions, for `cargo xtask clients`, `cargo xtask kubernetes` and the oracles: Go
 //! modules, jars, Python environments, npm packages, and Kubernetes from conda-forge. All of it lies below `target/clients`.
 
+pub(crate) mod eureka;
 pub(crate) mod nacos;
 
 use std::path::{Path, PathBuf};
@@ -82,6 +83,13 @@ const ROCKETMQ_GO: [GoProgram; 2] =
 const fn rocketmq_producer(name: &'static str, version: &'static str) -> GoProgram {
     GoProgram { name, module: "github.com/apache/rocketmq-client-go/v2", version, source: Some("rocketmq") }
 }
+
+/// The real Eureka server. Without the other two, Maven chooses versions that are older than Spring Boot's.
+const EUREKA_SERVER: [Jar; 3] = [
+    ("org.springframework.cloud", "spring-cloud-starter-netflix-eureka-server", "4.3.0"),
+    ("org.springframework", "spring-context", "6.2.7"),
+    ("org.slf4j", "slf4j-api", "2.0.17"),
+];
 
 /// Kafka's C client, for Python.
 const LIBRDKAFKA: &str = "confluent-kafka==2.16.1";
@@ -188,6 +196,11 @@ pub(crate) fn kafka(root: &Path) -> anyhow::Result<PathBuf> {
 /// The same of the oldest release.
 pub(crate) fn kafka_oldest(root: &Path) -> anyhow::Result<PathBuf> {
     copied(&folder(root).join("kafka-oldest"), &KAFKA_OLDEST)
+}
+
+/// The class path of the real Eureka server.
+pub(crate) fn eureka_server(root: &Path) -> anyhow::Result<PathBuf> {
+    Ok(copied(&folder(root).join("eureka-server"), &EUREKA_SERVER)?.join("*"))
 }
 
 /// Ruff, the linter of Python.

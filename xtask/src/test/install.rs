@@ -199,6 +199,18 @@ async fn environment(folder: &Path, packages: &[&str]) -> anyhow::Result<PathBuf
     Ok(python)
 }
 
+/// Unpacks Debian packages in a folder, without their dependencies and scripts.
+pub(crate) async fn unpack(folder: &Path, names: &[&str]) -> anyhow::Result<()> {
+    if is_root() {
+        must_succeed(apt(&["update", "-q"])).await?;
+    }
+    let packages = folder.join("packages");
+    std::fs::create_dir_all(&packages).with_context(|| format!("{} cannot be made", packages.display()))?;
+    must_succeed_in(&packages, apt(&["download", "-q"]).and(names)).await?;
+    let unpack = "for package in *.deb; do dpkg -x \"$package\" .. || exit 1; rm \"$package\"; done";
+    must_succeed_in(&packages, step::command(Path::new("sh"), &["-c", unpack])).await
+}
+
 /// A folder of our own with the sources of the Go clients, and our programs built with it; the folder with the programs.
 pub(super) async fn go(root: &Path) -> anyhow::Result<PathBuf> {
     let folder = root.join("target").join("go");
@@ -207,14 +219,7 @@ pub(super) async fn go(root: &Path) -> anyhow::Result<PathBuf> {
         say("  sources of the Go clients: there");
     } else {
         say("  sources of the Go clients: unpacking them");
-        if is_root() {
-            must_succeed(apt(&["update", "-q"])).await?;
-        }
-        let packages = folder.join("packages");
-        std::fs::create_dir_all(&packages).context("the folder for Go's sources cannot be made")?;
-        must_succeed_in(&packages, apt(&["download", "-q"]).and(&GO_SOURCES)).await?;
-        let unpack = "for package in *.deb; do dpkg -x \"$package\" .. || exit 1; rm \"$package\"; done";
-        must_succeed_in(&packages, step::command(Path::new("sh"), &["-c", unpack])).await?;
+        unpack(&folder, &GO_SOURCES).await?;
         mark.set()?;
     }
     let programs = folder.join("programs");

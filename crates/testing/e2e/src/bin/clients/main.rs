@@ -3,6 +3,8 @@
 //! Each scenario has an ensemble of its own. All of them run, or those whose names are given; one that fails stops no other.
 
 mod etcd;
+mod eureka;
+mod java;
 mod kafka;
 mod nacos;
 mod rocketmq;
@@ -66,6 +68,12 @@ const SCENARIOS: &[Scenario] = &[
     ("nacos-spring", || nacos::framework("Spring", "CONCLAVE_NACOS_SPRING", true)),
     ("nacos-dubbo", || nacos::framework("Dubbo", "CONCLAVE_NACOS_DUBBO", false)),
     ("nacos-no-quorum", nacos::without_quorum),
+    ("eureka-spring", || eureka::spring("CONCLAVE_EUREKA_SPRING")),
+    ("eureka-spring-2.2", || eureka::spring("CONCLAVE_EUREKA_OLD_SPRING")),
+    ("eureka-python", eureka::python),
+    ("eureka-node", eureka::node),
+    ("eureka-prometheus", eureka::prometheus),
+    ("eureka-cross", eureka::cross::calls_in_both_directions),
 ];
 
 fn main() -> anyhow::Result<ExitCode> {

@@ -10,63 +10,21 @@ use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::nacos::failover::{self, Kills};
 use conclave_e2e::nacos::grpc::Connection;
 use conclave_e2e::nacos::{http, python_client, source};
-use conclave_e2e::process::{CommandOutput, Process, run};
+use conclave_e2e::process::Process;
 use conclave_e2e::{WAIT_TIMEOUT, free_addresses};
 use serde_json::json;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
+use crate::java::Java;
 use crate::told;
 
 /// The pause before a query is repeated.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Options for a quick start on few cores.
-const SMALL_JVM: [&str; 3] = ["-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
-
-/// Clients take no server and no namespace from a cloud's environment. They keep logs and caches below `user.home`.
-const LOCAL_CLIENT: [&str; 4] = [
-    "-Dnacos.use.endpoint.parsing.rule=false",
-    "-Dnacos.use.cloud.namespace.parsing=false",
-    "-Dcom.alibaba.nacos.client.local.ip=127.0.0.1",
-    "-Duser.home=.",
-];
-
-/// One of our Java programs, compiled.
-struct Java {
-    main: &'static str,
-    class_path: String,
-    classes: TempDir,
-}
-
-impl Java {
-    /// Compiles a class of the package `trial` with the class path in this variable.
-    fn compile(main: &'static str, variable: &str) -> anyhow::Result<Java> {
-        let (jars, classes) = (told(variable)?, tempfile::tempdir()?);
-        let mut javac = Command::new("javac");
-        javac.args(SMALL_JVM.map(|option| format!("-J{option}")));
-        javac.args(["-proc:none", "-cp", &jars, "-d"]).arg(classes.path()).arg(source(&format!("{main}.java")));
-        let CommandOutput { success, output, errors, .. } = run(&mut javac, "")?;
-        ensure!(success, "javac:\n{output}{errors}");
-        // This file replaces DNS. Dubbo takes no loopback address as its host, and would listen on all interfaces. It takes a name.
-        let machine = std::fs::read_to_string("/proc/sys/kernel/hostname")?;
-        std::fs::write(classes.path().join("hosts"), format!("127.0.0.1 localhost provider.test {machine}"))?;
-        Ok(Java { main, class_path: format!("{}:{jars}", classes.path().display()), classes })
-    }
-
-    /// The command that runs it.
-    fn command(&self, options: &[&str]) -> Command {
-        let mut java = Command::new("java");
-        java.args(SMALL_JVM).args(LOCAL_CLIENT).args(options);
-        java.arg(format!("-Djdk.net.hosts.file={}", self.classes.path().join("hosts").display()));
-        java.args(["-cp", &self.class_path, &format!("trial.{}", self.main)]);
-        java
-    }
-}
-
 /// The Java client whose class path is in this variable.
 pub(crate) fn java(variable: &str) -> anyhow::Result<()> {
-    let program = Java::compile("Client", variable)?;
+    let program = Java::compile(source, "Client", variable)?;
     failover::run(|| program.command(&[]), Kills::All)
 }
 
@@ -82,7 +40,7 @@ pub(crate) fn features() -> anyhow::Result<()> {
         "-Dtls.client.authServer=true",
         "-Dtls.client.trustCertPath=ca.crt",
     ];
-    let (program, folder) = (Java::compile("Features", "CONCLAVE_NACOS_JAVA_3")?, tempfile::tempdir()?);
+    let (program, folder) = (Java::compile(source, "Features", "CONCLAVE_NACOS_JAVA_3")?, tempfile::tempdir()?);
     certificates(folder.path(), &[])?;
     std::fs::write(folder.path().join("password"), PASSWORD)?;
     let files = [("tls_certificate", "server.crt"), ("tls_key", "server.key"), ("admin_password_file", "password")];
@@ -162,7 +120,7 @@ impl Application {
 /// A consumer finds its provider, and the next one after both that provider and the leader are killed.
 /// With `refresh`, providers answer with a configuration, and a change of it must reach them.
 pub(crate) fn framework(main: &'static str, variable: &str, refresh: bool) -> anyhow::Result<()> {
-    let (program, mut ensemble) = (Java::compile(main, variable)?, Ensemble::start(3)?);
+    let (program, mut ensemble) = (Java::compile(source, main, variable)?, Ensemble::start(3)?);
     let (servers, leader) = (ensemble.nacos(), ensemble.leader_known_by("m1")?);
     let survivor = ensemble.members().iter().find(|member| member.name != leader).context("three members")?.clone();
     let server = http::Client::when_up(&survivor.nacos)?;
