@@ -54,7 +54,10 @@ pub(crate) async fn serve(mut socket: Socket, server: Arc<Server>, handler: impl
     let mut builder = Builder::new();
     // With `writev`, an answer waits in its own buffer, which is charged, and not in a copy.
     builder.max_buf_size(BUFFER_BYTES).writev(true);
-    builder.timer(TokioTimer::new()).header_read_timeout(server.settings.idle_timeout);
+    // Without this permit, the answer says `connection: close`. So no client sends a request into a closing connection.
+    let keep_alive = server.keep_alive_permits.try_acquire();
+    let head_timeout = if keep_alive.is_ok() { server.settings.idle_timeout } else { server.settings.receive_timeout };
+    builder.keep_alive(keep_alive.is_ok()).timer(TokioTimer::new()).header_read_timeout(head_timeout);
     let mut connection = pin!(builder.serve_connection(TokioIo::new(socket), answer));
     let gate = Gate::default();
     let ended = tokio::select! {

@@ -28,6 +28,10 @@ pub struct Settings {
     pub receive_timeout: Duration,
     /// Time for the head of the next request on an HTTP/1.1 connection. Beyond it the connection is closed.
     pub idle_timeout: Duration,
+    /// Maximum number of HTTP/1.1 connections that stay open after an answer. Further ones serve one request each.
+    ///
+    /// At most half of the HTTP/1.1 connections stay open, so that a new client finds room. With `None`, all stay open.
+    pub kept_connections: Option<usize>,
     /// Time after which unread responses are cancelled, if other connections wait for memory.
     pub unread_timeout: Duration,
     /// Interval of pings on idle connections.
@@ -44,6 +48,7 @@ pub struct Settings {
 pub(crate) struct Server {
     pub(crate) settings: Settings,
     pub(crate) http1_permits: Semaphore,
+    pub(crate) keep_alive_permits: Semaphore,
     tls_lines: LogThrottle,
 }
 
@@ -72,9 +77,15 @@ pub async fn serve<H: Handler>(
     shutdown: Receiver<bool>,
     open: impl Fn(&Connection) -> H,
 ) {
-    let http1_permits = Semaphore::new(settings.client_memory_bytes / http1::CONNECTION_BYTES);
-    let (server, stopped) =
-        (Arc::new(Server { settings, http1_permits, tls_lines: LogThrottle::default() }), shutdown.clone());
+    let http1_connections = settings.client_memory_bytes / http1::CONNECTION_BYTES;
+    let kept = settings.kept_connections.map_or(http1_connections, |kept| kept.min(http1_connections / 2));
+    let server = Arc::new(Server {
+        settings,
+        http1_permits: Semaphore::new(http1_connections),
+        keep_alive_permits: Semaphore::new(kept),
+        tls_lines: LogThrottle::default(),
+    });
+    let stopped = shutdown.clone();
     let serve_one = move |connection: Connection| {
         let (server, shutdown, handler) = (Arc::clone(&server), stopped.clone(), open(&connection));
         let mut socket = Socket::new(connection, &traffic, Arc::clone(handler.account()));

@@ -25,6 +25,7 @@ pub(crate) struct Settings {
     pub(crate) body: wire::Limits,
     pub(crate) receive_timeout: Duration,
     pub(crate) idle_timeout: Duration,
+    pub(crate) kept_connections: usize,
     pub(crate) unread_timeout: Duration,
     pub(crate) leader_timeout: Duration,
     pub(crate) lists: ListSettings,
@@ -44,6 +45,7 @@ impl Default for Settings {
             body: wire::Limits::default(),
             receive_timeout: Duration::from_secs(30),
             idle_timeout: Duration::from_secs(120),
+            kept_connections: 2048,
             unread_timeout: Duration::from_secs(10),
             leader_timeout: Duration::from_secs(2),
             lists: ListSettings::default(),
@@ -119,6 +121,12 @@ const CONNECTION_KEYS: &[SettingKey<Settings>] = &[
         Kind::Time(|s| &mut s.idle_timeout, seconds(1), seconds(3600)),
         Presence::Default,
         "Time without a request after which a connection is closed. Keep it above the clients' renewal interval.",
+    ),
+    key(
+        "eureka.kept_connections",
+        Kind::Count(Number::Word(|s| &mut s.kept_connections), 0, 10_000_000),
+        Presence::Default,
+        "Maximum number of connections that stay open between requests. Further ones close after their answer.",
     ),
     key(
         "eureka.unread_timeout",

@@ -118,6 +118,7 @@ impl TestServer {
             max_waiting_request_bytes: 2 << 20,
             receive_timeout: hour,
             idle_timeout: hour,
+            kept_connections: None,
             unread_timeout: hour,
             keepalive_interval: hour,
             keepalive_timeout: hour,

@@ -62,6 +62,7 @@ pub(super) async fn serve(
         max_waiting_request_bytes: options.max_waiting_request_bytes,
         receive_timeout: options.receive_timeout,
         idle_timeout: options.receive_timeout,
+        kept_connections: None,
         unread_timeout: options.unread_timeout,
         keepalive_interval: options.keepalive_interval,
         keepalive_timeout: options.keepalive_timeout,

@@ -69,6 +69,14 @@ impl OpenedFrontEnd for OpenPorts {
     }
 }
 
+/// `eureka.kept_connections`, but at most half of `eureka.connections`. The other half serves all further clients in turn.
+fn kept_connections(settings: &Settings) -> usize {
+    match settings.listener.connections {
+        0 => settings.kept_connections,
+        limit => settings.kept_connections.min(limit / 2),
+    }
+}
+
 /// Serves connections until the member stops.
 async fn run(shared: Arc<Shared>, incoming: Incoming, shutdown: Receiver<bool>) {
     let Settings { receive_timeout, idle_timeout, unread_timeout, .. } = shared.settings;
@@ -79,6 +87,7 @@ async fn run(shared: Arc<Shared>, incoming: Incoming, shutdown: Receiver<bool>) 
         max_waiting_request_bytes: HTTP2_WAITING_BYTES,
         receive_timeout,
         idle_timeout,
+        kept_connections: Some(kept_connections(&shared.settings)),
         unread_timeout,
         keepalive_interval: idle_timeout,
         keepalive_timeout: receive_timeout,

@@ -133,6 +133,31 @@ async fn an_idle_connection_ends_with_its_timeout() {
 }
 
 #[tokio::test]
+async fn clients_beyond_the_kept_connections_are_served_and_told_to_close() {
+    const REQUEST: &str = "GET /eureka/apps HTTP/1.1\r\nhost: h\r\n\r\n";
+    for key in [("eureka.kept_connections", "8"), ("eureka.connections", "16")] {
+        let (member, mut kept) = (Member::alone(&[key]).await, Vec::new());
+        for _ in 0..8 {
+            let mut socket = connect(&member).await;
+            socket.write_all(REQUEST.as_bytes()).await.unwrap();
+            within(socket.peek(&mut [0])).await.unwrap();
+            kept.push(socket);
+        }
+        let mut further = Vec::new();
+        for _ in 0..20 {
+            let mut socket = connect(&member).await;
+            let answer = until_closed(&mut socket, REQUEST).await;
+            assert!(answer.starts_with("HTTP/1.1 200") && answer.contains("connection: close"), "{answer}");
+            further.push(socket);
+        }
+        for socket in &mut kept {
+            let answers = until_closed(socket, "GET / HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n").await;
+            assert_eq!(answers.matches("HTTP/1.1 200").count(), 2, "{answers}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn with_a_password_each_call_needs_it() {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, "sé:cret\n").unwrap();
@@ -192,4 +217,25 @@ async fn with_a_certificate_only_tls_is_served() {
     let plain = "GET /eureka/apps HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n";
     let answer = until_closed(&mut connect(&member).await, plain).await;
     assert!(!answer.contains("ORDERS"), "{answer}");
+}
+
+#[tokio::test]
+async fn a_full_quota_does_not_freeze_a_status() {
+    let limits = node::Limits { quota_hard_bytes: 64 << 10, quota_soft_bytes: 32 << 10, ..node::Limits::default() };
+    let (member, mut one) = (Member::limited(limits).await, instance("ORDERS", "one"));
+    one["status"] = json!("STARTING");
+    member.register(&one).await;
+    let mut count = 0;
+    while member.post(&instance("STOCK", &count.to_string())).await.status == 204 {
+        count += 1;
+        assert!(count < 1000, "the quota refuses nothing");
+    }
+    // Each change adds a record, so the first ones use up the rest of the quota.
+    for status in ["UP", "DOWN"].repeat(8) {
+        one["status"] = json!(status);
+        member.register(&one).await;
+        assert!(member.call("GET", "apps/ORDERS/one").await.text().contains(&format!("<status>{status}</status>")));
+    }
+    one["metadata"] = json!({"a": "x".repeat(8000)});
+    assert_eq!(member.post(&one).await.status, 507);
 }

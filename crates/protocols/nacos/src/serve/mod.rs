@@ -133,6 +133,7 @@ async fn run(shared: Arc<Shared>, incoming: Incoming) {
         max_waiting_request_bytes: limits.max_waiting_request_bytes,
         receive_timeout: limits.receive_timeout,
         idle_timeout: limits.receive_timeout,
+        kept_connections: None,
         unread_timeout: limits.unread_timeout,
         // A session ends first, with its cause. Pings then close the socket.
         keepalive_interval: limits.keepalive_interval + limits.keepalive_timeout,
