@@ -16,7 +16,6 @@ pub(crate) enum Error {
         "user or password is missing or wrong: write them into the client's URL, as in http://USER:PASSWORD@HOST:8761/eureka"
     )]
     Unauthorized,
-    /// After this answer to a renewal, the client registers again.
     #[error("{0}")]
     NotFound(String),
     #[error("this path does not take the method {0}")]

@@ -5,8 +5,8 @@ use std::borrow::Cow;
 use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
-use node::StreamId;
-use registry::eureka::{self, Cancel, MergeMetadata, Renewal, SetStatus, Status};
+use node::{Reason, StreamId};
+use registry::eureka::{self, Cancel, MergeMetadata, Register, Renewal, SetStatus, Status};
 use registry::{Action, Metadata, Refusal};
 use state::State;
 use tokio::time::timeout;
@@ -28,7 +28,14 @@ pub(super) async fn register(caller: &Caller, app: &str, headers: &HeaderMap, bo
     let instance = instance.map_err(|error| Error::Invalid(error.to_string()))?;
     let register = mapping::register(caller.shared.scope.clone(), instance, describe(caller));
     check_metadata(&register.registration.metadata, settings)?;
-    submit(caller, register.into()).await?;
+    match submit(caller, register.clone().into()).await {
+        // Clients report their status by a registration. A full quota must not keep an instance `STARTING`, or a failed one `UP`.
+        Err(Error::Failed(full)) if matches!(full.reason(), Reason::OverQuota { .. } | Reason::NoSpace { .. }) => {
+            let replaced = submit(caller, Register { only_replaces: true, ..register }.into()).await;
+            replaced.map_err(|error| if matches!(error, Error::NotFound(_)) { full.into() } else { error })?;
+        }
+        other => other?,
+    }
     Ok(empty(StatusCode::NO_CONTENT))
 }
 
@@ -38,21 +45,24 @@ pub(super) async fn renew(caller: &Caller, target: &Target<'_>, query: &str) -> 
     if !has_leader(caller) {
         Box::pin(wait_for_leader(caller)).await?;
     }
-    let look_up =
-        |state: &State| eureka::renewal(state, &caller.shared.scope, &target.app, &target.id, dirty_milliseconds);
-    let mut renewal = look_up(&member.view());
+    let look_up = |state: &State, dirty| eureka::renewal(state, &caller.shared.scope, &target.app, &target.id, dirty);
+    let mut renewal = look_up(&member.view(), dirty_milliseconds);
     if !matches!(renewal, Renewal::Touch(_)) {
         // The instance may have registered at another member a moment ago.
         let newest = Box::pin(member.barrier()).await?;
-        renewal = look_up(&newest);
+        renewal = look_up(&newest, dirty_milliseconds);
+        // A client with a newer timestamp lives. Its instance stays, also if a limit refuses its next registration.
+        if let (Renewal::Outdated, Renewal::Touch(lease)) = (renewal, look_up(&newest, None)) {
+            member.touch(lease);
+        }
     }
     match renewal {
         Renewal::Touch(lease) => {
             member.touch(lease);
             Ok(empty(StatusCode::OK))
         }
-        Renewal::Outdated => Err(Error::NotFound("the registration is out of date: register again".to_owned())),
-        Renewal::Unknown => Err(unknown_instance()),
+        // Java's clients read each body of this answer as an instance. After a text, they would fail and never register again.
+        Renewal::Outdated | Renewal::Unknown => Ok(empty(StatusCode::NOT_FOUND)),
     }
 }
 

@@ -1,5 +1,6 @@
 //! Registrations, renewals, cancellations, overrides and metadata, by the calls of Eureka's clients.
 
+use registry::eureka::{Renewal, Scope, renewal};
 use serde_json::{Value, json};
 
 use crate::{Member, eventually, instance};
@@ -84,6 +85,38 @@ async fn a_renewal_changes_no_list_and_fails_with_a_newer_timestamp() {
         assert_eq!(status(&member, "PUT", &path).await, expected, "{timestamp}");
     }
     assert_eq!(listed().await, before);
+}
+
+/// Java's clients read each body as an instance. After a text, they would never register again.
+#[tokio::test]
+async fn a_refused_renewal_has_no_body() {
+    let member = Member::alone(&[]).await;
+    member.register(&one_with(&[("lastDirtyTimestamp", json!(1))])).await;
+    for path in ["apps/ORDERS/other", "apps/ORDERS/one?lastDirtyTimestamp=2"] {
+        let answer = member.call("PUT", path).await;
+        assert_eq!((answer.status, answer.header("content-type"), answer.body.len()), (404, None, 0), "{path}");
+    }
+}
+
+#[tokio::test]
+async fn a_renewal_at_each_member_extends_the_lease_also_with_a_newer_timestamp() {
+    let members = Member::three(&[]).await;
+    members[0].register(&one_with(&[("lastDirtyTimestamp", json!(1))])).await;
+    let (handle, scope) = (members[0].handle(), Scope::new("public", "DEFAULT_GROUP"));
+    let Renewal::Touch(lease) = renewal(&handle.view(), &scope, "ORDERS", "one", None) else { panic!("no lease") };
+    let remaining = async || handle.remaining(lease).await.unwrap().unwrap().ttl_milliseconds;
+    for (place, timestamp, expected) in [(0, 1, 200), (1, 1, 200), (2, 1, 200), (0, 2, 404)] {
+        let path = format!("{ONE}?lastDirtyTimestamp={timestamp}");
+        eventually(async || remaining().await < 3_599_700).await;
+        // Without a renewal, the remaining time never grows.
+        let mut last = remaining().await;
+        eventually(async || {
+            assert_eq!(status(&members[place], "PUT", &path).await, expected);
+            let now = remaining().await;
+            now > std::mem::replace(&mut last, now)
+        })
+        .await;
+    }
 }
 
 #[tokio::test]
