@@ -43,6 +43,7 @@ pub(crate) fn register(scope: Scope, instance: Instance, client: String) -> Regi
         status_override: (instance.overridden_status != Status::Unknown).then(|| instance.overridden_status.into()),
         dirty_milliseconds: instance.dirty_milliseconds,
         client,
+        only_replaces: false,
     }
 }
 

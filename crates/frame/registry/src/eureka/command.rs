@@ -40,6 +40,9 @@ pub struct Register {
     /// The client, for `conclave why`.
     #[prost(string, tag = "6")]
     pub client: String,
+    /// Whether it only replaces a registration that is no smaller, and is refused otherwise. It then passes a full quota.
+    #[prost(bool, tag = "7")]
+    pub only_replaces: bool,
 }
 
 /// Removes an instance and its override. An instance of another protocol counts as unknown.

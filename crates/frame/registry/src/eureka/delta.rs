@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use state::State;
+use state::{Row, State};
 
 use super::mapping::{foreign_entry, foreign_id, own_entry};
 use super::model::{Change, Entry, Scope, application_name};
 use super::read::{find_foreign, foreign, has_twin, own, own_row, services_of};
-use super::rows::{FOREIGN, LOST, OWN, Recent, RecentRevision, any_revision, id_key, split_foreign};
+use super::rows::{FOREIGN, LOADED, LOST, OWN, Recent, RecentRevision, any_revision, id_key, split_foreign};
 use crate::model::{Instance, ServiceName};
 use crate::read::{self, Version, foreign_instance};
 use crate::tables::{IDS, RECENT, decode, end_of, take_text};
@@ -35,6 +35,7 @@ pub fn revision(state: &State, _scope: &Scope) -> u64 {
 /// The applications in the delta, sorted by name, and whether the delta is complete. It decodes no instance.
 ///
 /// Changes are missing while there are more than [`RECENT_ROWS`](super::RECENT_ROWS) in the scope, or 8 MiB in all scopes.
+/// They are also missing for 4 minutes after a load.
 #[must_use]
 pub fn changed(state: &State, scope: &Scope) -> (Vec<Changed>, bool) {
     let (start, mut by_name) = (scope.key(), BTreeMap::<String, Changed>::new());
@@ -56,28 +57,40 @@ pub fn changed(state: &State, scope: &Scope) -> (Vec<Changed>, bool) {
         let version = services.iter().map(|service| read::version(state, service)).fold(found.version, Version::and);
         Changed { name, version, services, ..found }
     };
-    let is_complete = state.get(RECENT, &[start.as_slice(), &[LOST]].concat()).is_none();
+    let lost = [start.as_slice(), &[LOST]].concat();
+    let is_complete = state.get(RECENT, &lost).is_none() && state.get(RECENT, LOADED).is_none();
     (by_name.into_iter().map(complete).collect(), is_complete)
 }
 
-/// The changed instances of an application of the same state, each once, sorted by ID. There may be none.
+/// The changed instances of an application of the same state, each once. There may be none.
+///
+/// Removed instances come first, and each part is sorted by ID. The client for Node.js knows an instance by its host and port, so a
+/// later removal would delete the successor at that address.
 #[must_use]
 pub fn changes(state: &State, scope: &Scope, application: &Changed) -> Vec<Entry> {
+    each_change(state, scope, application).collect()
+}
+
+/// The same as [`changes`], but with one decoded instance at a time. For that it decodes each one twice.
+pub fn each_change(state: &State, scope: &Scope, application: &Changed) -> impl Iterator<Item = Entry> {
     let (start, mut found) = (scope.key().len(), BTreeMap::new());
+    let change = move |key: &[u8], prefix_bytes: usize, row: &Row| match key[start..].split_first() {
+        Some((&OWN, _)) => own_change(state, scope, application, &key[prefix_bytes..], decode(row)),
+        Some((&FOREIGN, rest)) => foreign_change(state, scope, application, rest, decode(row)),
+        _ => None,
+    };
     for prefix in &application.prefixes {
         let mut rows = state.prefix(RECENT, prefix);
         while let Some((key, row)) = rows.next() {
-            let entry = match key[start..].split_first() {
-                Some((&OWN, _)) => own_change(state, scope, application, &key[prefix.len()..], decode(row)),
-                Some((&FOREIGN, rest)) => foreign_change(state, scope, application, rest, decode(row)),
-                _ => None,
-            };
-            if let Some(entry) = entry {
-                found.entry(entry.registration.id.clone()).or_insert(entry);
+            if let Some(entry) = change(key, prefix.len(), row) {
+                let is_listed = entry.standing.change() != Change::Deleted;
+                found.entry(entry.registration.id).or_insert_with(|| (is_listed, key.to_vec(), prefix.len(), row));
             }
         }
     }
-    found.into_values().collect()
+    let mut marks: Vec<_> = found.into_values().collect();
+    marks.sort_by_key(|(is_listed, ..)| *is_listed);
+    marks.into_iter().filter_map(move |(_, key, prefix_bytes, row)| change(&key, prefix_bytes, row))
 }
 
 fn own_change(state: &State, scope: &Scope, application: &Changed, mut rest: &[u8], recent: Recent) -> Option<Entry> {

@@ -13,6 +13,9 @@ const SECURE: &str = "secure";
 const DEFAULT_PORT: i32 = 7001;
 const DEFAULT_SECURE_PORT: i32 = 7002;
 
+/// The most places in an ID at which the name of a service is tried. An IPv6 address has fewer parts.
+const ID_READINGS: usize = 16;
+
 impl Registration {
     /// The name of its service.
     pub(crate) fn service_name(&self) -> String {
@@ -69,7 +72,8 @@ pub(crate) fn foreign_addresses(service: &str, id: &str) -> Vec<Address> {
         let (port, cluster) = rest.split_once(':').unwrap_or((rest, DEFAULT_CLUSTER));
         Some(Address::new(&id[..colon], port.parse::<u32>().ok()?, cluster))
     };
-    id.match_indices(':').filter_map(parse).filter(|address| foreign_id(service, address) == id).collect()
+    let readings = id.match_indices(':').filter_map(parse).take(ID_READINGS);
+    readings.filter(|address| foreign_id(service, address) == id).collect()
 }
 
 /// An instance of another protocol. It has the values of its override already.

@@ -7,8 +7,9 @@ use state::{LeaseId, Row, State};
 
 use super::mapping::{foreign_addresses, foreign_entry, own_entry};
 use super::model::{Entry, Scope, Status, application_name, lower};
-use super::rows::{PublicationStanding, id_key};
+use super::rows::{PublicationId, PublicationStanding, id_key};
 use crate::model::{Address, ServiceName};
+use crate::prepare::KEY_BYTES;
 use crate::read::{self, Listed, Version};
 use crate::tables::{
     self, IDS, INSTANCES, OVERRIDES, Override, SERVICES, address_key, count_publications, decode, end_of, endpoint_key,
@@ -127,12 +128,21 @@ pub(crate) fn has_twin(state: &State, services: &[ServiceName], address: &Addres
 /// The instances of an application of the same state, sorted by ID.
 #[must_use]
 pub fn entries(state: &State, application: &Application) -> Vec<Entry> {
+    each_entry(state, application).collect()
+}
+
+/// The same as [`entries`], but Eureka's own instances are decoded one at a time. Decoded metadata can be ten times as large as a row.
+pub fn each_entry<'a>(state: &'a State, application: &Application) -> impl Iterator<Item = Entry> + use<'a> {
+    enum Source<'a> {
+        Own(Vec<u8>, &'a Row),
+        Foreign(Box<Entry>),
+    }
     let (mut all, mut others) = (Vec::new(), Vec::new());
     for service in &application.services {
         let (mut rows, mut published) = (state.prefix(INSTANCES, &service.key()), Vec::new());
         while let Some((key, row)) = rows.next() {
             if is_slot(split_instance_key(key).1) {
-                all.push(own(state, key, row));
+                all.push((decode::<PublicationId>(row).registration.id, Source::Own(key.to_vec(), row)));
             } else {
                 published.push(Listed::of(state, key, row));
             }
@@ -142,11 +152,15 @@ pub fn entries(state: &State, application: &Application) -> Vec<Entry> {
     if !all.is_empty() {
         others.retain(|(_, listed)| !has_twin(state, &application.services, &listed.instance.address));
     }
-    all.extend(others.into_iter().map(|(service, listed)| foreign(state, service, listed)));
+    let others = others.into_iter().map(|(service, listed)| Box::new(foreign(state, service, listed)));
+    all.extend(others.map(|entry| (entry.registration.id.clone(), Source::Foreign(entry))));
     // The sort is stable, so Eureka's own instance wins over a foreign one with its ID.
-    all.sort_by(|left, right| left.registration.id.cmp(&right.registration.id));
-    all.dedup_by(|next, kept| next.registration.id == kept.registration.id);
-    all
+    all.sort_by(|left, right| left.0.cmp(&right.0));
+    all.dedup_by(|next, kept| next.0 == kept.0);
+    all.into_iter().map(move |(_, source)| match source {
+        Source::Own(key, row) => own(state, &key, row),
+        Source::Foreign(entry) => *entry,
+    })
 }
 
 /// The foreign instance that has this ID and that Eureka sees, among the services of one application.
@@ -176,6 +190,9 @@ pub fn entry(state: &State, scope: &Scope, application: &str, id: &str) -> Optio
 /// An instance with this ID in any application. It makes one look-up for each service of the scope.
 #[must_use]
 pub fn entry_by_id(state: &State, scope: &Scope, id: &str) -> Option<Entry> {
+    if id.len() > KEY_BYTES {
+        return None;
+    }
     services_in(state, scope).find_map(|service| {
         let application = application_name(&service.name);
         let may_have = id.contains(&service.name) || state.get(IDS, &id_key(scope, &application, id)).is_some();

@@ -8,8 +8,9 @@
 //! | [`REVISION`] | a number that grows with each change | none |
 //! | [`MINUTE`] | the time at which its lease was granted | that of the present minute |
 //! | [`LAST_SCOPE`] | [`Scope`] | none |
+//! | [`LOADED`] | empty: a load has replaced all instances | its own, as long as a mark's |
 //!
-//! The last three keys begin with a byte that no text has.
+//! The last four keys begin with a byte that no text has.
 
 use prost::Message;
 use state::State;
@@ -31,6 +32,7 @@ pub(crate) const LOST: u8 = 3;
 pub(crate) const REVISION: &[u8] = b"\xfe\x01";
 pub(crate) const MINUTE: &[u8] = b"\xfe\x02";
 pub(crate) const LAST_SCOPE: &[u8] = b"\xfe\x03";
+pub(crate) const LOADED: &[u8] = b"\xfe\x04";
 
 /// The mark of a changed instance. Readers look up its present state.
 #[derive(Clone, PartialEq, Message)]
@@ -58,6 +60,19 @@ pub(crate) struct RecentRevision {
 pub(crate) struct PublicationStanding {
     #[prost(message, required, tag = "6")]
     pub(crate) standing: Standing,
+}
+
+/// The part of a [`Publication`] that has the ID of Eureka's instance.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct PublicationId {
+    #[prost(message, required, tag = "5")]
+    pub(crate) registration: RegistrationId,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct RegistrationId {
+    #[prost(string, tag = "2")]
+    pub(crate) id: String,
 }
 
 impl Scope {

@@ -2,6 +2,7 @@
 //!
 //! Invariant: each such instance has one row in `ids`, and a lease that holds only these two rows.
 
+use prost::Message as _;
 use state::LeaseId;
 
 use super::{Decider, Reason, check_size};
@@ -41,6 +42,11 @@ fn status_after(sent: Status, overridden: Option<Status>, stored: Option<Status>
     }
 }
 
+/// Whether a registration needs no more room than the one that it replaces.
+fn fits_into(new: &Registration, old: &Registration) -> bool {
+    new.encoded_len() <= old.encoded_len() && new.service_name() == old.service_name()
+}
+
 fn key_of_target(target: &Target) -> Vec<u8> {
     id_key(&target.scope, &application_name(&target.application), &target.id)
 }
@@ -56,6 +62,11 @@ impl Decider<'_, '_> {
         self.stored(self.state().get(IDS, id_key)?.value())
     }
 
+    /// As in Eureka, each call that changes an instance is a sign of its life.
+    fn renew(&mut self, stored: &Stored) {
+        self.transaction.grant(stored.lease, u64::from(stored.registration.lease_seconds()) * 1000, PROTOCOL.0);
+    }
+
     fn remember_scope(&mut self, scope: &Scope) -> Result<(), Refusal> {
         self.put(RECENT, LAST_SCOPE, scope, LeaseId::NONE).map(drop)
     }
@@ -63,16 +74,19 @@ impl Decider<'_, '_> {
     pub(super) fn register_own(&mut self, request: Register) -> Result<(), Refusal> {
         let sent = request.status();
         let sent_override = request.status_override.map(|_| request.status_override());
-        let Register { scope, mut registration, dirty_milliseconds, client, .. } = request;
+        let Register { scope, mut registration, dirty_milliseconds, client, only_replaces, .. } = request;
         if registration.application.is_empty() || registration.id.is_empty() {
             return Err(Refusal::Invalid("the instance has no application or no ID".to_owned()));
         }
         registration.application = application_name(&registration.application);
         let (by_id, now) = (id_key(&scope, &registration.application, &registration.id), self.now());
         let (old, dirty_milliseconds) = (self.stored_by_id(&by_id), dirty_milliseconds.unwrap_or(now.cast_signed()));
+        if only_replaces && !old.as_ref().is_some_and(|old| fits_into(&registration, &old.registration)) {
+            return Err(Refusal::NoInstance);
+        }
         self.remember_scope(&scope)?;
         if let Some(old) = old.as_ref().filter(|old| old.standing.dirty_milliseconds > dirty_milliseconds) {
-            self.transaction.grant(old.lease, u64::from(old.registration.lease_seconds()) * 1000, PROTOCOL.0);
+            self.renew(old);
             return Ok(());
         }
         let before = old.as_ref().map(|old| old.standing);
@@ -235,6 +249,7 @@ impl Decider<'_, '_> {
         self.remember_scope(&change.target.scope)?;
         let (by_id, status) = (key_of_target(&change.target), change.status());
         let Some(mut stored) = self.stored_by_id(&by_id) else { return self.set_foreign_status(change) };
+        self.renew(&stored);
         let shown = own_row(self.state(), &by_id).map(|(key, row)| own(self.state(), key, row).standing.status());
         if !change.ends_override && shown == Some(status) {
             return Ok(());
@@ -302,6 +317,7 @@ impl Decider<'_, '_> {
         let action = format!("got metadata, keys: {}", metadata.len());
         stored.registration.metadata.extend(metadata);
         // Eureka registers the instance again.
+        self.renew(&stored);
         let status = stored.standing.status();
         stored.standing.registered_milliseconds = self.now();
         self.change_standing(&mut stored.standing, status, Change::Added);

@@ -23,10 +23,9 @@ use prost::Message;
 use state::{LeaseId, State, TableId, TableSpec, Transaction};
 
 use crate::command::{Action, Command, Limits};
-use crate::eureka::rows::REVISION;
+use crate::eureka::rows::{LOADED, REVISION};
 use crate::reply::{self, Outcome, Refusal};
-use crate::tables::{DECISIONS, PROTOCOL, RECENT, SPECS, TABLES};
-#[cfg(test)]
+use crate::tables::{DECISIONS, INSTANCES, PROTOCOL, RECENT, SPECS, TABLES};
 pub(crate) use recent::RECENT_MILLISECONDS;
 
 /// The registry, for `FrontEnd::shared`.
@@ -41,7 +40,7 @@ pub static SHARED: SharedProtocol = SharedProtocol {
 pub(crate) const GRACE_MILLISECONDS: u64 = 60_000;
 
 /// The bounds of the format. The limits of front ends are far lower, but repeated changes can add up in one row.
-const KEY_BYTES: usize = 4 << 10;
+pub(crate) const KEY_BYTES: usize = 4 << 10;
 const VALUE_BYTES: usize = 256 << 10;
 
 /// One decision writes at most this many records.
@@ -52,6 +51,17 @@ struct RegistryLoadRules;
 impl LoadRules for RegistryLoadRules {
     fn holds_data(&self, state: &State, _tables: &[TableSpec]) -> bool {
         TABLES.iter().any(|table| !state.is_empty(*table))
+    }
+
+    /// A load marks none of its changes, and the hash of Eureka's delta shows only those that change a count.
+    fn adapt(&self, backup: &mut State) {
+        if !backup.is_empty(INSTANCES) && backup.specs().iter().any(|table| table.id == RECENT) {
+            let lease = backup.unused_lease(backup.revision());
+            let mut transaction = backup.begin(backup.time_milliseconds());
+            transaction.grant(lease, RECENT_MILLISECONDS, PROTOCOL.0);
+            transaction.put(RECENT, LOADED, &[], lease);
+            transaction.finish();
+        }
     }
 
     /// Some clients of Eureka skip a delta whose version they have seen.
@@ -89,6 +99,7 @@ impl Protocol for Registry {
     fn is_essential(&self, request: &[u8]) -> bool {
         match Command::decode(request).ok().and_then(|command| command.action) {
             Some(Action::Publish(publish)) => publish.instances.is_empty(),
+            Some(Action::RegisterById(register)) => register.only_replaces,
             Some(
                 Action::EndSession(_)
                 | Action::Confirm(_)

@@ -1,15 +1,20 @@
 //! Single cases of Eureka: the rules of status and timestamps, leases, the delta, and the sight of other protocols.
 
 use frontend::UnknownSubject;
+use node::Protocol as _;
+use prost::Message as _;
 use state::State;
 
 use super::{BEATS, Ensemble, address, disable, name, publish, register};
+use crate::command::Command;
 use crate::eureka::Status::{Down, OutOfService, Starting, Unknown, Up};
+use crate::eureka::mapping::foreign_addresses;
+use crate::eureka::rows::REVISION;
 use crate::eureka::{
     self, Cancel, Change, Entry, MergeMetadata, Port, RECENT_ROWS, Registration, Renewal, Scope, SetStatus, Status,
     Target, application_name,
 };
-use crate::prepare::{GRACE_MILLISECONDS, RECENT_MILLISECONDS};
+use crate::prepare::{GRACE_MILLISECONDS, RECENT_MILLISECONDS, Registry, SHARED};
 use crate::tables::RECENT;
 use crate::{Beat, Counts, Deregister, Limits, Metadata, Publisher, Refusal, SetOverride, beat, counts, instance};
 
@@ -279,7 +284,7 @@ fn an_application_that_registers_with_both_is_listed_once_on_each_side() {
     let listed = crate::instances(&ensemble.state, &name("a"));
     assert!(matches!(listed.as_slice(), [only] if matches!(only.publisher, Publisher::Session(_))));
     ensemble.ask(cancel("a", "x")).unwrap();
-    assert_eq!(ensemble.changes(), ["10.0.0.1:a:1 Modified", "x Deleted"]);
+    assert_eq!(ensemble.changes(), ["x Deleted", "10.0.0.1:a:1 Modified"]);
 }
 
 #[test]
@@ -322,4 +327,79 @@ fn neither_an_import_nor_an_expiry_is_the_first_to_use_the_table_of_marks() {
 #[test]
 fn a_letter_without_a_reversible_upper_case_stays() {
     assert_eq!(application_name("straße-é"), "STRAßE-É");
+}
+
+#[test]
+fn a_removal_comes_before_the_successor_at_its_address() {
+    let mut ensemble = Ensemble::new();
+    ensemble.ask(own("a", "old", 1, Up)).unwrap();
+    ensemble.ask(cancel("a", "old")).unwrap();
+    ensemble.ask(own("a", "new", 1, Up)).unwrap();
+    assert_eq!(ensemble.changes(), ["old Deleted", "new Added"]);
+}
+
+#[test]
+fn each_call_that_changes_an_instance_renews_its_lease() {
+    let mut ensemble = Ensemble::new();
+    ensemble.ask(own("a", "x", 1, Up)).unwrap();
+    let Renewal::Touch(lease) = ensemble.renew("x", None) else { panic!("the instance has no lease") };
+    let calls: [crate::Action; 5] = [
+        set("a", "x", Up, false).into(),
+        set("a", "x", Down, false).into(),
+        set("a", "x", Up, true).into(),
+        MergeMetadata { target: target("a", "x"), metadata: pair("k", "v"), client: String::new() }.into(),
+        eureka::Register { dirty_milliseconds: Some(-1), ..own("a", "x", 1, Up) }.into(),
+    ];
+    for (place, call) in calls.into_iter().enumerate() {
+        assert!(ensemble.run(|_, transaction| transaction.checkpoint(lease, 1)));
+        ensemble.ask(call).unwrap();
+        assert_eq!(ensemble.state.lease(lease).unwrap().remaining_milliseconds, 90_000, "call {place}");
+    }
+}
+
+#[test]
+fn only_a_registration_that_needs_no_more_room_passes_a_full_quota() {
+    let is_essential = |register: eureka::Register| {
+        Registry.is_essential(&Command { limits: Limits::default(), action: Some(register.into()) }.encode_to_vec())
+    };
+    let replacing = |application, id| eureka::Register { only_replaces: true, ..own(application, id, 1, Up) };
+    assert!(is_essential(replacing("a", "x")) && !is_essential(own("a", "x", 1, Up)));
+    let (mut ensemble, mut larger) = (Ensemble::new(), replacing("a", "x"));
+    larger.registration.metadata = pair("k", "v");
+    ensemble.ask(own("a", "x", 1, Starting)).unwrap();
+    for growing in [larger, replacing("a", "y"), replacing("A", "x")] {
+        assert_eq!(ensemble.ask(growing), Err(Refusal::NoInstance));
+    }
+    ensemble.ask(replacing("a", "x")).unwrap();
+    assert_eq!(ensemble.status("x"), (Up, None));
+}
+
+#[test]
+fn an_id_that_repeats_the_name_of_a_service_is_read_in_few_ways() {
+    assert!(foreign_addresses("a", &"1:a:".repeat(4000)).len() <= 16);
+    let mut ensemble = Ensemble::new();
+    let mut repeating = register("1", 1, None);
+    repeating.instance.address.ip = "1:1:1:1:1:1:1:1".to_owned();
+    ensemble.ask(repeating).unwrap();
+    assert!(eureka::entry_by_id(&ensemble.state, &scope(), "1:1:1:1:1:1:1:1:1:1").is_some());
+}
+
+#[test]
+fn the_delta_after_a_load_is_incomplete_for_a_while_and_its_version_does_not_fall() {
+    let (mut ensemble, rules) = (Ensemble::new(), SHARED.load_rules);
+    rules.adapt(&mut ensemble.state);
+    assert!(ensemble.state.is_empty(RECENT));
+    ensemble.ask(register("a", 1, None)).unwrap();
+    ensemble.expire_after(RECENT_MILLISECONDS);
+    rules.adapt(&mut ensemble.state);
+    ensemble.follower = ensemble.state.clone();
+    let before = eureka::revision(&ensemble.state, &scope());
+    assert_eq!(eureka::changed(&ensemble.state, &scope()), (vec![], false));
+    assert_eq!(ensemble.expire_after(RECENT_MILLISECONDS), 1);
+    assert!(eureka::changed(&ensemble.state, &scope()).1 && eureka::revision(&ensemble.state, &scope()) > before);
+
+    let number = |number: u64| number.encode_to_vec();
+    for (loaded, expected) in [(None, 6), (Some(number(3)), 6), (Some(number(9)), 10)] {
+        assert_eq!(rules.merge(RECENT, REVISION, &number(5), loaded.as_deref()), Some(number(expected)));
+    }
 }

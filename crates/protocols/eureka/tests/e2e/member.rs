@@ -37,6 +37,7 @@ pub(crate) struct Stopped {
     id: u64,
     members: Vec<MemberAddress>,
     keys: Vec<(String, String)>,
+    limits: Limits,
 }
 
 pub(crate) struct Member {
@@ -71,6 +72,7 @@ impl Stopped {
             id: place as u64 + 1,
             members: members.clone(),
             keys: keys.clone(),
+            limits: Limits::default(),
         })
     }
 
@@ -94,7 +96,7 @@ impl Stopped {
             encryption: None,
             data: base.join("data"),
             timing: STEADY,
-            limits: Limits::default(),
+            limits: self.limits,
         };
         let own = self.members.iter().find(|member| member.id == options.id).unwrap();
         let address = own.client["eureka"].clone();
@@ -113,6 +115,14 @@ impl Member {
     pub(crate) async fn alone(keys: &[(&str, &str)]) -> Member {
         let [stopped] = Stopped::ensemble(keys);
         let member = stopped.start().await;
+        member.is_ready().await;
+        member
+    }
+
+    /// The only member of an ensemble, with these limits.
+    pub(crate) async fn limited(limits: Limits) -> Member {
+        let [stopped] = Stopped::ensemble(&[]);
+        let member = Stopped { limits, ..stopped }.start().await;
         member.is_ready().await;
         member
     }
