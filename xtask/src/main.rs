@@ -69,7 +69,7 @@ enum Command {
     },
     /// Send random requests to a real server and to Conclave, and compare the responses: `oracle zookeeper -- --help`
     Oracle {
-        /// `etcd`, `zookeeper` or `kafka`
+        /// `etcd`, `zookeeper`, `kafka` or `eureka`
         protocol: String,
         /// Arguments of the oracle
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]

@@ -55,6 +55,12 @@ pub(crate) enum Benchmark {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
+    /// Renewals, lists, deltas and memory with 2,000 and 20,000 instances, beside the real Eureka server
+    Eureka {
+        /// What the benchmark is told
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
     /// Quiet clients of each protocol beside a heavy load of another one; `memory` for a member's memory under large inputs;
     /// names choose rows, `--scale PERCENT` shrinks them
     Neighbours {
@@ -88,6 +94,7 @@ pub(crate) fn run(root: &Path, benchmark: &Benchmark) -> anyhow::Result<ExitCode
         Benchmark::Watchers { arguments } => long::trial(root, "bench_watchers", arguments),
         Benchmark::Kafka { arguments } => long::kafka(root, arguments),
         Benchmark::Nacos { arguments } => long::trial(root, "bench_nacos", arguments),
+        Benchmark::Eureka { arguments } => long::trial(root, "bench_eureka", arguments),
         Benchmark::Neighbours { arguments } => long::trial(root, "bench_neighbours", arguments),
         Benchmark::Rocketmq => long::rocketmq(root),
         Benchmark::Leases { arguments } => leases::run(root, arguments),

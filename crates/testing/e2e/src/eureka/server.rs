@@ -1,5 +1,6 @@
 //! The real Eureka server of Spring Cloud Netflix, from the class path `CONCLAVE_EUREKA_SERVER`, on a port of its own.
 
+use std::fs::File;
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
@@ -70,7 +71,8 @@ impl RealServer {
         java.arg(format!("--eureka.client.service-url.defaultZone=http://{address}/eureka/"));
         // The server logs each registration, which would fill a pipe.
         java.arg("--logging.threshold.console=OFF").arg(format!("--logging.file.name={}", log.display()));
-        let process = Process::start("the real Eureka server", &mut java)?;
+        let errors = File::options().create(true).append(true).open(&log)?;
+        let process = Process::start("the real Eureka server", java.stderr(errors))?;
         Client::when_up(&address).with_context(|| std::fs::read_to_string(&log).unwrap_or_default())?;
         Ok(RealServer { process, address, _folder: folder })
     }
