@@ -57,7 +57,7 @@ impl Counters {
                 Some(&(version, counts)) if version == application.version => counts,
                 _ => {
                     let mut counts = StatusCounts::default();
-                    for entry in eureka::entries(state, &application) {
+                    for entry in eureka::each_entry(state, &application) {
                         counts[entry.standing.status() as usize] += 1;
                     }
                     counts

@@ -113,7 +113,7 @@ fn offer_instances(state: &State, scope: &Scope, page: &mut Page<Resource>) {
         if format!("{name}\u{1}").as_bytes() <= page.start() {
             continue;
         }
-        for entry in eureka::entries(state, &application) {
+        for entry in eureka::each_entry(state, &application) {
             let cursor = format!("{name}\0{}", entry.registration.id);
             if page.offer(cursor.as_bytes(), || instance(name, entry)).is_break() {
                 return;

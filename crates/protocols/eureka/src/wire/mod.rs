@@ -20,7 +20,8 @@ mod xml;
 pub(crate) use instance::{DataCenter, DataCenterName, Instance, Lease};
 pub(crate) use registry::eureka::{Change, Port, Status};
 pub(crate) use write::{
-    application_frame, hash, list_tail, separator, write_application, write_instance, write_list_head,
+    application_frame, application_tail, hash, list_tail, separator, write_application_head, write_instance,
+    write_list_head, write_listed_instance,
 };
 
 /// The format of a body.

@@ -262,14 +262,23 @@ fn xml_replaces_only_the_characters_that_it_cannot_hold() {
     assert_eq!(read(Format::Json, &written(Format::Json, &instance)).unwrap(), instance);
 }
 
+/// An application that has the known instance `count` times.
+fn write_application(format: Format, name: &str, count: usize, out: &mut Vec<u8>) {
+    let mut instance = Vec::new();
+    write_listed_instance(format, &read(Format::Json, JSON).unwrap(), &mut instance);
+    write_application_head(format, name, out);
+    out.extend(vec![instance; count].join(separator(format)));
+    out.extend_from_slice(application_tail(format));
+}
+
 fn list(format: Format, applications: &[(&str, usize)]) -> String {
-    let (instance, mut out) = (read(Format::Json, JSON).unwrap(), Vec::new());
+    let mut out = Vec::new();
     write_list_head(format, 7, "UP_3_", &mut out);
     for (place, &(name, count)) in applications.iter().enumerate() {
         if place > 0 {
             out.extend_from_slice(separator(format));
         }
-        write_application(format, name, std::iter::repeat_n(&instance, count), &mut out);
+        write_application(format, name, count, &mut out);
     }
     out.extend_from_slice(list_tail(format));
     String::from_utf8(out).unwrap()
@@ -294,7 +303,7 @@ fn parts_join_into_lists_whose_items_are_always_arrays() {
 
     let (head, tail) = application_frame(Format::Json);
     let mut out = head.to_vec();
-    write_application(Format::Json, "A", [read(Format::Json, JSON).unwrap()], &mut out);
+    write_application(Format::Json, "A", 1, &mut out);
     out.extend_from_slice(tail);
     assert_eq!(parsed(str::from_utf8(&out).unwrap()), json!({"application": {"name": "A", "instance": [one]}}));
 }

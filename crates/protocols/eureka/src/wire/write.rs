@@ -3,7 +3,6 @@
 //! A list is its head, its applications with a separator between them, and its tail. An application's bytes depend on
 //! nothing around it, so a cache can keep them. Knows no compression.
 
-use std::borrow::Borrow;
 use std::collections::BTreeMap;
 
 use super::instance::action_type;
@@ -113,37 +112,38 @@ pub(crate) fn write_instance(format: Format, instance: &Instance, out: &mut Vec<
     }
 }
 
-/// Appends one application, as a part of a list or of [`application_frame`].
-pub(crate) fn write_application<I: Borrow<Instance>>(
-    format: Format,
-    name: &str,
-    instances: impl IntoIterator<Item = I>,
-    out: &mut Vec<u8>,
-) {
+/// Appends the bytes of an application before its first instance. It is a part of a list or of [`application_frame`].
+pub(crate) fn write_application_head(format: Format, name: &str, out: &mut Vec<u8>) {
     match format {
         Format::Json => {
             out.push(b'{');
             Json(out).text("name", name);
             out.extend_from_slice(b",\"instance\":[");
-            for (place, instance) in instances.into_iter().enumerate() {
-                if place > 0 {
-                    out.push(b',');
-                }
-                out.push(b'{');
-                fields(&mut Json(out), instance.borrow());
-                out.push(b'}');
-            }
-            out.extend_from_slice(b"]}");
         }
         Format::Xml => {
-            let mut out = Xml(out);
-            out.open("application", None);
-            out.text("name", name);
-            for instance in instances {
-                named_instance(&mut out, instance.borrow());
-            }
-            out.close("application");
+            Xml(out).open("application", None);
+            Xml(out).text("name", name);
         }
+    }
+}
+
+/// Appends one instance of an application.
+pub(crate) fn write_listed_instance(format: Format, instance: &Instance, out: &mut Vec<u8>) {
+    match format {
+        Format::Json => {
+            out.push(b'{');
+            fields(&mut Json(out), instance);
+            out.push(b'}');
+        }
+        Format::Xml => named_instance(&mut Xml(out), instance),
+    }
+}
+
+/// The bytes of an application after its last instance.
+pub(crate) fn application_tail(format: Format) -> &'static [u8] {
+    match format {
+        Format::Json => b"]}",
+        Format::Xml => b"</application>",
     }
 }
 
@@ -172,7 +172,7 @@ pub(crate) fn write_list_head(format: Format, version: i64, hash: &str, out: &mu
     }
 }
 
-/// The bytes between two applications of a list.
+/// The bytes between two applications of a list, and between two instances of an application.
 pub(crate) fn separator(format: Format) -> &'static [u8] {
     match format {
         Format::Json => b",",

@@ -4,7 +4,7 @@ use std::io::Read as _;
 
 use flate2::read::GzDecoder;
 use frontend::MetricsPage;
-use node::StreamId;
+use node::{Limits, ProtocolId, StreamId};
 use registry::{Address, Publish, ServiceName};
 use serde_json::{Value, json};
 
@@ -113,6 +113,22 @@ async fn a_list_beyond_the_cache_is_whole_in_each_format_and_encoding() {
         assert!(xml.len() > 500 << 10 && xml.ends_with("</applications>"));
     }
     assert!(metric(&member, "eureka_list_cache_bytes") < 500 << 10);
+}
+
+#[tokio::test]
+async fn a_list_waits_for_memory_and_is_whole_then() {
+    const EUREKA: ProtocolId = ProtocolId(13);
+    let member = Member::alone(&[]).await;
+    publish(&member, "a", 50).await;
+    // The common part of the budget, and Eureka's reserve.
+    let (handle, limit) = (member.handle(), Limits::default().client_memory_bytes);
+    let other = handle.memory().share(EUREKA);
+    let full = (other.charge(limit / 2), handle.memory().share(EUREKA).charge(limit / 16));
+    let (list, ()) = tokio::join!(member.json("apps"), async {
+        eventually(async || other.waiting_protocols() > 0).await;
+        drop(full);
+    });
+    assert_eq!((lines(&list, "status").len(), hash(&list)), (50, "UP_50_"));
 }
 
 #[tokio::test]

@@ -35,11 +35,12 @@ fn filter_bits(address: &str) -> u128 {
 
 impl Summary {
     fn read(state: &State, application: Application) -> Summary {
-        let entries = eureka::entries(state, &application);
-        let mut summary = Summary { application, instances: entries.len(), counts: Counts::default(), addresses: 0 };
-        for entry in &entries {
-            count(&mut summary.counts, entry);
-            let addresses = virtual_addresses(entry, false).chain(virtual_addresses(entry, true));
+        let entries = eureka::each_entry(state, &application);
+        let mut summary = Summary { application, instances: 0, counts: Counts::default(), addresses: 0 };
+        for entry in entries {
+            summary.instances += 1;
+            count(&mut summary.counts, &entry);
+            let addresses = virtual_addresses(&entry, false).chain(virtual_addresses(&entry, true));
             summary.addresses = addresses.fold(summary.addresses, |filter, address| filter | filter_bits(address));
         }
         summary

@@ -144,6 +144,42 @@ impl Packer {
     }
 }
 
+/// A text that is compressed while it is written. So a large application is never in memory as plain bytes.
+pub(super) struct Text<'a> {
+    packer: &'a mut Packer,
+    parts: Vec<Arc<Part>>,
+    /// The bytes that are in no part yet.
+    rest: Vec<u8>,
+    /// Stands before the next bytes, if any follow.
+    separator: &'static [u8],
+}
+
+impl Text<'_> {
+    pub(super) fn new(packer: &mut Packer) -> Text<'_> {
+        Text { packer, parts: Vec::new(), rest: Vec::new(), separator: b"" }
+    }
+
+    /// The buffer to which the caller appends its next bytes.
+    pub(super) fn buffer(&mut self) -> &mut Vec<u8> {
+        let whole_bytes = self.rest.len() / PART_BYTES * PART_BYTES;
+        self.parts.extend(self.packer.pack(self.rest.drain(..whole_bytes).as_slice()));
+        self.rest.extend_from_slice(std::mem::take(&mut self.separator));
+        &mut self.rest
+    }
+
+    /// Puts `separator` between the bytes so far and the next ones, if there are both.
+    pub(super) fn separate(&mut self, separator: &'static [u8]) {
+        if !self.parts.is_empty() || !self.rest.is_empty() {
+            self.separator = separator;
+        }
+    }
+
+    pub(super) fn finish(mut self) -> Vec<Arc<Part>> {
+        self.parts.extend(self.packer.pack(&self.rest));
+        self.parts
+    }
+}
+
 /// One gzip member with the plain bytes of all parts. It is one buffer, so that one system call sends it.
 pub(super) fn gzip(parts: &[Arc<Part>]) -> Bytes {
     let deflated_bytes: usize = parts.iter().map(|part| part.deflated_bytes()).sum();
@@ -185,6 +221,20 @@ mod tests {
         assert!(unzipped == texts.concat());
         assert!(parts.iter().map(|part| part.plain(0)).collect::<Vec<_>>().concat() == unzipped);
         assert!(parts.iter().all(|part| part.plain_bytes() <= PART_BYTES));
+    }
+
+    #[test]
+    fn a_long_text_holds_the_plain_bytes_of_about_one_part() {
+        let (mut packer, piece) = (Packer::new(&Arc::default(), Family(0)), [b'a'; PART_BYTES / 4]);
+        let mut text = Text::new(&mut packer);
+        for _ in 0..20 {
+            text.separate(b",");
+            text.buffer().extend_from_slice(&piece);
+            assert!(text.rest.len() <= PART_BYTES + piece.len());
+        }
+        text.separate(b",");
+        let plain: Vec<Bytes> = text.finish().iter().map(|part| part.plain(0)).collect();
+        assert!(plain.concat() == [&piece[..]; 20].join(&b','));
     }
 
     #[test]

@@ -9,7 +9,7 @@ use state::State;
 use super::Query;
 use super::document::Document;
 use super::index::{self, Counts, Index, Summary};
-use super::parts::{Family, Packer, Part, PlainCache};
+use super::parts::{Family, Packer, Part, PlainCache, Text};
 use super::sections::{Item, Sections};
 use crate::mapping;
 use crate::wire::{self, Format};
@@ -40,10 +40,19 @@ struct Job<'a> {
 
 impl Job<'_> {
     /// An application without instances has no text.
-    fn write_application(&mut self, name: &str, entries: Vec<Entry>, text: &mut Vec<u8>) {
-        self.instances += entries.len();
-        if !entries.is_empty() {
-            wire::write_application(self.format, name, entries.into_iter().map(mapping::instance), text);
+    fn write_application(&mut self, name: &str, entries: impl Iterator<Item = Entry>, text: &mut Text<'_>) {
+        let before = self.instances;
+        for entry in entries {
+            if self.instances == before {
+                wire::write_application_head(self.format, name, text.buffer());
+            } else {
+                text.separate(wire::separator(self.format));
+            }
+            wire::write_listed_instance(self.format, &mapping::instance(entry), text.buffer());
+            self.instances += 1;
+        }
+        if self.instances > before {
+            text.buffer().extend_from_slice(wire::application_tail(self.format));
         }
     }
 
@@ -60,10 +69,11 @@ impl Job<'_> {
     fn application(&mut self, name: &str, packer: &mut Packer) -> Option<Document> {
         let application = eureka::application(self.state, self.scope, name)?;
         let (head, tail) = wire::application_frame(self.format);
-        let mut text = head.to_vec();
-        self.write_application(&application.name, eureka::entries(self.state, &application), &mut text);
-        text.extend_from_slice(tail);
-        (self.instances > 0).then(|| Document::new(packer.pack(&text), false, false))
+        let mut text = Text::new(packer);
+        text.buffer().extend_from_slice(head);
+        self.write_application(&application.name, eureka::each_entry(self.state, &application), &mut text);
+        text.buffer().extend_from_slice(tail);
+        (self.instances > 0).then(|| Document::new(text.finish(), false, false))
     }
 
     fn instance(&mut self, application: Option<&str>, id: &str, packer: &mut Packer) -> Option<Document> {
@@ -116,7 +126,7 @@ impl Renderer {
         let sections = self.full.entry(job.format).or_default();
         let parts = sections.update(&items, wire::separator(job.format), packer, |place, text| {
             let application = &summaries[place].application;
-            job.write_application(&application.name, eureka::entries(job.state, application), text);
+            job.write_application(&application.name, eureka::each_entry(job.state, application), text);
         });
         let is_empty = parts.is_empty();
         Document::new(job.list(FULL_VERSION, &wire::hash(counts), parts, packer), true, is_empty)
@@ -132,7 +142,7 @@ impl Renderer {
             .collect();
         let sections = self.delta.entry(job.format).or_default();
         let parts = sections.update(&items, wire::separator(job.format), packer, |place, text| {
-            job.write_application(items[place].name, eureka::changes(job.state, job.scope, &changed[place]), text);
+            job.write_application(items[place].name, eureka::each_change(job.state, job.scope, &changed[place]), text);
         });
         let hash = wire::hash(&self.index.counts) + if is_complete { "" } else { INCOMPLETE_HASH };
         let (version, is_empty) = (eureka::revision(job.state, job.scope).cast_signed(), parts.is_empty());
@@ -146,11 +156,9 @@ impl Renderer {
         let items: Vec<Item<'_>> = candidates.iter().copied().map(item).collect();
         let parts = Sections::default().update(&items, wire::separator(job.format), packer, |place, text| {
             let application = &candidates[place].application;
-            let mut entries = eureka::entries(job.state, application);
-            entries.retain(|entry| index::virtual_addresses(entry, is_secure).any(|own| own == address));
-            for entry in &entries {
-                index::count(&mut counts, entry);
-            }
+            let entries = eureka::each_entry(job.state, application)
+                .filter(|entry| index::virtual_addresses(entry, is_secure).any(|own| own == address))
+                .inspect(|entry| index::count(&mut counts, entry));
             job.write_application(&application.name, entries, text);
         });
         let is_empty = parts.is_empty();

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use registry::Version;
 
-use super::parts::{Packer, Part};
+use super::parts::{Packer, Part, Text};
 
 /// The average number of instances in a section.
 const AVERAGE_INSTANCES: usize = 128;
@@ -59,21 +59,22 @@ impl<V: Copy + PartialEq> Sections<V> {
     pub(super) fn update(
         &mut self,
         items: &[Item<'_, V>],
-        separator: &[u8],
+        separator: &'static [u8],
         packer: &mut Packer,
-        mut write: impl FnMut(usize, &mut Vec<u8>),
+        mut write: impl FnMut(usize, &mut Text<'_>),
     ) -> Vec<Arc<Part>> {
         let (mut old, between) = (std::mem::take(&mut self.0), packer.pack(separator));
-        let (mut parts, mut text, mut start) = (Vec::new(), Vec::new(), 0);
+        let (mut parts, mut start) = (Vec::new(), 0);
         while start < items.len() {
             let run = first_run(&items[start..]);
             let section = old.remove(run[0].name).filter(|section| section.holds(run)).unwrap_or_else(|| {
-                text.clear();
+                let mut text = Text::new(packer);
                 for place in start..start + run.len() {
-                    append(&mut text, separator, |text| write(place, text));
+                    text.separate(separator);
+                    write(place, &mut text);
                 }
                 let applications = run.iter().map(|item| (item.name.to_owned(), item.version)).collect();
-                Section { applications, parts: packer.pack(&text) }
+                Section { applications, parts: text.finish() }
             });
             if !parts.is_empty() && !section.parts.is_empty() {
                 parts.extend_from_slice(&between);
@@ -96,19 +97,6 @@ fn first_run<'a, 'b, V>(items: &'a [Item<'b, V>]) -> &'a [Item<'b, V>] {
     last.map_or(items, |last| &items[..=last])
 }
 
-/// Calls `write`. A separator stands before its bytes if there are any, unless they are the first ones.
-pub(super) fn append(text: &mut Vec<u8>, separator: &[u8], write: impl FnOnce(&mut Vec<u8>)) {
-    let before = text.len();
-    if before > 0 {
-        text.extend_from_slice(separator);
-    }
-    let start = text.len();
-    write(text);
-    if text.len() == start {
-        text.truncate(before);
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::super::parts::Family;
@@ -121,7 +109,9 @@ mod tests {
         let (mut packer, mut written) = (Packer::new(&Arc::default(), Family(0)), 0);
         let parts = sections.update(&items, b",", &mut packer, |place, text| {
             written += 1;
-            text.extend(text_of(&items[place]).unwrap_or_default().bytes());
+            if let Some(own) = text_of(&items[place]) {
+                text.buffer().extend(own.bytes());
+            }
         });
         let text = String::from_utf8(parts.iter().flat_map(|part| part.plain(0)).collect()).unwrap();
         assert_eq!(text, items.iter().filter_map(text_of).collect::<Vec<_>>().join(","));
