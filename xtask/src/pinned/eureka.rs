@@ -9,7 +9,7 @@ use crate::test::install::{self, Mark};
 
 const WEB: Jar = ("org.springframework.boot", "spring-boot-starter-web", "3.5.16");
 
-/// Spring Boot's logger needs a newer version than Eureka's client brings.
+/// Spring Boot's logger needs a newer version than the clients bring.
 const LOGGING: Jar = ("org.slf4j", "slf4j-api", "2.0.17");
 
 /// Spring Boot's version of Jackson. Maven would otherwise mix it with the older one of a client.
@@ -48,6 +48,7 @@ const JAVA: [(&str, &str, &[&str], &[Jar]); 3] = [
         &["eureka-cross"],
         &[
             WEB,
+            LOGGING,
             jackson("2.21.4"),
             ("org.springframework.cloud", "spring-cloud-starter-loadbalancer", "4.3.0"),
             ("com.alibaba.cloud", "spring-cloud-starter-alibaba-nacos-discovery", "2025.0.0.0"),

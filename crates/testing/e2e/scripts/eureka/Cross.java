@@ -36,6 +36,7 @@ public class Cross {
 
     public static void main(String[] arguments) {
         RestTemplate balanced = SpringApplication.run(Cross.class, arguments).getBean(RestTemplate.class);
+        System.out.println("ready");
         for (Scanner input = new Scanner(System.in); input.hasNextLine(); ) {
             try {
                 System.out.println("answer " + balanced.getForObject("http://" + input.nextLine() + "/port", String.class));

@@ -26,7 +26,7 @@ struct Side {
     calls: &'static str,
 }
 
-/// It prints `answer PORT` or `failed REASON` for each name of a service that it reads.
+/// It prints `ready`, and then `answer PORT` or `failed REASON` for each name of a service that it reads.
 struct Application {
     process: Process,
     port: u16,
@@ -91,6 +91,15 @@ impl Application {
     }
 }
 
+/// Starts one application of each side, both at once.
+fn start_both(sides: &[Side; 2]) -> anyhow::Result<(Application, Application)> {
+    let mut applications = [sides[0].start()?, sides[1].start()?];
+    for application in &mut applications {
+        application.process.wait_for_line("start", |line| line == "ready")?;
+    }
+    Ok(applications.into())
+}
+
 /// Each side calls the other. After the leader is killed, each side also finds a new application of the other, and keeps the old one.
 pub(crate) fn calls_in_both_directions() -> anyhow::Result<()> {
     let mut ensemble = Ensemble::start(3)?;
@@ -98,7 +107,7 @@ pub(crate) fn calls_in_both_directions() -> anyhow::Result<()> {
         Client::when_up(&member.eureka)?;
     }
     let sides = [Side::eureka(&ensemble)?, Side::nacos(&ensemble)?];
-    let (mut eureka, mut nacos) = (sides[0].start()?, sides[1].start()?);
+    let (mut eureka, mut nacos) = start_both(&sides)?;
     eureka.reach(nacos.port)?;
     nacos.reach(eureka.port)?;
 
@@ -106,7 +115,7 @@ pub(crate) fn calls_in_both_directions() -> anyhow::Result<()> {
     let survivor = ensemble.members().iter().find(|member| member.name != leader).context("three members")?.clone();
     ensemble.kill(&leader)?;
     ensemble.leader_other_than(&survivor.name, &leader)?;
-    let (new_eureka, new_nacos) = (sides[0].start()?, sides[1].start()?);
+    let (new_eureka, new_nacos) = start_both(&sides)?;
     eureka.reach(new_nacos.port)?;
     nacos.reach(new_eureka.port)?;
     eureka.reach(nacos.port)?;
