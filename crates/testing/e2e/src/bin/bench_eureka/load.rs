@@ -79,8 +79,11 @@ impl fmt::Display for Figures {
 
 /// Runs a load for this long. Each client sends at least one request.
 pub(crate) fn measure(side: &Side, load: Load, lasts: Duration) -> anyhow::Result<Figures> {
+    // Real clients keep their connections, so the time to open them does not count.
+    let mut clients = side.clients();
+    side::on_each(&mut clients, |number, client| side::renew(client, number % side.instances))?;
     let (clock, begin) = (CpuClock::start(&side.processes)?, Instant::now());
-    let totals = side.on_clients(|number, client| {
+    let totals = side::on_each(&mut clients, |number, client| {
         let (mut requests, mut bytes, mut changes) = (0, 0, 0);
         while requests == 0 || begin.elapsed() < lasts {
             if load == Load::ChangingLists && number == 0 && begin.elapsed() >= CHANGE_INTERVAL * changes {

@@ -106,7 +106,12 @@ fn compare(sides: &mut Sides, load: Load, round: Duration) -> anyhow::Result<()>
         per_second: median(rounds.iter().map(|round| round.per_second)),
         answer_bytes: median(rounds.iter().map(|round| round.answer_bytes)),
     });
-    row(sides, load.title(), &[ours.to_string(), theirs.to_string()], ours.per_cpu_second / theirs.per_cpu_second)
+    let mut title = load.title().to_owned();
+    if load == Load::Deltas {
+        // A member's delta has a limit, so the work of the sides can differ.
+        title += &format!(", of {} and {} instances", sides[0].delta_instances()?, sides[1].delta_instances()?);
+    }
+    row(sides, &title, &[ours.to_string(), theirs.to_string()], ours.per_cpu_second / theirs.per_cpu_second)
 }
 
 fn memory(sides: &Sides, title: &str) -> anyhow::Result<()> {

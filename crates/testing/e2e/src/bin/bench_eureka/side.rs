@@ -38,23 +38,15 @@ impl Side {
         &self.addresses[client % self.addresses.len()]
     }
 
-    /// Runs `work` for all clients at once, each with its number.
-    pub(crate) fn on_clients<T: Send>(
-        &self,
-        work: impl Fn(usize, &mut Client) -> anyhow::Result<T> + Sync,
-    ) -> anyhow::Result<Vec<T>> {
-        let work = &work;
-        std::thread::scope(|scope| {
-            let start = |number| scope.spawn(move || work(number, &mut Client::new(self.address(number))));
-            let threads: Vec<_> = (0..CLIENTS).map(start).collect();
-            threads.into_iter().map(|thread| thread.join().expect("a client does not panic")).collect()
-        })
+    /// All clients. None has a connection yet.
+    pub(crate) fn clients(&self) -> Vec<Client> {
+        (0..CLIENTS).map(|number| Client::new(self.address(number))).collect()
     }
 
     /// Renews the present instances, and registers further ones up to this number.
     pub(crate) fn grow(&mut self, instances: usize) -> anyhow::Result<()> {
         self.renew_all()?;
-        self.on_clients(|first, client| {
+        on_each(&mut self.clients(), |first, client| {
             (self.instances + first..instances).step_by(CLIENTS).try_for_each(|number| client.register(&body(number)))
         })?;
         self.instances = instances;
@@ -68,7 +60,7 @@ impl Side {
 
     fn renew_all(&mut self) -> anyhow::Result<()> {
         self.renewed = Instant::now();
-        self.on_clients(|first, client| {
+        on_each(&mut self.clients(), |first, client| {
             (first..self.instances).step_by(CLIENTS).try_for_each(|number| renew(client, number))
         })?;
         Ok(())
@@ -83,11 +75,30 @@ impl Side {
             && text("/apps/", &[ACCEPT_GZIP])?.matches("<instanceId>").count() == self.instances)
     }
 
+    /// The number of instances in the delta.
+    pub(crate) fn delta_instances(&self) -> anyhow::Result<usize> {
+        let delta = Client::new(self.address(0)).send("GET", "/apps/delta", &SPRING_HEADERS, "")?;
+        Ok(delta.text()?.matches("\"instanceId\"").count())
+    }
+
     /// The memory of the largest process.
     pub(crate) fn resident_bytes(&self) -> anyhow::Result<u64> {
         let sizes = self.processes.iter().map(|&process| resident_bytes(process));
         sizes.collect::<anyhow::Result<Vec<_>>>()?.into_iter().max().context("a side has no process")
     }
+}
+
+/// Runs `work` for all clients at once, each with its number.
+pub(crate) fn on_each<T: Send>(
+    clients: &mut [Client],
+    work: impl Fn(usize, &mut Client) -> anyhow::Result<T> + Sync,
+) -> anyhow::Result<Vec<T>> {
+    let work = &work;
+    std::thread::scope(|scope| {
+        let numbered = clients.iter_mut().enumerate();
+        let threads: Vec<_> = numbered.map(|(number, client)| scope.spawn(move || work(number, client))).collect();
+        threads.into_iter().map(|thread| thread.join().expect("a client does not panic")).collect()
+    })
 }
 
 /// The application and the ID of an instance.
