@@ -55,6 +55,12 @@ pub(crate) fn reason(title: &str, request: &Request, difference: &Difference<'_>
             "An outdated registration changes nothing. The real server lists the unchanged instance as ADDED again.",
         ),
         (
+            field == "serviceUpTimestamp"
+                && title.starts_with(COMMAND)
+                && matches!((real, ours), (Some("now"), Some("0")) | (Some("\"now\""), Some("\"0\""))),
+            "An outdated registration changes nothing. The real server can set `serviceUpTimestamp` then.",
+        ),
+        (
             title == "coordinating server" && field == "isCoordinatingDiscoveryServer" && ours == Some("\"true\""),
             "`isCoordinatingDiscoveryServer` stays as it was sent. The real server sets it only for its own instance.",
         ),
