@@ -4,46 +4,16 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use admin::Report;
+use admin::client::get_json;
+use admin::source::{Source, of_report};
 use anyhow::{Context as _, bail};
 use node::Encryption;
 use settings::translation::{Address, LOOPBACK_HOST};
 
-use crate::admin_client::{ClientCertificate, get_json};
 use crate::config::{self, ADMIN, Configuration};
 
 /// The default folder of `conclave dev`.
 const DEV_FOLDER: &str = "conclave-data";
-
-/// A member, as far as it is known before the first request.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Source {
-    /// Its name, or its address if only that is known.
-    pub(crate) name: String,
-    /// Where it is asked.
-    pub(crate) admin: String,
-    /// Its address in the list of members, if it is asked at another one.
-    pub(crate) listed: Option<String>,
-    /// Whether `--admin` names it.
-    pub(crate) is_named: bool,
-    /// The ensemble's name, if that is known.
-    pub(crate) ensemble: Option<String>,
-    /// Its data folder, if it is on this machine.
-    pub(crate) data: Option<PathBuf>,
-}
-
-impl Source {
-    /// What to show this member, if the members use TLS.
-    pub(crate) fn certified<'a>(&'a self, encryption: Option<&'a Encryption>) -> Option<ClientCertificate<'a>> {
-        encryption.map(|encryption| ClientCertificate { mutual: &encryption.mutual, listed: self.listed.as_deref() })
-    }
-
-    /// Its status. Another member at its address is an error.
-    pub(crate) async fn status(&self) -> anyhow::Result<Report> {
-        let report = get_json(&self.admin, "/status").await?;
-        check_identity(self, &report)?;
-        Ok(report)
-    }
-}
 
 // The options of every command that asks members. A description here would replace that of the command.
 #[derive(clap::Args)]
@@ -170,25 +140,6 @@ fn of_dev_folder(folder: &Path) -> anyhow::Result<Vec<Source>> {
         bail!("{shown} is not a folder of `conclave dev`: it has no configuration files");
     }
     Ok(sources)
-}
-
-/// The members that one of them lists.
-pub(crate) fn of_report(report: &Report) -> Vec<Source> {
-    let source = |member: &admin::MemberReport| {
-        let admin = member.client.get(ADMIN)?.clone();
-        let (name, ensemble) = (member.name.clone(), Some(report.ensemble.clone()));
-        Some(Source { is_named: name == report.name, name, admin, ensemble, ..Source::default() })
-    };
-    report.members.iter().filter_map(source).collect()
-}
-
-/// Fails if the address belongs to another member by now, perhaps of another ensemble.
-pub(crate) fn check_identity(source: &Source, report: &Report) -> anyhow::Result<()> {
-    let named = source.name != source.admin;
-    if named && source.name != report.name || source.ensemble.as_ref().is_some_and(|known| *known != report.ensemble) {
-        bail!("address mismatch: {} belongs to member {} of ensemble {}", source.admin, report.name, report.ensemble);
-    }
-    Ok(())
 }
 
 #[cfg(test)]

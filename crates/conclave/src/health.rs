@@ -2,10 +2,10 @@
 
 use std::path::PathBuf;
 
+use admin::client::get_json;
 use anyhow::Context as _;
 use serde::Deserialize;
 
-use crate::admin_client::get_json;
 use crate::config::{self, ADMIN};
 use crate::terminal;
 

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use admin::ImportLine;
+use admin::client::{exchange, get_json};
+use admin::source::Source;
 use anyhow::{Context as _, Error, bail, ensure};
 use clap::{ArgMatches, FromArgMatches as _};
 use frontend::live::{self, Batch, ImportWriter, NoAnswer, Stage, Target};
@@ -12,8 +14,7 @@ use frontend::{BoxFuture, FollowData, FrontEnd};
 use hyper::body::Bytes;
 use node::Encryption;
 
-use crate::admin_client::{exchange, get_json};
-use crate::cluster::{Cluster, Source};
+use crate::cluster::Cluster;
 use crate::{deferred_start, protocols, terminal};
 
 // What the program adds to each command of `conclave import follow`. A description here would replace that of the command.

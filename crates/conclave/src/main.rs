@@ -17,7 +17,7 @@
 //! | [`migration`] | data of other systems as a backup, and back |
 //! | [`file_owner`] | restored files belong to the user of the member |
 //! | [`live_import`], [`deferred_start`] | data of other systems while they still run; and the ports that open after that |
-//! | [`cluster`], [`admin_client`] | finding the members, and asking them by HTTP |
+//! | [`cluster`] | finding the members |
 //! | [`why`] | the causes of a leader change, and of a protocol's decisions |
 //! | [`time_format`] | dates, times of day and spans for people |
 //! | [`parent_death`] | ties a process's life to its parent's |
@@ -26,7 +26,6 @@
 //!
 //! It wires crates together and decides nothing about consensus, storage or protocols.
 
-mod admin_client;
 mod cluster;
 mod commands;
 mod config;

@@ -6,14 +6,15 @@ mod overview;
 mod tests;
 mod text;
 
+use admin::client::{HttpError, get_json_slow};
+use admin::source::Source;
 use admin::{Report, ViewReport};
 use anyhow::bail;
 use hyper::StatusCode;
 use node::Encryption;
 
 use self::overview::Overview;
-use crate::admin_client::{HttpError, get_json_slow};
-use crate::cluster::{Cluster, Source};
+use crate::cluster::Cluster;
 use crate::terminal::{self, Style};
 
 /// Shows the state of the cluster.

@@ -3,11 +3,12 @@
 
 use std::fmt::Write as _;
 
+use admin::client::{get_json, order};
+use admin::source::Source;
 use admin::{UpgradeOrder, UpgradeReport, VersionLine};
 use anyhow::{Context as _, bail};
 
-use crate::admin_client::{get_json, order};
-use crate::cluster::{Cluster, Source};
+use crate::cluster::Cluster;
 use crate::terminal::{self, Paint, Style};
 
 /// Shows and finishes a rolling upgrade.

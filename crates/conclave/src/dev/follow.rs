@@ -4,6 +4,7 @@ use std::io;
 use std::time::Duration;
 
 use admin::Report;
+use admin::client::open;
 use http_body_util::BodyExt as _;
 use hyper::Request;
 use tokio::sync::mpsc;
@@ -12,7 +13,6 @@ use tokio_util::codec::{FramedRead, LinesCodec};
 use tokio_util::io::StreamReader;
 
 use super::Event;
-use crate::admin_client::open;
 
 /// How often a member that does not answer is asked again.
 const AGAIN: Duration = Duration::from_millis(100);

@@ -15,11 +15,12 @@ mod template;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use admin::client::{get_json, order};
+use admin::source::Source;
 use admin::{MembersReport, Order, Report};
 use anyhow::{Context as _, bail};
 
-use crate::admin_client::{get_json, order};
-use crate::cluster::{Cluster, Source};
+use crate::cluster::Cluster;
 use crate::config::{self, ADMIN, PEER, ports};
 use crate::protocols::FRONT_ENDS;
 use crate::terminal::{self, Style};

@@ -5,6 +5,7 @@ use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use admin::client::{get_json, respond};
 use admin::{MembersReport, Report, UpgradeReport};
 use anyhow::Context as _;
 use hyper::{Request, header};
@@ -14,7 +15,6 @@ use tokio::time::timeout;
 
 use super::finding::{Check, Finding};
 use super::folder::has_data;
-use crate::admin_client::{get_json, respond};
 use crate::config::{ADMIN, Configuration, Member, PEER};
 use crate::time_format;
 

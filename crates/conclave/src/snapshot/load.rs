@@ -5,13 +5,13 @@ use std::fmt::Write as _;
 use std::io::{BufRead as _, IsTerminal as _};
 use std::path::PathBuf;
 
+use admin::client::get_json_slow;
 use admin::{LoadReport, UpgradeReport};
 use anyhow::{Context as _, Error, bail, ensure};
 use frontend::Dataset;
 use frontend::live::load::{self, DataUsage, Loaded, NEEDS_UPGRADE, PEER_VERSION, Source, staged_bytes};
 
 use super::progress::ProgressBar;
-use crate::admin_client::get_json_slow;
 use crate::cluster::Cluster;
 use crate::live_import::{ClusterClient, connect_cluster};
 use crate::{protocols, terminal};

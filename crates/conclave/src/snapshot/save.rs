@@ -7,6 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use admin::Report;
+use admin::source::Source;
 use anyhow::{Context as _, bail, ensure};
 use backup::Backup;
 use http_body_util::BodyExt as _;
@@ -17,8 +18,8 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
 
 use super::{create, describe, finish, read, unfinished, warnings};
-use crate::cluster::{Cluster, Source};
-use crate::{admin_client, terminal};
+use crate::cluster::Cluster;
+use crate::terminal;
 
 /// A member that sends nothing for this long is taken for gone.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -136,7 +137,7 @@ impl Saving<'_> {
         if !self.stale && !candidate.has_quorum() {
             // Either a leader was elected meanwhile, or the member has an older version.
             drop(body);
-            let report: Report = admin_client::get_json_slow(admin, None, "/status").await?;
+            let report: Report = admin::client::get_json_slow(admin, None, "/status").await?;
             ensure!(
                 report.can_read,
                 "{name} has no quorum, so its data may lack acknowledged writes. Start the other members. If they are lost, use \
@@ -158,7 +159,7 @@ impl Saving<'_> {
     async fn open(&self, source: &Source) -> anyhow::Result<Incoming> {
         let request = Request::get(if self.stale { "/snapshot?stale=true" } else { "/snapshot" });
         let opened =
-            admin_client::open(&source.admin, source.certified(self.encryption.as_ref()), request, String::new());
+            admin::client::open(&source.admin, source.certified(self.encryption.as_ref()), request, String::new());
         timeout(TIMEOUT, opened).await.with_context(|| late(&source.admin))?
     }
 

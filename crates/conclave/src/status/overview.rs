@@ -5,12 +5,12 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use admin::source::{Source, of_report};
 use admin::{ADMIN, MIXED_VERSIONS, ProtocolReport, ProtocolState, Report, member_problems};
 use frontend::view::{Fields, Problem, Severity};
 use serde::Serialize;
 
 use super::Answer;
-use crate::cluster::{self, Source};
 use crate::protocols::FRONT_ENDS;
 
 /// The state of a cluster.
@@ -81,7 +81,7 @@ fn ranked(answers: &[Answer]) -> Vec<(&Report, &Answer)> {
 
 /// The members that joined after a configuration file was written.
 pub(super) fn unasked(answers: &[Answer]) -> Vec<Source> {
-    let mut sources = ranked(answers).first().map_or_else(Vec::new, |(current, _)| cluster::of_report(current));
+    let mut sources = ranked(answers).first().map_or_else(Vec::new, |(current, _)| of_report(current));
     sources.retain(|source| answers.iter().all(|answer| answer.source.name != source.name));
     sources
 }

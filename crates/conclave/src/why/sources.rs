@@ -1,11 +1,10 @@
 //! Sources of the diaries: the answers of the members, and the files of those that do not answer.
 
 use admin::Report;
+use admin::client::get_json;
+use admin::source::Source;
 use node::DiaryEntry;
 use serde::Serialize;
-
-use crate::admin_client::get_json;
-use crate::cluster::Source;
 
 /// More than any diary holds.
 const WHOLE_DIARY: &str = "/diary?limit=1000000";

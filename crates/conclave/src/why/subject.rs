@@ -6,6 +6,8 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use admin::LOCAL_SENTENCE;
+use admin::client::{HttpError, get_json_slow};
+use admin::source::Source;
 use anyhow::{Context as _, anyhow, bail};
 use frontend::why::{FORMS_HEADING, MAX_SUBJECT_BYTES, WhyResponse, subject_forms};
 use frontend::{Explanation, FrontEnd, ProtocolEvent};
@@ -14,8 +16,6 @@ use node::Encryption;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::admin_client::{HttpError, get_json_slow};
-use crate::cluster::Source;
 use crate::protocols::FRONT_ENDS;
 use crate::terminal::{Paint, Style, printable};
 use crate::time_format::date_and_time;

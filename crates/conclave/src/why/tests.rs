@@ -1,13 +1,13 @@
 //! Tests of the report on diaries: the merge, the answer and the page.
 
 use admin::Report;
+use admin::source::{Source, check_identity};
 use node::{DiaryEntry, DiaryKind, DiskFacts, Facts, PeerFacts};
 
 use super::answer::answer;
 use super::show;
 use super::sources::{MemberDiary, Origin};
 use super::timeline::{EventGroup, group, merge};
-use crate::cluster::{Source, check_identity};
 use crate::terminal::Style;
 
 /// 2026-03-01 12:00:00 UTC.

@@ -9,6 +9,7 @@
 //! | `metrics` | `/metrics` |
 //! | `view`, `problems` | `/view`: the data of the protocols, and the member's own problems |
 //! | `protocols`, `summary` | calls into a protocol, on its own threads |
+//! | `client`, `source` | the client of other members' admin addresses |
 //! | `members`, `upgrade`, `snapshot`, `diary`, `import`, `load` | the routes of these names |
 //!
 //! It knows no protocol and no configuration file.
@@ -16,6 +17,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
 
 mod access;
+pub mod client;
 mod clients;
 mod connections;
 #[cfg(debug_assertions)]
@@ -32,6 +34,7 @@ mod protocols;
 mod report;
 mod routes;
 mod snapshot;
+pub mod source;
 mod status;
 mod summary;
 #[cfg(test)]

@@ -18,7 +18,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 /// A member that does not answer in this time is taken for silent.
-const GET_TIMEOUT: Duration = Duration::from_secs(2);
+pub(crate) const GET_TIMEOUT: Duration = Duration::from_secs(2);
 /// What is to be done may take as long as an election and its own time limit.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(30);
 /// The most bytes that are read of an answer: a whole diary with all its lines is smaller.
@@ -26,18 +26,22 @@ const ANSWER_BYTES_MAX: usize = 16 << 20;
 
 /// The certificate of a member, for one admin address.
 #[derive(Clone, Copy)]
-pub(crate) struct ClientCertificate<'a> {
-    pub(crate) mutual: &'a MutualTls,
+pub struct ClientCertificate<'a> {
+    /// The member's certificate and authorities.
+    pub mutual: &'a MutualTls,
     /// The address in the list of members, if the member is reached at another one. Its certificate names that host.
-    pub(crate) listed: Option<&'a str>,
+    pub listed: Option<&'a str>,
 }
 
 /// An answer with a status other than 200.
 #[derive(Debug)]
-pub(crate) struct HttpError {
-    pub(crate) address: String,
-    pub(crate) status: StatusCode,
-    pub(crate) reason: String,
+pub struct HttpError {
+    /// The admin address that answered.
+    pub address: String,
+    /// The status code.
+    pub status: StatusCode,
+    /// The text of the answer.
+    pub reason: String,
 }
 
 impl fmt::Display for HttpError {
@@ -49,13 +53,13 @@ impl fmt::Display for HttpError {
 impl std::error::Error for HttpError {}
 
 /// The JSON page at `path` of the member that listens on `address`.
-pub(crate) async fn get_json<T: DeserializeOwned>(address: &str, path: &str) -> anyhow::Result<T> {
+pub async fn get_json<T: DeserializeOwned>(address: &str, path: &str) -> anyhow::Result<T> {
     let page = open(address, None, Request::get(path), String::new());
     decode(address, path, page, GET_TIMEOUT).await
 }
 
 /// The same for a page that the command cannot do without, and that may take a certificate.
-pub(crate) async fn get_json_slow<T: DeserializeOwned>(
+pub async fn get_json_slow<T: DeserializeOwned>(
     address: &str,
     certified: Option<ClientCertificate<'_>>,
     path: &str,
@@ -64,7 +68,7 @@ pub(crate) async fn get_json_slow<T: DeserializeOwned>(
 }
 
 /// The answer in JSON to an order in JSON, given at `path` of the member that listens on `address`.
-pub(crate) async fn order<T: DeserializeOwned>(
+pub async fn order<T: DeserializeOwned>(
     address: &str,
     certified: Option<ClientCertificate<'_>>,
     path: &str,
@@ -76,7 +80,7 @@ pub(crate) async fn order<T: DeserializeOwned>(
 }
 
 /// Sends a request and returns the body of its answer, which is still on its way. An answer other than 200 is an error.
-pub(crate) async fn open(
+pub async fn open(
     address: &str,
     certified: Option<ClientCertificate<'_>>,
     request: Builder,
@@ -86,7 +90,7 @@ pub(crate) async fn open(
 }
 
 /// The bytes that a member answers to these bytes at `path`.
-pub(crate) async fn exchange(
+pub async fn exchange(
     address: &str,
     certified: Option<ClientCertificate<'_>>,
     path: &str,
@@ -99,7 +103,7 @@ pub(crate) async fn exchange(
 }
 
 /// The same with the head of the answer.
-pub(crate) async fn respond(
+pub async fn respond(
     address: &str,
     certified: Option<ClientCertificate<'_>>,
     request: Builder,
@@ -149,7 +153,7 @@ async fn read(address: &str, body: Incoming) -> anyhow::Result<Vec<u8>> {
     Ok(body.to_bytes().into())
 }
 
-async fn decode<T: DeserializeOwned>(
+pub(crate) async fn decode<T: DeserializeOwned>(
     address: &str,
     path: &str,
     answer: impl Future<Output = anyhow::Result<Incoming>>,
