@@ -173,6 +173,51 @@ impl Display for DiaryKind {
     }
 }
 
+/// The cause of an entry, for programs that tell it in another language. The other [`Facts`] have its names and numbers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum DiaryCause {
+    /// The member was just started.
+    Started,
+    /// The election timeout ended without a message of the leader, `peer`.
+    LeaderSilent,
+    /// The election timeout ended, and no leader was known.
+    NoLeader,
+    /// The connection to the leader, `peer`, broke.
+    ConnectionLost,
+    /// The leader, `peer`, asked the member to take over.
+    AskedToLead,
+    /// The member lost leadership, and there is no other leader.
+    Deposed,
+    /// The member is the only voter.
+    OnlyVoter,
+    /// The member heard from the leader, `peer`.
+    HeardLeader,
+    /// A snapshot, or `peer`, has a later term.
+    LaterTerm,
+    /// The leader had contact to only `count` voters.
+    LostQuorum,
+    /// An operator or a shutdown requested the transfer to `peer`.
+    TransferRequested,
+    /// The leader transfers to `peer`, because a write exceeded the election timeout.
+    SlowDisk,
+    /// The leader transfers to `peer`, which has a higher priority.
+    HigherPriority,
+    /// The leader transfers to `peer`, because it is no longer a voter.
+    NoLongerVoter,
+    /// The member was removed from the ensemble.
+    Removed,
+    /// The member lost a pre-vote or an election.
+    NotElected,
+    /// The member voted for `peer`.
+    Voted,
+    /// A learner became a voter, or the reverse.
+    MembershipChanged,
+    /// A cause that this version does not know; only ever read, never written.
+    #[serde(other)]
+    Other,
+}
+
 /// What an entry says in numbers and names. Everything that does not apply or is not known is left out.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -180,6 +225,9 @@ pub struct Facts {
     /// Why, without what: "m1's connection was lost 2 ms ago".
     #[serde(skip_serializing_if = "Option::is_none")]
     pub because: Option<String>,
+    /// The same as a type, for changes of role and for transfers. Older versions do not write it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cause: Option<DiaryCause>,
     /// The member's role from then on.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub role: Option<String>,
@@ -198,7 +246,7 @@ pub struct Facts {
     /// How long it took: an election from the first question on, a pause.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub took_milliseconds: Option<u64>,
-    /// How many: leases of an expiry storm.
+    /// How many: leases of an expiry storm, or voters with contact when the quorum was lost.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub count: Option<u64>,
     /// Who said yes, the asker included.

@@ -49,6 +49,26 @@ impl Histogram {
         self.counts.iter().sum()
     }
 
+    /// The durations that were noted after `earlier`, which is an older reading of the same histogram.
+    #[must_use]
+    pub fn since(&self, earlier: &Histogram) -> Histogram {
+        let counts = std::array::from_fn(|size| self.counts[size].saturating_sub(earlier.counts[size]));
+        Histogram { counts, nanoseconds: self.nanoseconds.saturating_sub(earlier.nanoseconds) }
+    }
+
+    /// The bound of the size that holds this percentile (1 to 100), in microseconds. `None` without durations.
+    /// Durations beyond the last bound count as that bound.
+    #[must_use]
+    pub fn percentile_microseconds(&self, percent: u64) -> Option<u64> {
+        let rank = self.count().saturating_mul(percent).div_ceil(100).max(1);
+        let mut seen = 0;
+        let size = self.counts.iter().position(|count| {
+            seen += count;
+            seen >= rank
+        })?;
+        Some(LONGEST[size.min(SIZES - 1)])
+    }
+
     /// How long all of them took together, in seconds.
     #[must_use]
     pub fn seconds(&self) -> f64 {
@@ -111,6 +131,19 @@ mod tests {
         let mut own = Histogram::default();
         own.note(100_000);
         assert_eq!(own.within(Duration::from_micros(100)), 1);
+    }
+
+    #[test]
+    fn percentiles_cover_only_the_time_since_an_earlier_reading() {
+        let mut histogram = Histogram::default();
+        histogram.note(60_000_000_000);
+        let earlier = histogram;
+        assert_eq!(earlier.percentile_microseconds(99), Some(52_428_800));
+        assert_eq!(histogram.since(&earlier).percentile_microseconds(50), None);
+        (0..99).for_each(|_| histogram.note(150_000));
+        histogram.note(9_000_000);
+        let percentiles = [50, 99, 100].map(|percent| histogram.since(&earlier).percentile_microseconds(percent));
+        assert_eq!(percentiles, [Some(200), Some(200), Some(10_000)]);
     }
 
     #[test]

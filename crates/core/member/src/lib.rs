@@ -41,7 +41,7 @@ pub use batch::Batch;
 pub use change::{MembershipChange, Refused};
 pub use clock::Now;
 pub use containment::deciding_protocol;
-pub use diary::{Diary, DiaryEntry, DiaryKind, DiskFacts, Facts, PeerFacts};
+pub use diary::{Diary, DiaryCause, DiaryEntry, DiaryKind, DiskFacts, Facts, PeerFacts};
 pub use failure::{Failure, Reason};
 pub use histogram::{Histogram, SharedHistogram};
 pub use member::{

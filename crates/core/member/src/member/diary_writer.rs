@@ -337,9 +337,9 @@ impl DiaryWriter {
             | Cause::HigherTerm { from: peer, .. }
             | Cause::HandedOver { to: peer, .. }
             | Cause::Voted { to: peer } => Facts { peer: Some(self.name(*peer)), ..Facts::default() },
+            Cause::LostMajority { heard, .. } => Facts { count: Some(*heard as u64), ..Facts::default() },
             Cause::Started
             | Cause::SnapshotOfLaterTerm(_)
-            | Cause::LostMajority { .. }
             | Cause::Removed
             | Cause::PreVoteFailed
             | Cause::ElectionLost

@@ -1,10 +1,10 @@
 //! Diary entries for the events of Raft: one entry for each event, none left out.
 
-use raft::{Cause, ElectionKind, Index, NodeId, RaftEvent, SoftState, TallyEnd, VoteRefusal};
+use raft::{Cause, ElectionKind, Index, NodeId, RaftEvent, SoftState, TallyEnd, TransferCause, Trigger, VoteRefusal};
 
 use super::super::diary_text::{election_kind, place, tally_end, transfer};
 use super::{DiaryWriter, is_of_elections, role_of};
-use crate::diary::{DiaryKind, Facts};
+use crate::diary::{DiaryCause, DiaryKind, Facts};
 
 impl DiaryWriter {
     /// Takes in what the core reports.
@@ -30,7 +30,8 @@ impl DiaryWriter {
             RaftEvent::TransferStarted { to, why } => {
                 let text = format!("transfers leadership to {}: {}", self.name(*to), transfer(*why));
                 let (peer, because) = (Some(self.name(*to)), Some(transfer(*why).to_owned()));
-                self.write(DiaryKind::Transfer, text, Facts { peer, because, ..Facts::default() });
+                let cause = Some(transfer_cause(*why));
+                self.write(DiaryKind::Transfer, text, Facts { because, cause, peer, ..Facts::default() });
             }
             RaftEvent::TransferFailed { to, why, because } => {
                 let (to_name, because) = (self.name(*to), self.names.refusal(*because));
@@ -89,6 +90,7 @@ impl DiaryWriter {
         let because = self.cause(&soft_state.cause);
         let mut facts = self.facts_of(&soft_state.cause);
         facts.because = Some(because.clone());
+        facts.cause = Some(typed_cause(&soft_state.cause));
         facts.role = Some(role_of(soft_state.role).name().to_owned());
         facts.leader = soft_state.leader.map(|leader| self.name(leader));
         let led = std::mem::replace(&mut self.role, soft_state.role) == raft::Role::Leader;
@@ -171,6 +173,37 @@ impl DiaryWriter {
             words += &format!("; no answer: {}", self.names.listed(silent));
         }
         words
+    }
+}
+
+fn typed_cause(cause: &Cause) -> DiaryCause {
+    match cause {
+        Cause::Started => DiaryCause::Started,
+        Cause::Campaigns(trigger) | Cause::Elected { trigger, .. } => match trigger {
+            Trigger::TimedOut { leader: Some(_) } => DiaryCause::LeaderSilent,
+            Trigger::TimedOut { leader: None } => DiaryCause::NoLeader,
+            Trigger::ConnectionLost { .. } => DiaryCause::ConnectionLost,
+            Trigger::Transfer { .. } => DiaryCause::AskedToLead,
+            Trigger::Deposed => DiaryCause::Deposed,
+            Trigger::Alone => DiaryCause::OnlyVoter,
+        },
+        Cause::HeardLeader(_) => DiaryCause::HeardLeader,
+        Cause::HigherTerm { .. } | Cause::SnapshotOfLaterTerm(_) => DiaryCause::LaterTerm,
+        Cause::LostMajority { .. } => DiaryCause::LostQuorum,
+        Cause::HandedOver { why, .. } => transfer_cause(*why),
+        Cause::Removed => DiaryCause::Removed,
+        Cause::PreVoteFailed | Cause::ElectionLost => DiaryCause::NotElected,
+        Cause::Voted { .. } => DiaryCause::Voted,
+        Cause::MembershipChanged => DiaryCause::MembershipChanged,
+    }
+}
+
+fn transfer_cause(why: TransferCause) -> DiaryCause {
+    match why {
+        TransferCause::Asked => DiaryCause::TransferRequested,
+        TransferCause::DiskStalled => DiaryCause::SlowDisk,
+        TransferCause::Preferred => DiaryCause::HigherPriority,
+        TransferCause::Removed => DiaryCause::NoLongerVoter,
     }
 }
 

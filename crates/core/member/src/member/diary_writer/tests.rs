@@ -241,6 +241,18 @@ fn every_cause_has_its_words() {
 }
 
 #[test]
+fn a_cause_is_also_written_as_a_type() {
+    use crate::DiaryCause as Typed;
+    let facts = |cause| written(&stands(raft::Role::Follower, None, cause)).facts;
+    let lost = Cause::Elected { trigger: Trigger::ConnectionLost { leader: M2 }, votes: 2, voters: 3 };
+    assert_eq!(facts(lost).cause, Some(Typed::ConnectionLost));
+    let alone = facts(Cause::LostMajority { heard: 1, voters: 3 });
+    assert_eq!((alone.cause, alone.count), (Some(Typed::LostQuorum), Some(1)));
+    let transfer = written(&RaftEvent::TransferStarted { to: M2, why: TransferCause::DiskStalled });
+    assert_eq!(transfer.facts.cause, Some(Typed::SlowDisk));
+}
+
+#[test]
 fn every_refusal_has_its_words_and_no_member_is_called_by_its_number() {
     let names = Names::new([M1, M2, M3].map(|id| (id, format!("m{}", id.0))).into());
     let votes = [
