@@ -84,6 +84,11 @@ pub trait FrontEnd: Send + Sync {
         Vec::new()
     }
 
+    /// The labels of its figures, fields and problems in the console.
+    fn labels(&self) -> crate::view::Labels {
+        crate::view::Labels::default()
+    }
+
     /// The forms of the subjects that [`FrontEnd::explain`] accepts.
     fn subjects(&self) -> &'static [SubjectForm] {
         &[]

@@ -1,16 +1,22 @@
 //! Typed view of a protocol: its summary, problems, clients and resources, as plain data. The admin address turns them into JSON and
 //! metrics, and `conclave status` into text. Knows no route and no protocol.
 
+pub mod browser;
 mod item;
 mod page;
 mod summary;
 #[cfg(test)]
 mod tests;
+mod text;
 mod value;
 
+use std::sync::Arc;
+
+pub use browser::Browser;
 pub use item::{Client, Item, Resource, ResourceKind};
 pub use page::Page;
 pub use summary::{Problem, Severity, Summary};
+pub use text::{Labels, ProblemLabel, Text};
 pub use value::{Fields, Value};
 
 use crate::MetricsPage;
@@ -39,5 +45,10 @@ pub trait ProtocolView: Send + Sync {
     /// Sentences about a subject of `conclave why` that only this member knows. They follow those of [`crate::FrontEnd::explain`].
     fn explain_local(&self, _subject: &str) -> Vec<String> {
         Vec::new()
+    }
+
+    /// Its data for the console. Without a browser, the console lists [`ProtocolView::kinds`].
+    fn browser(&self) -> Option<Arc<dyn Browser>> {
+        None
     }
 }

@@ -70,19 +70,23 @@ impl<T> Page<T> {
         self.next.as_deref()
     }
 
-    /// A cursor beyond [`CURSOR_BYTES_MAX`] is cut. The next page may then repeat items with that prefix, or leaves them out if
-    /// they fill a whole page.
     fn end_before(&mut self, cursor: &[u8]) -> ControlFlow<()> {
         if !std::mem::replace(&mut self.is_full, true) {
-            let prefix = &cursor[..cursor.len().min(CURSOR_BYTES_MAX)];
-            self.next = if prefix > self.start() { Some(prefix.to_vec()) } else { after_prefix(prefix) };
+            self.next = next_cursor(&self.start, cursor);
         }
         ControlFlow::Break(())
     }
 }
 
+/// The start of the page after one that began at `start` and ends before `cursor`. A cursor beyond [`CURSOR_BYTES_MAX`] is cut.
+/// The next page may then repeat items with that prefix, or leaves them out if they fill a whole page.
+pub(super) fn next_cursor(start: &[u8], cursor: &[u8]) -> Option<Vec<u8>> {
+    let prefix = &cursor[..cursor.len().min(CURSOR_BYTES_MAX)];
+    if prefix > start { Some(prefix.to_vec()) } else { after_prefix(prefix) }
+}
+
 /// The smallest cursor above all that begin with `prefix`.
-fn after_prefix(prefix: &[u8]) -> Option<Vec<u8>> {
+pub(super) fn after_prefix(prefix: &[u8]) -> Option<Vec<u8>> {
     let last = prefix.iter().rposition(|byte| *byte < u8::MAX)?;
     Some([&prefix[..last], &[prefix[last] + 1]].concat())
 }

@@ -1,0 +1,191 @@
+//! Browsing and editing of a protocol's data, with the rights that the protocol gives the caller. Knows no page and no protocol.
+//!
+//! The console checks its own roles before each call. It shows and searches values only for callers that may see values.
+//! So names, fields, tables and errors hold no values and no secrets.
+
+mod entry;
+mod error;
+mod listing;
+mod scan;
+
+use std::future::ready;
+use std::net::SocketAddr;
+
+pub use entry::{Action, Entry, History, HistoryQuery, Table, Version};
+pub use error::{BrowseError, BrowseErrorKind, BrowseResult};
+pub use listing::{Link, Listing, Query, Row, RowKind, Search};
+pub use scan::{Scan, Step};
+
+use super::Text;
+use crate::BoxFuture;
+
+/// The data of a protocol, as collections of named items. Names and values are any bytes.
+///
+/// The plain methods run on blocking threads of the protocol's runtime. They read one [`node::Handle::view`] and need no leader.
+/// The futures run on that runtime. Every argument comes from a client: an unknown collection is [`BrowseErrorKind::NotFound`].
+/// Each method checks the caller as the protocol's own port would.
+pub trait Browser: Send + Sync {
+    /// Its collections, the most used one first.
+    fn collections(&self) -> &'static [Collection];
+
+    /// Whether the protocol takes a login in its present state and configuration.
+    fn has_login(&self) -> bool {
+        false
+    }
+
+    /// Checks a user's password. The result replaces [`Caller::login`], so it may include the identities of that one.
+    /// A wrong user or password is [`BrowseErrorKind::LoginNeeded`].
+    fn login<'a>(
+        &'a self,
+        _caller: &'a Caller,
+        _user: &'a str,
+        _password: &'a str,
+    ) -> BoxFuture<'a, BrowseResult<Login>> {
+        Box::pin(ready(Err(BrowseError::unsupported("login"))))
+    }
+
+    /// One page of the items and folders that the caller may list. [`Scan`] keeps its bounds.
+    fn list(&self, caller: &Caller, collection: &str, query: &Query) -> BrowseResult<Listing>;
+
+    /// One item.
+    fn read(&self, caller: &Caller, collection: &str, name: &[u8]) -> BrowseResult<Entry>;
+
+    /// The versions of an item, which may be deleted by now. See [`Collection::has_history`].
+    fn history(&self, _caller: &Caller, _collection: &str, _query: &HistoryQuery) -> BrowseResult<History> {
+        Err(BrowseError::unsupported("history"))
+    }
+
+    /// The number of items that [`Change::DeleteFolder`] would delete. See [`Collection::can_delete_folders`].
+    fn count(&self, _caller: &Caller, _collection: &str, _folder: &[u8]) -> BrowseResult<u64> {
+        Err(BrowseError::unsupported("deleting a folder"))
+    }
+
+    /// Makes a change with the checks and limits of the protocol's own port. After a success, this member's reads show it.
+    fn change<'a>(
+        &'a self,
+        _caller: &'a Caller,
+        _collection: &'a str,
+        _change: Change,
+    ) -> BoxFuture<'a, BrowseResult<()>> {
+        Box::pin(ready(Err(BrowseError::unsupported("changing data"))))
+    }
+}
+
+/// A list of items of one kind. The flags say what the protocol can do, whatever the caller's rights are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Collection {
+    /// Its name in links: a plural in snake case.
+    pub name: &'static str,
+    /// Its name for people.
+    pub title: Text,
+    /// The byte that ends the name of a folder. `None` for a flat list.
+    pub separator: Option<u8>,
+    /// Items have values, and [`Search::in_values`] works.
+    pub has_values: bool,
+    /// [`Browser::history`] works.
+    pub has_history: bool,
+    /// [`Query::with_deleted`] works.
+    pub lists_deleted: bool,
+    /// [`Change::Put`] creates items. The text describes the form of a name.
+    pub create_hint: Option<Text>,
+    /// [`Browser::count`] and [`Change::DeleteFolder`] work.
+    pub can_delete_folders: bool,
+}
+
+impl Collection {
+    /// A flat list without values. Others are written as `Collection { has_values: true, ..Collection::new(…) }`.
+    #[must_use]
+    pub const fn new(name: &'static str, title: Text) -> Collection {
+        Collection {
+            name,
+            title,
+            separator: None,
+            has_values: false,
+            has_history: false,
+            lists_deleted: false,
+            create_hint: None,
+            can_delete_folders: false,
+        }
+    }
+}
+
+/// The user of the console, for one protocol.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Caller {
+    /// The address of the user's browser, also behind a trusted proxy. The port is 0 if it is unknown.
+    pub address: SocketAddr,
+    /// The caller has the admin role `operator`. That replaces a client certificate, but never a protocol's login.
+    pub is_operator: bool,
+    /// The caller's last login to this protocol.
+    pub login: Option<Login>,
+}
+
+impl Caller {
+    /// The check of a port that demands client certificates, which a browser does not have.
+    ///
+    /// # Errors
+    /// The port demands them, and the caller is no operator and has no verified login.
+    pub fn check_certificate(&self, is_demanded: bool) -> BrowseResult<()> {
+        if !is_demanded || self.is_operator || self.login.as_ref().is_some_and(|login| login.is_verified) {
+            return Ok(());
+        }
+        let message =
+            "the protocol's port requires a client certificate: log in, or use the link of `conclave console`";
+        Err(BrowseError::new(BrowseErrorKind::LoginNeeded, message))
+    }
+}
+
+/// The result of a login. The protocol trusts it, so the console keeps it where the user cannot change it.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Login {
+    /// The user's name, for pages and the log.
+    pub user: String,
+    /// The protocol's own proof of the login. It is a secret.
+    pub token: Vec<u8>,
+    /// The protocol has compared the password with an account. Otherwise any password passes, and the login only adds an identity
+    /// for access lists. Such a login must give no right in the console.
+    pub is_verified: bool,
+}
+
+impl std::fmt::Debug for Login {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.debug_struct("Login").field("user", &self.user).finish_non_exhaustive()
+    }
+}
+
+/// A change of a collection. If its condition does not hold, it fails with [`BrowseErrorKind::Conflict`] and changes nothing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Change {
+    /// Writes a value. The item keeps its other properties, such as its lease. A restore is a put of an old value.
+    Put {
+        /// The item.
+        name: Vec<u8>,
+        /// Its new value.
+        value: Vec<u8>,
+        /// The [`Entry::version`] that the item must have. With `None` the item must not exist.
+        expected: Option<String>,
+    },
+    /// Deletes an item.
+    Delete {
+        /// The item.
+        name: Vec<u8>,
+        /// The [`Entry::version`] that the item must have.
+        expected: String,
+    },
+    /// Deletes all items below a folder.
+    DeleteFolder {
+        /// The folder, with its separator at the end.
+        folder: Vec<u8>,
+        /// The result that [`Browser::count`] must have.
+        count: u64,
+    },
+    /// Runs an [`Action`] of an item, or of a row in one of its tables.
+    Act {
+        /// The item.
+        name: Vec<u8>,
+        /// See [`Action::name`].
+        action: String,
+        /// See [`Action::argument`].
+        argument: Vec<u8>,
+    },
+}

@@ -1,0 +1,191 @@
+//! Bounded scan for one page of a list: prefix, search, folders and the budget. The budget counts rows and bytes, not time.
+
+use std::ops::Bound::{Included, Unbounded};
+use std::ops::ControlFlow;
+
+use memchr::memmem::Finder;
+use state::{State, TableId};
+
+use super::{Listing, Query, Row, RowKind};
+use crate::view::page::{after_prefix, next_cursor};
+
+/// The rows of one page.
+const ROWS_MAX: usize = 1000;
+/// A page takes no further row beyond these bytes.
+const PAGE_BYTES_MAX: usize = 1 << 20;
+/// The rows that one scan reads.
+const ROWS_READ_MAX: u64 = 100_000;
+/// The bytes of names and values that one scan searches.
+const BYTES_READ_MAX: usize = 32 << 20;
+
+/// The next step of a scan in the order of names.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[must_use]
+pub enum Step {
+    /// Offer the next name.
+    Next,
+    /// Go on at the first name from this one on: the names before it are in a folder that is listed.
+    Seek(Vec<u8>),
+    /// The page is complete.
+    Stop,
+}
+
+/// One page of a list, while it is made.
+///
+/// A list in the order of its names uses [`Scan::table`] or [`Scan::offer`], which find the folders. Any other list uses
+/// [`Scan::offer_at`] with cursors of its own.
+pub struct Scan<'a> {
+    query: &'a Query,
+    /// The folder and the prefix.
+    prefix: Vec<u8>,
+    finder: Option<Finder<'a>>,
+    listing: Listing,
+    page_bytes: usize,
+    bytes_read: usize,
+    is_complete: bool,
+}
+
+impl<'a> Scan<'a> {
+    /// An empty page.
+    #[must_use]
+    pub fn new(query: &'a Query) -> Scan<'a> {
+        Scan {
+            query,
+            prefix: [&query.folder[..], &query.prefix[..]].concat(),
+            finder: query.search.as_ref().map(|search| Finder::new(&search.text)),
+            listing: Listing::default(),
+            page_bytes: 0,
+            bytes_read: 0,
+            is_complete: false,
+        }
+    }
+
+    /// The start of all names of the list: the folder and the prefix.
+    #[must_use]
+    pub fn prefix(&self) -> &[u8] {
+        &self.prefix
+    }
+
+    /// The smallest name above all names of the list. `None` if there is none.
+    #[must_use]
+    pub fn end(&self) -> Option<Vec<u8>> {
+        after_prefix(&self.prefix)
+    }
+
+    /// The first name to offer, for a list in the order of its names.
+    #[must_use]
+    pub fn start(&self) -> Vec<u8> {
+        self.prefix().max(&self.query.start[..]).to_vec()
+    }
+
+    /// Lists a table whose keys are the names. `describe` adds the fields of an item.
+    pub fn table(
+        &mut self,
+        state: &State,
+        table: TableId,
+        separator: Option<u8>,
+        describe: impl Fn(Row, &state::Row) -> Row,
+    ) {
+        let mut from = Some(self.start());
+        while let Some(start) = from.take() {
+            let mut rows = state.range(table, Included(&start), Unbounded);
+            while let Some((name, stored)) = rows.next() {
+                match self.offer(name, stored.value(), separator, |row| describe(row, stored)) {
+                    Step::Next => continue,
+                    Step::Seek(name) => from = Some(name),
+                    Step::Stop => {}
+                }
+                break;
+            }
+        }
+    }
+
+    /// Offers the next item of a list in the order of its names, from [`Scan::start`] on. The page takes the item or its folder.
+    pub fn offer(
+        &mut self,
+        name: &[u8],
+        value: &[u8],
+        separator: Option<u8>,
+        describe: impl FnOnce(Row) -> Row,
+    ) -> Step {
+        if !name.starts_with(&self.prefix) {
+            return if name < self.prefix() { Step::Seek(self.start()) } else { Step::Stop };
+        }
+        // A separator in the prefix makes no folder: the user has typed a path.
+        let rest = &name[self.prefix.len()..];
+        let end = separator.filter(|_| self.finder.is_none()).and_then(|separator| memchr::memchr(separator, rest));
+        let Some(end) = end else {
+            return if self.offer_at(name, name, value, describe).is_break() { Step::Stop } else { Step::Next };
+        };
+        let folder = &name[..=self.prefix.len() + end];
+        match self.offer_at(name, folder, &[], |row| row.kind(RowKind::Folder)) {
+            ControlFlow::Continue(()) => after_prefix(folder).map_or(Step::Stop, Step::Seek),
+            ControlFlow::Break(()) => Step::Stop,
+        }
+    }
+
+    /// Offers the next row of a list in the order of its cursors. The page takes it if it matches the prefix and the search.
+    /// A row before [`Query::start`] is left out, so a short list can offer all. `value` is empty if the caller may not read it.
+    pub fn offer_at(
+        &mut self,
+        cursor: &[u8],
+        name: &[u8],
+        value: &[u8],
+        describe: impl FnOnce(Row) -> Row,
+    ) -> ControlFlow<()> {
+        if cursor < &self.query.start[..] {
+            return ControlFlow::Continue(());
+        }
+        self.skip(cursor)?;
+        if !self.matches(name, value) {
+            return ControlFlow::Continue(());
+        }
+        if self.listing.rows.len() >= self.query.limit.clamp(1, ROWS_MAX) || self.page_bytes >= PAGE_BYTES_MAX {
+            // The next page reads this row again.
+            self.listing.rows_read -= 1;
+            return self.end_before(cursor);
+        }
+        let row = describe(Row::new(name));
+        self.page_bytes += row.name.len() + row.fields.bytes();
+        self.listing.rows.push(row);
+        ControlFlow::Continue(())
+    }
+
+    /// Counts a row that is no item, or that the caller may not list. Breaks if the budget is used up.
+    /// The cursor may then reach the caller, so it must hold no secret.
+    pub fn skip(&mut self, cursor: &[u8]) -> ControlFlow<()> {
+        if self.is_complete || self.listing.rows_read >= ROWS_READ_MAX || self.bytes_read >= BYTES_READ_MAX {
+            return self.end_before(cursor);
+        }
+        self.listing.rows_read += u64::from(cursor >= &self.query.start[..]);
+        ControlFlow::Continue(())
+    }
+
+    /// Counts further work against the budget, such as the decoding of a value. 32 MiB end a scan.
+    pub fn charge(&mut self, bytes: usize) {
+        self.bytes_read = self.bytes_read.saturating_add(bytes);
+    }
+
+    /// The page.
+    #[must_use]
+    pub fn finish(self) -> Listing {
+        self.listing
+    }
+
+    fn matches(&mut self, name: &[u8], value: &[u8]) -> bool {
+        if !name.starts_with(&self.prefix) {
+            return false;
+        }
+        let (Some(finder), Some(search)) = (&self.finder, &self.query.search) else { return true };
+        let (name, value) = (&name[self.query.folder.len()..], if search.in_values { value } else { &[] });
+        self.bytes_read = self.bytes_read.saturating_add(name.len() + value.len());
+        finder.find(name).is_some() || finder.find(value).is_some()
+    }
+
+    fn end_before(&mut self, cursor: &[u8]) -> ControlFlow<()> {
+        if !std::mem::replace(&mut self.is_complete, true) {
+            self.listing.next = next_cursor(&self.query.start, cursor);
+        }
+        ControlFlow::Break(())
+    }
+}
