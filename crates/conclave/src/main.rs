@@ -19,7 +19,6 @@
 //! | [`live_import`], [`deferred_start`] | data of other systems while they still run; and the ports that open after that |
 //! | [`cluster`] | finding the members |
 //! | [`why`] | the causes of a leader change, and of a protocol's decisions |
-//! | [`time_format`] | dates, times of day and spans for people |
 //! | [`parent_death`] | ties a process's life to its parent's |
 //! | [`open_files`] | how many files and sockets may be open |
 //! | [`terminal`] | standard output and errors |
@@ -52,7 +51,6 @@ mod snapshot;
 mod status;
 mod supervisor;
 mod terminal;
-mod time_format;
 mod upgrade;
 mod why;
 

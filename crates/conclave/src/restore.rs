@@ -3,11 +3,12 @@
 
 use std::path::{Path, PathBuf};
 
+use admin::time_format;
 use anyhow::{Context as _, anyhow, bail};
 use backup::{ArchiveState, Backup, FolderStore, RestoreError, Until};
 
 use crate::config::{self, Configuration};
-use crate::{file_owner, protocols, snapshot, terminal, time_format};
+use crate::{file_owner, protocols, snapshot, terminal};
 
 /// Restores a member's folder from a continuous backup.
 #[derive(clap::Args)]

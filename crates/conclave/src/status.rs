@@ -1,20 +1,19 @@
 //! `conclave status`: the members, each protocol's summary and the open problems on one screen. It asks every member, and needs no
 //! quorum. Knows no protocol by name.
 
-mod overview;
 #[cfg(test)]
 mod tests;
 mod text;
 
 use admin::client::{HttpError, get_json_slow};
+use admin::overview::{self, Answer, Overview};
 use admin::source::Source;
-use admin::{Report, ViewReport};
 use anyhow::bail;
 use hyper::StatusCode;
 use node::Encryption;
 
-use self::overview::Overview;
 use crate::cluster::Cluster;
+use crate::protocols::FRONT_ENDS;
 use crate::terminal::{self, Style};
 
 /// Shows the state of the cluster.
@@ -27,15 +26,6 @@ pub(crate) struct Arguments {
     json: bool,
 }
 
-/// The answers of one member.
-struct Answer {
-    source: Source,
-    /// Its `/status`, or the reason why there is none.
-    report: Result<Report, String>,
-    /// Its `/view`, or the reason why there is none.
-    view: Result<ViewReport, String>,
-}
-
 /// Fails only if no member answers, or if the members are of several ensembles.
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     // The certificate only adds the subjects of problems, so a user who cannot read its key gets the rest.
@@ -43,7 +33,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let mut answers = ask_all(arguments.cluster.find().await?, encryption.as_ref()).await?;
     overview::check_one_ensemble(&answers)?;
     answers.extend(ask_all(overview::unasked(&answers), encryption.as_ref()).await?);
-    let Some(overview) = Overview::of(&answers) else {
+    let Some(overview) = Overview::of(&answers, FRONT_ENDS) else {
         let reasons: Vec<&str> =
             answers.iter().filter_map(|answer| Some(answer.report.as_ref().err()?.as_str())).collect();
         bail!("no member reachable:\n{}", reasons.join("\n"));

@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use admin::time_format::time_of_day;
 use admin::{ChangeReport, Report};
 
 use super::plan::Plan;
 use super::show::program;
 use crate::terminal::{Paint, Style};
-use crate::time_format::time_of_day;
 
 /// What is known of every member.
 pub(super) struct ClusterState {

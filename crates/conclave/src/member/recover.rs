@@ -5,10 +5,11 @@
 use std::io::{BufRead as _, IsTerminal as _};
 use std::path::{Path, PathBuf};
 
+use admin::time_format;
 use anyhow::{Context as _, bail};
 use backup::Survivor;
 
-use crate::{config, file_owner, protocols, terminal, time_format};
+use crate::{config, file_owner, protocols, terminal};
 
 /// Shows the survivors, asks, and makes the one whose configuration is given a new ensemble.
 pub(super) fn run(config: Option<&Path>, others: &[PathBuf], yes: bool) -> anyhow::Result<()> {

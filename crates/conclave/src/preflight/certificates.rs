@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use admin::time_format;
 use anyhow::Context as _;
 use frontend::TlsFiles;
 use tls::{Acceptor, MutualTls, ValidityPeriod, WARNING_SECONDS};
@@ -9,7 +10,6 @@ use tokio::net::{TcpListener, TcpStream};
 
 use super::finding::{Check, Finding, Severity};
 use crate::config::{ADMIN, Configuration, PEER, common};
-use crate::time_format;
 
 pub(super) async fn check(configuration: Arc<Configuration>) -> Vec<Finding> {
     let mut findings = check_files(&configuration, time_format::now());

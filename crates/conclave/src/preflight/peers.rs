@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use admin::client::{get_json, respond};
+use admin::time_format;
 use admin::{MembersReport, Report, UpgradeReport};
 use anyhow::Context as _;
 use hyper::{Request, header};
@@ -16,7 +17,6 @@ use tokio::time::timeout;
 use super::finding::{Check, Finding};
 use super::folder::has_data;
 use crate::config::{ADMIN, Configuration, Member, PEER};
-use crate::time_format;
 
 /// The longest wait for one answer.
 const TIMEOUT: Duration = Duration::from_secs(2);

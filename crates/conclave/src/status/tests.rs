@@ -1,6 +1,6 @@
 //! Tests of the screen that the answers of three members give.
 
-use admin::{ProtocolReport, ProtocolState, member_problems};
+use admin::{ProtocolReport, ProtocolState, Report, ViewReport, member_problems};
 use frontend::view::{Problem, Summary};
 use serde_json::json;
 
@@ -46,7 +46,7 @@ fn answer(id: u64, connected: &[u64], summary: Summary) -> Answer {
 }
 
 fn screen(answers: &[Answer]) -> String {
-    text::screen(&Overview::of(answers).unwrap(), Style::for_stream(false))
+    text::screen(&Overview::of(answers, FRONT_ENDS).unwrap(), Style::for_stream(false))
 }
 
 #[test]
@@ -92,7 +92,7 @@ fn members_of_an_older_version_show_their_own_problems() {
     {
         assert!(cut_off.contains(part), "{part:?} is missing in\n{cut_off}");
     }
-    assert!(Overview::of(&[silent(1)]).is_none());
+    assert!(Overview::of(&[silent(1)], FRONT_ENDS).is_none());
 }
 
 #[test]

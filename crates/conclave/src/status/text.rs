@@ -3,9 +3,9 @@
 use std::fmt::Write as _;
 
 use admin::ProtocolState;
+use admin::overview::{MemberRow, OpenProblem, Overview, ProtocolRow};
 use frontend::view::Severity;
 
-use super::overview::{MemberRow, OpenProblem, Overview, ProtocolRow};
 use crate::terminal::{Paint, Style, printable};
 
 /// The verdict, the members, the protocols and the problems.

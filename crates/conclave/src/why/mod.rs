@@ -3,22 +3,19 @@
 //! | module | job |
 //! |---|---|
 //! | [`sources`] | fetches the diaries, or reads their files |
-//! | [`timeline`] | merges the diaries |
-//! | [`answer`] | summarizes the last leader change |
 //! | [`show`] | prints text and JSON |
 //! | [`subject`] | asks the members about a subject of a protocol |
 
-mod answer;
 mod show;
 mod sources;
 mod subject;
 #[cfg(test)]
 mod tests;
-mod timeline;
+
+use admin::{time_format, why};
 
 use crate::cluster::Cluster;
 use crate::terminal::{self, Style};
-use crate::time_format;
 
 /// Shows why the leader changed, or the causes of a protocol's decisions.
 #[derive(clap::Args)]
@@ -52,13 +49,13 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
         return Ok(());
     }
     let diaries = sources::collect_diaries(members.clone()).await;
-    let nobody = diaries.iter().all(|diary| diary.origin == sources::Origin::Nothing);
+    let nobody = diaries.iter().all(|diary| diary.origin == why::Origin::Nothing);
     if nobody {
         let problems = diaries.iter().filter_map(|diary| diary.problem.as_deref()).collect::<Vec<_>>();
         anyhow::bail!("cannot read any diary:\n{}", problems.join("\n"));
     }
-    let entries = timeline::merge(diaries.iter().map(|diary| diary.entries.clone()));
-    let mut answer = answer::answer(&diaries, &entries, time_format::now());
+    let entries = why::merge(diaries.iter().map(|diary| diary.entries.clone()));
+    let mut answer = why::answer(&diaries, &entries, time_format::now());
     let reachable = members.into_iter().zip(&diaries).filter(|(_, diary)| diary.report.is_some());
     let reachable: Vec<_> = reachable.map(|(member, _)| member).collect();
     // The diaries need no certificate, so an unreadable one costs only these lines.
@@ -67,7 +64,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     if arguments.json {
         terminal::print_line(&show::json(&answer, &diaries, &entries, arguments.last));
     } else {
-        let moments = timeline::group(entries);
+        let moments = why::group(entries);
         terminal::print(&show::page(&answer, &moments, arguments.last, Style::for_output()));
     }
     Ok(())

@@ -1,13 +1,11 @@
 //! Output of the summary and the timeline: as text for people, and as JSON for scripts.
 
+use admin::time_format::{date, time_of_day};
+use admin::why::{EventGroup, MemberDiary, Origin, conditions_in_words};
 use node::{DiaryEntry, DiaryKind};
 use serde::Serialize;
 
-use super::answer::conditions;
-use super::sources::{MemberDiary, Origin};
-use super::timeline::EventGroup;
 use crate::terminal::{Paint, Style, printable};
-use crate::time_format::{date, time_of_day};
 
 /// The answer, and the newest `last` moments of the timeline.
 pub(super) fn page(answer: &[String], moments: &[EventGroup], last: usize, style: Style) -> String {
@@ -43,7 +41,7 @@ pub(super) fn page(answer: &[String], moments: &[EventGroup], last: usize, style
         let kind = paint_of(entry.kind).map_or_else(|| kind.clone(), |paint| style.paint(paint, &kind));
         // The diaries of older members hold names that clients chose.
         text += &format!("  {time}  {:<width$}  {kind}  {}\n", members(moment), printable(&entry.text));
-        if let Some(conditions) = conditions(&entry.facts).filter(|_| shows_conditions(entry.kind)) {
+        if let Some(conditions) = conditions_in_words(&entry.facts).filter(|_| shows_conditions(entry.kind)) {
             let indent = " ".repeat("  00:00:00.000  ".len() + width + 2 + kinds + 2);
             text += &format!("{indent}{}\n", style.paint(Paint::Faint, &conditions));
         }

@@ -3,35 +3,8 @@
 use admin::Report;
 use admin::client::get_json;
 use admin::source::Source;
+use admin::why::{MemberDiary, Origin, WHOLE_DIARY};
 use node::DiaryEntry;
-use serde::Serialize;
-
-/// More than any diary holds.
-const WHOLE_DIARY: &str = "/diary?limit=1000000";
-
-/// The source of a member's entries.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub(super) enum Origin {
-    /// It answered.
-    Answer,
-    /// Its files were read.
-    Files,
-    /// There is nothing to be had.
-    Nothing,
-}
-
-/// One member and its diary.
-#[derive(Clone, Debug)]
-pub(super) struct MemberDiary {
-    pub(super) name: String,
-    pub(super) origin: Origin,
-    /// Why it did not answer.
-    pub(super) problem: Option<String>,
-    /// Its present standing, if it answered.
-    pub(super) report: Option<Report>,
-    pub(super) entries: Vec<DiaryEntry>,
-}
 
 /// Asks all members at once, and reads the files of those that do not answer.
 pub(super) async fn collect_diaries(sources: Vec<Source>) -> Vec<MemberDiary> {

@@ -8,6 +8,7 @@ use std::time::Duration;
 use admin::LOCAL_SENTENCE;
 use admin::client::{HttpError, get_json_slow};
 use admin::source::Source;
+use admin::time_format::date_and_time;
 use anyhow::{Context as _, anyhow, bail};
 use frontend::why::{FORMS_HEADING, MAX_SUBJECT_BYTES, WhyResponse, subject_forms};
 use frontend::{Explanation, FrontEnd, ProtocolEvent};
@@ -18,7 +19,6 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::protocols::FRONT_ENDS;
 use crate::terminal::{Paint, Style, printable};
-use crate::time_format::date_and_time;
 
 /// The wait for a member's answer. It ends earlier when another member has a current one.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);

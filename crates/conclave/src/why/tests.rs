@@ -2,12 +2,10 @@
 
 use admin::Report;
 use admin::source::{Source, check_identity};
+use admin::why::{EventGroup, MemberDiary, Origin, answer, group, merge};
 use node::{DiaryEntry, DiaryKind, DiskFacts, Facts, PeerFacts};
 
-use super::answer::answer;
 use super::show;
-use super::sources::{MemberDiary, Origin};
-use super::timeline::{EventGroup, group, merge};
 use crate::terminal::Style;
 
 /// 2026-03-01 12:00:00 UTC.

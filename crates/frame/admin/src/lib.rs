@@ -9,7 +9,9 @@
 //! | `metrics` | `/metrics` |
 //! | `view`, `problems` | `/view`: the data of the protocols, and the member's own problems |
 //! | `protocols`, `summary` | calls into a protocol, on its own threads |
+//! | `mount`, `local` | routes that the program adds, and the calls that they may use |
 //! | `client`, `source` | the client of other members' admin addresses |
+//! | `overview`, `why`, `time_format` | the answers of all members as one state and one timeline, for the commands and the console |
 //! | `members`, `upgrade`, `snapshot`, `diary`, `import`, `load` | the routes of these names |
 //!
 //! It knows no protocol and no configuration file.
@@ -26,8 +28,11 @@ mod diary;
 mod host_check;
 mod import;
 mod load;
+mod local;
 mod members;
 mod metrics;
+mod mount;
+pub mod overview;
 mod probe;
 mod problems;
 mod protocols;
@@ -39,8 +44,10 @@ mod status;
 mod summary;
 #[cfg(test)]
 mod tests;
+pub mod time_format;
 mod upgrade;
 mod view;
+pub mod why;
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -57,10 +64,11 @@ use host_check::Hosts;
 pub use import::ImportLine;
 pub use load::LoadReport;
 pub use members::{MemberLine, MembersReport, Order};
+pub use mount::{Connection, Mount, serve_mount};
 use probe::Probe;
 pub use problems::{MIXED_VERSIONS, member_problems};
 use protocols::ProtocolSlot;
-pub use protocols::{ProtocolOptions, Registration};
+pub use protocols::{ProtocolOptions, Registration, Unavailable};
 pub use report::{BackupReport, ChangeReport, MemberReport, Report, ScrubReport, ShortageReport, TransferReport};
 pub use upgrade::{UpgradeOrder, UpgradeReport, VersionLine};
 pub use view::{ProtocolReport, ProtocolState, ViewReport};
@@ -76,6 +84,10 @@ pub const LOCAL_SENTENCE: &str = "On member ";
 pub struct Options {
     /// The member's name.
     pub member: String,
+    /// The ensemble's name.
+    pub ensemble: String,
+    /// The member's certificate. With it, the address takes TLS beside plain text.
+    pub encryption: Option<Encryption>,
     /// Host names or addresses under which it answers. It also answers under IP addresses and private domains.
     pub hosts: Vec<String>,
     /// The role of a client without a certificate of the members.
@@ -95,6 +107,8 @@ pub struct Options {
 /// The admin address of one start of a member.
 pub struct Admin {
     member: String,
+    ensemble: String,
+    encryption: Option<Encryption>,
     hosts: Hosts,
     anonymous_role: Role,
     timeout: Duration,
@@ -114,6 +128,8 @@ impl Admin {
     pub fn new(options: Options) -> Admin {
         Admin {
             member: options.member,
+            ensemble: options.ensemble,
+            encryption: options.encryption,
             hosts: Hosts::new(&options.hosts),
             anonymous_role: options.anonymous_role,
             timeout: options.timeout,
@@ -161,21 +177,23 @@ impl Admin {
     }
 }
 
-/// Answers until `shutdown` becomes true. With `encryption`, it takes TLS beside plain text.
+/// Answers until `shutdown` becomes true.
 pub async fn serve(
     listener: TcpListener,
-    encryption: Option<Encryption>,
     admin: Arc<Admin>,
+    mount: Option<Arc<dyn Mount>>,
     shutdown: watch::Receiver<bool>,
 ) {
     let shared = Shared {
         admin: Arc::clone(&admin),
         shutdown: shutdown.clone(),
         probe: Probe::default(),
+        mount: mount.clone(),
         snapshots: snapshot::permits(),
     };
     let router = routes::router(&Arc::new(shared));
-    connections::serve(listener, connections::Server { admin, router, encryption, stop: shutdown }).await;
+    let (mount, security) = (mount.map(|mount| (mount.pages(), mount)), connections::Security::Members);
+    connections::serve(listener, connections::Server { admin, router, mount, security, stop: shutdown }).await;
 }
 
 /// The state of all routes.
@@ -183,6 +201,7 @@ struct Shared {
     admin: Arc<Admin>,
     shutdown: watch::Receiver<bool>,
     probe: Probe,
+    mount: Option<Arc<dyn Mount>>,
     /// Permits for the readers of backups.
     snapshots: Arc<Semaphore>,
 }

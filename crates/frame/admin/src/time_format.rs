@@ -7,22 +7,26 @@ use time::macros::format_description;
 use time::{OffsetDateTime, PrimitiveDateTime};
 
 /// The present, in milliseconds since 1970.
-pub(crate) fn now() -> u64 {
+#[must_use]
+pub fn now() -> u64 {
     milliseconds(OffsetDateTime::now_utc()).unwrap_or(0)
 }
 
 /// The time of day in UTC.
-pub(crate) fn time_of_day(unix_milliseconds: u64) -> String {
+#[must_use]
+pub fn time_of_day(unix_milliseconds: u64) -> String {
     shown(unix_milliseconds, format_description!("[hour]:[minute]:[second].[subsecond digits:3]"))
 }
 
 /// The date in UTC, as 2026-03-01.
-pub(crate) fn date(unix_milliseconds: u64) -> String {
+#[must_use]
+pub fn date(unix_milliseconds: u64) -> String {
     shown(unix_milliseconds, format_description!("[year]-[month]-[day]"))
 }
 
 /// Date and time of day in UTC.
-pub(crate) fn date_and_time(unix_milliseconds: u64) -> String {
+#[must_use]
+pub fn date_and_time(unix_milliseconds: u64) -> String {
     shown(unix_milliseconds, format_description!("[year]-[month]-[day]T[hour]:[minute]:[second].[subsecond digits:3]Z"))
 }
 
@@ -35,12 +39,14 @@ fn shown(unix_milliseconds: u64, format: StaticFormatDescription) -> String {
 
 /// A moment as RFC 3339 has it, in milliseconds since 1970: `2026-03-01T12:30:00Z`, with a fraction of a second and with
 /// another offset than Z if need be. `None` for what has no offset, and for what was before 1970.
-pub(crate) fn parse(text: &str) -> Option<u64> {
+#[must_use]
+pub fn parse(text: &str) -> Option<u64> {
     milliseconds(OffsetDateTime::parse(text, &Rfc3339).ok()?)
 }
 
 /// A moment as the header `Date` of HTTP has it, in milliseconds since 1970.
-pub(crate) fn parse_http(text: &str) -> Option<u64> {
+#[must_use]
+pub fn parse_http(text: &str) -> Option<u64> {
     milliseconds(OffsetDateTime::parse(text, &Rfc2822).ok()?)
 }
 
@@ -49,7 +55,8 @@ fn milliseconds(moment: OffsetDateTime) -> Option<u64> {
 }
 
 /// A span in its two largest units: "3 min 12 s".
-pub(crate) fn span(milliseconds: u64) -> String {
+#[must_use]
+pub fn span(milliseconds: u64) -> String {
     let seconds = milliseconds / 1000;
     match seconds {
         0 => format!("{milliseconds} ms"),

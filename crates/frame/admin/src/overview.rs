@@ -1,69 +1,98 @@
-//! Merges the answers of all members into one overview, which is also the JSON of `conclave status`. Knows no address and no colour.
+//! Merges the answers of all members into one overview: the JSON of `conclave status`, and the console's first page.
+//! Knows no address and no colour.
 //!
 //! Members differ while one is behind or cut off. So facts of the replicated state come from the most current member alone.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use admin::source::{Source, of_report};
-use admin::{ADMIN, MIXED_VERSIONS, ProtocolReport, ProtocolState, Report, member_problems};
+use frontend::FrontEnd;
 use frontend::view::{Fields, Problem, Severity};
 use serde::Serialize;
 
-use super::Answer;
-use crate::protocols::FRONT_ENDS;
+use crate::source::{Source, of_report};
+use crate::{ADMIN, MIXED_VERSIONS, MemberReport, ProtocolReport, ProtocolState, Report, ViewReport, member_problems};
+
+/// The answers of one member.
+#[derive(Clone, Debug)]
+pub struct Answer {
+    /// The member that was asked.
+    pub source: Source,
+    /// Its `/status`, or the reason why there is none.
+    pub report: Result<Report, String>,
+    /// Its `/view`, or the reason why there is none.
+    pub view: Result<ViewReport, String>,
+}
 
 /// The state of a cluster.
 #[derive(Debug, Serialize)]
-pub(super) struct Overview {
-    pub(super) ensemble: String,
+pub struct Overview {
+    /// The ensemble's name.
+    pub ensemble: String,
     /// The most current member. The next fields are from its status.
-    pub(super) reported_by: String,
-    pub(super) leader: Option<String>,
-    pub(super) term: u64,
-    pub(super) revision: u64,
-    pub(super) can_commit: bool,
+    pub reported_by: String,
+    /// The leader's name, if one is known.
+    pub leader: Option<String>,
+    /// The term.
+    pub term: u64,
+    /// The last applied revision.
+    pub revision: u64,
+    /// Writes reach a quorum.
+    pub can_commit: bool,
     /// The further voters that may fail before the quorum is lost.
-    pub(super) failures_tolerated: usize,
-    pub(super) members: Vec<MemberRow>,
-    pub(super) protocols: Vec<ProtocolRow>,
+    pub failures_tolerated: usize,
+    /// All members, in the order of their IDs.
+    pub members: Vec<MemberRow>,
+    /// The protocols that a member serves.
+    pub protocols: Vec<ProtocolRow>,
     /// The most urgent first.
-    pub(super) problems: Vec<OpenProblem>,
+    pub problems: Vec<OpenProblem>,
 }
 
+/// One member of the cluster.
 #[derive(Debug, Serialize)]
-pub(super) struct MemberRow {
-    pub(super) name: String,
-    pub(super) admin: String,
+pub struct MemberRow {
+    /// Its name.
+    pub name: String,
+    /// Its admin address.
+    pub admin: String,
     /// By its own status, or `unreachable`.
-    pub(super) role: String,
+    pub role: String,
     /// Committed entries that it lacks, if the leader or the member tells.
-    pub(super) entries_behind: Option<u64>,
-    pub(super) state_bytes: Option<u64>,
-    pub(super) version: Option<String>,
+    pub entries_behind: Option<u64>,
+    /// Bytes of all its data.
+    pub state_bytes: Option<u64>,
+    /// The version of its program.
+    pub version: Option<String>,
     /// The reason why its status or its summaries are missing.
-    pub(super) error: Option<String>,
+    pub error: Option<String>,
 }
 
+/// One protocol on all members.
 #[derive(Debug, Serialize)]
-pub(super) struct ProtocolRow {
-    pub(super) name: String,
+pub struct ProtocolRow {
+    /// Its name in keys and paths.
+    pub name: String,
     /// `None`: no member with an address for it gives summaries.
-    pub(super) state: Option<ProtocolState>,
+    pub state: Option<ProtocolState>,
     /// The sum over the members that give summaries.
-    pub(super) connections: Option<u64>,
-    pub(super) bytes: Option<u64>,
-    pub(super) figures: Fields,
+    pub connections: Option<u64>,
+    /// Bytes of its data.
+    pub bytes: Option<u64>,
+    /// The figures of the most current member that has some.
+    pub figures: Fields,
 }
 
+/// One kind of problem on all members.
 #[derive(Debug, Serialize)]
-pub(super) struct OpenProblem {
+pub struct OpenProblem {
     /// `None` for a problem of the members.
-    pub(super) protocol: Option<String>,
+    pub protocol: Option<String>,
+    /// The problem, with the sum of its cases.
     #[serde(flatten)]
-    pub(super) problem: Problem,
+    pub problem: Problem,
     /// The members that have a local problem.
-    pub(super) members: Vec<String>,
+    pub members: Vec<String>,
 }
 
 /// The members that answer, the most current first.
@@ -80,14 +109,18 @@ fn ranked(answers: &[Answer]) -> Vec<(&Report, &Answer)> {
 }
 
 /// The members that joined after a configuration file was written.
-pub(super) fn unasked(answers: &[Answer]) -> Vec<Source> {
+#[must_use]
+pub fn unasked(answers: &[Answer]) -> Vec<Source> {
     let mut sources = ranked(answers).first().map_or_else(Vec::new, |(current, _)| of_report(current));
     sources.retain(|source| answers.iter().all(|answer| answer.source.name != source.name));
     sources
 }
 
 /// Fails if the answers are from several clusters: one overview would mix their members.
-pub(super) fn check_one_ensemble(answers: &[Answer]) -> anyhow::Result<()> {
+///
+/// # Errors
+/// The error names the ensembles.
+pub fn check_one_ensemble(answers: &[Answer]) -> anyhow::Result<()> {
     let reports = answers.iter().filter_map(|answer| answer.report.as_ref().ok());
     let names: BTreeSet<&str> = reports.map(|report| report.ensemble.as_str()).collect();
     anyhow::ensure!(
@@ -98,8 +131,9 @@ pub(super) fn check_one_ensemble(answers: &[Answer]) -> anyhow::Result<()> {
 }
 
 impl Overview {
-    /// `None` if no member has answered.
-    pub(super) fn of(answers: &[Answer]) -> Option<Overview> {
+    /// `None` if no member has answered. `front_ends` are the protocols of this program.
+    #[must_use]
+    pub fn of(answers: &[Answer], front_ends: &[&dyn FrontEnd]) -> Option<Overview> {
         let mut ranked = ranked(answers);
         let current = ranked.first()?.0;
         // A configuration file may still list a member that was removed.
@@ -117,7 +151,7 @@ impl Overview {
             revision: current.revision,
             can_commit: current.can_commit,
             failures_tolerated: voters().filter(|voter| voter.connected).count().saturating_sub(quorum),
-            protocols: protocols(current, &ranked),
+            protocols: protocols(current, &ranked, front_ends),
             problems: problems(current, &ranked, &members),
             members,
         })
@@ -125,7 +159,7 @@ impl Overview {
 }
 
 fn members(current: &Report, answers: &[Answer]) -> Vec<MemberRow> {
-    let row = |member: &admin::MemberReport| {
+    let row = |member: &MemberReport| {
         let named = answers.iter().filter(|answer| answer.source.name == member.name);
         let answer = named.max_by_key(|answer| answer.report.is_ok());
         let report = answer.and_then(|answer| answer.report.as_ref().ok());
@@ -143,19 +177,19 @@ fn members(current: &Report, answers: &[Answer]) -> Vec<MemberRow> {
     current.members.iter().map(row).collect()
 }
 
-fn protocols(current: &Report, ranked: &[(&Report, &Answer)]) -> Vec<ProtocolRow> {
+fn protocols(current: &Report, ranked: &[(&Report, &Answer)], front_ends: &[&dyn FrontEnd]) -> Vec<ProtocolRow> {
     let views = ranked.iter().filter_map(|(_, answer)| answer.view.as_ref().ok());
     let reports: Vec<&ProtocolReport> = views.flat_map(|view| &view.protocols).collect();
     // Members may have protocols that this program lacks, and older members tell only their addresses.
     let is_listed = |name: &&str| current.members.iter().any(|member| member.client.contains_key(*name));
-    let mut names: Vec<&str> = FRONT_ENDS.iter().map(|front_end| front_end.name()).filter(is_listed).collect();
+    let mut names: Vec<&str> = front_ends.iter().map(|front_end| front_end.name()).filter(is_listed).collect();
     for report in &reports {
         if !names.contains(&report.name.as_str()) {
             names.push(&report.name);
         }
     }
     // A shared protocol has no server, so its row has only bytes.
-    for shared in frontend::shared_protocols(FRONT_ENDS) {
+    for shared in frontend::shared_protocols(front_ends) {
         names.extend(current.protocol_bytes.get(shared.name).filter(|bytes| **bytes > 0).map(|_| shared.name));
     }
     let row = |name: &str| {

@@ -6,11 +6,11 @@ use node::{DiaryEntry, DiaryKind};
 
 /// One thing that happened, and who wrote it down.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct EventGroup {
+pub struct EventGroup {
     /// Who, by name.
-    pub(super) members: Vec<String>,
+    pub members: Vec<String>,
     /// The first entry about it.
-    pub(super) entry: DiaryEntry,
+    pub entry: DiaryEntry,
 }
 
 /// Several members see one thing within this time, in milliseconds.
@@ -20,7 +20,8 @@ const LOOK_BACK: usize = 64;
 
 /// Puts the diaries into one order. Each keeps its own, for a clock may be set back, but nobody's story runs backwards;
 /// between them the earlier comes first. Of one millisecond, what causes comes before what follows.
-pub(super) fn merge(diaries: impl IntoIterator<Item = Vec<DiaryEntry>>) -> Vec<DiaryEntry> {
+#[must_use]
+pub fn merge(diaries: impl IntoIterator<Item = Vec<DiaryEntry>>) -> Vec<DiaryEntry> {
     let mut rest: Vec<VecDeque<DiaryEntry>> = diaries.into_iter().map(VecDeque::from).collect();
     let mut merged = Vec::with_capacity(rest.iter().map(VecDeque::len).sum());
     loop {
@@ -45,7 +46,8 @@ fn order(entry: &DiaryEntry) -> (u64, u64, u8) {
 }
 
 /// Puts together what several members wrote about the same thing.
-pub(super) fn group(entries: Vec<DiaryEntry>) -> Vec<EventGroup> {
+#[must_use]
+pub fn group(entries: Vec<DiaryEntry>) -> Vec<EventGroup> {
     let mut moments: Vec<EventGroup> = Vec::new();
     for entry in entries {
         let same = moments.iter_mut().rev().take(LOOK_BACK).find(|moment| {
