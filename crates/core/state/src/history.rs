@@ -126,6 +126,19 @@ impl OldVersions {
         version.as_ref()
     }
 
+    /// The same with the revision of its change. A deletion has no row.
+    pub(crate) fn version_at(&self, key: &[u8], revision: u64) -> Option<(u64, Option<&Row>)> {
+        let (first, last) = (filed_key(key, 0), filed_key(key, revision));
+        let mut versions = self.filed.range(Bound::Included(&first), Bound::Included(&last));
+        let (filed, version) = versions.next_back()?;
+        Some((u64::from_be_bytes(*filed.last_chunk()?), version.as_ref()))
+    }
+
+    /// The first key from `from` on that has a filed version.
+    pub(crate) fn first_key(&self, from: &[u8]) -> Option<Vec<u8>> {
+        OldVersionKeys::new(self, Bound::Included(from), Bound::Unbounded).next
+    }
+
     /// How many versions are filed of keys between two bounds.
     pub(crate) fn count(&self, from: Bound<&[u8]>, to: Bound<&[u8]>) -> usize {
         let (from, to) = filed_bounds(from, to);

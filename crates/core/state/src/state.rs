@@ -206,6 +206,40 @@ impl State {
         Ok(row)
     }
 
+    /// The last change of one row up to `revision`: its revision, and the row unless it was a deletion. `None` if there is no
+    /// such change, or it is a compacted deletion.
+    ///
+    /// # Errors
+    /// If the revision is below the compaction point or yet to come.
+    ///
+    /// # Panics
+    /// If the table keeps no history and the revision is not the present one.
+    pub fn version_at(
+        &self,
+        table: TableId,
+        key: &[u8],
+        revision: u64,
+    ) -> Result<Option<(u64, Option<&Row>)>, HistoryError> {
+        let rows = self.readable_at(table, revision)?;
+        let version = match rows.rows.get(key) {
+            Some(row) if row.modified() <= revision => Some((row.modified(), Some(row))),
+            _ => rows.past.as_ref().and_then(|past| past.version_at(key, revision)),
+        };
+        Ok(version.filter(|(changed, row)| row.is_some() || *changed > self.compacted_of(table)))
+    }
+
+    /// The first key from `from` on that was overwritten or deleted. Members differ in the compacted ones that they still have,
+    /// so no decision may depend on it.
+    pub fn first_superseded_key(&self, table: TableId, from: &[u8]) -> Option<Vec<u8>> {
+        self.table(table).past.as_ref()?.first_key(from)
+    }
+
+    /// The leader's Unix time of a revision, in milliseconds. `None` if it is compacted, or changed no row of the table's protocol.
+    pub fn time_of(&self, table: TableId, revision: u64) -> Option<u64> {
+        let (found, entry) = self.feed(table).last_through(revision)?;
+        (found == revision && revision > self.compacted_of(table)).then_some(entry.time_milliseconds)
+    }
+
     /// Rows between two bounds as they were at `revision`, in order.
     ///
     /// # Errors
