@@ -95,6 +95,12 @@ impl ListenerSettings {
         self.stated_policy().map_or(self.default_tls_mode, |(_, policy)| policy)
     }
 
+    /// Whether every client of those ports must present a certificate.
+    #[must_use]
+    pub fn demands_certificates(&self) -> bool {
+        self.tls_policy() == TlsPolicy::Required && self.tls.client_authorities.is_some() && !self.tls.client_optional
+    }
+
     /// The older keys, each with its value and the policy that it switches on.
     fn older_keys(&self) -> [(&'static str, Option<bool>, TlsPolicy); 2] {
         [

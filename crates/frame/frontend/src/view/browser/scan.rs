@@ -154,7 +154,9 @@ impl<'a> Scan<'a> {
     /// Counts a row that is no item, or that the caller may not list. Breaks if the budget is used up.
     /// The cursor may then reach the caller, so it must hold no secret.
     pub fn skip(&mut self, cursor: &[u8]) -> ControlFlow<()> {
-        if self.is_complete || self.listing.rows_read >= ROWS_READ_MAX || self.bytes_read >= BYTES_READ_MAX {
+        // Each page reads a row, so that the next one starts further on.
+        let rows_read = self.listing.rows_read;
+        if self.is_complete || rows_read >= ROWS_READ_MAX || (rows_read > 0 && self.bytes_read >= BYTES_READ_MAX) {
             return self.end_before(cursor);
         }
         self.listing.rows_read += u64::from(cursor >= &self.query.start[..]);
