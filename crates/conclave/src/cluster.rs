@@ -116,7 +116,8 @@ fn merged(sources: Vec<Source>) -> Vec<Source> {
     merged
 }
 
-fn of_configuration(configuration: &Configuration) -> Vec<Source> {
+/// The members that a configuration lists.
+pub(crate) fn of_configuration(configuration: &Configuration) -> Vec<Source> {
     let source = |member: &config::Member| Source {
         name: member.name.clone(),
         admin: member.addresses[ADMIN].clone(),

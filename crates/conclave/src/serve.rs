@@ -237,6 +237,20 @@ fn admin_options(configuration: &Configuration, scopes: &Scopes) -> admin::Optio
             let OpenFiles { open, limit } = OpenFiles::now();
             (open, limit)
         },
+        host: host_options(configuration),
+    }
+}
+
+fn host_options(configuration: &Configuration) -> admin::HostOptions {
+    let file = |(key, file): (String, String)| {
+        let has_authorities = key.contains(".tls_") && key.ends_with("authorities");
+        let is_certificate = has_authorities || key.ends_with(".tls_certificate");
+        is_certificate.then(|| admin::CertificateFile { key, path: configuration.base.join(file), has_authorities })
+    };
+    admin::HostOptions {
+        data: configuration.data_folder(),
+        certificates: config::common(configuration).into_iter().filter_map(file).collect(),
+        members: crate::cluster::of_configuration(configuration),
     }
 }
 

@@ -170,6 +170,7 @@ fn report(place: usize, pid: u32, changes: &[(&str, u64, &str)]) -> Report {
         protocol_quota_bytes: [].into(),
         members: Vec::new(),
         changes: (0..).zip(changes).map(change).collect(),
+        host: None,
     }
 }
 

@@ -51,6 +51,7 @@ fn report(name: &str, term: u64, leader: Option<&str>) -> Report {
         protocol_quota_bytes: [].into(),
         members: Vec::new(),
         changes: Vec::new(),
+        host: None,
     }
 }
 

@@ -5,7 +5,7 @@
 //! | `connections` | accepts connections, with limits on their number, time and memory |
 //! | `access`, `host_check` | the role of a client; the refusal of other sites' web pages |
 //! | `routes` | the table of all routes, by role, and the index |
-//! | `status`, `report`, `clients`, `probe` | `/status` and `/health` |
+//! | `status`, `report`, `host`, `clients`, `probe` | `/status` and `/health` |
 //! | `metrics` | `/metrics` |
 //! | `view`, `problems` | `/view`: the data of the protocols, and the member's own problems |
 //! | `protocols`, `summary` | calls into a protocol, on its own threads |
@@ -25,6 +25,7 @@ mod connections;
 #[cfg(debug_assertions)]
 mod debug;
 mod diary;
+mod host;
 mod host_check;
 mod import;
 mod load;
@@ -60,6 +61,8 @@ use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, watch};
 
 pub use access::Role;
+use host::Host;
+pub use host::{CertificateFile, HostOptions, HostReport};
 use host_check::Hosts;
 pub use import::ImportLine;
 pub use load::LoadReport;
@@ -102,6 +105,8 @@ pub struct Options {
     pub connection_limit: usize,
     /// Counts the open files of the process, and gives their limit second.
     pub open_files: fn() -> (u64, u64),
+    /// The data folder, the certificates and the configured members.
+    pub host: HostOptions,
 }
 
 /// The admin address of one start of a member.
@@ -116,6 +121,7 @@ pub struct Admin {
     import_scope: Arc<Scope>,
     connection_limit: usize,
     open_files: fn() -> (u64, u64),
+    host: Host,
     /// Empty until the member has recovered its log and is running.
     handle: OnceLock<Handle>,
     connections: Arc<Slots>,
@@ -137,6 +143,7 @@ impl Admin {
             import_scope: options.import_scope,
             connection_limit: options.connection_limit,
             open_files: options.open_files,
+            host: Host::new(options.host),
             handle: OnceLock::new(),
             connections: Slots::new(ADMIN, FileBudget::of_process().admin),
             peer_handshakes: OnceLock::new(),
@@ -193,7 +200,11 @@ pub async fn serve(
     };
     let router = routes::router(&Arc::new(shared));
     let (mount, security) = (mount.map(|mount| (mount.pages(), mount)), connections::Security::Members);
-    connections::serve(listener, connections::Server { admin, router, mount, security, stop: shutdown }).await;
+    let measuring = host::measure(Arc::clone(&admin));
+    tokio::select! {
+        () = connections::serve(listener, connections::Server { admin, router, mount, security, stop: shutdown }) => {}
+        never = measuring => match never {},
+    }
 }
 
 /// The state of all routes.

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use node::{NodeId, SnapshotTransferStatus, Status};
 use serde::{Deserialize, Serialize};
 
+use crate::HostReport;
+
 /// The answer of `/status`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
@@ -71,6 +73,9 @@ pub struct Report {
     pub members: Vec<MemberReport>,
     /// Changes of role, term or leader; the newest last.
     pub changes: Vec<ChangeReport>,
+    /// The member's start, disk, round trips and certificates. `/status/follow` and older versions leave it out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host: Option<HostReport>,
 }
 
 /// One member as seen from the one that answers.
@@ -240,6 +245,7 @@ impl Report {
                     cause: change.cause.clone(),
                 })
                 .collect(),
+            host: None,
         }
     }
 }

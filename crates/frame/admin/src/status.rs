@@ -65,7 +65,7 @@ struct StatusPage {
 
 pub(crate) async fn show(State(shared): State<Arc<Shared>>) -> Response {
     let Some(handle) = shared.admin.handle.get() else { return starting(&shared.admin) };
-    let (member, clients) = (Report::of(&handle.status()), ClientsReport::of(&shared.admin, handle));
+    let (member, clients) = (shared.admin.report_of(handle), ClientsReport::of(&shared.admin, handle));
     Json(StatusPage { member, clients }).into_response()
 }
 

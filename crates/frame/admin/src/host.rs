@@ -1,0 +1,232 @@
+//! Measurements of the member's machine for `/status`: start, disk, round trips and certificates. A task takes them, so a disk that
+//! hangs delays no answer.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::convert::Infallible;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use node::{Diary, Handle, Histogram};
+use serde::{Deserialize, Serialize};
+use tls::ValidityPeriod;
+use tokio::task::spawn_blocking;
+
+use crate::source::Source;
+use crate::{Admin, Report, time_format};
+
+const INTERVAL: Duration = Duration::from_secs(5);
+/// Percentiles cover this number of intervals.
+const READINGS: usize = 12;
+
+/// The parts of a member's configuration that are known before it has read its log.
+#[derive(Clone, Debug, Default)]
+pub struct HostOptions {
+    /// The data folder.
+    pub data: PathBuf,
+    /// The files of certificates.
+    pub certificates: Vec<CertificateFile>,
+    /// The members that the configuration lists.
+    pub members: Vec<Source>,
+}
+
+/// A PEM file that the configuration names.
+#[derive(Clone, Debug)]
+pub struct CertificateFile {
+    /// Its configuration key.
+    pub key: String,
+    /// Its path.
+    pub path: PathBuf,
+    /// It holds authorities, of which one valid one is enough. A chain ends with its first certificate that ends.
+    pub has_authorities: bool,
+}
+
+/// The part `host` of `/status`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct HostReport {
+    /// The time at which the member started.
+    pub started_unix_milliseconds: u64,
+    /// The 99th percentile of the log's writes in the last minute, each with its sync. `None`: there was no write.
+    pub log_sync_p99_microseconds: Option<u64>,
+    /// The median round trip to each connected member in the last minute.
+    pub round_trip_microseconds: BTreeMap<String, u64>,
+    /// Free bytes on the file system of the data folder.
+    pub disk_free_bytes: Option<u64>,
+    /// The size of that file system.
+    pub disk_bytes: Option<u64>,
+    /// The end of each certificate, by its configuration key.
+    pub certificate_ends_unix_milliseconds: BTreeMap<String, u64>,
+}
+
+pub(crate) struct Host {
+    options: HostOptions,
+    started_unix_milliseconds: u64,
+    measured: Mutex<Measured>,
+}
+
+#[derive(Default)]
+struct Measured {
+    /// The figures that come from files.
+    files: HostReport,
+    /// The oldest first.
+    readings: VecDeque<Reading>,
+}
+
+/// The histograms of a member at one moment.
+#[derive(Default)]
+struct Reading {
+    log_writes: Histogram,
+    round_trips: BTreeMap<String, Histogram>,
+}
+
+impl Reading {
+    fn of(member: &Handle) -> Reading {
+        let status = member.status();
+        let connected = status.members.iter().filter(|peer| peer.connected);
+        let round_trips = connected.map(|peer| (peer.name.clone(), peer.round_trips)).collect();
+        Reading { log_writes: member.log_writes(), round_trips }
+    }
+}
+
+impl Host {
+    pub(crate) fn new(options: HostOptions) -> Host {
+        Host { options, started_unix_milliseconds: time_format::now(), measured: Mutex::default() }
+    }
+
+    fn measured(&self) -> MutexGuard<'_, Measured> {
+        self.measured.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn report(&self, now: &Reading) -> HostReport {
+        let (measured, start) = (self.measured(), Reading::default());
+        let before = measured.readings.front().filter(|_| measured.readings.len() == READINGS).unwrap_or(&start);
+        let median = |(name, all): (&String, &Histogram)| {
+            let recent = before.round_trips.get(name).map_or(*all, |before| all.since(before));
+            Some((name.clone(), recent.percentile_microseconds(50)?))
+        };
+        HostReport {
+            started_unix_milliseconds: self.started_unix_milliseconds,
+            log_sync_p99_microseconds: now.log_writes.since(&before.log_writes).percentile_microseconds(99),
+            round_trip_microseconds: now.round_trips.iter().filter_map(median).collect(),
+            ..measured.files.clone()
+        }
+    }
+
+    fn keep(&self, reading: Reading) {
+        let readings = &mut self.measured().readings;
+        if readings.len() == READINGS {
+            readings.pop_front();
+        }
+        readings.push_back(reading);
+    }
+
+    /// Waits for the disk. A figure that cannot be read is left out.
+    fn read_files(&self) {
+        // At the first start, the data folder does not exist yet.
+        let mut folders = self.options.data.ancestors().chain([Path::new(".")]);
+        let disk = folders.find_map(|folder| rustix::fs::statvfs(folder).ok());
+        let end = |file: &CertificateFile| {
+            let ends = ValidityPeriod::in_file(&file.path).ok()?.into_iter().map(|period| period.end_seconds);
+            let seconds = if file.has_authorities { ends.max() } else { ends.min() }?;
+            Some((file.key.clone(), seconds.saturating_mul(1000)))
+        };
+        let files = HostReport {
+            disk_free_bytes: disk.as_ref().map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize)),
+            disk_bytes: disk.as_ref().map(|disk| disk.f_blocks.saturating_mul(disk.f_frsize)),
+            certificate_ends_unix_milliseconds: self.options.certificates.iter().filter_map(end).collect(),
+            ..HostReport::default()
+        };
+        self.measured().files = files;
+    }
+}
+
+/// Measures until it is dropped.
+pub(crate) async fn measure(admin: Arc<Admin>) -> Infallible {
+    loop {
+        let reader = Arc::clone(&admin);
+        // After a panic, the figures before stay.
+        let _ = spawn_blocking(move || reader.host.read_files()).await;
+        if let Some(member) = admin.handle() {
+            admin.host.keep(Reading::of(member));
+        }
+        tokio::time::sleep(INTERVAL).await;
+    }
+}
+
+impl Admin {
+    /// The member's part of `/status`. `None` while it reads its log.
+    #[must_use]
+    pub fn report(&self) -> Option<Report> {
+        self.handle().map(|member| self.report_of(member))
+    }
+
+    pub(crate) fn report_of(&self, member: &Handle) -> Report {
+        Report { host: Some(self.host.report(&Reading::of(member))), ..Report::of(&member.status()) }
+    }
+
+    /// The time at which the member began to start, in milliseconds since 1970.
+    #[must_use]
+    pub fn started_unix_milliseconds(&self) -> u64 {
+        self.host.started_unix_milliseconds
+    }
+
+    /// The members that the configuration lists. Once the member runs, [`Admin::sources`] is more current.
+    #[must_use]
+    pub fn configured_members(&self) -> &[Source] {
+        &self.host.options.members
+    }
+
+    /// The member's diary. It comes from the files while the member reads its log.
+    ///
+    /// # Errors
+    /// The files cannot be read.
+    pub async fn diary(&self) -> io::Result<Diary> {
+        if let Some(member) = self.handle() {
+            return member.diary().await;
+        }
+        let data = self.host.options.data.clone();
+        spawn_blocking(move || node::read_diary(&data)).await.map_err(io::Error::other)?
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn reading(microseconds: &[u64]) -> Reading {
+        let mut histogram = Histogram::default();
+        for took in microseconds {
+            histogram.note(took * 1000);
+        }
+        Reading { log_writes: histogram, round_trips: [("m2".to_owned(), histogram)].into() }
+    }
+
+    #[test]
+    fn a_slow_write_leaves_the_percentiles_after_a_minute() {
+        let host = Host::new(HostOptions::default());
+        let now = reading(&[50_000, 50_000, 200]);
+        let figures = || {
+            let report = host.report(&now);
+            (report.log_sync_p99_microseconds, report.round_trip_microseconds["m2"])
+        };
+        for _ in 0..READINGS {
+            assert_eq!(figures(), (Some(50_000), 50_000));
+            host.keep(reading(&[50_000, 50_000]));
+        }
+        assert_eq!(figures(), (Some(200), 200));
+    }
+
+    #[test]
+    fn a_missing_data_folder_has_a_disk_and_a_missing_certificate_is_left_out() {
+        let missing = PathBuf::from("no/such/folder");
+        let file =
+            CertificateFile { key: "a.tls_certificate".to_owned(), path: missing.clone(), has_authorities: false };
+        let host = Host::new(HostOptions { data: missing, certificates: vec![file], members: Vec::new() });
+        host.read_files();
+        let report = host.report(&Reading::default());
+        assert!(report.disk_free_bytes.is_some() && report.disk_bytes.is_some());
+        assert!(report.certificate_ends_unix_milliseconds.is_empty());
+    }
+}
