@@ -144,6 +144,17 @@ impl ServiceName {
     }
 }
 
+impl Address {
+    /// The address to which a key of [`INSTANCES`] or [`OVERRIDES`] belongs.
+    #[must_use]
+    pub fn of_key(mut key: &[u8]) -> Option<Address> {
+        // The IP address follows the three texts of the service.
+        let ip = std::iter::from_fn(|| take_text(&mut key)).nth(3)?;
+        let (port, mut rest) = key.split_first_chunk()?;
+        Some(Address { ip, port: u32::from_be_bytes(*port), cluster: take_text(&mut rest)? })
+    }
+}
+
 /// A key, or the prefix of keys, that begins with these texts.
 pub(crate) fn key_of(texts: &[&str]) -> Vec<u8> {
     let mut key = Vec::with_capacity(96);

@@ -39,7 +39,7 @@ pub(crate) fn explain(state: &State, subject: &str) -> Result<Explanation, Unkno
 /// Sentences about the listeners or subscribers that are connected to this member. Each one follows the member's name.
 pub(crate) fn explain_local(shared: &Shared, subject: &str) -> Vec<String> {
     if let Some(key) = config_key(subject) {
-        return versions(&shared.configs.listeners(&shared.member.view(), |other| *other == key));
+        return versions(&shared.configs.listeners_of_key(&shared.member.view(), &key));
     }
     let Some([namespace, group, name]) = parts(subject, "service/") else { return Vec::new() };
     let service = ServiceName::new(namespace, group, name);

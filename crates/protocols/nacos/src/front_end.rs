@@ -81,6 +81,10 @@ impl FrontEnd for NacosFrontEnd {
         Box::<crate::sample::Client>::default()
     }
 
+    fn labels(&self) -> frontend::view::Labels {
+        crate::browser::LABELS
+    }
+
     fn subjects(&self) -> &'static [SubjectForm] {
         crate::explain::SUBJECTS
     }

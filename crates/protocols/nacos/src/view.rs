@@ -1,12 +1,14 @@
 //! The typed view of Nacos for the admin address: figures, problems, resources and clients. It shows no content, and changes nothing.
 
 use std::ops::Bound;
+use std::sync::Arc;
 
-use frontend::view::{Client, Page, Problem, Resource, ResourceKind, Summary};
+use frontend::view::{Browser, Client, Page, Resource, ResourceKind, Summary};
 use frontend::{MetricsPage, ProtocolView};
-use registry::{Listed, Publisher, ServiceName};
+use registry::{Listed, ServiceName};
 use state::{State, TableId};
 
+use crate::browser::{CONNECTION_LIMIT, held_by};
 use crate::serve::Shared;
 use crate::tables::configs::{self, ConfigKey};
 use crate::tables::locks::{self, LOCKS};
@@ -24,7 +26,7 @@ impl ProtocolView for Shared {
     fn summary(&self) -> Summary {
         let view = self.member.view();
         let (counts, limit) = (registry::counts(&view), self.settings.listener.connections);
-        let full = Problem::warning("connection_limit", "members that refuse connections", "Raise nacos.connections.");
+        let full = CONNECTION_LIMIT.warning();
         Summary::default()
             .figure("configurations", view.len(CONFIGS))
             // The public namespace has no row.
@@ -73,6 +75,10 @@ impl ProtocolView for Shared {
 
     fn explain_local(&self, subject: &str) -> Vec<String> {
         crate::explain::explain_local(self, subject)
+    }
+
+    fn browser(&self) -> Option<Arc<dyn Browser>> {
+        Some(self.this.upgrade()?)
     }
 }
 
@@ -154,19 +160,13 @@ fn offer_instances(state: &State, page: &mut Page<Resource>) {
 
 fn instance(service: &ServiceName, listed: Listed) -> Resource {
     let name = format!("{service}/{}", listed.instance.address);
-    let held_by = match listed.publisher {
-        Publisher::Session(_) => "connection",
-        Publisher::Beats => "beats",
-        Publisher::Renewals => "eureka",
-        Publisher::Persistent => "persistent",
-    };
     Resource::new(&name)
         .subject(format!("instance/{name}"))
         .field("cluster", listed.instance.address.cluster)
         .field("healthy", listed.instance.healthy)
         .field("enabled", listed.instance.enabled)
         .field("weight", listed.instance.weight.to_string())
-        .field("held_by", held_by)
+        .field("held_by", held_by(listed.publisher))
         .field("client", listed.client)
 }
 

@@ -15,7 +15,7 @@ use frontend::FrontEndError;
 use node::View;
 
 use self::passwords::{PASSWORD_BYTES_MAX, Passwords};
-pub(crate) use self::permissions::{Action, Resource};
+pub(crate) use self::permissions::{Action, ReadRights, Resource};
 pub(crate) use self::settings::{AuthSettings, KEYS};
 use self::tokens::{Claims, Token};
 use crate::error::Error;
@@ -156,9 +156,7 @@ async fn check_password(shared: &Shared, view: &View, name: &str, password: &str
 
 async fn user_of_token(shared: &Shared, text: &str) -> Result<String, Error> {
     let token = Token::read(text).ok_or_else(|| denied("token invalid!"))?;
-    let is_valid = |view: &View| {
-        rows::user(view, &token.claims.user).is_some_and(|user| token.is_signed_by(&user.secrets.token_key))
-    };
+    let is_valid = |view: &View| is_signed(view, &token);
     let view = shared.member.view();
     // Changes of accounts take no revision, so a member at the token's own revision may be behind, too.
     let is_accepted =
@@ -166,6 +164,20 @@ async fn user_of_token(shared: &Shared, text: &str) -> Result<String, Error> {
     if !is_accepted {
         return Err(denied("token invalid!"));
     }
+    user_unless_expired(token)
+}
+
+/// The user of a token that this member has issued. Its state has the user's key, so it asks no leader.
+pub(crate) fn user_of_own_token(shared: &Shared, text: &str) -> Result<String, Error> {
+    let token = Token::read(text).filter(|token| is_signed(&shared.member.view(), token));
+    user_unless_expired(token.ok_or_else(|| denied("token invalid!"))?)
+}
+
+fn is_signed(view: &View, token: &Token<'_>) -> bool {
+    rows::user(view, &token.claims.user).is_some_and(|user| token.is_signed_by(&user.secrets.token_key))
+}
+
+fn user_unless_expired(token: Token<'_>) -> Result<String, Error> {
     if token.claims.expiry_seconds <= now_milliseconds() / 1000 {
         return Err(denied("token expired!"));
     }

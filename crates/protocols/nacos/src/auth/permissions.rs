@@ -64,6 +64,35 @@ pub(super) fn allows(state: &State, name: &str, action: Action, resource: Resour
     permissions.any(|permission| permission.action.contains(letter) && covers(&permission.resource, &parts))
 }
 
+/// The patterns of all resources that a user may read. A list reads them once, and compares each row with them.
+pub(crate) struct ReadRights(Vec<String>);
+
+impl ReadRights {
+    /// `name` is `None` only while authentication is off.
+    pub(crate) fn of(state: &State, name: Option<&str>) -> ReadRights {
+        let Some(name) = name.filter(|name| *name != ADMINISTRATOR) else { return ReadRights(vec!["*".to_owned()]) };
+        let roles = accounts::user(state, name).map(|user| user.roles).unwrap_or_default();
+        let permissions = roles.iter().flat_map(|role| accounts::role(state, role).permissions);
+        let reading = permissions.filter(|permission| permission.action.contains('r'));
+        ReadRights(reading.map(|permission| permission.resource).collect())
+    }
+
+    pub(crate) fn allows(&self, resource: Resource<'_>) -> bool {
+        resource.parts().is_some_and(|parts| self.0.iter().any(|pattern| covers(pattern, &parts)))
+    }
+
+    /// Whether a pattern may cover anything in this namespace.
+    pub(crate) fn reaches(&self, namespace: &str) -> bool {
+        let mut namespaces = self.0.iter().map(|pattern| pattern.split(':').next().unwrap_or_default());
+        namespaces.any(|pattern| matches(or(pattern, PUBLIC), or(namespace, PUBLIC)))
+    }
+
+    /// The number of patterns. The time of a check grows with it.
+    pub(crate) fn pattern_count(&self) -> usize {
+        self.0.len()
+    }
+}
+
 /// Each part is compared by itself. Names may hold colons, and must not pass for another group or kind by them.
 fn covers(pattern: &str, [namespace, group, name]: &[String; 3]) -> bool {
     let Some((namespaces, rest)) = pattern.split_once(':') else { return pattern == "*" };

@@ -197,7 +197,7 @@ pub(crate) mod tests {
 
     /// A state with the administrator, and the user `app` in the role `team`.
     pub(crate) fn with_team() -> State {
-        let mut state = State::new(&[accounts::SPEC]);
+        let mut state = State::new(&crate::tables::SPECS);
         change(&mut state, "", Change::CreateAdministrator(Secrets::default())).unwrap();
         change(&mut state, "app", Change::CreateUser(Secrets::default())).unwrap();
         change(&mut state, "team", Change::Bind("app".to_owned())).unwrap();

@@ -12,7 +12,7 @@ mod transport;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use ::grpc::Traffic;
@@ -49,6 +49,8 @@ pub(crate) struct OpenPorts {
 
 /// The state that all connections and the view share.
 pub(crate) struct Shared {
+    /// The view hands it out as its browser.
+    pub(crate) this: Weak<Shared>,
     pub(crate) member: Handle,
     pub(crate) settings: Settings,
     pub(crate) shutdown: Receiver<bool>,
@@ -59,7 +61,7 @@ pub(crate) struct Shared {
     pub(crate) naming: naming::Naming,
     pub(crate) auth: Auth,
     advice: PortAdvice,
-    passes: http::blocking::Passes,
+    pub(crate) passes: http::blocking::Passes,
 }
 
 /// The client of one request.
@@ -101,7 +103,8 @@ impl OpenedFrontEnd for OpenPorts {
         let OpenPorts { ports, settings, options, auth } = *self;
         let advice = PortAdvice::new(&ports);
         let incoming = Incoming::new(listen_on(ports)?, options);
-        let shared = Arc::new(Shared {
+        let shared = Arc::new_cyclic(|this| Shared {
+            this: Weak::clone(this),
             member,
             settings,
             shutdown,

@@ -72,6 +72,12 @@ impl Variant {
         if tag.trim().is_empty() { Variant::Formal } else { Variant::Tag(tag.to_owned()) }
     }
 
+    /// The beta or tagged variant with this [`Variant::name`].
+    pub(crate) fn named(name: &str) -> Option<Variant> {
+        let variant = if name == BETA { Variant::Beta } else { Variant::of_tag(name.strip_prefix(TAG_PREFIX)?) };
+        (variant != Variant::Formal).then_some(variant)
+    }
+
     /// Nacos's `grayName`.
     pub(crate) fn name(&self) -> String {
         match self {

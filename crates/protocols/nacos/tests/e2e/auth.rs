@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::{Client, HttpAnswer, Member, encode_form};
 
 pub(crate) const FAST_HASHES: (&str, &str) = ("nacos.password_cost", "4");
-const LOGINS: (&str, &str) = ("nacos.authentication", "true");
+pub(crate) const LOGINS: (&str, &str) = ("nacos.authentication", "true");
 const CONFIG: &str = "/nacos/v1/cs/configs?dataId=a&group=G&content=one";
 
 async fn log_in(member: &Member, username: &str, password: &str) -> HttpAnswer {
@@ -23,7 +23,7 @@ async fn status(member: &Member, token: &str, method: &str, path: &str) -> u16 {
 }
 
 /// Creates the administrator, and the user `app` that may read the namespace `dev`. Returns the token of each.
-async fn create_users(member: &Member) -> (String, String) {
+pub(crate) async fn create_users(member: &Member) -> (String, String) {
     let created = member.http("POST", "/nacos/v3/auth/user/admin", &[]).await.json();
     let admin = token(member, "nacos", created["data"]["password"].as_str().unwrap()).await;
     let permission = encode_form(&[("role", "team"), ("resource", "dev:*:*"), ("action", "r")]);

@@ -256,7 +256,7 @@ async fn notify(shared: &Shared, key: &ConfigKey, is_confirmed: bool) {
 /// This member's listeners of a configuration.
 pub(crate) fn listeners_of(shared: &Shared, caller: &Caller, key: &ConfigKey) -> Result<Vec<Listener>, Error> {
     admit(shared, caller, Action::Read, key)?;
-    Ok(shared.configs.listeners(&shared.member.view(), |listened| listened == key))
+    Ok(shared.configs.listeners_of_key(&shared.member.view(), key))
 }
 
 /// This member's listeners at an address, in one namespace or in all.

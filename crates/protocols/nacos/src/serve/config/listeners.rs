@@ -11,7 +11,10 @@ use tokio::sync::Notify;
 use super::read::Audience;
 use super::{ConfigKey, Configs};
 use crate::serve::grpc::Session;
-use crate::tables::configs::checksums;
+use crate::tables::configs::{Checksums, checksums};
+
+/// A client states its version as any text, and each of its listeners gets a copy.
+const VERSION_CHARACTERS: usize = 64;
 
 /// A gRPC connection, or one long poll.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -60,13 +63,39 @@ pub(super) struct Entry {
 pub(crate) struct Listener {
     pub(crate) key: ConfigKey,
     pub(crate) address: String,
+    /// The port of the client's gRPC connection.
+    pub(crate) port: Option<u16>,
     pub(crate) application: String,
+    /// The version of the client's library. A long poll has none.
+    pub(crate) client_version: Option<String>,
     /// The MD5 that the client announced, or that it queried after a push. Empty if it has no content.
     pub(crate) md5: String,
     pub(crate) is_current: bool,
     pub(crate) is_long_poll: bool,
     /// Whether the client was notified, and has not queried the new content yet.
     pub(crate) is_push_pending: bool,
+}
+
+impl Listener {
+    fn new(key: &ConfigKey, checksums: &Checksums, entry: &Entry) -> Listener {
+        let Entry { owner, md5, standing, .. } = entry;
+        let is_current = owner.audience.md5(checksums) == md5.as_str();
+        let session = match &owner.channel {
+            Channel::Session(session) => Some(session),
+            Channel::Poll(_) => None,
+        };
+        Listener {
+            key: key.clone(),
+            address: owner.audience.address.clone(),
+            port: session.map(|session| session.peer.port()),
+            application: owner.application.clone(),
+            client_version: session.map(|session| session.client_version.chars().take(VERSION_CHARACTERS).collect()),
+            md5: md5.clone(),
+            is_current,
+            is_long_poll: session.is_none(),
+            is_push_pending: *standing == Standing::Notified && !is_current,
+        }
+    }
 }
 
 /// Invariant: both maps have the same pairs of key and owner, and neither has an empty value.
@@ -178,6 +207,13 @@ impl Configs {
         self.select(state, filter, None)
     }
 
+    /// The listeners of one configuration. It visits no others.
+    pub(crate) fn listeners_of_key(&self, state: &State, key: &ConfigKey) -> Vec<Listener> {
+        let (checksums, listeners) = (checksums(state, key), self.lock_listeners());
+        let entries = listeners.by_key.get(key).into_iter().flat_map(BTreeMap::values);
+        entries.map(|entry| Listener::new(key, &checksums, entry)).collect()
+    }
+
     /// The listeners of these configurations, at one address or at all.
     pub(super) fn select(
         &self,
@@ -188,20 +224,8 @@ impl Configs {
         let (listeners, mut found) = (self.lock_listeners(), Vec::new());
         for (key, entries) in listeners.by_key.iter().filter(|(key, _)| filter(key)) {
             let checksums = checksums(state, key);
-            for Entry { owner, md5, standing, .. } in entries.values() {
-                if address.is_none_or(|address| address == owner.audience.address) {
-                    let is_current = owner.audience.md5(&checksums) == md5.as_str();
-                    found.push(Listener {
-                        key: ConfigKey::clone(key),
-                        address: owner.audience.address.clone(),
-                        application: owner.application.clone(),
-                        md5: md5.clone(),
-                        is_current,
-                        is_long_poll: matches!(owner.id, OwnerId::Poll(_)),
-                        is_push_pending: *standing == Standing::Notified && !is_current,
-                    });
-                }
-            }
+            let selected = entries.values().filter(|entry| address.is_none_or(|at| at == entry.owner.audience.address));
+            found.extend(selected.map(|entry| Listener::new(key, &checksums, entry)));
         }
         found
     }

@@ -25,7 +25,9 @@ pub(crate) use self::listeners::Listener;
 pub(crate) use self::names::check_namespace;
 pub(crate) use self::read::{by_ids, count, detail, query};
 pub(crate) use self::search::{Found, Paging, Search, search};
-pub(crate) use self::write::{Imported, Publication, check_publication, import, publish, remove, remove_by_ids};
+pub(crate) use self::write::{
+    Imported, Publication, check_publication, create, import, publish, remove, remove_by_ids,
+};
 use super::{Caller, Shared};
 use crate::auth::{Action, Resource, authorize};
 pub(crate) use crate::command::Policy;
@@ -56,7 +58,7 @@ impl Configs {
 }
 
 /// Checks the name of a configuration, and the caller's right to it.
-fn admit(shared: &Shared, caller: &Caller, action: Action, key: &ConfigKey) -> Result<(), Error> {
+pub(crate) fn admit(shared: &Shared, caller: &Caller, action: Action, key: &ConfigKey) -> Result<(), Error> {
     names::check_key(key)?;
     let resource = Resource::Config { namespace: &key.namespace, group: &key.group, name: &key.data_id };
     authorize(shared, caller, action, resource)

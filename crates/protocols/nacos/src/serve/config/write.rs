@@ -57,6 +57,16 @@ pub(crate) async fn publish(shared: &Shared, caller: &Caller, publication: Publi
     Ok(())
 }
 
+/// Writes one variant that must not exist.
+pub(crate) async fn create(shared: &Shared, caller: &Caller, publication: Publication) -> Result<(), Error> {
+    let write = checked(shared, caller, publication)?;
+    if write_all(shared, caller, vec![write], Policy::Abort).await?.verdict() != Verdict::Done {
+        return Err(Error::Conflict("the configuration exists already".to_owned()));
+    }
+    shared.configs.publications.fetch_add(1, Ordering::Relaxed);
+    Ok(())
+}
+
 /// Writes formal variants into namespaces that exist, in one transaction.
 pub(crate) async fn import(
     shared: &Shared,

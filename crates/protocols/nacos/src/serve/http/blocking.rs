@@ -9,7 +9,7 @@ use crate::error::Error;
 /// Each pass may take a processor and many megabytes, so further ones wait.
 const CONCURRENT_PASSES: usize = 2;
 
-/// The turns for passes over all services, and over zip files.
+/// The turns for passes over all services, over zip files, and over a history.
 pub(crate) struct Passes(Arc<Semaphore>);
 
 impl Default for Passes {
@@ -20,7 +20,7 @@ impl Default for Passes {
 
 impl Passes {
     /// Waits for a turn. The turn ends with `work`, also if the client has left before.
-    pub(super) async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, Error> {
+    pub(crate) async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, Error> {
         // The semaphore is never closed.
         let turn = Arc::clone(&self.0).acquire_owned().await.ok();
         let done = tokio::task::spawn_blocking(move || {

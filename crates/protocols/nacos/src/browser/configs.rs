@@ -1,0 +1,245 @@
+//! Configurations in the console: the list, one configuration with its listeners, and its changes. Decides nothing.
+//!
+//! A name is `NAMESPACE/GROUP/DATAID`. A beta or tagged variant adds `@beta` or `@tag_TAG`. The version token is the MD5.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use frontend::view::browser::{BrowseError, BrowseErrorKind, BrowseResult, Entry, Listing, Query, Row, RowKind, Table};
+use frontend::view::{Severity, Text};
+use node::{Failure, View};
+use state::State;
+
+use super::tree::Tree;
+use super::{CONFIGURATIONS, history, optional, split};
+use crate::auth::Action;
+use crate::error::Error;
+use crate::serve::config::{self, Config, ConfigKey, Details, Listener, Publication, Variant, admit};
+use crate::serve::{Caller, Shared};
+use crate::tables::configs::{self as rows, Checksum, Checksums, md5_of};
+use crate::tables::namespaces::shown_id;
+use crate::tables::{CHECKSUMS, CONFIGS, decode};
+
+/// The author of a change while authentication is off.
+const AUTHOR: &str = "console";
+
+pub(super) fn list(caller: &Caller, query: &Query) -> Listing {
+    let view = caller.member.view();
+    let in_values = query.search.as_ref().is_some_and(|search| search.in_values);
+    Tree::Configurations.list(&view, caller.user.as_deref(), query, |scan, found| {
+        if found.is_deleted {
+            return scan.offer_at(found.cursor, found.name, &[], |row| row.kind(RowKind::Deleted));
+        }
+        // A search in names decodes only the rows that match.
+        let (stored, mut is_decoded) = (view.get(CONFIGS, found.key), in_values);
+        let searched = stored.filter(|_| in_values).map(decode::<Config>);
+        let content = searched.as_ref().map_or("", |config| config.content.as_str());
+        let flow = scan.offer_at(found.cursor, found.name, content.as_bytes(), |row| {
+            is_decoded = true;
+            let checksums: Checksums = view.get(CHECKSUMS, found.key).map(decode).unwrap_or_default();
+            describe(row, stored.map(decode::<Config>).as_ref()).field("variants", others(&checksums).count())
+        });
+        scan.charge(stored.filter(|_| is_decoded).map_or(0, |row| row.value().len()));
+        flow
+    })
+}
+
+/// `config` is `None` for a configuration that has only beta or tagged variants.
+fn describe(row: Row, config: Option<&Config>) -> Row {
+    row.field("type", config.map(|config| config.details.kind.as_str()))
+        .field("size_bytes", config.map(|config| config.content.len()))
+        .field("modified_unix_milliseconds", config.map(|config| config.modified_milliseconds))
+        .field("application", config.and_then(|config| optional(&config.details.app_name)))
+}
+
+/// The beta and tagged variants.
+fn others(checksums: &Checksums) -> impl Iterator<Item = &Checksum> {
+    checksums.variants.iter().filter(|checksum| !checksum.variant.is_empty())
+}
+
+fn parse(name: &[u8]) -> Option<(ConfigKey, Variant)> {
+    let [namespace, group, rest] = split(name)?;
+    let (data_id, variant) = match rest.split_once('@') {
+        Some((data_id, variant)) => (data_id, Variant::named(variant)?),
+        None => (rest, Variant::Formal),
+    };
+    Some((ConfigKey::new(namespace, group, data_id), variant))
+}
+
+fn not_found() -> BrowseError {
+    BrowseError::not_found("configuration")
+}
+
+/// The variant with this name, if the caller may read it. It need not exist.
+pub(super) fn readable(shared: &Shared, caller: &Caller, name: &[u8]) -> BrowseResult<(ConfigKey, Variant)> {
+    let (key, variant) = parse(name).ok_or_else(not_found)?;
+    match admit(shared, caller, Action::Read, &key) {
+        Ok(()) => Ok((key, variant)),
+        Err(Error::Missing(_) | Error::Invalid(_)) => Err(not_found()),
+        Err(error) => Err(error.into()),
+    }
+}
+
+pub(super) fn read(shared: &Shared, caller: &Caller, name: &[u8]) -> BrowseResult<Entry> {
+    let ((key, variant), view) = (readable(shared, caller, name)?, caller.member.view());
+    let (config, checksums) = (rows::config(&view, &key, &variant), rows::checksums(&view, &key));
+    if config.is_none() && (variant != Variant::Formal || checksums.variants.is_empty()) {
+        return Err(not_found());
+    }
+    let mut entry = Entry::of(describe(Row::new(name), config.as_ref()));
+    if let Some(config) = config {
+        let may_write = admit(shared, caller, Action::Write, &key).is_ok();
+        entry = with_details(entry, &config);
+        (entry.value, entry.version) = (Some(config.content.into_bytes()), config.md5);
+        (entry.can_put, entry.can_delete) = (may_write, may_write);
+    }
+    entry.subject = Some(key.subject());
+    entry = with_listeners(entry, shared.configs.listeners_of_key(&view, &key), &view, &key, &variant);
+    if others(&checksums).next().is_some() {
+        let variants = others(&checksums).map(|checksum| variant_row(&key, checksum));
+        entry = entry.table(Table::new("variants", Text::new("Beta and tagged variants", "灰度版本"), variants));
+    }
+    Ok(entry)
+}
+
+fn with_details(entry: Entry, config: &Config) -> Entry {
+    let Config { md5, details, author, created_milliseconds, beta_addresses, .. } = config;
+    let entry = entry
+        .field("md5", md5.as_str())
+        .field("description", optional(&details.description))
+        .field("tags", optional(&details.config_tags))
+        .field("encrypted", is_encrypted(config))
+        .field("author", optional(&author.user))
+        .field("author_address", optional(&author.address))
+        .field("created_unix_milliseconds", *created_milliseconds);
+    if config.is_beta() { entry.field("beta_addresses", beta_addresses.as_str()) } else { entry }
+}
+
+fn is_encrypted(config: &Config) -> bool {
+    !config.details.encrypted_data_key.is_empty()
+}
+
+fn variant_row(key: &ConfigKey, checksum: &Checksum) -> Row {
+    let name = format!("{}/{}/{}@{}", shown_id(&key.namespace), key.group, key.data_id, checksum.variant);
+    Row::new(&checksum.variant)
+        .link(CONFIGURATIONS, name)
+        .field("md5", checksum.md5.as_str())
+        .field("beta_addresses", optional(&checksum.beta_addresses))
+}
+
+/// Outdated listeners come first, so a table that is cut still has them.
+fn with_listeners(
+    entry: Entry,
+    mut listeners: Vec<Listener>,
+    state: &State,
+    key: &ConfigKey,
+    variant: &Variant,
+) -> Entry {
+    listeners.sort_by(|one, other| (one.is_current, &one.address).cmp(&(other.is_current, &other.address)));
+    let (count, outdated) = (listeners.len(), listeners.iter().filter(|listener| !listener.is_current).count());
+    let versions = if listeners.is_empty() { BTreeMap::new() } else { history::ids_by_md5(state, key, variant) };
+    let rows = listeners.into_iter().map(|listener| {
+        Row::new(&listener.address)
+            .severity((!listener.is_current).then_some(Severity::Warning))
+            .field("port", listener.port.map(|port| port.to_string()))
+            .field("application", optional(&listener.application))
+            .field("current", listener.is_current)
+            .field("content_version", versions.get(&listener.md5).map(u64::to_string))
+            .field("md5", optional(&listener.md5))
+            .field("push_pending", listener.is_push_pending)
+            .field("long_poll", listener.is_long_poll)
+            .field("version", listener.client_version)
+    });
+    let table = Table::new("listeners", Text::new("Listeners", "监听者"), rows).local();
+    let entry = Entry { severity: (outdated > 0).then_some(Severity::Warning), ..entry };
+    entry.field("listeners", count).field("outdated_listeners", outdated).table(table)
+}
+
+/// A variant that the caller may write, with the newest state.
+struct Target {
+    key: ConfigKey,
+    variant: Variant,
+    view: Arc<View>,
+    current: Option<Config>,
+}
+
+impl Target {
+    /// Refuses unless the variant has the MD5 `expected`, or is absent for `None`.
+    ///
+    /// The leader compares again for a creation, and for the publication of a variant that exists. Its requests have no
+    /// other condition. So a deletion is not atomic with this check, and a publication may follow a deletion in between.
+    async fn checked(shared: &Shared, caller: &Caller, name: &[u8], expected: Option<&str>) -> BrowseResult<Target> {
+        let (key, variant) = parse(name).ok_or_else(|| invalid("invalid name: use NAMESPACE/GROUP/DATAID"))?;
+        admit(shared, caller, Action::Write, &key)?;
+        let view = caller.member.barrier().await.map_err(|failure| Failure::NotApplied(failure.reason().clone()))?;
+        let current = rows::config(&view, &key, &variant);
+        let cause = match (current.as_ref().map(|config| config.md5.as_str()), expected) {
+            (md5, _) if md5 == expected => return Ok(Target { key, variant, view, current }),
+            (_, None) => "the configuration exists already",
+            (None, _) => "the configuration was deleted after it was read",
+            _ => "the configuration was changed after it was read",
+        };
+        Err(BrowseError::new(BrowseErrorKind::Conflict, cause))
+    }
+}
+
+fn invalid(message: &str) -> BrowseError {
+    BrowseError::new(BrowseErrorKind::Invalid, message)
+}
+
+/// Publishes a content. The variant keeps its details, and a deleted one gets those of the version that is restored.
+pub(super) async fn put(
+    shared: &Shared,
+    caller: &Caller,
+    name: &[u8],
+    value: Vec<u8>,
+    expected: Option<String>,
+) -> BrowseResult<()> {
+    // A configuration that has only beta or tagged variants has the empty version.
+    let expected = expected.filter(|md5| !md5.is_empty());
+    let Target { key, variant, view, current } = Target::checked(shared, caller, name, expected.as_deref()).await?;
+    let content = String::from_utf8(value).map_err(|_| invalid("the content is not UTF-8: Nacos stores only text"))?;
+    let (searched, md5) = ((key.clone(), variant.clone()), md5_of(&content));
+    let restored = shared.passes.run(move || history::with_md5(&view, &searched.0, &searched.1, &md5)).await?;
+    if restored.is_none() && current.as_ref().is_some_and(is_encrypted) {
+        return Err(invalid(
+            "a client has encrypted this configuration: publish it with that client, or restore a version",
+        ));
+    }
+    // Each encrypted content has a key of its own.
+    let encrypted_data_key = restored.as_ref().map(|old| old.details.encrypted_data_key.clone()).unwrap_or_default();
+    let (details, beta_addresses) = match current.or(restored) {
+        Some(model) => (Details { encrypted_data_key, ..model.details }, model.beta_addresses),
+        None => (Details { kind: kind_of(&key.data_id).to_owned(), ..Details::default() }, String::new()),
+    };
+    let tag = match variant {
+        Variant::Tag(tag) => tag,
+        // Without addresses, the publication would reach all clients.
+        Variant::Beta if beta_addresses.trim().is_empty() => {
+            return Err(invalid("a new beta variant needs addresses: publish it with the header betaIps"));
+        }
+        Variant::Beta | Variant::Formal => String::new(),
+    };
+    let (is_new, cas_md5, source_user) = (expected.is_none(), expected.unwrap_or_default(), AUTHOR.to_owned());
+    let publication = Publication { key, content, details, tag, beta_addresses, cas_md5, source_user };
+    if is_new {
+        Ok(config::create(shared, caller, publication).await?)
+    } else {
+        Ok(config::publish(shared, caller, publication).await?)
+    }
+}
+
+/// The type that the end of a data ID suggests. An unknown type becomes `text`.
+fn kind_of(data_id: &str) -> &str {
+    match data_id.rsplit_once('.') {
+        Some((_, "yml")) => "yaml",
+        Some((_, extension)) => extension,
+        None => "",
+    }
+}
+
+/// Deletes one variant. The others stay.
+pub(super) async fn delete(shared: &Shared, caller: &Caller, name: &[u8], expected: &str) -> BrowseResult<()> {
+    let Target { key, variant, .. } = Target::checked(shared, caller, name, Some(expected)).await?;
+    Ok(config::remove(shared, caller, &key, &variant).await?)
+}

@@ -1,0 +1,199 @@
+//! Browser of Nacos for the console: its collections, the login, and the kinds of errors. Knows no page.
+//!
+//! Changes go through the operations of `serve`, so they have the checks and limits of the ports.
+
+mod configs;
+mod history;
+mod labels;
+mod locks;
+mod namespaces;
+mod naming;
+mod tree;
+
+use frontend::BoxFuture;
+use frontend::view::browser::{
+    self, BrowseError, BrowseErrorKind, BrowseResult, Change, Collection, Entry, History, HistoryQuery, Listing, Login,
+    Query,
+};
+use frontend::view::{Browser, Text};
+
+pub(crate) use self::labels::{CONNECTION_LIMIT, LABELS};
+pub(crate) use self::naming::held_by;
+use crate::auth;
+use crate::error::Error;
+use crate::serve::{Caller, Shared};
+use crate::tables::PROTOCOL;
+
+const CONFIGURATIONS: &str = "configurations";
+const SERVICES: &str = "services";
+const INSTANCES: &str = "instances";
+const NAMESPACES: &str = "namespaces";
+const LOCKS: &str = "locks";
+
+const COLLECTIONS: &[Collection] = &[
+    Collection {
+        has_history: true,
+        lists_deleted: true,
+        create_hint: Some(Text::new(
+            "NAMESPACE/GROUP/DATAID, such as public/DEFAULT_GROUP/app.yaml",
+            "命名空间/分组/Data ID，例如 public/DEFAULT_GROUP/app.yaml",
+        )),
+        ..in_folders(CONFIGURATIONS, Text::new("Configurations", "配置列表"))
+    },
+    in_folders(SERVICES, Text::new("Services", "服务列表")),
+    in_folders(INSTANCES, Text::new("Instances", "实例列表")),
+    Collection::new(NAMESPACES, Text::new("Namespaces", "命名空间")),
+    Collection::new(LOCKS, Text::new("Locks", "锁")),
+];
+
+/// A collection whose folders are namespaces and groups.
+const fn in_folders(name: &'static str, title: Text) -> Collection {
+    Collection { separator: Some(b'/'), has_values: true, ..Collection::new(name, title) }
+}
+
+impl Browser for Shared {
+    fn collections(&self) -> &'static [Collection] {
+        COLLECTIONS
+    }
+
+    fn has_login(&self) -> bool {
+        auth::is_enabled(self)
+    }
+
+    fn login<'a>(
+        &'a self,
+        caller: &'a browser::Caller,
+        user: &'a str,
+        password: &'a str,
+    ) -> BoxFuture<'a, BrowseResult<Login>> {
+        Box::pin(async move {
+            if !self.has_login() {
+                return Err(BrowseError::unsupported("login"));
+            }
+            let login = auth::log_in(self, &anonymous(self, caller), user, password).await;
+            let login = login.map_err(|error| match error {
+                Error::Denied(_) => login_needed("wrong user name or password"),
+                other => other.into(),
+            })?;
+            Ok(Login { user: user.to_owned(), token: login.token.into_bytes(), is_verified: true })
+        })
+    }
+
+    fn list(&self, caller: &browser::Caller, collection: &str, query: &Query) -> BrowseResult<Listing> {
+        let caller = identify(self, caller)?;
+        match collection {
+            CONFIGURATIONS => Ok(configs::list(&caller, query)),
+            SERVICES => Ok(naming::list_services(&caller, query)),
+            INSTANCES => Ok(naming::list_instances(&caller, query)),
+            NAMESPACES => namespaces::list(self, &caller, query),
+            LOCKS => locks::list(self, &caller, query),
+            _ => Err(BrowseError::not_found("collection")),
+        }
+    }
+
+    fn read(&self, caller: &browser::Caller, collection: &str, name: &[u8]) -> BrowseResult<Entry> {
+        let caller = identify(self, caller)?;
+        match collection {
+            CONFIGURATIONS => configs::read(self, &caller, name),
+            SERVICES => naming::read_service(self, &caller, name),
+            INSTANCES => naming::read_instance(self, &caller, name),
+            NAMESPACES => namespaces::read(self, &caller, name),
+            LOCKS => locks::read(self, &caller, name),
+            _ => Err(BrowseError::not_found("collection")),
+        }
+    }
+
+    fn history(&self, caller: &browser::Caller, collection: &str, query: &HistoryQuery) -> BrowseResult<History> {
+        let caller = identify(self, caller)?;
+        if collection != CONFIGURATIONS {
+            return Err(lacks(collection, "history"));
+        }
+        let (key, variant) = configs::readable(self, &caller, &query.name)?;
+        history::page(&caller.member.view(), &key, &variant, query)
+    }
+
+    fn change<'a>(
+        &'a self,
+        caller: &'a browser::Caller,
+        collection: &'a str,
+        change: Change,
+    ) -> BoxFuture<'a, BrowseResult<()>> {
+        Box::pin(async move {
+            let caller = identify(self, caller)?;
+            match (collection, change) {
+                (CONFIGURATIONS, Change::Put { name, value, expected }) => {
+                    configs::put(self, &caller, &name, value, expected).await
+                }
+                (CONFIGURATIONS, Change::Delete { name, expected }) => {
+                    configs::delete(self, &caller, &name, &expected).await
+                }
+                (SERVICES, Change::Act { name, action, argument }) => {
+                    naming::act_in_service(self, &caller, &name, &action, &argument).await
+                }
+                (INSTANCES, Change::Act { name, action, .. }) => naming::act(self, &caller, &name, &action).await,
+                (_, Change::Act { .. }) => Err(BrowseError::not_found("action")),
+                _ => Err(lacks(collection, "this change")),
+            }
+        })
+    }
+}
+
+fn anonymous(shared: &Shared, caller: &browser::Caller) -> Caller {
+    Caller::new(shared.member.connection(PROTOCOL), caller.address)
+}
+
+/// The console's user as a client of Nacos. It has a user if and only if authentication is on.
+fn identify(shared: &Shared, caller: &browser::Caller) -> BrowseResult<Caller> {
+    if !auth::is_enabled(shared) {
+        caller.check_certificate(shared.settings.listener.demands_certificates())?;
+        return Ok(anonymous(shared, caller));
+    }
+    let login = caller.login.as_ref().ok_or_else(|| login_needed("authentication is on: log in as a user of Nacos"))?;
+    let user = auth::user_of_own_token(shared, &String::from_utf8_lossy(&login.token));
+    let user = user.map_err(|error| login_needed(&format!("{error} Log in again")))?;
+    Ok(Caller { user: Some(user), ..anonymous(shared, caller) })
+}
+
+fn login_needed(message: &str) -> BrowseError {
+    BrowseError::new(BrowseErrorKind::LoginNeeded, message)
+}
+
+/// The refusal of an operation that a collection does not have.
+fn lacks(collection: &str, operation: &str) -> BrowseError {
+    let is_known = COLLECTIONS.iter().any(|known| known.name == collection);
+    if is_known { BrowseError::unsupported(operation) } else { BrowseError::not_found("collection") }
+}
+
+/// The namespace, the group and the rest of a name.
+fn split(name: &[u8]) -> Option<[&str; 3]> {
+    let mut parts = std::str::from_utf8(name).ok()?.splitn(3, '/');
+    Some([parts.next()?, parts.next()?, parts.next()?])
+}
+
+/// The value of a field that may be empty.
+fn optional(text: &str) -> Option<&str> {
+    (!text.is_empty()).then_some(text)
+}
+
+impl From<Error> for BrowseError {
+    fn from(error: Error) -> BrowseError {
+        let kind = match &error {
+            Error::Failed(failure) => return failure.clone().into(),
+            Error::Missing(_) | Error::Invalid(_) | Error::Unparsable(_) | Error::NoHandler(_) => {
+                BrowseErrorKind::Invalid
+            }
+            Error::TooLarge(_) => BrowseErrorKind::TooLarge,
+            Error::Denied(_) => BrowseErrorKind::NotAllowed,
+            Error::NoConfig
+            | Error::NotFound(_)
+            | Error::NoInstance(_)
+            | Error::NoService(_)
+            | Error::NoNamespace(_) => BrowseErrorKind::NotFound,
+            Error::Conflict(_) | Error::ServiceExists(_) | Error::ServiceNotEmpty(_) => BrowseErrorKind::Conflict,
+            Error::OverLimit(_) | Error::Unavailable(_) | Error::Unregistered(_) | Error::Internal(_) => {
+                BrowseErrorKind::Unavailable
+            }
+        };
+        BrowseError::new(kind, error)
+    }
+}

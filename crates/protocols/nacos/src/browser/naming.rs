@@ -1,0 +1,231 @@
+//! Services and instances in the console: their lists, subscribers, and taking an instance offline. Decides nothing.
+//!
+//! A service is named `NAMESPACE/GROUP/NAME`, and its instances add `/IP:PORT@CLUSTER`. Metadata may hold secrets, so they are
+//! the value of an item, as JSON.
+
+use frontend::view::browser::{Action, BrowseError, BrowseResult, Entry, Listing, Query, Row, Table};
+use frontend::view::{Severity, Text};
+use registry::{Address, Instance, Listed, Metadata, Publisher, ServiceName};
+
+use super::tree::{ROW_BYTES, Tree};
+use super::{INSTANCES, SERVICES, optional, split};
+use crate::auth::{self, Resource};
+use crate::serve::naming::{self, InstanceUpdate, Subscriber};
+use crate::serve::{Caller, Shared};
+
+const TAKE_OFFLINE: &str = "take_offline";
+const BRING_ONLINE: &str = "bring_online";
+
+/// The most places in a name at which the service is tried to end. Its name may hold slashes, and so may a host.
+const NAME_READINGS: usize = 16;
+
+/// The source of an instance's life, in one word.
+pub(crate) fn held_by(publisher: Publisher) -> &'static str {
+    match publisher {
+        Publisher::Session(_) => "connection",
+        Publisher::Beats => "beats",
+        Publisher::Renewals => "eureka",
+        Publisher::Persistent => "persistent",
+    }
+}
+
+/// The name of an instance within its service.
+pub(super) fn address_name(address: &Address) -> String {
+    format!("{address}@{}", address.cluster)
+}
+
+fn parse_address(name: &str) -> Option<Address> {
+    let (endpoint, cluster) = name.rsplit_once('@')?;
+    let (ip, port) = endpoint.rsplit_once(':')?;
+    Some(Address::new(ip, port.parse().ok()?, cluster))
+}
+
+fn parse_service(name: &[u8]) -> BrowseResult<ServiceName> {
+    let [namespace, group, name] = split(name).ok_or_else(|| BrowseError::not_found("service"))?;
+    Ok(ServiceName::new(namespace, group, name))
+}
+
+/// The reading of the name that exists, or else the first one.
+fn parse_instance(caller: &Caller, name: &[u8]) -> BrowseResult<(ServiceName, Address)> {
+    let ([namespace, group, rest], view) = (split(name).ok_or_else(no_instance)?, caller.member.view());
+    let mut readings = rest.rmatch_indices('/').take(NAME_READINGS).filter_map(|(slash, _)| {
+        Some((ServiceName::new(namespace, group, &rest[..slash]), parse_address(&rest[slash + 1..])?))
+    });
+    let existing = readings.clone().find(|(service, address)| registry::instance(&view, service, address).is_some());
+    existing.or_else(|| readings.next()).ok_or_else(no_instance)
+}
+
+fn no_instance() -> BrowseError {
+    BrowseError::not_found("instance")
+}
+
+fn json(metadata: &Metadata) -> Vec<u8> {
+    serde_json::to_vec_pretty(metadata).expect("a map of texts is JSON")
+}
+
+/// The value for a scan. It is empty unless the search needs it.
+fn searched(query: &Query, metadata: &Metadata) -> Vec<u8> {
+    if query.search.as_ref().is_some_and(|search| search.in_values) { json(metadata) } else { Vec::new() }
+}
+
+/// The work of decoding metadata, in the bytes of a scan's budget.
+fn work_of(metadata: &Metadata) -> usize {
+    metadata.iter().map(|(key, value)| ROW_BYTES / 8 + key.len() + value.len()).sum()
+}
+
+pub(super) fn list_services(caller: &Caller, query: &Query) -> Listing {
+    let view = caller.member.view();
+    Tree::Services.list(&view, caller.user.as_deref(), query, |scan, found| {
+        let name = ServiceName::of_key(found.key).unwrap_or_default();
+        let Some(service) = registry::service(&view, &name) else { return scan.skip(found.cursor) };
+        let mut work = work_of(&service.metadata);
+        let flow = scan.offer_at(found.cursor, found.name, &searched(query, &service.metadata), |row| {
+            let all = registry::instances(&view, &name);
+            work += all.iter().map(|listed| ROW_BYTES / 2 + work_of(&listed.instance.metadata)).sum::<usize>();
+            service_row(row, &all).field("ephemeral", !service.persistent)
+        });
+        scan.charge(work);
+        flow
+    })
+}
+
+pub(super) fn list_instances(caller: &Caller, query: &Query) -> Listing {
+    let view = caller.member.view();
+    Tree::Instances.list(&view, caller.user.as_deref(), query, |scan, found| {
+        let named = ServiceName::of_key(found.key).zip(Address::of_key(found.key));
+        let Some(listed) = named.and_then(|(service, address)| registry::instance(&view, &service, &address)) else {
+            return scan.skip(found.cursor);
+        };
+        let metadata = &listed.instance.metadata;
+        let flow =
+            scan.offer_at(found.cursor, found.name, &searched(query, metadata), |row| instance_row(row, &listed));
+        scan.charge(ROW_BYTES + work_of(metadata));
+        flow
+    })
+}
+
+fn service_row(row: Row, all: &[Listed]) -> Row {
+    let count = |is_meant: fn(&Instance) -> bool| all.iter().filter(|listed| is_meant(&listed.instance)).count();
+    let healthy = count(|instance| instance.healthy);
+    let severity = if !all.is_empty() && count(|instance| instance.healthy && instance.enabled) == 0 {
+        Some(Severity::Critical)
+    } else {
+        (healthy < all.len()).then_some(Severity::Warning)
+    };
+    row.severity(severity)
+        .field("instances", all.len())
+        .field("healthy_instances", healthy)
+        .field("offline_instances", count(|instance| !instance.enabled))
+}
+
+fn instance_row(row: Row, listed: &Listed) -> Row {
+    let instance = &listed.instance;
+    row.severity((!instance.healthy).then_some(Severity::Warning))
+        .field("healthy", instance.healthy)
+        .field("online", instance.enabled)
+        .field("weight", instance.weight.to_string())
+        .field("held_by", held_by(listed.publisher))
+}
+
+fn subscriber_row(subscriber: &Subscriber) -> Row {
+    Row::new(subscriber.address.to_string())
+        .field("application", subscriber.application.as_str())
+        .field("version", subscriber.agent.as_str())
+        .field("clusters", optional(&subscriber.clusters))
+        .field("push_pending", subscriber.is_push_pending)
+}
+
+/// The action that changes whether clients get this instance.
+fn switch(instance: &Instance) -> Action {
+    let (name, title, effect) = if instance.enabled {
+        let effect = Text::new(
+            "Clients no longer get this instance. It stays registered.",
+            "客户端将不再获得该实例。实例仍保持注册。",
+        );
+        (TAKE_OFFLINE, Text::new("Take offline", "下线"), effect)
+    } else {
+        let effect = Text::new(
+            "Clients get this instance again, unless its status in Eureka is OUT_OF_SERVICE.",
+            "客户端将重新获得该实例，除非它在 Eureka 中的状态为 OUT_OF_SERVICE。",
+        );
+        (BRING_ONLINE, Text::new("Bring online", "上线"), effect)
+    };
+    Action { name, title, effect, argument: address_name(&instance.address).into_bytes() }
+}
+
+fn may_write(shared: &Shared, caller: &Caller, service: &ServiceName) -> bool {
+    let resource = Resource::Naming { namespace: &service.namespace, group: &service.group, name: &service.name };
+    auth::authorize(shared, caller, auth::Action::Write, resource).is_ok()
+}
+
+pub(super) fn read_service(shared: &Shared, caller: &Caller, name: &[u8]) -> BrowseResult<Entry> {
+    let service = parse_service(name)?;
+    let settings = naming::service(shared, caller, &service)?.ok_or_else(|| BrowseError::not_found("service"))?;
+    let (mut all, may_write) = (naming::instances(shared, caller, &service)?, may_write(shared, caller, &service));
+    // A table that is cut still has the instances that take no calls.
+    all.sort_by_key(|listed| listed.instance.healthy && listed.instance.enabled);
+    let instances = all.iter().map(|listed| {
+        let own = address_name(&listed.instance.address);
+        let row = instance_row(Row::new(&own), listed).link(INSTANCES, format!("{service}/{own}"));
+        if may_write { row.action(switch(&listed.instance)) } else { row }
+    });
+    let subscribers = naming::subscribers(shared, caller, &service)?;
+    let entry = Entry::of(service_row(Row::new(name), &all))
+        .field("ephemeral", !settings.persistent)
+        .field("protect_threshold", settings.protect_threshold.to_string())
+        .field("subscribers", subscribers.len())
+        .table(Table::new("instances", Text::new("Instances", "实例列表"), instances))
+        .table(
+            Table::new("subscribers", Text::new("Subscribers", "订阅者列表"), subscribers.iter().map(subscriber_row))
+                .local(),
+        );
+    Ok(Entry { value: Some(json(&settings.metadata)), subject: Some(format!("service/{service}")), ..entry })
+}
+
+pub(super) fn read_instance(shared: &Shared, caller: &Caller, name: &[u8]) -> BrowseResult<Entry> {
+    let (service, address) = parse_instance(caller, name)?;
+    let listed = naming::instance(shared, caller, &service, &address)?.ok_or_else(no_instance)?;
+    let owner = Row::new(service.to_string()).link(SERVICES, service.to_string());
+    let entry = Entry::of(instance_row(Row::new(name), &listed))
+        .field("cluster", address.cluster.as_str())
+        .field("client", listed.client.as_str())
+        .table(Table::new("service", Text::new("Service", "所属服务"), [owner]));
+    Ok(Entry {
+        value: Some(json(&listed.instance.metadata)),
+        subject: Some(format!("instance/{service}/{address}")),
+        actions: may_write(shared, caller, &service).then(|| switch(&listed.instance)).into_iter().collect(),
+        ..entry
+    })
+}
+
+/// Runs an action of an instance.
+pub(super) async fn act(shared: &Shared, caller: &Caller, name: &[u8], action: &str) -> BrowseResult<()> {
+    let (service, address) = parse_instance(caller, name)?;
+    set_enabled(shared, caller, &service, address, action).await
+}
+
+/// Runs an action of a row in a service's table of instances.
+pub(super) async fn act_in_service(
+    shared: &Shared,
+    caller: &Caller,
+    name: &[u8],
+    action: &str,
+    argument: &[u8],
+) -> BrowseResult<()> {
+    let address = std::str::from_utf8(argument).ok().and_then(parse_address).ok_or_else(no_instance)?;
+    set_enabled(shared, caller, &parse_service(name)?, address, action).await
+}
+
+async fn set_enabled(
+    shared: &Shared,
+    caller: &Caller,
+    service: &ServiceName,
+    address: Address,
+    action: &str,
+) -> BrowseResult<()> {
+    if ![TAKE_OFFLINE, BRING_ONLINE].contains(&action) {
+        return Err(BrowseError::not_found("action"));
+    }
+    let update = InstanceUpdate { enabled: Some(action == BRING_ONLINE), ..InstanceUpdate::default() };
+    Ok(naming::patch_instance(shared, caller, service, address, update).await?)
+}
