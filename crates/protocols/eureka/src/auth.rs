@@ -37,7 +37,7 @@ impl Auth {
                 "the file must have one line with a password of 1 to {PASSWORD_BYTES_MAX} bytes"
             )));
         }
-        Ok(Auth { expected: Some(STANDARD_NO_PAD.encode(format!("{user}:{password}"))) })
+        Ok(Auth { expected: Some(encode(user, password)) })
     }
 
     pub(crate) fn is_enabled(&self) -> bool {
@@ -45,10 +45,19 @@ impl Auth {
     }
 
     pub(crate) fn allows(&self, headers: &HeaderMap) -> bool {
+        !self.is_enabled() || self.accepts(headers.get(AUTHORIZATION).and_then(|value| credentials(value.as_bytes())))
+    }
+
+    /// Whether authentication is off, or `sent` is the result of [`encode`] for its user and password.
+    pub(crate) fn accepts(&self, sent: Option<&[u8]>) -> bool {
         let Some(expected) = &self.expected else { return true };
-        let sent = headers.get(AUTHORIZATION).and_then(|value| credentials(value.as_bytes()));
         sent.is_some_and(|sent| is_equal(sent, expected.as_bytes()))
     }
+}
+
+/// The credentials as a header has them, without padding.
+pub(crate) fn encode(user: &str, password: &str) -> String {
+    STANDARD_NO_PAD.encode(format!("{user}:{password}"))
 }
 
 /// The Base64 of a header, without its padding.

@@ -100,6 +100,10 @@ impl FrontEnd for EurekaFrontEnd {
         Box::<crate::sample::Client>::default()
     }
 
+    fn labels(&self) -> frontend::view::Labels {
+        crate::browser::LABELS
+    }
+
     fn subjects(&self) -> &'static [SubjectForm] {
         crate::explain::SUBJECTS
     }

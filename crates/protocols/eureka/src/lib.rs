@@ -6,6 +6,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
 
 mod auth;
+mod browser;
 mod error;
 mod explain;
 mod front_end;

@@ -5,11 +5,12 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use frontend::view::{Client, Page, Problem, Resource, ResourceKind, Summary};
+use frontend::view::{Browser, Client, Page, Resource, ResourceKind, Summary};
 use frontend::{ConnectionId, MetricsPage, ProtocolView};
 use registry::eureka::{self, Entry, Scope, Status};
 use state::State;
 
+use crate::browser::CONNECTION_LIMIT;
 use crate::serve::Shared;
 
 const KINDS: &[ResourceKind] = &[
@@ -50,7 +51,7 @@ impl ProtocolView for Shared {
         let (view, scope, limit) = (self.member.view(), &self.scope, self.settings.listener.connections);
         let (services, _) = registry::service_page(&view, &scope.namespace, &scope.group, 0, 0);
         let is_full = limit > 0 && self.clients.lock().len() >= limit;
-        let full = Problem::warning("connection_limit", "members that refuse connections", "Raise eureka.connections.");
+        let full = CONNECTION_LIMIT.warning();
         Summary::default()
             .figure("services", services)
             .figure("registered_instances", eureka::registered_count(&view, scope))
@@ -71,6 +72,10 @@ impl ProtocolView for Shared {
             "instances" => offer_instances(&self.member.view(), &self.scope, page),
             _ => {}
         }
+    }
+
+    fn browser(&self) -> Option<Arc<dyn Browser>> {
+        Some(self.this.upgrade()?)
     }
 
     fn clients(&self, page: &mut Page<Client>) {

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
-use node::{Reason, StreamId};
+use node::{Handle, Reason, StreamId};
 use registry::eureka::{self, Cancel, MergeMetadata, Register, Renewal, SetStatus, Status};
 use registry::{Action, Metadata, Refusal};
 use state::State;
@@ -42,8 +42,8 @@ pub(super) async fn register(caller: &Caller, app: &str, headers: &HeaderMap, bo
 /// `PUT apps/APP/ID`. A known instance costs a look-up: no log entry, and no message of its own to the leader.
 pub(super) async fn renew(caller: &Caller, target: &Target<'_>, query: &str) -> Result<Response, Error> {
     let (member, dirty_milliseconds) = (&caller.member, dirty_timestamp(query)?);
-    if !has_leader(caller) {
-        Box::pin(wait_for_leader(caller)).await?;
+    if !has_leader(member) {
+        Box::pin(wait_for_leader(member, &caller.shared.settings)).await?;
     }
     let look_up = |state: &State, dirty| eureka::renewal(state, &caller.shared.scope, &target.app, &target.id, dirty);
     let mut renewal = look_up(&member.view(), dirty_milliseconds);
@@ -107,7 +107,7 @@ pub(super) async fn merge_metadata(caller: &Caller, target: &Target<'_>, query: 
     for (key, value) in form_urlencoded::parse(query.as_bytes()).into_owned() {
         metadata.entry(key).or_insert(value);
     }
-    wait_for_leader(caller).await?;
+    wait_for_leader(&caller.member, &caller.shared.settings).await?;
     // Without this check, repeated additions would grow an instance up to the limit of a row.
     let newest = caller.member.barrier().await?;
     let entry = eureka::entry(&newest, &caller.shared.scope, &target.app, &target.id).ok_or_else(unknown_instance)?;
@@ -164,30 +164,34 @@ fn unknown_instance() -> Error {
 }
 
 /// Whether this member has a leader, and a state that is not older than before its start.
-fn has_leader(caller: &Caller) -> bool {
-    caller.member.has_caught_up() && caller.member.status().leader.is_some()
+fn has_leader(member: &Handle) -> bool {
+    member.has_caught_up() && member.status().leader.is_some()
 }
 
 /// A member that is cut off cannot pass a renewal on, while the others count the time. After a 503 the client tries its next URL.
-async fn wait_for_leader(caller: &Caller) -> Result<(), Error> {
-    if has_leader(caller) {
+async fn wait_for_leader(member: &Handle, settings: &Settings) -> Result<(), Error> {
+    if has_leader(member) {
         return Ok(());
     }
-    let (mut changes, time_limit) = (caller.member.leadership_changes(), caller.shared.settings.leader_timeout);
+    let (mut changes, time_limit) = (member.leadership_changes(), settings.leader_timeout);
     let elected = async { changes.wait_for(|status| status.leader.is_some()).await.is_ok() };
     if timeout(time_limit, elected).await != Ok(true) {
         return Err(Error::Unavailable(format!(
             "this member has no leader after eureka.leader_timeout = {time_limit:?}: try another member"
         )));
     }
-    caller.member.caught_up().await.map_err(|error| Error::Unavailable(error.to_string()))
+    member.caught_up().await.map_err(|error| Error::Unavailable(error.to_string()))
+}
+
+async fn submit(caller: &Caller, action: Action) -> Result<(), Error> {
+    decide(&caller.member, &caller.shared.settings, action).await
 }
 
 /// Has the leader decide a change, and waits until this member has applied it.
-async fn submit(caller: &Caller, action: Action) -> Result<(), Error> {
-    wait_for_leader(caller).await?;
+pub(crate) async fn decide(member: &Handle, settings: &Settings, action: Action) -> Result<(), Error> {
+    wait_for_leader(member, settings).await?;
     // Without a stream, one failure does not fail the later requests of the connection.
-    match registry::submit(&caller.member, StreamId::NONE, caller.shared.settings.limits(), action).await {
+    match registry::submit(member, StreamId::NONE, settings.limits(), action).await {
         Ok(_) => Ok(()),
         Err(registry::Error::Refused(refusal)) => Err(refused(refusal)),
         Err(registry::Error::Failed(failure)) => Err(failure.into()),

@@ -5,7 +5,7 @@ mod instances;
 pub(crate) mod lists;
 mod routes;
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use frontend::{AcceptOptions, Connection, Incoming, ListenError, OpenedFrontEnd, Port, Serving, listen_on};
 use grpc::Traffic;
@@ -17,6 +17,7 @@ use tonic::Status;
 
 pub(crate) use self::connection::Caller;
 use self::connection::Handler;
+pub(crate) use self::instances::decide;
 pub(crate) use self::routes::Operation;
 use crate::auth::Auth;
 use crate::front_end::PROTOCOL;
@@ -40,6 +41,8 @@ pub(crate) struct OpenPorts {
 
 /// The state that all connections and the view share.
 pub(crate) struct Shared {
+    /// The view hands it out as its browser.
+    pub(crate) this: Weak<Shared>,
     pub(crate) member: Handle,
     pub(crate) settings: Settings,
     /// The namespace and the group of the settings.
@@ -55,7 +58,8 @@ impl OpenedFrontEnd for OpenPorts {
     fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<Serving, ListenError> {
         let OpenPorts { ports, settings, options, auth } = *self;
         let incoming = Incoming::new(listen_on(ports)?, options);
-        let shared = Arc::new(Shared {
+        let shared = Arc::new_cyclic(|this| Shared {
+            this: Weak::clone(this),
             member,
             scope: Scope::new(&settings.namespace, &settings.group),
             settings,

@@ -1,6 +1,7 @@
 //! Eureka on members in one process, with clients on sockets.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod browser;
 mod guards;
 mod instances;
 mod lists;

@@ -1,0 +1,103 @@
+//! Browser of Eureka for the console: its collection, the login, and the kinds of errors. Knows no page.
+//!
+//! An application is an item, and the folder of its instances: `APP/ID`. Metadata may hold secrets, so they are the value of
+//! an instance, as JSON.
+
+mod actions;
+mod labels;
+mod read;
+
+use std::future::ready;
+
+use frontend::BoxFuture;
+use frontend::view::browser::{
+    BrowseError, BrowseErrorKind, BrowseResult, Caller, Change, Collection, Entry, Listing, Login, Query,
+};
+use frontend::view::{Browser, Text};
+
+pub(crate) use self::labels::{CONNECTION_LIMIT, LABELS};
+use crate::auth;
+use crate::error::Error;
+use crate::serve::Shared;
+
+const APPLICATIONS: &str = "applications";
+
+const COLLECTIONS: &[Collection] = &[Collection {
+    separator: Some(b'/'),
+    has_values: true,
+    ..Collection::new(APPLICATIONS, Text::new("Applications", "应用列表"))
+}];
+
+impl Browser for Shared {
+    fn collections(&self) -> &'static [Collection] {
+        COLLECTIONS
+    }
+
+    fn has_login(&self) -> bool {
+        self.auth.is_enabled()
+    }
+
+    fn login<'a>(&'a self, _: &'a Caller, user: &'a str, password: &'a str) -> BoxFuture<'a, BrowseResult<Login>> {
+        let token = auth::encode(user, password).into_bytes();
+        // With a colon, the user could end with the start of the password. The console shows and logs the user.
+        let login = if !self.has_login() {
+            Err(BrowseError::unsupported("login"))
+        } else if self.auth.accepts(Some(&token)) && !user.contains(':') {
+            Ok(Login { user: user.to_owned(), token, is_verified: true })
+        } else {
+            Err(BrowseError::new(BrowseErrorKind::LoginNeeded, "wrong user name or password"))
+        };
+        Box::pin(ready(login))
+    }
+
+    fn list(&self, caller: &Caller, collection: &str, query: &Query) -> BrowseResult<Listing> {
+        admit(self, caller, collection)?;
+        Ok(read::list(&self.member.view(), &self.scope, query))
+    }
+
+    fn read(&self, caller: &Caller, collection: &str, name: &[u8]) -> BrowseResult<Entry> {
+        admit(self, caller, collection)?;
+        read::item(&self.member.view(), &self.scope, name)
+            .ok_or_else(|| BrowseError::not_found("application or instance"))
+    }
+
+    fn change<'a>(
+        &'a self,
+        caller: &'a Caller,
+        collection: &'a str,
+        change: Change,
+    ) -> BoxFuture<'a, BrowseResult<()>> {
+        Box::pin(async move {
+            admit(self, caller, collection)?;
+            match change {
+                Change::Act { name, action, argument } => actions::run(self, caller, &name, &action, &argument).await,
+                _ => Err(BrowseError::unsupported("this change")),
+            }
+        })
+    }
+}
+
+/// Checks the caller as the port does. Eureka's one user may read and change everything.
+fn admit(shared: &Shared, caller: &Caller, collection: &str) -> BrowseResult<()> {
+    if !shared.auth.accepts(caller.login.as_ref().map(|login| login.token.as_slice())) {
+        return Err(BrowseError::new(BrowseErrorKind::LoginNeeded, "authentication is on: log in as eureka.user"));
+    }
+    caller.check_certificate(shared.settings.listener.demands_certificates())?;
+    if collection == APPLICATIONS { Ok(()) } else { Err(BrowseError::not_found("collection")) }
+}
+
+impl From<Error> for BrowseError {
+    fn from(error: Error) -> BrowseError {
+        let kind = match &error {
+            Error::Failed(failure) => return failure.clone().into(),
+            Error::Invalid(_) | Error::WrongMethod(_) | Error::Incomplete(_) | Error::UnsupportedType => {
+                BrowseErrorKind::Invalid
+            }
+            Error::Unauthorized => BrowseErrorKind::LoginNeeded,
+            Error::NotFound(_) => BrowseErrorKind::NotFound,
+            Error::TooLarge(_) | Error::OverLimit(_) => BrowseErrorKind::TooLarge,
+            Error::Unavailable(_) | Error::Internal(_) => BrowseErrorKind::Unavailable,
+        };
+        BrowseError::new(kind, error)
+    }
+}
