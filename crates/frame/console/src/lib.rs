@@ -1,0 +1,35 @@
+//! Web console of a member: pages that the server renders, in English and Chinese.
+//!
+//! | module | job |
+//! |---|---|
+//! | `console`, `settings` | the shared state, and the keys of `[console]` |
+//! | `router`, `context`, `refusal` | the routes, the checks before each page, and the error pages |
+//! | `login` | sessions and the ways to open one |
+//! | `cluster`, `charts` | the state of all members, and its last hour as SVG |
+//! | `pages` | one module for each entry of the menu |
+//! | `html`, `words` | the parts of all pages, and their texts in both languages |
+//! | `query`, `preferences` | relative links with any bytes; language and theme |
+//! | `assets`, `live` | the style sheet, the script and the icon; streams that keep a page current |
+//!
+//! It knows no protocol: it reads each one through [`frontend::ProtocolView`].
+
+#![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
+
+mod assets;
+mod console;
+mod context;
+mod html;
+mod live;
+mod login;
+mod preferences;
+mod query;
+mod refusal;
+mod router;
+mod settings;
+mod words;
+
+pub use console::Console;
+use context::Context;
+use refusal::{Answer, Refusal};
+use router::{Need, Routes, redirect};
+pub use settings::{Mode, Settings};

@@ -1,0 +1,48 @@
+//! Texts of the layout, and the units of time.
+
+super::words! {
+    OVERVIEW: "Overview", "概览";
+    WHY: "Why", "事件与原因";
+    DATA: "Data", "数据";
+    CLIENTS: "Clients", "客户端";
+    SLOW: "Slow requests", "慢请求";
+    MEMBERS: "Members", "节点列表";
+    BACKUPS: "Backups", "备份";
+
+    MENU: "Main menu", "主菜单";
+    SKIP: "Skip to the content", "跳到正文";
+    LOG_IN: "Log in", "登录";
+    LOG_OUT: "Log out", "退出登录";
+    READ_ONLY: "Read-only", "只读";
+    READ_ONLY_KEY: "The console is read-only: console.mode is \"see\".", "控制台为只读模式：console.mode 的值为 \"see\"。";
+    /// The name of the language in that language.
+    LANGUAGE: "English", "中文";
+    THEME: "Theme", "主题";
+    SYSTEM: "System", "跟随系统";
+    LIGHT: "Light", "浅色";
+    DARK: "Dark", "深色";
+    served_by(version, member):
+        "Conclave {version} on member {member}. All times are UTC.",
+        "Conclave {version}，节点 {member}。所有时间均为 UTC。";
+
+    LIVE: "Live", "实时";
+    PAUSED: "Paused while you read", "阅读时暂停更新";
+    no_answer_since(time):
+        "No update since {time}. The figures on this page may be outdated.",
+        "自 {time} 起未收到更新，本页数据可能已过时。";
+
+    SHORTCUTS: "Keyboard shortcuts", "键盘快捷键";
+    SEARCH: "Search", "搜索";
+    CLOSE: "Close", "关闭";
+    COPY: "Copy", "复制";
+    COPIED: "Copied", "已复制";
+    YES: "yes", "是";
+    NO: "no", "否";
+
+    milliseconds(number): "{number} ms", "{number} 毫秒";
+    seconds(number): "{number} s", "{number} 秒";
+    minutes(number): "{number} min", "{number} 分钟";
+    hours(number): "{number} h", "{number} 小时";
+    days(number): "{number} d", "{number} 天";
+    ago(span): "{span} ago", "{span}前";
+}
