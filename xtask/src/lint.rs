@@ -10,6 +10,7 @@ use crate::pinned;
 use crate::test::install;
 
 const SHELL_SCRIPTS: [&str; 2] = [".ci/run", "packaging/debian/conclave.postinst"];
+const CONSOLE_SCRIPT: &str = "crates/frame/console/assets/console.js";
 const PYTHON_SCRIPTS: [&str; 2] =
     ["crates/testing/e2e/scripts/nacos/client.py", "crates/testing/e2e/scripts/eureka/client.py"];
 
@@ -22,6 +23,7 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<ExitCode> {
         let nacos = scope.spawn(|| pinned::nacos::vet_go_client(root));
         pinned::vet_rocketmq_producer(root)?;
         eslint(root)?;
+        console_script(root)?;
         ruff(root)?;
         nacos.join().ok().context("the thread of go vet panicked")?
     })?;
@@ -35,6 +37,20 @@ fn eslint(root: &Path) -> anyhow::Result<()> {
     let mut eslint = Command::new(folder.join("node_modules/.bin/eslint"));
     eslint.args(["--max-warnings", "0", "many_calls.mjs", "client.mjs", "eureka.mjs"]);
     must_succeed(eslint.current_dir(&folder))
+}
+
+/// ESLint, and TypeScript's strict check of the types in the comments.
+fn console_script(root: &Path) -> anyhow::Result<()> {
+    let folder = pinned::node_etcd(root)?;
+    // The ending makes it a module for both programs.
+    let script = "console.mjs";
+    std::fs::copy(root.join(CONSOLE_SCRIPT), folder.join(script))?;
+    let program = |name: &str| Command::new(folder.join("node_modules/.bin").join(name));
+    // TypeScript knows the names that a browser defines.
+    let rules = ["--max-warnings", "0", "--rule", "no-undef: off"];
+    must_succeed(program("eslint").args(rules).arg(script).current_dir(&folder))?;
+    let check = ["--allowJs", "--checkJs", "--noEmit", "--strict", "--skipLibCheck", "--target", "es2022"];
+    must_succeed(program("tsc").args(check).args(["--typeRoots", "none", script]).current_dir(&folder))
 }
 
 /// The default rules, and `ANN`, which asks for type annotations.

@@ -106,9 +106,15 @@ const H2SPEC: [&str; 4] = [
     "golang.org/x/net v0.65.0",
 ];
 
-/// Node's client of etcd on the oldest gRPC that is supported, and the linter of our script.
-const NODE_PACKAGES: [&str; 5] =
-    ["etcd3@1.1.2", "@grpc/grpc-js@1.12.6", "@grpc/proto-loader@0.7.15", "eslint@9.39.1", "@eslint/js@9.39.1"];
+/// Node's client of etcd on the oldest gRPC that is supported, and the linters of our scripts.
+const NODE_PACKAGES: [&str; 6] = [
+    "etcd3@1.1.2",
+    "@grpc/grpc-js@1.12.6",
+    "@grpc/proto-loader@0.7.15",
+    "eslint@9.39.1",
+    "@eslint/js@9.39.1",
+    "typescript@5.9.3",
+];
 
 fn folder(root: &Path) -> PathBuf {
     root.join("target/clients")

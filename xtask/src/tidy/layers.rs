@@ -13,6 +13,9 @@ struct Layer {
 /// Every crate may use it in its tests.
 const TEST_PORTS: &str = "testing/test-ports";
 
+/// Only the binary may use it.
+const CONSOLE: &str = "frame/console";
+
 /// A crate that several protocols share belongs to `frame`. No protocol depends on another one: a crate that is built
 /// on a protocol belongs to `services`.
 const LAYERS: [Layer; 7] = [
@@ -66,7 +69,8 @@ pub(super) fn check(metadata: &Value) -> Vec<String> {
         let (ours, foreign): (Vec<_>, Vec<_>) = all.iter().partition(|dependency| dependency["path"].is_string());
         for other in ours.iter().map(|dependency| folder(root, &dependency["path"])) {
             let is_oracle = (name, other) == ORACLE;
-            if !is_oracle && other != TEST_PORTS && !may_use.contains(&other) && !may_use.contains(&layer_of(other)) {
+            let is_below = may_use.contains(&other) || may_use.contains(&layer_of(other));
+            if (!is_oracle && other != TEST_PORTS && !is_below) || (other == CONSOLE && name != "conclave") {
                 findings.push(format!("{name} may not depend on {other} (xtask/src/tidy/layers.rs)"));
             }
         }
@@ -135,6 +139,13 @@ mod tests {
         assert_eq!(findings("protocols/etcd", &[ours("protocols/zookeeper")]), 1);
         assert_eq!(findings("core/node", &[ours("protocols/etcd")]), 1);
         assert_eq!(findings("frame/frontend", &[ours("protocols/etcd")]), 1);
+    }
+
+    #[test]
+    fn only_the_binary_uses_the_console() {
+        assert_eq!(findings("conclave", &[ours("frame/console")]), 0);
+        assert_eq!(findings("frame/admin", &[ours("frame/console")]), 1);
+        assert_eq!(findings("protocols/etcd", &[ours("frame/console")]), 1);
     }
 
     #[test]

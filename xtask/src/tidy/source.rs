@@ -19,6 +19,15 @@ const LARGE: [(&str, usize); 0] = [];
 const WITHOUT_PROTOCOLS: [&str; 5] =
     ["crates/core/raft/", "crates/core/log/", "crates/core/state/", "crates/core/member/", "crates/core/node/"];
 
+/// The console knows no protocol either. Its tests may name some.
+const CONSOLE: &str = "crates/frame/console/";
+
+/// The names by which `maud` takes text as markup. The console escapes all text.
+const UNESCAPED: [&str; 2] = ["PreEscaped", "render_to"];
+
+/// The one file that writes markup by itself: a link, through `maud`'s escaper.
+const MAY_RENDER: &str = "crates/frame/console/src/query.rs";
+
 /// Words of protocols.
 const PROTOCOL_WORDS: [&str; 14] = [
     "etcd",
@@ -117,6 +126,11 @@ fn rust_line(path: &str, line: &str) -> Vec<String> {
             found.push(format!("{word} does not belong where decisions are made"));
         }
     }
+    if path.starts_with(CONSOLE) && path != MAY_RENDER {
+        for word in UNESCAPED.iter().filter(|word| code.contains(*word)) {
+            found.push(format!("{word} writes text without escaping it: use `html!`"));
+        }
+    }
     let excuse = code.contains("[allow(") || code.contains("[expect(");
     if excuse && code.trim_end().ends_with(")]") && !code.contains("reason = ") {
         found.push("an excuse from a lint without its reason".to_owned());
@@ -130,7 +144,8 @@ fn is_test(path: &str) -> bool {
 
 /// The first protocol's word in a line of a crate that may have none.
 fn protocol_word(path: &str, line: &str) -> Option<&'static str> {
-    if !WITHOUT_PROTOCOLS.iter().any(|folder| path.starts_with(folder)) {
+    let is_console = path.starts_with(CONSOLE) && !is_test(path);
+    if !is_console && !WITHOUT_PROTOCOLS.iter().any(|folder| path.starts_with(folder)) {
         return None;
     }
     let line = line.to_lowercase();
@@ -216,6 +231,13 @@ mod tests {
         finds("crates/core/state/src/a.rs", "//! Head.\nfn next_zxid() {}\n", "\"zxid\"");
         assert!(found("crates/core/node/src/a.rs", "//! Head.\nlet fetched = 1; // a zkey\n").is_empty());
         assert!(found("crates/protocols/zookeeper/src/a.rs", "//! ZooKeeper.\n").is_empty());
+    }
+
+    #[test]
+    fn the_console_escapes_all_text_and_names_no_protocol() {
+        finds("crates/frame/console/src/a.rs", "//! Head.\nmaud::PreEscaped(key)\n", "without escaping");
+        finds("crates/frame/console/src/words/a.rs", "//! Head.\nKEYS: \"Keys of etcd\"\n", "\"etcd\"");
+        assert!(found("crates/frame/console/src/a/tests.rs", "//! Head.\nlogin(\"etcd\");\n").is_empty());
     }
 
     #[test]
