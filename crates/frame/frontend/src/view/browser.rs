@@ -7,9 +7,14 @@ mod entry;
 mod error;
 mod listing;
 mod scan;
+#[cfg(test)]
+mod tests;
 
 use std::future::ready;
 use std::net::SocketAddr;
+use std::sync::Arc;
+
+use node::{Failure, Handle, Reason, View};
 
 pub use entry::{Action, Entry, History, HistoryQuery, Table, Version};
 pub use error::{BrowseError, BrowseErrorKind, BrowseResult};
@@ -21,7 +26,7 @@ use crate::BoxFuture;
 
 /// The data of a protocol, as collections of named items. Names and values are any bytes.
 ///
-/// The plain methods run on blocking threads of the protocol's runtime. They read one [`node::Handle::view`] and need no leader.
+/// The plain methods run on blocking threads of the protocol's runtime. They read one [`readable_state`] and need no leader.
 /// The futures run on that runtime. Every argument comes from a client: an unknown collection is [`BrowseErrorKind::NotFound`].
 /// Each method checks the caller as the protocol's own port would.
 pub trait Browser: Send + Sync {
@@ -69,6 +74,21 @@ pub trait Browser: Send + Sync {
     ) -> BoxFuture<'a, BrowseResult<()>> {
         Box::pin(ready(Err(BrowseError::unsupported("changing data"))))
     }
+}
+
+/// The member's own state, which is old if there is no quorum.
+///
+/// # Errors
+/// No port would show it: it may lack accounts and permissions from before the member's start, or it differs from the leader's.
+pub fn readable_state(member: &Handle) -> BrowseResult<Arc<View>> {
+    if !member.has_caught_up() {
+        let message = "no leader has confirmed this member's data since its start: retry, or open another member";
+        return Err(BrowseError::new(BrowseErrorKind::NoLeader, message));
+    }
+    if member.status().diverged {
+        return Err(Failure::NotApplied(Reason::Diverged).into());
+    }
+    Ok(member.view())
 }
 
 /// A list of items of one kind. The flags say what the protocol can do, whatever the caller's rights are.

@@ -1,0 +1,84 @@
+//! Tests of the bounds of scans, tables and histories.
+
+use state::{LeaseId, State, TableId, TableSpec};
+
+use super::*;
+
+const TABLE: TableId = TableId(0x10);
+
+fn state_with(keys: impl IntoIterator<Item = Vec<u8>>) -> State {
+    let mut state = State::new(&[TableSpec { id: TABLE, name: "keys", history: state::History::EventsOnly }]);
+    let mut transaction = state.begin(0);
+    for key in keys {
+        transaction.put(TABLE, &key, b"value", LeaseId::NONE);
+    }
+    transaction.finish();
+    state
+}
+
+fn list(state: &State, query: &Query) -> Listing {
+    let mut scan = Scan::new(query);
+    scan.table(state, TABLE, Some(b'/'), |row, _| row);
+    scan.finish()
+}
+
+fn names(listing: &Listing) -> Vec<&[u8]> {
+    listing.rows.iter().map(|row| &row.name[..]).collect()
+}
+
+fn search(text: &str, in_values: bool) -> Query {
+    Query { search: Some(Search { text: text.into(), in_values }), limit: 10, ..Query::default() }
+}
+
+#[test]
+fn a_folder_costs_one_row_whatever_it_holds() {
+    let in_folder = (0..1000).map(|number| format!("a/{number}").into_bytes());
+    let state = state_with(in_folder.chain([&b"a"[..], b"a0", b"\xff/\xff"].map(<[u8]>::to_vec)));
+    let listing = list(&state, &Query { limit: 10, ..Query::default() });
+    assert_eq!(names(&listing), [&b"a"[..], b"a/", b"a0", b"\xff/"]);
+    assert_eq!((listing.rows[1].kind, listing.rows_read, listing.next), (RowKind::Folder, 4, None));
+
+    let first = list(&state, &Query { limit: 1, ..Query::default() });
+    let second = list(&state, &Query { limit: 1, start: first.next.unwrap(), ..Query::default() });
+    assert_eq!((names(&second), second.next.as_deref()), (vec![&b"a/"[..]], Some(&b"a0"[..])));
+}
+
+#[test]
+fn a_search_looks_below_the_folder_and_into_values_on_request() {
+    let state = state_with(["x/a/x", "x/b", "y/x"].map(|key| key.as_bytes().to_vec()));
+    assert_eq!(names(&list(&state, &Query { folder: "x/".into(), ..search("x", false) })), [b"x/a/x"]);
+    assert_eq!([false, true].map(|in_values| list(&state, &search("value", in_values)).rows.len()), [0, 3]);
+}
+
+#[test]
+fn a_scan_ends_at_its_rows_and_at_its_bytes_with_a_cursor() {
+    let query = search("missing", true);
+    for (value, rows) in [(Vec::new(), 100_000_u32), (vec![0; 16 << 20], 2)] {
+        let mut scan = Scan::new(&query);
+        let offer = |number: u32| scan.offer_at(&number.to_be_bytes(), b"name", &value, |row| row);
+        assert!((0..u32::MAX).try_for_each(offer).is_break());
+        let listing = scan.finish();
+        assert_eq!((listing.rows_read, listing.next), (u64::from(rows), Some(rows.to_be_bytes().to_vec())));
+    }
+}
+
+#[test]
+fn tables_and_histories_are_cut() {
+    let table = |rows| Table::new("rows", Text::new("", ""), std::iter::repeat_n(Row::new(""), rows));
+    assert_eq!([200, 201].map(table).map(|table| (table.rows.len(), table.is_cut)), [(200, false), (200, true)]);
+
+    // A version and the one before it fit a page whatever their size.
+    let (mut history, query) = (History::default(), HistoryQuery { limit: 10, ..HistoryQuery::default() });
+    let taken = ["3", "2", "1"].map(|id| history.offer(&query, Version::new(id.into(), None, Some(vec![0; 5 << 20]))));
+    assert_eq!((taken, history.next.as_deref()), ([true, true, false], Some("1")));
+}
+
+#[test]
+fn only_an_operator_or_a_verified_login_replaces_a_certificate() {
+    let passes = |is_operator, is_verified: Option<bool>| {
+        let login = is_verified.map(|is_verified| Login { user: String::new(), token: Vec::new(), is_verified });
+        Caller { address: ([127, 0, 0, 1], 0).into(), is_operator, login }.check_certificate(true).is_ok()
+    };
+    assert!(passes(true, None) && passes(false, Some(true)));
+    assert!(!passes(false, None) && !passes(false, Some(false)));
+}
