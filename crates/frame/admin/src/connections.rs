@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,9 +15,9 @@ use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use node::{Charge, Encryption, Slot};
+use node::{Charge, Slot};
 use socket2::SockRef;
-use tls::MaybeTls;
+use tls::{Acceptor, MaybeTls};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch::Receiver;
 use tokio::task::JoinSet;
@@ -25,7 +26,7 @@ use tower_service::Service as _;
 use tracing::debug;
 
 use crate::access::Role;
-use crate::{Admin, starting};
+use crate::{Admin, Connection, Mount, starting};
 
 /// The pause after the system refuses to hand over a connection.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
@@ -42,8 +43,18 @@ const UNREAD_TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) struct Server {
     pub(crate) admin: Arc<Admin>,
     pub(crate) router: Router,
-    pub(crate) encryption: Option<Encryption>,
+    /// The added routes, with their pages.
+    pub(crate) mount: Option<(Router, Arc<dyn Mount>)>,
+    pub(crate) security: Security,
     pub(crate) stop: Receiver<bool>,
+}
+
+/// The TLS and the roles of an address.
+pub(crate) enum Security {
+    /// The admin address: plain text, or TLS with a certificate of the members.
+    Members,
+    /// The own address of a mount: only TLS, if it has a certificate.
+    Own(Option<Acceptor>),
 }
 
 /// Serves until told to stop, and then until the requests under way are answered.
@@ -58,7 +69,7 @@ pub(crate) async fn serve(listener: TcpListener, server: Server) {
             while connections.try_join_next().is_some() {}
             let (server, slot) = (Arc::clone(&server), Arc::new(server.admin.connections.take(client.ip()).await));
             connections.spawn(async move {
-                if let Some(Err(error)) = slot.unless_evicted(server.serve(socket, &slot)).await {
+                if let Some(Err(error)) = slot.unless_evicted(server.serve(socket, client, &slot)).await {
                     debug!(%client, %error, "connection to the admin address failed");
                 }
             });
@@ -73,17 +84,23 @@ pub(crate) async fn serve(listener: TcpListener, server: Server) {
 }
 
 impl Server {
-    async fn serve(&self, socket: TcpStream, slot: &Arc<Slot>) -> io::Result<()> {
+    async fn serve(&self, socket: TcpStream, address: SocketAddr, slot: &Arc<Slot>) -> io::Result<()> {
         SockRef::from(&socket).set_tcp_user_timeout(Some(UNREAD_TIMEOUT))?;
         let wire = tokio::select! {
             wire = timeout(self.admin.timeout, self.handshake(socket)) => wire??,
             () = wait_for_shutdown(self.stop.clone()) => return Ok(()),
         };
-        // The handshake has checked the certificate.
-        let role = if matches!(wire, MaybeTls::Encrypted(_)) { Role::Operator } else { self.admin.anonymous_role };
+        let is_encrypted = matches!(wire, MaybeTls::Encrypted(_));
+        let role = match self.security {
+            // The handshake has checked the certificate.
+            Security::Members if is_encrypted => Role::Operator,
+            Security::Members => self.admin.anonymous_role,
+            Security::Own(_) => Role::Monitor,
+        };
         let service = hyper::service::service_fn(|mut request: Request<Incoming>| async move {
             slot.touch();
             request.extensions_mut().insert(role);
+            request.extensions_mut().insert(Connection { address, role, is_encrypted });
             let response = self.answer(request, role).await;
             Ok::<_, Infallible>(self.charged(response, slot).await)
         });
@@ -101,8 +118,11 @@ impl Server {
 
     /// Waits for the first byte, and for the TLS handshake if the client begins one.
     async fn handshake(&self, socket: TcpStream) -> io::Result<MaybeTls> {
-        match (tls::begins_encrypted(&socket).await?, &self.encryption) {
-            (true, Some(encryption)) => encryption.mutual.accept(socket).await,
+        match (tls::begins_encrypted(&socket).await?, &self.security, &self.admin.encryption) {
+            (true, Security::Members, Some(encryption)) => encryption.mutual.accept(socket).await,
+            (_, Security::Own(Some(acceptor)), _) => {
+                Ok(MaybeTls::Encrypted(Box::new(acceptor.accept(socket).await?.into())))
+            }
             _ => Ok(MaybeTls::Plain(socket)),
         }
     }
@@ -111,8 +131,11 @@ impl Server {
     async fn answer(&self, request: Request<Incoming>, role: Role) -> Response {
         let (head, body) = request.into_parts();
         let member = self.admin.handle.get();
-        // A client that may give no order must not hold the memory that imports and loads wait for.
-        let limit = if role < Role::Operator {
+        let mount = self.mount.as_ref().filter(|(_, mount)| mount.takes(&head));
+        let limit = if let Some((_, mount)) = mount {
+            mount.body_limit(&head).max(UNCHARGED_BYTES)
+        } else if role < Role::Operator {
+            // A client that may give no order must not hold the memory that imports and loads wait for.
             UNCHARGED_BYTES
         } else {
             member.map_or(0, |member| member.limits().request_bytes).max(BODY_BYTES)
@@ -137,8 +160,8 @@ impl Server {
         };
         // The page refuses a body that is too large in its own words.
         let failed = |error: axum::Error| Body::from_stream(tokio_stream::once(Err::<Bytes, _>(error.into_inner())));
-        let Ok(response) =
-            self.router.clone().call(Request::from_parts(head, body.map_or_else(failed, Body::from))).await;
+        let mut router = mount.map_or(&self.router, |(pages, _)| pages).clone();
+        let Ok(response) = router.call(Request::from_parts(head, body.map_or_else(failed, Body::from))).await;
         response
     }
 

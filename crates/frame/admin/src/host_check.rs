@@ -38,6 +38,11 @@ impl Hosts {
         host.parse::<IpAddr>().is_ok() || is_private() || self.0.contains(host)
     }
 
+    /// The same for `host:port` or `host`.
+    pub(crate) fn know_address(&self, address: &str) -> bool {
+        self.know(&host_of(address))
+    }
+
     /// Why a request is not answered, if it may come from a web page of another site.
     fn objection(&self, version: Version, headers: &HeaderMap) -> Option<String> {
         // No browser speaks HTTP/1.0. This program's own commands do, and name a member as their user does.
@@ -46,7 +51,7 @@ impl Hosts {
         }
         let text = |name| headers.get(name).map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
         let shown = text(header::HOST).unwrap_or_default();
-        if !self.know(&host_of(&shown)) {
+        if !self.know_address(&shown) {
             return Some(format!(
                 "unknown host name {shown:?} in the Host header: use the IP address, or add the name to admin.hosts"
             ));

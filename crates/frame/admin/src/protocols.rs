@@ -1,5 +1,6 @@
 //! Calls into protocols. Each runs on its protocol's threads, so one that blocks or panics hurts no other route. Knows no protocol.
 
+use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -10,12 +11,12 @@ use axum::http::StatusCode;
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use frontend::scoped_runtime::ScopedRuntime;
-use frontend::view::ResourceKind;
+use frontend::view::{Browser, ResourceKind};
 use frontend::{FrontEnd, ProtocolView, Scope};
 use node::ProtocolId;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
-use tokio::task::{JoinError, JoinSet};
+use tokio::task::{JoinError, JoinHandle, JoinSet};
 use tokio::time::timeout;
 use tower_service::Service as _;
 
@@ -69,11 +70,17 @@ impl Drop for Registration {
 }
 
 /// The reason why a protocol gives no answer.
-pub(crate) enum Unavailable {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Unavailable {
+    /// The member has no address for a protocol of this name.
+    NotServed,
     /// The ports of the protocol with this title are closed.
     Starting(&'static str),
+    /// Too many calls wait.
     Busy,
+    /// Its server has stopped during the call.
     Stopped,
+    /// The call has panicked.
     Panicked,
 }
 
@@ -83,17 +90,33 @@ impl From<JoinError> for Unavailable {
     }
 }
 
+impl Unavailable {
+    /// The status code of an answer that reports it.
+    #[must_use]
+    pub fn status(&self) -> StatusCode {
+        match self {
+            Unavailable::NotServed => StatusCode::NOT_FOUND,
+            Unavailable::Panicked => StatusCode::INTERNAL_SERVER_ERROR,
+            Unavailable::Starting(_) | Unavailable::Busy | Unavailable::Stopped => StatusCode::SERVICE_UNAVAILABLE,
+        }
+    }
+}
+
+impl fmt::Display for Unavailable {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Unavailable::NotServed => out.write_str("unknown protocol: this member does not serve it"),
+            Unavailable::Starting(title) => write!(out, "starting: {title} clients are not served yet"),
+            Unavailable::Busy => write!(out, "too many concurrent requests to one protocol (limit {CALLS_MAX}): retry"),
+            Unavailable::Stopped => out.write_str("the protocol's server is not running: retry"),
+            Unavailable::Panicked => out.write_str("the page failed: see the member's log"),
+        }
+    }
+}
+
 impl IntoResponse for Unavailable {
     fn into_response(self) -> Response {
-        let message = match self {
-            Unavailable::Starting(title) => format!("starting: {title} clients are not served yet\n"),
-            Unavailable::Busy => format!("too many concurrent requests to one protocol (limit {CALLS_MAX}): retry\n"),
-            Unavailable::Stopped => "the protocol's server is not running: retry\n".to_owned(),
-            Unavailable::Panicked => {
-                return (StatusCode::INTERNAL_SERVER_ERROR, "the page failed: see the member's log\n").into_response();
-            }
-        };
-        (StatusCode::SERVICE_UNAVAILABLE, message).into_response()
+        (self.status(), format!("{self}\n")).into_response()
     }
 }
 
@@ -177,6 +200,14 @@ impl Server {
             read(&*view)
         };
         Ok(self.runtime.spawn_blocking(call).await?)
+    }
+
+    pub(crate) fn browser(&self) -> Option<Arc<dyn Browser>> {
+        self.view.browser()
+    }
+
+    pub(crate) fn spawn<T: Send + 'static>(&self, task: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
+        self.runtime.spawn(task)
     }
 
     /// Begins a summary, or joins the one that is being made.

@@ -58,6 +58,7 @@ pub(crate) fn router(shared: &Arc<Shared>) -> Router {
         .route("/debug/damage", post(crate::debug::damage))
         .route("/debug/panic", post(crate::debug::panic));
     let hosts = &shared.admin.hosts;
+    let mounted = shared.mount.as_ref().map(|mount| mount.operator_routes()).unwrap_or_default();
     // Probes and scrapes may use any host name.
     Router::new()
         .route("/", get(index))
@@ -73,6 +74,7 @@ pub(crate) fn router(shared: &Arc<Shared>) -> Router {
         .fallback(protocol_page)
         .with_state(Arc::clone(shared))
         .merge(require(Role::Reader, hosts, explanations(shared)))
+        .merge(require(Role::Operator, hosts, mounted))
 }
 
 /// `/NAME/why` of every protocol. They read the state, so they answer also where the protocol is not served.
@@ -94,6 +96,9 @@ async fn index(State(shared): State<Arc<Shared>>) -> String {
     };
     let (path, about) = frontend::why::INDEX.trim().split_once("  ").unwrap_or_default();
     line(path, about.trim());
+    for (path, about) in shared.mount.iter().flat_map(|mount| mount.index()) {
+        line(path, about);
+    }
     for front_end in shared.admin.served().map(|slot| slot.options.front_end) {
         line(&format!("/metrics/{}", front_end.name()), &format!("metrics of {}", front_end.title()));
         for (path, about) in front_end.page_index() {

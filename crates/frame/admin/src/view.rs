@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use crate::access::Role;
-use crate::problems::{member_problems, mixed_versions};
+use crate::problems::{MIXED_VERSIONS, member_problems, mixed_versions};
 use crate::protocols::{ProtocolSlot, Server, Unavailable};
 use crate::{Admin, Report, Shared, starting};
 
@@ -25,6 +25,8 @@ const SUMMARY_TIMEOUT: Duration = Duration::from_secs(5);
 /// The items of a page without `limit`, and the most.
 const ITEMS_DEFAULT: usize = 200;
 const ITEMS_MAX: usize = 1000;
+/// The kind of the problem that a restarted member shows an old state.
+const NOT_CAUGHT_UP: &str = "not_caught_up";
 
 /// The answer of `/view`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -97,8 +99,17 @@ impl ViewReport {
         ViewReport { member: status.name.clone(), problems, protocols }
     }
 
+    /// The same with the problems of a newer status of its member.
+    #[must_use]
+    pub fn with_problems_of(mut self, report: &Report) -> ViewReport {
+        self.problems.retain(|problem| [MIXED_VERSIONS, NOT_CAUGHT_UP].contains(&problem.kind.as_str()));
+        self.problems.splice(..0, member_problems(report));
+        self
+    }
+
     /// The subjects of a protocol's problems are names of users' data.
-    fn for_role(mut self, role: Role) -> ViewReport {
+    #[must_use]
+    pub fn for_role(mut self, role: Role) -> ViewReport {
         if role < Role::Reader {
             for problem in self.protocols.iter_mut().flat_map(|protocol| &mut protocol.summary.problems) {
                 problem.subjects.clear();
@@ -128,7 +139,7 @@ fn closed() -> Summary {
 fn not_caught_up() -> Problem {
     let text = "restarted members that show only their last snapshot";
     let advice = "Their logs hold the newer writes, which appear once they reach a leader.";
-    Problem::warning("not_caught_up", text, advice).with_count(1).local()
+    Problem::warning(NOT_CAUGHT_UP, text, advice).with_count(1).local()
 }
 
 /// A request that is not answered.

@@ -1,0 +1,125 @@
+//! Calls for other crates of the same process: this member's reports, its protocols, and the other members. Checks no role.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use frontend::view::{Browser, ResourceKind};
+use frontend::{FrontEnd, ProtocolView};
+use hyper::Request;
+use node::{Encryption, Handle};
+use serde::de::DeserializeOwned;
+
+use crate::client::{self, ClientCertificate, GET_TIMEOUT};
+use crate::protocols::{Server, Unavailable};
+use crate::source::{Source, of_report};
+use crate::{Admin, ProtocolOptions, Report, Role, ViewReport};
+
+impl Admin {
+    /// The member's name.
+    #[must_use]
+    pub fn member(&self) -> &str {
+        &self.member
+    }
+
+    /// The ensemble's name.
+    #[must_use]
+    pub fn ensemble(&self) -> &str {
+        &self.ensemble
+    }
+
+    /// The running member. `None` while it reads its log.
+    #[must_use]
+    pub fn handle(&self) -> Option<&Handle> {
+        self.handle.get()
+    }
+
+    /// The role of a client without a certificate of the members.
+    #[must_use]
+    pub fn anonymous_role(&self) -> Role {
+        self.anonymous_role
+    }
+
+    /// The member's certificate, if it has one.
+    #[must_use]
+    pub fn encryption(&self) -> Option<&Encryption> {
+        self.encryption.as_ref()
+    }
+
+    /// Whether the value of a `Host` header can only mean this member.
+    #[must_use]
+    pub fn knows_host(&self, host: &str) -> bool {
+        self.hosts.know_address(host)
+    }
+
+    /// The answer of `/view` for this role. It waits at most `wait` for the summaries. `None` while the member reads its log.
+    pub async fn view(&self, role: Role, wait: Duration) -> Option<ViewReport> {
+        let (member, slots) = (self.handle()?, self.served().collect());
+        Some(ViewReport::of(member, slots, wait).await.for_role(role))
+    }
+
+    /// All protocols of the program, served or not.
+    pub fn front_ends(&self) -> impl Iterator<Item = &'static dyn FrontEnd> {
+        self.protocols.iter().map(|slot| slot.options.front_end)
+    }
+
+    /// The protocols for which the member has an address.
+    pub fn protocols(&self) -> impl Iterator<Item = &ProtocolOptions> {
+        self.served().map(|slot| &slot.options)
+    }
+
+    /// The browser of a protocol, if it has one. Call its methods inside [`Admin::call`] and [`Admin::run`].
+    pub fn browser(&self, protocol: &str) -> Result<Option<Arc<dyn Browser>>, Unavailable> {
+        Ok(self.server(protocol)?.browser())
+    }
+
+    /// The kinds of resources of a protocol.
+    pub fn kinds(&self, protocol: &str) -> Result<&'static [ResourceKind], Unavailable> {
+        Ok(self.server(protocol)?.kinds)
+    }
+
+    /// Reads the view of a protocol on one of its blocking threads. A few calls run at a time, and further ones wait.
+    pub async fn call<T: Send + 'static>(
+        &self,
+        protocol: &str,
+        read: impl FnOnce(&dyn ProtocolView) -> T + Send + 'static,
+    ) -> Result<T, Unavailable> {
+        self.server(protocol)?.call(read).await
+    }
+
+    /// Runs a task on the runtime of a protocol. The task goes on to its end if the caller leaves.
+    pub async fn run<T: Send + 'static>(
+        &self,
+        protocol: &str,
+        task: impl Future<Output = T> + Send + 'static,
+    ) -> Result<T, Unavailable> {
+        let task = self.server(protocol)?.spawn(task);
+        Ok(task.await?)
+    }
+
+    fn server(&self, protocol: &str) -> Result<Arc<Server>, Unavailable> {
+        self.served().find(|slot| slot.name() == protocol).ok_or(Unavailable::NotServed)?.server()
+    }
+
+    /// All members that have an admin address. [`Source::is_named`] marks this one. Empty while it reads its log.
+    #[must_use]
+    pub fn sources(&self) -> Vec<Source> {
+        self.status().map(|status| of_report(&Report::of(&status))).unwrap_or_default()
+    }
+
+    /// The JSON at `path` of a member's admin address, within 2 s. With a certificate, this member asks as an operator.
+    ///
+    /// # Errors
+    /// The member does not answer. An answer other than 200 is a [`client::HttpError`].
+    pub async fn ask<T: DeserializeOwned>(&self, address: &str, path: &str) -> anyhow::Result<T> {
+        let open = |certificate| client::open(address, certificate, Request::get(path), String::new());
+        let page = async {
+            let Some(encryption) = &self.encryption else { return open(None).await };
+            match open(Some(ClientCertificate { mutual: &encryption.mutual, listed: None })).await {
+                // While TLS is being introduced, the other member may have no certificate yet.
+                Err(error) if encryption.optional && !error.is::<client::HttpError>() => open(None).await,
+                answer => answer,
+            }
+        };
+        client::decode(address, path, page, GET_TIMEOUT).await
+    }
+}
