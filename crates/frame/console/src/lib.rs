@@ -28,8 +28,10 @@ mod router;
 mod settings;
 mod words;
 
-pub use console::Console;
+use console::Console;
+pub use console::start;
 use context::Context;
+pub use login::{LINK_PATH, LINK_SECONDS_MAX, LinkOrder, LinkReport};
 use refusal::{Answer, Refusal};
 use router::{Need, Routes, redirect};
 pub use settings::{Mode, Settings};

@@ -2,6 +2,7 @@
 //!
 //! A sentence is written whole in each language, because the order of its parts differs. The texts of a protocol come from its view.
 
+pub(crate) mod login;
 pub(crate) mod shell;
 
 pub(crate) use frontend::view::Text;

@@ -1,0 +1,193 @@
+//! Context of one request: its parameters, its user, and the rights of that user in the console. Knows no page.
+//!
+//! | right | a user without a session needs | a session that has it |
+//! |---|---|---|
+//! | names of a protocol's data | the role reader | an operator's, or a verified login to that protocol |
+//! | values | the role operator | the same |
+//! | changes of data | – | the same |
+//! | clients and slow requests | the role reader | an operator's |
+//! | changes of members and backups | – | an operator's |
+//!
+//! The protocol then checks the [`Caller`] as it would on its own port.
+
+use std::fmt::Display;
+use std::sync::Arc;
+use std::time::Instant;
+
+use admin::{Admin, Role};
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, Method};
+use frontend::view::browser::Caller;
+use tracing::{info, warn};
+
+use crate::html::{self, Page, Viewer};
+use crate::login::Session;
+use crate::preferences::Preferences;
+use crate::query::{Link, Query};
+use crate::router::Client;
+use crate::words::Language;
+use crate::{Answer, Console, Mode, Need, Refusal};
+
+/// The argument of every page.
+#[derive(Clone)]
+pub(crate) struct Context {
+    pub(crate) console: Arc<Console>,
+    /// The name of the route.
+    pub(crate) page: &'static str,
+    pub(crate) query: Query,
+    /// Empty unless the method is POST.
+    pub(crate) form: Query,
+    pub(crate) headers: HeaderMap,
+    pub(crate) method: Method,
+    pub(crate) language: Language,
+    pub(crate) client: Client,
+    pub(crate) session: Option<Arc<Session>>,
+}
+
+impl Context {
+    /// The context of a request whose form is not read yet.
+    pub(crate) fn new(console: Arc<Console>, page: &'static str, head: Parts) -> Context {
+        let query = Query::parse(head.uri.query().unwrap_or_default().as_bytes());
+        let client = Client::of(&head, &console.proxies);
+        let session = console.logins.session(&client, &head.headers, Instant::now());
+        let language = Preferences::of(&query, &head.headers).language;
+        let (form, Parts { headers, method, .. }) = (Query::default(), head);
+        Context { console, page, query, form, headers, method, language, client, session }
+    }
+
+    /// A request with an operator's session, to a member that still reads its log.
+    #[cfg(test)]
+    pub(crate) fn for_test(language: Language) -> Context {
+        let (head, ()) = axum::http::Request::new(()).into_parts();
+        let context = Context::new(Console::for_test(crate::Settings::default()), "overview", head);
+        let session = Session::of_operator(None, Instant::now(), context.console.settings.session_timeout);
+        Context { language, session: Some(Arc::new(session)), ..context }
+    }
+
+    pub(crate) fn admin(&self) -> &Arc<Admin> {
+        &self.console.admin
+    }
+
+    /// The role of the connection, or of an operator's session.
+    pub(crate) fn role(&self) -> Role {
+        if self.has_operator_session() { Role::Operator } else { self.client.role }
+    }
+
+    fn has_operator_session(&self) -> bool {
+        self.session.as_ref().is_some_and(|session| session.is_operator)
+    }
+
+    /// Whether the session gives all rights of the console for the data of this protocol.
+    fn has_session_for(&self, protocol: &str) -> bool {
+        self.session.as_ref().is_some_and(|session| session.is_for(protocol))
+    }
+
+    /// Whether the user has a session that gives any right.
+    pub(crate) fn is_logged_in(&self) -> bool {
+        self.session.as_ref().is_some_and(|session| session.is_verified())
+    }
+
+    pub(crate) fn allows(&self, need: Need) -> bool {
+        match need {
+            Need::Nothing | Need::Monitor => true,
+            Need::Reader => self.role() >= Role::Reader,
+            Need::Data => self.role() >= Role::Reader || self.is_logged_in(),
+            Need::Operator => self.has_operator_session(),
+        }
+    }
+
+    pub(crate) fn is_read_only(&self) -> bool {
+        self.console.settings.mode != Mode::Change
+    }
+
+    /// Whether the console lets the user change the data of a protocol. `None` stands for members and backups.
+    pub(crate) fn may_change(&self, protocol: Option<&str>) -> bool {
+        !self.is_read_only() && protocol.map_or(self.has_operator_session(), |protocol| self.has_session_for(protocol))
+    }
+
+    pub(crate) fn may_read_values(&self, protocol: &str) -> bool {
+        self.role() == Role::Operator || self.has_session_for(protocol)
+    }
+
+    /// The caller for the names of a protocol's data.
+    pub(crate) fn caller(&self, protocol: &str) -> Result<Caller, Refusal> {
+        self.caller_if(self.role() >= Role::Reader || self.has_session_for(protocol), protocol)
+    }
+
+    /// The caller for values, their history and a search in them.
+    pub(crate) fn value_caller(&self, protocol: &str) -> Result<Caller, Refusal> {
+        self.caller_if(self.may_read_values(protocol), protocol)
+    }
+
+    /// The caller for a change.
+    pub(crate) fn changing_caller(&self, protocol: &str) -> Result<Caller, Refusal> {
+        self.check_mode()?;
+        self.caller_if(self.has_session_for(protocol), protocol)
+    }
+
+    /// The caller for a login, which needs no right.
+    pub(crate) fn login_caller(&self, protocol: &str) -> Caller {
+        let login = self.session.as_ref().and_then(|session| session.logins.get(protocol).cloned());
+        Caller { address: self.client.address, is_operator: self.role() == Role::Operator, login }
+    }
+
+    fn caller_if(&self, is_allowed: bool, protocol: &str) -> Result<Caller, Refusal> {
+        if !is_allowed {
+            return Err(Refusal::LoginNeeded { protocol: Some(protocol.to_owned()), detail: String::new() });
+        }
+        Ok(self.login_caller(protocol))
+    }
+
+    /// Refuses a change in read-only mode.
+    pub(crate) fn check_mode(&self) -> Result<(), Refusal> {
+        if self.is_read_only() { Err(Refusal::ReadOnly) } else { Ok(()) }
+    }
+
+    /// The page of this request. The answer to a form cannot be opened again, so it has the first page.
+    fn here(&self) -> Link {
+        if self.method == Method::POST { Link::default() } else { Link::of(self.page, self.query.clone()) }
+    }
+
+    /// The login page, which leads back to this page.
+    pub(crate) fn login_link(&self, protocol: Option<&str>) -> Link {
+        Link::to("login").with_some("protocol", protocol).with("next", self.here().without("live").to_string())
+    }
+
+    fn users(&self) -> Vec<String> {
+        self.session.as_ref().map(|session| session.users()).unwrap_or_default()
+    }
+
+    pub(crate) fn viewer(&self) -> Viewer {
+        Viewer {
+            language: self.language,
+            theme: Preferences::of(&self.query, &self.headers).theme,
+            ensemble: self.admin().ensemble().to_owned(),
+            member: self.admin().member().to_owned(),
+            is_read_only: self.is_read_only(),
+            users: self.users(),
+            form_token: self.session.as_ref().map(|session| session.form_token.clone()),
+            here: self.here(),
+        }
+    }
+
+    /// A page in the layout.
+    pub(crate) fn show(&self, page: Page) -> Answer {
+        Ok(page.respond(&self.viewer()))
+    }
+
+    /// Writes the line of a change into the member's log: the user, the address and the subject, but no value.
+    pub(crate) fn log_change(
+        &self,
+        action: &str,
+        protocol: Option<&str>,
+        subject: &[u8],
+        outcome: Result<(), &dyn Display>,
+    ) {
+        let (user, client) = (html::visible(self.users().join(", ")), self.client.address.ip());
+        let (action, protocol, subject) = (html::visible(action), protocol.map(html::visible), html::visible(subject));
+        match outcome.map_err(|error| html::visible(error.to_string())) {
+            Ok(()) => info!(user, %client, action, protocol, subject, "console change"),
+            Err(error) => warn!(user, %client, action, protocol, subject, error, "console change failed"),
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! Sessions, and the ways to open one. They live in the memory of one member, and end with its process.
+//!
+//! | module | job |
+//! |---|---|
+//! | `sessions` | the open sessions and their rights |
+//! | `link` | the link of `conclave console`, which opens an operator's session |
+//! | `page` | the login of a protocol's user, and the logout |
+//! | `attempts` | the limit on failed logins |
+//! | `secret` | random secrets and their digests |
+
+mod attempts;
+mod link;
+mod page;
+mod secret;
+mod sessions;
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
+use admin::Admin;
+use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
+use axum::response::Response;
+
+pub(crate) use link::link_route;
+pub use link::{LINK_PATH, LINK_SECONDS_MAX, LinkOrder, LinkReport};
+pub(crate) use sessions::Session;
+
+use self::attempts::Attempts;
+use self::link::Codes;
+use self::sessions::Sessions;
+use crate::query::Link;
+use crate::router::Client;
+use crate::words::login as words;
+use crate::{Answer, Context, Need, Refusal, Routes, Settings, redirect};
+
+pub(crate) fn routes(routes: &mut Routes) {
+    routes.page("login", Need::Nothing, page::show);
+    routes.login("login", page::log_in);
+    routes.login("logout", page::log_out);
+    routes.page(link::ENTER, Need::Nothing, link::enter);
+}
+
+/// The state of all logins.
+pub(crate) struct Logins {
+    /// The ports of one host share their cookies, so each member has a name of its own.
+    cookie: String,
+    sessions: Mutex<Sessions>,
+    codes: Mutex<Codes>,
+    attempts: Mutex<Attempts>,
+}
+
+impl Logins {
+    pub(crate) fn new(admin: &Admin, settings: &Settings) -> Logins {
+        Logins {
+            cookie: format!("conclave-{}", secret::short_name(&format!("{}\n{}", admin.ensemble(), admin.member()))),
+            sessions: Mutex::new(Sessions::new(settings.sessions)),
+            codes: Mutex::default(),
+            attempts: Mutex::new(Attempts::new(settings.login_attempts, settings.login_interval)),
+        }
+    }
+
+    /// A browser lets no page over plain HTTP set a cookie with this prefix.
+    fn cookie_name(&self, client: &Client) -> String {
+        format!("{}{}", if client.is_secure { "__Secure-" } else { "" }, self.cookie)
+    }
+
+    /// The session of a request.
+    pub(crate) fn session(&self, client: &Client, headers: &HeaderMap, now: Instant) -> Option<Arc<Session>> {
+        let start = format!("{}=", self.cookie_name(client));
+        let lines = headers.get_all(header::COOKIE).into_iter();
+        let cookies = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
+        // A browser sends one for each path under which it has reached the console.
+        let mut secrets = cookies.filter_map(|cookie| cookie.trim_ascii().strip_prefix(start.as_bytes()));
+        secrets.find_map(|secret| lock(&self.sessions).find(secret, now))
+    }
+
+    /// The cookie has no `Path`, so the browser takes the console's folder, behind any proxy.
+    fn set_cookie(&self, client: &Client, secret: Option<&str>, response: &mut Response) {
+        let (name, secure) = (self.cookie_name(client), if client.is_secure { "; Secure" } else { "" });
+        let cookie = format!("{name}={}; HttpOnly; SameSite=Strict{secure}", secret.unwrap_or("; Max-Age=0"));
+        response.headers_mut().append(header::SET_COOKIE, HeaderValue::try_from(cookie).expect("it is all ASCII"));
+    }
+}
+
+/// Opens `session` in place of the request's, and sends the browser to `next`. A secret from before the login is worthless then.
+fn open(context: &Context, session: Session, next: &Link) -> Answer {
+    let (logins, limit) = (&context.console.logins, context.console.settings.sessions);
+    let secret = lock(&logins.sessions).open(session, context.session.as_ref(), Instant::now());
+    let full = || Refusal::new(StatusCode::SERVICE_UNAVAILABLE, words::too_many_sessions(context.language, limit));
+    let mut response = redirect(next);
+    logins.set_cookie(&context.client, Some(&secret.ok_or_else(full)?), &mut response);
+    Ok(response)
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,174 @@
+//! Login page, the login of a protocol's user, and the logout. The protocol checks the password.
+
+use std::time::Instant;
+
+use axum::http::StatusCode;
+use frontend::FrontEnd;
+use frontend::view::browser::{BrowseErrorKind, Login};
+use maud::{Markup, html};
+use tracing::{info, warn};
+
+use super::{Session, lock, open};
+use crate::html::{self, Page, Section, Tone};
+use crate::query::{Link, Query};
+use crate::router::check_token;
+use crate::words::login as words;
+use crate::{Answer, Context, Refusal, redirect};
+
+/// The longest user name or password.
+const TEXT_BYTES_MAX: usize = 1024;
+
+pub(super) async fn show(context: Context) -> Answer {
+    context.show(page(&context, None).await)
+}
+
+pub(super) async fn log_in(context: Context) -> Answer {
+    let protocol = context.form.text("protocol").unwrap_or_default();
+    let login = match check_password(&context, protocol).await {
+        Ok(login) => login,
+        Err(Refusal::Failed { status, sentence }) => {
+            return context.show(page(&context, Some(&sentence)).await.status(status));
+        }
+        Err(other) => return Err(other),
+    };
+    info!(user = html::visible(&login.user), client = %context.client.address.ip(), protocol, "console login");
+    let ends = Instant::now() + context.console.settings.session_timeout;
+    let session = Session::with_login(context.session.as_deref(), protocol, login, ends);
+    open(&context, session, &next_page(&context.query))
+}
+
+pub(super) async fn log_out(context: Context) -> Answer {
+    let (logins, mut response) = (&context.console.logins, redirect(&Link::default()));
+    if let Some(session) = &context.session {
+        check_token(&context, &context.form)?;
+        lock(&logins.sessions).close(session);
+    }
+    logins.set_cookie(&context.client, None, &mut response);
+    Ok(response)
+}
+
+async fn check_password(context: &Context, protocol: &str) -> Result<Login, Refusal> {
+    let (language, client) = (context.language, context.client.address.ip());
+    if !context.client.is_confidential {
+        return Err(Refusal::new(StatusCode::FORBIDDEN, language.of(words::NOT_ENCRYPTED)));
+    }
+    let text = |name: &str| context.form.text(name).map(str::to_owned).ok_or_else(|| Refusal::Missing(name.to_owned()));
+    let (user, password) = (text("user")?, text("password")?);
+    if user.len().max(password.len()) > TEXT_BYTES_MAX {
+        return Err(Refusal::invalid(words::too_long(language, TEXT_BYTES_MAX)));
+    }
+    let browser = context.admin().browser(protocol)?;
+    let browser = browser.ok_or_else(|| Refusal::not_found(language.of(words::NO_LOGINS)))?;
+    let attempts = &context.console.logins.attempts;
+    lock(attempts).take(client, Instant::now()).map_err(|wait| {
+        Refusal::new(StatusCode::TOO_MANY_REQUESTS, words::too_many_attempts(language, wait.as_secs() + 1))
+    })?;
+    let (caller, shown) = (context.login_caller(protocol), html::visible(&user));
+    match context.admin().run(protocol, async move { browser.login(&caller, &user, &password).await }).await? {
+        Ok(login) if login.is_verified => {
+            lock(attempts).give_back(client);
+            Ok(login)
+        }
+        // The attempt stays counted: the data that it opens tell whether the guess was right.
+        Ok(login) if context.caller(protocol).is_ok() => Ok(login),
+        Ok(_) => Err(Refusal::new(StatusCode::FORBIDDEN, language.of(words::UNVERIFIED))),
+        Err(error) => {
+            warn!(user = shown, %client, protocol, error = html::visible(&error.message), "console login failed");
+            let status = match error.kind {
+                BrowseErrorKind::LoginNeeded | BrowseErrorKind::NotAllowed => StatusCode::FORBIDDEN,
+                BrowseErrorKind::Invalid | BrowseErrorKind::TooLarge => StatusCode::BAD_REQUEST,
+                _ => StatusCode::SERVICE_UNAVAILABLE,
+            };
+            Err(Refusal::new(status, error.message))
+        }
+    }
+}
+
+/// The page after the login. A [`Link`] cannot leave the console, whatever the parameter holds.
+fn next_page(query: &Query) -> Link {
+    let next = query.text("next").unwrap_or_default();
+    match next.split_once('?').unwrap_or((next, "")) {
+        ("" | "login" | super::link::ENTER, _) => Link::default(),
+        (page, query) => Link::of(page, Query::parse(query.as_bytes())),
+    }
+}
+
+/// The protocols that take a login now.
+async fn protocols(context: &Context) -> Vec<&'static dyn FrontEnd> {
+    let served: Vec<_> = context.admin().protocols().map(|protocol| protocol.front_end).collect();
+    let mut found = Vec::new();
+    for front_end in served {
+        let asked = context.admin().call(front_end.name(), |view| view.browser().is_some_and(|one| one.has_login()));
+        if asked.await == Ok(true) {
+            found.push(front_end);
+        }
+    }
+    found
+}
+
+async fn page(context: &Context, error: Option<&str>) -> Page {
+    let (protocols, language) = (protocols(context).await, context.language);
+    let as_user = if protocols.is_empty() {
+        html::empty(language.of(words::NO_LOGINS))
+    } else if context.client.is_confidential {
+        html! { p { (language.of(words::AS_USER_ABOUT)) } (form(context, &protocols)) }
+    } else {
+        html::notice(Tone::Warning, html! { (language.of(words::NOT_ENCRYPTED)) })
+    };
+    let as_operator = html! {
+        p { (language.of(words::AS_OPERATOR_ABOUT)) }
+        (html::command(language, "conclave console --config /etc/conclave/conclave.toml"))
+    };
+    let body = html! {
+        (html::heading(language.of(words::LOG_IN), html! {}))
+        @if let Some(error) = error {
+            div #error role="alert" { (html::notice(Tone::Failure, html::text(error))) }
+        }
+        div.columns {
+            (html::section("as-user", language.of(words::AS_USER), as_user))
+            (html::section("as-operator", language.of(words::AS_OPERATOR), as_operator))
+        }
+    };
+    Page::new(Section::Other, language.of(words::LOG_IN), body)
+}
+
+fn form(context: &Context, protocols: &[&'static dyn FrontEnd]) -> Markup {
+    let language = context.language;
+    let chosen = context.form.text("protocol").or_else(|| context.query.text("protocol"));
+    let user =
+        context.form.text("user").filter(|user| user.len() <= TEXT_BYTES_MAX && !user.contains(char::is_control));
+    let protocol = html! {
+        select #login-protocol name="protocol" {
+            @for protocol in protocols {
+                option value=(protocol.name()) selected[chosen == Some(protocol.name())] { (protocol.title()) }
+            }
+        }
+    };
+    let user =
+        html! { input #login-user name="user" value=[user] autocomplete="username" autocapitalize="none" required; };
+    let password = html! { input #login-password name="password" type="password" autocomplete="current-password"; };
+    let fields = html! {
+        (html::field(language.of(words::PROTOCOL), protocol))
+        (html::field(language.of(words::USER), user))
+        (html::field(language.of(words::PASSWORD), password))
+        (html::button(language.of(words::LOG_IN)))
+    };
+    html::form(&context.viewer(), &Link::to("login").with("next", next_page(&context.query).to_string()), fields)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_page_after_a_login_is_always_one_of_the_console() {
+        let after = |next: &str| next_page(Link::to("login").with("next", next).query()).to_string();
+        assert_eq!(after("data?at=%FF%26&in=a"), "data?at=%FF%26&in=a");
+        assert_eq!([after(""), after("login?next=why"), after("enter?code=1")], ["overview"; 3]);
+        for foreign in
+            ["//example.org", "https://example.org/", "../status", "\\\\example.org", "javascript:1", "a\r\nb"]
+        {
+            assert!(!after(foreign).contains(['/', '\\', ':', '.', '\n']), "{foreign}");
+        }
+    }
+}

@@ -1,0 +1,191 @@
+//! Routes of the console, and the checks before each page. Every change passes [`admit_change`].
+//!
+//! | module | job |
+//! |---|---|
+//! | `entry` | finds the page in any path, and adds the headers of every answer |
+//! | `site` | refuses requests of other sites |
+//! | `client` | the client of a request, also behind a proxy |
+//! | `table` | the list of all routes |
+
+mod client;
+mod entry;
+mod site;
+mod table;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::body::{Body, to_bytes};
+use axum::extract::{Request, State};
+use axum::http::StatusCode;
+use axum::middleware::from_fn_with_state;
+use axum::response::{IntoResponse as _, Redirect, Response};
+use axum::routing::{MethodFilter, on};
+use frontend::BoxFuture;
+
+pub(crate) use client::{Client, Proxies};
+pub(crate) use entry::mount;
+pub(crate) use table::table;
+
+use crate::live::{self, Streams};
+use crate::query::{Link, Query};
+use crate::words::login as words;
+use crate::{Answer, Console, Context, Refusal, assets, html};
+
+/// The largest form of a login or a logout.
+const LOGIN_FORM_BYTES: usize = 16 << 10;
+
+/// The right that a route needs. [`Context`] has the table of rights.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Need {
+    Nothing,
+    /// The role monitor, which every client has.
+    Monitor,
+    /// The role reader, or an operator's session.
+    Reader,
+    /// The role reader, or any verified login. The page then asks for the caller of its protocol.
+    Data,
+    /// An operator's session.
+    Operator,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Kind {
+    Page,
+    Change,
+    /// A form that opens or ends a session. It works in read-only mode.
+    Login,
+}
+
+type Handler = Arc<dyn Fn(Context) -> BoxFuture<'static, Answer> + Send + Sync>;
+
+#[derive(Clone)]
+struct Route {
+    name: &'static str,
+    kind: Kind,
+    need: Need,
+    handler: Handler,
+}
+
+/// Routes by name. A name has no slash, so that relative links work on every page.
+#[derive(Default)]
+pub(crate) struct Routes(Vec<Route>);
+
+impl Routes {
+    /// Adds a route for GET and HEAD. It must change no data.
+    pub(crate) fn page<F>(&mut self, name: &'static str, need: Need, handler: fn(Context) -> F)
+    where
+        F: Future<Output = Answer> + Send + 'static,
+    {
+        self.add(name, Kind::Page, need, handler);
+    }
+
+    /// Adds a route for POST. Its handler runs after [`admit_change`], and goes on to its end if the client leaves.
+    pub(crate) fn change<F>(&mut self, name: &'static str, need: Need, handler: fn(Context) -> F)
+    where
+        F: Future<Output = Answer> + Send + 'static,
+    {
+        self.add(name, Kind::Change, need, handler);
+    }
+
+    /// Adds a route for POST that opens or ends a session.
+    pub(crate) fn login<F>(&mut self, name: &'static str, handler: fn(Context) -> F)
+    where
+        F: Future<Output = Answer> + Send + 'static,
+    {
+        self.add(name, Kind::Login, Need::Nothing, handler);
+    }
+
+    fn add<F>(&mut self, name: &'static str, kind: Kind, need: Need, handler: fn(Context) -> F)
+    where
+        F: Future<Output = Answer> + Send + 'static,
+    {
+        let boxed = move |context| -> BoxFuture<'static, Answer> { Box::pin(handler(context)) };
+        self.0.push(Route { name, kind, need, handler: Arc::new(boxed) });
+    }
+
+    /// The router for paths of the form `/NAME`.
+    fn router(&self, console: &Arc<Console>) -> Router {
+        let pages = self.0.iter().cloned().fold(Router::new(), |router, route| {
+            let path = format!("/{}", route.name);
+            let method = if route.kind == Kind::Page { MethodFilter::GET } else { MethodFilter::POST };
+            let handler = move |State(console): State<Arc<Console>>, request: Request| answer(console, route, request);
+            router.route(&path, on(method, handler))
+        });
+        let streams = Streams::new(console.settings.streams, console.stop.clone());
+        pages
+            .layer(from_fn_with_state(streams, live::follow))
+            .merge(assets::routes())
+            .method_not_allowed_fallback(unknown)
+            .fallback(unknown)
+            .with_state(Arc::clone(console))
+    }
+}
+
+async fn answer(console: Arc<Console>, route: Route, request: Request) -> Response {
+    let (head, body) = request.into_parts();
+    let context = Context::new(console, route.name, head);
+    let form = match route.kind {
+        Kind::Page => admit(&context, route.need).map(|()| Query::default()),
+        Kind::Change => admit_change(&context, route.need, body).await,
+        Kind::Login => read_form(&context, body, LOGIN_FORM_BYTES).await,
+    };
+    let answer = match form {
+        Ok(form) => (route.handler)(Context { form, ..context.clone() }).await,
+        Err(refusal) => Err(refusal),
+    };
+    answer.unwrap_or_else(|refusal| refusal.respond(&context))
+}
+
+/// Also the answer to a GET of a form's route, which a browser sends when the user opens that address again.
+async fn unknown(State(console): State<Arc<Console>>, request: Request) -> Response {
+    let context = Context::new(console, "overview", request.into_parts().0);
+    Refusal::not_found(context.language.of(words::NO_SUCH_PAGE)).respond(&context)
+}
+
+fn admit(context: &Context, need: Need) -> Result<(), Refusal> {
+    if context.allows(need) {
+        return Ok(());
+    }
+    let detail = if need == Need::Data { words::NEEDS_ANY_LOGIN } else { words::NEEDS_OPERATOR };
+    Err(Refusal::LoginNeeded { protocol: None, detail: context.language.of(detail).to_owned() })
+}
+
+/// The form of a change, if the mode, the session and the form's token allow one.
+async fn admit_change(context: &Context, need: Need, body: Body) -> Result<Query, Refusal> {
+    context.check_mode()?;
+    if !context.is_logged_in() {
+        let detail = context.language.of(words::CHANGE_NEEDS_LOGIN).to_owned();
+        return Err(Refusal::LoginNeeded { protocol: None, detail });
+    }
+    admit(context, need)?;
+    let form = read_form(context, body, context.console.settings.form_bytes()).await?;
+    check_token(context, &form)?;
+    Ok(form)
+}
+
+/// Refuses a form that does not come from a page of this session.
+pub(crate) fn check_token(context: &Context, form: &Query) -> Result<(), Refusal> {
+    let token = form.bytes(html::TOKEN_FIELD).unwrap_or_default();
+    if context.session.as_ref().is_some_and(|session| session.has_form_token(token)) {
+        return Ok(());
+    }
+    Err(Refusal::new(StatusCode::FORBIDDEN, context.language.of(words::STALE_FORM)))
+}
+
+async fn read_form(context: &Context, body: Body, limit: usize) -> Result<Query, Refusal> {
+    let too_large = |_| {
+        let sentence = words::form_too_large(context.language, html::size(limit as u64));
+        Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, sentence)
+    };
+    let bytes = to_bytes(body, limit).await.map_err(too_large)?;
+    let form = tokio::task::spawn_blocking(move || Query::parse(&bytes)).await;
+    Ok(form.map_err(admin::Unavailable::from)?)
+}
+
+/// Sends the browser to a page, which it opens with GET.
+pub(crate) fn redirect(link: &Link) -> Response {
+    Redirect::to(&link.to_string()).into_response()
+}

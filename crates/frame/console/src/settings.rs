@@ -1,0 +1,106 @@
+//! Settings of the section `[console]`, with their defaults. Knows no file.
+
+use std::time::Duration;
+
+use frontend::TlsFiles;
+
+use crate::router::Proxies;
+
+/// The features of the console that are on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mode {
+    /// The member has no console.
+    Off,
+    /// The server refuses every change.
+    See,
+    /// Users that are logged in may make changes.
+    Change,
+}
+
+impl Mode {
+    /// All modes.
+    pub const ALL: [Mode; 3] = [Mode::Off, Mode::See, Mode::Change];
+
+    /// Its name in the configuration.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Mode::Off => "off",
+            Mode::See => "see",
+            Mode::Change => "change",
+        }
+    }
+}
+
+/// The values of the keys `console.*`.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// The features that are on.
+    pub mode: Mode,
+    /// Addresses that serve only the console, beside the admin address.
+    pub listen: Vec<String>,
+    /// The certificate of these addresses.
+    pub tls: TlsFiles,
+    /// IP addresses and networks of reverse proxies, separated by commas.
+    pub trusted_proxies: Option<String>,
+    /// The most sessions.
+    pub sessions: usize,
+    /// The lifetime of a session.
+    pub session_timeout: Duration,
+    /// The most failed logins of one address in one `login_interval`.
+    pub login_attempts: usize,
+    /// The time for which failed logins count.
+    pub login_interval: Duration,
+    /// The most pages that get live updates at a time.
+    pub streams: usize,
+    /// The most searches at a time.
+    pub scans: usize,
+    /// The largest value in the editor.
+    pub edit_bytes: usize,
+}
+
+impl Default for Settings {
+    fn default() -> Settings {
+        Settings {
+            mode: Mode::Change,
+            listen: Vec::new(),
+            tls: TlsFiles::default(),
+            trusted_proxies: None,
+            sessions: 256,
+            session_timeout: Duration::from_secs(12 * 3600),
+            login_attempts: 10,
+            login_interval: Duration::from_secs(60),
+            streams: 64,
+            scans: 2,
+            edit_bytes: 256 << 10,
+        }
+    }
+}
+
+impl Settings {
+    /// The values with which the member must not start, in sentences.
+    #[must_use]
+    pub fn check(&self) -> Vec<String> {
+        let mut found = self.tls.check("console");
+        if self.tls.certificate.is_some() && self.listen.is_empty() {
+            found.push("console.tls_certificate requires console.listen: the admin address does not use it".to_owned());
+        }
+        found.extend(self.proxies().err());
+        found
+    }
+
+    /// The addresses of `listen`, unless the console is off.
+    #[must_use]
+    pub fn addresses(&self) -> &[String] {
+        if self.mode == Mode::Off { &[] } else { &self.listen }
+    }
+
+    /// The largest form of a change. A browser sends a line end as six bytes.
+    pub(crate) fn form_bytes(&self) -> usize {
+        6 * self.edit_bytes + (64 << 10)
+    }
+
+    pub(crate) fn proxies(&self) -> Result<Proxies, String> {
+        Proxies::parse(self.trusted_proxies.as_deref().unwrap_or_default())
+    }
+}
