@@ -7,6 +7,7 @@
 //! | [`supervisor`], [`scopes`] | each protocol's own threads and limits, and its restart after a failure |
 //! | [`panics`] | which panics abort the process |
 //! | [`status`] | members, protocols and open problems on one screen |
+//! | [`console_link`] | the link that opens the web console |
 //! | [`dev`] | a whole ensemble on this machine, as processes of this same binary |
 //! | [`member`] | who belongs to the ensemble, and changes of it |
 //! | [`preflight`] | what would keep a member from starting or running well |
@@ -28,6 +29,7 @@
 mod cluster;
 mod commands;
 mod config;
+mod console_link;
 mod deferred_start;
 mod dev;
 mod file_owner;
@@ -83,6 +85,8 @@ enum Command {
     Preflight(preflight::Arguments),
     /// Show the members, a summary of each protocol, and the open problems
     Status(status::Arguments),
+    /// Print a link that opens the web console as an operator
+    Console(console_link::Arguments),
     /// Check that the member on this machine is ready
     Health(health::Arguments),
     /// Show why the leader changed, or why a lease, session or broker was lost
@@ -184,6 +188,7 @@ fn run(command: Command) -> anyhow::Result<()> {
             result
         }
         Command::Status(arguments) => runtime()?.block_on(status::run(arguments)),
+        Command::Console(arguments) => runtime()?.block_on(console_link::run(arguments)),
         Command::Health(arguments) => runtime()?.block_on(health::run(arguments)),
         Command::Member(arguments) => runtime()?.block_on(member::run(arguments)),
         Command::Upgrade(arguments) => runtime()?.block_on(upgrade::run(arguments)),

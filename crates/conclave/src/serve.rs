@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use admin::{Admin, Role};
+use admin::{Admin, Mount, Role};
 use anyhow::Context as _;
-use frontend::{FrontEnd, ListenError, bind};
+use frontend::{FrontEnd, Listen, ListenError, bind};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -140,7 +140,7 @@ async fn start(
 ) -> anyhow::Result<node::Running> {
     let admin_listener = bind(&configuration.listen_on(ADMIN).expect(REQUIRED)).await?.listen()?;
     let encryption = configuration.encryption().context("peers.tls_*")?;
-    let admin = Arc::new(Admin::new(admin_options(configuration, scopes)));
+    let admin = Arc::new(Admin::new(admin_options(configuration, scopes, encryption.clone())));
     let mut served = Vec::new();
     for front_end in deferred_start::served(configuration) {
         let supervisor = Supervisor {
@@ -154,7 +154,8 @@ async fn start(
             if deferred_start::awaits(configuration, front_end) { None } else { Some(supervisor.open().await?) };
         served.push((supervisor, opened));
     }
-    servers.admin.spawn(admin::serve(admin_listener, encryption.clone(), Arc::clone(&admin), told_to_stop.clone()));
+    let console = start_console(configuration, &admin, servers, told_to_stop).await?;
+    servers.admin.spawn(admin::serve(admin_listener, Arc::clone(&admin), console, told_to_stop.clone()));
 
     let protocols = FRONT_ENDS.iter().map(|front_end| front_end.protocol(configuration.protocols.of(*front_end)));
     let protocols = with_imports(protocols.collect());
@@ -199,10 +200,33 @@ async fn start(
     Ok(member)
 }
 
+/// Starts the console, unless it is off, and listens at its own addresses.
+async fn start_console(
+    configuration: &Configuration,
+    admin: &Arc<Admin>,
+    servers: &mut Servers,
+    told_to_stop: &watch::Receiver<bool>,
+) -> anyhow::Result<Option<Arc<dyn Mount>>> {
+    let settings = &configuration.console;
+    if settings.mode == console::Mode::Off {
+        return Ok(None);
+    }
+    let mount = console::start(Arc::clone(admin), settings.clone(), told_to_stop.clone())?;
+    for address in settings.addresses() {
+        let acceptor = settings.tls.settings(&configuration.base).map(tls::Acceptor::new);
+        let acceptor = acceptor.transpose().context("console.tls_*")?;
+        let listener = bind(&Listen { address, key: "console.listen".to_owned() }).await?.listen()?;
+        let (admin, mount) = (Arc::clone(admin), Arc::clone(&mount));
+        servers.admin.spawn(admin::serve_mount(listener, acceptor, admin, mount, told_to_stop.clone()));
+    }
+    Ok(Some(mount))
+}
+
 fn log_start(configuration: &Configuration) {
     let ports = ports()
         .flat_map(|port| configuration.bindings(port))
-        .map(|port| format!("{} {}", port.full_name, port.address));
+        .map(|port| format!("{} {}", port.full_name, port.address))
+        .chain(configuration.console.addresses().iter().map(|address| format!("console {address}")));
     info!(
         member = configuration.member,
         ensemble = configuration.ensemble,
@@ -211,7 +235,11 @@ fn log_start(configuration: &Configuration) {
     );
 }
 
-fn admin_options(configuration: &Configuration, scopes: &Scopes) -> admin::Options {
+fn admin_options(
+    configuration: &Configuration,
+    scopes: &Scopes,
+    encryption: Option<node::Encryption>,
+) -> admin::Options {
     let addresses = configuration.members.iter().map(|member| &member.addresses).chain([&configuration.listen]);
     let hosts = addresses.flat_map(|addresses| addresses.values()).chain(&configuration.admin_hosts);
     let protocol = |front_end: &&'static dyn FrontEnd| {
@@ -227,7 +255,9 @@ fn admin_options(configuration: &Configuration, scopes: &Scopes) -> admin::Optio
     let by_default = if configuration.requires_peer_tls() { Role::Monitor } else { Role::Operator };
     admin::Options {
         member: configuration.member.clone(),
-        hosts: hosts.cloned().collect(),
+        ensemble: configuration.ensemble.clone(),
+        encryption,
+        hosts: hosts.chain(&configuration.console.listen).cloned().collect(),
         anonymous_role: configuration.anonymous_role.unwrap_or(by_default),
         timeout: configuration.clients.first_byte_timeout,
         protocols: FRONT_ENDS.iter().map(protocol).collect(),

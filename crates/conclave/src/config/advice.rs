@@ -62,6 +62,7 @@ pub(super) fn contradictions(configuration: &Configuration) -> Vec<String> {
             format!("{missing} is missing: peers.tls_certificate and peers.tls_authorities are required together")
         });
     }
+    found.extend(configuration.console.check());
     for &front_end in FRONT_ENDS {
         found.extend(front_end.check(configuration.protocols.of(front_end)));
     }

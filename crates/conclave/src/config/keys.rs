@@ -3,6 +3,7 @@
 
 mod addresses;
 mod backup;
+mod console;
 mod peers;
 pub(super) mod quotas;
 
@@ -89,7 +90,8 @@ fn named<T: 'static>(
 
 /// The program's own keys. Those of protocols follow them.
 fn program() -> impl Iterator<Item = &'static SettingKey<Configuration>> {
-    GENERAL.iter().chain(addresses::LISTEN.iter()).chain(LIMITS).chain(peers::KEYS).chain(backup::KEYS)
+    let sections = [LIMITS, peers::KEYS, backup::KEYS, console::KEYS];
+    GENERAL.iter().chain(addresses::LISTEN.iter()).chain(sections.into_iter().flatten())
 }
 
 const GENERAL: &[SettingKey<Configuration>] = &[
@@ -179,6 +181,12 @@ const LIMITS: &[SettingKey<Configuration>] = &[
         Kind::Time(|c| &mut c.limits.request_timeout, milliseconds(100), seconds(600)),
         Presence::Default,
         "Timeout of a request, including the wait for a leader.",
+    ),
+    key(
+        "limits.slow_request",
+        Kind::Time(|c| &mut c.limits.slow_request, seconds(0), seconds(600)),
+        Presence::Default,
+        "A request that takes this long is slow. Each member lists its 256 slowest requests of the last hour.",
     ),
     key(
         "limits.queue_items",

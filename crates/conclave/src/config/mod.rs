@@ -64,6 +64,8 @@ pub(crate) struct Configuration {
     pub(crate) backup_folder: Option<String>,
     /// How it keeps it; the folder is the one above.
     pub(crate) backup: backup::BackupOptions,
+    /// The web console.
+    pub(crate) console: console::Settings,
     /// The sections of the protocols.
     pub(crate) protocols: Sections,
     /// `NAME.quota_bytes` of each protocol.

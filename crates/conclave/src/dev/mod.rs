@@ -24,12 +24,14 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use admin::source::Source;
 use anyhow::Context as _;
 use clap::builder::{PossibleValuesParser, TypedValueParser as _};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
 
 use crate::config::{self, ADMIN};
+use crate::console_link;
 use crate::parent_death::ParentDeath;
 use crate::terminal::{self, Paint, Style};
 use children::Children;
@@ -116,7 +118,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     };
     match outcome {
         Some(Ok(())) => {
-            monitor.open(&plan, &scene);
+            monitor.open(&plan, &scene, console_address(&plan).await.as_deref());
             tokio::select! {
                 () = watch(&monitor, &mut scene, &mut happening) => {}
                 () = interrupts.next() => {}
@@ -135,6 +137,20 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let shown = plan.folder.display();
     monitor.say(&format!("All members are stopped. The data stays in {shown} for the next start."));
     Ok(())
+}
+
+/// The link to the first member's console, unless that is off.
+async fn console_address(plan: &Plan) -> Option<String> {
+    let (configuration, first) = (plan.common(), &plan.members[0]);
+    if configuration.console.mode == console::Mode::Off {
+        return None;
+    }
+    let source = Source { name: first.name.clone(), admin: first.addresses[ADMIN].clone(), ..Source::default() };
+    let encryption = configuration.encryption().ok().flatten();
+    // The user may try the other lines first, so the link lasts long.
+    let link = console_link::link(&source, encryption.as_ref(), console::LINK_SECONDS_MAX, None).await;
+    // With a lower admin.anonymous_role the member gives no link, and the console opens without a login.
+    Some(link.unwrap_or_else(|_| format!("http://{}/console/", source.admin)))
 }
 
 /// Waits until all members are there and agree on a leader that commits.
@@ -202,11 +218,11 @@ impl Monitor {
     }
 
     /// All is ready.
-    fn open(&self, plan: &Plan, scene: &ClusterState) {
+    fn open(&self, plan: &Plan, scene: &ClusterState, console: Option<&str>) {
         if self.quiet {
-            terminal::print_line(&show::json(plan, scene));
+            terminal::print_line(&show::json(plan, scene, console));
         } else {
-            terminal::print(&show::welcome(plan, scene, self.style));
+            terminal::print(&show::welcome(plan, scene, console, self.style));
         }
     }
 }

@@ -21,6 +21,9 @@ pub(super) fn program() -> String {
 #[derive(Serialize)]
 struct Ready<'a> {
     members: Vec<ReadyMember<'a>>,
+    /// The link that opens the console, once.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    console: Option<&'a str>,
     /// What clients of a protocol must know beside the addresses, as `PROTOCOL_NAME`.
     #[serde(flatten)]
     facts: BTreeMap<String, String>,
@@ -55,7 +58,7 @@ fn titles(port: Port) -> impl Iterator<Item = String> {
 }
 
 /// One line of JSON with everything a script needs.
-pub(super) fn json(plan: &Plan, scene: &ClusterState) -> String {
+pub(super) fn json(plan: &Plan, scene: &ClusterState, console: Option<&str>) -> String {
     let members = plan.members.iter().enumerate().filter_map(|(place, member)| {
         let report = scene.report(place)?;
         Some(ReadyMember {
@@ -71,7 +74,7 @@ pub(super) fn json(plan: &Plan, scene: &ClusterState) -> String {
         let facts = front_end.facts(ensemble).into_iter();
         facts.map(|(name, value)| (format!("{}_{name}", front_end.name()), value)).collect::<Vec<_>>()
     });
-    serde_json::to_string(&Ready { members: members.collect(), facts: facts.into_iter().flatten().collect() })
+    serde_json::to_string(&Ready { members: members.collect(), console, facts: facts.into_iter().flatten().collect() })
         .expect("names, numbers and paths made here are JSON")
 }
 
@@ -80,7 +83,7 @@ fn absolute(path: &Path) -> PathBuf {
 }
 
 /// The table and the lines to paste.
-pub(super) fn welcome(plan: &Plan, scene: &ClusterState, style: Style) -> String {
+pub(super) fn welcome(plan: &Plan, scene: &ClusterState, console: Option<&str>, style: Style) -> String {
     let head = ["member", "pid", "role"].map(str::to_owned).into_iter().chain(client_ports().flat_map(titles));
     let mut rows = vec![head.collect::<Vec<_>>()];
     let mut leader = None;
@@ -101,6 +104,7 @@ pub(super) fn welcome(plan: &Plan, scene: &ClusterState, style: Style) -> String
     }
     let mut paste = for_each_protocol(plan, |front_end, ensemble| (front_end.title(), front_end.example(ensemble)));
     paste.push(("status", format!("curl http://{}/status", plan.members[0].addresses[ADMIN])));
+    paste.extend(console.map(|link| ("console", link.to_owned())));
     if let Some((name, pid)) = leader.filter(|_| plan.members.len() > 1) {
         paste.push(("failover", format!("kill -9 {pid}    # kills the leader, {name}")));
     }

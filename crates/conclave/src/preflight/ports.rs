@@ -33,6 +33,8 @@ pub(super) fn listens(configuration: &Configuration) -> Vec<ListenAddress> {
         })
     };
     stated.extend(common(configuration).into_iter().filter(|(key, _)| served(key)));
+    let console = configuration.console.addresses().iter();
+    stated.extend(console.map(|address| ("console.listen".to_owned(), address.clone())));
     let places = stated.iter().flat_map(|(key, addresses)| {
         addresses.split(',').map(|address| ListenAddress { address: address.trim().to_owned(), key: key.clone() })
     });
