@@ -6,6 +6,7 @@
 mod admin;
 mod backups;
 mod bad_input;
+mod console;
 mod dev;
 mod disks;
 mod etcd;
