@@ -179,6 +179,11 @@ impl Refusal {
         CONTRACT.iter().map(|(refusal, ..)| *refusal).find(|refusal| refusal.number() == number)
     }
 
+    /// The refusal with this exact text.
+    pub(crate) fn from_text(wanted: &str) -> Option<Refusal> {
+        CONTRACT.iter().find(|(.., text)| *text == wanted).map(|(refusal, ..)| *refusal)
+    }
+
     /// The gRPC code.
     #[must_use]
     pub fn code(self) -> Code {

@@ -30,7 +30,7 @@ pub(crate) fn lease_name(id: LeaseId) -> String {
 }
 
 /// Also takes `0x`, and any number of leading zeros.
-fn parse_lease(text: &str) -> Option<LeaseId> {
+pub(crate) fn parse_lease(text: &str) -> Option<LeaseId> {
     let (sign, text) = text.strip_prefix('-').map_or((1, text), |rest| (-1, rest));
     let digits = text.strip_prefix("0x").unwrap_or(text);
     let number =

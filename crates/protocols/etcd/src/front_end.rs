@@ -69,6 +69,10 @@ impl FrontEnd for EtcdFrontEnd {
         format!("etcdctl --endpoints {} put greeting hello", ensemble.addresses)
     }
 
+    fn labels(&self) -> frontend::view::Labels {
+        crate::browser::labels::LABELS
+    }
+
     fn subjects(&self) -> &'static [SubjectForm] {
         explain::SUBJECTS
     }

@@ -14,7 +14,7 @@
 //! | `serve`, `watch` | the gRPC services and the JSON gateway on the transport of `grpc`; watch streams |
 //! | `auth` | users, roles, permissions, tokens and passwords |
 //! | `pages`, `metrics` | etcd's own `/health` and `/metrics` |
-//! | `view`, `explain` | data for `conclave status` and `conclave why` |
+//! | `view`, `browser`, `explain` | data for `conclave status`, the console and `conclave why` |
 //! | `migration`, `translate`, `cli` | `conclave import etcd` and `export etcd`, `conclave config from-etcd`, `conclave etcd` |
 //! | `sample` | sample requests, for the tests that every protocol gets |
 //!
@@ -23,6 +23,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that finds the impossible should stop"))]
 
 mod auth;
+mod browser;
 mod cli;
 mod command;
 mod error;

@@ -5,15 +5,18 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use frontend::MetricsPage;
-use frontend::view::{Client, Page, Problem, ProtocolView, Resource, ResourceKind, Summary};
-use state::{LeaseId, State};
+use frontend::view::{Browser, Client, Page, ProtocolView, Resource, ResourceKind, Summary};
+use state::{LeaseId, LeaseIter, State};
 
 use crate::auth::accounts::{self, ROLE, StoredUser, USER};
+use crate::browser::EtcdBrowser;
+use crate::browser::labels::{ALARMS, STREAM_MEMORY};
 use crate::explain::{alarm_subject, lease_name, lease_subject};
 use crate::metrics;
 use crate::prepare::alarms;
 use crate::serve::Shared;
 use crate::tables::{AUTH, KEYS, PROTOCOL, is_visible};
+use crate::watch::{Watcher, Watchers};
 use crate::wire::authpb::{Permission, Role};
 use crate::wire::etcdserverpb::AlarmType;
 
@@ -37,18 +40,12 @@ pub(crate) struct EtcdView(pub(crate) Shared);
 impl ProtocolView for EtcdView {
     fn summary(&self) -> Summary {
         let state = self.0.handle.view();
-        let advice = "Run `etcdctl alarm disarm` once the cause is removed.";
-        let mut problem = Problem::critical("alarms", "alarms that refuse requests", advice);
+        let mut problem = ALARMS.critical();
         for kind in [AlarmType::Corrupt, AlarmType::Nospace] {
             if alarms::is_activated(&state, kind) {
                 problem.add(|| alarm_subject(kind));
             }
         }
-        let streams = Problem::warning(
-            "stream_memory",
-            "connections near their limit of streams and watches",
-            "Find the client in /view/etcd/clients, or raise limits.client_memory_bytes.",
-        );
         let accounts = self.0.clients.entries_from(0).map(|(_, client)| Arc::clone(&client.account));
         let near_limit = self.0.budget.count_near_limit(accounts);
         Summary::default()
@@ -57,7 +54,7 @@ impl ProtocolView for EtcdView {
             .figure("users", state.count(AUTH, Included(&[USER]), Excluded(&[USER + 1])))
             .figure("revision", state.revision())
             .problem(problem)
-            .problem(streams.with_count(near_limit as u64).local())
+            .problem(STREAM_MEMORY.warning().with_count(near_limit as u64).local())
     }
 
     fn metrics(&self, page: &mut MetricsPage) {
@@ -79,6 +76,10 @@ impl ProtocolView for EtcdView {
             "watchers" => watchers(&self.0, page),
             _ => return,
         };
+    }
+
+    fn browser(&self) -> Option<Arc<dyn Browser>> {
+        Some(Arc::new(EtcdBrowser(self.0.clone())))
     }
 
     fn clients(&self, page: &mut Page<Client>) {
@@ -114,10 +115,19 @@ fn keys(state: &State, page: &mut Page<Resource>) -> ControlFlow<()> {
     ControlFlow::Continue(())
 }
 
+/// The cursor of a lease in a list.
+pub(crate) fn lease_cursor(id: LeaseId) -> [u8; 8] {
+    (id.0.cast_unsigned() ^ SIGN).to_be_bytes()
+}
+
+/// The leases of all protocols, from a cursor on.
+pub(crate) fn leases_from<'a>(state: &'a State, start: &[u8]) -> LeaseIter<'a> {
+    state.leases_after(number_at(start, 0).checked_sub(1).map(|number| LeaseId((number ^ SIGN).cast_signed())))
+}
+
 fn leases(state: &State, page: &mut Page<Resource>) -> ControlFlow<()> {
-    let before = number_at(page.start(), 0).checked_sub(1).map(|number| LeaseId((number ^ SIGN).cast_signed()));
-    state.leases_after(before).try_for_each(|(id, lease)| {
-        let cursor = (id.0.cast_unsigned() ^ SIGN).to_be_bytes();
+    leases_from(state, page.start()).try_for_each(|(id, lease)| {
+        let cursor = lease_cursor(id);
         if !is_visible(lease) {
             return page.skip(&cursor);
         }
@@ -146,12 +156,12 @@ fn list_accounts(
     ControlFlow::Continue(())
 }
 
-fn user(resource: Resource, value: &[u8]) -> Resource {
+pub(crate) fn user(resource: Resource, value: &[u8]) -> Resource {
     let user: StoredUser = accounts::decode(value);
     resource.field("roles", user.roles).field("has_password", !user.no_password)
 }
 
-fn role(resource: Resource, value: &[u8]) -> Resource {
+pub(crate) fn role(resource: Resource, value: &[u8]) -> Resource {
     let role: Role = accounts::decode(value);
     let describe = |permission: &Permission| {
         let (access, key) = (permission.perm_type().as_str_name(), escaped(&permission.key));
@@ -164,25 +174,40 @@ fn role(resource: Resource, value: &[u8]) -> Resource {
     resource.field("permissions", role.key_permission.iter().map(describe).collect::<Vec<_>>())
 }
 
-/// The cursor is the number of the stream, and the token of the watch.
 fn watchers(shared: &Shared, page: &mut Page<Resource>) -> ControlFlow<()> {
-    let (first_stream, first_token) = (number_at(page.start(), 0), number_at(page.start(), 1));
-    for (stream, watchers) in shared.watch_streams.entries_from(first_stream) {
-        let cursor = |token: u64| [stream.to_be_bytes(), token.to_be_bytes()].concat();
-        let first = if stream == first_stream { first_token } else { 0 };
-        page.skip(&cursor(first))?;
-        for (token, watcher) in watchers.entries_from(first) {
-            let (key, range_end) = watcher.range.key_and_range_end();
-            page.offer(&cursor(token), || {
-                Resource::new(key)
-                    .field("range_end", (!range_end.is_empty()).then(|| escaped(&range_end)))
-                    .field("client", watchers.client.address.to_string())
-                    .field("connection", watchers.client.id.0)
-                    .field("user", Some(watcher.caller.user).filter(|user| !user.is_empty()))
-            })?;
+    let start = page.start().to_vec();
+    each_watcher(shared, &start, |cursor, stream, watcher| {
+        let Some(watcher) = watcher else { return page.skip(&cursor) };
+        page.offer(&cursor, || describe_watcher(Resource::new(watcher.range.key_and_range_end().0), stream, watcher))
+    })
+}
+
+/// Visits each stream from a cursor on: first without a watch, then with each of its watches. The cursor is the number of the
+/// stream, and the token of the watch.
+pub(crate) fn each_watcher(
+    shared: &Shared,
+    start: &[u8],
+    mut visit: impl FnMut([u8; 16], &Watchers, Option<&Watcher>) -> ControlFlow<()>,
+) -> ControlFlow<()> {
+    let (first_stream, first_token) = (number_at(start, 0), number_at(start, 1));
+    for (number, stream) in shared.watch_streams.entries_from(first_stream) {
+        let cursor = |token: u64| ((u128::from(number) << 64) | u128::from(token)).to_be_bytes();
+        let first = if number == first_stream { first_token } else { 0 };
+        visit(cursor(first), &stream, None)?;
+        for (token, watcher) in stream.entries_from(first) {
+            visit(cursor(token), &stream, Some(&watcher))?;
         }
     }
     ControlFlow::Continue(())
+}
+
+pub(crate) fn describe_watcher(resource: Resource, stream: &Watchers, watcher: &Watcher) -> Resource {
+    let (_, range_end) = watcher.range.key_and_range_end();
+    resource
+        .field("range_end", (!range_end.is_empty()).then(|| escaped(&range_end)))
+        .field("client", stream.client.address.to_string())
+        .field("connection", stream.client.id.0)
+        .field("user", Some(watcher.caller.user.as_str()).filter(|user| !user.is_empty()))
 }
 
 /// One of the big-endian numbers of a cursor. Missing bytes count as 0.
@@ -190,6 +215,6 @@ fn number_at(cursor: &[u8], index: usize) -> u64 {
     u64::from_be_bytes(std::array::from_fn(|byte| cursor.get(8 * index + byte).copied().unwrap_or(0)))
 }
 
-fn escaped(key: &[u8]) -> String {
+pub(crate) fn escaped(key: &[u8]) -> String {
     key[..key.len().min(KEY_BYTES)].escape_ascii().to_string()
 }

@@ -5,7 +5,7 @@ use state::{LeaseId, State};
 
 use super::accounts::{self, StoredUser};
 use crate::error::Refusal;
-use crate::range::key_range::KeyRange;
+use crate::range::key_range::{KeyRange, after_prefix};
 use crate::tables::KEYS;
 use crate::wire::authpb::Permission;
 use crate::wire::authpb::permission::Type;
@@ -130,6 +130,38 @@ pub(crate) fn lease_keys(state: &State, caller: &Caller, lease: i64, access: Acc
     Ok(())
 }
 
+/// The keys with this prefix that the caller may read, as sorted intervals. None is empty, and none overlaps another.
+///
+/// # Errors
+/// As [`keys`], but a user without permissions gets no interval.
+pub(crate) fn readable(state: &State, caller: &Caller, prefix: &[u8]) -> Result<Vec<Interval>, Refusal> {
+    let (mut reached, limit) = (Bytes::copy_from_slice(prefix), after_prefix(prefix));
+    let user = if accounts::enabled(state) { Some(user_for_keys(state, caller)?) } else { None };
+    let Some(user) = user.filter(|user| !user.is_root()) else { return Ok(vec![(reached, limit)]) };
+    let mut intervals = Vec::new();
+    for (start, end) in granted(state, &user, Access::Read) {
+        let (start, end) = (start.max(reached.clone()), end.into_iter().chain(limit.clone()).min());
+        let Some(end) = end else {
+            intervals.push((start, None));
+            break;
+        };
+        if start < end {
+            reached = end.clone();
+            intervals.push((start, Some(end)));
+        }
+    }
+    Ok(intervals)
+}
+
+/// Whether a permission is of a type that allows this access.
+pub(crate) fn allows(permission: &Permission, access: Access) -> bool {
+    match permission.perm_type() {
+        Type::Readwrite => true,
+        Type::Read => access == Access::Read,
+        Type::Write => access == Access::Write,
+    }
+}
+
 /// The user behind a caller; `None` if there is none of that name.
 fn identified(state: &State, caller: &Caller) -> Result<Option<StoredUser>, Refusal> {
     if caller.is_anonymous() {
@@ -152,7 +184,7 @@ fn user_for_keys(state: &State, caller: &Caller) -> Result<StoredUser, Refusal> 
 }
 
 /// A start, and an end that does not belong to it; `None` for no end.
-type Interval = (Bytes, Option<Bytes>);
+pub(crate) type Interval = (Bytes, Option<Bytes>);
 
 fn interval(key: &Bytes, range_end: &Bytes) -> Interval {
     match KeyRange::new(key.clone(), range_end.clone()) {
@@ -167,13 +199,8 @@ fn interval(key: &Bytes, range_end: &Bytes) -> Interval {
 
 /// What the user's roles allow, sorted by where it starts.
 fn granted(state: &State, user: &StoredUser, access: Access) -> Vec<Interval> {
-    let allows = |permission: &Permission| match permission.perm_type() {
-        Type::Readwrite => true,
-        Type::Read => access == Access::Read,
-        Type::Write => access == Access::Write,
-    };
     let roles = user.roles.iter().filter_map(|name| accounts::role(state, name));
-    let permissions = roles.flat_map(|role| role.key_permission).filter(|permission| allows(permission));
+    let permissions = roles.flat_map(|role| role.key_permission).filter(|permission| allows(permission, access));
     let mut intervals: Vec<Interval> =
         permissions.map(|permission| interval(&permission.key, &permission.range_end)).collect();
     intervals.sort();

@@ -14,4 +14,4 @@ mod watchers;
 pub(crate) use send_buffer::Events;
 pub(crate) use stream::{NewWatch, Stream, StreamLimits};
 pub(crate) use task::{StreamClient, serve_stream};
-pub(crate) use watchers::Watchers;
+pub(crate) use watchers::{Watcher, Watchers};

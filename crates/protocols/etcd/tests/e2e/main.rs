@@ -5,6 +5,7 @@
 
 mod auth;
 mod authority;
+mod browser;
 mod leader;
 mod limits;
 mod transport;

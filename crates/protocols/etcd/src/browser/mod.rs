@@ -1,0 +1,180 @@
+//! The browser of etcd for the console: its collections, the login, and the checks before each read. Knows no page.
+//!
+//! A login is etcd's own token, so it has the user's rights, and ends as a client's does.
+
+mod accounts;
+mod changes;
+mod error;
+mod keys;
+pub(crate) mod labels;
+mod leases;
+mod watchers;
+
+use std::sync::Arc;
+
+use frontend::BoxFuture;
+use frontend::view::Text;
+use frontend::view::browser::{
+    BrowseError, BrowseErrorKind, BrowseResult, Browser, Caller, Change, Collection, Entry, History, HistoryQuery,
+    Listing, Login, Query, readable_state,
+};
+use node::View;
+use tonic::Request;
+
+use crate::auth::accounts::{ROLE, USER, enabled};
+use crate::auth::{self, permit};
+use crate::prepare::alarms;
+use crate::serve::{Credentials, Shared};
+use crate::wire::etcdserverpb::AuthenticateRequest;
+use crate::wire::etcdserverpb::auth_server::Auth as _;
+
+/// The end of a folder of keys. etcd has no folders, but its users write keys like paths.
+const SEPARATOR: u8 = b'/';
+
+const KEYS: &str = "keys";
+const LEASES: &str = "leases";
+const WATCHERS: &str = "watchers";
+const USERS: &str = "users";
+const ROLES: &str = "roles";
+
+const COLLECTIONS: &[Collection] = &[
+    Collection {
+        separator: Some(SEPARATOR),
+        has_values: true,
+        has_history: true,
+        lists_deleted: true,
+        create_hint: Some(Text::new("Any key, such as /app/settings", "任意键，例如 /app/settings")),
+        can_delete_folders: true,
+        ..Collection::new(KEYS, labels::KEYS)
+    },
+    Collection::new(LEASES, labels::LEASES),
+    Collection::new(WATCHERS, labels::WATCHERS),
+    Collection::new(USERS, labels::USERS),
+    Collection::new(ROLES, labels::ROLES),
+];
+
+/// The browser of one member.
+pub(crate) struct EtcdBrowser(pub(crate) Shared);
+
+/// One state, and an authenticated caller that reads it.
+struct Reader<'a> {
+    shared: &'a Shared,
+    state: Arc<View>,
+    caller: auth::Caller,
+}
+
+impl Reader<'_> {
+    /// Every caller is root while authentication is off.
+    fn is_root(&self) -> bool {
+        permit::root(&self.state, &self.caller).is_ok()
+    }
+}
+
+impl EtcdBrowser {
+    /// The credentials of a caller that the port would accept.
+    fn credentials(&self, caller: &Caller) -> BrowseResult<Credentials> {
+        // A login from before `etcdctl auth disable` cannot be checked, so it replaces no certificate.
+        let login = caller.login.clone().filter(|_| self.has_login());
+        let caller = Caller { login, ..*caller };
+        caller.check_certificate(self.0.options.listener.demands_certificates())?;
+        match caller.login {
+            Some(login) => Ok(Credentials::of_token(&login.token)?),
+            None => Ok(Credentials::default()),
+        }
+    }
+
+    /// Refuses what a serializable read on the port refuses.
+    fn reader(&self, caller: &Caller) -> BrowseResult<Reader<'_>> {
+        let state = readable_state(&self.0.handle)?;
+        let caller = self.0.identify(&self.credentials(caller)?)?;
+        permit::authenticated(&state, &caller)?;
+        Ok(Reader { shared: &self.0, state, caller })
+    }
+
+    /// The same for an operation that only keys have.
+    fn key_reader(&self, caller: &Caller, collection: &str, operation: &str) -> BrowseResult<Reader<'_>> {
+        if collection != KEYS {
+            return Err(unsupported(collection, operation));
+        }
+        let reader = self.reader(caller)?;
+        alarms::admit_read(&reader.state)?;
+        Ok(reader)
+    }
+}
+
+impl Browser for EtcdBrowser {
+    fn collections(&self) -> &'static [Collection] {
+        COLLECTIONS
+    }
+
+    fn has_login(&self) -> bool {
+        enabled(&self.0.handle.view())
+    }
+
+    fn login<'a>(&'a self, _: &'a Caller, user: &'a str, password: &'a str) -> BoxFuture<'a, BrowseResult<Login>> {
+        Box::pin(async move {
+            let request = Request::new(AuthenticateRequest { name: user.to_owned(), password: password.to_owned() });
+            let response = self.0.authenticate(request).await.map_err(|status| error::of_read(&status))?;
+            Ok(Login { user: user.to_owned(), token: response.into_inner().token.into_bytes(), is_verified: true })
+        })
+    }
+
+    fn list(&self, caller: &Caller, collection: &str, query: &Query) -> BrowseResult<Listing> {
+        match collection {
+            KEYS => keys::list(&self.key_reader(caller, collection, "listing")?, query),
+            LEASES => Ok(leases::list(&self.reader(caller)?, query)),
+            WATCHERS => Ok(watchers::list(&self.reader(caller)?, query)),
+            USERS => Ok(accounts::list(&self.reader(caller)?, USER, query)),
+            ROLES => Ok(accounts::list(&self.reader(caller)?, ROLE, query)),
+            _ => Err(BrowseError::not_found("collection")),
+        }
+    }
+
+    fn read(&self, caller: &Caller, collection: &str, name: &[u8]) -> BrowseResult<Entry> {
+        match collection {
+            KEYS => keys::read(&self.key_reader(caller, collection, "reading")?, name),
+            LEASES => leases::read(&self.reader(caller)?, name),
+            WATCHERS => watchers::read(&self.reader(caller)?, name),
+            USERS => accounts::read(&self.reader(caller)?, USER, name),
+            ROLES => accounts::read(&self.reader(caller)?, ROLE, name),
+            _ => Err(BrowseError::not_found("collection")),
+        }
+    }
+
+    fn history(&self, caller: &Caller, collection: &str, query: &HistoryQuery) -> BrowseResult<History> {
+        keys::history(&self.key_reader(caller, collection, "history")?, query)
+    }
+
+    fn count(&self, caller: &Caller, collection: &str, folder: &[u8]) -> BrowseResult<u64> {
+        let reader = self.key_reader(caller, collection, "deleting a folder")?;
+        changes::count(&reader.state, &reader.caller, folder)
+    }
+
+    fn change<'a>(
+        &'a self,
+        caller: &'a Caller,
+        collection: &'a str,
+        change: Change,
+    ) -> BoxFuture<'a, BrowseResult<()>> {
+        Box::pin(async move {
+            // The rights are checked against a state that a leader has confirmed.
+            self.0.handle.caught_up().await.map_err(|why| BrowseError::new(BrowseErrorKind::NoLeader, why))?;
+            let credentials = self.credentials(caller)?;
+            match (collection, change) {
+                (KEYS, change) => changes::change_keys(&self.0, &credentials, change).await,
+                (LEASES, Change::Act { name, action, .. }) => {
+                    leases::act(&self.0, &credentials, caller.address, &name, &action).await
+                }
+                _ => Err(unsupported(collection, "this change")),
+            }
+        })
+    }
+}
+
+fn unsupported(collection: &str, operation: &str) -> BrowseError {
+    if COLLECTIONS.iter().any(|known| known.name == collection) {
+        BrowseError::unsupported(operation)
+    } else {
+        BrowseError::not_found("collection")
+    }
+}
