@@ -57,6 +57,10 @@ impl FrontEnd for CounterFrontEnd {
         })
     }
 
+    fn labels(&self) -> frontend::view::Labels {
+        crate::browser::LABELS
+    }
+
     fn subjects(&self) -> &'static [SubjectForm] {
         crate::explain::SUBJECTS
     }

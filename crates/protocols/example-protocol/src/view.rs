@@ -1,11 +1,13 @@
 //! Data for the admin address and `conclave status`: figures, problems, metrics, resources and clients. Changes nothing.
 
 use std::ops::Bound;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use frontend::view::{Client, Page, Problem, Resource, ResourceKind, Summary};
+use frontend::view::{Browser, Client, Page, Resource, ResourceKind, Summary};
 use frontend::{MetricsPage, ProtocolView};
 
+use crate::browser::{CONNECTION_LIMIT, CounterBrowser};
 use crate::serve::Shared;
 use crate::tables::{TOTALS, decode};
 
@@ -13,11 +15,9 @@ impl ProtocolView for Shared {
     fn summary(&self) -> Summary {
         let limit = self.settings.listener.connections;
         let is_full = limit > 0 && self.lock_clients().len() >= limit;
-        let full =
-            Problem::warning("connection_limit", "members that refuse connections", "Raise counter.connections.");
         Summary::default()
             .figure("counters", self.member.view().len(TOTALS))
-            .problem(full.with_count(is_full.into()).local())
+            .problem(CONNECTION_LIMIT.warning().with_count(is_full.into()).local())
     }
 
     fn metrics(&self, page: &mut MetricsPage) {
@@ -41,6 +41,11 @@ impl ProtocolView for Shared {
                 break;
             }
         }
+    }
+
+    fn browser(&self) -> Option<Arc<dyn Browser>> {
+        let demands_certificates = self.settings.listener.demands_certificates();
+        Some(Arc::new(CounterBrowser { member: self.member.clone(), demands_certificates }))
     }
 
     fn clients(&self, page: &mut Page<Client>) {

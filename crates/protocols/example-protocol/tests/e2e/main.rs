@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_example_protocol::FRONT_END;
+use frontend::view::browser::{BrowseErrorKind, Caller, Change, Query};
 use frontend::view::{Page, Value};
 use frontend::{FrontEnd as _, Listen, MetricsPage, OpenContext, ProtocolView, Serving, bind};
 use node::{Limits, MemberAddress, NodeId, Options, Protocol, Running, Status, Timing, start};
@@ -247,6 +248,50 @@ async fn the_view_shows_counters_and_the_clients_of_both_ports() {
         }
     };
     timeout(TEST_TIMEOUT, closed).await.unwrap();
+    member.stop().await;
+}
+
+fn caller(is_operator: bool) -> Caller {
+    Caller { address: ([127, 0, 0, 1], 0).into(), is_operator, login: None }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_browser_lists_counters_and_its_action_reaches_watchers() {
+    let folder = tempfile::tempdir().unwrap();
+    let member = Member::alone(folder.path(), &[]).await;
+    let (mut client, browser, caller) = (Client::of(&member).await, member.view.browser().unwrap(), caller(false));
+    assert_eq!(client.insist("add apples 3").await, "3");
+    assert_eq!(client.ask(&format!("add pears {}", i64::MAX)).await, i64::MAX.to_string());
+    assert_eq!(client.ask("watch apples").await, "watching apples");
+    let add = |name: &str| {
+        let change = Change::Act { name: name.into(), action: "add_one".to_owned(), argument: Vec::new() };
+        browser.change(&caller, "counters", change)
+    };
+    add("apples").await.unwrap();
+    assert_eq!(client.hear().await, "changed apples 4");
+    assert_eq!(add("pears").await.unwrap_err().kind, BrowseErrorKind::Invalid);
+    assert_eq!(add("two words").await.unwrap_err().kind, BrowseErrorKind::NotFound);
+    let rows = browser.list(&caller, "counters", &Query { limit: 10, ..Query::default() }).unwrap().rows;
+    assert_eq!((rows.len(), rows[0].fields.get("total")), (2, Some(&Value::Signed(4))));
+    member.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_operators_browse_if_the_port_demands_certificates() {
+    let (folder, key) = (tempfile::tempdir().unwrap(), rcgen::KeyPair::generate().unwrap());
+    let certificate = rcgen::CertificateParams::new(["localhost".to_owned()]).unwrap().self_signed(&key).unwrap();
+    std::fs::write(folder.path().join("server.pem"), certificate.pem()).unwrap();
+    std::fs::write(folder.path().join("server.key"), key.serialize_pem()).unwrap();
+    let keys = [
+        ("counter.tls_certificate", "server.pem"),
+        ("counter.tls_key", "server.key"),
+        ("counter.tls_client_authorities", "server.pem"),
+    ];
+    let member = Member::alone(folder.path(), &keys).await;
+    timeout(TEST_TIMEOUT, member.running.handle().until_caught_up()).await.unwrap();
+    let list = |caller: Caller| member.view.browser().unwrap().list(&caller, "counters", &Query::default());
+    assert_eq!(list(caller(false)).unwrap_err().kind, BrowseErrorKind::LoginNeeded);
+    assert_eq!(list(caller(true)).unwrap().rows, []);
     member.stop().await;
 }
 

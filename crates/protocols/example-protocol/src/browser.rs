@@ -1,0 +1,94 @@
+//! Data for the console: the list of counters, one counter, and an action on it. Knows no page.
+
+use std::sync::Arc;
+
+use frontend::BoxFuture;
+use frontend::view::browser::{
+    Action, BrowseError, BrowseErrorKind, BrowseResult, Browser, Caller, Change, Collection, Entry, Listing, Query,
+    Row, Scan, readable_state,
+};
+use frontend::view::{Labels, ProblemLabel, Text};
+use node::{Handle, StreamId, View};
+
+use crate::command::Kind;
+use crate::tables::{PROTOCOL, TOTALS, decode};
+
+const COUNTERS: Collection = Collection::new("counters", Text::new("Counters", "计数器"));
+
+const ADD_ONE: Action = Action {
+    name: "add_one",
+    title: Text::new("Add 1", "加 1"),
+    effect: Text::new("The total grows by 1, and watchers are notified.", "总数加 1，并通知监听者。"),
+    argument: Vec::new(),
+};
+
+pub(crate) const CONNECTION_LIMIT: ProblemLabel = ProblemLabel {
+    kind: "connection_limit",
+    text: Text::new("members that refuse connections", "拒绝连接的成员"),
+    advice: Text::new("Raise counter.connections.", "请调大 counter.connections。"),
+};
+
+pub(crate) const LABELS: Labels = Labels {
+    fields: &[("counters", COUNTERS.title), ("total", Text::new("Total", "总数"))],
+    problems: &[CONNECTION_LIMIT],
+};
+
+/// The browser of one member. The protocol has no login.
+pub(crate) struct CounterBrowser {
+    pub(crate) member: Handle,
+    pub(crate) demands_certificates: bool,
+}
+
+impl CounterBrowser {
+    /// The state to read. Refuses what the port refuses, and an unknown collection.
+    fn state(&self, caller: &Caller, collection: &str) -> BrowseResult<Arc<View>> {
+        caller.check_certificate(self.demands_certificates)?;
+        if collection != COUNTERS.name {
+            return Err(BrowseError::not_found("collection"));
+        }
+        readable_state(&self.member)
+    }
+}
+
+fn describe(row: Row, stored: &state::Row) -> Row {
+    row.field("total", decode(stored.value()))
+}
+
+impl Browser for CounterBrowser {
+    fn collections(&self) -> &'static [Collection] {
+        &[COUNTERS]
+    }
+
+    fn list(&self, caller: &Caller, collection: &str, query: &Query) -> BrowseResult<Listing> {
+        let (view, mut scan) = (self.state(caller, collection)?, Scan::new(query));
+        scan.table(&view, TOTALS, COUNTERS.separator, describe);
+        Ok(scan.finish())
+    }
+
+    fn read(&self, caller: &Caller, collection: &str, name: &[u8]) -> BrowseResult<Entry> {
+        let view = self.state(caller, collection)?;
+        let stored = view.get(TOTALS, name).ok_or_else(|| BrowseError::not_found("counter"))?;
+        let subject = Some(String::from_utf8_lossy(name).into_owned());
+        Ok(Entry { subject, actions: vec![ADD_ONE], ..Entry::of(describe(Row::new(name), stored)) })
+    }
+
+    fn change<'a>(
+        &'a self,
+        caller: &'a Caller,
+        collection: &'a str,
+        change: Change,
+    ) -> BoxFuture<'a, BrowseResult<()>> {
+        Box::pin(async move {
+            let Change::Act { name, action, .. } = change else { return Err(BrowseError::unsupported("this change")) };
+            // The counter exists, so its name has passed the checks of the port.
+            self.read(caller, collection, &name)?;
+            if action != ADD_ONE.name {
+                return Err(BrowseError::not_found("action"));
+            }
+            let request = Kind::Add(1).request(&String::from_utf8_lossy(&name));
+            let reply = self.member.submit(PROTOCOL, StreamId::NONE, request).await?;
+            let line = String::from_utf8_lossy(&reply.bytes);
+            line.strip_prefix("error: ").map_or(Ok(()), |why| Err(BrowseError::new(BrowseErrorKind::Invalid, why)))
+        })
+    }
+}
