@@ -1,7 +1,7 @@
 //! A socket with a protocol's sample client. Knows no protocol by name.
 
 use std::io::ErrorKind;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddr};
 
 use anyhow::{Context as _, ensure};
 use frontend::FrontEnd;
@@ -32,11 +32,21 @@ pub(crate) struct Connection {
 impl Connection {
     /// Connects and sends nothing. Each `host` is another address of this machine, since limits count connections by address.
     pub(crate) async fn connect(member: &Member, protocol: &dyn FrontEnd, host: u8) -> anyhow::Result<Connection> {
+        let shared = protocol.shared().map(|shared| shared.name).filter(|name| member.shared == Some(*name));
+        Connection::connect_to(member.address(protocol.name())?, protocol, shared, host).await
+    }
+
+    /// The same for any port of the protocol. `shared` names the shared protocol that stores the values.
+    pub(crate) async fn connect_to(
+        address: SocketAddr,
+        protocol: &dyn FrontEnd,
+        shared: Option<&'static str>,
+        host: u8,
+    ) -> anyhow::Result<Connection> {
         let socket = TcpSocket::new_v4()?;
         socket.bind((Ipv4Addr::new(127, 0, 0, 1 + host), 0).into())?;
-        let socket = socket.connect(member.address(protocol.name())?).await.context("the port is closed")?;
+        let socket = socket.connect(address).await.context("the port is closed")?;
         socket.set_nodelay(true)?;
-        let shared = protocol.shared().map(|shared| shared.name).filter(|name| member.shared == Some(*name));
         Ok(Connection { socket, client: protocol.sample_client(), shared, input: Vec::new(), output: Vec::new() })
     }
 

@@ -25,7 +25,7 @@ const SETTINGS: [&str; 3] =
     ["limits.history_bytes=4MiB", "limits.request_timeout=10m", "limits.first_byte_timeout=10m"];
 
 /// The protocols' own timeouts at an hour, or as long as their keys allow. No client is then served only because another one timed out.
-fn long_timeouts() -> Vec<String> {
+pub(crate) fn long_timeouts() -> Vec<String> {
     let mut all = Vec::new();
     for protocol in FRONT_ENDS {
         for (key, _) in protocol.sample_client().short_timeouts().iter().filter_map(|setting| setting.split_once('=')) {
