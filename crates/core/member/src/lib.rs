@@ -34,6 +34,7 @@ pub mod release;
 mod replay;
 pub mod roster;
 mod status;
+mod trace;
 mod usage;
 pub mod wire;
 
@@ -62,5 +63,6 @@ pub use status::{
     BackupStatus, Counters, MemberRole, MemberStatus, ProtocolWork, RoleChange, ScrubStatus, ShortageStatus,
     SnapshotTransferStatus, Status,
 };
+pub use trace::{EntryTrace, RequestTrace};
 pub use usage::{ProtocolQuota, ProtocolUsage, QuotaRefusal, Usage, bytes_used};
 pub use wire::{BadFrame, decode_frame, encode_frame};

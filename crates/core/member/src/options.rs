@@ -96,6 +96,8 @@ pub struct Limits {
     pub request_bytes: usize,
     /// How long a request may wait for a leader and its answer; then it fails (`Reason::TimedOut`).
     pub request_timeout: Duration,
+    /// A request that takes this long is listed as slow.
+    pub slow_request: Duration,
     /// Requests of this member's clients that are not answered yet; more are refused (`Reason::Overloaded`).
     pub queue_items: usize,
     /// Bytes of those requests; more are refused (`Reason::Overloaded`).
@@ -188,6 +190,7 @@ impl Default for Limits {
         Limits {
             request_bytes: 2 * 1024 * 1024,
             request_timeout: Duration::from_secs(7),
+            slow_request: Duration::from_millis(100),
             queue_items: 64 * 1024,
             queue_bytes: 128 * 1024 * 1024,
             client_memory_bytes: 192 * 1024 * 1024,

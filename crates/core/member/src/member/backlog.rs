@@ -30,6 +30,8 @@ pub(super) struct Request {
     pub(super) bytes: Bytes,
     /// When it came, in nanoseconds.
     pub(super) arrived: u64,
+    /// When its first step began, in nanoseconds. Only traces show it.
+    pub(super) began: Option<u64>,
     /// Where its next step begins. Empty before the first.
     pub(super) cursor: Bytes,
     /// See [`crate::Protocol::is_urgent`].
@@ -59,7 +61,7 @@ impl Request {
         arrived: u64,
     ) -> Request {
         let flow = Flow::of(client, stream);
-        Request { asker, protocol, flow, bytes, arrived, cursor: Bytes::new(), is_urgent: false }
+        Request { asker, protocol, flow, bytes, arrived, began: None, cursor: Bytes::new(), is_urgent: false }
     }
 
     /// Whether a step of it was decided. Then nobody may ask for it again.

@@ -44,6 +44,7 @@ impl Member {
         effects.send.into_iter().for_each(|outgoing| self.gate.push(outgoing));
         if let Some(write) = effects.write {
             self.diary.began_to_write(write.ticket);
+            self.leading.iter_mut().for_each(|leading| leading.times.began_to_write(write.ticket));
             self.effects.write.push(write);
         }
         for peer in effects.snapshots {
@@ -111,6 +112,8 @@ impl Member {
     fn apply_to_state(&mut self, now: Now, index: Index, body: &Body<Batch>) {
         if let Some(leading) = &mut self.leading {
             if let Some((state, told)) = leading.committed(index) {
+                let threshold = self.forwarder.tracer.threshold;
+                self.effects.entry_traces.extend(leading.times.committed(index, &told, now.nanoseconds, threshold));
                 self.adopt(state);
                 self.respond_from(now, told);
             }

@@ -21,6 +21,13 @@ impl Member {
         });
     }
 
+    /// The effects of the last drain are carried out at this time, in nanoseconds. Only traces depend on it.
+    pub fn turn_ended(&mut self, nanoseconds: u64) {
+        if let Some(leading) = &mut self.leading {
+            leading.times.turn_ended(nanoseconds);
+        }
+    }
+
     /// A decision in the background has ended.
     pub(super) fn job_done(&mut self, result: Box<JobResult>) {
         if let Some(leading) = &mut self.leading {
@@ -85,6 +92,7 @@ impl Member {
                     assert!(index == last.next(), "a core that accepts proposals appends them");
                     self.reports.counters.proposed += 1;
                     leading.proposed(index, bytes);
+                    leading.times.proposed(index, now.nanoseconds);
                 }
                 Some(RaftRequest::Barrier(tag)) => self.raft.step(Input::ReadIndex(tag)),
                 None => break,

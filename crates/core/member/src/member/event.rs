@@ -272,6 +272,10 @@ pub struct MemberEffects {
     pub publish: Option<Published>,
     /// Answers to clients.
     pub answers: Vec<(RequestTag, Result<Answer, Failure>)>,
+    /// The traces of those answers that took long.
+    pub request_traces: Vec<(RequestTag, crate::RequestTrace)>,
+    /// The traces of entries that this leader took long to commit.
+    pub entry_traces: Vec<crate::EntryTrace>,
     /// The member's standing, if it changed in a way that somebody may wait for.
     pub status: Option<Status>,
     /// What happened and why, for people; nothing may depend on whether it is kept.

@@ -3,6 +3,7 @@
 
 mod in_doubt;
 mod numbered;
+mod tracer;
 mod window;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -11,11 +12,12 @@ use raft::NodeId;
 
 use self::in_doubt::InDoubt;
 use self::numbered::Numbered;
+use self::tracer::Tracer;
 use self::window::Window;
 use super::{Answer, RequestTag};
 use crate::clock::MILLISECOND;
 use crate::message::{Decline, LeaderRequest, LeaderResponse};
-use crate::{Failure, NumberMap, Reason, StreamId};
+use crate::{Failure, NumberMap, Reason, RequestTrace, StreamId};
 
 /// Questions under way and answers that wait for their entry to be applied here.
 ///
@@ -47,6 +49,7 @@ pub(super) struct Forwarder {
     timeout: u64,
     failed: u64,
     forwarded: u64,
+    pub(super) tracer: Tracer,
 }
 
 #[derive(Clone, Debug)]
@@ -59,6 +62,7 @@ struct PendingRequest {
     question: LeaderRequest,
     deadline: u64,
     is_urgent: bool,
+    trace: RequestTrace,
 }
 
 impl PendingRequest {
@@ -73,6 +77,7 @@ struct AwaitingApply {
     tag: RequestTag,
     answer: Result<Answer, Failure>,
     deadline: u64,
+    trace: RequestTrace,
 }
 
 impl Forwarder {
@@ -93,6 +98,7 @@ impl Forwarder {
             timeout: timeout_nanoseconds,
             failed: 0,
             forwarded: 0,
+            tracer: Tracer::default(),
         }
     }
 
@@ -120,8 +126,8 @@ impl Forwarder {
             shared.joined.push(tag);
             return;
         }
-        let deadline = now + self.timeout;
-        self.add(PendingRequest { tag: Some(tag), joined: Vec::new(), stream, question, deadline, is_urgent });
+        let (deadline, trace) = (now + self.timeout, RequestTrace { posted: now, ..RequestTrace::default() });
+        self.add(PendingRequest { tag: Some(tag), joined: Vec::new(), stream, question, deadline, is_urgent, trace });
     }
 
     /// Refuses a client's question that no leader has seen.
@@ -134,8 +140,8 @@ impl Forwarder {
 
     /// Asks something of this member's own, whose answer nobody waits for.
     pub(super) fn mention(&mut self, now: u64, question: LeaderRequest) {
-        let (stream, deadline) = (StreamId::NONE, now + self.timeout);
-        self.add(PendingRequest { tag: None, joined: Vec::new(), stream, question, deadline, is_urgent: false });
+        let (stream, deadline, trace) = (StreamId::NONE, now + self.timeout, RequestTrace::default());
+        self.add(PendingRequest { tag: None, joined: Vec::new(), stream, question, deadline, is_urgent: false, trace });
     }
 
     /// A request of this stream was refused at the door: none of the later ones may overtake it.
@@ -143,8 +149,9 @@ impl Forwarder {
         self.broken.insert(stream);
     }
 
-    fn add(&mut self, asked: PendingRequest) {
+    fn add(&mut self, mut asked: PendingRequest) {
         let number = self.next_number;
+        asked.trace.number = number;
         self.next_number += 1;
         if self.window.enter(number, &asked.question, asked.is_urgent) {
             self.unsent.insert(number);
@@ -177,7 +184,8 @@ impl Forwarder {
     /// cannot serve those who join the question in the meantime.
     fn put_back(&mut self, number: u64) {
         self.doubts.remove(number);
-        let Some(asked) = self.asked.get(number) else { return };
+        let Some(asked) = self.asked.get_mut(number) else { return };
+        asked.trace.sent = None;
         if asked.question.is_decision() {
             self.unsent.insert(number);
         } else if !self.unsent.contains(&number) {
@@ -200,10 +208,11 @@ impl Forwarder {
         let doubted = self.doubted_streams();
         let mut sent = Vec::with_capacity(self.unsent.len());
         for number in std::mem::take(&mut self.unsent) {
-            let asked = self.asked.get(number).expect("an unsent question is under way");
+            let asked = self.asked.get_mut(number).expect("an unsent question is under way");
             if doubted.contains(&asked.stream) {
                 self.unsent.insert(number);
             } else {
+                asked.trace.sent = Some(self.tracer.now);
                 sent.push((number, asked.question.clone(), asked.is_urgent));
             }
         }
@@ -220,7 +229,8 @@ impl Forwarder {
             return;
         }
         // Unknown numbers are answers to questions that timed out or were given up in the meantime.
-        let Some(asked) = self.remove(number) else { return };
+        let Some(mut asked) = self.remove(number) else { return };
+        asked.trace.responded = Some(self.tracer.now);
         // The old leader's answer may come while the question waits to be asked again: it is as good.
         self.unsent.remove(&number);
         let (outcome, failure): (_, fn(Reason) -> Failure) = match outcome {
@@ -350,7 +360,10 @@ impl Forwarder {
             if *entry.key() > applied {
                 break;
             }
-            self.answers.extend(entry.remove().into_iter().map(|resting| (resting.tag, resting.answer)));
+            for resting in entry.remove() {
+                self.tracer.finish([resting.tag], resting.trace);
+                self.answers.push((resting.tag, resting.answer));
+            }
         }
     }
 
@@ -393,6 +406,7 @@ impl Forwarder {
             Ok(_) => Failure::Unknown(why.clone()),
             Err(failure) => failure,
         };
+        self.tracer.finish([resting.tag], resting.trace);
         self.fail(resting.tag, failure);
     }
 
@@ -423,18 +437,21 @@ impl Forwarder {
     }
 
     fn rest(&mut self, index: u64, applied: u64, asked: &PendingRequest, answer: Result<Answer, Failure>) {
+        let trace = RequestTrace { index, ..asked.trace };
         // The last request gets the answer itself: the first clone of a reply allocates.
         let count = usize::from(asked.tag.is_some()) + asked.joined.len();
         let answers = asked.tags().zip(std::iter::repeat_n(answer, count));
         if index <= applied {
             self.answers.extend(answers);
+            self.tracer.finish(asked.tags(), trace);
         } else {
-            let resting = |(tag, answer)| AwaitingApply { tag, answer, deadline: asked.deadline };
+            let resting = |(tag, answer)| AwaitingApply { tag, answer, deadline: asked.deadline, trace };
             self.unapplied.entry(index).or_default().extend(answers.map(resting));
         }
     }
 
     fn give_up(&mut self, asked: &PendingRequest, failure: &Failure) {
+        self.tracer.finish(asked.tags(), asked.trace);
         for tag in asked.tags() {
             self.fail(tag, failure.clone());
         }
@@ -454,6 +471,7 @@ impl Forwarder {
                 if self.was_sent(number) { Failure::Unknown } else { Failure::NotApplied }(Reason::StreamBroken);
             self.window.leave(number, &asked.question, &mut self.unsent);
             self.unsent.remove(&number);
+            self.tracer.finish(asked.tags(), asked.trace);
             for tag in asked.tags() {
                 self.fail(tag, failure.clone());
             }

@@ -19,6 +19,7 @@ use crate::{Batch, Limits, Protocol, ProtocolId, Protocols};
 
 mod background;
 mod decision;
+mod entry_times;
 mod history;
 mod replies;
 mod report;
@@ -27,6 +28,7 @@ mod upkeep;
 mod verdict;
 
 use self::background::Background;
+use self::entry_times::EntryTimes;
 use self::report::{Report, Tally};
 use self::task::Task;
 pub use self::task::{Job, JobResult};
@@ -46,6 +48,7 @@ pub(super) struct LeaderState {
     working: State,
     in_flight: VecDeque<InFlight>,
     in_flight_bytes: usize,
+    pub(super) times: EntryTimes,
     turn: Turn,
     backlog: Backlog,
     barriers: BTreeMap<Tag, Barrier>,
@@ -169,6 +172,7 @@ impl LeaderState {
             working,
             in_flight,
             in_flight_bytes,
+            times: EntryTimes::default(),
             turn: Turn::default(),
             backlog,
             barriers: BTreeMap::new(),
@@ -274,7 +278,7 @@ impl LeaderState {
             let next = self.backlog.next_protocol(|protocol, is_urgent| {
                 (is_urgent || !urgent_only) && self.is_open(protocol, is_urgent, protocols, limits)
             });
-            let request = match next.and_then(|protocol| self.backlog.pop_of(protocol)) {
+            let mut request = match next.and_then(|protocol| self.backlog.pop_of(protocol)) {
                 Some(Next::Decide(request)) => request,
                 Some(Next::Refuse(asker)) => {
                     self.declined.push((asker, LeaderResponse::Declined(Decline::StreamBroken)));
@@ -282,6 +286,7 @@ impl LeaderState {
                 }
                 None => break,
             };
+            request.began.get_or_insert(context.now.nanoseconds);
             self.report.requests += u64::from(!request.is_begun());
             match protocols.find(request.protocol) {
                 Some(protocol) => self.decide_one(context, protocol, Task::Request(request)),
@@ -339,6 +344,7 @@ impl LeaderState {
             return None;
         }
         let tag = new_tag();
+        self.times.skip();
         let barrier = Barrier {
             seen: self.in_flight.back().map_or(Index(0), |last| last.index),
             verdicts: std::mem::take(&mut self.turn.verdicts),

@@ -163,6 +163,8 @@ impl Member {
         let mut clock = AwakeClock::default();
         clock.advance(now);
         let bootstrap = Bootstrap::new(now, &options.limits);
+        let mut forwarder = Forwarder::new(first_number, timeout, options.limits.protocol_window_bytes());
+        forwarder.tracer.threshold = crate::trace::threshold(&options.limits);
         Member {
             protocols: Protocols::new(protocols),
             clock,
@@ -181,7 +183,7 @@ impl Member {
             preparation: PendingApply::default(),
             integrity: Integrity::default(),
             storage: Storage::new(snapshots),
-            forwarder: Forwarder::new(first_number, timeout, options.limits.protocol_window_bytes()),
+            forwarder,
             warm_up: WarmUp::default(),
             leading: None,
             confirmation: Confirmation::default(),
@@ -231,6 +233,7 @@ impl Member {
     /// Takes in one event.
     pub fn step(&mut self, now: Now, event: Event) {
         self.clock.advance(now);
+        self.forwarder.tracer.now = now.nanoseconds;
         self.diary.turn(now, self.timers.next());
         self.check_own_stall(now);
         match event {
@@ -244,6 +247,7 @@ impl Member {
             Event::Written(ticket) => {
                 self.gate.written(ticket);
                 self.diary.written(ticket);
+                self.leading.iter_mut().for_each(|leading| leading.times.written(ticket, now.nanoseconds));
                 self.raft.step(Input::Written(ticket));
             }
             Event::Synced { newest, worst } => self.diary.synced(newest, worst),
@@ -300,6 +304,7 @@ impl Member {
         // Whatever one part does may give another something to do: an election lets questions go, a question
         // becomes an entry, an entry of a lone member is committed at once. Each round makes progress or is last.
         self.schedule.hurried = false;
+        self.forwarder.tracer.now = now.nanoseconds;
         // Signs of life that came in this turn count before any lease is found to have run out.
         if std::mem::take(&mut self.schedule.has_sign_of_life) {
             self.forward_to_leader(now);
@@ -330,6 +335,7 @@ impl Member {
         self.reclaim();
         self.retire(now);
         self.effects.answers = self.forwarder.take_answers();
+        self.effects.request_traces = std::mem::take(&mut self.forwarder.tracer.traces);
         self.explain_quota_refusals(now);
         if self.schedule.status_due || now.nanoseconds >= self.schedule.status_shown_at + STATUS_EVERY {
             self.schedule.status_due = false;

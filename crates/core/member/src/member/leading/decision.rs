@@ -145,12 +145,14 @@ impl LeaderState {
             Growth::OverQuota(_) => self.refused.over_quota += 1,
             Growth::NoSpace(_) => self.refused.no_space += 1,
         }
+        self.times.decided(request);
         let decision = Decision::Refused(refusal);
         self.turn.verdicts.push(Verdict { asker: request.asker, decision, is_begun: request.is_begun() });
     }
 
     /// Gives a protocol's reply, once the lease `going` has lost all its rows if the decision left it some.
     fn reply(&mut self, request: &Request, reply: Bytes, going: Option<LeaseId>) {
+        self.times.decided(request);
         let is_begun = going.is_some() || request.is_begun();
         let verdict = Verdict { asker: request.asker, decision: Decision::Reply(reply), is_begun };
         match going {

@@ -18,6 +18,7 @@ mod quota;
 mod scrub;
 mod snapshots;
 mod state_repair;
+mod traces;
 mod upgrade;
 mod warm_up;
 
@@ -236,6 +237,8 @@ struct Seat {
     durable: u64,
     /// Snapshots that were ordered.
     ordered: Vec<SnapshotMeta>,
+    request_traces: Vec<crate::RequestTrace>,
+    entry_traces: Vec<crate::EntryTrace>,
 }
 
 struct Ensemble {
@@ -338,6 +341,8 @@ impl Ensemble {
                 writes: VecDeque::new(),
                 durable: 0,
                 ordered: Vec::new(),
+                request_traces: Vec::new(),
+                entry_traces: Vec::new(),
             }
         };
         let seats: BTreeMap<NodeId, Seat> = (1..=members).map(|id| (NodeId(id), seat(NodeId(id)))).collect();
@@ -451,6 +456,8 @@ impl Ensemble {
             seat.published = effects.publish.or(seat.published.take());
             seat.status = effects.status.or(seat.status.take());
             seat.diary.extend(effects.diary);
+            seat.request_traces.extend(effects.request_traces.into_iter().map(|(_, trace)| trace));
+            seat.entry_traces.extend(effects.entry_traces);
             seat.discarded.extend(effects.discarded);
             self.answers.extend(effects.answers.into_iter().map(|(tag, answer)| (tag.0, answer)));
         }
