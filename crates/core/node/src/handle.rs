@@ -2,13 +2,10 @@
 //! thread does with a request, only how to post one and await its answer.
 
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::io;
 use std::ops::Deref;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::task::{Context, Poll};
 use std::time::Instant;
 
 use arc_swap::ArcSwap;
@@ -16,9 +13,11 @@ use bytes::Bytes;
 use state::{LeaseId, State, TableId};
 use tokio::sync::{oneshot, watch};
 
+use crate::activity::{Activity, Meter, Stopwatch};
 use crate::cutoff::{Cutoff, Cutoffs, last_view};
 use crate::hub::{Hub, Mailbox};
 use crate::memory::{Memory, Share};
+use crate::pending::Pending;
 use crate::shell::diary::DiaryStore;
 use crate::shell::inbox::{Class, Inbox, QueuedEvent};
 use crate::timings::Timings;
@@ -73,8 +72,6 @@ pub struct Renewed {
     pub ttl_milliseconds: u64,
 }
 
-pub(crate) type Completion = oneshot::Sender<Result<(Answer, Arc<View>), Failure>>;
-
 /// What all tasks and the core thread share.
 pub(crate) struct Shared {
     pub(crate) inbox: Inbox,
@@ -87,6 +84,7 @@ pub(crate) struct Shared {
     pub(crate) limits: Limits,
     pub(crate) timings: Timings,
     pub(crate) traffic: Traffic,
+    pub(crate) activity: Arc<Activity>,
     /// See [`Handle::has_caught_up`].
     pub(crate) caught_up: AtomicBool,
     pub(crate) started: Instant,
@@ -111,6 +109,7 @@ impl Shared {
             limits,
             timings: Timings::default(),
             traffic: Traffic::default(),
+            activity: Activity::new(limits.slow_request),
             caught_up: AtomicBool::new(false),
             started: Instant::now(),
             confirmed_until: AtomicU64::new(0),
@@ -151,6 +150,8 @@ pub struct Handle {
     share: Share,
     /// See [`Handle::until`].
     pub(crate) cutoff: Option<Arc<Cutoff>>,
+    /// See [`Handle::client`].
+    pub(crate) meter: Option<Arc<Meter>>,
 }
 
 impl Handle {
@@ -168,7 +169,7 @@ impl Handle {
 
     pub(crate) fn new(shared: Arc<Shared>) -> Handle {
         let share = shared.memory.share(ProtocolId(0));
-        Handle { shared, share, cutoff: None }
+        Handle { shared, share, cutoff: None, meter: None }
     }
 
     /// The handle of a new connection. It has its own share of the memory, and its requests take turns with those of the others.
@@ -178,6 +179,7 @@ impl Handle {
             shared: Arc::clone(&self.shared),
             share: self.shared.memory.share(protocol),
             cutoff: self.cutoff.clone(),
+            meter: None,
         }
     }
 
@@ -232,7 +234,7 @@ impl Handle {
             Answer::Decided(bytes) => Reply { bytes, view },
             other => unreachable!("a submission is answered with a decision, not {other:?}"),
         });
-        if matches!(pending.state, PendingState::Failed(_)) {
+        if pending.is_refused() {
             self.break_off(stream);
         }
         pending
@@ -429,8 +431,9 @@ impl Handle {
     /// Waits for the newest point in the log, together with all who ask before the core thread looks.
     fn read<T>(&self, convert: fn(Answer, Arc<View>) -> T) -> Pending<T> {
         let (completion, receiver) = oneshot::channel();
+        let stopwatch = self.meter.as_ref().map(|meter| Stopwatch::start(meter, "read index", false));
         let posted = self.shared.inbox.post_read(completion, Class::of(self.share.protocol(), false));
-        Pending::posted(posted, receiver, convert, self.cutoff.clone())
+        Pending::posted(posted.map(|()| receiver), convert, self.cutoff.clone(), stopwatch)
     }
 
     fn post<T>(
@@ -446,66 +449,13 @@ impl Handle {
             Event::Submit { protocol, .. } => Class::of(*protocol, false),
             other => Class::of(self.share.protocol(), matches!(other, Event::Renew { .. })),
         };
+        let stopwatch = self.meter.as_ref().map(|meter| match &event {
+            Event::Submit { .. } => Stopwatch::start(meter, "write", true),
+            Event::Renew { .. } | Event::Remaining { .. } => Stopwatch::start(meter, "lease", false),
+            _ => Stopwatch::start(meter, "membership", false),
+        });
         let posted = QueuedEvent { event, completion: Some((tag, completion)), weight, class };
-        Pending::posted(self.shared.inbox.post_request(posted), receiver, convert, self.cutoff.clone())
-    }
-}
-
-/// An answer on its way. Dropping it does not take the request back.
-pub struct Pending<T> {
-    state: PendingState,
-    convert: fn(Answer, Arc<View>) -> T,
-    cutoff: Option<Arc<Cutoff>>,
-}
-
-enum PendingState {
-    Waiting(oneshot::Receiver<Result<(Answer, Arc<View>), Failure>>),
-    Failed(Option<Failure>),
-}
-
-impl<T> Pending<T> {
-    /// What the inbox took or refused.
-    fn posted(
-        posted: Result<(), Failure>,
-        receiver: oneshot::Receiver<Result<(Answer, Arc<View>), Failure>>,
-        convert: fn(Answer, Arc<View>) -> T,
-        cutoff: Option<Arc<Cutoff>>,
-    ) -> Pending<T> {
-        let state = match posted {
-            Ok(()) => PendingState::Waiting(receiver),
-            Err(failure) => PendingState::Failed(Some(failure)),
-        };
-        Pending { state, convert, cutoff }
-    }
-}
-
-impl Pending<Reply> {
-    fn failed(failure: Failure) -> Pending<Reply> {
-        Pending {
-            state: PendingState::Failed(Some(failure)),
-            convert: |_, view| Reply { bytes: Bytes::new(), view },
-            cutoff: None,
-        }
-    }
-}
-
-impl<T> Future for Pending<T> {
-    type Output = Result<T, Failure>;
-
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        let Pending { state, convert, cutoff } = &mut *self;
-        match state {
-            PendingState::Failed(failure) => {
-                let failure = failure.take().unwrap_or(Failure::Unknown(Reason::Stopping));
-                Poll::Ready(Err(failure))
-            }
-            PendingState::Waiting(receiver) => Pin::new(receiver).poll(context).map(|received| match received {
-                Ok(Ok(_)) if last_view(cutoff.as_ref()).is_some() => Err(Failure::Unknown(Reason::Stopping)),
-                Ok(Ok((answer, view))) => Ok(convert(answer, view)),
-                Ok(Err(failure)) => Err(failure),
-                // The core thread is gone with the request in its hands.
-                Err(_) => Err(Failure::Unknown(Reason::Stopping)),
-            }),
-        }
+        let posted = self.shared.inbox.post_request(posted);
+        Pending::posted(posted.map(|()| receiver), convert, self.cutoff.clone(), stopwatch)
     }
 }

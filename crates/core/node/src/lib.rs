@@ -3,6 +3,7 @@
 //! It feeds the member with events and carries out its effects; it decides nothing. Front ends of protocols use it through
 //! [`Handle`].
 
+mod activity;
 mod applied;
 mod cutoff;
 mod handle;
@@ -12,6 +13,7 @@ mod memory;
 mod numbering;
 mod open_files;
 mod options;
+mod pending;
 mod port;
 mod restart;
 mod shell;
@@ -20,11 +22,16 @@ mod throttle;
 mod timings;
 mod traffic;
 
+pub use activity::{
+    ACTIVITY_PERIOD, ACTIVITY_PERIODS, ClosedConnections, Counts, Meter, OpenConnection, Operation, RecentActivity,
+    RequestStages, SLOWEST_MAX, SlowOutcome, SlowRequest, WatchCount,
+};
 pub use applied::{AppliedEntries, AppliedEntry, AppliedQueue, applied_queue};
-pub use handle::{Changed, Handle, Pending, Renewed, Reply, View};
+pub use handle::{Changed, Handle, Renewed, Reply, View};
 pub use hub::{Delivery, Hub, Interest, Mailbox, Notice, Watched};
 pub use inspect::{ChangeLine, EntryLine, LogLine, LogSummary, inspect_log};
 pub use log::sites as crash_sites;
+pub use member::EntryTrace;
 pub use member::release::DECISIONS_VERSION;
 pub use member::{
     Answer, Archived, BackupStatus, BadFrame, Batch, Context, Corruption, Counters, Decline, Diary, DiaryCause,
@@ -42,6 +49,7 @@ pub use memory::{Charge, Memory, MemoryUse, Share};
 pub use numbering::NumberError;
 pub use open_files::FileBudget;
 pub use options::{Encryption, Options};
+pub use pending::Pending;
 pub use port::BoundPort;
 pub use restart::Unconfirmed;
 pub use shell::diary::read_diary;

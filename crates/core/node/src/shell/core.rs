@@ -16,10 +16,12 @@ use super::large_pages::LargePages;
 use super::log_writer::SyncTimes;
 use super::snapshot_transfer::Store;
 use super::transport::Transport;
+use crate::activity::Progress;
 use crate::applied::AppliedQueue;
-use crate::handle::{Completion, Shared};
+use crate::handle::Shared;
+use crate::pending::{Answered, Completion};
 use crate::{Batch, Failure, Now, Reason, View};
-use member::{Answer, Event, Job, Member, MemberEffects, NumberMap, Published, RequestTag};
+use member::{Answer, Event, Job, Member, MemberEffects, NumberMap, Published, RequestTag, RequestTrace};
 
 /// The machine's clocks, read once per turn.
 pub(super) struct Clock {
@@ -42,6 +44,13 @@ impl Clock {
             nanoseconds: self.nanoseconds(instant),
             unix_milliseconds: u64::try_from(unix.as_millis()).unwrap_or(u64::MAX),
         }
+    }
+
+    /// The trace of a request whose answer is handed over at `completed`.
+    fn progress(&self, trace: RequestTrace, completed: Instant) -> Progress {
+        let instant = |nanoseconds| self.started + Duration::from_nanos(nanoseconds);
+        let entry = (trace.index != 0).then_some((trace.index, trace.number));
+        Progress { entry, sent: trace.sent.map(instant), responded: trace.responded.map(instant), completed }
     }
 
     fn nanoseconds(&self, instant: Instant) -> u64 {
@@ -70,10 +79,11 @@ impl Waiter {
     }
 
     /// A client that does not wait any more needs no answer.
-    fn complete(self, answer: Result<(Answer, Arc<View>), Failure>) {
+    fn complete(self, answer: Answered, progress: Option<Progress>) {
+        let send = |completion: Completion, answer| drop(completion.send((answer, progress.map(Box::new))));
         match self {
-            Waiter::Request((completion, _), _) => drop(completion.send(answer)),
-            Waiter::Reads(reads) => reads.into_iter().for_each(|(completion, _)| drop(completion.send(answer.clone()))),
+            Waiter::Request((completion, _), _) => send(completion, answer),
+            Waiter::Reads(reads) => reads.into_iter().for_each(|(completion, _)| send(completion, answer.clone())),
         }
     }
 }
@@ -140,14 +150,17 @@ impl Core {
             if now.nanoseconds >= self.member.deadline() {
                 self.member.step(now, Event::Tick);
             }
-            let effects = self.member.drain(now);
+            let mut effects = self.member.drain(now);
+            self.shared.activity.note_entries(began, std::mem::take(&mut effects.entry_traces));
             self.show_confirmation(now, began);
             going_on &= self.carry_out(effects, &mut waiting);
-            self.shared.timings.turns.note(began.elapsed());
+            let ended = Instant::now();
+            self.member.turn_ended(self.clock.nanoseconds(ended));
+            self.shared.timings.turns.note(ended.duration_since(began));
         }
         self.shared.confirmed_until.store(0, Ordering::Release);
         self.shared.inbox.close();
-        waiting.into_values().for_each(|waiter| waiter.complete(Err(Failure::Unknown(Reason::Stopping))));
+        waiting.into_values().for_each(|waiter| waiter.complete(Err(Failure::Unknown(Reason::Stopping)), None));
     }
 
     /// Tells other threads until when this member may act as leader. `began` is `now` by their clock.
@@ -213,7 +226,7 @@ impl Core {
             effects.applied.into_iter().for_each(|applied| archive.push(applied));
         }
         if !effects.answers.is_empty() {
-            self.answer(effects.answers, waiting);
+            self.answer(effects.answers, effects.request_traces, waiting);
         }
         // Only now the watchers: an event of a later revision must not overtake an answer of an earlier one.
         if let Some(view) = published {
@@ -244,7 +257,13 @@ impl Core {
     }
 
     /// Gives answers to those who wait for them, with the state that was just published.
-    fn answer(&self, answers: Vec<(RequestTag, Result<Answer, Failure>)>, waiting: &mut Waiting) {
+    fn answer(
+        &self,
+        answers: Vec<(RequestTag, Result<Answer, Failure>)>,
+        traces: Vec<(RequestTag, RequestTrace)>,
+        waiting: &mut Waiting,
+    ) {
+        let mut traces: NumberMap<RequestTag, RequestTrace> = traces.into_iter().collect();
         let view = self.shared.view.load_full();
         let mut heard = Vec::with_capacity(answers.len());
         for (tag, answer) in answers {
@@ -254,13 +273,14 @@ impl Core {
                 self.shared.caught_up.store(true, Ordering::Release);
             }
             if let Some(waiter) = waiting.remove(&tag) {
-                heard.push((waiter, answer));
+                heard.push((waiter, answer, traces.remove(&tag)));
             }
         }
         // First their places are free: a client that has its answer may ask again at once.
-        self.shared.inbox.answered(heard.iter().flat_map(|(waiter, _)| waiter.places()));
-        for (waiter, answer) in heard {
-            waiter.complete(answer.map(|answer| (answer, view.clone())));
+        self.shared.inbox.answered(heard.iter().flat_map(|(waiter, ..)| waiter.places()));
+        for (waiter, answer, trace) in heard {
+            let progress = trace.map(|trace| self.clock.progress(trace, Instant::now()));
+            waiter.complete(answer.map(|answer| (answer, view.clone())), progress);
         }
     }
 }

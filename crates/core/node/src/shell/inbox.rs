@@ -8,7 +8,7 @@ use std::time::Duration;
 use state::LeaseId;
 use tokio::sync::Notify;
 
-use crate::handle::Completion;
+use crate::pending::Completion;
 use crate::{Failure, Limits, ProtocolId, Reason};
 use member::{Event, Protocols, RequestTag};
 

@@ -1,0 +1,238 @@
+//! Counters of one client's connection. It knows no socket and no request.
+
+use std::fmt;
+use std::net::SocketAddr;
+use std::ops::{AddAssign, Sub};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Instant;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Activity, lock};
+use crate::ProtocolId;
+
+/// A longer name of a user is cut.
+const USER_BYTES_MAX: usize = 256;
+
+/// The counts of some connections in some time.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Counts {
+    /// Requests, with heartbeats.
+    pub requests: u64,
+    /// Requests that were answered with an error other than "not found".
+    pub refusals: u64,
+    /// Bytes from the client, after TLS.
+    pub received_bytes: u64,
+    /// Bytes to the client, before TLS.
+    pub sent_bytes: u64,
+}
+
+impl Counts {
+    /// The bytes in both directions.
+    #[must_use]
+    pub fn bytes(&self) -> u64 {
+        self.received_bytes.saturating_add(self.sent_bytes)
+    }
+
+    fn combine(self, other: Counts, operation: fn(u64, u64) -> u64) -> Counts {
+        Counts {
+            requests: operation(self.requests, other.requests),
+            refusals: operation(self.refusals, other.refusals),
+            received_bytes: operation(self.received_bytes, other.received_bytes),
+            sent_bytes: operation(self.sent_bytes, other.sent_bytes),
+        }
+    }
+}
+
+impl AddAssign for Counts {
+    fn add_assign(&mut self, more: Counts) {
+        *self = self.combine(more, u64::saturating_add);
+    }
+}
+
+impl Sub for Counts {
+    type Output = Counts;
+
+    fn sub(self, earlier: Counts) -> Counts {
+        self.combine(earlier, u64::saturating_sub)
+    }
+}
+
+/// The counters of one connection. Counting is one relaxed addition, on memory that no other connection uses.
+pub struct Meter {
+    /// The number of the connection, unique in the process.
+    pub id: u64,
+    /// The client's address.
+    pub address: SocketAddr,
+    /// The time at which the connection was accepted.
+    pub opened: Instant,
+    user: OnceLock<Box<str>>,
+    requests: AtomicU64,
+    refusals: AtomicU64,
+    received_bytes: AtomicU64,
+    sent_bytes: AtomicU64,
+    watches: AtomicI64,
+    pub(super) slowest_microseconds: AtomicU64,
+    /// The member that lists the connection. It holds this meter too, until [`Meter::close`].
+    pub(super) member: OnceLock<(ProtocolId, Arc<Activity>)>,
+}
+
+impl Meter {
+    /// The meter of a connection that is accepted now.
+    #[must_use]
+    pub fn new(id: u64, address: SocketAddr) -> Arc<Meter> {
+        Arc::new(Meter {
+            id,
+            address,
+            opened: Instant::now(),
+            user: OnceLock::new(),
+            requests: AtomicU64::new(0),
+            refusals: AtomicU64::new(0),
+            received_bytes: AtomicU64::new(0),
+            sent_bytes: AtomicU64::new(0),
+            watches: AtomicI64::new(0),
+            slowest_microseconds: AtomicU64::new(0),
+            member: OnceLock::new(),
+        })
+    }
+
+    /// Counts requests as they arrive.
+    pub fn count_requests(&self, requests: u64) {
+        self.requests.fetch_add(requests, Ordering::Relaxed);
+    }
+
+    /// Counts an answer with an error other than "not found".
+    pub fn count_refusal(&self) {
+        self.refusals.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Counts bytes from the client.
+    pub fn count_received(&self, bytes: usize) {
+        self.received_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+    }
+
+    /// Counts bytes to the client.
+    pub fn count_sent(&self, bytes: usize) {
+        self.sent_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+    }
+
+    /// Some part of the connection had `before` watches, and has `now`.
+    pub fn change_watches(&self, before: usize, now: usize) {
+        self.watches.fetch_add(now as i64 - before as i64, Ordering::Relaxed);
+    }
+
+    /// The client has authenticated as this user. The first user of a connection stays, and an empty name is none.
+    pub fn note_user(&self, user: &str) {
+        if !user.is_empty() {
+            self.user.get_or_init(|| user[..user.floor_char_boundary(USER_BYTES_MAX)].into());
+        }
+    }
+
+    /// The first user as whom the client has authenticated.
+    #[must_use]
+    pub fn user(&self) -> Option<&str> {
+        self.user.get().map(Box::as_ref)
+    }
+
+    /// The counts since the connection was accepted.
+    #[must_use]
+    pub fn counts(&self) -> Counts {
+        Counts {
+            requests: self.requests.load(Ordering::Relaxed),
+            refusals: self.refusals.load(Ordering::Relaxed),
+            received_bytes: self.received_bytes.load(Ordering::Relaxed),
+            sent_bytes: self.sent_bytes.load(Ordering::Relaxed),
+        }
+    }
+
+    /// Its open watches.
+    #[must_use]
+    pub fn watches(&self) -> u64 {
+        u64::try_from(self.watches.load(Ordering::Relaxed)).unwrap_or(0)
+    }
+
+    /// The time of its slowest request. 0 if none has reached `limits.slow_request`.
+    #[must_use]
+    pub fn slowest_microseconds(&self) -> u64 {
+        self.slowest_microseconds.load(Ordering::Relaxed)
+    }
+
+    /// The connection has ended. Its recent counts stay with its address and user.
+    pub fn close(&self) {
+        if let Some((_, activity)) = self.member.get() {
+            lock(&activity.connections).close(self.id);
+        }
+    }
+
+    /// Only the first call has an effect. It must come before [`Meter::close`].
+    pub(super) fn attach(self: &Arc<Meter>, protocol: ProtocolId, activity: &Arc<Activity>) {
+        if self.member.set((protocol, Arc::clone(activity))).is_ok() {
+            lock(&activity.connections).open(protocol, Arc::clone(self));
+        }
+    }
+}
+
+impl fmt::Debug for Meter {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("Meter").field("id", &self.id).field("counts", &self.counts()).finish_non_exhaustive()
+    }
+}
+
+/// Watches of a connection. They count until this value is dropped.
+#[derive(Debug)]
+#[must_use = "the watches count until the value is dropped"]
+pub struct WatchCount {
+    meter: Option<Arc<Meter>>,
+    watches: usize,
+}
+
+impl WatchCount {
+    pub(super) fn new(meter: Option<Arc<Meter>>, watches: usize) -> WatchCount {
+        let mut count = WatchCount { meter, watches: 0 };
+        count.set(watches);
+        count
+    }
+
+    /// Stands for this many watches from now on.
+    pub fn set(&mut self, watches: usize) {
+        let before = std::mem::replace(&mut self.watches, watches);
+        if let Some(meter) = &self.meter {
+            meter.change_watches(before, watches);
+        }
+    }
+}
+
+impl Drop for WatchCount {
+    fn drop(&mut self) {
+        self.set(0);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn meter() -> Arc<Meter> {
+        Meter::new(1, SocketAddr::from(([127, 0, 0, 1], 1)))
+    }
+
+    #[test]
+    fn watches_of_several_streams_add_up_and_end_with_them() {
+        let meter = meter();
+        let [mut one, other] = [2, 3].map(|watches| WatchCount::new(Some(Arc::clone(&meter)), watches));
+        one.set(7);
+        assert_eq!(meter.watches(), 10);
+        drop(other);
+        assert_eq!(meter.watches(), 7);
+    }
+
+    #[test]
+    fn the_first_user_stays_and_is_cut_between_characters() {
+        let meter = meter();
+        for user in [String::new(), "名".repeat(1000), "second".to_owned()] {
+            meter.note_user(&user);
+        }
+        assert_eq!(meter.user(), Some("名".repeat(USER_BYTES_MAX / 3).as_str()));
+    }
+}

@@ -1,0 +1,100 @@
+//! Answers on their way from the core thread to a front end. It may not know what was asked.
+
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use member::Answer;
+use tokio::sync::oneshot;
+
+use crate::activity::{Operation, Progress, Stopwatch};
+use crate::cutoff::{Cutoff, last_view};
+use crate::{Failure, Reason, View};
+
+/// An answer with the state to read it from.
+pub(crate) type Answered = Result<(Answer, Arc<View>), Failure>;
+
+/// An answer, and the stages of its request if that took long.
+type Completed = (Answered, Option<Box<Progress>>);
+
+pub(crate) type Completion = oneshot::Sender<Completed>;
+
+/// An answer on its way. Dropping it does not take the request back.
+pub struct Pending<T> {
+    state: PendingState,
+    convert: fn(Answer, Arc<View>) -> T,
+    cutoff: Option<Arc<Cutoff>>,
+    /// Only for the requests of clients, until their answer.
+    stopwatch: Option<Box<Stopwatch>>,
+}
+
+enum PendingState {
+    Waiting(oneshot::Receiver<Completed>),
+    Failed(Option<Failure>),
+}
+
+impl<T> Pending<T> {
+    /// A request that the inbox took or refused.
+    pub(crate) fn posted(
+        posted: Result<oneshot::Receiver<Completed>, Failure>,
+        convert: fn(Answer, Arc<View>) -> T,
+        cutoff: Option<Arc<Cutoff>>,
+        stopwatch: Option<Box<Stopwatch>>,
+    ) -> Pending<T> {
+        match posted {
+            Ok(receiver) => Pending { state: PendingState::Waiting(receiver), convert, cutoff, stopwatch },
+            Err(failure) => Pending::failed(failure),
+        }
+    }
+
+    /// A request that is refused at once.
+    pub(crate) fn failed(failure: Failure) -> Pending<T> {
+        let convert: fn(Answer, Arc<View>) -> T = |_, _| unreachable!("a refused request has no answer");
+        Pending { state: PendingState::Failed(Some(failure)), convert, cutoff: None, stopwatch: None }
+    }
+
+    pub(crate) fn is_refused(&self) -> bool {
+        matches!(self.state, PendingState::Failed(_))
+    }
+
+    /// Names the request for the list of slow requests.
+    #[must_use]
+    pub fn named(mut self, operation: Operation) -> Pending<T> {
+        if let Some(stopwatch) = &mut self.stopwatch {
+            stopwatch.operation = operation;
+        }
+        self
+    }
+}
+
+impl<T> Future for Pending<T> {
+    type Output = Result<T, Failure>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        const STOPPING: Failure = Failure::Unknown(Reason::Stopping);
+        let Pending { state, convert, cutoff, stopwatch } = &mut *self;
+        let (answered, progress) = match state {
+            PendingState::Failed(failure) => (Err(failure.take().unwrap_or(STOPPING)), None),
+            // An error: the core thread is gone with the request in its hands.
+            PendingState::Waiting(receiver) => {
+                ready!(Pin::new(receiver).poll(context)).unwrap_or((Err(STOPPING), None))
+            }
+        };
+        if let Some(stopwatch) = stopwatch.take() {
+            stopwatch.stop(answered.as_ref().err(), progress.as_deref());
+        }
+        Poll::Ready(match answered {
+            Ok(_) if last_view(cutoff.as_ref()).is_some() => Err(STOPPING),
+            answered => answered.map(|(answer, view)| convert(answer, view)),
+        })
+    }
+}
+
+impl<T> Drop for Pending<T> {
+    fn drop(&mut self) {
+        if let Some(stopwatch) = &self.stopwatch {
+            stopwatch.cancel();
+        }
+    }
+}
