@@ -12,7 +12,7 @@ use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
 use futures_core::Stream;
-use node::LogThrottle;
+use node::{LogThrottle, Meter};
 use tls::{Acceptor, MaybeTls};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
@@ -22,7 +22,7 @@ use tokio::time::{Sleep, sleep, timeout};
 use tracing::{debug, info, warn};
 
 use crate::limits::{ConnectionLimiter, ConnectionPermit};
-use crate::{Listener, Scope};
+use crate::{Listener, Metered, Scope};
 
 /// The most TLS handshakes at a time on the ports of one [`Incoming`]. Further clients wait.
 const HANDSHAKES: usize = 1024;
@@ -95,8 +95,16 @@ pub struct Connection {
     pub client: SocketAddr,
     /// The connection itself.
     pub wire: MaybeTls,
+    /// Its counters, for [`node::Handle::client`]. The connection counts its bytes; the protocol counts requests and refusals.
+    pub meter: Arc<Meter>,
     /// Its permit among the limits, to be kept as long as the connection. [`ConnectionPermit::closed`] is its close event.
     pub permit: ConnectionPermit,
+}
+
+impl Connection {
+    fn metered(&mut self) -> Metered<'_, &mut MaybeTls> {
+        Metered { wire: &mut self.wire, meter: &self.meter }
+    }
 }
 
 /// Accepts the connections that come to some ports. A slow handshake delays no other client. The ports close when this value is
@@ -196,8 +204,12 @@ impl Incoming {
     /// The connection, if there is a permit for it and nothing to wait for. First bytes and handshakes are awaited in tasks.
     fn admit(&mut self, port: &'static str, socket: TcpStream, client: SocketAddr) -> Option<Connection> {
         let client = SocketAddr::new(client.ip().to_canonical(), client.port());
-        let (permit, id) = (self.permit(client)?, ConnectionId::next());
-        let connection = move |wire| Connection { id, port, client, wire, permit };
+        let (mut permit, id) = (self.permit(client)?, ConnectionId::next());
+        let connection = move |wire| {
+            let meter = Meter::new(id.0, client);
+            permit.meter = Some(Arc::clone(&meter));
+            Connection { id, port, client, wire, meter, permit }
+        };
         // Small answers must not wait for the acknowledgement of earlier ones. A lost connection fails at its first read.
         let _ = socket.set_nodelay(true);
         let own = self.options.first_byte_timeout;
@@ -276,13 +288,13 @@ impl Stream for Incoming {
 
 impl AsyncRead for Connection {
     fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.get_mut().wire).poll_read(context, buffer)
+        Pin::new(&mut self.get_mut().metered()).poll_read(context, buffer)
     }
 }
 
 impl AsyncWrite for Connection {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.get_mut().wire).poll_write(context, bytes)
+        Pin::new(&mut self.get_mut().metered()).poll_write(context, bytes)
     }
 
     fn poll_write_vectored(
@@ -290,7 +302,7 @@ impl AsyncWrite for Connection {
         context: &mut Context<'_>,
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.get_mut().wire).poll_write_vectored(context, slices)
+        Pin::new(&mut self.get_mut().metered()).poll_write_vectored(context, slices)
     }
 
     fn is_write_vectored(&self) -> bool {

@@ -7,7 +7,7 @@
 //! | [`register`] | the rules for the numbers of protocols and tables |
 //! | [`listen`] | named ports with offsets, and binding them |
 //! | [`listener_settings`], [`tls_files`] | the configuration keys for limits and TLS |
-//! | [`incoming`] | accepting connections, with limits and TLS |
+//! | [`incoming`], [`metered`] | accepting connections, with limits and TLS, and counting their bytes |
 //! | [`limits`], [`connection_budget`] | the limits on connections, of one protocol and of all together |
 //! | [`scoped_runtime`] | a runtime whose threads are in one scope |
 //! | [`serving`] | serving connections until the member stops, and work of the leader |
@@ -39,6 +39,7 @@ pub mod limits;
 pub mod listen;
 pub mod listener_settings;
 pub mod live;
+pub mod metered;
 pub mod metrics;
 pub mod pages;
 pub mod register;
@@ -67,6 +68,7 @@ pub use listen::{
     CLIENT_PORT, Listen, ListenError, Listener, NamedPort, Port, bind, bind_each, listen_on, offset_address,
 };
 pub use listener_settings::{ListenerSettings, TlsFilesError, TlsPolicy};
+pub use metered::Metered;
 pub use metrics::MetricsPage;
 pub use pages::Pages;
 pub use scope::{Scope, inherit_scope};

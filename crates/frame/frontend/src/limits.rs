@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
+use node::Meter;
 use tokio::sync::watch;
 
 use crate::connection_budget::BudgetPermit;
@@ -39,6 +40,8 @@ pub struct ConnectionPermit {
     address: IpAddr,
     /// The connection in the budget of all protocols.
     pub(crate) budget: Option<BudgetPermit>,
+    /// The counters of the connection, which close with the permit.
+    pub(crate) meter: Option<Arc<Meter>>,
     /// Sends nothing: its end is the close event. It is the last field, so all limits are released by then.
     open: OnceLock<watch::Sender<()>>,
 }
@@ -84,7 +87,7 @@ impl ConnectionLimiter {
         }
         taken.count += 1;
         taken.by_address.insert(address, from_address + 1);
-        Ok(ConnectionPermit { limiter: Arc::clone(self), address, budget: None, open: OnceLock::new() })
+        Ok(ConnectionPermit { limiter: Arc::clone(self), address, budget: None, meter: None, open: OnceLock::new() })
     }
 
     /// How many connections were refused so far.
@@ -100,6 +103,9 @@ impl ConnectionLimiter {
 
 impl Drop for ConnectionPermit {
     fn drop(&mut self) {
+        if let Some(meter) = &self.meter {
+            meter.close();
+        }
         let mut taken = self.limiter.taken();
         taken.count -= 1;
         let left = taken.by_address.get(&self.address).map_or(0, |count| count - 1);

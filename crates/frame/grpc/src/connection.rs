@@ -28,7 +28,7 @@ use crate::budget::{Account, Resident};
 use crate::gate::Gate;
 use crate::handler::Handler;
 use crate::server::{Server, Settings};
-use crate::socket::Socket;
+use crate::socket::{Socket, count_if_refused};
 use crate::unary::{self, Route};
 use crate::wake_queue::{CallWaker, WakeQueue};
 use deadlines::Deadlines;
@@ -348,7 +348,10 @@ impl<H: Handler> Task<H> {
                                 continue;
                             }
                             Some(Ok(Err(other))) => match other.into_trailers() {
-                                Ok(trailers) => ResponsePart::Last(trailer_block(&trailers)),
+                                Ok(trailers) => {
+                                    count_if_refused(self.socket.meter(), axum::http::StatusCode::OK, &trailers);
+                                    ResponsePart::Last(trailer_block(&trailers))
+                                }
                                 // Nothing else is known yet.
                                 Err(_) => continue,
                             },
@@ -365,6 +368,7 @@ impl<H: Handler> Task<H> {
                 },
             };
             let (head, body) = response.into_parts();
+            count_if_refused(self.socket.meter(), head.status, &head.headers);
             let block = header_block(head.status, &head.headers);
             if body.is_end_stream() {
                 self.http2.send(stream, [ResponsePart::Last(block)]);

@@ -22,7 +22,7 @@ use crate::budget::{Account, StallDetector};
 use crate::gate::Gate;
 use crate::handler::Handler;
 use crate::server::Server;
-use crate::socket::Socket;
+use crate::socket::{Socket, count_if_refused};
 
 /// Bytes of the buffer for reading, and so of the head of a request: the same limit as in HTTP/2.
 const BUFFER_BYTES: usize = 16 * 1024;
@@ -46,10 +46,15 @@ pub(crate) async fn serve(mut socket: Socket, server: Arc<Server>, handler: impl
         };
         return drop(timeout(server.settings.receive_timeout, refuse).await);
     };
-    let address = socket.client();
+    let (address, meter) = (socket.client(), Arc::clone(socket.meter()));
     let answer = service_fn(|request: Request<Incoming>| {
-        let response = handler.call(request.map(Body::new));
-        async move { Ok::<_, Infallible>(response.await) }
+        meter.count_requests(1);
+        let (response, meter) = (handler.call(request.map(Body::new)), &meter);
+        async move {
+            let response = response.await;
+            count_if_refused(meter, response.status(), response.headers());
+            Ok::<_, Infallible>(response)
+        }
     });
     let mut builder = Builder::new();
     // With `writev`, an answer waits in its own buffer, which is charged, and not in a copy.

@@ -7,9 +7,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, ready};
 
+use axum::http::{HeaderMap, StatusCode};
 use bytes::{Buf as _, BytesMut};
 use frontend::Connection;
 use http2::PREFACE;
+use node::Meter;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 
 use crate::budget::Account;
@@ -45,6 +47,11 @@ impl Socket {
         self.connection.client
     }
 
+    /// The counters of the connection.
+    pub(crate) fn meter(&self) -> &Arc<Meter> {
+        &self.connection.meter
+    }
+
     /// Whether the client begins as HTTP/2 does, with knowledge of the server. That beginning is taken out.
     ///
     /// # Errors
@@ -78,6 +85,15 @@ impl Socket {
             Poll::Ready(Err(_)) => {}
             Poll::Pending => self.account.note_written(None),
         }
+    }
+}
+
+/// Counts a response as a refusal if its head or its trailers have an error other than "not found".
+pub(crate) fn count_if_refused(meter: &Meter, status: StatusCode, fields: &HeaderMap) {
+    const OK_AND_NOT_FOUND: [&[u8]; 2] = [b"0", b"5"];
+    let is_http_error = status.as_u16() >= 400 && status != StatusCode::NOT_FOUND;
+    if is_http_error || fields.get("grpc-status").is_some_and(|code| !OK_AND_NOT_FOUND.contains(&code.as_bytes())) {
+        meter.count_refusal();
     }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use node::{Failure, Handle, Interest, Mailbox, StreamId, View};
+use node::{Failure, Handle, Interest, Mailbox, Operation, StreamId, View};
 use prost::Message as _;
 
 use crate::command::{Action, Command, Limits};
@@ -43,13 +43,43 @@ pub fn submit<A: Into<Action>>(
     limits: Limits,
     action: A,
 ) -> impl Future<Output = Result<Done, Error>> + Send + use<A> {
-    let request = Command { limits, action: Some(action.into()) }.encode_to_vec();
-    let pending = member.submit(PROTOCOL, stream, request.into());
+    let action = action.into();
+    let operation = operation(&action);
+    let request = Command { limits, action: Some(action) }.encode_to_vec();
+    let pending = member.submit(PROTOCOL, stream, request.into()).named(operation);
     async move {
         let decided = pending.await?;
         let Outcome { affected, opened_session } = reply::decode(&decided.bytes)?;
         Ok(Done { view: decided.view, affected, opened_session })
     }
+}
+
+/// The name and subject of an action for the list of slow requests.
+fn operation(action: &Action) -> Operation {
+    let of_instance = |name, application: &str, id: &str| Operation::new(name).on(application).on("/").on(id);
+    let (name, service) = match action {
+        Action::Publish(action) => ("Publish", &action.service),
+        Action::Register(action) => ("Register", &action.service),
+        Action::Deregister(action) => ("Deregister", &action.service),
+        Action::Revive(action) => ("Revive", &action.service),
+        Action::SetHealth(action) => ("SetHealth", &action.service),
+        Action::SetOverride(action) => ("SetOverride", &action.service),
+        Action::CreateService(action) => ("CreateService", &action.service),
+        Action::UpdateService(action) => ("UpdateService", &action.service),
+        Action::SetCluster(action) => ("SetCluster", &action.service),
+        Action::DeleteService(action) => ("DeleteService", &action.service),
+        Action::Confirm(action) => ("Confirm", &action.service),
+        Action::EndSession(_) => return Operation::new("EndSession"),
+        Action::RegisterById(action) => {
+            return of_instance("Register", &action.registration.application, &action.registration.id);
+        }
+        Action::Cancel(action) => return of_instance("Cancel", &action.target.application, &action.target.id),
+        Action::SetStatus(action) => return of_instance("SetStatus", &action.target.application, &action.target.id),
+        Action::MergeMetadata(action) => {
+            return of_instance("MergeMetadata", &action.target.application, &action.target.id);
+        }
+    };
+    Operation::new(name).on(&service.namespace).on("/").on(&service.group).on("/").on(&service.name)
 }
 
 /// Watches all changes. The token of each watch is the place of its table in [`TABLES`].

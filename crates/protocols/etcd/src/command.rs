@@ -7,6 +7,7 @@
 use std::net::SocketAddr;
 
 use bytes::{Buf as _, BufMut, Bytes};
+use node::Operation;
 use prost::Message;
 
 use crate::auth::Caller;
@@ -57,6 +58,9 @@ pub(crate) trait Command: Message {
     const KIND: u8;
     /// The answer.
     type Response: HasHeader + Default;
+
+    /// Its name and key for the list of slow requests.
+    fn operation(&self) -> Operation;
 }
 
 /// A response that begins with a header.
@@ -66,11 +70,15 @@ pub(crate) trait HasHeader: Message {
 }
 
 macro_rules! commands {
-    ($($kind:literal $variant:ident($request:ty) => $response:ident,)*) => {
+    ($($kind:literal $variant:ident($request:ty) => $response:ident $(with $key:ident)?,)*) => {
         $(
             impl Command for $request {
                 const KIND: u8 = $kind;
                 type Response = pb::$response;
+
+                fn operation(&self) -> Operation {
+                    Operation::new(stringify!($variant))$(.on($key(self)))?
+                }
             }
         )*
 
@@ -97,9 +105,9 @@ macro_rules! commands {
 }
 
 commands! {
-    1 Put(pb::PutRequest) => PutResponse,
-    2 DeleteRange(pb::DeleteRangeRequest) => DeleteRangeResponse,
-    3 Txn(pb::TxnRequest) => TxnResponse,
+    1 Put(pb::PutRequest) => PutResponse with put_key,
+    2 DeleteRange(pb::DeleteRangeRequest) => DeleteRangeResponse with deleted_key,
+    3 Txn(pb::TxnRequest) => TxnResponse with first_key,
     4 Compact(pb::CompactionRequest) => CompactionResponse,
     5 LeaseGrant(pb::LeaseGrantRequest) => LeaseGrantResponse,
     6 LeaseRevoke(pb::LeaseRevokeRequest) => LeaseRevokeResponse,
@@ -115,6 +123,28 @@ commands! {
     16 RoleGrantPermission(pb::AuthRoleGrantPermissionRequest) => AuthRoleGrantPermissionResponse,
     17 RoleRevokePermission(pb::AuthRoleRevokePermissionRequest) => AuthRoleRevokePermissionResponse,
     18 Alarm(pb::AlarmRequest) => AlarmResponse,
+}
+
+fn put_key(request: &pb::PutRequest) -> &[u8] {
+    &request.key
+}
+
+fn deleted_key(request: &pb::DeleteRangeRequest) -> &[u8] {
+    &request.key
+}
+
+/// The key of the first comparison, or else of the first operation.
+pub(crate) fn first_key(request: &pb::TxnRequest) -> &[u8] {
+    use pb::request_op::Request::{RequestDeleteRange, RequestPut, RequestRange, RequestTxn};
+    if let Some(compare) = request.compare.first() {
+        return &compare.key;
+    }
+    match request.success.first().and_then(|operation| operation.request.as_ref()) {
+        Some(RequestRange(range)) => &range.key,
+        Some(RequestPut(put)) => &put.key,
+        Some(RequestDeleteRange(delete)) => &delete.key,
+        Some(RequestTxn(_)) | None => &[],
+    }
 }
 
 macro_rules! has_header {

@@ -86,6 +86,8 @@ struct Client {
     shared: Arc<Shared>,
     /// Has the connection's share of the memory, and its turns at the leader.
     member: Handle,
+    /// The connection's counters, for the console. The frame counts the bytes.
+    meter: Arc<node::Meter>,
     /// Changes of the counters that this client watches.
     mailbox: Mailbox,
     /// Names of these counters, each with its memory. The place of a name is the token of its watch.
@@ -96,13 +98,16 @@ impl Client {
     /// Charges the memory for one line before it reads any. A protocol with large requests charges each one once it knows the length.
     async fn run(shared: Arc<Shared>, connection: Connection) -> io::Result<()> {
         let (id, port, line_bytes) = (connection.id, connection.port, shared.settings.listener.max_request_bytes);
-        let (member, (input, mut output)) = (shared.member.connection(PROTOCOL), split(connection));
+        let meter = Arc::clone(&connection.meter);
+        let (member, (input, mut output)) = (shared.member.client(PROTOCOL, &meter), split(connection));
         let _lines = match member.share().try_reserve(LINE_COPIES * line_bytes) {
             Ok(charge) => charge,
             Err(reason) => return output.write_all(format!("error: {reason}\n").as_bytes()).await,
         };
         let input = FramedRead::with_capacity(input, LinesCodec::new_with_max_length(line_bytes), line_bytes);
-        Client { id, port, input, output, shared, mailbox: member.mailbox(), member, watched: Vec::new() }.serve().await
+        Client { id, port, input, output, shared, mailbox: member.mailbox(), member, meter, watched: Vec::new() }
+            .serve()
+            .await
     }
 
     /// Answers one line after the other until the client or the member stops. A request under way is answered first.
@@ -119,6 +124,10 @@ impl Client {
                         Some(Err(LinesCodecError::Io(error))) => return Err(error),
                         None => return Ok(()),
                     };
+                    self.meter.count_requests(1);
+                    if answer.starts_with("error:") {
+                        self.meter.count_refusal();
+                    }
                     self.say(answer).await?;
                 }
                 delivery = self.mailbox.recv() => self.notify(delivery).await?,
@@ -171,7 +180,8 @@ impl Client {
 
     /// A client has one request under way, so there is no order to keep. If clients send ahead, use [`Handle::stream`].
     async fn submit(&self, kind: Kind, name: &str) -> Result<(String, Arc<View>), Failure> {
-        let reply = self.member.submit(PROTOCOL, StreamId::NONE, kind.request(name)).await?;
+        let pending = self.member.submit(PROTOCOL, StreamId::NONE, kind.request(name));
+        let reply = pending.named(node::Operation::new("write").on(name)).await?;
         Ok((String::from_utf8_lossy(&reply.bytes).into_owned(), reply.view))
     }
 
@@ -196,6 +206,7 @@ impl Client {
                 Ok(charge) => self.watched.push((name.to_owned(), charge)),
                 Err(reason) => return format!("error: {reason}"),
             }
+            self.meter.change_watches(self.watched.len() - 1, self.watched.len());
             self.listen(self.watched.len() - 1);
         }
         format!("watching {name}")

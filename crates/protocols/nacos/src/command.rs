@@ -3,11 +3,12 @@
 //! A request carries the limits of the member that asks, so that every leader decides it the same way. Knows nothing of the effects.
 
 use bytes::Bytes;
+use node::Operation;
 use prost::{Enumeration, Message, Oneof};
 
 use crate::prepare::accounts::AccountCommand;
 use crate::prepare::locks::LockCommand;
-use crate::tables::configs::{Author, Config};
+use crate::tables::configs::{Author, Config, ConfigKey};
 use crate::tables::namespaces::Description;
 
 /// A request. A leader that does not know its kind gives an empty reply.
@@ -39,6 +40,23 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
+    /// Its name and subject for the list of slow requests.
+    pub(crate) fn operation(&self) -> Operation {
+        let of_config = |name, key: Option<&Vec<u8>>| match key.and_then(|key| ConfigKey::decode(key)) {
+            Some(key) => Operation::new(name).on(key.subject()),
+            None => Operation::new(name),
+        };
+        match self {
+            Kind::Publish(publish) => of_config("PublishConfig", publish.writes.first().map(|write| &write.key)),
+            Kind::Remove(remove) => of_config("RemoveConfig", remove.keys.first()),
+            Kind::CreateNamespace(put) => Operation::new("CreateNamespace").on(&put.id),
+            Kind::UpdateNamespace(put) => Operation::new("UpdateNamespace").on(&put.id),
+            Kind::RemoveNamespace(id) => Operation::new("RemoveNamespace").on(id),
+            Kind::Account(_) => Operation::new("ChangeAccount"),
+            Kind::Lock(lock) => Operation::new("Lock").on(&lock.key),
+        }
+    }
+
     /// The encoded command.
     pub(crate) fn request(self) -> Bytes {
         Command { kind: Some(self) }.encode_to_vec().into()

@@ -69,6 +69,31 @@ impl Kind {
         }
     }
 
+    /// Its name and subject for the list of slow requests.
+    pub(crate) fn operation(&self) -> node::Operation {
+        let (name, subject) = match self {
+            Kind::Register(Register { set, .. }) => ("RegisterBroker", set),
+            Kind::Unregister(Unregister { set, .. }) => ("UnregisterBroker", set),
+            Kind::RegisterTopic(RegisterTopic { topic, .. }) => ("RegisterTopic", topic),
+            Kind::DeleteTopic(DeleteTopic { topic, .. }) => ("DeleteTopic", topic),
+            Kind::SetWritePermission(SetWritePermission { set, .. }) => ("SetWritePermission", set),
+            Kind::UpdateKvConfig(UpdateKvConfig { key, .. }) => ("UpdateKvConfig", key),
+            Kind::BrokerDown(BrokerDown { address, .. }) => ("BrokerDown", address),
+            Kind::Suspect(Suspect { address, .. }) => ("Suspect", address),
+            Kind::Refute(Refute { address }) => ("Refute", address),
+            Kind::ApplyId(ApplyId { set, .. }) => ("ApplyBrokerId", set),
+            Kind::RegisterReplica(RegisterReplica { set, .. }) => ("RegisterReplica", set),
+            Kind::ElectMaster(ElectMaster { set, .. }) => ("ElectMaster", set),
+            Kind::AlterInSync(AlterInSync { set, .. }) => ("AlterSyncStateSet", set),
+            Kind::CleanMetadata(CleanMetadata { set, .. }) => ("CleanBrokerData", set),
+            Kind::ReplicaUp(ReplicaUp { set, .. }) => ("ReplicaUp", set),
+            Kind::Import(Import { set, .. }) => ("Import", set),
+            Kind::AdoptReplica(AdoptReplica { join, .. }) => ("AdoptReplica", &join.set),
+            Kind::ReportPosition(ReportPosition { heard, .. }) => ("ReportPosition", &heard.set),
+        };
+        node::Operation::new(name).on(subject)
+    }
+
     /// The encoded command.
     pub(crate) fn into_request(self) -> Bytes {
         Command { kind: Some(self) }.encode_to_vec().into()

@@ -65,6 +65,7 @@ impl<H: Handler> Task<H> {
 
     /// Ends a call that has not answered yet.
     pub(super) fn refuse(&mut self, stream: u32, status: Status) {
+        self.socket.meter().count_refusal();
         if matches!(self.calls.get(&stream), Some((Call::Body(_), ..))) {
             self.http2.reset(stream, ErrorCode::EnhanceYourCalm);
         } else {
@@ -76,6 +77,7 @@ impl<H: Handler> Task<H> {
 
     fn take_head(&mut self, stream: u32, head: &Arc<RequestHead>, is_complete: bool) {
         self.deadlines.has_request = true;
+        self.socket.meter().count_requests(1);
         let fields = head.headers.iter().map(|(name, value)| FIELD_BYTES + name.as_str().len() + value.len());
         let head_bytes = head.path.len() + fields.sum::<usize>();
         self.http2.add_overhead(stream, STREAM_BYTES + head_bytes);

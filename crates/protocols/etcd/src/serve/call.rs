@@ -11,7 +11,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use frontend::ConnectionId;
 use grpc::budget::{Account, Reserved, Resident, SMALL_BYTES, with_guard};
-use node::{Failure, Handle, Pending, Reply, StreamId, View};
+use node::{Failure, Handle, Meter, Operation, Pending, Reply, StreamId, View};
 use tokio::sync::OnceCell;
 use tonic::Status;
 
@@ -33,6 +33,7 @@ pub(crate) struct Client {
     pub(crate) port: &'static str,
     pub(crate) name: CommonName,
     pub(crate) connected: Instant,
+    pub(crate) meter: Arc<Meter>,
     /// Its requests take turns with those of other connections.
     pub(crate) handle: Handle,
     pub(crate) options: Arc<EtcdOptions>,
@@ -108,6 +109,16 @@ pub(crate) fn submit(otherwise: &Handle, mut request: Bytes) -> Pending<Reply> {
         call.client.handle.submit(PROTOCOL, StreamId::NONE, request)
     });
     submitted.unwrap_or_else(|| otherwise.submit(PROTOCOL, StreamId::NONE, request))
+}
+
+/// The call is one of this user.
+pub(crate) fn note_user(user: &str) {
+    with(|call| call.client.meter.note_user(user));
+}
+
+/// The call has read the state. See [`Meter::note_read`].
+pub(crate) fn note_read(began: Instant, confirmed: Instant, name: &'static str, key: &[u8]) {
+    with(|call| call.client.meter.note_read(began, confirmed, || Operation::new(name).on(key)));
 }
 
 /// The call holds this for its request.

@@ -110,10 +110,13 @@ impl Shared {
             Box::pin(self.handle.caught_up()).await.map_err(refusal)?;
         }
         let caller = self.identify(credentials)?;
-        let view = self.view_of_keys(request.serializable, request.revision).await?;
+        let (asked, key) = (Instant::now(), request.key.clone());
+        let view = self.view_of_keys(request.serializable, request.revision).await;
         let began = Instant::now();
+        let view = view.inspect_err(|_| call::note_read(asked, began, "Range", &key))?;
         let answer = self.read_range(view, &caller, request).await;
         self.metrics.range_read(began, answer.is_ok());
+        call::note_read(asked, began, "Range", &key);
         answer
     }
 
@@ -135,7 +138,7 @@ impl Shared {
     }
 
     /// Carries out a transaction for such a client.
-    pub(super) async fn transaction_for(
+    pub(crate) async fn transaction_for(
         &self,
         credentials: &Credentials,
         request: TxnRequest,
@@ -151,8 +154,13 @@ impl Shared {
             self.metrics.transaction(&request, response.get_ref());
             return Ok(response);
         }
-        let view = self.view_of_keys(prepare::is_serializable(&request), prepare::newest_revision(&request)).await?;
-        self.read_transaction(view, &caller, request).await
+        let (asked, key) = (Instant::now(), crate::command::first_key(&request).to_vec());
+        let view = self.view_of_keys(prepare::is_serializable(&request), prepare::newest_revision(&request)).await;
+        let began = Instant::now();
+        let view = view.inspect_err(|_| call::note_read(asked, began, "Txn", &key))?;
+        let answer = self.read_transaction(view, &caller, request).await;
+        call::note_read(asked, began, "Txn", &key);
+        answer
     }
 
     /// The state to read keys from, unless an alarm stands against it. A client that moves between members may ask for a

@@ -130,6 +130,7 @@ impl Messages {
             Kind::Stream(resident) => {
                 if ended > 0 {
                     self.deadline = None;
+                    self.client.meter.count_requests(ended);
                 }
                 let bytes = (2 * largest).max(piece.len()).saturating_sub(SMALL_BYTES).max(resident.bytes());
                 if longest > SIGN_OF_LIFE_BYTES {

@@ -1,5 +1,6 @@
 //! State that all services share: the handle of the member, the settings and the IDs. Knows no single service.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -52,6 +53,15 @@ pub(crate) struct Credentials {
 impl Credentials {
     pub(crate) fn of<T>(request: &Request<T>) -> Credentials {
         Credentials::shown(request.metadata().as_ref(), request.extensions().get())
+    }
+
+    /// Those of a login to the console.
+    ///
+    /// # Errors
+    /// [`Refusal::InvalidAuthToken`].
+    pub(crate) fn of_token(token: &[u8]) -> Result<Credentials, Refusal> {
+        let token = HeaderValue::from_bytes(token).map_err(|_| Refusal::InvalidAuthToken)?;
+        Ok(Credentials { token: Some(token), certified: None })
     }
 
     /// Those of a request with these fields.
@@ -114,7 +124,7 @@ impl Shared {
 
     /// A new connection.
     pub(super) fn client(&self, connection: &Connection) -> Arc<Client> {
-        let handle = self.handle.connection(PROTOCOL);
+        let handle = self.handle.client(PROTOCOL, &connection.meter);
         let account = self.budget.account(handle.share().clone(), connection.client);
         Arc::new(Client {
             id: connection.id,
@@ -122,6 +132,7 @@ impl Shared {
             port: connection.port,
             name: CommonName(connection.wire.peer().and_then(|peer| peer.common_name)),
             connected: Instant::now(),
+            meter: Arc::clone(&connection.meter),
             handle,
             options: Arc::clone(&self.options),
             account,
@@ -163,7 +174,7 @@ impl Shared {
     ) -> Result<Response<S::Response>, Status> {
         let encoded = encode(caller, request);
         self.refuse_large(encoded.len())?;
-        Ok(self.decide::<S>(encoded).await??)
+        Ok(self.decide(request, encoded).await??)
     }
 
     /// The same for a small request whose decision is recorded with the address of the client.
@@ -176,7 +187,17 @@ impl Shared {
             Ok(client) => encode_from(caller, request, client.address),
             Err(_) => encode(caller, request),
         };
-        Ok(self.decide::<S>(encoded).await??)
+        Ok(self.decide(request, encoded).await??)
+    }
+
+    /// The same for a client without a connection to the port.
+    pub(crate) async fn submit_from<S: Command>(
+        &self,
+        caller: &Caller,
+        request: &S,
+        client: SocketAddr,
+    ) -> Result<Response<S::Response>, Status> {
+        Ok(self.decide(request, encode_from(caller, request, client)).await??)
     }
 
     /// The same for a request whose reply shows keys, about `estimate` bytes of them.
@@ -196,7 +217,7 @@ impl Shared {
             call::reserve_answer(allowed.min(most)).await?;
             let encoded =
                 if allowed < most { encode_allowing(caller, request, allowed) } else { encode(caller, request) };
-            match self.decide::<S>(encoded).await? {
+            match self.decide(request, encoded).await? {
                 Err(Refusal::ReplyNotAllowed) if allowed < most => allowed *= REPLY_GROWTH,
                 decided => return Ok(decided?),
             }
@@ -204,8 +225,13 @@ impl Shared {
     }
 
     /// The leader's decision, or why there is none.
-    async fn decide<S: Command>(&self, encoded: Bytes) -> Result<Result<Response<S::Response>, Refusal>, Status> {
-        let reply = call::submit(&self.handle, encoded).await.map_err(|failure| status_of(&failure))?;
+    async fn decide<S: Command>(
+        &self,
+        request: &S,
+        encoded: Bytes,
+    ) -> Result<Result<Response<S::Response>, Refusal>, Status> {
+        let reply = call::submit(&self.handle, encoded).named(request.operation()).await;
+        let reply = reply.map_err(|failure| status_of(&failure))?;
         call::note_answer(reply.bytes.len());
         Ok(decode_reply::<S>(reply.bytes).map(|mut response| {
             self.complete(&mut response, reply.view.term);
@@ -325,8 +351,9 @@ impl Shared {
             let token = token.to_str().map_err(|_| Refusal::InvalidAuthToken)?;
             let token = token.strip_prefix(TOKEN_PREFIX).unwrap_or(token);
             let read = self.tokens.read(&accounts::settings(&view), token, unix_seconds());
-            return read.ok_or(Refusal::InvalidAuthToken);
+            return read.inspect(|caller| call::note_user(&caller.user)).ok_or(Refusal::InvalidAuthToken);
         }
+        call::note_user(credentials.certified.as_deref().unwrap_or_default());
         Ok(Caller { user: credentials.certified.clone().unwrap_or_default(), ..Caller::anonymous() })
     }
 

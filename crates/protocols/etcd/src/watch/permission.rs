@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use node::WatchCount;
 use state::Row;
 use tonic::Status;
 
@@ -24,21 +25,25 @@ pub(super) struct Permissions {
     _registration: Registration<Watchers>,
     /// The number of watches, for the metrics.
     gauge: GaugeGuard,
+    /// The same for the connection.
+    count: WatchCount,
     /// The accounts as they were when all watches were found to be allowed.
     checked: Option<Row>,
 }
 
 impl Permissions {
     pub(super) fn new(shared: &Shared, client: Arc<Client>, credentials: Credentials) -> Permissions {
+        let count = client.handle.count_watches(0);
         let watchers = Arc::new(Watchers::new(client));
         let _registration = shared.watch_streams.register(Arc::clone(&watchers));
         let gauge = GaugeGuard::new(&shared.metrics, 0, |metrics| &metrics.watches);
-        Permissions { credentials, watchers, _registration, gauge, checked: None }
+        Permissions { credentials, watchers, _registration, gauge, count, checked: None }
     }
 
     /// The caller of a new watch, if it may read the range.
     pub(super) fn admit(&self, shared: &Shared, request: &WatchCreateRequest) -> Result<Caller, Refusal> {
         let caller = shared.identify(&self.credentials)?;
+        self.watchers.client.meter.note_user(&caller.user);
         let key = if request.key.is_empty() { Bytes::from_static(b"\0") } else { request.key.clone() };
         permit::keys(&shared.handle.view(), &caller, &key, &request.range_end, Access::Read)?;
         // A signed token is of a revision. It was good when the watch was opened, and the permissions of its user are
@@ -50,6 +55,7 @@ impl Permissions {
         let mut watchers = self.watchers.lock();
         watchers.insert(watch.token, Watcher { caller, range: watch.range.clone() });
         self.gauge.set(watchers.len());
+        self.count.set(watchers.len());
         // Permissions may have changed since the watch was admitted.
         self.checked = None;
     }
@@ -58,6 +64,7 @@ impl Permissions {
         let mut watchers = self.watchers.lock();
         watchers.remove(&token);
         self.gauge.set(watchers.len());
+        self.count.set(watchers.len());
     }
 
     /// The watches whose callers may not see any more what they watch, each with the reason. Costs a comparison of

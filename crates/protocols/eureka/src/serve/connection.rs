@@ -40,7 +40,7 @@ pub(super) struct Handler(Arc<Caller>);
 
 impl Handler {
     pub(super) fn new(shared: &Arc<Shared>, budget: &Arc<Budget>, connection: &Connection) -> Handler {
-        let (member, peer) = (shared.member.connection(PROTOCOL), connection.client);
+        let (member, peer) = (shared.member.client(PROTOCOL, &connection.meter), connection.client);
         Handler(Arc::new(Caller {
             shared: Arc::clone(shared),
             account: budget.account(member.share().clone(), peer),
@@ -64,7 +64,11 @@ impl grpc::Handler for Handler {
             let (started, (head, body)) = (Instant::now(), request.into_parts());
             let route = Route::of(&head.method, head.uri.path());
             let operation = route.as_ref().map_or(Operation::Other, Route::operation);
+            let is_read = matches!(route, Ok(Route::Read(_)));
             let response = caller.answer(route, &head, body).await.unwrap_or_else(Error::into_response);
+            if is_read {
+                caller.member.note_local_read(started, || node::Operation::new(operation.name()).on(head.uri.path()));
+            }
             caller.shared.counters.request(operation, response.status(), started.elapsed());
             response
         })
@@ -82,6 +86,9 @@ impl Caller {
             // To close a socket with unread bytes can discard the answer.
             drop(Box::pin(self.read(body)).await);
             return Err(Error::Unauthorized);
+        }
+        if !matches!(route, Ok(Route::Home)) {
+            self.member.note_user(self.shared.settings.user.as_deref());
         }
         let query = head.uri.query().unwrap_or_default();
         match route? {

@@ -31,7 +31,7 @@ pub(super) async fn serve(shared: Arc<Shared>, connection: Connection, shutdown:
 }
 
 async fn serve_until_closed(shared: &Arc<Shared>, connection: Connection, shutdown: Receiver<bool>) -> io::Result<()> {
-    let (id, client) = (connection.id, connection.client);
+    let (id, client, meter) = (connection.id, connection.client, Arc::clone(&connection.meter));
     let Some(mut caller) = ClientInfo::new(shared, &connection) else { return Ok(()) };
     let mut transport = Transport::new(connection, caller.member.share().clone(), shared.settings.transfer_timeout);
     if let Some(users) = &shared.auth.users {
@@ -43,9 +43,13 @@ async fn serve_until_closed(shared: &Arc<Shared>, connection: Connection, shutdo
             user = log_in(shared, users, &mut transport) => user?,
             () = wait_for_shutdown(shutdown.clone()) => None,
         };
-        let Some(user) = user else { return Ok(()) };
+        let Some(user) = user else {
+            meter.count_refusal();
+            return Ok(());
+        };
         caller.principal = format!("User:{user}");
     }
+    meter.note_user(&caller.principal);
     caller.entry = Some(shared.clients.add(id, client, caller.principal.clone()));
     loop {
         let received = tokio::select! {
@@ -53,6 +57,7 @@ async fn serve_until_closed(shared: &Arc<Shared>, connection: Connection, shutdo
             () = wait_for_shutdown(shutdown.clone()) => None,
         };
         let Some(Received { key, bytes, mut held }) = received else { return Ok(()) };
+        meter.count_requests(1);
         let answered = {
             let answered = async {
                 held.acquire_permit(&shared.pools, key, bytes.len()).await;

@@ -79,7 +79,7 @@ impl ClientInfo {
             })?,
         };
         Some(ClientInfo {
-            member: shared.member.connection(PROTOCOL),
+            member: shared.member.client(PROTOCOL, &connection.meter),
             principal: format!("User:{user}"),
             address: connection.client.ip(),
             broker: None,
@@ -129,6 +129,7 @@ pub(super) async fn answer(
 ) -> Option<Bytes> {
     let version = frame.version;
     if !may_ask(shared, caller, frame.key) {
+        caller.member.count_refusal();
         return refusal(frame, ResponseError::ClusterAuthorizationFailed);
     }
     match frame.key {
@@ -142,6 +143,7 @@ pub(super) async fn answer(
             caller.note_broker(shared, broker_of(&request));
             let answer = fetch(shared, &request, held).await;
             if answer.error_code == ResponseError::InconsistentClusterId.code() {
+                caller.member.count_refusal();
                 caller.reject_cluster_id(shared, &request).await;
             }
             encode(&answer, version)
@@ -176,6 +178,9 @@ pub(super) async fn answer(
                 ApiKey::AlterPartition => decide_in_parts(shared, &sender, frame).await,
                 _ => decide_within_quota(shared, sender, frame, false).await,
             };
+            if answered.is_err() {
+                caller.member.count_refusal();
+            }
             answered.map_or_else(|error| refusal(frame, error), Some)
         }
     }

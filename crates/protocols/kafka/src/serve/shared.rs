@@ -5,10 +5,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use frontend::failure_detector::FailureDetector;
-use kafka_protocol::messages::BrokerId;
 use kafka_protocol::messages::fetch_response::NodeEndpoint;
+use kafka_protocol::messages::{ApiKey, BrokerId};
 use kafka_protocol::protocol::StrBytes;
-use node::{Failure, Handle, NodeId, StreamId};
+use node::{Failure, Handle, NodeId, Operation, StreamId};
 use tokio::sync::{Notify, watch};
 use uuid::Uuid;
 
@@ -24,10 +24,10 @@ use crate::settings::Settings;
 use crate::tables::{PROTOCOL, Quorum, Tables};
 
 /// Shared by all connections.
-pub(super) struct Shared {
-    pub(super) member: Handle,
-    pub(super) settings: Settings,
-    pub(super) auth: AuthConfig,
+pub(crate) struct Shared {
+    pub(crate) member: Handle,
+    pub(crate) settings: Settings,
+    pub(crate) auth: AuthConfig,
     /// Whether this member is the active controller: its epoch has begun and another one has not.
     pub(super) active: watch::Sender<bool>,
     /// Knows the connections of registered brokers, by broker ID.
@@ -126,9 +126,18 @@ impl Shared {
     }
 }
 
+fn name_of_api(number: i32) -> String {
+    let key = i16::try_from(number).ok().and_then(|number| ApiKey::try_from(number).ok());
+    key.map_or_else(|| number.to_string(), |key| format!("{key:?}"))
+}
+
 /// Has the leader decide a request in the turn of this connection; the answer is the one behind its header.
 pub(super) async fn submit(connection: &Handle, command: &Command) -> Result<(bytes::Bytes, Report), SubmitError> {
-    let reply = connection.submit(PROTOCOL, StreamId::NONE, command.encode()).await?;
+    let mut pending = connection.submit(PROTOCOL, StreamId::NONE, command.encode());
+    if let Command::Request { key, .. } = command {
+        pending = pending.named(Operation::numbered((*key).into(), name_of_api));
+    }
+    let reply = pending.await?;
     match Reply::decode(&reply.bytes) {
         Ok(Reply::Answer(answer)) => Ok((answer, Report::default())),
         Ok(Reply::Reported(answer, report)) => Ok((answer, report)),

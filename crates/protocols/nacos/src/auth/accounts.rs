@@ -11,7 +11,6 @@ use crate::command::Kind;
 use crate::error::Error;
 use crate::prepare::accounts::{AccountCommand, AccountReply, Change};
 use crate::serve::{Caller, Shared};
-use crate::tables::PROTOCOL;
 use crate::tables::accounts::{self as rows, ADMINISTRATOR, Permission, Secrets};
 
 /// The widths of the columns in Nacos's database, in characters.
@@ -181,7 +180,7 @@ async fn secrets(shared: &Shared, password: &str) -> Result<Secrets, Error> {
 async fn submit(shared: &Shared, caller: &Caller, name: &str, change: Change) -> Result<(), Error> {
     let (max_accounts, max_grants) = (shared.settings.auth.max_accounts, shared.settings.auth.max_grants);
     let command = AccountCommand { name: name.to_owned(), max_accounts, max_grants, change: Some(change) };
-    let reply = caller.submit(PROTOCOL, Kind::Account(command).request()).await?;
+    let reply = caller.submit(Kind::Account(command)).await?;
     match AccountReply::decode(reply.bytes)? {
         AccountReply { is_done: true, .. } => Ok(()),
         AccountReply { refusal, .. } if refusal.is_empty() => {

@@ -9,7 +9,6 @@ use crate::auth::{Action, Resource, authorize};
 use crate::command::Kind;
 use crate::error::Error;
 use crate::prepare::locks::{LockCommand, LockReply, Operation};
-use crate::tables::PROTOCOL;
 
 const KEY_BYTES_MAX: usize = 512;
 
@@ -56,7 +55,7 @@ async fn submit(
         max_locks: shared.settings.auth.max_locks,
         operation: Some(operation),
     };
-    let reply = caller.submit(PROTOCOL, Kind::Lock(command).request()).await?;
+    let reply = caller.submit(Kind::Lock(command)).await?;
     match LockReply::decode(reply.bytes)? {
         LockReply { token: Some(token), .. } => Ok(Some(token).filter(|token| *token != 0)),
         LockReply { refusal, .. } if refusal.is_empty() => {

@@ -17,9 +17,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use ::grpc::Traffic;
 use ::grpc::budget::Budget;
-use bytes::Bytes;
 use frontend::{AcceptOptions, Connection, Incoming, ListenError, OpenedFrontEnd, Port, Serving, listen_on};
-use node::{Handle, ProtocolId, Reply, StreamId};
+use node::{Handle, Reply, StreamId};
 use tokio::sync::watch::Receiver;
 use tokio::task::JoinSet;
 use tonic::Status;
@@ -28,6 +27,7 @@ use self::grpc::{Session, Sessions};
 use self::ports::PortAdvice;
 use self::transport::Handler;
 use crate::auth::Auth;
+use crate::command::Kind;
 use crate::error::Error;
 use crate::metrics::Counters;
 use crate::settings::Settings;
@@ -93,8 +93,12 @@ impl Caller {
     }
 
     /// Hands a command to the leader, and waits until this member has applied it.
-    pub(crate) async fn submit(&self, protocol: ProtocolId, request: Bytes) -> Result<Reply, Error> {
-        Ok(self.member.submit(protocol, self.stream, request).await?)
+    pub(crate) async fn submit(&self, command: Kind) -> Result<Reply, Error> {
+        let pending = {
+            let operation = command.operation();
+            self.member.submit(PROTOCOL, self.stream, command.request()).named(operation)
+        };
+        Ok(pending.await?)
     }
 }
 

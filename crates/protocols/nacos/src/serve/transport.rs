@@ -67,7 +67,7 @@ pub(super) struct Handler(Arc<Transport>);
 
 impl Handler {
     pub(super) fn new(shared: &Arc<Shared>, budget: &Arc<Budget>, connection: &Connection) -> Handler {
-        let member = shared.member.connection(PROTOCOL);
+        let member = shared.member.client(PROTOCOL, &connection.meter);
         Handler(Arc::new(Transport {
             shared: Arc::clone(shared),
             id: connection.id,

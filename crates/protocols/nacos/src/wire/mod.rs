@@ -86,6 +86,14 @@ impl Payload {
 #[derive(Serialize)]
 pub(crate) struct NoFields {}
 
+impl Payload {
+    /// Whether this response has an error other than a missing configuration. [`refusal_with`] writes the codes first.
+    pub(crate) fn is_refusal(&self) -> bool {
+        let codes = self.body.value.strip_prefix(br#"{"resultCode":"#);
+        codes.is_some_and(|codes| !codes.starts_with(b"200,") && !codes.starts_with(br#"500,"errorCode":300,"#))
+    }
+}
+
 /// A response. `fields` is a struct with the fields beside the common ones.
 pub(crate) fn success(type_name: &str, fields: &impl Serialize) -> Payload {
     Payload::new(type_name, object(br#"{"resultCode":200,"errorCode":0,"success":true"#, fields))

@@ -4,8 +4,9 @@
 use std::collections::BTreeSet;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
-use node::{Charge, Handle, Reason, View};
+use node::{Charge, Handle, Meter, Operation, Reason, View};
 use state::{LeaseId, State};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
@@ -77,8 +78,8 @@ pub(super) struct Client {
 }
 
 impl Client {
-    pub(super) fn new(shared: Arc<Shared>, info: Arc<ClientInfo>) -> Arc<Client> {
-        let member = shared.member.connection(PROTOCOL);
+    pub(super) fn new(shared: Arc<Shared>, info: Arc<ClientInfo>, meter: &Arc<Meter>) -> Arc<Client> {
+        let member = shared.member.client(PROTOCOL, meter);
         Arc::new(Client { shared, info, member, turn: Semaphore::new(1), leases: Mutex::default() })
     }
 
@@ -131,7 +132,7 @@ impl Client {
                 Err(TooLarge(bytes)) => needed = bytes,
             }
         }
-        let (client, query) = (Arc::clone(self), Arc::new(query));
+        let (client, query, began) = (Arc::clone(self), Arc::new(query), Instant::now());
         Reply::Later(Box::pin(async move {
             loop {
                 // The state may grow until the answer is encoded.
@@ -142,7 +143,10 @@ impl Client {
                 let (query, member) = (Arc::clone(&query), client.member.clone());
                 let encode = move || query(&member.view(), charge.bytes()).map(|answer| (answer, Some(charge)));
                 match client.on_thread(&client.shared.readers, encode).await {
-                    Ok(answered) => return answered,
+                    Ok(answered) => {
+                        client.member.note_local_read(began, || Operation::new("read"));
+                        return answered;
+                    }
                     Err(TooLarge(bytes)) => needed = bytes,
                 }
             }

@@ -24,6 +24,7 @@ use super::client::{Client, INLINE_BYTES, Reply, WAITING_BYTES, blocking};
 use super::input::{Input, Progress, Received};
 use super::liveness::ConnectedBrokers;
 use super::requests::reply;
+use crate::error::code;
 use crate::wire::{Frame, FrameError, Response, put_head};
 
 /// The most requests of one connection that wait. Further ones wait in the client.
@@ -60,7 +61,7 @@ pub(super) async fn serve(shared: Arc<Shared>, connection: Connection) {
         return;
     }
     let listed = shared.clients.add(&connection);
-    let client = Client::new(Arc::clone(&shared), Arc::clone(&listed.info));
+    let client = Client::new(Arc::clone(&shared), Arc::clone(&listed.info), &connection.meter);
     let mut state = ConnectionState {
         client,
         connection,
@@ -150,6 +151,7 @@ impl ConnectionState {
             // A request that waits must not keep the buffer of the connection.
             frame.body = Bytes::copy_from_slice(&frame.body);
         }
+        self.connection.meter.count_requests(1);
         let (opaque, is_answered) = (frame.opaque, frame.wants_answer());
         let answer = match reply(&self.client, frame, &mut self.brokers) {
             Reply::Now(answer) => answer,
@@ -176,6 +178,9 @@ impl ConnectionState {
     }
 
     async fn put(&mut self, opaque: i32, answer: Response, is_charged: bool) -> Result<(), End> {
+        if ![code::SUCCESS, code::TOPIC_NOT_EXIST, code::QUERY_NOT_FOUND].contains(&answer.code) {
+            self.connection.meter.count_refusal();
+        }
         put_head(&mut self.output, opaque, &answer);
         if self.output.len() + answer.body.len() >= WRITE_BYTES {
             return self.write(answer.body, is_charged).await;

@@ -136,7 +136,8 @@ impl Registering {
 
     /// Has the leader decide one command, and notes a refusal in `outcome`. Returns whether the next command may follow.
     async fn send(&self, command: Bytes, outcome: &mut Result<(), Response>) -> bool {
-        let (mut answer, _) = submit(&self.client.member, command).await;
+        let operation = node::Operation::new("RegisterBroker").on(&self.set);
+        let (mut answer, _) = submit(&self.client.member, operation, command).await;
         let goes_on = answer.code == code::SUCCESS || answer.fields.remove(IS_PARTLY_TAKEN).is_some();
         if answer.code != code::SUCCESS {
             *outcome = Err(answer);

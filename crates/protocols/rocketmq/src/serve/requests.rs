@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use node::{Handle, StreamId, View};
+use node::{Handle, Operation, StreamId, View};
 use prost::Message as _;
 use serde::Deserialize;
 
@@ -135,8 +135,8 @@ fn decode(client: &Arc<Client>, frame: &Frame) -> Reply {
 pub(super) fn with_leader(client: &Client, kind: Result<Kind, Response>) -> Reply {
     match kind {
         Ok(kind) => {
-            let (member, request) = (client.member.clone(), kind.into_request());
-            Reply::later(async move { submit(&member, request).await.0 })
+            let (member, operation, request) = (client.member.clone(), kind.operation(), kind.into_request());
+            Reply::later(async move { submit(&member, operation, request).await.0 })
         }
         Err(refusal) => Reply::Now(refusal),
     }
@@ -283,12 +283,12 @@ pub(super) fn name(frame: &Frame, field: &str) -> Result<String, Response> {
 
 /// Has the leader decide. The view has what was decided; there is none if the leader could not be asked.
 pub(super) async fn decide(member: &Handle, kind: Kind) -> (Response, Option<Arc<View>>) {
-    submit(member, kind.into_request()).await
+    submit(member, kind.operation(), kind.into_request()).await
 }
 
 /// The same for an encoded command.
-pub(super) async fn submit(member: &Handle, request: Bytes) -> (Response, Option<Arc<View>>) {
-    match member.submit(PROTOCOL, StreamId::NONE, request).await {
+pub(super) async fn submit(member: &Handle, operation: Operation, request: Bytes) -> (Response, Option<Arc<View>>) {
+    match member.submit(PROTOCOL, StreamId::NONE, request).named(operation).await {
         Ok(reply) => match Response::decode(reply.bytes) {
             Ok(answer) => (answer, Some(reply.view)),
             Err(_) => (Response::refused(code::SYSTEM_ERROR, "invalid reply of the leader"), None),

@@ -75,6 +75,7 @@ impl Client {
                 | Answer::Reconfigured(Err(ReconfigError::Failed(failure))),
             ) => {
                 info!(%failure, session = %self.binding.session, "request failed, connection closed");
+                self.client_info().meter.count_refusal();
                 self.close("a request failed");
             }
             _ => unreachable!("what is awaited is what the head of the queue waits for"),
@@ -115,6 +116,9 @@ impl Client {
     pub(super) fn begin_answer(&mut self, xid: i32, zxid: i64, code: i32, bytes: usize) -> bool {
         if self.has_lost_events {
             return false;
+        }
+        if code != Code::Ok.number() && code != Code::NoNode.number() {
+            self.client_info().meter.count_refusal();
         }
         self.seen = self.seen.max(zxid);
         begin_reply(&mut self.out, ReplyHeader { xid, zxid, code }, bytes);

@@ -24,6 +24,7 @@ use super::handshake::{Established, Stream, watch_binding};
 use super::heartbeat::HeartbeatThrottle;
 use super::long_list::UnsentResponse;
 use super::memory::{Admission, MemoryWait, Output, Requests, ResponseMemory};
+use super::operation;
 use super::query::Query;
 use super::reading::ReadWait;
 use super::reconfigure::{ReconfigError, reconfigure};
@@ -153,13 +154,9 @@ impl Client {
         out: BytesMut,
     ) -> Client {
         let Established { attached, stream, zxid, is_read_only } = established;
-        let address = registration.client_info.peer.ip().to_canonical().to_string();
         registration.client_info.session.store(attached.binding.session.0, Ordering::Relaxed);
         registration.client_info.timeout.store(attached.timeout_milliseconds.into(), Ordering::Relaxed);
-        let mut identities = vec![Identity::new(auth::IP, &address)];
-        if shared.options.skip_access_lists {
-            identities.push(Identity::new(auth::SUPER, ""));
-        }
+        let mut identities = shared.first_identities(registration.client_info.peer.ip());
         if let Some(tls::Peer { subject, .. }) = peer {
             let proven = Identity::new(auth::X509, subject);
             registration.client_info.note_user(&proven);
@@ -305,7 +302,7 @@ impl Client {
             Some(opcode) => {
                 let query = Query { opcode, body, identities: self.identities.clone() };
                 // Raised now, so that what was written anywhere before the client asked is seen.
-                let barrier = self.needs_barrier().then(|| self.shared.handle.barrier());
+                let barrier = self.needs_barrier().then(|| self.barrier(opcode, &query.body));
                 self.queued_reads += 1;
                 let stage = match barrier {
                     Some(pending) => Stage::AfterBarrier { query, pending },
@@ -321,9 +318,13 @@ impl Client {
         self.shared.options.linearizable_reads && self.silent_until.is_none()
     }
 
+    fn barrier(&self, opcode: OpCode, body: &[u8]) -> Pending<Arc<View>> {
+        self.stream.handle.barrier().named(operation::of(opcode, body))
+    }
+
     fn submit(&self, opcode: OpCode, body: &[u8], identities: &[Identity]) -> Stage {
         let request = Command::encode_operation(self.binding, opcode.number(), identities, body);
-        let pending = self.stream.handle.submit(PROTOCOL, self.stream.id, request);
+        let pending = self.stream.handle.submit(PROTOCOL, self.stream.id, request).named(operation::of(opcode, body));
         Stage::Decided { opcode, namespace: quota::namespace(opcode, body), pending }
     }
 
@@ -350,7 +351,7 @@ impl Client {
     fn sync(&mut self, xid: i32, body: &Bytes) {
         match Reader::new(body).string() {
             Ok(path) => {
-                let pending = self.shared.handle.barrier();
+                let pending = self.barrier(OpCode::Sync, body);
                 self.queued_reads += 1;
                 self.enqueue(xid, body.len(), Stage::Synced { path: path.into_owned(), pending });
             }
@@ -409,8 +410,9 @@ impl Client {
             match &waiting.state {
                 Stage::Read(query) if self.answer_plain_query(waiting.xid, query) => self.queued_reads -= 1,
                 Stage::Read(query) => {
-                    let before = self.out.len();
+                    let (before, began) = (self.out.len(), std::time::Instant::now());
                     let read = self.read(waiting.xid, query).await;
+                    self.client_info().meter.note_read(began, began, || operation::of(query.opcode, &query.body));
                     self.room = None;
                     self.output.read_bytes += self.out.len() - before;
                     if let Err(need) = read {

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use std::task::Poll;
 
 use bytes::BytesMut;
-use frontend::{Connection, is_stopping};
+use frontend::{Connection, Metered, is_stopping};
 use node::{Delivery, Mailbox};
 use tls::MaybeTls;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -25,17 +25,19 @@ use crate::wire::Frames;
 /// Serves a connection until it ends, or until the member stops and its requests are answered.
 pub(super) async fn serve(shared: Arc<Shared>, connection: Connection, is_secure: bool, shutdown: Receiver<bool>) {
     let registration = shared.register(&connection, is_secure);
-    let Connection { client: peer, wire, permit: _permit, .. } = connection;
+    let Connection { client: peer, wire, meter, permit: _permit, .. } = connection;
     let mut closing = shared.closing.subscribe();
     let served = async {
         match wire {
             MaybeTls::Plain(socket) => {
                 let (reader, writer) = socket.into_split();
+                let (reader, writer) =
+                    (Metered { wire: reader, meter: &meter }, Metered { wire: writer, meter: &meter });
                 serve_socket(shared, registration, None, reader, writer, shutdown).await;
             }
             encrypted @ MaybeTls::Encrypted(_) => {
                 let identity = encrypted.peer();
-                let (reader, writer) = tokio::io::split(encrypted);
+                let (reader, writer) = tokio::io::split(Metered { wire: encrypted, meter: &meter });
                 serve_socket(shared, registration, identity, reader, writer, shutdown).await;
             }
         }
@@ -59,6 +61,7 @@ async fn serve_socket(
     let mut out = BytesMut::new();
     let first_request =
         tokio::time::timeout(shared.options.handshake_timeout, read_first_request(&mut reader, &mut frames)).await;
+    registration.client_info.meter.count_requests(1);
     let frame = match first_request {
         Ok(FirstRequest::Connect(frame)) => frame,
         Ok(FirstRequest::Word(word, argument)) => {
@@ -77,7 +80,7 @@ async fn serve_socket(
     shared.counters.connected.fetch_add(1, Ordering::Relaxed);
     let established = tokio::select! {
         biased;
-        established = establish(&shared, peer, &frame, &mut out) => established,
+        established = establish(&shared, &registration.client_info.meter, &frame, &mut out) => established,
         () = shared.wait_until_leaderless() => {
             shared.counters.refused_without_leader.fetch_add(1, Ordering::Relaxed);
             return info!(%peer, "no leader: connection closed, so that the client tries another member");
@@ -93,6 +96,7 @@ async fn serve_socket(
             }
         }
         None => {
+            registration.client_info.meter.count_refusal();
             let _ = writer.write_all(&out).await;
             let _ = writer.shutdown().await;
         }

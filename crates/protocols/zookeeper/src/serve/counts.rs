@@ -69,6 +69,7 @@ impl Counts {
         self.arrival = None;
         if self.received > 0 {
             counters.stats.received.fetch_add(self.received, Ordering::Relaxed);
+            client_info.meter.count_requests(self.received);
             client_info.stats.received.fetch_add(take(&mut self.received), Ordering::Relaxed);
             counters.received_bytes.fetch_add(take(&mut self.received_bytes), Ordering::Relaxed);
         }

@@ -97,6 +97,7 @@ impl Client {
     pub(super) fn count_watches(&mut self, (paths, bytes): (usize, usize)) {
         let (paths_before, bytes_before) = std::mem::replace(&mut self.counted_watches, (paths, bytes));
         self.shared.counters.watches.fetch_add(paths as i64 - paths_before as i64, Ordering::Relaxed);
+        self.client_info().meter.change_watches(paths_before, paths);
         self.watch_account.change(bytes_before, bytes);
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::{Bytes, BytesMut};
-use node::{Failure, Handle, Mailbox, StreamId};
+use node::{Failure, Handle, Mailbox, Meter, Operation, StreamId};
 use state::LeaseId;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tracing::{debug, info, warn};
@@ -68,8 +68,8 @@ pub(super) struct Stream {
 }
 
 impl Stream {
-    fn new(shared: &Shared) -> Stream {
-        Stream { handle: shared.handle.connection(PROTOCOL), id: shared.handle.stream() }
+    fn new(shared: &Shared, meter: &Arc<Meter>) -> Stream {
+        Stream { handle: shared.handle.client(PROTOCOL, meter), id: shared.handle.stream() }
     }
 }
 
@@ -93,7 +93,7 @@ pub(super) struct Established {
 /// the answer, if there is one, is written.
 pub(super) async fn establish(
     shared: &Arc<Shared>,
-    peer: SocketAddr,
+    meter: &Arc<Meter>,
     frame: &[u8],
     out: &mut BytesMut,
 ) -> Option<Established> {
@@ -105,13 +105,13 @@ pub(super) async fn establish(
         }
     };
     if shared.is_read_only() {
-        return establish_read_only(shared, &request, out);
+        return establish_read_only(shared, meter, &request, out);
     }
     if !catch_up(shared, request.last_zxid_seen).await {
         return None;
     }
-    let stream = Stream::new(shared);
-    match ask(shared, &stream, peer, &request).await {
+    let stream = Stream::new(shared, meter);
+    match ask(shared, &stream, meter.address, &request).await {
         Ok(decision) if decision.code == Code::Ok.number() => {
             let attached =
                 AttachedSession::decode(&decision.body).expect("the leader answers with what it was asked for");
@@ -141,7 +141,12 @@ pub(super) async fn establish(
 
 /// Without a leader: a session that only this member knows, for a client that allows it. A session that the ensemble
 /// knows is not served, since nobody here could keep it alive.
-fn establish_read_only(shared: &Arc<Shared>, request: &ConnectRequest, out: &mut BytesMut) -> Option<Established> {
+fn establish_read_only(
+    shared: &Arc<Shared>,
+    meter: &Arc<Meter>,
+    request: &ConnectRequest,
+    out: &mut BytesMut,
+) -> Option<Established> {
     let view = shared.handle.view();
     let zxid = tables::zxid(view.revision());
     if request.read_only != Some(true) {
@@ -171,7 +176,7 @@ fn establish_read_only(shared: &Arc<Shared>, request: &ConnectRequest, out: &mut
         read_only: true,
     };
     write_connect(out, &response, true);
-    let stream = Stream::new(shared);
+    let stream = Stream::new(shared, meter);
     Some(Established { attached, stream, zxid, is_read_only: true })
 }
 
@@ -191,7 +196,7 @@ async fn ask(
         // A password of the wrong length is not worth asking the leader.
         (_, None) => return Ok(CommandReply::refused(Code::SessionExpired, 0)),
     };
-    let reply = stream.handle.submit(PROTOCOL, stream.id, request.encode()).await?;
+    let reply = stream.handle.submit(PROTOCOL, stream.id, request.encode()).named(Operation::new("Connect")).await?;
     Ok(CommandReply::decode(&reply.bytes).expect("the leader answers with a decision"))
 }
 

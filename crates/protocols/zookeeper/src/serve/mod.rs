@@ -19,6 +19,7 @@ mod large;
 mod long_list;
 mod member_status;
 mod memory;
+mod operation;
 mod plain;
 mod query;
 mod reading;
@@ -48,7 +49,7 @@ pub use commands::Reports;
 pub(crate) use member_status::{leads_since, snapshots_sent};
 pub(crate) use shared::{ClientInfo, Shared, unix_milliseconds};
 pub use words::WORDS;
-pub(crate) use words::{AUTO, VERSION, WORD_CHOICES, mode, node_count};
+pub(crate) use words::{AUTO, VERSION, WORD_CHOICES, is_allowed as is_word_allowed, mode, node_count};
 
 /// The name of the port of `zookeeper.tls_listen`: ZooKeeper's `secureClientPort`.
 pub const SECURE_PORT: &str = "secure";

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use frontend::{Connection, ConnectionLimiter};
-use node::{Handle, Histogram, SharedHistogram, StreamId};
+use node::{Handle, Histogram, Meter, SharedHistogram, StreamId};
 use state::LeaseId;
 use tokio::sync::watch;
 use tracing::{debug, info, warn};
@@ -102,7 +102,7 @@ impl Counters {
     }
 
     /// Counts what a quota refused.
-    pub(super) fn note_quota_error(&self, namespace: &str) {
+    pub(crate) fn note_quota_error(&self, namespace: &str) {
         let mut refused = self.quota_errors.lock().unwrap_or_else(PoisonError::into_inner);
         if refused.len() < NAMESPACES_MAX || refused.contains_key(namespace) {
             *refused.entry(namespace.to_owned()).or_default() += 1;
@@ -118,6 +118,7 @@ impl Counters {
 /// One connection, as reports show it.
 pub(crate) struct ClientInfo {
     pub(crate) peer: SocketAddr,
+    pub(crate) meter: Arc<Meter>,
     /// The name of the port that accepted it.
     pub(crate) port: &'static str,
     /// Its first identity beside its address, as `scheme:name`.
@@ -211,8 +212,10 @@ impl Shared {
     /// Adds a connection to the list.
     pub(super) fn register(self: &Arc<Shared>, connection: &Connection, is_secure: bool) -> Registration {
         let number = connection.id.0;
+        self.handle.track(PROTOCOL, &connection.meter);
         let client_info = Arc::new(ClientInfo {
             peer: connection.client,
+            meter: Arc::clone(&connection.meter),
             port: connection.port,
             user: OnceLock::new(),
             is_secure,
@@ -250,7 +253,7 @@ impl Shared {
     }
 
     /// The first session brings the node for the members: they are written into it now. Later on that is the leader's to do.
-    pub(super) async fn initialize_config_node(&self) {
+    pub(crate) async fn initialize_config_node(&self) {
         let is_written = {
             let view = self.handle.view();
             let node = Tree(&view.state).node(path::CONFIG);
@@ -273,7 +276,7 @@ impl Shared {
     }
 
     /// What somebody is who has proven to be this: perhaps one who may do anything.
-    pub(super) fn identities_of(&self, proven: Identity) -> Vec<Identity> {
+    pub(crate) fn identities_of(&self, proven: Identity) -> Vec<Identity> {
         let options = &self.options;
         let named = match proven.scheme.as_str() {
             auth::DIGEST => options.super_digest.as_ref(),
@@ -286,7 +289,7 @@ impl Shared {
     }
 
     /// A password for a new session.
-    pub(super) fn random_password(&self) -> Password {
+    pub(crate) fn random_password(&self) -> Password {
         let draw =
             |half: u64| self.secret.hash_one((self.passwords.fetch_add(1, Ordering::Relaxed), half)).to_be_bytes();
         let mut password = Password::default();
@@ -323,7 +326,7 @@ impl Shared {
 impl ClientInfo {
     /// Notes the first identity that the client proves.
     pub(super) fn note_user(&self, identity: &Identity) {
-        self.user.get_or_init(|| format!("{}:{}", identity.scheme, auth::shown_name(identity)));
+        self.meter.note_user(self.user.get_or_init(|| format!("{}:{}", identity.scheme, auth::shown_name(identity))));
     }
 
     /// Its watches.

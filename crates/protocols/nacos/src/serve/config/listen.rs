@@ -175,7 +175,14 @@ fn add_one(
         return Err(too_many(shared));
     }
     let standing = listen.standing(&shared.member.view(), &owner.audience, is_confirmed);
-    let entry = Entry { owner: Arc::clone(owner), tenant: tenant.clone(), md5: md5.clone(), standing, _charge: charge };
+    let entry = Entry {
+        owner: Arc::clone(owner),
+        tenant: tenant.clone(),
+        md5: md5.clone(),
+        standing,
+        _charge: charge,
+        _count: caller.member.count_watches(1),
+    };
     listeners.insert(key, entry);
     Ok(standing == Standing::Notified)
 }

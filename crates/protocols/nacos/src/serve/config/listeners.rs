@@ -56,6 +56,7 @@ pub(super) struct Entry {
     pub(super) md5: String,
     pub(super) standing: Standing,
     pub(super) _charge: Charge,
+    pub(super) _count: node::WatchCount,
 }
 
 /// A listener, for operators.

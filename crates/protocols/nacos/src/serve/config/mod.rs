@@ -33,7 +33,6 @@ use crate::auth::{Action, Resource, authorize};
 pub(crate) use crate::command::Policy;
 use crate::command::{Kind, Outcome, Verdict};
 use crate::error::Error;
-use crate::tables::PROTOCOL;
 pub(crate) use crate::tables::configs::{Config, ConfigKey, Details, Variant, Version};
 
 /// The listeners of this member, and its counters.
@@ -79,7 +78,7 @@ pub(crate) async fn newest_view(shared: &Shared) -> Arc<View> {
 
 /// The leader's decision about configurations or namespaces.
 pub(super) async fn submit(caller: &Caller, kind: Kind) -> Result<Outcome, Error> {
-    let outcome = Outcome::decode(caller.submit(PROTOCOL, kind.request()).await?.bytes)?;
+    let outcome = Outcome::decode(caller.submit(kind).await?.bytes)?;
     match outcome.verdict() {
         Verdict::Unknown => {
             Err(Error::Unavailable("the leader does not know this request: finish the upgrade".to_owned()))

@@ -105,6 +105,9 @@ async fn answer(transport: &Transport, message: Bytes, mut reserved: Option<Rese
         Err(error) => Err(error),
     };
     let payload = payload.unwrap_or_else(|error| wire::error_response(&error));
+    if payload.is_refusal() {
+        transport.member.count_refusal();
+    }
     let message = unary::encode(&payload)?;
     if message.len() <= SMALL_BYTES {
         return Ok(message);
@@ -138,6 +141,7 @@ async fn dispatch(transport: &Transport, request: Payload, reserved: &mut Option
     let mut call = Call { shared, caller, session: &session, type_name, headers: metadata.headers, body: body.value };
     if !matches!(subject, Subject::Health) {
         call.caller.user = user_of(&call).await;
+        transport.member.note_user(call.caller.user.as_deref());
     }
     let mut answered = run(&call, subject).await;
     let bytes = answered.as_ref().map_or(0, |payload| payload.body.value.len());
@@ -150,6 +154,9 @@ async fn dispatch(transport: &Transport, request: Payload, reserved: &mut Option
             *reserved = Some(Box::pin(transport.account.reserve(bytes)).await);
             answered = run(&call, subject).await;
         }
+    }
+    if repeat == Repeat::Allowed {
+        transport.member.note_local_read(started, || node::Operation::new(type_name));
     }
     shared.counters.grpc_request(type_name, started.elapsed());
     answered

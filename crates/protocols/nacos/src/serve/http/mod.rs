@@ -119,6 +119,7 @@ impl Call {
         let [username, password] =
             ["username", "password"].map(|name| self.parameters.get(name).filter(|_| area != Area::Auth));
         let user = authenticate(&self.shared, &self.caller, Credentials { token, username, password }).await?;
+        self.caller.member.note_user(user.as_deref());
         self.caller.user = user;
         Ok(())
     }

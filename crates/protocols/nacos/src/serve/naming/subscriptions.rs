@@ -47,6 +47,7 @@ pub(super) struct Subscription {
     /// The start of the subscription, until its first list is repeated.
     started: Mutex<Option<Instant>>,
     _memory: Charge,
+    _count: node::WatchCount,
 }
 
 #[derive(Default)]
@@ -121,6 +122,7 @@ impl Subscriptions {
                 is_due: AtomicBool::new(true),
                 started: Mutex::new(Some(Instant::now())),
                 _memory: session.member.share().try_reserve(SUBSCRIPTION_BYTES + 3 * name_bytes)?,
+                _count: session.member.count_watches(1),
             };
             index.services.entry(service.clone()).or_default().insert(key, Arc::new(subscription));
             index.connections.entry(session.id).or_default().insert((service.clone(), clusters.to_owned()));
