@@ -1,6 +1,8 @@
 //! The tests that every protocol gets by being in the program's list. In each, clients of one protocol misbehave, and clients of all
 //! protocols are served meanwhile. It knows a protocol only by its sample requests (`frontend::sample`).
 
+mod activity;
+mod browser;
 mod connection;
 mod member;
 #[path = "../../src/protocols.rs"]

@@ -9,7 +9,7 @@ use crate::{Members, connection, for_each_protocol};
 /// More than any list of this test has.
 const ITEMS_MAX: usize = 200;
 
-async fn json(member: &Member, path: &str) -> anyhow::Result<Value> {
+pub(crate) async fn json(member: &Member, path: &str) -> anyhow::Result<Value> {
     let answer = member.ask(&format!("GET {path}"), "").await?;
     Ok(serde_json::from_str(answer.split_once("\r\n\r\n").context("no body")?.1)?)
 }

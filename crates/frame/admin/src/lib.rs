@@ -7,6 +7,7 @@
 //! | `routes` | the table of all routes, by role, and the index |
 //! | `status`, `report`, `host`, `clients`, `probe` | `/status` and `/health` |
 //! | `metrics` | `/metrics` |
+//! | `activity` | `/clients` and `/slow` |
 //! | `view`, `problems` | `/view`: the data of the protocols, and the member's own problems |
 //! | `protocols`, `summary` | calls into a protocol, on its own threads |
 //! | `mount`, `local` | routes that the program adds, and the calls that they may use |
@@ -19,6 +20,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
 
 mod access;
+pub mod activity;
 pub mod client;
 mod clients;
 mod connections;
@@ -126,6 +128,7 @@ pub struct Admin {
     handle: OnceLock<Handle>,
     connections: Arc<Slots>,
     peer_handshakes: OnceLock<Arc<Slots>>,
+    activity: activity::Activity,
 }
 
 impl Admin {
@@ -147,6 +150,7 @@ impl Admin {
             handle: OnceLock::new(),
             connections: Slots::new(ADMIN, FileBudget::of_process().admin),
             peer_handshakes: OnceLock::new(),
+            activity: activity::Activity::default(),
         }
     }
 
@@ -200,10 +204,12 @@ pub async fn serve(
     };
     let router = routes::router(&Arc::new(shared));
     let (mount, security) = (mount.map(|mount| (mount.pages(), mount)), connections::Security::Members);
+    let sliding = activity::slide_window(Arc::clone(&admin));
     let measuring = host::measure(Arc::clone(&admin));
     tokio::select! {
         () = connections::serve(listener, connections::Server { admin, router, mount, security, stop: shutdown }) => {}
         never = measuring => match never {},
+        never = sliding => match never {},
     }
 }
 

@@ -210,6 +210,12 @@ impl Server {
         self.runtime.spawn(task)
     }
 
+    /// The time for which its worker threads were busy since its start.
+    pub(crate) fn busy_time(&self) -> Duration {
+        let metrics = self.runtime.metrics();
+        (0..metrics.num_workers()).map(|worker| metrics.worker_total_busy_duration(worker)).sum()
+    }
+
     /// Begins a summary, or joins the one that is being made.
     pub(crate) fn summary(&self) -> PendingSummary {
         let view = Arc::clone(&self.view);

@@ -10,7 +10,7 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::{get, post};
 
 use crate::access::{Role, require};
-use crate::{LOCAL_SENTENCE, Shared, diary, import, load, members, metrics, snapshot, status, upgrade, view};
+use crate::{LOCAL_SENTENCE, Shared, activity, diary, import, load, members, metrics, snapshot, status, upgrade, view};
 
 const INDEX: &str = "\
 conclave admin address
@@ -20,6 +20,9 @@ conclave admin address
   /health/commit   200 if the member serves writes, else 503
   /members         members as JSON; POST changes them, like `conclave member`
   /metrics         metrics (OpenMetrics)
+  /clients         load of the last minute as JSON: by protocol, top talkers, connections.
+                   ?by=address|user, ?order=requests|bytes|refusals|watches, ?protocol=NAME, ?talker=ADDRESS_OR_USER
+  /slow            slowest requests of the last hour as JSON, with their clients and stages
   /diary           log of elections and failures as JSON, the newest last. ?limit=N: the newest N (1000).
                    ?after=UNIX_MILLISECONDS: the first ones after this time
   /import          live imports as JSON, with the revision that each has reached
@@ -45,6 +48,8 @@ pub(crate) fn router(shared: &Arc<Shared>) -> Router {
         .route("/view", get(view::overview))
         .route("/view/{protocol}", get(view::protocol));
     let reader = Router::new()
+        .route("/clients", get(activity::show_clients))
+        .route("/slow", get(activity::show_slow))
         .route("/view/{protocol}/clients", get(view::clients))
         .route("/view/{protocol}/resources/{kind}", get(view::resources));
     let operator = Router::new()
