@@ -7,7 +7,7 @@ use admin::{Admin, Mount};
 use anyhow::Context as _;
 use frontend::scoped_runtime::ScopedRuntime;
 use frontend::{ConnectionBudget, Scope};
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 
 use crate::Settings;
 use crate::cluster::Cluster;
@@ -23,6 +23,9 @@ pub(crate) struct Console {
     pub(crate) proxies: Proxies,
     pub(crate) logins: Logins,
     pub(crate) cluster: Arc<Cluster>,
+    pub(crate) load: crate::pages::load::Reports,
+    /// Permits for searches and for comparisons of values.
+    pub(crate) scans: Arc<Semaphore>,
 }
 
 /// Starts the console, which runs until the result is dropped.
@@ -49,6 +52,8 @@ impl Console {
             proxies: settings.proxies()?,
             logins: Logins::new(&admin, &settings),
             cluster: Cluster::new(Arc::clone(&admin)),
+            load: crate::pages::load::Reports::default(),
+            scans: Arc::new(Semaphore::new(settings.scans.min(Semaphore::MAX_PERMITS))),
             admin,
             settings,
             stop,
@@ -58,6 +63,12 @@ impl Console {
     /// The console of a member that still reads its log, and serves no protocol.
     #[cfg(test)]
     pub(crate) fn for_test(settings: Settings) -> Arc<Console> {
+        Console::with_protocols(settings, Vec::new())
+    }
+
+    /// The same with these protocols, whose views the test registers.
+    #[cfg(test)]
+    pub(crate) fn with_protocols(settings: Settings, protocols: Vec<admin::ProtocolOptions>) -> Arc<Console> {
         static RUNNING: std::sync::LazyLock<watch::Sender<bool>> =
             std::sync::LazyLock::new(|| watch::Sender::new(false));
         let admin = Admin::new(admin::Options {
@@ -67,7 +78,7 @@ impl Console {
             hosts: vec!["conclave.example.org".to_owned()],
             anonymous_role: admin::Role::Monitor,
             timeout: Duration::from_secs(30),
-            protocols: Vec::new(),
+            protocols,
             import_scope: scope(),
             connection_limit: 16,
             open_files: || (0, 1024),

@@ -16,11 +16,14 @@
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
 
 mod assets;
+mod charts;
+mod cluster;
 mod console;
 mod context;
 mod html;
 mod live;
 mod login;
+mod pages;
 mod preferences;
 mod query;
 mod refusal;

@@ -2,8 +2,13 @@
 //!
 //! A sentence is written whole in each language, because the order of its parts differs. The texts of a protocol come from its view.
 
+pub(crate) mod clients;
+pub(crate) mod data;
 pub(crate) mod login;
+pub(crate) mod overview;
 pub(crate) mod shell;
+pub(crate) mod slow;
+pub(crate) mod why;
 
 pub(crate) use frontend::view::Text;
 

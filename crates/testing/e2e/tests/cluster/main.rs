@@ -3,6 +3,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test states what must hold; when it does not, a panic is the report")]
 
+mod activity;
 mod admin;
 mod backups;
 mod bad_input;

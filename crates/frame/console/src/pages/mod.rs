@@ -1,0 +1,5 @@
+//! Pages of the console, with one module for each entry of the menu.
+
+pub(crate) mod load;
+pub(crate) mod overview;
+pub(crate) mod why;
