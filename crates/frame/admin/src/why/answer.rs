@@ -57,6 +57,8 @@ pub struct Election<'a> {
     pub entry: &'a DiaryEntry,
     /// The election before it.
     pub before: Option<&'a DiaryEntry>,
+    /// The leader before it. Its followers name it also if its own diary is missing.
+    pub leader_before: Option<&'a str>,
     /// The reason why it was held.
     pub cause: Cause<'a>,
 }
@@ -142,7 +144,11 @@ fn leadership<'a>(diaries: &'a [MemberDiary], entries: &'a [DiaryEntry]) -> Vec<
         return [vec![Statement::NoElection], failed_elections(diaries, entries, 0)].concat();
     };
     let before = elections().rfind(|entry| entry.term < last.term);
-    let election = Election { entry: last, before, cause: Cause::of(last, entries) };
+    let earlier = entries.iter().filter(|entry| entry.term < last.term);
+    let known = earlier.filter_map(|entry| Some((entry.term, entry.facts.leader.as_deref()?)));
+    let leader_before =
+        known.chain(before.map(|before| (before.term, before.member.as_str()))).max().map(|(_, name)| name);
+    let election = Election { entry: last, before, leader_before, cause: Cause::of(last, entries) };
     let reports = || diaries.iter().filter_map(|diary| diary.report.as_ref());
     let leaders = reports().filter_map(|report| Some((report.leader.as_deref()?, report.term)));
     let first = match leaders.max_by_key(|(_, term)| *term) {

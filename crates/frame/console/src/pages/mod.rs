@@ -1,5 +1,6 @@
 //! Pages of the console, with one module for each entry of the menu.
 
+pub(crate) mod data;
 pub(crate) mod load;
 pub(crate) mod overview;
 pub(crate) mod why;

@@ -1,0 +1,127 @@
+//! Tests of the page Overview in each state of a cluster.
+
+use admin::{BackupReport, ProtocolReport, ProtocolState, Report, ViewReport};
+use frontend::view::{Problem, Summary};
+
+use super::*;
+use crate::cluster::example::{
+    NOON, NOW, after_the_kill, answering, entries, report, silent, snapshot, without_quorum,
+};
+use crate::cluster::{MemberState, Sample};
+use crate::html::Tone;
+
+const DAY: u64 = 86_400_000;
+
+fn input(snapshot: &Snapshot) -> Input<'_> {
+    let (language, anonymous_role) = (Language::English, Role::Monitor);
+    Input { language, snapshot, front_ends: &[], shows_names: false, anonymous_role, started: NOON }
+}
+
+#[track_caller]
+fn assert_shows(snapshot: &Snapshot, parts: &[&str]) {
+    let page = body(&input(snapshot)).into_string();
+    for part in parts {
+        assert!(page.contains(part), "{part} is missing in {page}");
+    }
+}
+
+/// All members are connected, and `change` is applied to the leader.
+fn connected(change: impl FnOnce(&mut Report)) -> Snapshot {
+    let mut reports = [1, 2, 3].map(|id| report(id, &[1, 2, 3]));
+    change(&mut reports[1]);
+    snapshot(reports.map(answering).into(), entries())
+}
+
+fn tasks(input: &Input<'_>) -> Vec<(Tone, String)> {
+    to_do::tasks(input).into_iter().map(|task| (task.tone, task.sentence)).collect()
+}
+
+#[test]
+fn a_healthy_cluster_has_nothing_to_do() {
+    let healthy = connected(|_| {});
+    assert_eq!(tasks(&input(&healthy)), []);
+    assert_shows(&healthy, &["Serving. One voter may fail.", "m2 is the leader since 12:01:00 (term 2)."]);
+}
+
+#[test]
+fn a_killed_leader_keeps_its_figures_with_their_age() {
+    let parts = ["no further voter may fail", "m1 is not connected.", "40 s ago", "25 %", "the connection to m1 broke"];
+    assert_shows(&after_the_kill(entries()), &parts);
+}
+
+#[test]
+fn the_page_needs_no_leader_and_no_log() {
+    assert_shows(
+        &without_quorum(entries()),
+        &["No quorum. Writes fail.", "contact to 1 of 3 voters", "as of revision 4"],
+    );
+    let starting = || MemberState { name: "m3".to_owned(), is_starting: true, ..MemberState::default() };
+    assert_shows(
+        &snapshot(vec![silent(1), starting()], Vec::new()),
+        &["m3 is reading its log.", "No other member answers."],
+    );
+    let leader = || answering(report(2, &[1, 2]));
+    assert_shows(
+        &snapshot(vec![leader(), starting()], entries()),
+        &["Serving, but", "is reading its log since 12:00:00"],
+    );
+    let cut_off = snapshot(vec![leader(), answering(report(3, &[3]))], entries());
+    assert_shows(&cut_off, &["no further voter may fail", "This member, m3, is cut off"]);
+}
+
+#[test]
+fn the_most_urgent_problem_comes_first() {
+    let mut snapshot = connected(|leader| {
+        leader.state_bytes = 8990;
+        leader.members[0].connected = false;
+        leader.backup = Some(BackupReport {
+            reached: 5,
+            unix_milliseconds: NOON,
+            snapshots: 1,
+            bytes: 1,
+            failures: 0,
+            failing: None,
+        });
+        let ends = [("a", NOW + 9 * DAY), ("b", NOW + 31 * DAY), ("c", NOW - DAY)];
+        leader.host.as_mut().unwrap().certificate_ends_unix_milliseconds =
+            ends.map(|(key, end)| (key.to_owned(), end)).into();
+    });
+    snapshot.members[0].disconnected_since = Some(NOW - 600_000);
+    snapshot.samples = vec![Sample { unix_milliseconds: NOW - 600_000, applied: 6, ..Sample::default() }];
+    let expected = [
+        (Tone::Failure, "A quota is full: quota.hard_bytes."),
+        (Tone::Failure, "m1 is not connected since 11:51:40."),
+        (Tone::Failure, "A certificate of m2 ended on 2026-02-28: c."),
+        (Tone::Warning, "The backup of m2 lacks changes that are older than 10 minutes."),
+        (Tone::Warning, "A certificate of m2 ends on 2026-03-10: a."),
+        (Tone::Warning, "Every client that reaches h3:7281 is an operator, without authentication."),
+    ];
+    let found = tasks(&Input { anonymous_role: Role::Operator, ..input(&snapshot) });
+    assert_eq!(found, expected.map(|(tone, sentence)| (tone, sentence.to_owned())));
+    assert_shows(&snapshot, &["Serving, but some requests fail."]);
+}
+
+#[test]
+fn the_page_names_the_figures_that_an_older_member_lacks() {
+    assert_shows(&connected(|leader| leader.host = None), &["m2 runs an older version"]);
+}
+
+#[test]
+fn a_protocol_that_this_program_lacks_appears_as_text_and_without_subjects() {
+    let hostile = "<img src=x>\u{202e}";
+    let mut problem = Problem::warning("lost", hostile, hostile);
+    problem.add(|| "secret".to_owned());
+    let (name, title) = (hostile.to_owned(), hostile.to_owned());
+    let summary = Summary::default().figure("things", hostile).problem(problem);
+    let protocols =
+        vec![ProtocolReport { name, title, state: ProtocolState::Serving, connections: 1, summary, kinds: &[] }];
+    let view = Some(ViewReport { member: "m2".to_owned(), problems: Vec::new(), protocols });
+    let leader = Report { version: hostile.to_owned(), role: hostile.to_owned(), ..report(2, &[1, 2]) };
+    let absent = MemberState { name: hostile.to_owned(), silence: Some(hostile.to_owned()), ..MemberState::default() };
+    let snapshot = snapshot(vec![absent, MemberState { view, ..answering(leader) }], entries());
+    for language in Language::ALL {
+        let page = body(&Input { language, ..input(&snapshot) }).into_string();
+        assert!(page.contains("things") && page.contains("&lt;img src=x&gt;"), "{page}");
+        assert!(!page.contains("<img") && !page.contains('\u{202e}') && !page.contains("secret"), "{page}");
+    }
+}

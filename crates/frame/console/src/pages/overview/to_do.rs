@@ -1,0 +1,193 @@
+//! Problems that need a person, the most urgent first, each with its advice.
+
+use std::net::SocketAddr;
+
+use admin::overview::OpenProblem;
+use admin::time_format::date;
+use admin::{ADMIN, MIXED_VERSIONS, Report, Role};
+use frontend::view::Severity;
+use maud::{Markup, html};
+
+use super::Input;
+use crate::charts::moment;
+use crate::html::{Tone, name, text};
+use crate::query::Link;
+use crate::words::{Language, Text, overview as words, why};
+
+/// A member that is down for this time, in milliseconds, is urgent. A backup may lag as long.
+const PATIENCE: u64 = 600_000;
+/// A certificate is named this many milliseconds before its end.
+pub(super) const CERTIFICATE_WARNING: u64 = 30 * 86_400_000;
+
+/// One problem.
+pub(super) struct Task {
+    pub(super) tone: Tone,
+    /// Requests of clients fail because of it.
+    pub(super) fails_requests: bool,
+    /// It may hold the texts of other members.
+    pub(super) sentence: String,
+    advice: String,
+    /// The page that helps.
+    page: Option<Link>,
+    /// The names of some of its cases.
+    subjects: Vec<String>,
+}
+
+impl Task {
+    fn new(tone: Tone, sentence: String, advice: &str) -> Task {
+        Task { tone, fails_requests: false, sentence, advice: advice.to_owned(), page: None, subjects: Vec::new() }
+    }
+
+    fn at(self, page: &'static str) -> Task {
+        Task { page: Some(Link::to(page)), ..self }
+    }
+}
+
+pub(super) fn tasks(input: &Input<'_>) -> Vec<Task> {
+    let snapshot = input.snapshot;
+    let Some((overview, current)) = snapshot.overview.as_ref().zip(snapshot.current()) else { return Vec::new() };
+    let mut tasks: Vec<Task> = overview.problems.iter().filter_map(|open| problem(input, open)).collect();
+    tasks.extend(absent_members(input, current));
+    for report in snapshot.reports() {
+        tasks.extend(old_backup(input, report));
+        tasks.extend(certificates(input, report));
+    }
+    tasks.extend(open_admin_address(input));
+    tasks.sort_by_key(|task| task.tone != Tone::Failure);
+    tasks
+}
+
+/// `None` for the kinds that [`absent_members`] tells member by member.
+fn problem(input: &Input<'_>, open: &OpenProblem) -> Option<Task> {
+    let (language, problem) = (input.language, &open.problem);
+    let is_absence = ["disconnected_members", "unreachable_members"].contains(&problem.kind.as_str());
+    if is_absence && open.protocol.is_none() {
+        return None;
+    }
+    let mut task = of_frame(language, open).unwrap_or_else(|| of_protocol(input, open));
+    if let Some(protocol) = &open.protocol {
+        task.sentence = words::of_protocol(language, input.title(protocol), task.sentence);
+    }
+    // A member that is cut off has no quorum, while the others serve all clients.
+    task.fails_requests = problem.severity == Severity::Critical && (open.protocol.is_some() || !problem.is_local);
+    Some(task)
+}
+
+/// The problems that `admin` finds. `None` for other kinds.
+fn of_frame(language: Language, open: &OpenProblem) -> Option<Task> {
+    let (problem, comma) = (&open.problem, language.of(why::COMMA));
+    let (members, subjects) = (open.members.join(comma), problem.subjects.join(comma));
+    let task = |sentence, advice: Text| Task::new(problem.severity.into(), sentence, language.of(advice));
+    Some(match (problem.kind.as_str(), &open.protocol) {
+        ("no_quorum", None) => task(words::no_quorum(language, members), words::NO_QUORUM_ADVICE).at("why"),
+        ("disk_full", None) => task(words::disk_full(language, members), words::DISK_FULL_ADVICE),
+        ("state_diverged", None) => task(words::diverged(language, members), words::DIVERGED_ADVICE).at("why"),
+        ("damaged_log", None) => task(words::damaged(language, members), words::DAMAGED_ADVICE).at("why"),
+        ("backup_failing", None) => task(words::backup_failing(language, members), words::BACKUP_ADVICE).at("backups"),
+        ("quota_full", None) => task(words::quota_full(language, subjects), words::QUOTA_ADVICE),
+        ("soft_quota_exceeded", None) => task(words::soft_quota(language, subjects), words::QUOTA_ADVICE),
+        (MIXED_VERSIONS, None) => task(words::mixed_versions(language, problem.count), words::VERSIONS_ADVICE),
+        ("not_caught_up", None) => task(words::not_caught_up(language, members), words::NOT_CAUGHT_UP_ADVICE),
+        ("summary_unavailable", Some(_)) => task(words::no_summary(language, members), words::NO_SUMMARY_ADVICE),
+        ("ports_closed", Some(_)) => task(words::ports_closed(language, members), words::PORTS_CLOSED_ADVICE),
+        _ => return None,
+    })
+}
+
+/// A problem without a label, such as one of a newer version, keeps its English text.
+fn of_protocol(input: &Input<'_>, open: &OpenProblem) -> Task {
+    let (language, problem) = (input.language, &open.problem);
+    let front_end = open.protocol.as_deref().and_then(|protocol| input.front_end(protocol));
+    let label = front_end.and_then(|front_end| front_end.labels().problem(&problem.kind));
+    // A problem's own English text may have more details than its label.
+    let (text, advice) = match label.filter(|_| language != Language::English) {
+        Some(label) => (language.of(label.text), language.of(label.advice)),
+        None => (problem.text.as_str(), problem.advice.as_str()),
+    };
+    let mut sentence = words::cases(language, text, problem.count);
+    if !open.members.is_empty() {
+        sentence = words::on_members(language, sentence, open.members.join(language.of(why::COMMA)));
+    }
+    let mut task = Task::new(problem.severity.into(), sentence, advice);
+    if let Some(front_end) = front_end.filter(|_| input.shows_names) {
+        task.subjects.clone_from(&problem.subjects);
+        task.page = Some(Link::to("data").with("protocol", front_end.name()));
+    }
+    task
+}
+
+fn absent_members(input: &Input<'_>, current: &Report) -> Vec<Task> {
+    let Input { language, snapshot, .. } = *input;
+    let task = |member: &admin::MemberReport| {
+        let state = snapshot.member(&member.name);
+        if member.connected {
+            let is_silent = state.is_some_and(|state| state.silence.is_some() && !state.is_starting);
+            let sentence = words::admin_silent(language, &member.name);
+            return is_silent.then(|| Task::new(Tone::Warning, sentence, language.of(words::ADMIN_SILENT_ADVICE)));
+        }
+        let since = state.and_then(|state| state.disconnected_since);
+        let is_urgent = since.is_some_and(|since| snapshot.now.saturating_sub(since) >= PATIENCE);
+        let sentence = match since {
+            Some(since) => words::disconnected_since(language, &member.name, moment(since, snapshot.now)),
+            None => words::disconnected(language, &member.name),
+        };
+        let tone = if is_urgent { Tone::Failure } else { Tone::Warning };
+        Some(Task::new(tone, sentence, language.of(words::DISCONNECTED_ADVICE)).at("members"))
+    };
+    current.members.iter().filter_map(task).collect()
+}
+
+/// The age of the last write does not tell: the backup of an idle cluster writes nothing.
+fn old_backup(input: &Input<'_>, report: &Report) -> Option<Task> {
+    let Input { language, snapshot, .. } = *input;
+    let backup = report.backup.as_ref().filter(|backup| backup.failing.is_none() && backup.reached > 0)?;
+    let then =
+        snapshot.samples.iter().rfind(|sample| snapshot.now.saturating_sub(sample.unix_milliseconds) >= PATIENCE)?;
+    let task = Task::new(Tone::Warning, words::backup_old(language, &report.name), language.of(words::BACKUP_ADVICE));
+    (backup.reached < then.applied).then(|| task.at("backups"))
+}
+
+fn certificates(input: &Input<'_>, report: &Report) -> Vec<Task> {
+    let (language, now) = (input.language, input.snapshot.now);
+    let ends = report.host.iter().flat_map(|host| &host.certificate_ends_unix_milliseconds);
+    let task = |(key, &end): (&String, &u64)| {
+        let (tone, sentence) = match end.checked_sub(now) {
+            None => (Tone::Failure, words::certificate_ended(language, &report.name, key, date(end))),
+            Some(..=CERTIFICATE_WARNING) => {
+                (Tone::Warning, words::certificate_ends(language, &report.name, key, date(end)))
+            }
+            Some(_) => return None,
+        };
+        Some(Task::new(tone, sentence, language.of(words::CERTIFICATE_ADVICE)))
+    };
+    ends.filter_map(task).collect()
+}
+
+/// An admin address that other machines reach, and that asks for no certificate.
+fn open_admin_address(input: &Input<'_>) -> Option<Task> {
+    let Input { language, snapshot, .. } = *input;
+    let members = &snapshot.member(&snapshot.own)?.report.as_ref()?.members;
+    let address = members.iter().find(|member| member.name == snapshot.own)?.client.get(ADMIN)?;
+    let is_local = address.starts_with("localhost:")
+        || address.parse::<SocketAddr>().is_ok_and(|address| address.ip().is_loopback());
+    let task = Task::new(Tone::Warning, words::open_admin(language, address), language.of(words::OPEN_ADMIN_ADVICE));
+    (input.anonymous_role == Role::Operator && !is_local).then_some(task)
+}
+
+pub(super) fn markup(input: &Input<'_>, tasks: &[Task]) -> Markup {
+    let language = input.language;
+    html! {
+        @if !tasks.is_empty() {
+            ul.plain id="to-do" aria-label=(language.of(words::TO_DO)) {
+                @for task in tasks {
+                    li data-tone=(task.tone.class()) {
+                        (text(&task.sentence)) " "
+                        span.quiet { (text(&task.advice)) }
+                        @for subject in &task.subjects { " " (name(subject)) }
+                        @if let Some(page) = &task.page { " " a href=(page) { (language.of(words::DETAILS)) } }
+                    }
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! Texts of the page Overview: the verdict, the problems, the members, the figures and the charts.
+
+super::words! {
+    SERVING_ONE: "Serving. One voter may fail.", "服务正常。可容忍 1 个投票节点故障。";
+    serving_many(voters): "Serving. {voters} voters may fail.", "服务正常。可容忍 {voters} 个投票节点故障。";
+    SERVING_ALONE: "Serving with a single voter.", "正在以单个投票节点提供服务。";
+    SERVING_NO_MARGIN: "Serving, but no further voter may fail.", "正在提供服务，但不能再有投票节点故障。";
+    SERVING_CRITICAL: "Serving, but some requests fail.", "正在提供服务，但部分请求会失败。";
+    DISKS_FULL: "Writes fail, because too many disks are full.", "写入失败：磁盘已满的节点过多。";
+    NO_LEADER: "No leader. Writes fail.", "没有领导者，写入失败。";
+    NO_QUORUM: "No quorum. Writes fail.", "未达到多数派，写入失败。";
+    reading_log(member): "{member} is reading its log.", "{member} 正在读取日志。";
+    NOBODY_ANSWERS: "No other member answers.", "没有其他节点应答。";
+    leads_since(member, time, term):
+        "{member} is the leader since {time} (term {term}).",
+        "{member} 自 {time} 起为领导者（任期 {term}）。";
+    leads(member, term): "{member} is the leader (term {term}).", "{member} 是领导者（任期 {term}）。";
+    in_contact(member, connected, voters, quorum):
+        "{member} has contact to {connected} of {voters} voters, itself included. A quorum needs {quorum}.",
+        "{member} 能联系到 {voters} 个投票节点中的 {connected} 个（含自身），多数派需要 {quorum} 个。";
+    as_of(revision, term):
+        "The figures are as of revision {revision}, term {term}.",
+        "数据截至修订版本 {revision}，任期 {term}。";
+    own_starting(member, time):
+        "This member, {member}, is reading its log since {time}. It serves no clients yet.",
+        "本节点 {member} 自 {time} 起正在读取日志，尚未对客户端提供服务。";
+    own_cut_off(member, revision):
+        "This member, {member}, is cut off from the leader or far behind it. Its data are as of revision {revision}.",
+        "本节点 {member} 与领导者失联或落后过多，其数据截至修订版本 {revision}。";
+
+    TO_DO: "To do", "待处理";
+    DETAILS: "Details", "详情";
+    cases(problem, count): "{problem}: {count}", "{problem}：{count}";
+    of_protocol(protocol, problem): "{protocol}: {problem}", "{protocol}：{problem}";
+    on_members(problem, members): "{problem}, on {members}", "{problem}，位于 {members}";
+    no_quorum(members): "No quorum for writes on {members}.", "{members} 无法通过多数派完成写入。";
+    NO_QUORUM_ADVICE:
+        "Start the stopped members, and check the network and the disks.",
+        "请启动已停止的节点，并检查网络和磁盘。";
+    disk_full(members): "The disk is full on {members}.", "{members} 的磁盘已满。";
+    DISK_FULL_ADVICE: "Free space on the file system of the data folder.", "请释放数据目录所在文件系统的空间。";
+    diverged(members): "A diverged state is being repaired on {members}.", "{members} 的数据不一致，正在修复。";
+    DIVERGED_ADVICE: "Test the memory of that machine.", "请检测该机器的内存。";
+    damaged(members): "Log files are damaged on {members}.", "{members} 的日志文件已损坏。";
+    DAMAGED_ADVICE: "Replace the disk. The member repairs its files itself.", "请更换磁盘。节点会自行修复文件。";
+    backup_failing(members): "The backup fails on {members}.", "{members} 的备份失败。";
+    backup_old(member):
+        "The backup of {member} lacks changes that are older than 10 minutes.",
+        "{member} 的备份缺少 10 分钟之前的变更。";
+    BACKUP_ADVICE: "Check backup.folder and backup.flush_interval.", "请检查 backup.folder 和 backup.flush_interval。";
+    disconnected(member): "{member} is not connected.", "{member} 未连接。";
+    disconnected_since(member, time): "{member} is not connected since {time}.", "{member} 自 {time} 起未连接。";
+    DISCONNECTED_ADVICE:
+        "Start it with conclave serve, or check the network. If it is lost, replace it.",
+        "请用 conclave serve 启动它，或检查网络。如果它已无法恢复，请替换该节点。";
+    quota_full(keys): "A quota is full: {keys}.", "配额已用尽：{keys}。";
+    soft_quota(keys): "The data exceed {keys}.", "数据量已超过 {keys}。";
+    QUOTA_ADVICE: "Delete data, or raise the quota.", "请删除数据或提高配额。";
+    mixed_versions(count): "The members run {count} different versions.", "各节点运行着 {count} 个不同的版本。";
+    VERSIONS_ADVICE: "Upgrade all members. conclave upgrade status lists them.", "请升级所有节点。conclave upgrade status 会列出它们。";
+    not_caught_up(members):
+        "After a restart, only the last snapshot is shown on {members}.",
+        "{members} 重启后只显示最近一次快照的数据。";
+    NOT_CAUGHT_UP_ADVICE: "The newer writes appear once a leader is reached.", "联系上领导者后，较新的写入就会出现。";
+    admin_silent(member):
+        "{member} is connected, but its admin address does not answer.",
+        "{member} 已连接，但其管理地址没有应答。";
+    ADMIN_SILENT_ADVICE: "Open the console of that member to see its problems.", "请打开该节点的控制台查看它的问题。";
+    no_summary(members): "The summary fails or takes too long on {members}.", "{members} 上的摘要失败或耗时过长。";
+    NO_SUMMARY_ADVICE: "Look for a panic in the member's log.", "请在节点日志中查找 panic。";
+    ports_closed(members): "The ports are closed on {members}.", "{members} 上的端口已关闭。";
+    PORTS_CLOSED_ADVICE: "Wait for the end of a load, or read the member's log.", "请等待数据加载结束，或查看节点日志。";
+    certificate_ends(member, key, date):
+        "A certificate of {member} ends on {date}: {key}.",
+        "{member} 的证书将于 {date} 到期：{key}。";
+    certificate_ended(member, key, date):
+        "A certificate of {member} ended on {date}: {key}.",
+        "{member} 的证书已于 {date} 过期：{key}。";
+    CERTIFICATE_ADVICE: "Replace the file with a renewed certificate.", "请用续期后的证书替换该文件。";
+    open_admin(address):
+        "Every client that reaches {address} is an operator, without authentication.",
+        "任何能访问 {address} 的客户端无需认证即拥有 operator 角色。";
+    OPEN_ADMIN_ADVICE:
+        "Set peers.tls_certificate, or lower admin.anonymous_role.",
+        "请设置 peers.tls_certificate，或降低 admin.anonymous_role。";
+
+    MEMBER: "Member", "节点";
+    ROLE: "Role", "角色";
+    BEHIND: "Entries behind", "落后条目";
+    ROUND_TRIP: "Round trip", "往返时间";
+    SYNC: "Log sync p99", "日志同步 p99";
+    DISK_FREE: "Disk free", "磁盘可用";
+    CERTIFICATE: "Certificate", "证书有效期";
+    VERSION: "Version", "版本";
+    UP_SINCE: "Up since", "启动时间";
+    LEADER: "leader", "领导者";
+    FOLLOWER: "follower", "跟随者";
+    LEARNER: "learner", "学习者";
+    CANDIDATE: "candidate", "候选者";
+    SILENT: "silent", "无应答";
+    STARTING: "starting", "启动中";
+    ASKING: "no answer yet", "等待应答";
+    FULL: "full", "已满";
+    ENDED: "ended", "已过期";
+    older_version(member):
+        "{member} runs an older version, which does not report its disk, its certificates and its start.",
+        "{member} 运行的是旧版本，不会报告磁盘、证书和启动时间。";
+    receiving(member, bytes, total):
+        "{member} is receiving a snapshot: {bytes} of {total}.",
+        "{member} 正在接收快照：{bytes} / {total}。";
+
+    LAST_CHANGE: "Last change", "最近一次切换";
+    DATA: "Data", "数据量";
+    of_quotas(soft, hard): "warning at {soft}, limit {hard}", "告警线 {soft}，上限 {hard}";
+    WRITES: "Writes", "写入";
+    write_p99(latency, member): "last minute; p99 {latency} on {member}", "最近一分钟；{member} 上的 p99 为 {latency}";
+    LAST_MINUTE: "last minute", "最近一分钟";
+    CONNECTIONS: "Connections", "连接数";
+    BACKUP: "Backup", "备份";
+    NO_BACKUP: "none", "未配置";
+    SET_UP: "Set up a backup", "配置备份";
+    BACKUP_CURRENT: "current", "最新";
+    BACKUP_FAILS: "fails", "失败";
+    BACKUP_WAITS: "pending", "等待写入";
+    backup_reaches(member, entry): "{member}, up to entry {entry}", "{member}，已备份至条目 {entry}";
+
+    PROTOCOLS: "Protocols", "协议";
+    PROTOCOL: "Protocol", "协议";
+    SUMMARY: "Summary", "摘要";
+    CLOSED: "ports closed", "端口已关闭";
+    awaits_import(protocol): "closed until conclave import open {protocol}", "在执行 conclave import open {protocol} 之前保持关闭";
+    SHARED: "data that several protocols share", "多个协议共用的数据";
+    NO_FIGURES: "no member gives a summary", "没有节点提供摘要";
+    CONNECT: "Connect a client", "连接客户端";
+    CONNECT_NOTE:
+        "These lines assume the default settings. TLS and authentication need further options.",
+        "以下内容基于默认配置。启用 TLS 或认证时还需要其他选项。";
+
+    history_of(member): "Last hour on {member}", "{member} 的最近一小时";
+    WRITE_LATENCY: "Write latency p99", "写入延迟 p99";
+    LOG_RATE: "Log written", "日志写入量";
+    LOG_SYNC: "Log sync p99", "日志同步 p99";
+    FIGURES: "Figures of the charts", "图表数据";
+    UNTIL: "Until", "截至";
+    NO_SAMPLES: "The first sample follows a few seconds after the start.", "启动几秒后会出现第一个采样点。";
+    NO_WRITES: "no writes", "没有写入";
+    CHART_LEGEND:
+        "Writes are the new revisions of the whole cluster. Grey steps are medians, dashed lines are elections, and short ticks are snapshots.",
+        "写入指整个集群新增的修订版本。灰色阶梯线为中位数，虚线为选举，短刻度为快照。";
+    highest(value, time): "highest {value} at {time}", "最高 {value}，出现在 {time}";
+    per_second(amount): "{amount}/s", "{amount}/秒";
+}
