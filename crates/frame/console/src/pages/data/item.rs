@@ -1,0 +1,146 @@
+//! Page of one item: its value, fields, related tables and actions. Also the download of a value.
+
+use std::time::Duration;
+
+use axum::http::{StatusCode, header};
+use axum::response::IntoResponse as _;
+use frontend::view::browser::{Action, Entry, Row, Table};
+use maud::{Markup, html};
+
+use super::place::Place;
+use super::{history, rows, value};
+use crate::html::{self, Tone};
+use crate::query::Link;
+use crate::words::{data as words, shell};
+use crate::{Answer, Context, Need, Refusal};
+
+/// The interval at which an open page reads its item again.
+const REFRESH: Duration = Duration::from_secs(2);
+/// The characters of a download's file name.
+const FILE_NAME_MAX: usize = 100;
+
+/// The pages of one item.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Tab {
+    Item,
+    History,
+    Why,
+}
+
+pub(super) async fn show(context: Context) -> Answer {
+    let place = Place::of(context)?;
+    let (name, caller) = (place.name()?, place.caller()?);
+    let entry = place.find(&caller, name).await.map_err(|error| place.refusal(&error))?;
+    let entry = entry.as_ref();
+    let details = html! {
+        @if let Some(entry) = entry {
+            (html::section("fields", place.say(words::DETAILS), rows::facts(&place.protocol, &entry.fields)))
+            @for table in &entry.tables { (related(&place, name, table)) }
+        }
+    };
+    let content = match entry {
+        Some(entry) => shown_value(&place, name, entry),
+        None => html::notice(Tone::Unknown, html! { p id="missing" { (place.say(words::MISSING)) } }),
+    };
+    // A version may be a hash of the value, so a caller without the right to values does not get it.
+    let version = entry.map(|entry| if place.may_read_values() { entry.version.as_str() } else { "" });
+    let title = html! { (html::name(name)) (rows::badge(place.language(), entry.and_then(|entry| entry.severity))) };
+    let body = html! {
+        (html::live("title", html::heading(title, entry.map(|entry| tools(&place, name, entry)).unwrap_or_default())))
+        (tabs(&place, name, entry.is_some_and(|entry| entry.subject.is_some()), Tab::Item))
+        (html::live_on_request("entry", format!("{version:?}"), place.say(words::CHANGED_SHOW), content))
+        (html::live_list("details", details))
+    };
+    let status = if entry.is_some() { StatusCode::OK } else { StatusCode::NOT_FOUND };
+    place.context().show(place.page(name, &body).status(status).live(REFRESH))
+}
+
+/// The links between the pages of an item. Empty if the caller can open only one of them.
+pub(super) fn tabs(place: &Place, name: &[u8], has_subject: bool, current: Tab) -> Markup {
+    let all = [
+        (Tab::Item, "item", words::CURRENT, true),
+        (Tab::History, "history", words::HISTORY, place.collection.has_history && place.may_read_values()),
+        (Tab::Why, "explain", words::WHY, has_subject && place.context().allows(Need::Reader)),
+    ];
+    let offered = all.into_iter().filter(|(.., is_offered)| *is_offered);
+    let tabs: Vec<_> = offered
+        .map(|(tab, page, title, _)| (place.item_link(page, name), place.say(title).to_owned(), tab == current))
+        .collect();
+    html! { @if tabs.len() > 1 { div id="views" { (html::tabs(place.say(words::VIEWS), tabs)) } } }
+}
+
+fn tools(place: &Place, name: &[u8], entry: &Entry) -> Markup {
+    html! {
+        @if place.may_change() {
+            @if entry.can_put { (place.button("edit", &place.item_link("edit", name), words::EDIT)) }
+            (actions(place, name, &entry.actions))
+            @if entry.can_delete { (place.button("delete", &place.item_link("delete", name), words::DELETE)) }
+        }
+    }
+}
+
+fn actions(place: &Place, name: &[u8], actions: &[Action]) -> Markup {
+    html! {
+        @for action in actions.iter().filter(|_| place.may_change()) {
+            a.button data-action=(action.name) href=(action_link(place, "action", name, action)) { (place.say(action.title)) }
+        }
+    }
+}
+
+pub(super) fn action_link(place: &Place, page: &'static str, name: &[u8], action: &Action) -> Link {
+    place.item_link(page, name).with("action", action.name).with("argument", &action.argument)
+}
+
+fn shown_value(place: &Place, name: &[u8], entry: &Entry) -> Markup {
+    let Some(value) = &entry.value else { return html! {} };
+    if place.may_read_values() {
+        return value::show(place, value, &place.item_link("item", name), &place.item_link("download", name));
+    }
+    let login = place.context().login_link(Some(place.protocol.name()));
+    let sentence = html! {
+        p id="value-hidden" { (place.say(words::VALUE_HIDDEN)) " " a href=(login) { (place.say(shell::LOG_IN)) } }
+    };
+    html::notice(Tone::Unknown, sentence)
+}
+
+fn related(place: &Place, name: &[u8], table: &Table) -> Markup {
+    let language = place.language();
+    let first = |row: &Row| match &row.link {
+        Some(link) => {
+            let target = || place.item_link("item", &link.name).with("collection", link.collection);
+            rows::linked(language, &row.name, &link.name, target)
+        }
+        None => html::name(&row.name),
+    };
+    let id = format!("rows-{}", table.name);
+    let shown = rows::table(&place.protocol, &id, &table.rows, first, |row| actions(place, name, &row.actions));
+    let body = html! {
+        @if shown.is_empty() { p.quiet { (place.say(words::NONE)) } } @else { (shown) }
+        @if table.is_cut { p.note { (words::first_rows(language, table.rows.len())) } }
+        @if table.is_local { p.note { (words::local_rows(language, place.context().admin().member())) } }
+    };
+    html::section(&format!("related-{}", table.name), place.say(table.title), body)
+}
+
+/// The whole value of an item, or of one of its versions, as a file.
+pub(super) async fn download(context: Context) -> Answer {
+    let place = Place::of(context)?;
+    let (name, caller) = (place.name()?, place.value_caller()?);
+    let value = if place.context().query.bytes("version").is_some() {
+        history::find(&place, &caller, 1).await?.0.value
+    } else {
+        place.read(&caller, name).await?.value
+    };
+    let value = value.ok_or_else(|| Refusal::not_found(place.say(words::NO_VALUE)))?;
+    let disposition = format!("attachment; filename=\"{}\"", file_name(&name[place.parent(name).len()..]));
+    let headers =
+        [(header::CONTENT_TYPE, "application/octet-stream".to_owned()), (header::CONTENT_DISPOSITION, disposition)];
+    Ok((headers, value).into_response())
+}
+
+/// The end of a name, in characters that mean nothing to a header or a file system.
+fn file_name(name: &[u8]) -> String {
+    let plain = |&byte: &u8| if byte.is_ascii_alphanumeric() || b".-".contains(&byte) { char::from(byte) } else { '_' };
+    let file: String = name[name.len().saturating_sub(FILE_NAME_MAX)..].iter().map(plain).collect();
+    Some(file.trim_matches(['.', '_', '-'])).filter(|file| !file.is_empty()).unwrap_or("value").to_owned()
+}

@@ -1,0 +1,242 @@
+//! List of a folder, or the results of a search. Each page is one bounded scan, and its link holds the whole query.
+
+use axum::http::{HeaderValue, header};
+use frontend::view::browser::{Caller, Listing, Query, Row, RowKind, Search};
+use maud::{Markup, html};
+
+use super::place::{NAME_BYTES_MAX, Place};
+use super::protocol::Protocol;
+use super::{index, resources, rows};
+use crate::html::{self, Tone};
+use crate::query::Link;
+use crate::words::{Text, data as words};
+use crate::{Answer, Context, Refusal};
+
+/// The rows of a page.
+pub(super) const ROWS_MAX: usize = 200;
+/// A scan that has found nothing goes on after this pause, in which the user can stop it.
+const PAUSE_SECONDS: u32 = 1;
+
+/// The meaning of the text in the search box.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    Names,
+    Values,
+    Prefix,
+}
+
+impl Mode {
+    const ALL: [Mode; 3] = [Mode::Names, Mode::Values, Mode::Prefix];
+
+    /// Its name in a query, and its title.
+    fn texts(self) -> (&'static str, Text) {
+        match self {
+            Mode::Names => ("names", words::IN_NAMES),
+            Mode::Values => ("values", words::IN_VALUES),
+            Mode::Prefix => ("prefix", words::BY_PREFIX),
+        }
+    }
+}
+
+/// The query of a list.
+struct List<'a> {
+    place: &'a Place,
+    folder: &'a [u8],
+    find: &'a [u8],
+    mode: Mode,
+    with_deleted: bool,
+}
+
+pub(super) async fn show(context: Context) -> Answer {
+    if context.query.bytes("protocol").is_none() {
+        return index::show(&context);
+    }
+    let protocol = Protocol::of(context)?;
+    if protocol.context.admin().browser(protocol.name())?.is_none() {
+        return resources::show(protocol).await;
+    }
+    let place = Place::of(protocol.context)?;
+    let list = List::of(&place)?;
+    let searches_values = list.mode == Mode::Values && !list.find.is_empty();
+    let caller = if searches_values { place.value_caller()? } else { place.caller()? };
+    let listing = list.scan(caller.clone()).await?;
+
+    let query = &place.context().query;
+    let read = query.number::<u64>("read").unwrap_or(0).saturating_add(listing.rows_read);
+    let next = listing.next.as_ref().map(|next| list.link().with("start", next).with("read", read.to_string()));
+    let goes_on = next.as_ref().filter(|_| listing.rows.is_empty() && query.bytes("stop").is_none());
+    let body = html! {
+        (html::heading(list.title(), list.tools(&caller)))
+        (list.search_form())
+        @if listing.rows.is_empty() { (list.nothing(next.is_some(), goes_on.is_some())) } @else { (list.table(&listing)) }
+        @if listing.is_local { p.note { (words::local_rows(place.language(), place.context().admin().member())) } }
+        (pager(&place.protocol, &list.link(), next.clone(), &list.progress(&listing, read)))
+    };
+    let mut response = place.context().show(place.page(list.folder, &body))?;
+    if let Some(refresh) = goes_on.and_then(|next| HeaderValue::try_from(format!("{PAUSE_SECONDS}; url={next}")).ok()) {
+        response.headers_mut().insert(header::REFRESH, refresh);
+    }
+    Ok(response)
+}
+
+/// The links to the first and the next page of a list, after a note.
+pub(super) fn pager(protocol: &Protocol, first: &Link, next: Option<Link>, note: &str) -> Markup {
+    html! {
+        div.row {
+            @if !note.is_empty() { span.note id="progress" { (note) } }
+            @if protocol.context.query.bytes("start").is_some() {
+                a.button id="first" href=(first) { (protocol.say(words::FIRST_PAGE)) }
+            }
+            @if let Some(next) = next { a.button id="next" rel="next" href=(next) { (protocol.say(words::NEXT_PAGE)) } }
+        }
+    }
+}
+
+impl<'a> List<'a> {
+    fn of(place: &'a Place) -> Result<List<'a>, Refusal> {
+        let query = &place.context().query;
+        let find = query.bytes("find").unwrap_or_default();
+        if find.len() > NAME_BYTES_MAX {
+            return Err(Refusal::invalid(words::search_too_long(place.language(), find.len(), NAME_BYTES_MAX)));
+        }
+        let mode = Mode::ALL.into_iter().find(|mode| query.text("mode") == Some(mode.texts().0));
+        let with_deleted = place.collection.lists_deleted && query.bytes("deleted").is_some();
+        Ok(List { place, folder: place.folder()?, find, mode: mode.unwrap_or(Mode::Names), with_deleted })
+    }
+
+    fn is_search(&self) -> bool {
+        !self.find.is_empty() && self.mode != Mode::Prefix
+    }
+
+    async fn scan(&self, caller: Caller) -> Result<Listing, Refusal> {
+        let place = self.place;
+        let search = Search { text: self.find.to_vec(), in_values: self.mode == Mode::Values };
+        let query = Query {
+            folder: self.folder.to_vec(),
+            prefix: if self.is_search() { Vec::new() } else { self.find.to_vec() },
+            search: self.is_search().then_some(search),
+            with_deleted: self.with_deleted,
+            start: place.context().query.bytes("start").unwrap_or_default().to_vec(),
+            limit: ROWS_MAX,
+        };
+        let turn =
+            if self.is_search() { Some(place.turn().await.map_err(|error| place.refusal(&error))?) } else { None };
+        let listing = place.call(move |browser, collection| {
+            let _turn = turn;
+            browser.list(&caller, collection, &query)
+        });
+        listing.await.map_err(|error| place.refusal(&error))
+    }
+
+    /// The first page of a folder, without the search.
+    fn folder_link(&self, folder: &[u8]) -> Link {
+        self.place.folder_link("data", folder).with_some("deleted", self.with_deleted.then_some("1"))
+    }
+
+    /// The first page of this list.
+    fn link(&self) -> Link {
+        let link = self.folder_link(self.folder);
+        if self.find.is_empty() { link } else { link.with("find", self.find).with("mode", self.mode.texts().0) }
+    }
+
+    fn title(&self) -> Markup {
+        html! { @if self.folder.is_empty() { (self.place.say(self.place.collection.title)) } @else { (html::name(self.folder)) } }
+    }
+
+    fn tools(&self, caller: &Caller) -> Markup {
+        let (place, collection) = (self.place, self.place.collection);
+        html! {
+            @if caller.login.is_none() && place.browser.has_login() {
+                a id="protocol-login" href=(place.context().login_link(Some(place.protocol.name()))) {
+                    (words::log_in_to(place.language(), place.protocol.front_end.title()))
+                }
+            }
+            @if place.may_change() && collection.create_hint.is_some() {
+                (place.button("create", &place.folder_link("create", self.folder), words::CREATE))
+            }
+            @if place.may_change() && collection.can_delete_folders && !self.folder.is_empty() {
+                (place.button("delete-folder", &place.folder_link("delete-folder", self.folder), words::DELETE_FOLDER))
+            }
+        }
+    }
+
+    fn search_form(&self) -> Markup {
+        let place = self.place;
+        let offers_values = place.collection.has_values && place.may_read_values();
+        let controls = html! {
+            input id="find" type="search" name="find" value=(String::from_utf8_lossy(self.find)) spellcheck="false"
+                autocapitalize="off" aria-label=(place.say(words::SEARCH_TEXT)) placeholder=(place.say(words::SEARCH_TEXT));
+            select id="mode" name="mode" aria-label=(place.say(words::SEARCH_MODE)) {
+                @for mode in Mode::ALL.into_iter().filter(|mode| offers_values || *mode != Mode::Values) {
+                    option value=(mode.texts().0) selected[mode == self.mode] { (place.say(mode.texts().1)) }
+                }
+            }
+            @if place.collection.lists_deleted {
+                label { input id="deleted" type="checkbox" name="deleted" value="1" checked[self.with_deleted]; " " (place.say(words::WITH_DELETED)) }
+            }
+            button id="search" type="submit" { (place.say(words::SEARCH)) }
+        };
+        html::search_form(&place.folder_link("data", self.folder), controls)
+    }
+
+    fn table(&self, listing: &Listing) -> html::Table {
+        rows::table(&self.place.protocol, "rows", &listing.rows, |row| self.name(row), |row| self.children(row))
+    }
+
+    fn name(&self, row: &Row) -> Markup {
+        let place = self.place;
+        // An item may have the name of its own folder.
+        let shown = row.name.strip_prefix(self.folder).filter(|rest| !rest.is_empty()).unwrap_or(&row.name);
+        let name = row.link.as_ref().map_or(&row.name, |link| &link.name);
+        let link = || match (&row.link, row.kind) {
+            (Some(link), _) => place.item_link("item", name).with("collection", link.collection),
+            (None, RowKind::Folder) => self.folder_link(name),
+            (None, RowKind::Deleted) if place.may_read_values() => place.item_link("history", name),
+            (None, _) => place.item_link("item", name),
+        };
+        html! {
+            span.folder[row.kind == RowKind::Folder] { (rows::linked(place.language(), shown, name, link)) }
+            @if row.kind == RowKind::Deleted { " " (html::badge(Tone::Unknown, place.say(words::DELETED))) }
+        }
+    }
+
+    /// The link to the children of an item.
+    fn children(&self, row: &Row) -> Markup {
+        let has_link = row.kind == RowKind::Parent && row.name.len() < NAME_BYTES_MAX;
+        let Some(separator) = self.place.collection.separator.filter(|_| has_link) else { return html! {} };
+        let mut folder = row.name.clone();
+        if folder.last() != Some(&separator) {
+            folder.push(separator);
+        }
+        html! { a.children href=(self.folder_link(&folder)) { (self.place.say(words::CHILDREN)) } }
+    }
+
+    /// The text in place of a table without rows.
+    fn nothing(&self, has_next: bool, goes_on: bool) -> Markup {
+        let (place, query) = (self.place, &self.place.context().query);
+        if goes_on {
+            let stop = Link::of("data", query.clone()).with("stop", "1");
+            return html! { p.empty { (place.say(words::SEARCHING)) " " a id="stop" href=(stop) { (place.say(words::STOP)) } } };
+        }
+        html::empty(place.say(if has_next {
+            words::NOTHING_YET
+        } else if !self.find.is_empty() {
+            words::NO_MATCH
+        } else {
+            words::EMPTY_LIST
+        }))
+    }
+
+    /// `read` has the rows of this page and of those before it.
+    fn progress(&self, listing: &Listing, read: u64) -> String {
+        let language = self.place.language();
+        match listing.total {
+            Some(total) if self.is_search() && total >= read => {
+                words::rows_read_of(language, html::count(read), html::count(total))
+            }
+            _ if self.is_search() => words::rows_read(language, html::count(read)),
+            Some(total) if total > 0 => words::total(language, html::count(total)),
+            _ => String::new(),
+        }
+    }
+}

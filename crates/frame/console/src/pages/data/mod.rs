@@ -1,0 +1,54 @@
+//! Pages for the data of the protocols: lists, items, histories and changes. They know no protocol, only its typed view.
+//!
+//! | module | job |
+//! |---|---|
+//! | `protocol`, `place` | the protocol and the collection of a request: links, calls and errors |
+//! | `index`, `list`, `resources` | all protocols; a folder or a search; the lists of a protocol without a browser |
+//! | `item`, `history`, `explain` | one item, its versions, and the causes of its state |
+//! | `edit`, `confirm` | the editor; restores, deletions and actions |
+//! | `rows`, `value` | tables of rows; values and their differences as HTML |
+//! | `encoding`, `notation`, `diff` | the text of an editor; JSON and hex dumps; the comparison of two values |
+
+mod confirm;
+mod diff;
+mod edit;
+mod encoding;
+mod explain;
+mod history;
+mod index;
+mod item;
+mod list;
+mod notation;
+mod place;
+mod protocol;
+mod resources;
+pub(crate) mod rows;
+#[cfg(test)]
+mod tests;
+mod value;
+
+use crate::{Need, Routes};
+
+pub(crate) fn routes(routes: &mut Routes) {
+    routes.page("data", Need::Data, list::show);
+    routes.page("item", Need::Data, item::show);
+    routes.page("download", Need::Data, item::download);
+    routes.page("history", Need::Data, history::list);
+    routes.page("version", Need::Data, history::version);
+    // An explanation may name other items, and the protocol checks no rights for it.
+    routes.page("explain", Need::Reader, explain::show);
+
+    routes.page("edit", Need::Data, edit::edit);
+    routes.page("create", Need::Data, edit::create);
+    routes.change("preview", Need::Data, edit::preview);
+    routes.change("save", Need::Data, edit::save);
+
+    routes.page("restore", Need::Data, confirm::ask_restore);
+    routes.change("restore-confirmed", Need::Data, confirm::restore);
+    routes.page("delete", Need::Data, confirm::ask_delete);
+    routes.change("delete-confirmed", Need::Data, confirm::delete);
+    routes.page("delete-folder", Need::Data, confirm::ask_delete_folder);
+    routes.change("delete-folder-confirmed", Need::Data, confirm::delete_folder);
+    routes.page("action", Need::Data, confirm::ask_action);
+    routes.change("action-confirmed", Need::Data, confirm::action);
+}

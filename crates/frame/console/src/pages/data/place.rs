@@ -1,0 +1,272 @@
+//! Collection of a request: links to its items and folders, calls of its browser, and their errors as pages.
+
+use std::fmt::Display;
+use std::sync::Arc;
+use std::time::Duration;
+
+use admin::Unavailable;
+use axum::http::StatusCode;
+use frontend::view::Browser;
+use frontend::view::browser::{BrowseError, BrowseErrorKind, BrowseResult, Caller, Change, Collection, Entry};
+use maud::{Markup, html};
+use tokio::sync::OwnedSemaphorePermit;
+
+use super::protocol::Protocol;
+use crate::html::{self, Page, Tone};
+use crate::query::Link;
+use crate::words::{Language, Text, data as words};
+use crate::{Context, Refusal};
+
+/// A longer name gets no link: with escapes, it might not fit into the head of a request.
+pub(super) const NAME_BYTES_MAX: usize = 4096;
+/// The last folders of a path that have a link.
+const PATH_PARTS_MAX: usize = 12;
+/// A search or a comparison waits this long for its turn.
+const TURN_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A change that the page after it reports.
+#[derive(Clone, Copy)]
+pub(super) enum Done {
+    Saved,
+    Restored,
+    Deleted,
+    Acted,
+}
+
+impl Done {
+    const ALL: [Done; 4] = [Done::Saved, Done::Restored, Done::Deleted, Done::Acted];
+
+    /// Its name in a query, and its sentence.
+    fn texts(self) -> (&'static str, Text) {
+        match self {
+            Done::Saved => ("saved", words::SAVED),
+            Done::Restored => ("restored", words::RESTORED),
+            Done::Deleted => ("deleted", words::DELETED_NOW),
+            Done::Acted => ("acted", words::ACTED),
+        }
+    }
+
+    /// Leads to the page that reports it.
+    pub(super) fn redirect(self, link: Link) -> axum::response::Response {
+        crate::redirect(&link.with("done", self.texts().0))
+    }
+}
+
+/// A request for one collection of a protocol's browser.
+#[derive(Clone)]
+pub(super) struct Place {
+    pub(super) protocol: Protocol,
+    pub(super) browser: Arc<dyn Browser>,
+    pub(super) collection: &'static Collection,
+}
+
+impl Place {
+    /// The collection that the query names, or the protocol's first.
+    pub(super) fn of(context: Context) -> Result<Place, Refusal> {
+        let protocol = Protocol::of(context)?;
+        let browser = protocol.context.admin().browser(protocol.name())?.ok_or_else(|| protocol.unknown_list())?;
+        let name = protocol.context.query.bytes("collection");
+        let found = browser.collections().iter().find(|other| name.is_none_or(|name| other.name.as_bytes() == name));
+        let collection = found.ok_or_else(|| protocol.unknown_list())?;
+        Ok(Place { protocol, browser, collection })
+    }
+
+    pub(super) fn context(&self) -> &Context {
+        &self.protocol.context
+    }
+
+    pub(super) fn language(&self) -> Language {
+        self.context().language
+    }
+
+    pub(super) fn say(&self, text: Text) -> &'static str {
+        self.protocol.say(text)
+    }
+
+    /// The item that the query names.
+    pub(super) fn name(&self) -> Result<&[u8], Refusal> {
+        self.context().query.required("name")
+    }
+
+    /// The folder that the query names. It is empty for the top.
+    pub(super) fn folder(&self) -> Result<&[u8], Refusal> {
+        let folder = self.context().query.bytes("folder").unwrap_or_default();
+        if folder.is_empty() || folder.last() == self.collection.separator.as_ref() {
+            return Ok(folder);
+        }
+        Err(Refusal::invalid(words::invalid_folder(self.language(), html::visible(folder))))
+    }
+
+    /// The caller, who may see names.
+    pub(super) fn caller(&self) -> Result<Caller, Refusal> {
+        self.context().caller(self.protocol.name())
+    }
+
+    /// The caller, who may see values.
+    pub(super) fn value_caller(&self) -> Result<Caller, Refusal> {
+        self.context().value_caller(self.protocol.name())
+    }
+
+    /// The caller, who may make changes.
+    pub(super) fn changing_caller(&self) -> Result<Caller, Refusal> {
+        self.context().changing_caller(self.protocol.name())
+    }
+
+    pub(super) fn may_read_values(&self) -> bool {
+        self.context().may_read_values(self.protocol.name())
+    }
+
+    pub(super) fn may_change(&self) -> bool {
+        self.context().may_change(Some(self.protocol.name()))
+    }
+
+    /// A link to a page of this collection.
+    pub(super) fn link(&self, page: &'static str) -> Link {
+        self.protocol.link(page).with("collection", self.collection.name)
+    }
+
+    pub(super) fn item_link(&self, page: &'static str, name: &[u8]) -> Link {
+        self.link(page).with("name", name)
+    }
+
+    pub(super) fn folder_link(&self, page: &'static str, folder: &[u8]) -> Link {
+        self.link(page).with_some("folder", Some(folder).filter(|folder| !folder.is_empty()))
+    }
+
+    /// The folder that holds this item or folder.
+    pub(super) fn parent<'a>(&self, name: &'a [u8]) -> &'a [u8] {
+        let inner = &name[..name.len().saturating_sub(1)];
+        let separator = inner.iter().rposition(|byte| Some(*byte) == self.collection.separator);
+        &name[..separator.map_or(0, |at| at + 1)]
+    }
+
+    /// A link that looks like a button.
+    pub(super) fn button(&self, id: &str, link: &Link, title: Text) -> Markup {
+        html! { a.button id=(id) href=(link) { (self.say(title)) } }
+    }
+
+    /// A page about an item or a folder, below the links to the folders above it.
+    pub(super) fn page(&self, name: &[u8], body: &Markup) -> Page {
+        let lists = self.browser.collections().iter().map(|other| (other.name, self.say(other.title)));
+        let subject = if name.is_empty() { self.say(self.collection.title).to_owned() } else { html::visible(name) };
+        let done = self.context().query.text("done");
+        let done = Done::ALL.map(Done::texts).into_iter().find(|(name, _)| Some(*name) == done);
+        let body = html! {
+            @if let Some((_, sentence)) = done {
+                (html::notice(Tone::Well, html! { p id="done" role="status" { (self.say(sentence)) } }))
+            }
+            @if !name.is_empty() { (self.path(self.parent(name))) }
+            (body)
+        };
+        let title = format!("{subject} · {}", self.protocol.front_end.title());
+        self.protocol.page(lists, self.collection.name, title, &body)
+    }
+
+    fn path(&self, mut folder: &[u8]) -> Markup {
+        let mut parts = Vec::new();
+        while !folder.is_empty() && parts.len() < PATH_PARTS_MAX {
+            let parent = self.parent(folder);
+            parts.push((self.folder_link("data", folder), &folder[parent.len()..]));
+            folder = parent;
+        }
+        html! {
+            nav.path id="path" aria-label=(self.say(words::FOLDERS)) {
+                a href=(self.link("data")) { (self.say(self.collection.title)) }
+                @if !folder.is_empty() { span { "…" } }
+                @for (link, part) in parts.into_iter().rev() { a href=(link) { (html::name(part)) } }
+            }
+        }
+    }
+
+    /// Calls the browser on a blocking thread of its protocol.
+    pub(super) async fn call<T: Send + 'static>(
+        &self,
+        call: impl FnOnce(&dyn Browser, &'static str) -> BrowseResult<T> + Send + 'static,
+    ) -> BrowseResult<T> {
+        let (browser, collection) = (Arc::clone(&self.browser), self.collection.name);
+        let answer = self.context().admin().call(self.protocol.name(), move |_| call(&*browser, collection)).await;
+        answer.map_err(|reason| BrowseError::new(BrowseErrorKind::Unavailable, reason))?
+    }
+
+    /// One item, or `None` if it does not exist.
+    pub(super) async fn find(&self, caller: &Caller, name: &[u8]) -> BrowseResult<Option<Entry>> {
+        let (caller, name) = (caller.clone(), name.to_vec());
+        match self.call(move |browser, collection| browser.read(&caller, collection, &name)).await {
+            Err(error) if error.kind == BrowseErrorKind::NotFound => Ok(None),
+            read => read.map(Some),
+        }
+    }
+
+    /// One item, which must exist.
+    pub(super) async fn read(&self, caller: &Caller, name: &[u8]) -> Result<Entry, Refusal> {
+        let found = self.find(caller, name).await.map_err(|error| self.refusal(&error))?;
+        found.ok_or_else(|| Refusal::not_found(words::no_such_item(self.language(), html::visible(name))))
+    }
+
+    /// Waits for the turn of a search, a count or a comparison. Drop the result when that work ends.
+    pub(super) async fn turn(&self) -> BrowseResult<OwnedSemaphorePermit> {
+        let console = &self.context().console;
+        match tokio::time::timeout(TURN_TIMEOUT, Arc::clone(&console.scans).acquire_owned()).await {
+            Ok(Ok(permit)) => Ok(permit),
+            _ => {
+                let sentence = words::too_many_scans(self.language(), console.settings.scans);
+                Err(BrowseError::new(BrowseErrorKind::Unavailable, sentence))
+            }
+        }
+    }
+
+    /// Makes a change and writes its log line.
+    pub(super) async fn change(
+        &self,
+        caller: Caller,
+        action: &'static str,
+        subject: &[u8],
+        change: Change,
+    ) -> BrowseResult<()> {
+        let (protocol, browser, collection) = (self.protocol.name(), Arc::clone(&self.browser), self.collection.name);
+        let task = async move { browser.change(&caller, collection, change).await };
+        let outcome = self.context().admin().run(protocol, task).await.unwrap_or_else(|reason| {
+            let has_started = matches!(reason, Unavailable::Stopped | Unavailable::Panicked);
+            let kind = if has_started { BrowseErrorKind::OutcomeUnknown } else { BrowseErrorKind::Unavailable };
+            Err(BrowseError::new(kind, reason))
+        });
+        let logged = outcome.as_ref().copied().map_err(|error| error as &dyn Display);
+        self.context().log_change(action, Some(protocol), &[collection.as_bytes(), b" ", subject].concat(), logged);
+        outcome
+    }
+
+    /// Whether a login to the protocol could end this error.
+    pub(super) fn needs_login(&self, error: &BrowseError) -> bool {
+        error.kind == BrowseErrorKind::LoginNeeded
+            || (error.kind == BrowseErrorKind::NotAllowed && self.browser.has_login())
+    }
+
+    /// The meaning of the error in the user's language, and then the protocol's own sentence.
+    pub(super) fn sentence(&self, error: &BrowseError) -> String {
+        words::refused(self.language(), self.say(meaning(error.kind).1), &error.message)
+    }
+
+    /// The page of an error.
+    pub(super) fn refusal(&self, error: &BrowseError) -> Refusal {
+        if self.needs_login(error) {
+            let protocol = Some(self.protocol.name().to_owned());
+            return Refusal::LoginNeeded { protocol, detail: error.message.clone() };
+        }
+        Refusal::new(meaning(error.kind).0, self.sentence(error))
+    }
+}
+
+fn meaning(kind: BrowseErrorKind) -> (StatusCode, Text) {
+    match kind {
+        BrowseErrorKind::LoginNeeded => (StatusCode::FORBIDDEN, words::LOGIN_NEEDED),
+        BrowseErrorKind::NotAllowed => (StatusCode::FORBIDDEN, words::NOT_ALLOWED),
+        BrowseErrorKind::NotFound => (StatusCode::NOT_FOUND, words::NOT_FOUND),
+        BrowseErrorKind::Conflict => (StatusCode::CONFLICT, words::CONFLICT),
+        BrowseErrorKind::Compacted => (StatusCode::GONE, words::COMPACTED),
+        BrowseErrorKind::TooLarge => (StatusCode::PAYLOAD_TOO_LARGE, words::TOO_LARGE),
+        BrowseErrorKind::Invalid => (StatusCode::BAD_REQUEST, words::INVALID),
+        BrowseErrorKind::NoLeader => (StatusCode::SERVICE_UNAVAILABLE, words::NO_LEADER),
+        BrowseErrorKind::Unavailable => (StatusCode::SERVICE_UNAVAILABLE, words::UNAVAILABLE),
+        BrowseErrorKind::OutcomeUnknown => (StatusCode::GATEWAY_TIMEOUT, words::OUTCOME_UNKNOWN),
+    }
+}

@@ -1,0 +1,199 @@
+//! Protocols for the tests: a store in memory with a browser, and one with resources only.
+
+use std::collections::BTreeMap;
+use std::future::ready;
+use std::sync::{Arc, Mutex};
+
+use frontend::sample::SampleClient;
+use frontend::view::browser::{
+    Action, BrowseError, BrowseErrorKind, BrowseResult, Caller, Change, Collection, Entry, History, HistoryQuery,
+    Listing, Query, Row, RowKind, Scan, Step, Table, Version,
+};
+use frontend::view::{Browser, Client, Page, Resource, ResourceKind, Summary, Text};
+use frontend::{
+    BoxFuture, Ensemble, FrontEnd, FrontEndError, MetricsPage, NamedPort, OpenContext, OpenedFrontEnd, ProtocolView,
+};
+use node::Protocol;
+use settings::Section;
+
+/// Text that breaks a page if it is not escaped.
+pub(super) const MARKUP: &str = "<x-evil a=\"'&amp;\"></textarea></title></c-live>\u{202e}";
+
+const KEYS: &[Collection] = &[Collection {
+    separator: Some(b'/'),
+    has_values: true,
+    has_history: true,
+    lists_deleted: true,
+    create_hint: Some(Text::new("Any key", "任意键")),
+    can_delete_folders: true,
+    ..Collection::new("keys", Text::new("Keys", "键"))
+}];
+
+/// The description of a protocol that is never started.
+pub(super) struct Named(pub(super) &'static str);
+
+impl FrontEnd for Named {
+    fn name(&self) -> &'static str {
+        self.0
+    }
+
+    fn title(&self) -> &'static str {
+        self.0
+    }
+
+    fn ports(&self) -> &'static [NamedPort] {
+        &[]
+    }
+
+    fn settings(&self) -> Section {
+        unreachable!("the console reads no settings of a protocol")
+    }
+
+    fn protocol(&self, _: &Section) -> Arc<dyn Protocol> {
+        unreachable!("the console starts no protocol")
+    }
+
+    fn open<'a>(&'a self, _: OpenContext<'a>) -> BoxFuture<'a, Result<Box<dyn OpenedFrontEnd>, FrontEndError>> {
+        unreachable!("the console starts no protocol")
+    }
+
+    fn example(&self, _: &Ensemble<'_>) -> String {
+        String::new()
+    }
+
+    fn sample_client(&self) -> Box<dyn SampleClient> {
+        unreachable!("the console is no client of a protocol")
+    }
+}
+
+/// A view with one resource, and with this browser.
+pub(super) struct View(pub(super) Option<Arc<Store>>);
+
+impl ProtocolView for View {
+    fn summary(&self) -> Summary {
+        Summary::default()
+    }
+
+    fn metrics(&self, _: &mut MetricsPage) {}
+
+    fn kinds(&self) -> &'static [ResourceKind] {
+        &[ResourceKind { name: "things", about: "all things" }]
+    }
+
+    fn resources(&self, _: &str, page: &mut Page<Resource>) {
+        let _ = page.offer(b"1", || Resource::new(MARKUP).field("size_bytes", 2048_u64));
+    }
+
+    fn clients(&self, _: &mut Page<Client>) {}
+
+    fn browser(&self) -> Option<Arc<dyn Browser>> {
+        self.0.clone().map(|store| store as Arc<dyn Browser>)
+    }
+}
+
+/// The values of one key, the oldest first. `None` is a deletion. The number of a version is its position, from 1.
+type Versions = Vec<Option<Vec<u8>>>;
+
+#[derive(Default)]
+pub(super) struct Store {
+    keys: Mutex<BTreeMap<Vec<u8>, Versions>>,
+    /// The answer to each change, if there is one.
+    pub(super) refusal: Mutex<Option<BrowseErrorKind>>,
+}
+
+impl Store {
+    pub(super) fn write(&self, name: &[u8], value: Option<&[u8]>) {
+        self.keys.lock().unwrap().entry(name.to_vec()).or_default().push(value.map(<[u8]>::to_vec));
+    }
+
+    pub(super) fn value(&self, name: &[u8]) -> Option<Vec<u8>> {
+        self.versions(name).pop()?
+    }
+
+    fn versions(&self, name: &[u8]) -> Versions {
+        self.keys.lock().unwrap().get(name).cloned().unwrap_or_default()
+    }
+
+    fn version(&self, name: &[u8]) -> Option<String> {
+        self.value(name).map(|_| self.versions(name).len().to_string())
+    }
+
+    fn below(&self, folder: &[u8]) -> Vec<Vec<u8>> {
+        let names: Vec<Vec<u8>> = self.keys.lock().unwrap().keys().cloned().collect();
+        names.into_iter().filter(|name| name.starts_with(folder) && self.value(name).is_some()).collect()
+    }
+
+    fn apply(&self, change: Change) -> BrowseResult<()> {
+        if let Some(kind) = *self.refusal.lock().unwrap() {
+            return Err(BrowseError::new(kind, MARKUP));
+        }
+        match change {
+            Change::Put { name, value, expected } if self.version(&name) == expected => self.write(&name, Some(&value)),
+            Change::Delete { name, expected } if self.version(&name).as_ref() == Some(&expected) => {
+                self.write(&name, None);
+            }
+            Change::DeleteFolder { folder, count } if self.below(&folder).len() as u64 == count => {
+                for name in self.below(&folder) {
+                    self.write(&name, None);
+                }
+            }
+            Change::Act { name, argument, .. } => self.write(&name, Some(&argument)),
+            _ => return Err(BrowseError::new(BrowseErrorKind::Conflict, "the version differs")),
+        }
+        Ok(())
+    }
+}
+
+impl Browser for Store {
+    fn collections(&self) -> &'static [Collection] {
+        KEYS
+    }
+
+    fn list(&self, _: &Caller, _: &str, query: &Query) -> BrowseResult<Listing> {
+        let (keys, mut scan) = (self.keys.lock().unwrap(), Scan::new(query));
+        let mut from = scan.start();
+        for (name, versions) in keys.iter() {
+            let value = versions.last().unwrap();
+            if *name < from || (value.is_none() && !query.with_deleted) {
+                continue;
+            }
+            let kind = if value.is_some() { RowKind::Item } else { RowKind::Deleted };
+            let describe = |row: Row| row.kind(kind).field("owner", MARKUP);
+            match scan.offer(name, value.as_deref().unwrap_or_default(), Some(b'/'), describe) {
+                Step::Next => {}
+                Step::Seek(next) => from = next,
+                Step::Stop => break,
+            }
+            // So a search ends after 32 keys.
+            scan.charge(if query.search.is_some() { 1 << 20 } else { 0 });
+        }
+        Ok(scan.finish())
+    }
+
+    fn read(&self, _: &Caller, _: &str, name: &[u8]) -> BrowseResult<Entry> {
+        let version = self.version(name).ok_or_else(|| BrowseError::not_found("key"))?;
+        let (title, effect) = (Text::new("Reset", "重置"), Text::new("Writes two bytes.", "写入两个字节。"));
+        let row = Row::new(MARKUP).action(Action { name: "reset", title, effect, argument: b"\xff&".to_vec() });
+        let entry = Entry { value: self.value(name), version, can_put: true, can_delete: true, ..Entry::default() };
+        Ok(entry.field("owner", MARKUP).table(Table::new("owners", Text::new("Owners", "所有者"), [row])))
+    }
+
+    fn history(&self, _: &Caller, _: &str, query: &HistoryQuery) -> BrowseResult<History> {
+        let start = query.start.as_ref().and_then(|start| start.parse().ok()).unwrap_or(usize::MAX);
+        let mut history = History::default();
+        for (at, value) in self.versions(&query.name).into_iter().enumerate().take(start).rev() {
+            if !history.offer(query, Version::new((at + 1).to_string(), Some(0), value).field("author", MARKUP)) {
+                break;
+            }
+        }
+        Ok(history)
+    }
+
+    fn count(&self, _: &Caller, _: &str, folder: &[u8]) -> BrowseResult<u64> {
+        Ok(self.below(folder).len() as u64)
+    }
+
+    fn change<'a>(&'a self, _: &'a Caller, _: &'a str, change: Change) -> BoxFuture<'a, BrowseResult<()>> {
+        Box::pin(ready(self.apply(change)))
+    }
+}
