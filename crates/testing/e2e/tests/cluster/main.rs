@@ -8,6 +8,7 @@ mod admin;
 mod backups;
 mod bad_input;
 mod console;
+mod console_overview;
 mod dev;
 mod disks;
 mod etcd;
