@@ -38,7 +38,7 @@ pub(crate) fn explain(state: &State, text: &str) -> Result<Explanation, UnknownS
 }
 
 /// Imported sessions of servers from number 128 on have the highest bit set, so the ID is read without a sign.
-fn parse_session(text: &str) -> Option<LeaseId> {
+pub(crate) fn parse_session(text: &str) -> Option<LeaseId> {
     let digits = match text.strip_prefix("session/") {
         Some(id) => id.strip_prefix("0x").unwrap_or(id),
         None => text.strip_prefix("0x")?,

@@ -46,6 +46,10 @@ impl FrontEnd for ZooKeeperFrontEnd {
         pages::INDEX
     }
 
+    fn labels(&self) -> frontend::view::Labels {
+        crate::labels::LABELS
+    }
+
     fn subjects(&self) -> &'static [SubjectForm] {
         explain::SUBJECTS
     }

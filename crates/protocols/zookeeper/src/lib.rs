@@ -8,6 +8,7 @@
 //! - `serve` is the front end: connections, order, sessions, four-letter words ([`ZooKeeperService`]).
 //! - `front_end` describes all of that to the program, and `settings` has the configuration keys.
 //! - `view`, `metrics` and `explain` give data to the admin address; `pages` has the paths of ZooKeeper's AdminServer.
+//! - `browser` reads and changes nodes for the console, and `labels` has its texts.
 //! - `sample` has sample requests, for the tests that every protocol gets.
 //! - `translate` is the command `conclave config from-zoo-cfg`; `migration` has the import and the export.
 //!
@@ -19,10 +20,12 @@
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
 
 mod auth;
+mod browser;
 mod command;
 mod error;
 mod explain;
 mod front_end;
+mod labels;
 mod metrics;
 mod migration;
 mod pages;

@@ -4,14 +4,16 @@ use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use frontend::view::{Client, Page, Problem, Resource, ResourceKind, Summary};
+use frontend::view::{Browser, Client, Page, Resource, ResourceKind, Summary};
 use frontend::{MetricsPage, ProtocolView};
 use state::{LeaseId, State, TableId};
 
+use crate::browser::ZooKeeperBrowser;
+use crate::labels::{REACHED_QUOTAS, WATCH_MEMORY};
 use crate::metrics;
 use crate::serve::{ClientInfo, Shared};
 use crate::tables::sessions::{session_of_key, subject};
-use crate::tables::{Kind, NODES, QUOTAS, SESSIONS, Tree, path};
+use crate::tables::{Kind, NODES, Node, QUOTAS, SESSIONS, Tree, path};
 
 const KINDS: &[ResourceKind] = &[
     ResourceKind { name: "znodes", about: "nodes by parent and name, with their sizes and versions" },
@@ -30,23 +32,13 @@ pub(crate) struct ZooKeeperView(pub(crate) Arc<Shared>);
 impl ProtocolView for ZooKeeperView {
     fn summary(&self) -> Summary {
         let view = self.0.handle.view();
-        let quotas = Problem::warning(
-            "reached_quotas",
-            "subtrees that have reached their quota",
-            "Delete nodes, or raise the quota with setquota; /view/zookeeper/resources/quotas lists the subtrees.",
-        );
-        let watches = Problem::warning(
-            "watch_memory",
-            "client addresses near their limit of watches",
-            "Raise zookeeper.watch_bytes, or find the client in /view/zookeeper/clients.",
-        );
         let near_limit = self.0.watch_memory.addresses_near_limit(self.0.options.watch_bytes);
         Summary::default()
             .figure("znodes", view.len(NODES))
             .figure("sessions", view.lease_count_of(crate::PROTOCOL.0))
             .figure("quotas", view.len(QUOTAS))
-            .problem(quotas.with_count(reached_quotas(&view.state)))
-            .problem(watches.with_count(near_limit as u64).local())
+            .problem(REACHED_QUOTAS.warning().with_count(reached_quotas(&view.state)))
+            .problem(WATCH_MEMORY.warning().with_count(near_limit as u64).local())
     }
 
     fn metrics(&self, page: &mut MetricsPage) {
@@ -75,6 +67,10 @@ impl ProtocolView for ZooKeeperView {
                 break;
             }
         }
+    }
+
+    fn browser(&self) -> Option<Arc<dyn Browser>> {
+        Some(Arc::new(ZooKeeperBrowser(Arc::clone(&self.0))))
     }
 }
 
@@ -111,14 +107,8 @@ fn znode(tree: Tree<'_>, key: &[u8]) -> Option<Resource> {
     let node = tree.node(&path)?;
     let stat = tree.stat(&path, &node);
     let owner = Some(node.owner()).filter(|owner| *owner != LeaseId::NONE);
-    let mode = match node.value.kind {
-        Kind::Plain if owner.is_some() => "ephemeral",
-        Kind::Plain => "persistent",
-        Kind::Container => "container",
-        Kind::Ttl(_) => "ttl",
-    };
     let resource = Resource::new(&path)
-        .field("mode", mode)
+        .field("mode", mode(&node))
         .field("data_bytes", stat.data_length)
         .field("version", stat.version)
         .field("children", stat.children)
@@ -130,7 +120,18 @@ fn znode(tree: Tree<'_>, key: &[u8]) -> Option<Resource> {
     })
 }
 
-fn session(tree: Tree<'_>, key: &[u8]) -> Option<Resource> {
+/// The kind of a node, in the words of `zkCli.sh create`.
+pub(crate) fn mode(node: &Node<'_>) -> &'static str {
+    match node.value.kind {
+        Kind::Plain if node.owner() != LeaseId::NONE => "ephemeral",
+        Kind::Plain => "persistent",
+        Kind::Container => "container",
+        Kind::Ttl(_) => "ttl",
+    }
+}
+
+/// The session with this key, unless that is the key of an owner.
+pub(crate) fn session(tree: Tree<'_>, key: &[u8]) -> Option<Resource> {
     let id = session_of_key(key)?;
     let (session, _) = tree.session(id)?;
     let owner = tree.session_owner(id);
@@ -195,7 +196,8 @@ fn client(client_info: &ClientInfo) -> Client {
         .field("watched_paths", watched_paths)
 }
 
-fn hexadecimal(number: i64) -> String {
+/// A zxid or a session ID as clients print it.
+pub(crate) fn hexadecimal(number: i64) -> String {
     format!("{number:#x}")
 }
 

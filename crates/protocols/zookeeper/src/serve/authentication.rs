@@ -1,11 +1,13 @@
 //! Authentication on an established connection. ACL checks happen elsewhere.
 
+use std::net::IpAddr;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use tracing::info;
 
 use super::client::Client;
+use super::shared::Shared;
 use crate::auth::{self, Exchange, Step};
 use crate::error::Code;
 use crate::wire::{AuthRequest, Identity, Reader, Writer};
@@ -109,7 +111,23 @@ impl Client {
 
     /// Whether the client has proven to be somebody, by one of the schemes that are asked for here.
     pub(super) fn has_required_identity(&self) -> bool {
-        let options = &self.shared.options;
+        self.shared.accepts(&self.identities)
+    }
+}
+
+impl Shared {
+    /// The identities of a client that has proven nothing yet.
+    pub(crate) fn first_identities(&self, address: IpAddr) -> Vec<Identity> {
+        let mut identities = vec![Identity::new(auth::IP, &address.to_canonical().to_string())];
+        if self.options.skip_access_lists {
+            identities.push(Identity::new(auth::SUPER, ""));
+        }
+        identities
+    }
+
+    /// Whether these identities satisfy `zookeeper.required_schemes`.
+    pub(crate) fn accepts(&self, identities: &[Identity]) -> bool {
+        let options = &self.options;
         // Every password gives a digest, so only a list of users tells a right one from an invented one.
         let is_listed = |digest: &String| {
             options.digest_users.as_ref().is_none_or(|users| users.contains(digest))
@@ -118,7 +136,7 @@ impl Client {
         let counts = |Identity { scheme, id }: &Identity| {
             options.required_schemes.contains(scheme) && (scheme != auth::DIGEST || is_listed(id))
         };
-        options.required_schemes.is_empty() || self.identities.iter().any(counts)
+        options.required_schemes.is_empty() || identities.iter().any(counts)
     }
 }
 

@@ -59,7 +59,7 @@ pub(super) fn is_large(word: impl AsRef<[u8]>) -> bool {
 
 /// Whether a word is answered here. As with the real server, two are answered on any whitelist: `zkServer.sh status` asks for
 /// `srvr`, and clients that allow a server which can only be read look for one that is more by `isro`.
-fn is_allowed(options: &ZooKeeperOptions, word: &str) -> bool {
+pub(crate) fn is_allowed(options: &ZooKeeperOptions, word: &str) -> bool {
     let is_secured = options.encrypted_peers || !options.required_schemes.is_empty();
     let is_automatic = options.words.contains(AUTO) && !(is_secured && PRIVATE_WORDS.contains(&word));
     word == "srvr" || (word == "isro" && options.read_only_mode) || is_automatic || options.words.contains(word)

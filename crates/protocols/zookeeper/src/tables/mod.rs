@@ -252,11 +252,16 @@ impl Node<'_> {
         }
     }
 
-    /// Changes of the data. It never is -1, which in requests stands for "any": the number after -2 is 0.
+    /// See [`version_of`].
     pub(crate) fn version(&self) -> i32 {
-        let changes = (self.row.version() - 1) % u64::from(u32::MAX);
-        u32::try_from(changes).expect("the remainder is below 2^32").cast_signed()
+        version_of(self.row)
     }
+}
+
+/// Changes of the data in a node's row. It never is -1, which in requests stands for "any": the number after -2 is 0.
+pub(crate) fn version_of(row: &Row) -> i32 {
+    let changes = (row.version() - 1) % u64::from(u32::MAX);
+    u32::try_from(changes).expect("the remainder is below 2^32").cast_signed()
 }
 
 /// Reads nodes out of a state.

@@ -38,6 +38,17 @@ pub(crate) enum WatchType {
     Recursive,
 }
 
+impl WatchType {
+    fn name(self) -> &'static str {
+        match self {
+            WatchType::Data => "data",
+            WatchType::Children => "children",
+            WatchType::Persistent => "persistent",
+            WatchType::Recursive => "recursive",
+        }
+    }
+}
+
 /// Which watches a client means that asks for or removes watches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Selection {
@@ -199,13 +210,16 @@ impl Watches {
     /// The first watched path from this bound on, with the names of its watches.
     pub(crate) fn first_from(&self, from: Bound<&str>) -> Option<(String, Vec<&'static str>)> {
         let (path, watched) = self.paths.range::<str, _>((from, Bound::Unbounded)).next()?;
-        let name = |watch_type| match watch_type {
-            WatchType::Data => "data",
-            WatchType::Children => "children",
-            WatchType::Persistent => "persistent",
-            WatchType::Recursive => "recursive",
-        };
-        Some((path.clone(), watched.watch_types.iter().map(name).collect()))
+        Some((path.clone(), watched.watch_types.iter().map(WatchType::name).collect()))
+    }
+
+    /// The names of the watches that a change of this node can fire. That includes a recursive watch above the node.
+    pub(crate) fn names_for(&self, path: &str) -> Vec<&'static str> {
+        let mut watch_types = self.paths.get(path).map(|watched| watched.watch_types).unwrap_or_default();
+        if self.is_below_recursive(path) {
+            watch_types.set(WatchType::Recursive, true);
+        }
+        watch_types.iter().map(WatchType::name).collect()
     }
 
     /// First step of setting a watch: what to subscribe to.

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed")]
 
 mod authentication;
+mod browser;
 mod client;
 mod encrypted;
 mod front_end;

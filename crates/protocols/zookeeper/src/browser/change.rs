@@ -1,0 +1,260 @@
+//! Changes from the console. Each is one `multi` request in a session of its own, so the leader checks it like a client's.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use frontend::view::browser::BrowseErrorKind::{
+    Conflict, Invalid, NoLeader, NotFound, OutcomeUnknown, TooLarge, Unavailable,
+};
+use frontend::view::browser::{BrowseError, BrowseResult, Caller, Change, readable_state};
+use node::{Failure, StreamId};
+
+use super::list::count_below;
+use super::rights::{Rights, denied};
+use super::{login, node_path, parse_zxid};
+use crate::command::{AttachedSession, Command, CommandReply};
+use crate::error::Code;
+use crate::prepare::{PROTOCOL, REMOVED_MAX};
+use crate::serve::Shared;
+use crate::tables::{ACCESS, AccessList, path, quota};
+use crate::wire::{Access, Identity, MultiReply, OpCode, Reader, RequestHeader, Stat, permission};
+
+/// The timeout that a session asks for. It ends a session that the console could not close.
+const SESSION_TIMEOUT_MILLISECONDS: i32 = 30_000;
+
+/// The version in a request that every node has.
+const ANY_VERSION: i32 = -1;
+/// The flags of a persistent node.
+const PERSISTENT: i32 = 0;
+
+/// The numbers in `checkStat` that every node has.
+const ANY_STAT: Stat = Stat {
+    created_zxid: -1,
+    modified_zxid: -1,
+    created_time: -1,
+    modified_time: -1,
+    version: -1,
+    children_version: -1,
+    access_version: -1,
+    ephemeral_owner: -1,
+    data_length: -1,
+    children: -1,
+    children_zxid: -1,
+};
+
+/// The operations of a `multi` request. They have the same headers as the results in its reply.
+type Multi = MultiReply;
+
+/// The kind of a change, for the text of a refusal.
+#[derive(Clone, Copy)]
+enum Kind {
+    Create,
+    SetData,
+    Delete,
+    DeleteFolder,
+}
+
+/// Makes a change.
+pub(super) async fn change(shared: &Arc<Shared>, caller: &Caller, change: Change) -> BrowseResult<()> {
+    let identities = login::identities(shared, caller)?;
+    let (view, limit) = (readable_state(&shared.handle)?, shared.options.listener.max_request_bytes);
+    let (planner, planner_identities) = (caller.clone(), identities.clone());
+    // A folder has up to 10,000 children to count.
+    let planned = tokio::task::spawn_blocking(move || {
+        plan(&Rights::new(&view.state, &planner, &planner_identities), &change, limit)
+    });
+    let (kind, body) = planned.await.map_err(|error| BrowseError::new(Unavailable, error))??;
+    let code = submit(shared, caller, &identities, &body).await?;
+    if code == Code::QuotaExceeded.number() {
+        shared.counters.note_quota_error(quota::namespace(OpCode::Multi, &body).as_deref().unwrap_or_default());
+    }
+    if code == Code::Ok.number() { Ok(()) } else { Err(refusal(caller, kind, code)) }
+}
+
+/// The node whose children a folder holds.
+pub(super) fn folder_path(folder: &[u8]) -> BrowseResult<&str> {
+    let path = folder.strip_suffix(b"/").unwrap_or(folder);
+    if [&b""[..], path::ROOT.as_bytes(), path::RESERVED.as_bytes()].contains(&path) {
+        return Err(BrowseError::new(Invalid, "the folder has built-in nodes, which cannot be deleted"));
+    }
+    node_path(path)
+}
+
+/// The nodes below a node, if one request can delete them.
+pub(super) fn count(rights: &Rights<'_>, path: &str) -> BrowseResult<u64> {
+    rights.require_read(path)?;
+    let count = count_below(rights.state, path);
+    if count > REMOVED_MAX as u64 {
+        let message = format!(
+            "the folder has {count} nodes: the limit is {REMOVED_MAX}. Delete smaller folders, or use deleteall in zkCli.sh"
+        );
+        return Err(BrowseError::new(TooLarge, message));
+    }
+    Ok(count)
+}
+
+/// The request for a change. `limit` is the largest request in bytes.
+fn plan(rights: &Rights<'_>, change: &Change, limit: usize) -> BrowseResult<(Kind, Bytes)> {
+    let mut multi = Multi::new();
+    let kind = match change {
+        Change::Put { name, value, expected: None } => {
+            let path = valid_path(name)?;
+            let record = multi.result(OpCode::Create).string(path).buffer(Some(value.as_slice()));
+            Access::write_list(&first_access(rights, path)?, record);
+            record.int(PERSISTENT);
+            Kind::Create
+        }
+        Change::Put { name, value, expected: Some(expected) } => {
+            let path = check_version(&mut multi, name, expected)?;
+            multi.result(OpCode::SetData).string(path).buffer(Some(value.as_slice())).int(ANY_VERSION);
+            Kind::SetData
+        }
+        Change::Delete { name, expected } => {
+            let path = check_version(&mut multi, name, expected)?;
+            multi.result(OpCode::Delete).string(path).int(ANY_VERSION);
+            Kind::Delete
+        }
+        Change::DeleteFolder { folder, count } => {
+            delete_children(&mut multi, rights, folder_path(folder)?, *count, limit)?;
+            Kind::DeleteFolder
+        }
+        Change::Act { .. } => return Err(BrowseError::not_found("action")),
+    };
+    let body = multi.finish();
+    let bytes = RequestHeader::BYTES + body.len();
+    if bytes > limit {
+        let message = format!("the request has at least {bytes} bytes: zookeeper.max_request_bytes is {limit}");
+        return Err(BrowseError::new(TooLarge, message));
+    }
+    Ok((kind, body))
+}
+
+fn valid_path(name: &[u8]) -> BrowseResult<&str> {
+    let invalid = |reason: &str| BrowseError::new(Invalid, format_args!("invalid path: {reason}"));
+    let path = str::from_utf8(name).map_err(|_| invalid("a path is UTF-8"))?;
+    path::validate(path).map(|()| path).map_err(invalid)
+}
+
+/// The ACL of a new node: its former ACL if the caller could read the deleted node, or else the ACL of its parent.
+/// So neither a restore nor a new node in a protected subtree is open to all clients.
+fn first_access(rights: &Rights<'_>, path: &str) -> BrowseResult<Vec<Access>> {
+    let (state, key) = (rights.state, path.as_bytes());
+    let (parent, _) = path::split(path).expect("a valid path has a slash");
+    // The first session creates the root.
+    if !parent.is_empty() && rights.tree().node(parent).is_none() {
+        return Err(missing_parent());
+    }
+    let former = match state.version_at(ACCESS, key, state.revision()) {
+        Ok(Some((deleted_at, None))) => state.get_at(ACCESS, key, deleted_at.saturating_sub(1)).ok().flatten(),
+        _ => None,
+    };
+    let row =
+        former.filter(|_| rights.is_granted(former, permission::READ)).or_else(|| rights.tree().access_row(parent));
+    let list = row.map(|row| AccessList::parse(row.value()).list).filter(|list| !list.is_empty());
+    Ok(list.unwrap_or_else(|| AccessList::open().list))
+}
+
+/// Adds the condition that the node has this version token. Returns its path.
+fn check_version<'a>(multi: &mut Multi, name: &'a [u8], expected: &str) -> BrowseResult<&'a str> {
+    let path = valid_path(name)?;
+    let modified_zxid = parse_zxid(expected).ok_or_else(changed)?;
+    check_stat(multi, path, &Stat { modified_zxid, ..ANY_STAT });
+    Ok(path)
+}
+
+fn check_stat(multi: &mut Multi, path: &str, stat: &Stat) {
+    stat.write(multi.result(OpCode::CheckStat).string(path).int(ANY_VERSION));
+}
+
+/// Deletes the subtree of each child. The leader refuses all if the children have changed, or if a subtree has grown.
+fn delete_children(
+    multi: &mut Multi,
+    rights: &Rights<'_>,
+    path: &str,
+    confirmed: u64,
+    limit: usize,
+) -> BrowseResult<()> {
+    let tree = rights.tree();
+    let is_confirmed = count(rights, path)? == confirmed;
+    let node = tree.node(path).filter(|_| is_confirmed).ok_or_else(changed)?;
+    check_stat(multi, path, &Stat { children_zxid: tree.stat(path, &node).children_zxid, ..ANY_STAT });
+    for child in tree.child_paths(path) {
+        let nodes = i32::try_from(1 + count_below(rights.state, &child)).expect("the folder has at most 10,000 nodes");
+        multi.result(OpCode::RemoveRecursive).string(&child).int(nodes);
+        // The request is refused for its size, so the rest need not be written.
+        if multi.bytes() > limit {
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// Opens a session, has the leader decide the request, and closes the session. Returns the code of the operation that failed, or 0.
+async fn submit(shared: &Shared, caller: &Caller, identities: &[Identity], body: &[u8]) -> BrowseResult<i32> {
+    let handle = shared.handle.connection(PROTOCOL);
+    let decide = |request: Bytes| {
+        let pending = handle.submit(PROTOCOL, StreamId::NONE, request);
+        async move {
+            pending.await.map(|reply| CommandReply::decode(&reply.bytes).expect("the leader answers with a decision"))
+        }
+    };
+    let timeout_milliseconds = shared.options.negotiate(SESSION_TIMEOUT_MILLISECONDS);
+    let open = Command::Open { timeout_milliseconds, password: shared.random_password(), client: Some(caller.address) };
+    let opened = decide(open.encode()).await.map_err(not_sent)?;
+    let Ok(AttachedSession { binding, .. }) = AttachedSession::decode(&opened.body) else { return Ok(opened.code) };
+    shared.initialize_config_node().await;
+
+    let decided = decide(Command::encode_operation(binding, OpCode::Multi.number(), identities, body)).await;
+    let closed = decide(Command::encode_operation(binding, OpCode::CloseSession.number(), &[], &[]));
+    // The request to close is queued already. After a failure it may wait for a leader, which the caller need not do.
+    let reply = decided?;
+    _ = closed.await;
+    Ok(first_failure(&reply.body).unwrap_or(reply.code))
+}
+
+/// The error for a session that did not open. The change itself was never sent, so its outcome is known.
+fn not_sent(failure: Failure) -> BrowseError {
+    let message = format!("cannot open a session, so nothing has changed: {}", failure.reason());
+    match BrowseError::from(failure).kind {
+        OutcomeUnknown | NoLeader => BrowseError::new(NoLeader, message),
+        kind => BrowseError::new(kind, message),
+    }
+}
+
+/// The code of the operation that made a `multi` fail. The results before it have the code 0.
+fn first_failure(results: &[u8]) -> Option<i32> {
+    let mut reader = Reader::new(results);
+    let next = || {
+        let (opcode, is_done, code) = (reader.int().ok()?, reader.boolean().ok()?, reader.int().ok()?);
+        (opcode == -1 && !is_done && reader.int().is_ok()).then_some(code)
+    };
+    std::iter::from_fn(next).find(|code| *code != Code::Ok.number())
+}
+
+fn refusal(caller: &Caller, kind: Kind, number: i32) -> BrowseError {
+    let is = |code: Code| code.number() == number;
+    let (error, message) = match kind {
+        Kind::Create if is(Code::NoAuth) => return denied(caller, "CREATE on the parent"),
+        Kind::SetData if is(Code::NoAuth) => return denied(caller, "READ and WRITE on the node"),
+        _ if is(Code::NoAuth) => return denied(caller, "READ on the node and DELETE on each parent"),
+        Kind::Create if is(Code::NoNode) => return missing_parent(),
+        Kind::Delete if is(Code::NotEmpty) => (Invalid, "NotEmpty: the node has children. Delete them first"),
+        _ if is(Code::BadVersion) || is(Code::NoNode) || is(Code::NotEmpty) => return changed(),
+        _ if is(Code::NodeExists) => (Conflict, "NodeExists: the node exists already"),
+        _ if is(Code::NoChildrenForEphemerals) => (Invalid, "NoChildrenForEphemerals: the parent is ephemeral"),
+        _ if is(Code::InvalidAcl) => (Invalid, "InvalidACL: the ACL cannot be copied. Create the node with zkCli.sh"),
+        _ if is(Code::QuotaExceeded) => (TooLarge, "QuotaExceeded: delete nodes, or raise the quota with setquota"),
+        _ if is(Code::BadArguments) => (Invalid, "BadArguments: the node is built in, or the change is too large"),
+        _ if is(Code::SessionExpired) => (Unavailable, "SessionExpired: nothing has changed. Try again"),
+        _ => return BrowseError::new(Unavailable, format_args!("the request failed with the error code {number}")),
+    };
+    BrowseError::new(error, message)
+}
+
+fn changed() -> BrowseError {
+    BrowseError::new(Conflict, "BadVersion: another client has changed or deleted the node since it was read")
+}
+
+fn missing_parent() -> BrowseError {
+    BrowseError::new(NotFound, "NoNode: the parent does not exist. Create it first")
+}
