@@ -113,6 +113,10 @@ impl FrontEnd for KafkaFrontEnd {
         commands
     }
 
+    fn labels(&self) -> frontend::view::Labels {
+        crate::labels::LABELS
+    }
+
     fn subjects(&self) -> &'static [SubjectForm] {
         SUBJECTS
     }

@@ -13,16 +13,19 @@
 //! | [`sample`] | sample requests, for the tests that every protocol gets |
 //! | [`java_regex`] | regular expressions as Java reads them |
 //! | [`view`], [`metrics`], [`explain`], [`pages`] | data for the admin address, `conclave status` and `conclave why` |
+//! | [`browser`], [`labels`] | brokers, topics and partitions in the console |
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
 
 mod auth;
+mod browser;
 mod command;
 mod error;
 mod explain;
 mod front_end;
 mod ids;
 mod java_regex;
+mod labels;
 mod metrics;
 mod migration;
 mod pages;

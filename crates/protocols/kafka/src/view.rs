@@ -2,14 +2,16 @@
 
 use std::sync::Arc;
 
-use frontend::view::{Client, Page, Problem, Resource, ResourceKind, Summary};
+use frontend::view::{Browser, Client, Page, Resource, ResourceKind, Summary};
 use frontend::{MetricsPage, ProtocolView};
 use node::Handle;
 use tokio::sync::watch::Receiver;
+use uuid::Uuid;
 
 use crate::explain::{broker_state, broker_subject};
+use crate::labels::{FENCED_BROKERS, OFFLINE_PARTITIONS, UNDER_REPLICATED_PARTITIONS};
 use crate::metrics;
-use crate::records::{NO_LEADER, PartitionRecord};
+use crate::records::{NO_LEADER, PartitionRecord, RegisterBrokerRecord};
 use crate::serve::Clients;
 use crate::tables::{BROKERS, PARTITIONS, TOPICS, Tables};
 
@@ -25,6 +27,7 @@ pub(crate) struct KafkaView {
     /// Whether this member is the active controller.
     pub(crate) active: Receiver<bool>,
     pub(crate) clients: Arc<Clients>,
+    pub(crate) browser: Arc<dyn Browser>,
 }
 
 impl ProtocolView for KafkaView {
@@ -48,21 +51,16 @@ impl ProtocolView for KafkaView {
     fn clients(&self, page: &mut Page<Client>) {
         self.clients.list(page);
     }
+
+    fn browser(&self) -> Option<Arc<dyn Browser>> {
+        Some(Arc::clone(&self.browser))
+    }
 }
 
 pub(crate) fn summary(tables: Tables<'_>) -> Summary {
-    let mut offline =
-        Problem::critical("offline_partitions", "partitions without a leader", "Start a broker that has all records.");
-    let mut under_replicated = Problem::warning(
-        "under_replicated_partitions",
-        "partitions with replicas out of sync",
-        "Start their fenced brokers, or wait until the replicas catch up.",
-    );
-    let mut fenced = Problem::warning(
-        "fenced_brokers",
-        "fenced brokers",
-        "Start them, or unregister them with `kafka-cluster.sh unregister`.",
-    );
+    let mut offline = OFFLINE_PARTITIONS.critical();
+    let mut under_replicated = UNDER_REPLICATED_PARTITIONS.warning();
+    let mut fenced = FENCED_BROKERS.warning();
     for partition in tables.partitions_under(&[]) {
         let name =
             || format!("{}-{}", tables.topic_name(partition.topic_id).unwrap_or_default(), partition.partition_id);
@@ -85,7 +83,7 @@ pub(crate) fn summary(tables: Tables<'_>) -> Summary {
 }
 
 /// As in Kafka, replicas that a reassignment adds are not missed.
-fn is_under_replicated(partition: &PartitionRecord) -> bool {
+pub(crate) fn is_under_replicated(partition: &PartitionRecord) -> bool {
     partition.isr.len() + partition.adding_replicas.len() < partition.replicas.len()
 }
 
@@ -99,54 +97,62 @@ pub(crate) fn resources(tables: Tables<'_>, kind: &str, page: &mut Page<Resource
 }
 
 fn brokers(tables: Tables<'_>, page: &mut Page<Resource>) {
-    _ = tables.brokers().iter().try_for_each(|broker| {
-        page.offer(&broker.broker_id.to_be_bytes(), || {
-            let listeners = broker.endpoints.iter().map(|end| format!("{}://{}:{}", end.name, end.host, end.port));
-            Resource::new(broker.broker_id.to_string())
-                .field("state", broker_state(broker))
-                .field("epoch", broker.broker_epoch)
-                .field("rack", broker.rack.as_deref())
-                .field("listeners", listeners.collect::<Vec<_>>())
-                .subject(broker_subject(broker.broker_id))
-        })
-    });
+    _ = tables.brokers().iter().try_for_each(|one| page.offer(&one.broker_id.to_be_bytes(), || broker(one)));
+}
+
+pub(crate) fn broker(broker: &RegisterBrokerRecord) -> Resource {
+    let listeners = broker.endpoints.iter().map(|end| format!("{}://{}:{}", end.name, end.host, end.port));
+    Resource::new(broker.broker_id.to_string())
+        .field("state", broker_state(broker))
+        .field("epoch", broker.broker_epoch)
+        .field("rack", broker.rack.as_deref())
+        .field("listeners", listeners.collect::<Vec<_>>())
+        .subject(broker_subject(broker.broker_id))
 }
 
 fn topics(tables: Tables<'_>, page: &mut Page<Resource>) {
-    _ = tables.topics_from(page.start()).try_for_each(|(name, id)| {
-        page.offer(name.as_bytes(), || {
-            Resource::new(&name)
-                .field("id", crate::ids::as_text(id))
-                .field("partitions", tables.partition_count(id))
-                .field("replication_factor", tables.partition(id, 0).map(|first| replication_factor(&first)))
-        })
-    });
+    let mut topics = tables.topics_from(page.start());
+    _ = topics.try_for_each(|(name, id)| page.offer(name.as_bytes(), || topic(tables, &name, id)));
+}
+
+pub(crate) fn topic(tables: Tables<'_>, name: &str, id: Uuid) -> Resource {
+    Resource::new(name)
+        .field("id", crate::ids::as_text(id))
+        .field("partitions", tables.partition_count(id))
+        .field("replication_factor", tables.partition(id, 0).map(|first| replication_factor(&first)))
 }
 
 fn replication_factor(partition: &PartitionRecord) -> usize {
     partition.replicas.len().saturating_sub(partition.adding_replicas.len())
 }
 
-/// A cursor is the name of the topic, a zero byte, and the number of the partition.
+/// The topic and the number in the cursor of a partition: the name of the topic, a zero byte, and the number.
+pub(crate) fn split_cursor(cursor: &[u8]) -> (&[u8], i32) {
+    let mut parts = cursor.splitn(2, |byte| *byte == 0);
+    let topic = parts.next().unwrap_or_default();
+    let number = parts.next().and_then(<[u8]>::first_chunk).map_or(0, |number| u32::from_be_bytes(*number));
+    (topic, i32::try_from(number).unwrap_or(i32::MAX))
+}
+
 fn partitions(tables: Tables<'_>, page: &mut Page<Resource>) {
     let start = page.start().to_vec();
-    let mut parts = start.splitn(2, |byte| *byte == 0);
-    let first_topic = parts.next().unwrap_or_default();
-    let first_number = parts.next().and_then(<[u8]>::first_chunk).map_or(0, |number| u32::from_be_bytes(*number));
+    let (first_topic, first_number) = split_cursor(&start);
     _ = tables.topics_from(first_topic).try_for_each(|(topic, id)| {
         let first = if topic.as_bytes() == first_topic { first_number } else { 0 };
-        tables.partitions_from(id, i32::try_from(first).unwrap_or(i32::MAX)).try_for_each(|partition| {
-            let cursor = [topic.as_bytes(), &[0], &partition.partition_id.to_be_bytes()].concat();
-            page.offer(&cursor, || {
-                let name = format!("{topic}-{}", partition.partition_id);
-                Resource::new(&name)
-                    .field("leader", Some(partition.leader).filter(|leader| *leader != NO_LEADER))
-                    .field("leader_epoch", partition.leader_epoch)
-                    .field("replicas", partition.replicas)
-                    .field("in_sync_replicas", partition.isr)
-                    .field("eligible_leader_replicas", partition.eligible_leader_replicas.unwrap_or_default())
-                    .subject(name)
-            })
+        tables.partitions_from(id, first).try_for_each(|record| {
+            let cursor = [topic.as_bytes(), &[0], &record.partition_id.to_be_bytes()].concat();
+            page.offer(&cursor, || partition(&topic, &record))
         })
     });
+}
+
+pub(crate) fn partition(topic: &str, partition: &PartitionRecord) -> Resource {
+    let name = format!("{topic}-{}", partition.partition_id);
+    Resource::new(&name)
+        .field("leader", Some(partition.leader).filter(|leader| *leader != NO_LEADER))
+        .field("leader_epoch", partition.leader_epoch)
+        .field("replicas", partition.replicas.clone())
+        .field("in_sync_replicas", partition.isr.clone())
+        .field("eligible_leader_replicas", partition.eligible_leader_replicas.clone().unwrap_or_default())
+        .subject(name)
 }

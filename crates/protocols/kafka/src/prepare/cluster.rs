@@ -11,7 +11,7 @@ use crate::settings::Rules;
 use crate::tables::{ELIGIBLE_REPLICAS, Tables};
 
 /// The kinds of resources that have settings, by their numbers in records.
-pub(super) const TOPIC: i8 = 2;
+pub(crate) const TOPIC: i8 = 2;
 pub(super) const BROKER: i8 = 4;
 
 pub(super) const MIN_IN_SYNC: &str = "min.insync.replicas";

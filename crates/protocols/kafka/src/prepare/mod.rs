@@ -46,7 +46,7 @@ use uuid::Uuid;
 
 pub(crate) use self::authorize::Operation;
 pub(crate) use self::brokers::heartbeat_answer;
-pub(crate) use self::cluster::cluster_min_in_sync;
+pub(crate) use self::cluster::{TOPIC as TOPIC_RESOURCE, cluster_min_in_sync};
 pub(crate) use self::configs::GroupLimits;
 pub(crate) use self::configs::imported::{InvalidSetting, invalid_setting};
 pub(crate) use self::elections::ELECTIONS;
@@ -55,7 +55,7 @@ pub(crate) use self::log_writer::{control, kraft_version, voters};
 pub(crate) use self::lookup::{Controller, look_up};
 pub(crate) use self::replay::replay;
 
-pub(crate) use self::permissions::{is_allowed_on_cluster, may_forward};
+pub(crate) use self::permissions::{Rights, is_allowed_on_cluster, may_forward};
 
 use self::broker_events::{BrokerEvent, FenceCause};
 use self::cluster::Cluster;

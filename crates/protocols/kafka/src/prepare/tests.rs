@@ -1,5 +1,6 @@
 //! Decisions on small clusters, seen in the tables and in the answers.
 
+mod browsed;
 mod explained;
 mod guards;
 mod kafka;

@@ -27,13 +27,14 @@ use node::Handle;
 use tokio::sync::watch::Receiver;
 
 use crate::auth::AuthConfig;
+use crate::browser::KafkaBrowser;
 use crate::ids::cluster_id;
 use crate::pages::pages;
 use crate::settings::Settings;
 use crate::tables::PROTOCOL;
 use crate::view::KafkaView;
 pub(crate) use clients::Clients;
-use shared::Shared;
+pub(crate) use shared::Shared;
 
 /// The protocol's name in the configuration and in the list of members.
 pub(crate) const PROTOCOL_NAME: &str = "kafka";
@@ -58,7 +59,8 @@ impl OpenedFrontEnd for Service {
         let listeners = listen_on(ports)?;
         let pages = pages(member.clone(), cluster_id(&settings, &member.status().ensemble));
         let shared = Arc::new(Shared::new(member.connection(PROTOCOL), settings, auth));
-        let view = KafkaView { member, active: shared.active.subscribe(), clients: Arc::clone(&shared.clients) };
+        let (active, clients) = (shared.active.subscribe(), Arc::clone(&shared.clients));
+        let view = KafkaView { member, active, clients, browser: Arc::new(KafkaBrowser(Arc::clone(&shared))) };
         let (connected, stopping) = (Arc::clone(&shared), shutdown.clone());
         let served = serve_connections(Incoming::new(listeners, options), shutdown, move |connection| {
             connection::serve(Arc::clone(&connected), connection, stopping.clone())

@@ -4,6 +4,8 @@ use std::num::NonZeroU32;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use frontend::view::browser::BrowseErrorKind::{LoginNeeded, NotAllowed};
+use frontend::view::browser::{Caller, Query};
 use kafka_protocol::messages::alter_user_scram_credentials_request::{
     ScramCredentialDeletion, ScramCredentialUpsertion,
 };
@@ -159,6 +161,42 @@ async fn users_of_the_cluster_log_in_by_scram() {
     assert_eq!(broker.ask(&request, 0).await.results[0].error_code, 0);
     let mut carol = member.connect().await;
     assert_eq!(scram.log_in(&mut carol, "carol", "song").await, Err(AUTHENTICATION_FAILED));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_console_takes_the_users_of_the_port_and_applies_their_acls() {
+    let (member, _folder) = member().await;
+    let mut broker = member.connect().await;
+    plain(&mut broker, "broker", "secret").await.unwrap();
+    broker.fetch(1, 0).await;
+    let name = StrBytes::from_static_str("carol");
+    let added = ScramCredentialUpsertion::default()
+        .with_name(name.clone())
+        .with_mechanism(2)
+        .with_iterations(8192)
+        .with_salt(b"salt".to_vec().into())
+        .with_salted_password(SCRAM_SHA_512.salted("song", b"salt", 8192).into());
+    let request = AlterUserScramCredentialsRequest::default().with_upsertions(vec![added]);
+    assert_eq!(broker.ask(&request, 0).await.results[0].error_code, 0);
+
+    let browser = member.view.as_ref().unwrap().browser().unwrap();
+    let operator = Caller { address: "127.0.0.1:4000".parse().unwrap(), is_operator: true, login: None };
+    let refusal = |caller: &Caller| browser.list(caller, "brokers", &Query::default()).err().map(|error| error.kind);
+    assert_eq!(refusal(&operator), Some(LoginNeeded));
+    for (user, password) in [("broker", "guess"), ("broker", ""), ("carol", "secret"), ("nobody", "")] {
+        assert_eq!(browser.login(&operator, user, password).await.unwrap_err().kind, LoginNeeded, "{user}");
+    }
+    let mut caller = operator.clone();
+    for (user, password, expected) in
+        [("broker", "secret", None), ("guest", "guest", Some(NotAllowed)), ("carol", "song", Some(NotAllowed))]
+    {
+        caller.login = Some(browser.login(&operator, user, password).await.unwrap());
+        assert_eq!(refusal(&caller), expected, "{user}");
+    }
+    let deleted = ScramCredentialDeletion::default().with_name(name).with_mechanism(2);
+    let request = AlterUserScramCredentialsRequest::default().with_deletions(vec![deleted]);
+    assert_eq!(broker.ask(&request, 0).await.results[0].error_code, 0);
+    assert_eq!(refusal(&caller), Some(LoginNeeded), "the login ends with its credential");
 }
 
 #[tokio::test(flavor = "multi_thread")]

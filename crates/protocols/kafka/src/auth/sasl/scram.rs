@@ -33,9 +33,21 @@ impl Hash {
 
     /// What a server keeps of a password.
     pub(super) fn credential(self, name: &str, password: &str, salt: &[u8]) -> UserScramCredentialRecord {
+        self.derive(name, password, salt, ITERATIONS)
+    }
+
+    /// Whether a credential of this mechanism was made of the password. It takes milliseconds.
+    pub(crate) fn verify(self, credential: &UserScramCredentialRecord, password: &str) -> bool {
+        u32::try_from(credential.iterations).ok().and_then(NonZeroU32::new).is_some_and(|iterations| {
+            let derived = self.derive(&credential.name, password, &credential.salt, iterations);
+            is_equal(&derived.stored_key, &credential.stored_key)
+        })
+    }
+
+    fn derive(self, name: &str, password: &str, salt: &[u8], iterations: NonZeroU32) -> UserScramCredentialRecord {
         let (digest, _, derivation) = self.algorithms();
         let mut salted = vec![0; digest.output_len()];
-        pbkdf2::derive(derivation, ITERATIONS, salt, password.as_bytes(), &mut salted);
+        pbkdf2::derive(derivation, iterations, salt, password.as_bytes(), &mut salted);
         let client_key = self.sign(&salted, b"Client Key");
         UserScramCredentialRecord {
             name: name.to_owned(),
@@ -43,7 +55,7 @@ impl Hash {
             salt: salt.to_vec(),
             stored_key: digest::digest(digest, client_key.as_ref()).as_ref().to_vec(),
             server_key: self.sign(&salted, b"Server Key").as_ref().to_vec(),
-            iterations: ITERATIONS.get().cast_signed(),
+            iterations: iterations.get().cast_signed(),
         }
     }
 }

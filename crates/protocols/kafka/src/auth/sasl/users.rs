@@ -7,7 +7,7 @@ use std::sync::OnceLock;
 use ring::rand::{SecureRandom as _, SystemRandom};
 use settings::users::{UsersError, passwords};
 
-use super::Hash;
+use super::{Hash, is_equal};
 use crate::records::UserScramCredentialRecord;
 
 /// Users with their passwords. Deliberately without `Debug`: nothing prints them.
@@ -60,6 +60,11 @@ impl Users {
     pub(crate) fn credentials(&self) -> Vec<UserScramCredentialRecord> {
         let both = |name| [Hash::Sha256, Hash::Sha512].map(|hash| self.credential(name, hash));
         self.0.keys().flat_map(|name| both(name)).flatten().collect()
+    }
+
+    /// Whether this is the user's password. `None` if the file does not have the user.
+    pub(crate) fn verify(&self, name: &str, password: &str) -> Option<bool> {
+        self.password(name).map(|known| !password.is_empty() && is_equal(password.as_bytes(), known.as_bytes()))
     }
 
     pub(super) fn password(&self, name: &str) -> Option<&str> {

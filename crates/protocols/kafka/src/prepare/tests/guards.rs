@@ -26,7 +26,7 @@ impl Leader {
     }
 
     /// An ACL for all operations on a topic.
-    fn add_acl(&mut self, topic: &str, principal: &str, host: &str, permission: i8) {
+    pub(super) fn add_acl(&mut self, topic: &str, principal: &str, host: &str, permission: i8) {
         let entry = create_acls_request::AclCreation::default()
             .with_resource_type(authorize::TOPIC)
             .with_resource_name(text(topic))

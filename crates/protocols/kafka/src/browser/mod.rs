@@ -1,0 +1,76 @@
+//! Browsing of topics, partitions and brokers for the console, with the users and ACLs of the port. Changes nothing.
+
+pub(crate) mod entries;
+pub(crate) mod lists;
+mod login;
+
+use std::sync::Arc;
+
+use frontend::BoxFuture;
+use frontend::view::browser::{
+    BrowseError, BrowseErrorKind, BrowseResult, Caller, Collection, Entry, Listing, Login, Query, readable_state,
+};
+use frontend::view::{Browser, Text};
+
+use crate::prepare::{Operation, Rights};
+use crate::serve::Shared;
+use crate::tables::Tables;
+
+const TOPICS: &str = "topics";
+const PARTITIONS: &str = "partitions";
+const OFFLINE: &str = "offline_partitions";
+const OUT_OF_SYNC: &str = "under_replicated_partitions";
+const BROKERS: &str = "brokers";
+
+const COLLECTIONS: &[Collection] = &[
+    Collection { has_values: true, ..Collection::new(TOPICS, Text::new("Topics", "主题")) },
+    Collection::new(PARTITIONS, Text::new("Partitions", "分区")),
+    Collection::new(OFFLINE, Text::new("Offline partitions", "离线分区")),
+    Collection::new(OUT_OF_SYNC, Text::new("Under-replicated partitions", "副本未同步的分区")),
+    Collection::new(BROKERS, Text::new("Brokers", "Broker")),
+];
+
+/// The browser of one member.
+pub(crate) struct KafkaBrowser(pub(crate) Arc<Shared>);
+
+impl Browser for KafkaBrowser {
+    fn collections(&self) -> &'static [Collection] {
+        COLLECTIONS
+    }
+
+    fn has_login(&self) -> bool {
+        self.0.settings.has_sasl()
+    }
+
+    fn login<'a>(&'a self, _: &'a Caller, user: &'a str, password: &'a str) -> BoxFuture<'a, BrowseResult<Login>> {
+        let (shared, user, password) = (Arc::clone(&self.0), user.to_owned(), password.to_owned());
+        Box::pin(async move {
+            let checked = tokio::task::spawn_blocking(move || login::log_in(&shared, user, &password));
+            checked.await.map_err(|error| BrowseError::new(BrowseErrorKind::Unavailable, error))?
+        })
+    }
+
+    fn list(&self, caller: &Caller, collection: &str, query: &Query) -> BrowseResult<Listing> {
+        let view = readable_state(&self.0.member)?;
+        let rights = login::rights(&self.0, Tables(&view), caller)?;
+        lists::list(Tables(&view), &rights, collection, query)
+    }
+
+    fn read(&self, caller: &Caller, collection: &str, name: &[u8]) -> BrowseResult<Entry> {
+        let view = readable_state(&self.0.member)?;
+        let rights = login::rights(&self.0, Tables(&view), caller)?;
+        entries::read(Tables(&view), &rights, collection, name)
+    }
+}
+
+/// Refuses a caller that may not see the brokers.
+fn require_cluster(rights: &Rights<'_>) -> BrowseResult<()> {
+    if rights.allow_on_cluster(Operation::Describe) { Ok(()) } else { Err(denied("the cluster")) }
+}
+
+fn denied(resource: &str) -> BrowseError {
+    BrowseError::new(
+        BrowseErrorKind::NotAllowed,
+        format_args!("authorization failed: no ACL allows Describe on {resource}"),
+    )
+}
