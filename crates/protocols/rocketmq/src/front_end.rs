@@ -80,6 +80,10 @@ impl FrontEnd for RocketMqFrontEnd {
         })
     }
 
+    fn labels(&self) -> frontend::view::Labels {
+        crate::labels::LABELS
+    }
+
     fn subjects(&self) -> &'static [SubjectForm] {
         crate::explain::SUBJECTS
     }

@@ -10,15 +10,18 @@
 //! | `prepare` | the decisions, as functions of state and request |
 //! | `serve` | connections, liveness of brokers, and requests to them |
 //! | `view`, `metrics`, `explain` | data for the admin address, `conclave status` and `conclave why` |
+//! | `browser`, `labels` | broker sets, brokers and topics in the console |
 //! | `migration`, `translate` | broker sets that come from other controllers, and `conclave config from-rocketmq` |
 //! | `sample` | sample requests, for the tests that every protocol gets |
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
 
+mod browser;
 mod command;
 mod error;
 mod explain;
 mod front_end;
+mod labels;
 mod metrics;
 mod migration;
 mod prepare;

@@ -160,6 +160,11 @@ impl ReplicaSet {
         self.takeover.is_some() || self.master_epoch == 0
     }
 
+    /// Whether it has a master, and a replica that is not in sync.
+    pub(crate) fn is_under_replicated(&self) -> bool {
+        self.master.is_some() && self.in_sync.len() < self.replicas.len()
+    }
+
     /// The master's ID and address.
     pub(crate) fn master_address(&self) -> Option<(u64, &str)> {
         let id = self.master?;

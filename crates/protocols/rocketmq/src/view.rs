@@ -1,12 +1,15 @@
 //! The typed view of RocketMQ for the admin address: figures, problems, resources and clients. Changes nothing.
 
 use std::ops::Bound;
+use std::sync::Arc;
 
-use frontend::view::{Client, Page, Problem, Resource, ResourceKind, Summary};
+use frontend::view::{Browser, Client, Page, Resource, ResourceKind, Summary};
 use frontend::{MetricsPage, ProtocolView};
 use state::{State, TableId};
 
+use crate::browser::RocketMqBrowser;
 use crate::explain::broker_subject;
+use crate::labels::{ROUTE_LIMITS, SETS_WITHOUT_MASTER, UNDER_REPLICATED_SETS, WAITING_SETS};
 use crate::prepare::Limits;
 use crate::serve::Shared;
 use crate::tables::{self, BROKERS, Broker, MASTER, Queues, READ, ReplicaSet, TOPICS, WRITE};
@@ -37,22 +40,17 @@ impl ProtocolView for Shared {
     fn clients(&self, page: &mut Page<Client>) {
         self.clients.list(page);
     }
+
+    fn browser(&self) -> Option<Arc<dyn Browser>> {
+        Some(Arc::new(RocketMqBrowser { member: self.member.clone(), settings: self.settings.clone() }))
+    }
 }
 
 /// The figures and problems of a state.
 pub(crate) fn summary(state: &State, limits: Limits) -> Summary {
-    let mut without_master =
-        Problem::critical("sets_without_master", "broker sets without a master", "Start a broker that was in sync.");
-    let mut waiting = Problem::warning(
-        "waiting_sets",
-        "broker sets that wait for their replicas after a move or a restore",
-        "Take the next step that conclave why shows.",
-    );
-    let mut under_replicated = Problem::warning(
-        "under_replicated_sets",
-        "broker sets with replicas that are not in sync",
-        "Start these brokers, or delete their IDs with mqadmin cleanBrokerMetadata.",
-    );
+    let mut without_master = SETS_WITHOUT_MASTER.critical();
+    let mut waiting = WAITING_SETS.warning();
+    let mut under_replicated = UNDER_REPLICATED_SETS.warning();
     let mut sets = 0_usize;
     for name in tables::set_names(state, &[]) {
         sets += 1;
@@ -62,17 +60,10 @@ pub(crate) fn summary(state: &State, limits: Limits) -> Summary {
         }
         match set {
             Some(set) if set.takeover.is_some() => waiting.add(|| name),
-            Some(set) if set.master.is_some() && set.in_sync.len() < set.replicas.len() => {
-                under_replicated.add(|| name);
-            }
+            Some(set) if set.is_under_replicated() => under_replicated.add(|| name),
             _ => {}
         }
     }
-    let full = Problem::warning(
-        "route_limits",
-        "limits that refuse new brokers or topics",
-        "Delete topics, or raise rocketmq.brokers, rocketmq.topics or rocketmq.route_bytes.",
-    );
     Summary::default()
         .figure("broker_sets", sets)
         .figure("brokers", state.len(BROKERS))
@@ -80,11 +71,11 @@ pub(crate) fn summary(state: &State, limits: Limits) -> Summary {
         .problem(without_master)
         .problem(waiting)
         .problem(under_replicated)
-        .problem(full.with_count(limits.reached(state)))
+        .problem(ROUTE_LIMITS.warning().with_count(limits.reached(state)))
 }
 
 /// The master that the controller has elected. For a set that it does not control yet, the master in the routes.
-fn master_address(state: &State, name: &str, set: Option<&ReplicaSet>) -> Option<String> {
+pub(crate) fn master_address(state: &State, name: &str, set: Option<&ReplicaSet>) -> Option<String> {
     if let Some(set) = set.filter(|set| !set.is_open()) {
         return set.master_address().map(|(_, address)| address.to_owned());
     }
@@ -119,7 +110,7 @@ fn offer_rows(state: &State, table: TableId, page: &mut Page<Resource>, resource
     }
 }
 
-fn broker_set(state: &State, name: &str) -> Resource {
+pub(crate) fn broker_set(state: &State, name: &str) -> Resource {
     let set = tables::replica_set(state, name);
     let resource = Resource::new(name)
         .subject(name.to_owned())
@@ -139,7 +130,7 @@ fn broker_set(state: &State, name: &str) -> Resource {
         .field("waiting", set.takeover.is_some())
 }
 
-fn broker(set: &str, id: &[u8], value: &[u8]) -> Resource {
+pub(crate) fn broker(set: &str, id: &[u8], value: &[u8]) -> Resource {
     let broker: Broker = tables::decode(value);
     Resource::new(&broker.address)
         .subject(broker_subject(&broker.address))
@@ -151,7 +142,7 @@ fn broker(set: &str, id: &[u8], value: &[u8]) -> Resource {
         .field("suspected", broker.is_suspected)
 }
 
-fn topic(set: &str, name: &[u8], value: &[u8]) -> Resource {
+pub(crate) fn topic(set: &str, name: &[u8], value: &[u8]) -> Resource {
     let queues: Queues = tables::decode(value);
     Resource::new(name)
         .field("set", set)

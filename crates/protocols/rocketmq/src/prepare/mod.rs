@@ -2,6 +2,8 @@
 
 #[cfg(test)]
 mod bounds_tests;
+#[cfg(test)]
+mod browsed_tests;
 mod controller;
 mod decisions;
 #[cfg(test)]
