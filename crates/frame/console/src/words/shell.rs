@@ -26,7 +26,7 @@ super::words! {
         "Conclave {version}，节点 {member}。所有时间均为 UTC。";
 
     LIVE: "Live", "实时";
-    PAUSED: "Paused while you read", "阅读时暂停更新";
+    PAUSED: "Paused", "已暂停";
     no_answer_since(time):
         "No update since {time}. The figures on this page may be outdated.",
         "自 {time} 起未收到更新，本页数据可能已过时。";
