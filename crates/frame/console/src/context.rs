@@ -102,7 +102,7 @@ impl Context {
 
     /// Whether the console lets the user change the data of a protocol. `None` stands for members and backups.
     pub(crate) fn may_change(&self, protocol: Option<&str>) -> bool {
-        !self.is_read_only() && protocol.map_or(self.has_operator_session(), |protocol| self.has_session_for(protocol))
+        !self.is_read_only() && protocol.map_or(self.allows(Need::Operator), |protocol| self.has_session_for(protocol))
     }
 
     pub(crate) fn may_read_values(&self, protocol: &str) -> bool {

@@ -186,7 +186,7 @@ async fn another_site_may_link_to_a_page_but_not_load_it_or_send_a_form() {
     let mut visitor = Visitor::new(Mode::Change);
     let form = format!("token={}", visitor.enter().await);
     let (site, navigate) = ("sec-fetch-site", ("sec-fetch-mode", "navigate"));
-    let cases: [(&[(&str, &str)], u16, u16); 11] = [
+    let cases: [(&[_], u16, u16); 11] = [
         (&[], 200, 200),
         (&[("origin", "http://10.0.0.1:7281")], 200, 200),
         (&[("origin", "https://ops.example.org"), (site, "same-origin")], 200, 200),
