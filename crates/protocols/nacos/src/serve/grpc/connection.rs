@@ -12,7 +12,7 @@ use grpc::budget::{Reserved, Resident, SMALL_BYTES, with_guard};
 use grpc::unary;
 use http_body::Frame;
 use http_body_util::StreamBody;
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc};
 use tokio::time::{sleep, sleep_until, timeout, timeout_at};
 use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;
@@ -114,7 +114,7 @@ impl Registration {
             session.close(CLOSED_BY_CLIENT);
         }
         reader.set_limit(("nacos.max_request_bytes", transport.shared.settings.listener.max_request_bytes));
-        let stream = Stream { transport: &transport, session: &session, output };
+        let stream = Stream { transport: &transport, session: &session, output, sent: Notify::new() };
         let cause = tokio::select! {
             biased;
             () = wait_for_shutdown(transport.shared.shutdown.clone()) => STOPPING,
@@ -174,6 +174,8 @@ struct Stream<'a> {
     transport: &'a Transport,
     session: &'a Session,
     output: &'a Output,
+    /// Wakes after each push that was sent.
+    sent: Notify,
 }
 
 impl Stream<'_> {
@@ -252,6 +254,7 @@ impl Stream<'_> {
         let request_id = self.session.queue().begin(key, &push, Instant::now());
         let message = unary::encode(&push.payload(request_id)).map_err(|_| FAILED)?;
         room.send(Box::new(Frame::data(if reserved.is_some() { with_guard(message, reserved) } else { message })));
+        self.sent.notify_waiters();
         Ok(())
     }
 
@@ -283,6 +286,12 @@ impl Stream<'_> {
             }
             let detection = || Some(Push::new("ClientDetectionRequest", MODULE, &NoFields {}));
             self.session.push("\0detection".to_owned(), detection);
+            // The request may wait behind a push that waits for memory. That time is no silence of the client.
+            let sent = self.sent.notified();
+            let awaits_answer = self.session.queue().awaits_answer();
+            if !awaits_answer {
+                sent.await;
+            }
             sleep(settings.keepalive_timeout).await;
             if self.session.last_activity() == seen {
                 return SILENT;

@@ -115,6 +115,11 @@ impl Queue {
         !self.ready.is_empty() && self.attempts.len() < limit
     }
 
+    /// Whether the client was sent a push that it has not acknowledged.
+    pub(super) fn awaits_answer(&self) -> bool {
+        !self.attempts.is_empty() || self.waiting.values().any(|waiting| waiting.failures > 0)
+    }
+
     /// The next push to send.
     pub(super) fn take(&mut self) -> Option<(Arc<str>, Maker)> {
         let key = self.ready.pop_front()?;
@@ -200,6 +205,19 @@ mod tests {
         assert!(send(&mut queue, now).ends_with(br#""v":3}"#));
         assert!(queue.acknowledge(2, now).is_some());
         assert_eq!((queue.len(), queue.deadline(TIMEOUT)), (0, None));
+    }
+
+    #[test]
+    fn a_client_owes_no_answer_while_its_push_waits_in_the_member() {
+        let (mut queue, start) = (Queue::default(), Instant::now());
+        add(&mut queue, "large", 1);
+        let (key, make) = queue.take().unwrap();
+        add(&mut queue, "detection", 1);
+        assert!(!queue.awaits_answer());
+        queue.begin(key, &make().unwrap(), start);
+        assert!(queue.awaits_answer());
+        assert_eq!(queue.expire(TIMEOUT, start + TIMEOUT), Some(1));
+        assert!(queue.awaits_answer(), "a repetition does not forgive the first attempt");
     }
 
     #[test]
