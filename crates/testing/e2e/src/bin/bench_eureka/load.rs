@@ -25,11 +25,21 @@ pub(crate) enum Load {
     Deltas,
     /// A member renders each change. The real server answers from a cache that is up to 30 s old.
     ChangingLists,
+    /// One request at a time, at each server in turn. No two requests share a wake-up or a round to the quorum.
+    LoneRenewals,
+    LoneLists,
 }
 
 impl Load {
-    pub(crate) const ALL: [Load; 5] =
-        [Load::Renewals, Load::JsonLists, Load::XmlLists, Load::Deltas, Load::ChangingLists];
+    pub(crate) const ALL: [Load; 7] = [
+        Load::Renewals,
+        Load::JsonLists,
+        Load::XmlLists,
+        Load::Deltas,
+        Load::ChangingLists,
+        Load::LoneRenewals,
+        Load::LoneLists,
+    ];
 
     pub(crate) fn title(self) -> &'static str {
         match self {
@@ -38,14 +48,16 @@ impl Load {
             Load::XmlLists => "full lists, XML with gzip",
             Load::Deltas => "deltas, JSON with gzip",
             Load::ChangingLists => "full lists, JSON with gzip, beside two changes a second",
+            Load::LoneRenewals => "renewals, one at a time",
+            Load::LoneLists => "full lists, JSON with gzip, one at a time",
         }
     }
 
     /// Sends one request, and returns the bytes of the answer's body.
     fn send(self, client: &mut Client, instance: usize) -> anyhow::Result<usize> {
         let (path, headers): (_, &[_]) = match self {
-            Load::Renewals => return side::renew(client, instance).map(|()| 0),
-            Load::JsonLists | Load::ChangingLists => ("/apps/", &SPRING_HEADERS),
+            Load::Renewals | Load::LoneRenewals => return side::renew(client, instance).map(|()| 0),
+            Load::JsonLists | Load::ChangingLists | Load::LoneLists => ("/apps/", &SPRING_HEADERS),
             Load::XmlLists => ("/apps/", &[ACCEPT_GZIP]),
             Load::Deltas => ("/apps/delta", &SPRING_HEADERS),
         };
@@ -83,9 +95,12 @@ pub(crate) fn measure(side: &Side, load: Load, lasts: Duration) -> anyhow::Resul
     let mut clients = side.clients();
     side::on_each(&mut clients, |number, client| side::renew(client, number % side.instances))?;
     let (clock, begin) = (CpuClock::start(&side.processes)?, Instant::now());
-    let totals = side::on_each(&mut clients, |number, client| {
+    let is_lone = matches!(load, Load::LoneRenewals | Load::LoneLists);
+    let mut senders: Vec<_> = clients.chunks_mut(if is_lone { CLIENTS } else { 1 }).collect();
+    let totals = side::on_each(&mut senders, |number, own| {
         let (mut requests, mut bytes, mut changes) = (0, 0, 0);
         while requests == 0 || begin.elapsed() < lasts {
+            let client = &mut own[requests % own.len()];
             if load == Load::ChangingLists && number == 0 && begin.elapsed() >= CHANGE_INTERVAL * changes {
                 change(side, client)?;
                 changes += 1;

@@ -89,9 +89,9 @@ impl Side {
 }
 
 /// Runs `work` for all clients at once, each with its number.
-pub(crate) fn on_each<T: Send>(
-    clients: &mut [Client],
-    work: impl Fn(usize, &mut Client) -> anyhow::Result<T> + Sync,
+pub(crate) fn on_each<C: Send, T: Send>(
+    clients: &mut [C],
+    work: impl Fn(usize, &mut C) -> anyhow::Result<T> + Sync,
 ) -> anyhow::Result<Vec<T>> {
     let work = &work;
     std::thread::scope(|scope| {
