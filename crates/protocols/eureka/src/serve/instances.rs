@@ -11,6 +11,7 @@ use registry::{Action, Metadata, Refusal};
 use state::State;
 use tokio::time::timeout;
 
+use super::barrier::commit_wait;
 use super::routes::Target;
 use super::{Caller, Response};
 use crate::error::Error;
@@ -183,12 +184,15 @@ async fn wait_for_leader(caller: &Caller) -> Result<(), Error> {
     caller.member.caught_up().await.map_err(|error| Error::Unavailable(error.to_string()))
 }
 
-/// Has the leader decide a change, and waits until this member has applied it.
+/// Has the leader decide a change, and waits until the reads of all members see it.
 async fn submit(caller: &Caller, action: Action) -> Result<(), Error> {
     wait_for_leader(caller).await?;
     // Without a stream, one failure does not fail the later requests of the connection.
     match registry::submit(&caller.member, StreamId::NONE, caller.shared.settings.limits(), action).await {
-        Ok(_) => Ok(()),
+        Ok(_) => {
+            commit_wait(&caller.member).await;
+            Ok(())
+        }
         Err(registry::Error::Refused(refusal)) => Err(refused(refusal)),
         Err(registry::Error::Failed(failure)) => Err(failure.into()),
     }

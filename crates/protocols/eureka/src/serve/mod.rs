@@ -1,5 +1,6 @@
 //! The server of the port, and the state that its connections share. Decides nothing: changes go to the leader.
 
+mod barrier;
 mod connection;
 mod instances;
 pub(crate) mod lists;

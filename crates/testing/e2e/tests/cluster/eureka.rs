@@ -44,6 +44,15 @@ fn current(client: &mut Client) -> Vec<String> {
     instances(&client.json("/apps").unwrap())
 }
 
+/// Waits for a full list. A write of a Nacos client can be acknowledged before Eureka's clients see it.
+fn wait_for_list(client: &mut Client, expected: &[&str]) {
+    once_served(|| {
+        let listed = instances(&client.json("/apps")?);
+        anyhow::ensure!(listed == expected, "Eureka lists {listed:?}");
+        Ok(())
+    });
+}
+
 #[test]
 fn instances_and_overrides_outlast_the_leader() {
     let mut ensemble = Ensemble::start(3).unwrap();
@@ -111,7 +120,7 @@ fn clients_of_eureka_and_of_nacos_find_each_other() {
     let lease = "metadata=preserved.heart.beat.timeout%3D3600000,preserved.ip.delete.timeout%3D3600000";
     let stock = "/v1/ns/instance?serviceName=stock&ip=127.0.0.1&port=82";
     once_served(|| nacos.call("POST", &format!("{stock}&{lease}")));
-    assert_eq!(current(&mut eureka), ["a UP", "127.0.0.1:stock:82 UP"]);
+    wait_for_list(&mut eureka, &["a UP", "127.0.0.1:stock:82 UP"]);
     let found = &eureka.json("/apps/STOCK").unwrap()["application"]["instance"][0];
     assert_eq!([&found["hostName"], &found["vipAddress"]], ["127.0.0.1", "stock"]);
     assert_eq!(found["port"]["$"], 82);
@@ -120,7 +129,7 @@ fn clients_of_eureka_and_of_nacos_find_each_other() {
     assert_eq!(decided(&mut eureka, "PUT", "/apps/ORDERS/a/status?value=OUT_OF_SERVICE"), 200);
     wait_for_ports(&[]);
     once_served(|| nacos.call("DELETE", stock));
-    assert_eq!(current(&mut eureka), ["a OUT_OF_SERVICE"]);
+    wait_for_list(&mut eureka, &["a OUT_OF_SERVICE"]);
 }
 
 #[test]
@@ -139,5 +148,5 @@ fn why_names_an_override_and_an_expiry_in_the_configured_namespace() {
     wait_for_words("why", || why("eureka/ORDERS/a"), &["OUT_OF_SERVICE", "override"]);
     wait_for_words("why", || why("eureka/orders"), &["ORDERS", "OUT_OF_SERVICE", "silent", "no renewal"]);
     wait_for_words("status", || conclave(&["status", "--admin", admin]).output, &["\neureka ", "instances 1"]);
-    assert_eq!(current(&mut Client::new(&ensemble.member("m3").eureka)), ["a OUT_OF_SERVICE"]);
+    wait_for_list(&mut Client::new(&ensemble.member("m3").eureka), &["a OUT_OF_SERVICE"]);
 }

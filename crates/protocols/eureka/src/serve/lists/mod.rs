@@ -6,13 +6,11 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | `barrier` | one round to the leader for all reads that overlap |
 //! | `answers`, `document` | whole answers for the newest revision, and their bodies |
 //! | `renderer`, `index`, `sections` | the work after a change, on one blocking thread at a time |
 //! | `parts` | compressed pieces, gzip, and the cache of plain bytes |
 
 mod answers;
-mod barrier;
 mod document;
 mod index;
 mod parts;
@@ -30,11 +28,11 @@ use grpc::budget::SMALL_BYTES;
 use registry::eureka;
 
 use self::answers::{Answers, Found, Key};
-use self::barrier::Barrier;
 use self::document::Document;
 use self::parts::PlainCache;
 use self::renderer::Renderer;
 pub(crate) use self::settings::{KEYS, ListSettings};
+use super::barrier::Barrier;
 use super::{Caller, Response, Shared};
 use crate::error::Error;
 use crate::wire::Format;
