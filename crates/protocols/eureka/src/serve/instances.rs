@@ -11,6 +11,7 @@ use registry::{Action, Metadata, Refusal};
 use state::State;
 use tokio::time::timeout;
 
+use super::barrier::commit_wait;
 use super::routes::Target;
 use super::{Caller, Response};
 use crate::error::Error;
@@ -187,12 +188,15 @@ async fn submit(caller: &Caller, action: Action) -> Result<(), Error> {
     decide(&caller.member, &caller.shared.settings, action).await
 }
 
-/// Has the leader decide a change, and waits until this member has applied it.
+/// Has the leader decide a change, and waits until the reads of all members see it.
 pub(crate) async fn decide(member: &Handle, settings: &Settings, action: Action) -> Result<(), Error> {
     wait_for_leader(member, settings).await?;
     // Without a stream, one failure does not fail the later requests of the connection.
     match registry::submit(member, StreamId::NONE, settings.limits(), action).await {
-        Ok(_) => Ok(()),
+        Ok(_) => {
+            commit_wait(member).await;
+            Ok(())
+        }
         Err(registry::Error::Refused(refusal)) => Err(refused(refusal)),
         Err(registry::Error::Failed(failure)) => Err(failure.into()),
     }
