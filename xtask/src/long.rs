@@ -132,16 +132,18 @@ pub(crate) fn must_succeed(command: &mut Command) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The Debian package with the real server or client beside which a program runs the release build.
-fn peer_of(program: &str) -> Option<&'static str> {
+/// The Debian packages with the real servers or clients beside which a program runs the release build.
+fn peers_of(program: &str) -> &'static [&'static str] {
     match program {
-        "bench_ranges" => Some("etcd-server"),
-        "clients" => Some("etcd-client"),
-        _ => None,
+        "bench_ranges" => &["etcd-server"],
+        "clients" => &["etcd-client"],
+        "bench_console" => &["chromium", "chromium-driver"],
+        "screenshots" => &["chromium", "chromium-driver", "fonts-noto-cjk", "npm"],
+        _ => &[],
     }
 }
 
-/// `cargo xtask failover`, `oracle …`, `storm …` and some of `bench …`: one of the programs of the crate `e2e`,
+/// `cargo xtask failover`, `oracle …`, `storm …`, `screenshots` and some of `bench …`: one of the programs of the crate `e2e`,
 /// against the release build.
 pub(crate) fn trial(root: &Path, program: &str, arguments: &[OsString]) -> anyhow::Result<ExitCode> {
     let mut run_it = built(root, program)?;
@@ -150,6 +152,7 @@ pub(crate) fn trial(root: &Path, program: &str, arguments: &[OsString]) -> anyho
         "oracle_zookeeper" => run_it.env("CONCLAVE_ZOOKEEPER", pinned::jars(root)?),
         "bench_nacos" => run_it.env("CONCLAVE_RNACOS", pinned::nacos::rnacos(root)?),
         "oracle_eureka" | "bench_eureka" => run_it.env("CONCLAVE_EUREKA_SERVER", pinned::eureka_server(root)?),
+        "screenshots" => run_it.env("CONCLAVE_AXE", pinned::axe(root)?),
         "storm_kafka" => run_it.env("CONCLAVE_KAFKA", pinned::kafka(root)?),
         _ => &mut run_it,
     };
@@ -182,7 +185,7 @@ fn built(root: &Path, program: &str) -> anyhow::Result<Command> {
     let source = root.join("crates/testing/e2e/src/bin").join(program);
     let exists = source.join("main.rs").exists() || source.with_extension("rs").exists();
     anyhow::ensure!(exists, "there is no such program: {} is missing", source.display());
-    let packages: Vec<&str> = install::BUILT_WITH.into_iter().chain(peer_of(program)).collect();
+    let packages: Vec<&str> = [&install::BUILT_WITH, peers_of(program)].concat();
     install::need(&packages)?;
     if std::env::var_os("CONCLAVE_BINARY").is_some() {
         cargo(root, ["build", "--package", "conclave-e2e", "--features", "long", "--bin", program])?;

@@ -96,6 +96,12 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
+    /// Write pictures of the console's pages to `target/screenshots`, and check the pages with axe-core
+    Screenshots {
+        /// States and pages, such as `healthy overview why`; by default all (see `-- --help`)
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
     /// Test the HTTP/2 of the etcd port with h2spec, which is installed below `target/`
     H2spec,
     /// Run ShellCheck, `go vet`, ESLint, `tsc --checkJs` and Ruff on the scripts in other languages
@@ -141,6 +147,7 @@ fn main() -> ExitCode {
         Command::Replay { protocol, folder } => long::replay(&root(), &protocol, &folder),
         Command::Storm { protocol, arguments } => long::trial(&root(), &format!("storm_{protocol}"), &arguments),
         Command::Clients { arguments } => long::clients(&root(), &arguments),
+        Command::Screenshots { arguments } => long::trial(&root(), "screenshots", &arguments),
         Command::H2spec => long::h2spec(&root()),
         Command::Lint => lint::run(&root()),
         Command::Example => example::run(&root()),

@@ -280,6 +280,13 @@ pub(crate) fn node_etcd(root: &Path) -> anyhow::Result<PathBuf> {
     Ok(folder)
 }
 
+/// The script of axe-core (MPL-2.0), which checks the accessibility of the console's pages. It is no part of the program.
+pub(crate) fn axe(root: &Path) -> anyhow::Result<PathBuf> {
+    let folder = root.join("target/clients/axe");
+    npm(&folder, &["axe-core@4.10.3"])?;
+    Ok(folder.join("node_modules/axe-core/axe.min.js"))
+}
+
 /// Installs these packages of npm in a folder.
 fn npm(folder: &Path, packages: &[&str]) -> anyhow::Result<()> {
     std::fs::create_dir_all(folder).with_context(|| format!("{} cannot be made", folder.display()))?;

@@ -36,6 +36,12 @@ pub(crate) enum Benchmark {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
+    /// The console's pages with a million keys and 100,000 partitions, and the time until it shows a new leader
+    Console {
+        /// What the benchmark is told
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
     /// Ten thousand watches of one key
     Watchers {
         /// What the benchmark is told
@@ -91,6 +97,7 @@ pub(crate) fn run(root: &Path, benchmark: &Benchmark) -> anyhow::Result<ExitCode
         Benchmark::Consensus { arguments } => consensus::run(root, arguments),
         Benchmark::Storage { arguments } => storage::run(root, arguments),
         Benchmark::Ranges { arguments } => long::trial(root, "bench_ranges", arguments),
+        Benchmark::Console { arguments } => long::trial(root, "bench_console", arguments),
         Benchmark::Watchers { arguments } => long::trial(root, "bench_watchers", arguments),
         Benchmark::Kafka { arguments } => long::kafka(root, arguments),
         Benchmark::Nacos { arguments } => long::trial(root, "bench_nacos", arguments),

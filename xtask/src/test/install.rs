@@ -16,7 +16,7 @@ struct Package {
     files: &'static [&'static str],
 }
 
-const PACKAGES: [Package; 17] = [
+const PACKAGES: [Package; 20] = [
     Package { name: "etcd-client", reason: "etcdctl", files: &["bin/etcdctl"] },
     Package { name: "etcd-server", reason: "the flags of the real etcd", files: &["bin/etcd"] },
     Package { name: "zookeeper", reason: "zkCli.sh", files: &["share/zookeeper/bin/zkCli.sh"] },
@@ -40,6 +40,13 @@ const PACKAGES: [Package; 17] = [
     },
     Package { name: "maven", reason: "the jars of Kafka and RocketMQ", files: &["bin/mvn"] },
     Package { name: "haproxy", reason: "its checks of members", files: &["sbin/haproxy"] },
+    Package { name: "chromium", reason: "the tests of the console", files: &["bin/chromium"] },
+    Package { name: "chromium-driver", reason: "the tests of the console", files: &["bin/chromedriver"] },
+    Package {
+        name: "fonts-noto-cjk",
+        reason: "the console's Chinese pages",
+        files: &["share/fonts/opentype/noto/NotoSansCJK-Regular.ttc"],
+    },
     Package { name: "strace", reason: "a disk that hangs", files: &["bin/strace"] },
     Package { name: "curl", reason: "the commands of the manual", files: &["bin/curl"] },
     Package { name: "openssl", reason: "the certificates of the manual", files: &["bin/openssl"] },

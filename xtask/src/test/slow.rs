@@ -13,6 +13,7 @@ const SLOW: &[(&str, &str)] = &[
     ("conclave_kafka", "testing::replication::"),
     ("conclave_zookeeper", "migration::follow::"),
     ("cluster", "backups::a_backup_comes"),
+    ("cluster", "browser::"),
     ("cluster", "large_values::"),
     ("cluster", "live_import::"),
     ("cluster", "loading::slow::"),
@@ -50,6 +51,7 @@ mod tests {
         assert_eq!(both("drill"), [None, Some(vec![""])]);
         let slow = [
             "backups::a_backup_comes",
+            "browser::",
             "large_values::",
             "live_import::",
             "loading::slow::",

@@ -28,10 +28,18 @@ pub fn key(number: usize) -> String {
 /// # Errors
 /// Fails if a write does.
 pub async fn fill(address: &str, wanted: Fill) -> anyhow::Result<()> {
+    fill_named(address, wanted, PUTS, key).await
+}
+
+/// The same with these names, and this number of puts in a transaction.
+///
+/// # Errors
+/// Fails if a write does.
+pub async fn fill_named(address: &str, wanted: Fill, puts: usize, key: fn(usize) -> String) -> anyhow::Result<()> {
     let mut clients = JoinSet::new();
     for own in 0..CLIENTS {
         let client = Client::connect([address], None).await?;
-        clients.spawn(fill_share(client, own, wanted));
+        clients.spawn(fill_share(client, own, wanted, puts, key));
     }
     while let Some(done) = clients.join_next().await {
         done??;
@@ -39,9 +47,15 @@ pub async fn fill(address: &str, wanted: Fill) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn fill_share(mut client: Client, own: usize, wanted: Fill) -> anyhow::Result<()> {
-    for first in (own * PUTS..wanted.keys).step_by(CLIENTS * PUTS) {
-        let numbers = first..(first + PUTS).min(wanted.keys);
+async fn fill_share(
+    mut client: Client,
+    own: usize,
+    wanted: Fill,
+    puts: usize,
+    key: fn(usize) -> String,
+) -> anyhow::Result<()> {
+    for first in (own * puts..wanted.keys).step_by(CLIENTS * puts) {
+        let numbers = first..(first + puts).min(wanted.keys);
         let puts = numbers.map(|number| TxnOp::put(key(number), value(number, wanted.value), None));
         client.txn(Txn::new().and_then(puts.collect::<Vec<_>>())).await?;
     }

@@ -5,6 +5,7 @@
 //! | [`ensemble`] | an ensemble of real processes, killed and brought back by name |
 //! | [`process`] | processes that are waited for by event and never left behind |
 //! | [`admin`] | asking a member's admin address |
+//! | [`browser`] | headless Chromium as a user of the console |
 //! | [`certificates`] | certificates, made by openssl |
 //! | [`clients`] | etcdctl, zkCli.sh, Python and Go programs |
 //! | [`rocketmq`] | real brokers of RocketMQ, and programs with its client |
@@ -25,6 +26,7 @@
 //! Every wait is for an event; [`WAIT_TIMEOUT`] only says when a wait has failed.
 
 pub mod admin;
+pub mod browser;
 pub mod certificates;
 pub mod clients;
 pub mod command_line;

@@ -7,6 +7,7 @@ mod activity;
 mod admin;
 mod backups;
 mod bad_input;
+mod browser;
 mod console;
 mod console_overview;
 mod dev;
