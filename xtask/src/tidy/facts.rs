@@ -12,9 +12,10 @@ const ERRORS: (&str, &str) = ("docs/operations.md", "## Errors");
 /// The source with the names of the metrics.
 const METRICS: &str = "crates/frame/admin/src/metrics.rs";
 /// Sections of the configuration.
-const SECTIONS: [&str; 14] = [
+const SECTIONS: [&str; 15] = [
     "admin",
     "backup",
+    "console",
     "etcd",
     "eureka",
     "kafka",
