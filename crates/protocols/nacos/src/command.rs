@@ -89,6 +89,9 @@ pub(crate) struct Write {
     /// The MD5 that the variant must have if it exists. Empty for any.
     #[prost(string, tag = "3")]
     pub(crate) cas_md5: String,
+    /// The variant must exist.
+    #[prost(bool, tag = "4")]
+    pub(crate) must_exist: bool,
 }
 
 /// The treatment of a variant that exists already.
@@ -128,6 +131,9 @@ pub(crate) struct Remove {
     pub(crate) author: Author,
     #[prost(message, required, tag = "4")]
     pub(crate) retention: Retention,
+    /// Each variant must exist and have this MD5, or none is deleted.
+    #[prost(string, optional, tag = "5")]
+    pub(crate) cas_md5: Option<String>,
 }
 
 /// Creates or updates a namespace.
@@ -159,7 +165,7 @@ pub(crate) enum Verdict {
     /// The leader does not know the request.
     Unknown = 0,
     Done = 1,
-    /// The variant's MD5 is not [`Write::cas_md5`].
+    /// The variant's MD5 is not [`Write::cas_md5`] or [`Remove::cas_md5`].
     Changed = 2,
     Exists = 3,
     Absent = 4,

@@ -5,10 +5,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use frontend::view::browser::{BrowseError, BrowseErrorKind, BrowseResult, Entry, Listing, Query, Row, RowKind, Table};
-use frontend::view::{Severity, Text};
+use frontend::view::Text;
+use frontend::view::browser::{
+    BrowseError, BrowseErrorKind, BrowseResult, Entry, ItemClients, Listing, Query, Row, RowKind, Table,
+};
 use node::{Failure, View};
-use state::State;
 
 use super::tree::Tree;
 use super::{CONFIGURATIONS, history, optional, split};
@@ -87,14 +88,14 @@ pub(super) fn read(shared: &Shared, caller: &Caller, name: &[u8]) -> BrowseResul
         return Err(not_found());
     }
     let mut entry = Entry::of(describe(Row::new(name), config.as_ref()));
+    entry.can_put = admit(shared, caller, Action::Write, &key).is_ok();
     if let Some(config) = config {
-        let may_write = admit(shared, caller, Action::Write, &key).is_ok();
         entry = with_details(entry, &config);
         (entry.value, entry.version) = (Some(config.content.into_bytes()), config.md5);
-        (entry.can_put, entry.can_delete) = (may_write, may_write);
+        entry.can_delete = entry.can_put;
     }
     entry.subject = Some(key.subject());
-    entry = with_listeners(entry, shared.configs.listeners_of_key(&view, &key), &view, &key, &variant);
+    entry.clients = Some(Text::new("Listeners", "监听者"));
     if others(&checksums).next().is_some() {
         let variants = others(&checksums).map(|checksum| variant_row(&key, checksum));
         entry = entry.table(Table::new("variants", Text::new("Beta and tagged variants", "灰度版本"), variants));
@@ -127,32 +128,26 @@ fn variant_row(key: &ConfigKey, checksum: &Checksum) -> Row {
         .field("beta_addresses", optional(&checksum.beta_addresses))
 }
 
-/// Outdated listeners come first, so a table that is cut still has them.
-fn with_listeners(
-    entry: Entry,
-    mut listeners: Vec<Listener>,
-    state: &State,
-    key: &ConfigKey,
-    variant: &Variant,
-) -> Entry {
-    listeners.sort_by(|one, other| (one.is_current, &one.address).cmp(&(other.is_current, &other.address)));
-    let (count, outdated) = (listeners.len(), listeners.iter().filter(|listener| !listener.is_current).count());
-    let versions = if listeners.is_empty() { BTreeMap::new() } else { history::ids_by_md5(state, key, variant) };
-    let rows = listeners.into_iter().map(|listener| {
+/// This member's listeners of a configuration, each with the version that it has.
+pub(super) fn listeners(shared: &Shared, name: &[u8]) -> Option<ItemClients> {
+    let ((key, variant), view) = (parse(name)?, shared.member.view());
+    config::check_key(&key).ok()?;
+    let mut listeners = shared.configs.listeners_of_key(&view, &key);
+    listeners.sort_by(|one, other| one.address.cmp(&other.address));
+    let versions = if listeners.is_empty() { BTreeMap::new() } else { history::ids_by_md5(&view, &key, &variant) };
+    let describe = |listener: &Listener| {
         Row::new(&listener.address)
-            .severity((!listener.is_current).then_some(Severity::Warning))
             .field("port", listener.port.map(|port| port.to_string()))
             .field("application", optional(&listener.application))
-            .field("current", listener.is_current)
             .field("content_version", versions.get(&listener.md5).map(u64::to_string))
             .field("md5", optional(&listener.md5))
             .field("push_pending", listener.is_push_pending)
             .field("long_poll", listener.is_long_poll)
-            .field("version", listener.client_version)
-    });
-    let table = Table::new("listeners", Text::new("Listeners", "监听者"), rows).local();
-    let entry = Entry { severity: (outdated > 0).then_some(Severity::Warning), ..entry };
-    entry.field("listeners", count).field("outdated_listeners", outdated).table(table)
+            .field("version", listener.client_version.as_deref())
+    };
+    let checksums = rows::checksums(&view, &key);
+    let version = checksums.named(&variant.name()).map(|checksum| checksum.md5.clone()).unwrap_or_default();
+    Some(ItemClients { version, ..ItemClients::of(&listeners, |listener| !listener.is_current, describe) })
 }
 
 /// A variant that the caller may write, with the newest state.
@@ -164,12 +159,9 @@ struct Target {
 }
 
 impl Target {
-    /// Refuses unless the variant has the MD5 `expected`, or is absent for `None`.
-    ///
-    /// The leader compares again for a creation, and for the publication of a variant that exists. Its requests have no
-    /// other condition. So a deletion is not atomic with this check, and a publication may follow a deletion in between.
+    /// Refuses unless the variant has the MD5 `expected`, or is absent for `None`. The leader compares again.
     async fn checked(shared: &Shared, caller: &Caller, name: &[u8], expected: Option<&str>) -> BrowseResult<Target> {
-        let (key, variant) = parse(name).ok_or_else(|| invalid("invalid name: use NAMESPACE/GROUP/DATAID"))?;
+        let (key, variant) = parse(name).ok_or_else(invalid_name)?;
         admit(shared, caller, Action::Write, &key)?;
         let view = caller.member.barrier().await.map_err(|failure| Failure::NotApplied(failure.reason().clone()))?;
         let current = rows::config(&view, &key, &variant);
@@ -185,6 +177,10 @@ impl Target {
 
 fn invalid(message: &str) -> BrowseError {
     BrowseError::new(BrowseErrorKind::Invalid, message)
+}
+
+fn invalid_name() -> BrowseError {
+    invalid("invalid name: use NAMESPACE/GROUP/DATAID")
 }
 
 /// Publishes a content. The variant keeps its details, and a deleted one gets those of the version that is restored.
@@ -220,13 +216,9 @@ pub(super) async fn put(
         }
         Variant::Beta | Variant::Formal => String::new(),
     };
-    let (is_new, cas_md5, source_user) = (expected.is_none(), expected.unwrap_or_default(), AUTHOR.to_owned());
+    let (cas_md5, source_user) = (expected.unwrap_or_default(), AUTHOR.to_owned());
     let publication = Publication { key, content, details, tag, beta_addresses, cas_md5, source_user };
-    if is_new {
-        Ok(config::create(shared, caller, publication).await?)
-    } else {
-        Ok(config::publish(shared, caller, publication).await?)
-    }
+    Ok(config::publish_if_unchanged(shared, caller, publication).await?)
 }
 
 /// The type that the end of a data ID suggests. An unknown type becomes `text`.
@@ -240,6 +232,6 @@ fn kind_of(data_id: &str) -> &str {
 
 /// Deletes one variant. The others stay.
 pub(super) async fn delete(shared: &Shared, caller: &Caller, name: &[u8], expected: &str) -> BrowseResult<()> {
-    let Target { key, variant, .. } = Target::checked(shared, caller, name, Some(expected)).await?;
-    Ok(config::remove(shared, caller, &key, &variant).await?)
+    let (key, variant) = parse(name).ok_or_else(invalid_name)?;
+    Ok(config::remove_if_unchanged(shared, caller, &key, &variant, expected).await?)
 }

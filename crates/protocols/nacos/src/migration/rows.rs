@@ -68,7 +68,7 @@ impl Rows {
         let config = Config { content: source.content, md5, details, author, ..Config::default() };
         self.configs += 1;
         self.decide(Kind::Publish(Publish {
-            writes: vec![Write { key: key.encode(), config, cas_md5: String::new() }],
+            writes: vec![Write { key: key.encode(), config, ..Write::default() }],
             policy: Policy::Overwrite.into(),
             retention: Retention { milliseconds: u64::MAX, versions: 1, bytes: 0 },
             max_variants: 0,

@@ -46,6 +46,7 @@ fn check(state: &State, write: &Write, max_variants: u64) -> Result<bool, Verdic
     match checksums.named(&write.config.variant) {
         Some(old) if !write.cas_md5.is_empty() && write.cas_md5 != old.md5 => Err(Verdict::Changed),
         Some(_) => Ok(true),
+        None if write.must_exist => Err(Verdict::Changed),
         None if !write.config.variant.is_empty() && others as u64 >= max_variants => Err(Verdict::TooMany),
         None => Ok(false),
     }
@@ -87,6 +88,14 @@ fn inherit(config: &mut Config, old: &Config) {
 }
 
 pub(super) fn remove(context: &Context, transaction: &mut Transaction<'_>, remove: &Remove) -> Verdict {
+    if let Some(md5) = &remove.cas_md5 {
+        let has_md5 = |key: &Vec<u8>| {
+            checksums(transaction.state(), key).named(&remove.variant).is_some_and(|checksum| checksum.md5 == *md5)
+        };
+        if !remove.keys.iter().all(has_md5) {
+            return Verdict::Changed;
+        }
+    }
     for key in &remove.keys {
         let (table, row_key) = place(key, &remove.variant);
         let Some(old) = transaction.state().get(table, &row_key).map(decode::<Config>) else { continue };

@@ -30,7 +30,7 @@ fn key(data_id: &str) -> ConfigKey {
 fn write(data_id: &str, variant: &Variant, content: &str) -> Write {
     let config =
         Config { content: content.to_owned(), md5: md5_of(content), variant: variant.name(), ..Config::default() };
-    Write { key: key(data_id).encode(), config, cas_md5: String::new() }
+    Write { key: key(data_id).encode(), config, ..Write::default() }
 }
 
 fn formal(data_id: &str, content: &str) -> Write {
@@ -47,7 +47,13 @@ fn publish(write: Write) -> Kind {
 
 fn remove(data_id: &str, variant: &Variant) -> Kind {
     let keys = vec![key(data_id).encode()];
-    Kind::Remove(Remove { keys, variant: variant.name(), author: Author::default(), retention: RETENTION })
+    Kind::Remove(Remove {
+        keys,
+        variant: variant.name(),
+        author: Author::default(),
+        retention: RETENTION,
+        cas_md5: None,
+    })
 }
 
 fn stored(state: &State, data_id: &str) -> Config {
@@ -74,6 +80,25 @@ fn compare_and_set_creates_freely_and_replaces_only_the_named_content() {
     assert_eq!(state.hash(), before);
     assert_eq!(decide(&mut state, swap("one", "two")), Verdict::Done);
     assert_eq!(stored(&state, "a").content, "two");
+}
+
+#[test]
+fn a_stale_editor_neither_deletes_a_newer_content_nor_brings_back_a_deleted_one() {
+    let mut state = State::new(&SPECS);
+    let replace = |old: &str| publish(Write { cas_md5: md5_of(old), must_exist: true, ..formal("a", "new") });
+    let delete = |cas_md5: String| {
+        let keys = vec![key("a").encode()];
+        Kind::Remove(Remove { keys, retention: RETENTION, cas_md5: Some(cas_md5), ..Remove::default() })
+    };
+    decide(&mut state, publish(formal("a", "one")));
+    assert_eq!(decide(&mut state, replace("one")), Verdict::Done);
+    let before = state.hash();
+    assert_eq!([md5_of("one"), String::new()].map(|md5| decide(&mut state, delete(md5))), [Verdict::Changed; 2]);
+    assert_eq!(state.hash(), before);
+    assert_eq!(decide(&mut state, delete(md5_of("new"))), Verdict::Done);
+    let before = state.hash();
+    assert_eq!([replace("new"), delete(md5_of("new"))].map(|kind| decide(&mut state, kind)), [Verdict::Changed; 2]);
+    assert_eq!(state.hash(), before);
 }
 
 #[test]

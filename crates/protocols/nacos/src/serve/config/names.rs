@@ -11,7 +11,7 @@ pub(super) const TAG_BYTES: usize = 16;
 /// The characters of a name beside ASCII letters and digits.
 const MARKS: &str = "_-.:";
 
-pub(super) fn check_key(key: &ConfigKey) -> Result<(), Error> {
+pub(crate) fn check_key(key: &ConfigKey) -> Result<(), Error> {
     for (parameter, name, most) in [("dataId", &key.data_id, DATA_ID_BYTES), ("group", &key.group, GROUP_BYTES)] {
         if name.is_empty() {
             return Err(Error::Missing(parameter));

@@ -57,10 +57,16 @@ pub(crate) async fn publish(shared: &Shared, caller: &Caller, publication: Publi
     Ok(())
 }
 
-/// Writes one variant that must not exist.
-pub(crate) async fn create(shared: &Shared, caller: &Caller, publication: Publication) -> Result<(), Error> {
+/// Writes one variant that must have [`Publication::cas_md5`]. If that is empty, the variant must not exist.
+pub(crate) async fn publish_if_unchanged(
+    shared: &Shared,
+    caller: &Caller,
+    publication: Publication,
+) -> Result<(), Error> {
     let write = checked(shared, caller, publication)?;
-    if write_all(shared, caller, vec![write], Policy::Abort).await?.verdict() != Verdict::Done {
+    let must_exist = !write.cas_md5.is_empty();
+    let policy = if must_exist { Policy::Overwrite } else { Policy::Abort };
+    if write_all(shared, caller, vec![Write { must_exist, ..write }], policy).await?.verdict() != Verdict::Done {
         return Err(Error::Conflict("the configuration exists already".to_owned()));
     }
     shared.configs.publications.fetch_add(1, Ordering::Relaxed);
@@ -150,7 +156,7 @@ fn checked(shared: &Shared, caller: &Caller, publication: Publication) -> Result
         beta_addresses,
         ..Config::default()
     };
-    Ok(Write { key: key.encode(), config, cas_md5: cas_md5.trim().to_owned() })
+    Ok(Write { key: key.encode(), config, cas_md5: cas_md5.trim().to_owned(), must_exist: false })
 }
 
 async fn write_all(shared: &Shared, caller: &Caller, writes: Vec<Write>, policy: Policy) -> Result<Outcome, Error> {
@@ -170,24 +176,45 @@ async fn write_all(shared: &Shared, caller: &Caller, writes: Vec<Write>, policy:
 /// Deletes one variant, if it exists. The other variants stay.
 pub(crate) async fn remove(shared: &Shared, caller: &Caller, key: &ConfigKey, variant: &Variant) -> Result<(), Error> {
     names::check_variant(variant)?;
-    remove_all(shared, caller, std::slice::from_ref(key), variant).await
+    remove_all(shared, caller, std::slice::from_ref(key), variant, None).await
+}
+
+/// Deletes one variant that must have this MD5.
+pub(crate) async fn remove_if_unchanged(
+    shared: &Shared,
+    caller: &Caller,
+    key: &ConfigKey,
+    variant: &Variant,
+    md5: &str,
+) -> Result<(), Error> {
+    names::check_variant(variant)?;
+    remove_all(shared, caller, std::slice::from_ref(key), variant, Some(md5.to_owned())).await
 }
 
 /// Deletes the formal variants with these IDs, in one transaction.
 pub(crate) async fn remove_by_ids(shared: &Shared, caller: &Caller, ids: &[u64]) -> Result<(), Error> {
     let view = newest_view(shared).await;
-    remove_all(shared, caller, &read::keys_of(&view, ids), &Variant::Formal).await
+    remove_all(shared, caller, &read::keys_of(&view, ids), &Variant::Formal, None).await
 }
 
-async fn remove_all(shared: &Shared, caller: &Caller, keys: &[ConfigKey], variant: &Variant) -> Result<(), Error> {
+async fn remove_all(
+    shared: &Shared,
+    caller: &Caller,
+    keys: &[ConfigKey],
+    variant: &Variant,
+    cas_md5: Option<String>,
+) -> Result<(), Error> {
     keys.iter().try_for_each(|key| admit(shared, caller, Action::Write, key))?;
     let remove = Remove {
         keys: keys.iter().map(ConfigKey::encode).collect(),
         variant: variant.name(),
         author: author(caller, String::new()),
         retention: retention(shared),
+        cas_md5,
     };
-    submit(caller, Kind::Remove(remove)).await?;
+    if submit(caller, Kind::Remove(remove)).await?.verdict() == Verdict::Changed {
+        return Err(Error::Conflict("the configuration was changed or deleted after it was read".to_owned()));
+    }
     Ok(())
 }
 
