@@ -43,7 +43,7 @@ pub(crate) fn explain_local(shared: &Shared, subject: &str) -> Vec<String> {
     }
     let Some([namespace, group, name]) = parts(subject, "service/") else { return Vec::new() };
     let service = ServiceName::new(namespace, group, name);
-    let subscribers = shared.naming.subscribers(|subscriber| subscriber.service == service);
+    let subscribers = shared.naming.subscribers_of(&service);
     let waiting = subscribers.iter().filter(|subscriber| subscriber.is_push_pending);
     let waiting = list(waiting.map(|subscriber| client(&subscriber.address.to_string(), &subscriber.application)));
     vec![format!("subscribers: {}. With an unacknowledged push: {waiting}.", subscribers.len())]

@@ -68,6 +68,11 @@ super::words! {
     WHY: "Why", "原因";
     EVENT: "Event", "事件";
     NO_EXPLANATION: "This member has no explanation for this item.", "此节点没有关于此条目的说明。";
+    CLIENT: "Client", "客户端";
+    STATE: "State", "状态";
+    UP_TO_DATE: "up to date", "已是最新";
+    OUTDATED: "outdated", "未更新";
+    client_counts(count, outdated): "Clients: {count}. Outdated: {outdated}.", "共 {count} 个客户端，其中 {outdated} 个未更新。";
     no_such_item(name): "The item {name} does not exist.", "条目 {name} 不存在。";
     value_cut(shown, size): "Only the first {shown} of {size} are shown. The download has the whole value.",
         "仅显示前 {shown}，共 {size}。下载可获得完整的值。";
@@ -127,7 +132,8 @@ super::words! {
     // Other changes.
     RESTORE: "Restore", "回滚";
     RESTORED: "The old value is restored as a new version.", "已回滚，旧值已写为新版本。";
-    RESTORE_CREATES: "The item does not exist now, so the restore creates it.", "此条目当前不存在，回滚将重新创建它。";
+    RESTORE_CREATES: "The item does not exist now, so the restore creates it. It has no lease or session, so it stays until it is deleted.",
+        "此条目当前不存在，回滚将重新创建它。它不绑定租约或会话，将一直保留，直到被删除。";
     RESTORE_NEVER_DELETES: "This version is a deletion, and a restore never deletes. Choose a version with a value.",
         "此版本是一次删除，而回滚不会删除条目。请选择有值的版本。";
     DELETE: "Delete", "删除";

@@ -3,6 +3,7 @@
 //! The console checks its own roles before each call. It shows and searches values only for callers that may see values.
 //! So names, fields, tables and errors hold no values and no secrets.
 
+mod clients;
 mod entry;
 mod error;
 mod listing;
@@ -16,6 +17,7 @@ use std::sync::Arc;
 
 use node::{Failure, Handle, Reason, View};
 
+pub use clients::{ItemClient, ItemClients};
 pub use entry::{Action, Entry, History, HistoryQuery, Table, Version};
 pub use error::{BrowseError, BrowseErrorKind, BrowseResult};
 pub use listing::{Link, Listing, Query, Row, RowKind, Search};
@@ -28,7 +30,7 @@ use crate::BoxFuture;
 ///
 /// The plain methods run on blocking threads of the protocol's runtime. They read one [`readable_state`] and need no leader.
 /// The futures run on that runtime. Every argument comes from a client: an unknown collection is [`BrowseErrorKind::NotFound`].
-/// Each method checks the caller as the protocol's own port would.
+/// Each method with a caller checks it as the protocol's own port would.
 pub trait Browser: Send + Sync {
     /// Its collections, the most used one first.
     fn collections(&self) -> &'static [Collection];
@@ -54,6 +56,13 @@ pub trait Browser: Send + Sync {
 
     /// One item.
     fn read(&self, caller: &Caller, collection: &str, name: &[u8]) -> BrowseResult<Entry>;
+
+    /// This member's clients of an item that has [`Entry::clients`].
+    ///
+    /// It checks no caller. The console has read the item first, and the admin address demands the role reader.
+    fn clients_of(&self, _collection: &str, _name: &[u8]) -> ItemClients {
+        ItemClients::default()
+    }
 
     /// The versions of an item, which may be deleted by now. See [`Collection::has_history`].
     fn history(&self, _caller: &Caller, _collection: &str, _query: &HistoryQuery) -> BrowseResult<History> {

@@ -156,7 +156,7 @@ fn application_item(state: &State, application: &Application) -> Entry {
     // A table that is cut still has the instances that take no calls.
     rows.sort_by_key(|(is_up, _)| *is_up);
     let table = Table::new("instances", Text::new("Instances", "实例列表"), rows.into_iter().map(|(_, row)| row));
-    let entry = Entry::of(application_row(Row::new(&application.name), &statuses)).table(table);
+    let entry = Entry::of(application_row(Row::new(&application.name).kind(RowKind::Parent), &statuses)).table(table);
     Entry { subject: Some(application.name.clone()), ..entry }
 }
 

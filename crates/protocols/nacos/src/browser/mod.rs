@@ -12,8 +12,8 @@ mod tree;
 
 use frontend::BoxFuture;
 use frontend::view::browser::{
-    self, BrowseError, BrowseErrorKind, BrowseResult, Change, Collection, Entry, History, HistoryQuery, Listing, Login,
-    Query,
+    self, BrowseError, BrowseErrorKind, BrowseResult, Change, Collection, Entry, History, HistoryQuery, ItemClients,
+    Listing, Login, Query, readable_state,
 };
 use frontend::view::{Browser, Text};
 
@@ -67,6 +67,7 @@ impl Browser for Shared {
         password: &'a str,
     ) -> BoxFuture<'a, BrowseResult<Login>> {
         Box::pin(async move {
+            readable_state(&self.member)?;
             if !self.has_login() {
                 return Err(BrowseError::unsupported("login"));
             }
@@ -101,6 +102,15 @@ impl Browser for Shared {
             LOCKS => locks::read(self, &caller, name),
             _ => Err(BrowseError::not_found("collection")),
         }
+    }
+
+    fn clients_of(&self, collection: &str, name: &[u8]) -> ItemClients {
+        let clients = match collection {
+            CONFIGURATIONS => configs::listeners(self, name),
+            SERVICES => naming::subscribers(self, name),
+            _ => None,
+        };
+        clients.unwrap_or_default()
     }
 
     fn history(&self, caller: &browser::Caller, collection: &str, query: &HistoryQuery) -> BrowseResult<History> {
@@ -144,8 +154,12 @@ fn anonymous(shared: &Shared, caller: &browser::Caller) -> Caller {
 
 /// The console's user as a client of Nacos. It has a user if and only if authentication is on.
 fn identify(shared: &Shared, caller: &browser::Caller) -> BrowseResult<Caller> {
+    // The last snapshot may lack the administrator, and authentication would then be off.
+    readable_state(&shared.member)?;
     if !auth::is_enabled(shared) {
-        caller.check_certificate(shared.settings.listener.demands_certificates())?;
+        // A login from before cannot be checked, so it replaces no certificate.
+        let without_login = browser::Caller { login: None, ..*caller };
+        without_login.check_certificate(shared.settings.listener.demands_certificates())?;
         return Ok(anonymous(shared, caller));
     }
     let login = caller.login.as_ref().ok_or_else(|| login_needed("authentication is on: log in as a user of Nacos"))?;

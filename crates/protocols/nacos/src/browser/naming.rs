@@ -3,7 +3,7 @@
 //! A service is named `NAMESPACE/GROUP/NAME`, and its instances add `/IP:PORT@CLUSTER`. Metadata may hold secrets, so they are
 //! the value of an item, as JSON.
 
-use frontend::view::browser::{Action, BrowseError, BrowseResult, Entry, Listing, Query, Row, Table};
+use frontend::view::browser::{Action, BrowseError, BrowseResult, Entry, ItemClients, Listing, Query, Row, Table};
 use frontend::view::{Severity, Text};
 use registry::{Address, Instance, Listed, Metadata, Publisher, ServiceName};
 
@@ -132,7 +132,6 @@ fn subscriber_row(subscriber: &Subscriber) -> Row {
         .field("application", subscriber.application.as_str())
         .field("version", subscriber.agent.as_str())
         .field("clusters", optional(&subscriber.clusters))
-        .field("push_pending", subscriber.is_push_pending)
 }
 
 /// The action that changes whether clients get this instance.
@@ -169,17 +168,22 @@ pub(super) fn read_service(shared: &Shared, caller: &Caller, name: &[u8]) -> Bro
         let row = instance_row(Row::new(&own), listed).link(INSTANCES, format!("{service}/{own}"));
         if may_write { row.action(switch(&listed.instance)) } else { row }
     });
-    let subscribers = naming::subscribers(shared, caller, &service)?;
     let entry = Entry::of(service_row(Row::new(name), &all))
         .field("ephemeral", !settings.persistent)
         .field("protect_threshold", settings.protect_threshold.to_string())
-        .field("subscribers", subscribers.len())
-        .table(Table::new("instances", Text::new("Instances", "实例列表"), instances))
-        .table(
-            Table::new("subscribers", Text::new("Subscribers", "订阅者列表"), subscribers.iter().map(subscriber_row))
-                .local(),
-        );
-    Ok(Entry { value: Some(json(&settings.metadata)), subject: Some(format!("service/{service}")), ..entry })
+        .table(Table::new("instances", Text::new("Instances", "实例列表"), instances));
+    Ok(Entry {
+        value: Some(json(&settings.metadata)),
+        subject: Some(format!("service/{service}")),
+        clients: Some(Text::new("Subscribers", "订阅者列表")),
+        ..entry
+    })
+}
+
+/// This member's subscribers of a service. One that has not acknowledged a push is outdated.
+pub(super) fn subscribers(shared: &Shared, name: &[u8]) -> Option<ItemClients> {
+    let subscribers = shared.naming.subscribers_of(&parse_service(name).ok()?);
+    Some(ItemClients::of(&subscribers, |subscriber| subscriber.is_push_pending, subscriber_row))
 }
 
 pub(super) fn read_instance(shared: &Shared, caller: &Caller, name: &[u8]) -> BrowseResult<Entry> {

@@ -8,7 +8,7 @@ use frontend::view::browser::BrowseErrorKind::{
     self, Compacted, Conflict, Invalid, LoginNeeded, NotAllowed, NotFound, TooLarge,
 };
 use frontend::view::browser::{Caller, Change, Entry, History, HistoryQuery, Query, Row, Search};
-use frontend::view::{Browser, Fields, Severity};
+use frontend::view::{Browser, Fields};
 use serde_json::json;
 
 use crate::auth::{FAST_HASHES, LOGINS, create_users};
@@ -244,12 +244,13 @@ async fn a_publication_reaches_a_listener_and_the_table_tells_its_version() {
 
     let versions = console.history(APP, None, 2).unwrap().versions;
     let listener = || {
-        let entry = console.read(CONFIGS, APP).unwrap();
-        (entry.severity, ["current", "content_version"].map(|name| field(&rows(&entry, "listeners")[0].fields, name)))
+        let clients = console.browser.clients_of(CONFIGS, APP.as_bytes());
+        assert_labels(&clients.first[0].fields);
+        (clients.count, clients.outdated, field(&clients.first[0].fields, "content_version"))
     };
-    assert_eq!(listener(), (Some(Severity::Warning), ["no".to_owned(), versions[1].id.clone()]));
+    assert_eq!(listener(), (1, 1, versions[1].id.clone()));
     client.ok("ConfigQueryRequest", json!({"group": "G", "dataId": "app"})).await;
-    assert_eq!(listener(), (None, ["yes".to_owned(), versions[0].id.clone()]));
+    assert_eq!(listener(), (1, 0, versions[0].id.clone()));
 }
 
 #[tokio::test]
@@ -276,7 +277,7 @@ async fn an_instance_that_is_taken_offline_is_not_given_to_clients() {
     };
     let entry = console.read("services", service).unwrap();
     assert!(!format!("{entry:?}").contains("secret"), "metadata are values");
-    assert_eq!(rows(&entry, "subscribers").len(), 1);
+    assert_labels(&console.browser.clients_of("services", service.as_bytes()).first[0].fields);
     let offline = &rows(&entry, "instances")[0].actions[0];
     console.act("services", service, offline.name, &offline.argument).await.unwrap();
     assert_eq!(listed().await, [81]);

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::ops::Bound::{Excluded, Included};
 use std::ops::ControlFlow;
 
+use frontend::view::Text;
 use frontend::view::browser::{BrowseResult, Listing, Query, RowKind, Scan};
 use state::{Change, ChangeRef, State};
 
@@ -16,6 +17,15 @@ use crate::wire::permission::READ;
 
 /// The deleted children that are collected for one page. That is more than a page has rows.
 const DELETED_MAX: usize = 1001;
+
+const ONLY_NEWEST: Text = Text::new(
+    "Older deleted nodes may be missing: the list covers only the newest changes.",
+    "可能缺少较早删除的节点：列表仅涵盖最近的变更。",
+);
+const NOT_SEARCHED: Text = Text::new(
+    "This search finds no deleted nodes. Open their folder, or search by the start of the name.",
+    "此查询不包含已删除的节点。请打开其所在目录，或按名称前缀查询。",
+);
 
 /// One page of the nodes that the caller may list. The top of the list is the root with its children.
 pub(super) fn list(rights: &Rights<'_>, asked: &Query) -> BrowseResult<Listing> {
@@ -35,12 +45,16 @@ pub(super) fn list(rights: &Rights<'_>, asked: &Query) -> BrowseResult<Listing> 
         // This cursor is before the keys of all children.
         _ = lister.scan.offer_at(&children, path::ROOT.as_bytes(), &[], |row| node::describe(rights, path::ROOT, row));
     }
-    let deleted = if query.with_deleted && is_plain { lister.deleted(parent, &children) } else { BTreeSet::new() };
+    let (deleted, gap) = if query.with_deleted && is_plain {
+        lister.deleted(parent, &children)
+    } else {
+        (BTreeSet::new(), query.with_deleted.then_some(NOT_SEARCHED))
+    };
     if lister.children(&children, deleted).is_continue() && !is_plain {
         _ = lister.descendants(parent, &prefix);
     }
     let total = count_prefix(rights.state, &children) + count_prefix(rights.state, &prefix);
-    Ok(Listing { total: Some(total), ..lister.scan.finish() })
+    Ok(Listing { total: Some(total), gap, ..lister.scan.finish() })
 }
 
 /// The nodes at any depth below a node.
@@ -132,8 +146,8 @@ impl<'a> Lister<'a> {
         flow
     }
 
-    /// The first keys of deleted children from the cursor on. One search of the feed finds the newest deletions only.
-    fn deleted(&self, parent: &str, prefix: &[u8]) -> BTreeSet<Vec<u8>> {
+    /// The first keys of deleted children from the cursor on. A sentence says if the search of the feed has ended early.
+    fn deleted(&self, parent: &str, prefix: &[u8]) -> (BTreeSet<Vec<u8>>, Option<Text>) {
         let (state, tree, start) = (self.rights.state, self.rights.tree(), &self.query.start[..]);
         let newest = tree.node(parent).map_or(u64::MAX, |node| tree.children_modified(parent, &node));
         let mut keys = BTreeSet::new();
@@ -145,7 +159,7 @@ impl<'a> Lister<'a> {
             }
             ControlFlow::Continue(())
         };
-        feed::search(state, self.rights.readable_from(parent)..=newest, feed::COST_MAX, is_wanted, collect);
-        keys
+        let rest = feed::search(state, self.rights.readable_from(parent)..=newest, feed::COST_MAX, is_wanted, collect);
+        (keys, rest.map(|_| ONLY_NEWEST))
     }
 }

@@ -140,6 +140,11 @@ async fn lists_have_the_children_and_searches_go_to_any_depth() {
     let rows = user.rows(Query { with_deleted: true, ..folder("/app/", "") }).unwrap();
     assert_eq!(names(&rows), ["/app/a", "/app/ab", "/app/b"]);
     assert_eq!((rows[1].kind, user.read("/app/ab").err()), (RowKind::Deleted, Some(NotFound)));
+    let has_gap = |query| {
+        user.browser.list(&user.caller, "znodes", &Query { with_deleted: true, ..query }).unwrap().gap.is_some()
+    };
+    assert_eq!([folder("/app/", ""), search("/app/", "ab", false)].map(has_gap), [false, true]);
+    assert_eq!(["/app/a", "/app/b"].map(|path| user.read(path).unwrap().is_parent), [true, false]);
 }
 
 #[tokio::test]

@@ -29,9 +29,10 @@ pub(super) async fn edit(context: Context) -> Answer {
     let place = Place::of(context)?;
     let (name, caller) = (place.name()?, place.changing_caller()?);
     let entry = place.read(&caller, name).await?;
-    let Some(value) = entry.value.filter(|_| entry.can_put) else {
+    if !entry.can_put {
         return Err(Refusal::new(StatusCode::FORBIDDEN, place.say(words::NOT_EDITABLE)));
-    };
+    }
+    let value = entry.value.unwrap_or_default();
     check_size(&place, &value).map_err(|error| place.refusal(&error))?;
     let editor = Editor { place: &place, name: name.to_vec(), expected: Some(entry.version), folder: None };
     editor.page(words::EDIT, &editor.form(&Draft::of(&value)))

@@ -43,9 +43,10 @@ async fn of_resource(protocol: Protocol) -> Answer {
 async fn explanation(protocol: &Protocol, subject: &str) -> Result<Markup, Refusal> {
     let (admin, front_end, subject) = (protocol.context.admin(), protocol.front_end, subject.to_owned());
     let member = admin.handle().cloned().ok_or(Refusal::Starting)?;
+    let start = format!("{}{}: ", admin::LOCAL_SENTENCE, admin.member());
     let explain = move |view: &dyn ProtocolView| {
         let mut explanation = front_end.explain(&member.view(), &subject)?;
-        explanation.answer.extend(view.explain_local(&subject));
+        explanation.answer.extend(view.explain_local(&subject).iter().map(|line| format!("{start}{line}")));
         Ok::<_, UnknownSubject>(explanation)
     };
     let Ok(explanation) = admin.call(protocol.name(), explain).await? else {

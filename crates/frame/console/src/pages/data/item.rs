@@ -8,7 +8,7 @@ use frontend::view::browser::{Action, Entry, Row, Table};
 use maud::{Markup, html};
 
 use super::place::Place;
-use super::{history, rows, value};
+use super::{clients, history, rows, value};
 use crate::html::{self, Tone};
 use crate::query::Link;
 use crate::words::{data as words, shell};
@@ -32,10 +32,15 @@ pub(super) async fn show(context: Context) -> Answer {
     let (name, caller) = (place.name()?, place.caller()?);
     let entry = place.find(&caller, name).await.map_err(|error| place.refusal(&error))?;
     let entry = entry.as_ref();
+    let clients = match entry.and_then(|entry| Some((entry.clients?, &entry.version))) {
+        Some((title, version)) => clients::section(&place, name, title, version).await?,
+        None => html! {},
+    };
     let details = html! {
         @if let Some(entry) = entry {
             (html::section("fields", place.say(words::DETAILS), rows::facts(&place.protocol, &entry.fields)))
             @for table in &entry.tables { (related(&place, name, table)) }
+            (clients)
         }
     };
     let content = match entry {
@@ -71,6 +76,9 @@ pub(super) fn tabs(place: &Place, name: &[u8], has_subject: bool, current: Tab) 
 
 fn tools(place: &Place, name: &[u8], entry: &Entry) -> Markup {
     html! {
+        @if let Some(folder) = place.folder_of_children(name).filter(|_| entry.is_parent) {
+            (place.button("children", &place.folder_link("data", &folder), words::CHILDREN))
+        }
         @if place.may_change() {
             @if entry.can_put { (place.button("edit", &place.item_link("edit", name), words::EDIT)) }
             (actions(place, name, &entry.actions))

@@ -70,6 +70,7 @@ pub(super) async fn show(context: Context) -> Answer {
         (list.search_form())
         @if listing.rows.is_empty() { (list.nothing(next.is_some(), goes_on.is_some())) } @else { (list.table(&listing)) }
         @if listing.is_local { p.note { (words::local_rows(place.language(), place.context().admin().member())) } }
+        @if let Some(sentence) = listing.gap { p.note id="gap" { (place.say(sentence)) } }
         (pager(&place.protocol, &list.link(), next.clone(), &list.progress(&listing, read)))
     };
     let mut response = place.context().show(place.page(list.folder, &body))?;
@@ -202,12 +203,8 @@ impl<'a> List<'a> {
 
     /// The link to the children of an item.
     fn children(&self, row: &Row) -> Markup {
-        let has_link = row.kind == RowKind::Parent && row.name.len() < NAME_BYTES_MAX;
-        let Some(separator) = self.place.collection.separator.filter(|_| has_link) else { return html! {} };
-        let mut folder = row.name.clone();
-        if folder.last() != Some(&separator) {
-            folder.push(separator);
-        }
+        let folder = self.place.folder_of_children(&row.name).filter(|_| row.kind == RowKind::Parent);
+        let Some(folder) = folder else { return html! {} };
         html! { a.children href=(self.folder_link(&folder)) { (self.place.say(words::CHILDREN)) } }
     }
 

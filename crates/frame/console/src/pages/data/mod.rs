@@ -5,10 +5,12 @@
 //! | `protocol`, `place` | the protocol and the collection of a request: links, calls and errors |
 //! | `index`, `list`, `resources` | all protocols; a folder or a search; the lists of a protocol without a browser |
 //! | `item`, `history`, `explain` | one item, its versions, and the causes of its state |
+//! | `clients` | the clients of one item on all members |
 //! | `edit`, `confirm` | the editor; restores, deletions and actions |
 //! | `rows`, `value` | tables of rows; values and their differences as HTML |
 //! | `encoding`, `notation`, `diff` | the text of an editor; JSON and hex dumps; the comparison of two values |
 
+mod clients;
 mod confirm;
 mod diff;
 mod edit;
@@ -27,6 +29,7 @@ pub(crate) mod rows;
 mod tests;
 mod value;
 
+pub(crate) use self::clients::ItemAnswers;
 use crate::{Need, Routes};
 
 pub(crate) fn routes(routes: &mut Routes) {

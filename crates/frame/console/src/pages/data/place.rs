@@ -140,6 +140,12 @@ impl Place {
         &name[..separator.map_or(0, |at| at + 1)]
     }
 
+    /// The folder that holds the children of an item, unless it is too long for a link.
+    pub(super) fn folder_of_children(&self, name: &[u8]) -> Option<Vec<u8>> {
+        let separator = self.collection.separator.filter(|_| name.len() < NAME_BYTES_MAX)?;
+        Some([name.strip_suffix(&[separator]).unwrap_or(name), &[separator]].concat())
+    }
+
     /// A link that looks like a button.
     pub(super) fn button(&self, id: &str, link: &Link, title: Text) -> Markup {
         html! { a.button id=(id) href=(link) { (self.say(title)) } }

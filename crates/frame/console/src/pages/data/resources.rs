@@ -1,7 +1,8 @@
 //! Lists of a protocol without a browser: the resources of its view, without search, values or changes.
 
+use axum::http::StatusCode;
 use frontend::ProtocolView;
-use frontend::view::browser::Row;
+use frontend::view::browser::{Row, readable_state};
 use frontend::view::{Page, Resource};
 use maud::html;
 
@@ -10,11 +11,14 @@ use super::protocol::Protocol;
 use super::rows;
 use crate::html;
 use crate::words::data as words;
-use crate::{Answer, Need};
+use crate::{Answer, Need, Refusal};
 
 pub(super) async fn show(protocol: Protocol) -> Answer {
     let context = &protocol.context;
     context.caller(protocol.name())?;
+    if let Some(Err(error)) = context.admin().handle().map(readable_state) {
+        return Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, error.message));
+    }
     let (kinds, name) = (context.admin().kinds(protocol.name())?, context.query.bytes("collection"));
     let kind = kinds.iter().find(|kind| name.is_none_or(|name| kind.name.as_bytes() == name));
     let kind = *kind.ok_or_else(|| protocol.unknown_list())?;

@@ -1,10 +1,10 @@
 //! Items of a [`super::Browser`]: one item with its related tables and actions, and its history.
 
-use super::Row;
+use super::{Row, RowKind};
 use crate::view::{Fields, Severity, Text, Value};
 
 /// The rows of a [`Table`].
-const TABLE_ROWS_MAX: usize = 200;
+pub(super) const TABLE_ROWS_MAX: usize = 200;
 /// The versions of one page of a [`History`].
 const VERSIONS_MAX: usize = 100;
 /// A page of a history with two versions takes no further one beyond these bytes.
@@ -29,15 +29,19 @@ pub struct Entry {
     pub subject: Option<String>,
     /// Related rows, such as its watchers, its owner or its access list.
     pub tables: Vec<Table>,
+    /// The title of its clients, if [`super::Browser::clients_of`] knows them. The console asks all members.
+    pub clients: Option<Text>,
+    /// It has children, like a [`RowKind::Parent`].
+    pub is_parent: bool,
     /// The actions that the caller may run.
     pub actions: Vec<Action>,
 }
 
 impl Entry {
-    /// An item with the fields and the severity of its row in the list.
+    /// An item with the fields, the kind and the severity of its row in the list.
     #[must_use]
     pub fn of(row: Row) -> Entry {
-        Entry { fields: row.fields, severity: row.severity, ..Entry::default() }
+        Entry { fields: row.fields, severity: row.severity, is_parent: row.kind == RowKind::Parent, ..Entry::default() }
     }
 
     /// Adds a field. Its name is in snake case, with the unit.

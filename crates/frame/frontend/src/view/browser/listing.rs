@@ -1,7 +1,7 @@
 //! Lists of a [`super::Browser`]: the query, and the rows of one page.
 
 use super::Action;
-use crate::view::{Fields, Severity, Value};
+use crate::view::{Fields, Severity, Text, Value};
 
 /// A request for one page of a list.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -42,6 +42,8 @@ pub struct Listing {
     pub next: Option<Vec<u8>>,
     /// The list has only what this member knows, such as its own clients.
     pub is_local: bool,
+    /// A sentence that names the rows which the list may lack.
+    pub gap: Option<Text>,
 }
 
 /// The kinds of [`Row`].

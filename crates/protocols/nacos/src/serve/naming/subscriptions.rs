@@ -186,6 +186,12 @@ impl Naming {
         index.services.iter().flat_map(|(service, of_service)| describe(service, of_service)).filter(filter).collect()
     }
 
+    /// The subscriptions to one service at this member. It visits no others.
+    pub(crate) fn subscribers_of(&self, service: &ServiceName) -> Vec<Subscriber> {
+        let index = lock(&self.subscriptions.index);
+        index.services.get(service).map(|of_service| describe(service, of_service).collect()).unwrap_or_default()
+    }
+
     /// The number of subscriptions at this member.
     pub(crate) fn subscriber_count(&self) -> usize {
         lock(&self.subscriptions.index).connections.values().map(BTreeSet::len).sum()
@@ -235,6 +241,5 @@ pub(crate) fn unsubscribe(shared: &Shared, session: &Session, service: &ServiceN
 /// The subscriptions to a service at this member.
 pub(crate) fn subscribers(shared: &Shared, caller: &Caller, service: &ServiceName) -> Result<Vec<Subscriber>, Error> {
     authorize(shared, caller, Action::Read, service)?;
-    let index = lock(&shared.naming.subscriptions.index);
-    Ok(index.services.get(service).map(|of_service| describe(service, of_service).collect()).unwrap_or_default())
+    Ok(shared.naming.subscribers_of(service))
 }

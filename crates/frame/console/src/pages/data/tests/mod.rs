@@ -65,6 +65,15 @@ async fn every_link_works_and_hostile_bytes_stay_text() {
 }
 
 #[tokio::test]
+async fn an_item_with_children_leads_to_them() {
+    let visitor = with_key(&[b"parent"]).await;
+    assert!(!visitor.get(item("item", "a/k")).await.has("children"));
+    visitor.store.write(b"a/k/child", Some(b""));
+    let links = visitor.get(item("item", "a/k")).await.links();
+    assert!(links.contains(&page("data").with("folder", "a/k/").to_string()), "{links:?}");
+}
+
+#[tokio::test]
 async fn a_huge_name_and_a_huge_value_make_small_pages() {
     let visitor = with_key(&[&vec![b'v'; 1 << 20]]).await;
     visitor.store.write(&vec![b'<'; 1 << 20], Some(b""));

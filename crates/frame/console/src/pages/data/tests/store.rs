@@ -174,7 +174,12 @@ impl Browser for Store {
         let version = self.version(name).ok_or_else(|| BrowseError::not_found("key"))?;
         let (title, effect) = (Text::new("Reset", "重置"), Text::new("Writes two bytes.", "写入两个字节。"));
         let row = Row::new(MARKUP).action(Action { name: "reset", title, effect, argument: b"\xff&".to_vec() });
-        let entry = Entry { value: self.value(name), version, can_put: true, can_delete: true, ..Entry::default() };
+        let own = Row::new(name).kind(if self.below(&[name, b"/"].concat()).is_empty() {
+            RowKind::Item
+        } else {
+            RowKind::Parent
+        });
+        let entry = Entry { value: self.value(name), version, can_put: true, can_delete: true, ..Entry::of(own) };
         Ok(entry.field("owner", MARKUP).table(Table::new("owners", Text::new("Owners", "所有者"), [row])))
     }
 
