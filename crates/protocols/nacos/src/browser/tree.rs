@@ -1,7 +1,9 @@
 //! Scan of a table whose keys begin with namespace, group and name, as a list with folders. Decodes no row.
 //!
-//! A list has only the items that the caller may read, and the folders that hold such an item. No cursor names another item.
+//! A list has only the items that the caller may read, and the folders that hold such an item. No cursor names another item,
+//! and no count includes one.
 
+use std::cell::Cell;
 use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::ops::ControlFlow;
 
@@ -56,25 +58,27 @@ struct Path {
     item: Level,
 }
 
-/// A position in a list: the row that lies `hidden` rows behind `anchor`. The anchor comes from the query or from a readable item.
+/// A position in a list: the first row that is neither before `anchor` nor before `position`.
 struct Cursor {
     /// The place in [`Tree::tables`].
     table: u8,
+    /// It comes from the query or from a readable item.
     anchor: Vec<u8>,
-    hidden: usize,
+    /// The number of a hidden row in its table, or 0. Counted from the anchor, it would let a client bisect the hidden names.
+    position: usize,
 }
 
 impl Cursor {
     /// Later rows have greater cursors.
     fn encode(&self) -> Vec<u8> {
-        [[self.table].as_slice(), self.anchor.as_slice(), &(self.hidden as u64).to_be_bytes()].concat()
+        [[self.table].as_slice(), self.anchor.as_slice(), &(self.position as u64).to_be_bytes()].concat()
     }
 
     fn decode(bytes: &[u8]) -> Option<Cursor> {
         let (table, rest) = bytes.split_first()?;
-        let (anchor, hidden) = rest.split_last_chunk()?;
-        let hidden = usize::try_from(u64::from_be_bytes(*hidden)).ok()?;
-        Some(Cursor { table: *table, anchor: anchor.to_vec(), hidden })
+        let (anchor, position) = rest.split_last_chunk()?;
+        let position = usize::try_from(u64::from_be_bytes(*position)).ok()?;
+        Some(Cursor { table: *table, anchor: anchor.to_vec(), position })
     }
 }
 
@@ -138,9 +142,10 @@ impl Tree {
         mut offer: impl FnMut(&mut Scan<'_>, &Found<'_>) -> ControlFlow<()>,
     ) -> Listing {
         let (rights, mut scan) = (ReadRights::of(state, user), Scan::new(query));
-        let walk = Walk { tree: self, state, query, rights, prefix: scan.prefix().to_vec() };
+        let walk =
+            Walk { tree: self, state, query, rights, prefix: scan.prefix().to_vec(), readable_rows: Cell::new(0) };
         let key_prefix = self.key_prefix(&walk.prefix);
-        let first_of = |table: u8| Cursor { table, anchor: key_prefix.clone(), hidden: 0 };
+        let first_of = |table: u8| Cursor { table, anchor: key_prefix.clone(), position: 0 };
         let start = if query.start.is_empty() { Some(first_of(0)) } else { Cursor::decode(&query.start) };
         // A cursor of another list gives no rows.
         let mut next = start.filter(|cursor| cursor.anchor >= key_prefix);
@@ -149,7 +154,8 @@ impl Tree {
             let Some(table) = self.tables(query).get(usize::from(place)) else { break };
             next = walk.table(&mut scan, *table, cursor, &mut offer).is_continue().then(|| first_of(place + 1));
         }
-        Listing { total: walk.count(&walk.prefix).filter(|_| !query.with_deleted), ..scan.finish() }
+        let total = walk.count(&walk.prefix).filter(|_| !query.with_deleted);
+        Listing { total, rows_read: walk.readable_rows.get(), ..scan.finish() }
     }
 }
 
@@ -161,6 +167,8 @@ struct Walk<'a> {
     rights: ReadRights,
     /// The start of all names of the list.
     prefix: Vec<u8>,
+    /// A count of all rows would tell whether a hidden name begins with the prefix.
+    readable_rows: Cell<u64>,
 }
 
 impl Walk<'_> {
@@ -173,7 +181,7 @@ impl Walk<'_> {
         offer: &mut impl FnMut(&mut Scan<'_>, &Found<'_>) -> ControlFlow<()>,
     ) -> ControlFlow<()> {
         let (state, key_prefix, is_deleted) = (self.state, self.tree.key_prefix(&self.prefix), table == HISTORY);
-        let before = state.count(table, Unbounded, Excluded(&cursor.anchor)).saturating_add(cursor.hidden);
+        let before = state.count(table, Unbounded, Excluded(&cursor.anchor)).max(cursor.position);
         if before >= state.len(table) {
             return ControlFlow::Continue(());
         }
@@ -184,7 +192,7 @@ impl Walk<'_> {
             let (name, start) = (&path.name.as_bytes()[..level.name_bytes], &key[..level.key_bytes]);
             let end = end_of(start);
             if is_readable && !(is_deleted && state.prefix(CHECKSUMS, start).next().is_some()) {
-                let own = Cursor { table: cursor.table, anchor: key.clone(), hidden: 0 }.encode();
+                let own = Cursor { table: cursor.table, anchor: key.clone(), position: 0 }.encode();
                 if level.key_bytes == path.item.key_bytes {
                     offer(scan, &Found { cursor: &own, name, key: start, is_deleted })?;
                 } else {
@@ -193,10 +201,11 @@ impl Walk<'_> {
                         None => row.kind(RowKind::Folder),
                     })?;
                 }
-                (cursor.anchor, cursor.hidden) = (end.clone(), 0);
+                self.readable_rows.set(self.readable_rows.get() + 1);
+                (cursor.anchor, cursor.position) = (end.clone(), 0);
             } else {
+                cursor.position = state.count(table, Unbounded, Excluded(&key));
                 scan.skip(&cursor.encode())?;
-                cursor.hidden += state.count(table, Included(&key), Excluded(&end));
             }
             scan.charge(ROW_BYTES + PATTERN_BYTES * self.rights.pattern_count());
             next = state.range(table, Included(&end), Unbounded).next().map(|(key, _)| key.to_vec());
@@ -285,7 +294,20 @@ mod tests {
         assert!(!String::from_utf8_lossy(&start).contains("secret"), "{start:?}");
         let second = page(&state, &Query { start, ..query });
         assert_eq!([names(&first), names(&second)], [[b"dev/G/a"], [b"dev/G/z"]]);
-        assert_eq!((first.rows_read + second.rows_read, second.next, first.total), (20_002, None, None));
+        assert_eq!((first.rows_read + second.rows_read, second.next, first.total), (2, None, None));
+    }
+
+    #[test]
+    fn a_guessed_prefix_or_cursor_tells_nothing_about_hidden_names() {
+        let (state, query) = (with_secrets(), Query { folder: b"dev/G/".to_vec(), limit: 10, ..Query::default() });
+        let with_prefix = |prefix: &str| page(&state, &Query { prefix: prefix.into(), ..query.clone() });
+        assert_eq!(with_prefix("secret-1234"), with_prefix("secret-x"));
+        // One hidden name lies behind the first guess, and none behind the second.
+        let from = |guess: &str| {
+            let anchor = ConfigKey::new("dev", "G", guess).encode();
+            page(&state, &Query { start: Cursor { table: 0, anchor, position: 1 }.encode(), ..query.clone() })
+        };
+        assert_eq!(from("secret-9999"), from("secret-x"));
     }
 
     #[test]
