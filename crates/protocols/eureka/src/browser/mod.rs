@@ -8,12 +8,15 @@ mod labels;
 mod read;
 
 use std::future::ready;
+use std::sync::Arc;
 
 use frontend::BoxFuture;
 use frontend::view::browser::{
     BrowseError, BrowseErrorKind, BrowseResult, Caller, Change, Collection, Entry, Listing, Login, Query,
+    readable_state,
 };
 use frontend::view::{Browser, Text};
+use node::View;
 
 pub(crate) use self::labels::{CONNECTION_LIMIT, LABELS};
 use crate::auth;
@@ -51,14 +54,13 @@ impl Browser for Shared {
     }
 
     fn list(&self, caller: &Caller, collection: &str, query: &Query) -> BrowseResult<Listing> {
-        admit(self, caller, collection)?;
-        Ok(read::list(&self.member.view(), &self.scope, query))
+        let view = admit(self, caller, collection)?;
+        Ok(read::list(&view, &self.scope, query))
     }
 
     fn read(&self, caller: &Caller, collection: &str, name: &[u8]) -> BrowseResult<Entry> {
-        admit(self, caller, collection)?;
-        read::item(&self.member.view(), &self.scope, name)
-            .ok_or_else(|| BrowseError::not_found("application or instance"))
+        let view = admit(self, caller, collection)?;
+        read::item(&view, &self.scope, name).ok_or_else(|| BrowseError::not_found("application or instance"))
     }
 
     fn change<'a>(
@@ -77,13 +79,13 @@ impl Browser for Shared {
     }
 }
 
-/// Checks the caller as the port does. Eureka's one user may read and change everything.
-fn admit(shared: &Shared, caller: &Caller, collection: &str) -> BrowseResult<()> {
+/// The state to read, for a caller that the port would serve. Eureka's one user may read and change everything.
+fn admit(shared: &Shared, caller: &Caller, collection: &str) -> BrowseResult<Arc<View>> {
     if !shared.auth.accepts(caller.login.as_ref().map(|login| login.token.as_slice())) {
         return Err(BrowseError::new(BrowseErrorKind::LoginNeeded, "authentication is on: log in as eureka.user"));
     }
     caller.check_certificate(shared.settings.listener.demands_certificates())?;
-    if collection == APPLICATIONS { Ok(()) } else { Err(BrowseError::not_found("collection")) }
+    if collection == APPLICATIONS { readable_state(&shared.member) } else { Err(BrowseError::not_found("collection")) }
 }
 
 impl From<Error> for BrowseError {
