@@ -118,13 +118,13 @@ fn header(page: &Page, viewer: &Viewer) -> Markup {
 
 fn session(viewer: &Viewer) -> Markup {
     let language = viewer.language;
+    let (login, here) = (Link::to("login"), viewer.return_link());
+    let link = if here.page() == login.page() { here } else { login.with("next", here.to_string()) };
     if viewer.users.is_empty() {
-        let (login, here) = (Link::to("login"), viewer.return_link());
-        let link = if here.page() == login.page() { here } else { login.with("next", here.to_string()) };
         return html! { a id="log-in" href=(link) { (language.of(words::LOG_IN)) } };
     }
     html! {
-        span id="user" { (text(viewer.users.join(", "))) }
+        a id="user" href=(link) { (text(viewer.users.join(", "))) }
         (form(viewer, &Link::to("logout"), html! { button.link id="log-out" { (language.of(words::LOG_OUT)) } }))
     }
 }

@@ -18,8 +18,8 @@ use crate::query::Link;
 use crate::words::login as words;
 use crate::{Answer, Console, Context, Refusal, redirect};
 
-/// The route that makes a link. It lies outside of `/console/`, so a proxy for the console does not reach it.
-pub const LINK_PATH: &str = "/console-link";
+/// The route that makes a link. It does not begin with `/console`, so a proxy that passes that prefix does not reach it.
+pub const LINK_PATH: &str = "/login-link";
 /// The longest time for which a link works.
 pub const LINK_SECONDS_MAX: u64 = 3600;
 /// The page of a link.

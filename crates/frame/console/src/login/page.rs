@@ -71,14 +71,22 @@ async fn check_password(context: &Context, protocol: &str) -> Result<Login, Refu
         }
         // The attempt stays counted: the data that it opens tell whether the guess was right.
         Ok(login) if context.caller(protocol).is_ok() => Ok(login),
-        Ok(_) => Err(Refusal::new(StatusCode::FORBIDDEN, language.of(words::UNVERIFIED))),
+        Ok(_) => {
+            warn!(user = shown, %client, protocol, error = "no such account", "console login failed");
+            Err(Refusal::new(StatusCode::FORBIDDEN, language.of(words::UNVERIFIED)))
+        }
         Err(error) => {
-            warn!(user = shown, %client, protocol, error = html::visible(&error.message), "console login failed");
             let status = match error.kind {
                 BrowseErrorKind::LoginNeeded | BrowseErrorKind::NotAllowed => StatusCode::FORBIDDEN,
                 BrowseErrorKind::Invalid | BrowseErrorKind::TooLarge => StatusCode::BAD_REQUEST,
                 _ => StatusCode::SERVICE_UNAVAILABLE,
             };
+            if status == StatusCode::SERVICE_UNAVAILABLE {
+                // The password was not judged. Retries during an outage must not lock the user out afterwards.
+                lock(attempts).give_back(client);
+            } else {
+                warn!(user = shown, %client, protocol, error = html::visible(&error.message), "console login failed");
+            }
             Err(Refusal::new(status, error.message))
         }
     }
@@ -123,6 +131,8 @@ async fn page(context: &Context, error: Option<&str>) -> Page {
         (html::heading(language.of(words::LOG_IN), html! {}))
         @if let Some(error) = error {
             div #error role="alert" { (html::notice(Tone::Failure, html::text(error))) }
+        } @else if context.is_logged_in() {
+            (html::notice(Tone::Well, logged_in(context)))
         }
         div.columns {
             (html::section("as-user", language.of(words::AS_USER), as_user))
@@ -130,6 +140,14 @@ async fn page(context: &Context, error: Option<&str>) -> Page {
         }
     };
     Page::new(Section::Other, language.of(words::LOG_IN), body)
+}
+
+/// A browser sends no cookie with a link from another site. So a user with a session may arrive here from a refusal.
+fn logged_in(context: &Context) -> Markup {
+    let language = context.language;
+    html! {
+        (language.of(words::LOGGED_IN)) " " a id="go-on" href=(next_page(&context.query)) { (language.of(words::GO_BACK)) }
+    }
 }
 
 fn form(context: &Context, protocols: &[&'static dyn FrontEnd]) -> Markup {

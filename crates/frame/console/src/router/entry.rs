@@ -82,7 +82,7 @@ impl Mount for Mounted {
     fn index(&self) -> &'static [(&'static str, &'static str)] {
         &[
             (FOLDER, "web console"),
-            (LINK_PATH, "POST makes a link that opens it as an operator, like `conclave console`"),
+            (LINK_PATH, "POST makes a link that opens the console as an operator, like `conclave console`"),
         ]
     }
 }

@@ -129,6 +129,7 @@ async fn pages_are_found_below_any_prefix_and_redirects_are_relative() {
     };
     assert!(takes("/", "text/html,*/*") && takes("/a/console/why", "*/*"));
     assert!(!takes("/", "*/*") && !takes("/status", "text/html") && !takes(LINK_PATH, "*/*"));
+    assert!(!LINK_PATH.starts_with("/console"), "a proxy's rule for the console may lack the last slash");
 }
 
 #[tokio::test]
@@ -148,6 +149,15 @@ async fn a_link_opens_one_session_and_the_logout_ends_it() {
     assert_eq!(visitor.get("/console/test-names").await.status, 200);
     assert!(visitor.post("logout", &format!("token={token}")).await.header("set-cookie").contains("Max-Age=0"));
     assert_eq!(visitor.get("/console/test-names").await.status, 403, "the server forgets the session");
+}
+
+#[tokio::test]
+async fn a_user_with_a_session_reaches_the_login_page_and_gets_back_from_it() {
+    let mut visitor = Visitor::new(Mode::Change);
+    assert!(!visitor.get("/console/login?next=slow").await.text.contains(r#"id="go-on""#));
+    visitor.enter().await;
+    assert!(visitor.get("/console/login?next=slow").await.text.contains(r#"id="go-on" href="slow""#));
+    assert!(visitor.get("/console/why").await.text.contains(r#"id="user" href="login?next=why""#));
 }
 
 #[tokio::test]

@@ -14,8 +14,12 @@ super::words! {
     NOT_ENCRYPTED: "This connection is not encrypted, so the console takes no password. Set console.listen and \
         console.tls_certificate, or name your proxy in console.trusted_proxies.",
         "此连接未加密，控制台不接受密码。请设置 console.listen 和 console.tls_certificate，或在 console.trusted_proxies 中指定代理。";
-    UNVERIFIED: "This protocol does not verify passwords, so its login gives no access. Log in as an operator first.",
-        "该协议不校验密码，因此其登录不授予访问权限。请先以运维人员的身份登录。";
+    UNVERIFIED: "The user and the password match no account of this protocol. To use them for access control lists, log in as \
+        an operator first.",
+        "用户名和密码与该协议的任何账号都不匹配。若要将其用于访问控制列表，请先以运维人员的身份登录。";
+    LOGGED_IN: "You are logged in. A further login adds its rights, or replaces your user of that protocol.",
+        "你已登录。再次登录会增加相应的权限，或替换你在该协议中的用户。";
+    GO_BACK: "Back to the page", "返回页面";
     LINK_INVALID: "This link is used, has expired, or belongs to another member. Run `conclave console` for a new one.",
         "此链接已使用、已过期或属于其他节点。请运行 `conclave console` 获取新链接。";
     too_long(limit): "The user name or the password is too long: the limit is {limit} bytes.",

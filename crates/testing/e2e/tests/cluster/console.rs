@@ -1,5 +1,8 @@
 //! The console by HTTP, without a browser: links, logins, rights, read-only mode and its own address.
 
+mod members;
+mod rights;
+
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -58,14 +61,16 @@ impl Visitor {
         self.post("login", &format!("protocol={protocol}&user={user}&password={password}")).0
     }
 
-    /// Creates a key of etcd, with the token of the session if there is one.
+    /// Creates a key of etcd.
     fn create(&self, key: &str, value: &str) -> (u16, String) {
+        self.save(&format!("{KEYS}&name={key}"), value)
+    }
+
+    /// Creates the item of this query, with the token of the session if there is one.
+    fn save(&self, item: &str, value: &str) -> (u16, String) {
         let page = self.get("login").1;
         let token = page.split_once("name=\"token\" value=\"").and_then(|(_, rest)| rest.split('"').next());
-        self.post(
-            &format!("save?{KEYS}&name={key}"),
-            &format!("token={}&format=lf&value={value}", token.unwrap_or_default()),
-        )
+        self.post(&format!("save?{item}"), &format!("token={}&format=lf&value={value}", token.unwrap_or_default()))
     }
 
     fn sees(&self, page: &str, text: &str) -> bool {
@@ -163,6 +168,8 @@ fn a_protocols_login_gives_its_users_rights_and_guesses_are_limited() {
     }
     let refused = conclave_console(&ensemble.member("m1").config, &[]);
     assert!(!refused.success && refused.errors.contains("the role operator"), "{}", refused.errors);
+    let paths = ["/backup", "/clients", "/slow", "/view/nacos/item-clients?collection=services&name=61"];
+    assert_eq!(paths.map(|path| admin::get(&ensemble.member("m1").admin, path).unwrap().0), [200, 403, 403, 403]);
     let user = Visitor::of(&ensemble, "m1");
     assert_eq!(ensemble.fact("console").unwrap(), user.base);
     let [own, other] = ["/app/own", "/other"].map(|key| format!("item?{KEYS}&name={key}"));
@@ -232,7 +239,7 @@ fn the_own_address_serves_only_the_console_over_tls_and_behind_a_prefix() {
         Visitor::at(base, &["--cacert", &authority, "--cert", &file("person.crt"), "--key", &file("person.key")]);
     assert_eq!([person.get("overview").0, person.get("clients").0], [200, 403]);
     assert_eq!(person.open(&format!("{root}/status")), 404);
-    assert_eq!(person.curl(&format!("{root}/console-link"), &["-d", "{}"], "").0, 404);
+    assert_eq!(person.curl(&format!("{root}/login-link"), &["-d", "{}"], "").0, 404);
     let (status, head) = person.curl(&link(&ensemble, "m1", &["--url", &format!("{root}/a/b")]), &[], "");
     assert!(status == 303 && head.contains("SameSite=Strict; Secure"), "{head}");
     assert_eq!(person.get("clients").0, 200);
