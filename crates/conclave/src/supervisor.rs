@@ -55,7 +55,8 @@ pub(crate) struct Server {
 impl Supervisor {
     /// Starts the protocol's threads, and binds its ports.
     pub(crate) async fn open(&self) -> anyhow::Result<Opened> {
-        let threads = ScopedRuntime::start(&self.scope, None)
+        let workers = self.front_end.threads(self.configuration.protocols.of(self.front_end));
+        let threads = ScopedRuntime::start(&self.scope, workers)
             .with_context(|| format!("cannot start the threads for {}", self.scope.name))?;
         let (front_end, configuration) = (self.front_end, Arc::clone(&self.configuration));
         let opening = threads.handle().spawn(async move {

@@ -53,6 +53,11 @@ pub trait FrontEnd: Send + Sync {
         None
     }
 
+    /// The number of threads that serve its connections. `None` is one for each processor.
+    fn threads(&self, _settings: &Section) -> Option<usize> {
+        None
+    }
+
     /// Whether its ports stay closed until `conclave import open`: see [`crate::live`].
     fn awaits_import(&self, _settings: &Section) -> bool {
         false

@@ -73,6 +73,10 @@ impl FrontEnd for EurekaFrontEnd {
         Some(("eureka.max_request_bytes", settings.values::<Settings>().listener.max_request_bytes))
     }
 
+    fn threads(&self, settings: &Section) -> Option<usize> {
+        Some(settings.values::<Settings>().threads)
+    }
+
     fn protocol(&self, _: &Section) -> Arc<dyn Protocol> {
         Arc::new(Eureka)
     }

@@ -26,6 +26,7 @@ pub(crate) struct Settings {
     pub(crate) receive_timeout: Duration,
     pub(crate) idle_timeout: Duration,
     pub(crate) kept_connections: usize,
+    pub(crate) threads: usize,
     pub(crate) unread_timeout: Duration,
     pub(crate) leader_timeout: Duration,
     pub(crate) lists: ListSettings,
@@ -46,6 +47,7 @@ impl Default for Settings {
             receive_timeout: Duration::from_secs(30),
             idle_timeout: Duration::from_secs(120),
             kept_connections: 2048,
+            threads: 1,
             unread_timeout: Duration::from_secs(10),
             leader_timeout: Duration::from_secs(2),
             lists: ListSettings::default(),
@@ -121,6 +123,12 @@ const CONNECTION_KEYS: &[SettingKey<Settings>] = &[
         Kind::Time(|s| &mut s.idle_timeout, seconds(1), seconds(3600)),
         Presence::Default,
         "Time without a request after which a connection is closed. Keep it above the clients' renewal interval.",
+    ),
+    key(
+        "eureka.threads",
+        Kind::Count(Number::Word(|s| &mut s.threads), 1, 1024),
+        Presence::Default,
+        "Number of threads that serve connections. One needs the least CPU time. Raise it if that thread is always busy, as with many TLS handshakes.",
     ),
     key(
         "eureka.kept_connections",
