@@ -12,10 +12,10 @@ use registry::Version;
 use super::parts::{Packer, Part, Text};
 
 /// The average number of instances in a section.
-const AVERAGE_INSTANCES: usize = 128;
+const AVERAGE_INSTANCES: usize = 256;
 
 /// A section ends with the application by which it reaches this number of instances.
-const FULL_INSTANCES: usize = 256;
+const FULL_INSTANCES: usize = 512;
 
 /// An application in a list.
 pub(super) struct Item<'a, V = Version> {
@@ -123,14 +123,14 @@ mod tests {
         let mut applications: BTreeMap<String, u32> = (0..1000).map(|number| (format!("A{number}"), 1)).collect();
         let (mut sections, largest) = (Sections::default(), FULL_INSTANCES.div_ceil(10));
         assert_eq!(update(&mut sections, &applications), 1000);
-        assert!((40..150).contains(&sections.0.len()), "{} sections", sections.0.len());
+        assert!((20..75).contains(&sections.0.len()), "{} sections", sections.0.len());
         assert_eq!(update(&mut sections, &applications), 0);
         applications.insert("A500".to_owned(), 2);
         assert!((1..=largest).contains(&update(&mut sections, &applications)));
         applications.insert("A".to_owned(), 1);
-        assert!((1..200).contains(&update(&mut sections, &applications)));
+        assert!((1..400).contains(&update(&mut sections, &applications)));
         applications.remove("A700");
-        assert!(update(&mut sections, &applications) < 200);
+        assert!(update(&mut sections, &applications) < 400);
     }
 
     #[test]
