@@ -5,7 +5,7 @@ use raft::{Learner, Membership, NodeId};
 use super::{MembershipChange, Refused};
 use crate::MemberAddress;
 use crate::numbering::{ID_MAX, id_of, next_free, next_number};
-use crate::roster::{MemberRecord, Roster};
+use crate::roster::{MemberEntry, MemberRecord, Members, Roster};
 
 /// More voters than this make every write wait for more disks than they add safety.
 pub(crate) const VOTERS_MAX: usize = 9;
@@ -62,6 +62,26 @@ pub(crate) fn target(
     };
     target.notes = roster.encode();
     Ok((target, id))
+}
+
+impl Members {
+    /// A dry run: the list after this change, by the leader's rules. The leader may give a new member another ID.
+    ///
+    /// # Errors
+    /// The first rule against the change. The health of the members is not checked.
+    pub fn after(&self, change: &MembershipChange, learners_max: usize) -> Result<Vec<MemberEntry>, Refused> {
+        if self.changing {
+            return Err(Refused::ChangeInFlight);
+        }
+        let addresses: Vec<MemberAddress> = self.list.iter().map(|entry| entry.address.clone()).collect();
+        let mut membership = Roster::founding(&addresses);
+        for entry in self.list.iter().filter(|entry| !entry.voter) {
+            membership.voters.remove(&entry.address.id);
+            membership.learners.insert(entry.address.id, Learner { promote: entry.promoting });
+        }
+        let context = ChangeContext { learners_max, unix_milliseconds: 0, reuses_ids: true };
+        Ok(Members::of(&target(&membership, change, context)?.0).list)
+    }
 }
 
 /// The same membership, of an ensemble that has a number by now.

@@ -154,3 +154,21 @@ fn changes_and_refusals_come_back_as_they_were() {
         assert_eq!(read.and_then(|read| reader.end(read)), Some(refused));
     }
 }
+
+#[test]
+fn a_dry_run_agrees_with_the_change() {
+    let context = ChangeContext { learners_max: 2, unix_milliseconds: 0, reuses_ids: true };
+    let mut membership = three();
+    let removals = (1..=6).map(|id| MembershipChange::Remove { id: NodeId(id) });
+    let promotions = [4, 4].map(|id| MembershipChange::Promote { id: NodeId(id) });
+    for change in [add(4), add(4), add(5), add(6), rename(5, "m1")].into_iter().chain(promotions).chain(removals) {
+        let foreseen = Members::of(&membership).after(&change, context.learners_max);
+        let made = target(&membership, &change, context).map(|(next, _)| {
+            membership = next;
+            Members::of(&membership).list
+        });
+        assert_eq!(foreseen, made, "{change:?}");
+    }
+    let changing = Members { changing: true, ..Members::of(&membership) };
+    assert_eq!(changing.after(&add(7), 2), Err(Refused::ChangeInFlight));
+}
