@@ -21,8 +21,8 @@ use std::sync::Arc;
 use node::{Options, Protocol, Running, StartError};
 
 pub use archive::{
-    ArchiveState, FolderStore, ObjectStore, RestoreError, RestorePoint, Restored, Until, restore as restore_archive,
-    states as archive_states,
+    ArchiveSpan, ArchiveState, FolderStore, ObjectStore, RestoreError, RestorePoint, Restored, Until,
+    restore as restore_archive, spans as archive_spans, states as archive_states,
 };
 pub use backup_file::{Backup, REVISIONS_AHEAD, backup_head, backup_pieces, bootstrap_from, check_backup, read_backup};
 pub use initial_revision::begin_at;

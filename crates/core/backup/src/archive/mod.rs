@@ -13,6 +13,7 @@
 
 mod object_store;
 mod restore;
+mod spans;
 mod worker;
 mod writer;
 
@@ -23,6 +24,7 @@ use raft::Entry;
 
 pub use self::object_store::{FolderStore, ObjectStore};
 pub use self::restore::{ArchiveState, RestoreError, RestorePoint, Restored, Until, restore, states};
+pub use self::spans::{ArchiveSpan, spans};
 pub(crate) use self::worker::ArchiveWorker;
 use member::codec::{Reader, Writer};
 use node::Batch;

@@ -206,7 +206,7 @@ pub fn restore(
 }
 
 /// The entries of an object, if they are those that its name promises.
-fn read_entries(store: &mut dyn ObjectStore, object: Object) -> io::Result<Vec<Entry<Batch>>> {
+pub(super) fn read_entries(store: &mut dyn ObjectStore, object: Object) -> io::Result<Vec<Entry<Batch>>> {
     let name = object.name();
     let mut bytes = Vec::new();
     store.open(&name)?.take(ENTRIES_BYTES_MAX).read_to_end(&mut bytes)?;
@@ -290,7 +290,7 @@ fn hole(objects: &[Object], end: &Restored) -> RestoreError {
     RestoreError::Hole { before: end.moment(), behind: behind.min_by_key(|moment| moment.index) }
 }
 
-fn named(name: &str, problem: &impl std::fmt::Display) -> io::Error {
+pub(super) fn named(name: &str, problem: &impl std::fmt::Display) -> io::Error {
     io::Error::other(format!("{name}: {problem}"))
 }
 

@@ -240,3 +240,34 @@ fn only_names_of_objects_are_understood() {
         assert_eq!(Object::parse(name), None, "{name}");
     }
 }
+
+/// The revision and the time of the start and of the end of each span.
+fn ends(store: &mut Memory, limit: usize) -> Vec<[(u64, u64); 2]> {
+    let found = spans(store, limit).expect("memory lists").0;
+    found.iter().map(|span| [span.start, span.end].map(|point| (point.revision, point.unix_milliseconds))).collect()
+}
+
+#[test]
+fn the_spans_hold_exactly_the_revisions_that_come_back() {
+    let (mut store, _) = history();
+    assert_eq!(ends(&mut store, 9), [[(1, 1_000), (61, 60_000)]]);
+    store.remove(&Object::Entries { ensemble: ENSEMBLE, first: 10, last: 12 }.name()).expect("it was there");
+    let found = ends(&mut store, 9);
+    assert_eq!(found, [[(1, 1_000), (28, 27_000)], [(49, 48_000), (61, 60_000)]]);
+    for revision in 0..=62 {
+        let is_listed = found.iter().any(|[start, end]| (start.0..=end.0).contains(&revision));
+        assert_eq!(restored(&mut store, Until::Revision(revision)).is_ok(), is_listed, "{revision}");
+    }
+    assert_eq!((ends(&mut store, 1), spans(&mut store, 1).expect("memory lists").1), (vec![found[1]], 1));
+    assert!(ends(&mut Memory::default(), 9).is_empty());
+}
+
+#[test]
+fn a_span_ends_before_a_damaged_last_object_and_names_it() {
+    let (mut store, _) = history();
+    let name = Object::Entries { ensemble: ENSEMBLE, first: 19, last: 20 }.name();
+    store.0.get_mut(&name).expect("it is there").pop();
+    let span = spans(&mut store, 9).expect("memory lists").0.remove(0);
+    assert_eq!(span.end.revision, 55);
+    assert!(span.problem.is_some_and(|problem| problem.starts_with(&name)));
+}

@@ -1,0 +1,119 @@
+//! Spans of an archive in which every moment can be restored. Reads the names of all objects, but the content of only a few.
+
+use std::io;
+
+use raft::Body;
+use state::{Delta, Edit};
+
+use super::restore::{named, read_entries};
+use super::{Object, ObjectStore, RestorePoint};
+
+/// The objects that are read for one end of a span. An object without a change is rare: it holds only elections.
+const READS_MAX: usize = 16;
+
+/// A part of an archive without a gap.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ArchiveSpan {
+    /// The ensemble's number.
+    pub ensemble_id: u64,
+    /// Its first snapshot. One of an empty state has the time of the first change, or 0 without a change.
+    pub start: RestorePoint,
+    /// Its last change.
+    pub end: RestorePoint,
+    /// The number of its snapshots.
+    pub snapshots: u64,
+    /// The error of an object that was read. The others are not checked.
+    pub problem: Option<String>,
+}
+
+/// A span as the names tell it. Its end is its last snapshot.
+struct Run<'a> {
+    span: ArchiveSpan,
+    /// The last entry that follows without a gap.
+    reach: u64,
+    entries: Vec<&'a Object>,
+}
+
+/// The newest `limit` spans, the oldest first, and the number of the others.
+///
+/// # Errors
+/// The archive cannot be listed.
+pub fn spans(store: &mut dyn ObjectStore, limit: usize) -> io::Result<(Vec<ArchiveSpan>, usize)> {
+    let mut objects: Vec<Object> = store.list()?.iter().filter_map(|name| Object::parse(name)).collect();
+    objects.sort_unstable();
+    let mut runs = runs(&objects);
+    // A restored ensemble has higher revisions than the one that it comes from.
+    runs.sort_by_key(|run| (run.span.start.revision, run.span.start.unix_milliseconds));
+    let left_out = runs.len().saturating_sub(limit);
+    Ok((runs.into_iter().skip(left_out).map(|run| run.read_ends(store)).collect(), left_out))
+}
+
+/// One pass over the sorted objects: a week of backups has more than 100,000.
+fn runs(objects: &[Object]) -> Vec<Run<'_>> {
+    let mut entries = objects.iter().peekable();
+    let mut runs: Vec<Run<'_>> = Vec::new();
+    for object in objects {
+        let Object::Snapshot { ensemble, index, revision, time_milliseconds } = *object else { break };
+        let point = RestorePoint { index, revision, unix_milliseconds: time_milliseconds };
+        if let Some(run) = runs.last_mut().filter(|run| run.span.ensemble_id == ensemble && index <= run.reach) {
+            (run.span.end, run.span.snapshots) = (point, run.span.snapshots + 1);
+            continue;
+        }
+        let span = ArchiveSpan { ensemble_id: ensemble, start: point, end: point, snapshots: 1, problem: None };
+        let mut run = Run { span, reach: index, entries: Vec::new() };
+        let following = |reach: u64| Object::Entries { ensemble, first: reach.saturating_add(1), last: u64::MAX };
+        while let Some(next) = entries.next_if(|next| **next <= following(run.reach)) {
+            if let Object::Entries { ensemble: of, last, .. } = *next
+                && of == ensemble
+                && last > run.reach
+            {
+                run.reach = last;
+                run.entries.push(next);
+            }
+        }
+        runs.push(run);
+    }
+    runs
+}
+
+impl Run<'_> {
+    fn read_ends(self, store: &mut dyn ObjectStore) -> ArchiveSpan {
+        let Run { mut span, entries, .. } = self;
+        let mut read = |object: &&Object| {
+            changes(store, **object).unwrap_or_else(|error| {
+                span.problem = Some(error.to_string());
+                None
+            })
+        };
+        if let Some((_, last)) = entries.iter().rev().take(READS_MAX).find_map(&mut read)
+            && last.index > span.end.index
+        {
+            span.end = last;
+        }
+        if span.start.unix_milliseconds == 0
+            && let Some((first, _)) = entries.iter().take(READS_MAX).find_map(&mut read)
+        {
+            span.start.unix_milliseconds = first.unix_milliseconds;
+        }
+        span
+    }
+}
+
+/// The moments after the first and after the last change in an object of entries.
+fn changes(store: &mut dyn ObjectStore, object: Object) -> io::Result<Option<(RestorePoint, RestorePoint)>> {
+    let Object::Entries { first, last, .. } = object else { return Ok(None) };
+    let mut found = None;
+    for (index, entry) in (first..=last).zip(read_entries(store, object)?) {
+        let Body::Command(batch) = &entry.body else { continue };
+        for bytes in &batch.deltas() {
+            let delta = Delta::decode(bytes).map_err(|problem| named(&object.name(), &problem))?;
+            let revision = match delta.edits().next() {
+                Some(Ok(Edit::Advance { revision })) => revision,
+                _ => delta.prepared_on().saturating_add(delta.claims_revision().into()),
+            };
+            let point = RestorePoint { index, revision, unix_milliseconds: delta.time_milliseconds() };
+            found = Some((found.map_or(point, |(first, _)| first), point));
+        }
+    }
+    Ok(found)
+}
