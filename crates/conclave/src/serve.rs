@@ -236,7 +236,7 @@ fn log_start(configuration: &Configuration) {
 }
 
 fn admin_options(
-    configuration: &Configuration,
+    configuration: &Arc<Configuration>,
     scopes: &Scopes,
     encryption: Option<node::Encryption>,
 ) -> admin::Options {
@@ -271,7 +271,7 @@ fn admin_options(
     }
 }
 
-fn host_options(configuration: &Configuration) -> admin::HostOptions {
+fn host_options(configuration: &Arc<Configuration>) -> admin::HostOptions {
     let file = |(key, file): (String, String)| {
         let has_authorities = key.contains(".tls_") && key.ends_with("authorities");
         let is_certificate = has_authorities || key.ends_with(".tls_certificate");
@@ -281,6 +281,9 @@ fn host_options(configuration: &Configuration) -> admin::HostOptions {
         data: configuration.data_folder(),
         certificates: config::common(configuration).into_iter().filter_map(file).collect(),
         members: crate::cluster::of_configuration(configuration),
+        learner_limit: configuration.limits.learners,
+        backup: configuration.backup_options(),
+        template: Some(Arc::clone(configuration) as Arc<dyn admin::Template>),
     }
 }
 

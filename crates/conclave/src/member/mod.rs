@@ -2,12 +2,14 @@
 //!
 //! | module | what it does |
 //! |---|---|
+//! | [`console`] | the same checks and the same file for a member that the console adds |
 //! | [`recover`] | a new ensemble from what is left when most members are lost |
 //! | [`show`] | the members as text, and the configuration of one that is new |
 //! | [`template`] | what a new member takes over from the file of another one |
 //!
 //! What may be changed, the leader decides; this only asks.
 
+mod console;
 mod recover;
 mod show;
 mod template;

@@ -80,7 +80,7 @@ const ALONE: &str = "
 ";
 
 /// The configuration file that a new member starts with.
-fn configuration(report: &MembersReport, member: &MemberLine, like: Option<&Configuration>) -> String {
+pub(super) fn configuration(report: &MembersReport, member: &MemberLine, like: Option<&Configuration>) -> String {
     let quoted = |text: &str| toml::Value::String(text.to_owned()).to_string();
     let mut text = format!(
         "ensemble = {}\nmember = {}\n{}join = true\n",

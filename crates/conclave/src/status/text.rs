@@ -2,8 +2,8 @@
 
 use std::fmt::Write as _;
 
-use admin::ProtocolState;
 use admin::overview::{MemberRow, OpenProblem, Overview, ProtocolRow};
+use admin::{ProtocolState, shell_word};
 use frontend::view::Severity;
 
 use crate::terminal::{Paint, Style, printable};
@@ -92,12 +92,6 @@ fn problem(open: &OpenProblem, style: Style) -> String {
     let paint = if problem.severity == Severity::Critical { Paint::Alarm } else { Paint::Warning };
     let severity = style.paint(paint, &format!("{:<8}", problem.severity.name()));
     format!("{severity}  {}\n{:10}{}\n", printable(&line), "", style.paint(Paint::Faint, &printable(&advice)))
-}
-
-/// The text as one word that is safe to paste into a shell.
-fn shell_word(text: &str) -> String {
-    let is_plain = text.chars().all(|letter| letter.is_ascii_alphanumeric() || "/._-:".contains(letter));
-    if is_plain { text.to_owned() } else { format!("'{}'", text.replace('\'', "'\\''")) }
 }
 
 fn table<const N: usize>(head: [&str; N], rows: impl Iterator<Item = [String; N]>, style: Style) -> String {

@@ -14,7 +14,7 @@ use tls::ValidityPeriod;
 use tokio::task::spawn_blocking;
 
 use crate::source::Source;
-use crate::{Admin, Report, time_format};
+use crate::{Admin, Report, Template, time_format};
 
 const INTERVAL: Duration = Duration::from_secs(5);
 /// Percentiles cover this number of intervals.
@@ -29,6 +29,12 @@ pub struct HostOptions {
     pub certificates: Vec<CertificateFile>,
     /// The members that the configuration lists.
     pub members: Vec<Source>,
+    /// `limits.learners`.
+    pub learner_limit: usize,
+    /// The continuous backup, if the member keeps one.
+    pub backup: Option<backup::BackupOptions>,
+    /// The member's configuration, as the model for a new member.
+    pub template: Option<Arc<dyn Template>>,
 }
 
 /// A PEM file that the configuration names.
@@ -61,7 +67,7 @@ pub struct HostReport {
 }
 
 pub(crate) struct Host {
-    options: HostOptions,
+    pub(crate) options: HostOptions,
     started_unix_milliseconds: u64,
     measured: Mutex<Measured>,
 }
@@ -223,7 +229,7 @@ mod tests {
         let missing = PathBuf::from("no/such/folder");
         let file =
             CertificateFile { key: "a.tls_certificate".to_owned(), path: missing.clone(), has_authorities: false };
-        let host = Host::new(HostOptions { data: missing, certificates: vec![file], members: Vec::new() });
+        let host = Host::new(HostOptions { data: missing, certificates: vec![file], ..HostOptions::default() });
         host.read_files();
         let report = host.report(&Reading::default());
         assert!(report.disk_free_bytes.is_some() && report.disk_bytes.is_some());

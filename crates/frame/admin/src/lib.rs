@@ -9,10 +9,14 @@
 //! | `metrics` | `/metrics` |
 //! | `activity` | `/clients` and `/slow` |
 //! | `view`, `problems` | `/view`: the data of the protocols, and the member's own problems |
+//! | `item_clients` | the clients of one item, for the console |
 //! | `protocols`, `summary` | calls into a protocol, on its own threads |
 //! | `mount`, `local` | routes that the program adds, and the calls that they may use |
 //! | `client`, `source` | the client of other members' admin addresses |
 //! | `overview`, `why`, `time_format` | the answers of all members as one state and one timeline, for the commands and the console |
+//! | `preview`, `template` | the dry run of a change of members; the configuration file of a new one |
+//! | `archive` | `/backup` |
+//! | `shell` | words of commands to paste |
 //! | `members`, `upgrade`, `snapshot`, `diary`, `import`, `load` | the routes of these names |
 //!
 //! It knows no protocol and no configuration file.
@@ -21,6 +25,7 @@
 
 mod access;
 pub mod activity;
+pub mod archive;
 pub mod client;
 mod clients;
 mod connections;
@@ -30,21 +35,25 @@ mod diary;
 mod host;
 mod host_check;
 mod import;
+mod item_clients;
 mod load;
 mod local;
 mod members;
 mod metrics;
 mod mount;
 pub mod overview;
+pub mod preview;
 mod probe;
 mod problems;
 mod protocols;
 mod report;
 mod routes;
+mod shell;
 mod snapshot;
 pub mod source;
 mod status;
 mod summary;
+mod template;
 #[cfg(test)]
 mod tests;
 pub mod time_format;
@@ -60,21 +69,24 @@ use axum::response::{IntoResponse as _, Response};
 use frontend::{Pages, ProtocolView, Scope};
 use node::{Encryption, FileBudget, Handle, Running, Slots, Status};
 use tokio::net::TcpListener;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{Mutex, Semaphore, watch};
 
 pub use access::Role;
 use host::Host;
 pub use host::{CertificateFile, HostOptions, HostReport};
 use host_check::Hosts;
 pub use import::ImportLine;
+pub use item_clients::ItemClientsReport;
 pub use load::LoadReport;
-pub use members::{MemberLine, MembersReport, Order};
+pub use members::{Failed, MemberLine, MembersReport, Order};
 pub use mount::{Connection, Mount, serve_mount};
 use probe::Probe;
 pub use problems::{MIXED_VERSIONS, member_problems};
 use protocols::ProtocolSlot;
 pub use protocols::{ProtocolOptions, Registration, Unavailable};
 pub use report::{BackupReport, ChangeReport, MemberReport, Report, ScrubReport, ShortageReport, TransferReport};
+pub use shell::shell_word;
+pub use template::Template;
 pub use upgrade::{UpgradeOrder, UpgradeReport, VersionLine};
 pub use view::{ProtocolReport, ProtocolState, ViewReport};
 
@@ -129,6 +141,11 @@ pub struct Admin {
     connections: Arc<Slots>,
     peer_handshakes: OnceLock<Arc<Slots>>,
     activity: activity::Activity,
+    archive: archive::Listing,
+    /// Permits for the readers of backups.
+    snapshots: Arc<Semaphore>,
+    /// Held from the check of a previewed order to its end.
+    ordering: Mutex<()>,
 }
 
 impl Admin {
@@ -151,6 +168,9 @@ impl Admin {
             connections: Slots::new(ADMIN, FileBudget::of_process().admin),
             peer_handshakes: OnceLock::new(),
             activity: activity::Activity::default(),
+            archive: archive::Listing::default(),
+            snapshots: snapshot::permits(),
+            ordering: Mutex::default(),
         }
     }
 
@@ -195,13 +215,8 @@ pub async fn serve(
     mount: Option<Arc<dyn Mount>>,
     shutdown: watch::Receiver<bool>,
 ) {
-    let shared = Shared {
-        admin: Arc::clone(&admin),
-        shutdown: shutdown.clone(),
-        probe: Probe::default(),
-        mount: mount.clone(),
-        snapshots: snapshot::permits(),
-    };
+    let shared =
+        Shared { admin: Arc::clone(&admin), shutdown: shutdown.clone(), probe: Probe::default(), mount: mount.clone() };
     let router = routes::router(&Arc::new(shared));
     let (mount, security) = (mount.map(|mount| (mount.pages(), mount)), connections::Security::Members);
     let sliding = activity::slide_window(Arc::clone(&admin));
@@ -219,8 +234,6 @@ struct Shared {
     shutdown: watch::Receiver<bool>,
     probe: Probe,
     mount: Option<Arc<dyn Mount>>,
-    /// Permits for the readers of backups.
-    snapshots: Arc<Semaphore>,
 }
 
 /// The answer while the member recovers its log.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use frontend::view::{Browser, ResourceKind};
 use frontend::{FrontEnd, ProtocolView};
 use hyper::Request;
-use node::{Encryption, Handle};
+use node::Handle;
 use serde::de::DeserializeOwned;
 
 use crate::client::{self, ClientCertificate, GET_TIMEOUT};
@@ -37,12 +37,6 @@ impl Admin {
     #[must_use]
     pub fn anonymous_role(&self) -> Role {
         self.anonymous_role
-    }
-
-    /// The member's certificate, if it has one.
-    #[must_use]
-    pub fn encryption(&self) -> Option<&Encryption> {
-        self.encryption.as_ref()
     }
 
     /// Whether the value of a `Host` header can only mean this member.

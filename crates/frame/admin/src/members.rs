@@ -1,6 +1,7 @@
 //! `/members`: the list of members, and orders to change it. Orders name members by name or ID; the leader decides them.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::Arc;
 
 use axum::extract::State;
@@ -9,7 +10,7 @@ use axum::response::{IntoResponse, Json, Response};
 use node::{Handle, MemberAddress, Members, MembershipChange, NodeId};
 use serde::{Deserialize, Serialize};
 
-use crate::{Shared, starting};
+use crate::{Admin, Shared, starting};
 
 /// The answer of `/members`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -106,23 +107,44 @@ pub enum Order {
 }
 
 /// Why an order was not carried out.
-pub(crate) enum Failed {
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Failed {
     /// No such member.
     Unknown(String),
     /// The leader refused; nothing was changed.
     Refused(node::Refused),
     /// The member could not reach the leader, or does not know what became of the order.
     Unanswered(node::Failure),
+    /// The members are no longer those of the order's preview.
+    Outdated,
+}
+
+impl Failed {
+    /// The status code of this answer.
+    #[must_use]
+    pub fn status(&self) -> StatusCode {
+        match self {
+            Failed::Unknown(_) => StatusCode::NOT_FOUND,
+            Failed::Refused(_) | Failed::Outdated => StatusCode::CONFLICT,
+            Failed::Unanswered(_) => StatusCode::SERVICE_UNAVAILABLE,
+        }
+    }
+}
+
+impl fmt::Display for Failed {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Failed::Unknown(name) => write!(out, "unknown member {name}"),
+            Failed::Refused(refused) => refused.fmt(out),
+            Failed::Unanswered(failure) => failure.fmt(out),
+            Failed::Outdated => out.write_str("the members changed since the preview"),
+        }
+    }
 }
 
 impl IntoResponse for Failed {
     fn into_response(self) -> Response {
-        let (code, message) = match self {
-            Failed::Unknown(name) => (StatusCode::NOT_FOUND, format!("unknown member {name}")),
-            Failed::Refused(refused) => (StatusCode::CONFLICT, refused.to_string()),
-            Failed::Unanswered(failure) => (StatusCode::SERVICE_UNAVAILABLE, failure.to_string()),
-        };
-        (code, format!("{message}\n")).into_response()
+        (self.status(), format!("{self}\n")).into_response()
     }
 }
 
@@ -148,33 +170,56 @@ pub(crate) async fn list(State(shared): State<Arc<Shared>>) -> Response {
 
 pub(crate) async fn order(State(shared): State<Arc<Shared>>, Json(order): Json<Order>) -> Response {
     let Some(handle) = shared.admin.handle.get() else { return starting(&shared.admin) };
-    match carry_out(handle, order).await {
+    let done = async {
+        let members = handle.members().await?;
+        carry_out(handle, &members, order).await
+    };
+    match done.await {
         Ok(report) => Json(report).into_response(),
         Err(failed) => failed.into_response(),
     }
 }
 
-async fn carry_out(handle: &Handle, order: Order) -> Result<MembersReport, Failed> {
-    let members = handle.members().await?;
-    let find = |name: &str| find(&members, name);
-    let change = match order {
-        Order::Add { name, peer, client, id, priority, learner } => {
-            let member = MemberAddress { id: NodeId(id), name, peer, client, priority };
-            MembershipChange::Add { member, learner }
+/// An order whose names are looked up.
+pub(crate) enum Request {
+    Change(MembershipChange),
+    Lead(Option<NodeId>),
+}
+
+impl Request {
+    pub(crate) fn of(members: &Members, order: Order) -> Result<Request, Failed> {
+        let find = |name: &str| find(members, name);
+        Ok(Request::Change(match order {
+            Order::Add { name, peer, client, id, priority, learner } => {
+                let member = MemberAddress { id: NodeId(id), name, peer, client, priority };
+                MembershipChange::Add { member, learner }
+            }
+            Order::Promote { member } => MembershipChange::Promote { id: find(&member)? },
+            Order::Remove { member } => MembershipChange::Remove { id: find(&member)? },
+            Order::Update { member, name, peer, client, priority } => {
+                MembershipChange::Update { id: find(&member)?, name, peer, client, priority }
+            }
+            Order::Lead { member } => return Ok(Request::Lead(member.as_deref().map(find).transpose()?)),
+        }))
+    }
+}
+
+pub(crate) async fn carry_out(handle: &Handle, members: &Members, order: Order) -> Result<MembersReport, Failed> {
+    match Request::of(members, order)? {
+        Request::Change(change) => {
+            let changed = handle.change_members(change).await??;
+            Ok(report(handle, &changed.members, Some(changed.member)))
         }
-        Order::Promote { member } => MembershipChange::Promote { id: find(&member)? },
-        Order::Remove { member } => MembershipChange::Remove { id: find(&member)? },
-        Order::Update { member, name, peer, client, priority } => {
-            MembershipChange::Update { id: find(&member)?, name, peer, client, priority }
-        }
-        Order::Lead { member } => {
-            let to = member.as_deref().map(find).transpose()?;
-            let leader = handle.transfer_leadership(to).await??;
-            return Ok(report(handle, &members, Some(leader)));
-        }
-    };
-    let changed = handle.change_members(change).await??;
-    Ok(report(handle, &changed.members, Some(changed.member)))
+        Request::Lead(to) => Ok(report(handle, members, Some(handle.transfer_leadership(to).await??))),
+    }
+}
+
+impl Admin {
+    /// The members as far as this member has applied them. It needs no leader. `None` while the member reads its log.
+    #[must_use]
+    pub fn members(&self) -> Option<MembersReport> {
+        self.handle().map(|handle| report(handle, &handle.view().members, None))
+    }
 }
 
 fn find(members: &Members, name: &str) -> Result<NodeId, Failed> {
@@ -186,7 +231,7 @@ fn find(members: &Members, name: &str) -> Result<NodeId, Failed> {
     found.map(|entry| entry.address.id).ok_or_else(|| Failed::Unknown(name.to_owned()))
 }
 
-fn report(handle: &Handle, members: &Members, about: Option<NodeId>) -> MembersReport {
+pub(crate) fn report(handle: &Handle, members: &Members, about: Option<NodeId>) -> MembersReport {
     let status = handle.status();
     let name = |id: NodeId| members.get(id).map(|entry| entry.address.name.clone());
     let line = |entry: &node::MemberEntry| MemberLine {

@@ -10,7 +10,9 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::{get, post};
 
 use crate::access::{Role, require};
-use crate::{LOCAL_SENTENCE, Shared, activity, diary, import, load, members, metrics, snapshot, status, upgrade, view};
+use crate::{
+    LOCAL_SENTENCE, Shared, activity, archive, diary, import, load, members, metrics, snapshot, status, upgrade, view,
+};
 
 const INDEX: &str = "\
 conclave admin address
@@ -27,6 +29,7 @@ conclave admin address
                    ?after=UNIX_MILLISECONDS: the first ones after this time
   /import          live imports as JSON, with the revision that each has reached
   /load            rows and bytes of each protocol as JSON, and the room for `conclave snapshot load`
+  /backup          continuous backup of this member as JSON: its folder, its size, and the spans that can be restored
   /snapshot        backup, like `conclave snapshot save`
   /status          status as JSON
   /status/follow   status as JSON lines: now, and at each change of role, term, leader or members
@@ -34,10 +37,12 @@ conclave admin address
   /view            open problems and the summary of each protocol as JSON, like `conclave status`
   /view/PROTOCOL   summary of one protocol, and its kinds of resources. Below it, in pages (?limit=N&start=CURSOR):
                    /view/PROTOCOL/clients and /view/PROTOCOL/resources/KIND
+                   /view/PROTOCOL/item-clients?collection=NAME&name=HEX: the clients of one item, for the console
 ";
 
 pub(crate) fn router(shared: &Arc<Shared>) -> Router {
     let monitor = Router::new()
+        .route("/backup", get(archive::show))
         .route("/diary", get(diary::show))
         .route("/import", get(import::show))
         .route("/load", get(load::show))
@@ -51,6 +56,7 @@ pub(crate) fn router(shared: &Arc<Shared>) -> Router {
         .route("/clients", get(activity::show_clients))
         .route("/slow", get(activity::show_slow))
         .route("/view/{protocol}/clients", get(view::clients))
+        .route("/view/{protocol}/item-clients", get(crate::item_clients::show))
         .route("/view/{protocol}/resources/{kind}", get(view::resources));
     let operator = Router::new()
         .route("/import", post(import::order))

@@ -14,7 +14,7 @@ use tokio::sync::mpsc::error::SendTimeoutError;
 use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 
-use crate::{Shared, starting};
+use crate::{Admin, Shared};
 
 /// Backups that are read at a time; whoever wants one more is sent away.
 const READERS: usize = 2;
@@ -40,34 +40,38 @@ pub(crate) struct SnapshotQuery {
 
 /// The state with all writes that were acknowledged so far; writes go on meanwhile.
 pub(crate) async fn send(State(shared): State<Arc<Shared>>, Query(query): Query<SnapshotQuery>) -> Response {
-    let Some(handle) = shared.admin.handle.get() else {
-        return starting(&shared.admin);
-    };
-    if handle.status().diverged {
-        return refuse("this member's state diverged and is being repaired: use another member");
+    match shared.admin.snapshot(query.stale).await {
+        Ok((_, body)) => ([(header::CONTENT_TYPE, "application/octet-stream")], body).into_response(),
+        Err(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")).into_response(),
     }
-    let Ok(permit) = shared.snapshots.clone().try_acquire_owned() else {
-        return refuse(&format!("too many concurrent backups (limit {READERS}): retry later, or use another member"));
-    };
-    let view = match query.stale {
-        true => handle.caught_up().await.map(|()| handle.view()),
-        false => handle.confirmed_view().await,
-    };
-    let (view, own) = match view {
-        Ok(view) => (view, handle.status().id),
-        Err(unconfirmed) => return refuse(&format!("no backup: {unconfirmed}")),
-    };
-    let (pieces, reader) = mpsc::channel(PIECES);
-    tokio::task::spawn_blocking(move || {
-        let _permit = permit;
-        pass_on(backup::backup_pieces(&view, own), pieces, TIMEOUT);
-    });
-    let body = Body::from_stream(ReceiverStream::new(reader));
-    ([(header::CONTENT_TYPE, "application/octet-stream")], body).into_response()
 }
 
-fn refuse(why: &str) -> Response {
-    (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")).into_response()
+impl Admin {
+    /// The revision and the bytes of a backup. With `stale`, no leader confirms that it has all acknowledged writes.
+    ///
+    /// # Errors
+    /// The reason why this member gives none at present.
+    pub async fn snapshot(&self, stale: bool) -> Result<(u64, Body), String> {
+        let handle = self.handle().ok_or_else(|| format!("starting: {} is reading its log", self.member))?;
+        if handle.status().diverged {
+            return Err("this member's state diverged and is being repaired: use another member".to_owned());
+        }
+        let Ok(permit) = Arc::clone(&self.snapshots).try_acquire_owned() else {
+            return Err(format!("too many concurrent backups (limit {READERS}): retry later, or use another member"));
+        };
+        let view = match stale {
+            true => handle.caught_up().await.map(|()| handle.view()),
+            false => handle.confirmed_view().await,
+        };
+        let view = view.map_err(|unconfirmed| format!("no backup: {unconfirmed}"))?;
+        let (revision, own) = (view.revision(), handle.status().id);
+        let (pieces, reader) = mpsc::channel(PIECES);
+        tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            pass_on(backup::backup_pieces(&view, own), pieces, TIMEOUT);
+        });
+        Ok((revision, Body::from_stream(ReceiverStream::new(reader))))
+    }
 }
 
 /// Gives the reader one piece after another, until he is gone or takes none for too long. Blocks its thread meanwhile.

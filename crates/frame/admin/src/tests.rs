@@ -25,7 +25,7 @@ fn member(id: u64, connected: bool, matched: Option<u64>) -> MemberStatus {
     }
 }
 
-fn leading() -> Status {
+pub(crate) fn leading() -> Status {
     Status {
         id: NodeId(2),
         name: "m2".to_owned(),
