@@ -24,6 +24,8 @@ pub(crate) struct Console {
     pub(crate) logins: Logins,
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) load: crate::pages::load::Reports,
+    pub(crate) archives: crate::pages::backups::Archives,
+    pub(crate) item_clients: crate::pages::data::ItemAnswers,
     /// Permits for searches and for comparisons of values.
     pub(crate) scans: Arc<Semaphore>,
 }
@@ -53,6 +55,8 @@ impl Console {
             logins: Logins::new(&admin, &settings),
             cluster: Cluster::new(Arc::clone(&admin)),
             load: crate::pages::load::Reports::default(),
+            archives: crate::pages::backups::Archives::default(),
+            item_clients: crate::pages::data::ItemAnswers::default(),
             scans: Arc::new(Semaphore::new(settings.scans.min(Semaphore::MAX_PERMITS))),
             admin,
             settings,

@@ -2,9 +2,11 @@
 //!
 //! A sentence is written whole in each language, because the order of its parts differs. The texts of a protocol come from its view.
 
+pub(crate) mod backups;
 pub(crate) mod clients;
 pub(crate) mod data;
 pub(crate) mod login;
+pub(crate) mod members;
 pub(crate) mod overview;
 pub(crate) mod shell;
 pub(crate) mod slow;

@@ -31,7 +31,7 @@ const REPORT_AGE_MAX: Duration = Duration::from_secs(3600);
 const SLOTS_MAX: usize = 128;
 
 /// The JSON of a route of the admin address.
-pub(super) trait Report: DeserializeOwned + Send + Sync + 'static {
+pub(crate) trait Report: DeserializeOwned + Send + Sync + 'static {
     /// The member that made it.
     fn member(&self) -> &str;
 }
@@ -50,7 +50,7 @@ impl Report for SlowReport {
 
 /// The reason why a member gave no report.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Failure {
+pub(crate) enum Failure {
     NotYet,
     /// Its release lacks the route.
     TooOld,
@@ -70,12 +70,12 @@ impl Failure {
 }
 
 /// One member's part of a page.
-pub(super) struct MemberAnswer<T> {
-    pub(super) member: String,
+pub(crate) struct MemberAnswer<T> {
+    pub(crate) member: String,
     /// Its last report, with the age of that.
-    pub(super) report: Option<(Arc<T>, Duration)>,
+    pub(crate) report: Option<(Arc<T>, Duration)>,
     /// The last query failed, so the report is old.
-    pub(super) failure: Option<Failure>,
+    pub(crate) failure: Option<Failure>,
 }
 
 /// One query to one member.
@@ -89,7 +89,7 @@ struct Slot<T> {
 type SharedSlot<T> = Arc<watch::Sender<Slot<T>>>;
 
 /// By member and path.
-pub(super) struct Answers<T>(Mutex<BTreeMap<(String, String), SharedSlot<T>>>);
+pub(crate) struct Answers<T>(Mutex<BTreeMap<(String, String), SharedSlot<T>>>);
 
 impl<T> Default for Answers<T> {
     fn default() -> Answers<T> {
@@ -99,7 +99,7 @@ impl<T> Default for Answers<T> {
 
 impl<T: Report> Answers<T> {
     /// The reports at `path` of all members. `own` makes that of this member.
-    pub(super) async fn of_all(
+    pub(crate) async fn of_all(
         &self,
         context: &Context,
         path: &str,
@@ -184,7 +184,7 @@ async fn answer_by<T>(member: String, slot: &SharedSlot<T>, deadline: Instant) -
 }
 
 /// A notice for each member without a current report.
-pub(super) fn failures<T>(language: Language, answers: &[MemberAnswer<T>]) -> Markup {
+pub(crate) fn failures<T>(language: Language, answers: &[MemberAnswer<T>]) -> Markup {
     let sentence = |member: &str, failure: &Failure| match failure {
         Failure::NotYet => words::not_yet(language, member),
         Failure::TooOld => words::too_old(language, member),

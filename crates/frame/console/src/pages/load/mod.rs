@@ -1,6 +1,6 @@
 //! Pages Clients and Slow requests, over all members.
 
-mod answers;
+pub(super) mod answers;
 mod clients;
 mod slow;
 mod sums;
