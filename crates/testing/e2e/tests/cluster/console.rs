@@ -1,5 +1,6 @@
 //! The console by HTTP, without a browser: links, logins, rights, read-only mode and its own address.
 
+mod data;
 mod members;
 mod rights;
 

@@ -13,13 +13,13 @@ use crate::storage::{text, well};
 const OUTDATED: &str = "the members changed since the preview";
 
 /// The text between two marks, without HTML's escapes.
-fn between(page: &str, start: &str, end: &str) -> String {
+pub(super) fn between(page: &str, start: &str, end: &str) -> String {
     let found = page.split_once(start).and_then(|(_, rest)| rest.split_once(end));
     let found = found.unwrap_or_else(|| panic!("no {start} in {page}")).0;
     found.replace("&quot;", "\"").replace("&lt;", "<").replace("&gt;", ">").replace("&amp;", "&")
 }
 
-fn operator(ensemble: &Ensemble, member: &str) -> Visitor {
+pub(super) fn operator(ensemble: &Ensemble, member: &str) -> Visitor {
     let visitor = Visitor::of(ensemble, member);
     assert_eq!(visitor.open(&link(ensemble, member, &["--member", member])), 303);
     visitor
@@ -31,7 +31,7 @@ fn members(ensemble: &Ensemble) -> Value {
 
 impl Visitor {
     /// Loads a page until it has this text.
-    fn wait_for(&self, page: &str, part: &str) -> String {
+    pub(super) fn wait_for(&self, page: &str, part: &str) -> String {
         let deadline = Instant::now() + WAIT_TIMEOUT;
         loop {
             let shown = self.get(page).1;
