@@ -20,6 +20,8 @@ const LAG_ENTRIES_MAX: u64 = 1_000;
 pub enum Progress {
     /// It is connected, and not known to be behind.
     CaughtUp,
+    /// It has caught up, but its disk is full. It stops acknowledging entries once its reserve is used up.
+    DiskFull,
     /// It is connected, but lacks this number of committed entries.
     Behind(u64),
     /// It is not connected, or the status does not list it.
@@ -35,8 +37,14 @@ impl Progress {
         };
         match member.matched.map(|matched| (matched, status.commit.saturating_sub(matched))) {
             Some((matched, lag)) if matched == 0 || lag > LAG_ENTRIES_MAX => Progress::Behind(lag),
+            _ if member.disk_full => Progress::DiskFull,
             _ => Progress::CaughtUp,
         }
+    }
+
+    /// The leader's rules for a change ask only this: they do not look at disks.
+    fn has_caught_up(self) -> bool {
+        matches!(self, Progress::CaughtUp | Progress::DiskFull)
     }
 }
 
@@ -59,10 +67,20 @@ impl Quorum {
         self.voters.len() / 2 + 1
     }
 
-    /// The voters that are connected and caught up.
+    /// The voters that are connected and caught up, and have room on their disks.
     #[must_use]
     pub fn healthy(&self) -> usize {
-        self.voters.iter().filter(|(_, progress)| *progress == Progress::CaughtUp).count()
+        self.count(|progress| progress == Progress::CaughtUp)
+    }
+
+    /// Whether too few voters are connected for an election.
+    #[must_use]
+    pub fn is_lost(&self) -> bool {
+        !self.voters.is_empty() && self.count(|progress| progress != Progress::Disconnected) < self.majority()
+    }
+
+    fn count(&self, counts: fn(Progress) -> bool) -> usize {
+        self.voters.iter().filter(|(_, progress)| counts(*progress)).count()
     }
 
     /// The failures that it tolerates while all voters are healthy.
@@ -115,15 +133,12 @@ impl Preview {
             }
             Request::Change(change) => {
                 let mut after = quorum(&members.after(&change, learner_limit)?, status);
+                let (healthy, needed) = (after.count(Progress::has_caught_up) as u64, after.majority() as u64);
                 let refusal = match change {
-                    MembershipChange::Promote { id } if progress(id) != Some(Progress::CaughtUp) => {
+                    MembershipChange::Promote { id } if !progress(id).is_some_and(Progress::has_caught_up) => {
                         Some(Refused::NotCaughtUp(id))
                     }
-                    _ if after.margin().is_none() => Some(Refused::WouldLoseQuorum {
-                        healthy: after.healthy() as u64,
-                        needed: after.majority() as u64,
-                    }),
-                    _ => None,
+                    _ => (healthy < needed).then_some(Refused::WouldLoseQuorum { healthy, needed }),
                 };
                 let changes_leader = matches!(change, MembershipChange::Remove { id } if is_leader(id));
                 if let MembershipChange::Add { member, learner: false } = change {

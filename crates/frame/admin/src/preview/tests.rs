@@ -106,6 +106,14 @@ fn members_that_are_down_or_behind_do_not_count() {
 }
 
 #[test]
+fn a_full_disk_lowers_the_margin_but_refuses_no_order() {
+    let mut status = status([Some(COMMIT); 4]);
+    status.members[2].disk_full = true;
+    let Preview { before, after, refusal, .. } = Preview::of(&members(), remove("m2"), &status, 2).unwrap();
+    assert_eq!((before.margin(), after.margin(), after.is_lost(), refusal), (Some(0), None, false, None));
+}
+
+#[test]
 fn the_stamp_changes_with_the_version_and_with_a_promotion() {
     let mut promoted = members();
     promoted.list[3].voter = true;

@@ -53,6 +53,7 @@ super::words! {
     DISCONNECTED_ADVICE:
         "Start it with conclave serve, or check the network. If it is lost, replace it.",
         "请用 conclave serve 启动它，或检查网络。如果它已无法恢复，请替换该节点。";
+    BEHIND_ADVICE: "If that lasts, check its disk and its network.", "如果持续落后，请检查它的磁盘和网络。";
     quota_full(keys): "A quota is full: {keys}.", "配额已用尽：{keys}。";
     soft_quota(keys): "The data exceed {keys}.", "数据量已超过 {keys}。";
     QUOTA_ADVICE: "Delete data, or raise the quota.", "请删除数据或提高配额。";

@@ -15,7 +15,7 @@ use crate::html::{
     Page, Section, Table, Tone, button, count, danger_button, facts, field, form, heading, name, notice, text, visible,
 };
 use crate::query::Link;
-use crate::words::{Language, members as words};
+use crate::words::{Language, members as words, overview};
 use crate::{Answer, Context, Refusal, redirect};
 
 /// The name of the preview's stamp in the query of the order.
@@ -125,6 +125,7 @@ pub(super) fn effects(language: Language, request: &Request, preview: &Preview, 
     notes.extend(preview.changes_leader.then(|| say(words::NEW_LEADER)));
     warnings.extend(after.voters.iter().filter_map(|(voter, progress)| match progress {
         Progress::CaughtUp => None,
+        Progress::DiskFull => Some(overview::disk_full(language, voter)),
         Progress::Behind(entries) => Some(words::must_catch_up(language, voter, count(*entries))),
         Progress::Disconnected => Some(words::must_connect(language, voter)),
     }));

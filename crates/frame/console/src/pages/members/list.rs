@@ -52,7 +52,7 @@ pub(super) fn regions(input: &Input<'_>) -> Markup {
     let Input { language, members, snapshot, status, .. } = *input;
     let voters = members.members.iter().filter(|member| member.standing == "voter");
     let quorum = Quorum::of(voters.map(|member| member.name.as_str()), status);
-    let is_lost = !status.can_read && quorum.margin().is_none() && !quorum.voters.is_empty();
+    let is_lost = !status.can_read && quorum.is_lost();
     html! {
         (live("quorum", html! {
             @if !status.can_read {
@@ -115,8 +115,8 @@ fn state(language: Language, status: &Report, member: &str) -> Markup {
     let is_full = status.members.iter().any(|other| other.name == member && other.disk_full);
     match Progress::of(status, member) {
         Progress::Disconnected => badge(Tone::Unknown, language.of(words::DISCONNECTED)),
-        _ if is_full => badge(Tone::Failure, language.of(words::DISK_FULL)),
-        Progress::Behind(entries) => badge(Tone::Warning, &words::behind(language, count(entries))),
+        Progress::Behind(entries) if !is_full => badge(Tone::Warning, &words::behind(language, count(entries))),
+        Progress::Behind(_) | Progress::DiskFull => badge(Tone::Failure, language.of(words::DISK_FULL)),
         Progress::CaughtUp => badge(Tone::Well, language.of(words::CONNECTED)),
     }
 }

@@ -44,6 +44,13 @@ fn a_healthy_cluster_has_nothing_to_do() {
 }
 
 #[test]
+fn a_voter_that_is_far_behind_or_has_a_full_disk_replaces_no_other() {
+    let behind = connected(|leader| (leader.commit, leader.members[0].matched) = (9000, Some(9)));
+    assert_shows(&behind, &["no further voter may fail", "m1 must catch up: it is 8,991 entries behind."]);
+    assert_shows(&connected(|leader| leader.members[0].disk_full = true), &["no further voter may fail"]);
+}
+
+#[test]
 fn a_killed_leader_keeps_its_figures_with_their_age() {
     let parts = ["no further voter may fail", "m1 is not connected.", "40 s ago", "25 %", "the connection to m1 broke"];
     assert_shows(&after_the_kill(entries()), &parts);

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 use admin::overview::OpenProblem;
+use admin::preview::Progress;
 use admin::time_format::date;
 use admin::{ADMIN, MIXED_VERSIONS, Report, Role};
 use frontend::view::Severity;
@@ -10,9 +11,9 @@ use maud::{Markup, html};
 
 use super::Input;
 use crate::charts::moment;
-use crate::html::{Tone, name, text};
+use crate::html::{Tone, count, name, text};
 use crate::query::Link;
-use crate::words::{Language, Text, overview as words, why};
+use crate::words::{Language, Text, members, overview as words, why};
 
 /// A member that is down for this time, in milliseconds, is urgent. A backup may lag as long.
 const PATIENCE: u64 = 600_000;
@@ -48,6 +49,7 @@ pub(super) fn tasks(input: &Input<'_>) -> Vec<Task> {
     let Some((overview, current)) = snapshot.overview.as_ref().zip(snapshot.current()) else { return Vec::new() };
     let mut tasks: Vec<Task> = overview.problems.iter().filter_map(|open| problem(input, open)).collect();
     tasks.extend(absent_members(input, current));
+    tasks.extend(lagging_voters(input.language, current));
     for report in snapshot.reports() {
         tasks.extend(old_backup(input, report));
         tasks.extend(certificates(input, report));
@@ -135,6 +137,16 @@ fn absent_members(input: &Input<'_>, current: &Report) -> Vec<Task> {
         Some(Task::new(tone, sentence, language.of(words::DISCONNECTED_ADVICE)).at("members"))
     };
     current.members.iter().filter_map(task).collect()
+}
+
+/// They are the reason if the verdict tolerates fewer failures than the connections suggest.
+fn lagging_voters(language: Language, current: &Report) -> Vec<Task> {
+    let task = |voter: &admin::MemberReport| {
+        let Progress::Behind(entries) = Progress::of(current, &voter.name) else { return None };
+        let sentence = members::must_catch_up(language, &voter.name, count(entries));
+        Some(Task::new(Tone::Warning, sentence, language.of(words::BEHIND_ADVICE)).at("members"))
+    };
+    current.members.iter().filter(|member| member.voter).filter_map(task).collect()
 }
 
 /// The age of the last write does not tell: the backup of an idle cluster writes nothing.

@@ -1,7 +1,7 @@
 //! Verdict on the cluster in one sentence, and the state of the member that shows it.
 
 use admin::Report;
-use admin::overview::Overview;
+use admin::preview::Quorum;
 use maud::{Markup, html};
 
 use super::Input;
@@ -12,7 +12,7 @@ use crate::words::{Language, overview as words};
 
 pub(super) fn markup(input: &Input<'_>, tasks: &[Task]) -> Markup {
     let Input { language, snapshot, .. } = *input;
-    let Some((overview, current)) = snapshot.overview.as_ref().zip(snapshot.current()) else {
+    let Some(current) = snapshot.current() else {
         let sentence = words::reading_log(language, visible(&snapshot.own));
         let detail = html! {
             (text(own_starting(input)))
@@ -20,7 +20,7 @@ pub(super) fn markup(input: &Input<'_>, tasks: &[Task]) -> Markup {
         };
         return verdict(Tone::Unknown, &sentence, detail);
     };
-    let (tone, sentence) = sentence(language, overview, current, tasks);
+    let (tone, sentence) = sentence(language, current, tasks);
     html! {
         (verdict(tone, &sentence, text(detail(input, current))))
         @if let Some(state) = own_state(input, current) {
@@ -29,10 +29,12 @@ pub(super) fn markup(input: &Input<'_>, tasks: &[Task]) -> Markup {
     }
 }
 
-fn sentence(language: Language, overview: &Overview, current: &Report, tasks: &[Task]) -> (Tone, String) {
+fn sentence(language: Language, current: &Report, tasks: &[Task]) -> (Tone, String) {
     let (voters, connected) = voters(current);
     let has_tasks = if tasks.is_empty() { Tone::Well } else { Tone::Warning };
-    let (tone, text) = match overview.failures_tolerated {
+    // As on the page Members, a voter that is far behind or has a full disk replaces no other one.
+    let names = current.members.iter().filter(|member| member.voter).map(|voter| voter.name.as_str());
+    let (tone, text) = match Quorum::of(names, current).margin().unwrap_or(0) {
         _ if current.can_read && !current.can_commit => (Tone::Failure, words::DISKS_FULL),
         _ if !current.can_commit && (current.leader.is_some() || connected <= voters / 2) => {
             (Tone::Failure, words::NO_QUORUM)
