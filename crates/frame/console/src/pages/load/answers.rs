@@ -25,6 +25,8 @@ const OTHERS_WAIT: Duration = Duration::from_millis(100);
 const OWN_WAIT: Duration = Duration::from_secs(2);
 /// A member gets one query at most this often, however many people look.
 const ASK_INTERVAL: Duration = Duration::from_millis(500);
+/// An older answer, or an older failure, says nothing about the present.
+const CURRENT_AGE_MAX: Duration = super::REFRESH.saturating_mul(3);
 /// An older report is not shown.
 const REPORT_AGE_MAX: Duration = Duration::from_secs(3600);
 /// The most pairs of member and query that are kept.
@@ -144,6 +146,8 @@ impl<T: Report> Answers<T> {
         let is_due = slot.send_if_modified(|slot| {
             let is_due = !slot.is_asking && slot.asked.is_none_or(|asked| asked.elapsed() >= ASK_INTERVAL);
             if is_due {
+                // A page does not wait for a member that has failed, so it would show a failure from before a pause.
+                slot.failure.take_if(|_| slot.asked.is_some_and(|asked| asked.elapsed() > CURRENT_AGE_MAX));
                 (slot.is_asking, slot.asked) = (true, Some(Instant::now()));
             }
             is_due
@@ -179,7 +183,7 @@ async fn answer_by<T>(member: String, slot: &SharedSlot<T>, deadline: Instant) -
     let report = slot.report.as_ref().map(|(report, time)| (Arc::clone(report), time.elapsed()));
     let report = report.filter(|(_, age)| *age < REPORT_AGE_MAX);
     // A distant member is always late, and its report from the last refresh is good enough.
-    let is_missing = is_late && report.as_ref().is_none_or(|(_, age)| *age > 3 * super::REFRESH);
+    let is_missing = is_late && report.as_ref().is_none_or(|(_, age)| *age > CURRENT_AGE_MAX);
     MemberAnswer { member, report, failure: slot.failure.clone().or(is_missing.then_some(Failure::NotYet)) }
 }
 
@@ -246,6 +250,16 @@ mod tests {
             let answer = settled(&slot).await;
             assert_eq!((answer.report.is_some(), answer.failure), (true, Some(failure)));
         }
+    }
+
+    #[tokio::test]
+    async fn a_failure_from_before_a_pause_is_not_shown() {
+        let answers = Answers::<SlowReport>::default();
+        let slot = answers.ask("m2", "/slow", ready(Err(anyhow::anyhow!("refused")))).unwrap();
+        assert_eq!(settled(&slot).await.failure, Some(Failure::Silent("refused".to_owned())));
+        slot.send_modify(|slot| slot.asked = Some(Instant::now() - 2 * CURRENT_AGE_MAX));
+        answers.ask("m2", "/slow", pending()).unwrap();
+        assert_eq!(answer_by("m2".to_owned(), &slot, Instant::now()).await.failure, Some(Failure::NotYet));
     }
 
     #[tokio::test]
