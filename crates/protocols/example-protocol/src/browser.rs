@@ -24,7 +24,7 @@ const ADD_ONE: Action = Action {
 
 pub(crate) const CONNECTION_LIMIT: ProblemLabel = ProblemLabel {
     kind: "connection_limit",
-    text: Text::new("members that refuse connections", "拒绝连接的成员"),
+    text: Text::new("members that refuse connections", "拒绝连接的节点"),
     advice: Text::new("Raise counter.connections.", "请调大 counter.connections。"),
 };
 

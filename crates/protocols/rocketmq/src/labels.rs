@@ -48,7 +48,7 @@ pub(crate) const LABELS: Labels = Labels {
         ("id", Text::new("ID", "ID")),
         ("in_sync", Text::new("In sync", "已同步")),
         ("master", Text::new("Master", "Master")),
-        ("master_epoch", Text::new("Master epoch", "Master 纪元")),
+        ("master_epoch", Text::new("Master epoch", "Master Epoch")),
         ("read_queues", Text::new("Read queues", "读队列数")),
         ("readable", Text::new("Readable", "可读")),
         ("replicas", Text::new("Replicas", "副本")),

@@ -33,7 +33,7 @@ pub(crate) const LABELS: Labels = Labels {
         ("data_bytes", Text::new("Size", "大小")),
         ("ephemeral_nodes", Text::new("Ephemeral nodes", "临时节点数")),
         ("last_address", Text::new("Last address", "最近的地址")),
-        ("last_member", Text::new("Last member", "最近连接的成员")),
+        ("last_member", Text::new("Last member", "最近连接的集群节点")),
         ("limits", Text::new("Limits", "配额上限")),
         ("mode", Text::new("Mode", "类型")),
         ("modified_unix_milliseconds", Text::new("Modified", "修改时间")),

@@ -4,7 +4,7 @@ super::words! {
     CONTINUOUS: "Continuous backup", "持续备份";
     continuous_of(member): "Continuous backup of {member}", "{member} 的持续备份";
     NONE: "No member keeps a continuous backup.", "没有节点开启持续备份。";
-    NONE_KNOWN: "No member that answers keeps a continuous backup.", "有应答的节点均未开启持续备份。";
+    NONE_KNOWN: "No member that answers keeps a continuous backup.", "有响应的节点均未开启持续备份。";
     SET_UP:
         "Add these lines to the configuration of one member, and restart it. Use a folder on another disk or machine.",
         "请在一个节点的配置文件中加入以下内容并重启该节点。目录应位于另一块磁盘或另一台机器上。";

@@ -1,8 +1,8 @@
 //! Texts of the page Overview: the verdict, the problems, the members, the figures and the charts.
 
 super::words! {
-    SERVING_ONE: "Serving. One voter may fail.", "服务正常。可容忍 1 个投票节点故障。";
-    serving_many(voters): "Serving. {voters} voters may fail.", "服务正常。可容忍 {voters} 个投票节点故障。";
+    SERVING_ONE: "Serving. One voter can fail without an outage.", "服务正常。可容忍 1 个投票节点故障。";
+    serving_many(voters): "Serving. {voters} voters can fail without an outage.", "服务正常。可容忍 {voters} 个投票节点故障。";
     SERVING_ALONE: "Serving with a single voter.", "正在以单个投票节点提供服务。";
     SERVING_NO_MARGIN: "Serving, but no further voter may fail.", "正在提供服务，但不能再有投票节点故障。";
     SERVING_CRITICAL: "Serving, but some requests fail.", "正在提供服务，但部分请求会失败。";
@@ -10,19 +10,19 @@ super::words! {
     NO_LEADER: "No leader. Writes fail.", "没有领导者，写入失败。";
     NO_QUORUM: "No quorum. Writes fail.", "未达到多数派，写入失败。";
     reading_log(member): "{member} is reading its log.", "{member} 正在读取日志。";
-    NOBODY_ANSWERS: "No other member answers.", "没有其他节点应答。";
+    NOBODY_ANSWERS: "No other member answers.", "没有其他节点响应。";
     leads_since(member, time, term):
-        "{member} is the leader since {time} (term {term}).",
+        "{member} has been the leader since {time} (term {term}).",
         "{member} 自 {time} 起为领导者（任期 {term}）。";
     leads(member, term): "{member} is the leader (term {term}).", "{member} 是领导者（任期 {term}）。";
     in_contact(member, connected, voters, quorum):
-        "{member} has contact to {connected} of {voters} voters, itself included. A quorum needs {quorum}.",
+        "{member} reaches {connected} of {voters} voters, itself included. A quorum needs {quorum}.",
         "{member} 能联系到 {voters} 个投票节点中的 {connected} 个（含自身），多数派需要 {quorum} 个。";
     as_of(revision, term):
         "The figures are as of revision {revision}, term {term}.",
         "数据截至修订版本 {revision}，任期 {term}。";
     own_starting(member, time):
-        "This member, {member}, is reading its log since {time}. It serves no clients yet.",
+        "This member, {member}, has been reading its log since {time}. It serves no clients yet.",
         "本节点 {member} 自 {time} 起正在读取日志，尚未对客户端提供服务。";
     own_cut_off(member, revision):
         "This member, {member}, is cut off from the leader or far behind it. Its data are as of revision {revision}.",
@@ -49,7 +49,7 @@ super::words! {
         "{member} 的备份缺少 10 分钟之前的变更。";
     BACKUP_ADVICE: "Check backup.folder and backup.flush_interval.", "请检查 backup.folder 和 backup.flush_interval。";
     disconnected(member): "{member} is not connected.", "{member} 未连接。";
-    disconnected_since(member, time): "{member} is not connected since {time}.", "{member} 自 {time} 起未连接。";
+    disconnected_since(member, time): "{member} is not connected (since {time}).", "{member} 自 {time} 起未连接。";
     DISCONNECTED_ADVICE:
         "Start it with conclave serve, or check the network. If it is lost, replace it.",
         "请用 conclave serve 启动它，或检查网络。如果它已无法恢复，请替换该节点。";
@@ -65,17 +65,17 @@ super::words! {
     NOT_CAUGHT_UP_ADVICE: "The newer writes appear once a leader is reached.", "联系上领导者后，较新的写入就会出现。";
     admin_silent(member):
         "{member} is connected, but its admin address does not answer.",
-        "{member} 已连接，但其管理地址没有应答。";
+        "{member} 已连接，但其管理地址没有响应。";
     ADMIN_SILENT_ADVICE: "Open the console of that member to see its problems.", "请打开该节点的控制台查看它的问题。";
     no_summary(members): "The summary fails or takes too long on {members}.", "{members} 上的摘要失败或耗时过长。";
     NO_SUMMARY_ADVICE: "Look for a panic in the member's log.", "请在节点日志中查找 panic。";
     ports_closed(members): "The ports are closed on {members}.", "{members} 上的端口已关闭。";
     PORTS_CLOSED_ADVICE: "Wait for the end of a load, or read the member's log.", "请等待数据加载结束，或查看节点日志。";
     certificate_ends(member, key, date):
-        "A certificate of {member} ends on {date}: {key}.",
+        "A certificate of {member} expires on {date}: {key}.",
         "{member} 的证书将于 {date} 到期：{key}。";
     certificate_ended(member, key, date):
-        "A certificate of {member} ended on {date}: {key}.",
+        "A certificate of {member} expired on {date}: {key}.",
         "{member} 的证书已于 {date} 过期：{key}。";
     CERTIFICATE_ADVICE: "Replace the file with a renewed certificate.", "请用续期后的证书替换该文件。";
     open_admin(address):
@@ -98,11 +98,11 @@ super::words! {
     FOLLOWER: "follower", "跟随者";
     LEARNER: "learner", "学习者";
     CANDIDATE: "candidate", "候选者";
-    SILENT: "silent", "无应答";
+    SILENT: "silent", "无响应";
     STARTING: "starting", "启动中";
-    ASKING: "no answer yet", "等待应答";
+    ASKING: "no answer yet", "等待响应";
     FULL: "full", "已满";
-    ENDED: "ended", "已过期";
+    ENDED: "expired", "已过期";
     older_version(member):
         "{member} runs an older version, which does not report its disk, its certificates and its start.",
         "{member} 运行的是旧版本，不会报告磁盘、证书和启动时间。";

@@ -53,7 +53,7 @@ super::words! {
         "{member} 于 {time} 再次当选（任期 {term}）。原因：{cause}。";
     present_unknown(election):
         "No member answers, so the present leader is unknown. {election}",
-        "没有节点应答，因此当前的领导者未知。{election}";
+        "没有节点响应，因此当前的领导者未知。{election}";
     no_leader(member, time, term):
         "There is no leader. The last one was {member}, elected at {time} (term {term}).",
         "当前没有领导者。上一任是 {member}，于 {time} 当选（任期 {term}）。";
@@ -66,7 +66,7 @@ super::words! {
         "选举用时 {milliseconds} 毫秒。投票情况：{list}。";
     granted(members): "granted by {members}", "{members} 赞成";
     refused(member, reason): "refused by {member} ({reason})", "{member} 拒绝（{reason}）";
-    unanswered(members): "no answer from {members}", "{members} 未应答";
+    unanswered(members): "no answer from {members}", "{members} 未响应";
     at_that_moment(list): "At that moment: {list}.", "当时的状况：{list}。";
     restarted(member, time):
         "{member} restarted at {time} after a crash or a kill.",
@@ -77,15 +77,15 @@ super::words! {
         "{member} 未能当选。最近一次尝试在 {time}：{entry}。";
     unreachable(member, time):
         "{member} does not answer. Its last known entry is from {time}.",
-        "{member} 没有应答。已知的最后一条记录在 {time}。";
+        "{member} 没有响应。已知的最后一条记录在 {time}。";
     unreachable_without_diary(member):
         "{member} does not answer, and its diary is missing here.",
-        "{member} 没有应答，此处缺少它的事件日志。";
+        "{member} 没有响应，此处缺少它的事件日志。";
 
     disk_sync(newest, worst): "disk sync {newest}, recent maximum {worst}", "磁盘同步 {newest}，近期最长 {worst}";
     pending_write(span): "a write pending for {span}", "一次写入已等待 {span}";
     not_connected(member): "{member} not connected", "与 {member} 未连接";
-    no_answer_for(member, span): "no answer from {member} for {span}", "{member} 已有 {span}未应答";
+    no_answer_for(member, span): "no answer from {member} for {span}", "{member} 已有 {span}未响应";
     round_trip(member, span): "round trip to {member} {span}", "到 {member} 的往返时间 {span}";
     heard(condition, span): "{condition}, heard {span} before", "{condition}，{span}前收到过消息";
 

@@ -20,13 +20,13 @@ pub(super) fn offered(entry: &Entry) -> Option<Action> {
             "The override ends. The instance becomes UP, unless its client has reported another status.",
             "覆盖状态将被清除。除非客户端上报了其他状态，实例将变为 UP。",
         );
-        (PUT_BACK, Text::new("Put in service", "恢复服务"), effect)
+        (PUT_BACK, Text::new("Put in service", "启用"), effect)
     } else if entry.standing.status() == Status::Up {
         let effect = Text::new(
             "The instance gets the status OUT_OF_SERVICE, so clients stop calling it. It stays registered.",
             "实例状态将变为 OUT_OF_SERVICE，客户端将停止调用它。实例仍保持注册。",
         );
-        (TAKE_OUT, Text::new("Take out of service", "停止服务"), effect)
+        (TAKE_OUT, Text::new("Take out of service", "停用"), effect)
     } else {
         return None;
     };

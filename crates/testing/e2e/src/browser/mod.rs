@@ -212,7 +212,8 @@ impl Browser {
             self.run("const page = document.documentElement; return [page.scrollWidth, page.scrollHeight]", &[])?;
         let height = size[1].as_u64().context("the page has no height")?.min(height_max);
         let clip = json!({"x": 0, "y": 0, "width": size[0], "height": height, "scale": 1});
-        let taken = self.devtools("Page.captureScreenshot", &json!({"captureBeyondViewport": true, "clip": clip}))?;
+        let options = json!({"captureBeyondViewport": true, "optimizeForSpeed": true, "clip": clip});
+        let taken = self.devtools("Page.captureScreenshot", &options)?;
         Ok(base64::engine::general_purpose::STANDARD.decode(taken["data"].as_str().context("no picture")?)?)
     }
 

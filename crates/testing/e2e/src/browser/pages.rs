@@ -127,7 +127,7 @@ const OUTDATE: &str = "const form = document.getElementById('editor').form;
 /// Fails after [`crate::WAIT_TIMEOUT`].
 pub fn wait_for_leader(browser: &Browser, names: &[&str]) -> anyhow::Result<String> {
     let script = "const text = (id) => document.getElementById(id).textContent.trim();
-        const leads = (name) => text('verdict-detail').startsWith(`${name} is the leader`) && text('last-change').startsWith(name);
+        const leads = (name) => text('verdict-detail').startsWith(`${name} has been the leader`) && text('last-change').startsWith(name);
         return arguments[0].some(leads) && text('last-change').includes('Cause: ') && text('last-change')";
     Ok(browser.wait_until(script, &[names.into()])?.as_str().unwrap_or_default().to_owned())
 }

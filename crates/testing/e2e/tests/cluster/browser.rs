@@ -191,7 +191,7 @@ impl Drop for Stopped {
 fn a_member_that_is_cut_off_says_so_and_the_page_of_a_dead_one_turns_grey() {
     let mut visit = Visit::start(&[]);
     let browser = &visit.browser;
-    browser.wait_for("#verdict", "One voter may fail").unwrap();
+    browser.wait_for("#verdict", "One voter can fail").unwrap();
     let others = ["m2", "m3"].map(|name| Stopped::new(visit.ensemble.member(name).pid));
     browser.wait_for("#verdict[data-tone=failure]", "Writes fail").unwrap();
     browser.wait_for("#verdict-detail", "as of revision").unwrap();
@@ -199,7 +199,7 @@ fn a_member_that_is_cut_off_says_so_and_the_page_of_a_dead_one_turns_grey() {
         browser.wait_for("#members tr.quiet", name).unwrap();
     }
     drop(others);
-    browser.wait_for("#verdict", "One voter may fail").unwrap();
+    browser.wait_for("#verdict", "One voter can fail").unwrap();
     visit.assert_no_complaints();
 
     visit.ensemble.kill("m1").unwrap();

@@ -24,12 +24,12 @@ fn overview_and_why_tell_of_a_killed_leader_and_work_without_a_quorum() {
     let mut ensemble = Ensemble::start(3).unwrap();
     let address = ensemble.member("m3").admin.clone();
     admin::ask_until(&address, "the size of its disk", |status| status["host"]["disk_bytes"].is_u64()).unwrap();
-    page_with(&address, "overview", &["Serving. One voter may fail.", "Cause: "]);
+    page_with(&address, "overview", &["Serving. One voter can fail without an outage.", "Cause: "]);
 
     ensemble.make_leader("m1").unwrap();
     ensemble.kill("m1").unwrap();
     page_with(&address, "overview", &["no further voter may fail", "m1 is not connected", "Cause: "]);
-    let chinese = page_with(&address, "overview?lang=zh", &["无应答", "原因："]);
+    let chinese = page_with(&address, "overview?lang=zh", &["无响应", "原因："]);
     let cause = chinese.split_once("原因：").unwrap().1.split('。').next().unwrap();
     assert!(!cause.contains(|letter: char| letter.is_ascii_alphabetic() && letter != 'm'), "{cause}");
 

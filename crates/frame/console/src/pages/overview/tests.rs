@@ -40,7 +40,10 @@ fn tasks(input: &Input<'_>) -> Vec<(Tone, String)> {
 fn a_healthy_cluster_has_nothing_to_do() {
     let healthy = connected(|_| {});
     assert_eq!(tasks(&input(&healthy)), []);
-    assert_shows(&healthy, &["Serving. One voter may fail.", "m2 is the leader since 12:01:00 (term 2)."]);
+    assert_shows(
+        &healthy,
+        &["Serving. One voter can fail without an outage.", "m2 has been the leader since 12:01:00 (term 2)."],
+    );
 }
 
 #[test]
@@ -70,7 +73,7 @@ fn the_page_needs_no_leader_and_no_log() {
     let leader = || answering(report(2, &[1, 2]));
     assert_shows(
         &snapshot(vec![leader(), starting()], entries()),
-        &["Serving, but", "is reading its log since 12:00:00"],
+        &["Serving, but", "has been reading its log since 12:00:00"],
     );
     let cut_off = snapshot(vec![leader(), answering(report(3, &[3]))], entries());
     assert_shows(&cut_off, &["no further voter may fail", "This member, m3, is cut off"]);
@@ -97,10 +100,10 @@ fn the_most_urgent_problem_comes_first() {
     snapshot.samples = vec![Sample { unix_milliseconds: NOW - 600_000, applied: 6, ..Sample::default() }];
     let expected = [
         (Tone::Failure, "A quota is full: quota.hard_bytes."),
-        (Tone::Failure, "m1 is not connected since 11:51:40."),
-        (Tone::Failure, "A certificate of m2 ended on 2026-02-28: c."),
+        (Tone::Failure, "m1 is not connected (since 11:51:40)."),
+        (Tone::Failure, "A certificate of m2 expired on 2026-02-28: c."),
         (Tone::Warning, "The backup of m2 lacks changes that are older than 10 minutes."),
-        (Tone::Warning, "A certificate of m2 ends on 2026-03-10: a."),
+        (Tone::Warning, "A certificate of m2 expires on 2026-03-10: a."),
         (Tone::Warning, "Every client that reaches h3:7281 is an operator, without authentication."),
     ];
     let found = tasks(&Input { anonymous_role: Role::Operator, ..input(&snapshot) });
