@@ -28,6 +28,11 @@ const QUOTA_PAGES: [&str; 8] = ["overview", "why", "data", "clients", "slow", "m
 const RUN_AXE: &str = "return axe.run({ runOnly: ['wcag2a', 'wcag2aa', 'wcag21a', 'wcag21aa'], preload: false })
     .then((result) => result.violations.map((rule) => `${rule.id}: ${rule.nodes[0].html}`))";
 
+/// The page with a link to the source of its style sheet, so that a change of that needs no build to be seen.
+const MARKUP: &str = r"return '<!doctype html>' + document.documentElement.outerHTML
+    .replace(/(console\.css|icon\.svg)\?v=\w+/g, '../../../crates/frame/console/assets/$1')
+    .replace(/<script.*?<\/script>/, '')";
+
 fn picture_name(sheet: &str, width: u32, theme: &str, language: &str) -> String {
     format!("pictures/{sheet}-{width}-{theme}-{language}.png")
 }
@@ -130,6 +135,9 @@ impl Run {
     }
 
     fn take_variants(&mut self, name: &str, language: &str) -> anyhow::Result<()> {
+        let markup = self.browser.run(MARKUP, &[])?;
+        let markup = markup.as_str().context("the page has no markup")?;
+        std::fs::write(self.folder.join(format!("pictures/{name}-{language}.html")), markup)?;
         for width in WIDTHS {
             for theme in THEMES {
                 self.browser.emulate(width, theme)?;
