@@ -19,7 +19,7 @@ super::words! {
     // Lists.
     NAME: "Name", "名称";
     EMPTY_NAME: "(empty name)", "（空名称）";
-    CHILDREN: "Children", "子节点";
+    CHILDREN: "Children", "查看子项";
     DELETED: "deleted", "已删除";
     WARNING: "warning", "警告";
     CRITICAL: "critical", "严重";
@@ -80,20 +80,21 @@ super::words! {
 
     // History and differences.
     HISTORY: "History", "历史版本";
-    VERSION: "Version", "版本";
+    /// The ID of a version. A protocol may have a field "Version" with another number.
+    CHANGE: "Change", "变更编号";
     TIME: "Time", "时间";
     SIZE: "Size", "大小";
     AS_CURRENT: "current value", "当前值";
     NO_VERSIONS: "No versions to show.", "暂无历史版本。";
     PREVIOUS_VERSION: "Previous version", "上一版本";
     NO_PREVIOUS: "No earlier version is available for a comparison.", "没有可供对比的更早版本。";
-    CHANGES_OF_VERSION: "Changes in this version", "此版本的变更";
+    CHANGES_OF_VERSION: "Differences from the previous version", "与上一版本的差异";
     DIFFERENCES: "Differences", "差异";
     NO_DIFFERENCE: "The values are equal.", "内容没有差异。";
     DIFF_CUT: "The differences are too large for this page. Only a part is shown.", "差异过大，此页仅显示一部分。";
     NO_LINE_END: "(no line end)", "（末尾无换行符）";
-    version_number(id): "Version {id}", "版本 {id}";
-    no_such_version(id): "The history has no version {id}.", "历史记录中没有版本 {id}。";
+    version_number(id): "Change {id}", "变更 {id}";
+    no_such_version(id): "The history has no change {id}.", "历史记录中没有变更 {id}。";
 
     // The editor.
     EDIT: "Edit", "编辑";
@@ -148,7 +149,8 @@ super::words! {
         "未删除任何条目：输入的数字与条目数量不符。请返回后重新输入。";
     ACTED: "The change is made.", "操作已完成。";
     ACTION_GONE: "The item does not offer this action now. Open the item again to see its state.", "此条目当前不支持该操作。请重新打开此条目查看其状态。";
-    restore_effect(id): "This writes the value of version {id} as a new version, with these changes:", "将把版本 {id} 的值写为新版本，变更如下：";
+    restore_effect(id): "This writes the value after change {id} as a new version, with these differences:",
+        "将把变更 {id} 之后的值写为新版本，差异如下：";
 
     // Errors. The protocol's own sentence follows each.
     LOGIN_NEEDED: "A login is required.", "需要登录。";

@@ -5,7 +5,7 @@ super::words! {
     healthy_voters(count): "{count} healthy", "{count} 个健康";
     MAJORITY: "Majority", "多数派";
     MAJORITY_NOTE: "voters that each write needs", "每次写入所需的投票节点数";
-    MARGIN: "May fail now", "当前可容忍故障数";
+    MARGIN: "Failures tolerated", "可容忍故障数";
     tolerated(count): "{count} if all voters are healthy", "所有投票节点健康时为 {count}";
     NO_QUORUM: "no quorum", "未达到多数派";
     CHANGING:
@@ -60,7 +60,7 @@ super::words! {
     NOW: "Now", "当前";
     AFTER: "Afterwards", "变更后";
     HEALTHY: "Healthy voters", "健康的投票节点";
-    TOLERATED: "May fail if all are healthy", "全部健康时可容忍故障数";
+    TOLERATED: "Tolerated if all are healthy", "全部健康时可容忍故障数";
     joins(member):
         "{member} starts as a learner, and must catch up. The quorum changes only then. Its configuration file follows on the next page.",
         "{member} 先作为学习者加入，追平日志后多数派才会改变。下一页会给出它的配置文件。";
@@ -122,8 +122,9 @@ super::words! {
     USE_OTHER_CONSOLE: "Open the console of another member.", "请打开其他节点的控制台。";
     file_title(member): "Configuration of {member}", "{member} 的配置文件";
     FILE_NOTE:
-        "Save this file on the new machine, and check the lines marked FILL IN. Then start the member:",
-        "请将此文件保存到新机器上，检查标有 FILL IN 的行，然后启动节点：";
+        "Save this file on the new machine, and check the lines marked FILL IN:",
+        "请将此文件保存到新机器上，并检查标有 FILL IN 的行：";
+    THEN_START: "Then start the member:", "然后启动节点：";
 
     RECOVERY: "If the quorum is lost for good", "如果多数派已永久丢失";
     START_FIRST:

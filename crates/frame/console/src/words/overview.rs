@@ -99,6 +99,8 @@ super::words! {
     LEARNER: "learner", "学习者";
     CANDIDATE: "candidate", "候选者";
     SILENT: "silent", "无响应";
+    /// Stands before an age. The member may have answered later, while no page was open.
+    LAST_FIGURES: "figures: ", "数据：";
     STARTING: "starting", "启动中";
     ASKING: "no answer yet", "等待响应";
     FULL: "full", "已满";

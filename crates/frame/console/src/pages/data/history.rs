@@ -47,7 +47,7 @@ pub(super) async fn list(context: Context) -> Answer {
     let current = entry.as_ref().and_then(|entry| entry.value.as_ref());
 
     let columns = Columns::of(history.versions.iter().map(|version| &version.fields));
-    let table = Table::new("versions").column(place.say(words::VERSION)).column(place.say(words::TIME));
+    let table = Table::new("versions").column(place.say(words::CHANGE)).column(place.say(words::TIME));
     let mut table = columns.add_to(table.number_column(place.say(words::SIZE)), &place.protocol).column("");
     for version in &history.versions {
         let link = html! { a href=(version_link(&place, "version", name, version)) { (html::name(&version.id)) } };

@@ -102,6 +102,10 @@ pub(super) fn action_link(place: &Place, page: &'static str, name: &[u8], action
 fn shown_value(place: &Place, name: &[u8], entry: &Entry) -> Markup {
     let Some(value) = &entry.value else { return html! {} };
     if place.may_read_values() {
+        // Settings or metadata that nobody has set need no notice.
+        if matches!(&value[..], b"" | b"{}") && !entry.can_put {
+            return html! {};
+        }
         return value::show(place, value, &place.item_link("item", name), &place.item_link("download", name));
     }
     let login = place.context().login_link(Some(place.protocol.name()));

@@ -32,8 +32,10 @@ impl<'a> Columns<'a> {
                 None => names.push((name, value)),
             }
         }
-        let is_number = |value: &Value| matches!(value, Value::Unsigned(_) | Value::Signed(_));
-        Columns { names: names.into_iter().filter_map(|(name, first)| Some((name, is_number(first?)))).collect() }
+        let is_number = |name: &str, value: &Value| {
+            matches!(value, Value::Unsigned(_) | Value::Signed(_)) && !name.ends_with("_unix_milliseconds")
+        };
+        Columns { names: names.into_iter().filter_map(|(name, first)| Some((name, is_number(name, first?)))).collect() }
     }
 
     pub(super) fn add_to(&self, table: Table, protocol: &Protocol) -> Table {

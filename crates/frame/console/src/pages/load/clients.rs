@@ -137,8 +137,10 @@ impl Lists<'_> {
         let mut table = shares.into_iter().fold(table, |table, title| table.column(self.word(title)));
         let all_time = self.protocols.iter().map(|sum| sum.busy_microseconds).fold(0, u64::saturating_add);
         let all_work = self.protocols.iter().map(|sum| sum.work).fold(0, u64::saturating_add);
-        let of_all = |part, whole| share(part, whole, &percent(part, whole));
-        let of_limit = |(used, limit)| share(used, limit, &words::of_limit(self.language, size(used), size(limit)));
+        let of_all = |part, whole| share(part, whole, &percent(part, whole), false);
+        let of_limit = |(used, limit): (u64, u64)| {
+            share(used, limit, &words::of_limit(self.language, size(used), size(limit)), used > limit - limit / 10)
+        };
         for sum in &self.protocols {
             let only = link(&ClientsQuery { protocol: Some(sum.name.to_owned()), talker: None, ..self.query.clone() });
             let first = [html! { a href=(only) { (html::text(sum.title)) } }, number(sum.load.totals.connections)];
@@ -229,13 +231,13 @@ fn absent() -> Markup {
 }
 
 /// A label above a bar.
-fn share(part: u64, whole: u64, label: &str) -> Markup {
+fn share(part: u64, whole: u64, label: &str, is_nearly_full: bool) -> Markup {
     let width = (u128::from(part.min(whole)) * 100).div_ceil(whole.max(1).into());
     html! {
         div.share {
-            span.nowrap { (label) }
+            span.nowrap { @if is_nearly_full { (html::badge(html::Tone::Warning, label)) } @else { (label) } }
             svg.bar viewBox="0 0 100 1" preserveAspectRatio="none" aria-hidden="true" {
-                rect class="fill series-0" width=(width) height="1" {}
+                rect class={ "fill " (if is_nearly_full { "warning" } else { "series-0" }) } width=(width) height="1" {}
             }
         }
     }

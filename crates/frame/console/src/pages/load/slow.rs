@@ -87,7 +87,7 @@ fn table(language: Language, reports: &[&SlowReport], rows: &[Row<'_>]) -> Table
             html! {
                 div {
                     span.quiet { (html::text(&line.protocol)) } " " (html::text(&line.operation))
-                    div { (name(&line.subject)) }
+                    @if !line.subject.is_empty() { div { (name(&line.subject)) } }
                 }
             },
             html! { div { (name(&line.address)) @if let Some(user) = &line.user { div { (name(user)) } } } },

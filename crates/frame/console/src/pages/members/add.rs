@@ -78,8 +78,9 @@ pub(super) async fn show_file(context: Context) -> Answer {
             (notice(Tone::Well, html! { p id="done" { (text(Kind::Add.done(language, &member))) } }))
         }
         p { (language.of(words::FILE_NOTE)) }
-        (command(language, &format!("conclave serve --config {}", file_word(&member))))
         div id="configuration" { (command(language, &file)) }
+        p { (language.of(words::THEN_START)) }
+        (command(language, &format!("conclave serve --config {}", file_word(&member))))
     };
     context.show(Page::new(Section::Members, title, body))
 }

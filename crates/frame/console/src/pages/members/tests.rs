@@ -51,7 +51,7 @@ fn each_member_has_the_orders_that_fit_it_and_only_for_an_operator() {
     let absent = [link(Kind::Lead, "m2"), link(Kind::Lead, "m4"), link(Kind::Promote, "m5")];
     let shown = page(&members, &snapshot, true);
     assert_has(&shown, &offered.each_ref().map(String::as_str), &absent.each_ref().map(String::as_str));
-    assert_has(&shown, &["2 healthy", "May fail now</div><strong>0<", "not connected"], &["recover-majority"]);
+    assert_has(&shown, &["2 healthy", "Failures tolerated</div><strong>0<", "not connected"], &["recover-majority"]);
     assert_has(&page(&members, &snapshot, false), &["m4"], &["member-preview", "member-file"]);
 }
 
