@@ -15,7 +15,7 @@ use crate::load::{connect_zookeeper, open};
 use crate::{WAIT_TIMEOUT, eureka, nacos};
 
 /// Settings with which the stand-in brokers outlast a stall and a change of leader.
-pub const SETTINGS: [&str; 2] = ["kafka.session_timeout=10m", "kafka.fast_fencing=false"];
+pub const SETTINGS: [&str; 3] = ["kafka.session_timeout=10m", "kafka.fast_fencing=false", "rocketmq.idle_timeout=1h"];
 
 /// The lifetime of leases and registrations, which nobody renews.
 const LIFETIME_SECONDS: i64 = 3600;
