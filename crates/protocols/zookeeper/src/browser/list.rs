@@ -15,8 +15,11 @@ use super::{feed, node};
 use crate::tables::{NODES, NodeValue, path};
 use crate::wire::permission::READ;
 
-/// The deleted children that are collected for one page. That is more than a page has rows.
-const DELETED_MAX: usize = 1001;
+/// The deleted children and their folders that are collected for one page. Half of them are more than a page has rows.
+const DELETED_MAX: usize = 2002;
+
+/// Follows the key of a deleted node, in the cursor of its folder. No path has this byte, so the folder is the next row.
+const FOLDER_MARK: u8 = 1;
 
 const ONLY_NEWEST: Text = Text::new(
     "Older deleted nodes may be missing: the list covers only the newest changes.",
@@ -43,7 +46,9 @@ pub(super) fn list(rights: &Rights<'_>, asked: &Query) -> BrowseResult<Listing> 
     let is_plain = query.search.is_none();
     if asked.folder.is_empty() && query.prefix.is_empty() && is_plain && rights.tree().node(path::ROOT).is_some() {
         // This cursor is before the keys of all children.
-        _ = lister.scan.offer_at(&children, path::ROOT.as_bytes(), &[], |row| node::describe(rights, path::ROOT, row));
+        _ = lister
+            .scan
+            .offer_at(&children, path::ROOT.as_bytes(), &[], |row| node::describe(rights, path::ROOT, false, row));
     }
     let (deleted, gap) = if query.with_deleted && is_plain {
         lister.deleted(parent, &children)
@@ -102,8 +107,7 @@ impl<'a> Lister<'a> {
             while deleted.first().is_some_and(|first| next.is_none_or(|(key, _)| &first[..] < key))
                 && let Some(key) = deleted.pop_first()
             {
-                self.scan
-                    .offer_at(&key, path::from_node_key(&key).as_bytes(), &[], |row| row.kind(RowKind::Deleted))?;
+                self.offer_deleted(&key)?;
             }
             let Some((key, row)) = next else { return ControlFlow::Continue(()) };
             self.offer(key, row)?;
@@ -141,21 +145,47 @@ impl<'a> Lister<'a> {
         let (rights, path) = (self.rights, path::from_node_key(key));
         let is_searched = self.query.search.as_ref().is_some_and(|search| search.in_values) && rights.may(&path, READ);
         let data = NodeValue::parse(row.value()).data.filter(|_| is_searched).unwrap_or_default();
-        let flow = self.scan.offer_at(key, path.as_bytes(), data, |row| node::describe(rights, &path, row));
+        let flow = self
+            .scan
+            .offer_at(key, path.as_bytes(), data, |row| node::describe(rights, &path, self.query.with_deleted, row));
         self.scan.charge(rights.take_cost());
         flow
     }
 
-    /// The first keys of deleted children from the cursor on. A sentence says if the search of the feed has ended early.
+    /// Offers a deleted node, or its folder if the caller could read the node.
+    fn offer_deleted(&mut self, cursor: &[u8]) -> ControlFlow<()> {
+        let Some(path) = cursor.strip_suffix(&[FOLDER_MARK]).map(path::from_node_key) else {
+            let path = path::from_node_key(cursor);
+            return self.scan.offer_at(cursor, path.as_bytes(), &[], |row| row.kind(RowKind::Deleted));
+        };
+        if self.rights.readable_from(&path) == 0 {
+            self.scan.offer_at(cursor, format!("{path}/").as_bytes(), &[], |row| row.kind(RowKind::Folder))?;
+        }
+        self.scan.charge(self.rights.take_cost());
+        ControlFlow::Continue(())
+    }
+
+    /// The first cursors of deleted children and of their folders. A sentence says if the search of the feed has ended early.
     fn deleted(&self, parent: &str, prefix: &[u8]) -> (BTreeSet<Vec<u8>>, Option<Text>) {
         let (state, tree, start) = (self.rights.state, self.rights.tree(), &self.query.start[..]);
         let newest = tree.node(parent).map_or(u64::MAX, |node| tree.children_modified(parent, &node));
         let mut keys = BTreeSet::new();
-        let is_wanted =
-            |change: &ChangeRef<'_>| change.after.is_none() && change.key.starts_with(prefix) && change.key >= start;
+        let (children, below) = (path::children_prefix(parent), path::deep_prefix(parent));
+        // The key of the child that a deleted node is or that it was a child of, and the mark in the second case.
+        let child_of = |key: &[u8]| {
+            let Some(rest) = key.strip_prefix(&below[..]) else { return Some((key.to_vec(), None)) };
+            let end = rest.iter().position(|byte| matches!(byte, 0 | b'/')).filter(|end| rest[*end] == 0)?;
+            Some(([&children[..], &rest[..end]].concat(), Some(FOLDER_MARK)))
+        };
+        let is_wanted = |change: &ChangeRef<'_>| {
+            change.after.is_none() && (change.key.starts_with(prefix) || change.key.starts_with(self.scan.prefix()))
+        };
         let collect = |change: Change| {
-            if state.get(NODES, &change.key).is_none() && keys.insert(change.key.to_vec()) && keys.len() > DELETED_MAX {
-                keys.pop_last();
+            if let Some((mut key, mark)) = child_of(&change.key).filter(|(key, _)| state.get(NODES, key).is_none()) {
+                key.extend(mark);
+                if &key[..] >= start && keys.insert(key) && keys.len() > DELETED_MAX {
+                    keys.pop_last();
+                }
             }
             ControlFlow::Continue(())
         };

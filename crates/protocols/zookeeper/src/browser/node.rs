@@ -18,10 +18,12 @@ use crate::wire::permission::{ADMIN, CREATE, DELETE, READ, WRITE};
 const LETTERS: [(i32, char); 5] = [(CREATE, 'c'), (DELETE, 'd'), (READ, 'r'), (WRITE, 'w'), (ADMIN, 'a')];
 
 /// Adds the columns of a node. They are empty for a caller that may not read it.
-pub(super) fn describe(rights: &Rights<'_>, path: &str, row: Row) -> Row {
+/// With `with_deleted`, a node that had children is a parent too.
+pub(super) fn describe(rights: &Rights<'_>, path: &str, with_deleted: bool, row: Row) -> Row {
     let node = rights.tree().node(path).filter(|_| rights.may(path, READ));
     let stat = node.map(|node| rights.tree().stat(path, &node));
-    let is_parent = path != path::ROOT && stat.is_some_and(|stat| stat.children > 0);
+    let is_parent = path != path::ROOT
+        && stat.is_some_and(|stat| stat.children > 0 || (with_deleted && stat.children_version != 0));
     row.kind(if is_parent { RowKind::Parent } else { RowKind::Item })
         .field("mode", node.as_ref().map_or("NoAuth", mode))
         .field("data_bytes", stat.map(|stat| stat.data_length.cast_unsigned()))
@@ -44,7 +46,7 @@ pub(super) fn read(shared: &Shared, rights: &Rights<'_>, path: &str) -> BrowseRe
         can_put: rights.may(path, WRITE),
         can_delete: stat.children == 0 && !path::is_built_in(path) && rights.may_at_parent(path, DELETE),
         subject: owner.map(subject),
-        ..Entry::of(describe(rights, path, Row::new(path)))
+        ..Entry::of(describe(rights, path, false, Row::new(path)))
     }
     .field("created_unix_milliseconds", time(node.value.created_time))
     .field("created_zxid", hexadecimal(stat.created_zxid))

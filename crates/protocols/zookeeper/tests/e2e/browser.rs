@@ -33,7 +33,7 @@ struct User {
 
 impl User {
     async fn operator(member: &Member) -> User {
-        member.running.handle().until_caught_up().await;
+        member.running.handle().caught_up().await.unwrap();
         let caller = Caller { address: "127.0.0.1:4000".parse().unwrap(), is_operator: true, login: None };
         User { browser: member.view.browser().unwrap(), caller }
     }
@@ -145,6 +145,22 @@ async fn lists_have_the_children_and_searches_go_to_any_depth() {
     };
     assert_eq!([folder("/app/", ""), search("/app/", "ab", false)].map(has_gap), [false, true]);
     assert_eq!(["/app/a", "/app/b"].map(|path| user.read(path).unwrap().is_parent), [true, false]);
+}
+
+#[tokio::test]
+async fn the_list_with_deleted_nodes_leads_to_each_level_of_a_deleted_subtree() {
+    let deleted = ["/gone", "/gone/a", "/gone/a/x", "/gone-2", "/kept/a"];
+    let (_member, mut client, user) = with_nodes(&[&["/kept"][..], &deleted].concat()).await;
+    for path in deleted.into_iter().rev() {
+        assert_eq!(client.call(DELETE, &deletion(path)).await.code, 0);
+    }
+    let list = |name, prefix| user.rows(Query { with_deleted: true, ..folder(name, prefix) }).unwrap();
+    let top = list("", "");
+    assert_eq!(names(&top), ["/", "/gone", "/gone/", "/gone-2", "/kept", "/zookeeper"]);
+    assert_eq!([top[1].kind, top[2].kind, top[4].kind], [RowKind::Deleted, RowKind::Folder, RowKind::Parent]);
+    assert_eq!(names(&list("", "gone-")), ["/gone-2"]);
+    assert_eq!(names(&list("/gone/", "")), ["/gone/a", "/gone/a/"]);
+    assert_eq!(names(&list("/gone/a/", "")), ["/gone/a/x"]);
 }
 
 #[tokio::test]
