@@ -112,6 +112,10 @@ fn steps<'a>(state: &'a State, key: &ConfigKey, variant: &Variant) -> Vec<Step<'
 
 pub(super) fn page(state: &State, key: &ConfigKey, variant: &Variant, query: &HistoryQuery) -> BrowseResult<History> {
     let steps = steps(state, key, variant);
+    // A configuration may have only beta or tagged variants.
+    if steps.is_empty() && *variant == Variant::Formal && !configs::checksums(state, key).variants.is_empty() {
+        return Ok(History::default());
+    }
     let oldest = steps.last().ok_or_else(|| BrowseError::not_found("configuration"))?;
     let first = match &query.start {
         None => 0,

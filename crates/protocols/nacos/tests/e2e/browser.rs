@@ -220,6 +220,19 @@ async fn a_beta_variant_is_edited_apart_from_the_formal_one() {
 }
 
 #[tokio::test]
+async fn a_configuration_with_only_a_beta_variant_gets_its_formal_one_in_the_editor() {
+    let member = Member::alone(&[]).await;
+    let console = Console::operator(&member);
+    publish(&member, &[("content", "trial"), ("betaIps", "127.0.0.7")]).await;
+    let entry = console.read(CONFIGS, APP).unwrap();
+    assert_eq!((entry.can_put, entry.can_delete, console.history(APP, None, 2)), (true, false, Ok(History::default())));
+    console.put(APP, "formal", Some(&entry.version)).await.unwrap();
+    assert_eq!(console.put(APP, "late", Some(&entry.version)).await, Err(Conflict));
+    assert_eq!(console.delete(APP, &entry.version).await, Err(Conflict));
+    assert_eq!(ok(&member, &format!("GET {APP_PATH}"), &[]).await, "formal");
+}
+
+#[tokio::test]
 async fn an_encrypted_configuration_is_only_restored_and_gets_its_old_key() {
     let member = Member::alone(&[]).await;
     let console = Console::operator(&member);
