@@ -74,7 +74,12 @@ pub(super) async fn section(place: &Place, name: &[u8], title: Text, version: &s
     let counts = words::client_counts(language, html::count(count as u64), html::count(outdated as u64));
     let body = html! {
         (failures(language, &answers))
-        @if table.is_empty() { p.quiet { (place.say(words::NONE)) } } @else { p id="client-counts" { (counts) } (table) }
+        @if !table.is_empty() {
+            p id="client-counts" { (counts) }
+            (table)
+        } @else if answers.iter().all(|answer| answer.failure.is_none()) {
+            p.quiet { (place.say(words::NONE)) }
+        }
         @if count > first.len() { p.note { (words::first_rows(language, first.len())) } }
     };
     Ok(html::section("related-clients", place.say(title), body))
