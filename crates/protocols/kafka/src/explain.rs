@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use frontend::{DecisionRecord, Explanation, ProtocolEvent, SubjectForm, UnknownSubject};
+use memchr::memmem::Finder;
 
 use crate::error::shown;
 use crate::records::{Batch, NO_LEADER, PartitionRecord, Record, RegisterBrokerRecord, SAME_LEADER, decode_batch};
@@ -92,13 +93,15 @@ fn explain_partition(tables: Tables<'_>, partition: &PartitionRecord, name: &str
 /// The newest changes of a partition, oldest first, and the time of its creation. That is 0 if the search ends before it.
 fn changes(tables: Tables<'_>, partition: &PartitionRecord) -> (Vec<ProtocolEvent>, u64) {
     let (mut changes, mut created, mut searched) = (Vec::new(), 0, 0);
+    // Both records about a partition begin with these fields. A batch without them is not decoded.
+    let fields = [&partition.partition_id.to_be_bytes()[..], partition.topic_id.as_bytes()].concat();
+    let finder = Finder::new(&fields);
     for batch in tables.log_newest_first() {
         if changes.len() == EVENTS || searched >= SEARCHED_BYTES || created > 0 {
             break;
         }
         searched += batch.bytes.len();
-        let has_topic = batch.bytes.windows(16).any(|bytes| bytes == partition.topic_id.as_bytes());
-        if has_topic
+        if finder.find(&batch.bytes).is_some()
             && let Ok(batch) = decode_batch(&mut &*batch.bytes)
             && let Some(change) = event(&batch, partition)
         {
