@@ -34,7 +34,7 @@ fn overview_and_why_tell_of_a_killed_leader_and_work_without_a_quorum() {
     assert!(!cause.contains(|letter: char| letter.is_ascii_alphabetic() && letter != 'm'), "{cause}");
 
     ensemble.kill("m2").unwrap();
-    page_with(&address, "overview", &["No quorum. Writes fail.", "contact to 1 of 3 voters"]);
+    page_with(&address, "overview", &["No quorum. Writes fail.", "reaches 1 of 3 voters"]);
     page_with(&address, "why", &["There is no leader.", "m3 is not elected.", "m1 does not answer"]);
     ensemble.stop().unwrap();
 }

@@ -103,7 +103,7 @@ fn last_change(input: &Input<'_>) -> Markup {
     let Input { language, snapshot, .. } = *input;
     let diaries = snapshot.diaries();
     let all = statements(&diaries, &snapshot.timeline.entries);
-    let told = |statement: &Statement<'_>| text(sentences::statement(language, *statement, snapshot.now));
+    let told = |statement: &Statement<'_>| text(sentences::statement(language, *statement, snapshot));
     let votes = all.iter().filter(|statement| matches!(statement, Statement::NotElected(_)));
     let content = html! {
         p id="last-change" {

@@ -55,7 +55,7 @@ fn body(language: Language, snapshot: &Snapshot, query: &Query) -> Markup {
         (live("answer", html! {
             @for (number, statement) in statements(&diaries, entries).into_iter().enumerate() {
                 p class=(if number == 0 { "lead" } else { "quiet" }) {
-                    (text(sentences::statement(language, statement, snapshot.now)))
+                    (text(sentences::statement(language, statement, snapshot)))
                 }
             }
             (missing_diaries(language, snapshot))

@@ -6,11 +6,16 @@ use admin::why::{Cause, Condition, Election, Statement, conditions, stated_cause
 use node::{DiaryCause, DiaryEntry, DiaryKind, Facts};
 
 use crate::charts::moment;
+use crate::cluster::Snapshot;
 use crate::html::duration;
 use crate::words::{Language, why as words};
 
 /// One line of the answer. It holds the texts of other members, so show it with [`crate::html::text`].
-pub(crate) fn statement(language: Language, statement: Statement<'_>, now: u64) -> String {
+pub(crate) fn statement(language: Language, statement: Statement<'_>, snapshot: &Snapshot) -> String {
+    if let Some(sentence) = known_to_followers(language, statement, snapshot) {
+        return sentence;
+    }
+    let now = snapshot.now;
     let time = |entry: &DiaryEntry| moment(entry.unix_milliseconds, now);
     match statement {
         Statement::NoElection => language.of(words::NO_ELECTION).to_owned(),
@@ -33,6 +38,21 @@ pub(crate) fn statement(language: Language, statement: Statement<'_>, now: u64) 
         Statement::Unreachable { member, last: Some(last) } => words::unreachable(language, member, time(last)),
         Statement::Unreachable { member, last: None } => words::unreachable_without_diary(language, member),
     }
+}
+
+/// The last leader, if only the diaries of its followers are known. The statement would name an earlier one, or none.
+fn known_to_followers(language: Language, statement: Statement<'_>, snapshot: &Snapshot) -> Option<String> {
+    let elected_term = match statement {
+        Statement::NoElection => 0,
+        Statement::NoLeader(elected) => elected.term,
+        _ => return None,
+    };
+    let last = snapshot.timeline.leaderships.last().filter(|last| last.term > elected_term)?;
+    let current = snapshot.current()?;
+    Some(match &current.leader {
+        Some(leader) => words::unknown_election(language, leader, current.term),
+        None => words::no_leader(language, &last.leader, moment(last.start, snapshot.now), last.term),
+    })
 }
 
 fn election(language: Language, election: &Election<'_>, now: u64) -> String {

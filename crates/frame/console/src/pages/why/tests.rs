@@ -11,7 +11,7 @@ fn page(language: Language, snapshot: &Snapshot, query: &str) -> String {
 
 fn first_line(language: Language, snapshot: &Snapshot) -> String {
     let diaries = snapshot.diaries();
-    sentences::statement(language, statements(&diaries, &snapshot.timeline.entries)[0], snapshot.now)
+    sentences::statement(language, statements(&diaries, &snapshot.timeline.entries)[0], snapshot)
 }
 
 #[test]
@@ -32,6 +32,15 @@ fn the_cause_is_told_in_both_languages_without_the_diary_of_the_old_leader() {
         first_line(Language::English, &without_quorum(entries()))
             .starts_with("There is no leader. The last one was m2")
     );
+}
+
+#[test]
+fn a_lone_follower_names_its_last_leader() {
+    let mut own: Vec<DiaryEntry> = entries().into_iter().filter(|entry| entry.member == "m3").collect();
+    let expected = "There is no leader. The last one was m2, elected at 12:01:00 (term 2).";
+    assert_eq!(first_line(Language::English, &without_quorum(own.clone())), expected);
+    own[0] = entry(401, "m3", 1, DiaryKind::Leader, under(Some("m3")));
+    assert_eq!(first_line(Language::English, &without_quorum(own)), expected, "it was the leader before m2");
 }
 
 #[test]
