@@ -198,6 +198,15 @@ impl Snapshot {
         self.member(&self.overview.as_ref()?.reported_by)?.report.as_ref()
     }
 
+    /// The committed entries that a member lacks, as far as the leader or its own last status tells.
+    pub(crate) fn entries_behind(&self, name: &str) -> Option<u64> {
+        let current = self.current()?;
+        // A new leader has 0 for each member that has not answered it yet.
+        let matched = current.members.iter().find(|member| member.name == name)?.matched.filter(|matched| *matched > 0);
+        let has = matched.or_else(|| Some(self.member(name)?.report.as_ref()?.commit))?;
+        Some(current.commit.saturating_sub(has))
+    }
+
     /// The status of each member that answers.
     pub(crate) fn reports(&self) -> impl Iterator<Item = &Report> {
         self.members.iter().filter_map(|member| member.current(self.now))

@@ -2,7 +2,7 @@
 
 use node::{DiaryKind, Facts};
 
-use super::example::{NOON, NOW, answering, entries, entry, report, snapshot, under};
+use super::example::{NOON, NOW, answering, entries, entry, report, silent, snapshot, under};
 use super::samples::Counters;
 use super::*;
 
@@ -19,6 +19,15 @@ fn a_silent_member_keeps_its_status_but_does_not_speak_for_the_cluster() {
     assert_eq!((leader.report.is_some(), leader.answered, leader_of(&leader)), (true, NOW, None));
     leader.note_status(Ok(report(2, &[1, 2, 3])), NOW);
     assert_eq!(leader_of(&leader).as_deref(), Some("m2"));
+}
+
+#[test]
+fn a_member_that_has_not_answered_a_new_leader_does_not_lack_the_whole_log() {
+    let mut leader = report(2, &[2, 3]);
+    leader.commit = 12;
+    (leader.members[0].matched, leader.members[2].matched) = (Some(0), Some(0));
+    let snapshot = snapshot(vec![silent(1), answering(leader)], Vec::new());
+    assert_eq!(["m1", "m3"].map(|name| snapshot.entries_behind(name)), [Some(3), None]);
 }
 
 #[test]
@@ -47,6 +56,13 @@ fn the_end_of_a_diary_is_taken_only_if_it_continues_the_known_entries() {
 }
 
 #[test]
+fn the_time_of_a_leader_ends_with_the_pre_vote_of_the_last_survivor() {
+    let kinds = [(1, DiaryKind::Follower), (9, DiaryKind::Campaign)];
+    let timeline = Timeline::new(kinds.map(|(at, kind)| entry(at, "m1", 2, kind, under(Some("m3")))).into());
+    assert_eq!(timeline.leaderships[0].end, Some(NOON + 9));
+}
+
+#[test]
 fn the_time_of_a_leader_follows_from_the_entries_of_its_followers() {
     let times = |entries| {
         let all = Timeline::new(entries).leaderships.into_iter();
@@ -62,7 +78,7 @@ fn the_time_of_a_leader_follows_from_the_entries_of_its_followers() {
     let mut paused = entries();
     paused.insert(0, entry(400, "m1", 1, DiaryKind::Leader, under(Some("m1"))));
     paused.push(entry(80_000, "m1", 2, DiaryKind::StepDown, under(None)));
-    assert_eq!(times(paused), expected(60_004));
+    assert_eq!(times(paused), expected(60_002), "the time without a leader stays");
 }
 
 #[test]

@@ -69,12 +69,16 @@ impl Timeline {
             }
             let at = entry.unix_milliseconds;
             let left = following.remove(entry.member.as_str());
+            // A member that was paused learns of the next leader late. Its entry would hide the time without one.
+            let is_late = terms.last_key_value().zip(left).is_some_and(|((newest, _), left)| *newest > left);
             // A start does not tell the time of the crash before it.
             if let Some(left) = left.filter(|_| entry.kind != DiaryKind::Started).and_then(|term| terms.get_mut(&term))
+                && !(is_late && left.end.is_some())
             {
                 left.end = left.end.max(Some(at));
             }
-            if let Some(leader) = &entry.facts.leader {
+            // A pre-candidate still names the leader that it has lost.
+            if let Some(leader) = entry.facts.leader.as_ref().filter(|_| entry.kind != DiaryKind::Campaign) {
                 let term = entry.term;
                 let new = || Leadership { leader: leader.clone(), term, start: at, end: None };
                 terms.entry(term).or_insert_with(new).end = None;
@@ -82,7 +86,7 @@ impl Timeline {
             }
         }
         let mut leaderships: Vec<Leadership> = terms.into_values().collect();
-        // A leader that was paused learns of its successor late.
+        // Only a late entry may tell an end, and clocks differ.
         let mut next_start = u64::MAX;
         for leadership in leaderships.iter_mut().rev() {
             leadership.end = leadership.end.map(|end| end.min(next_start));

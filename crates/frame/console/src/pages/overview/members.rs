@@ -37,7 +37,6 @@ fn cells(input: &Input<'_>, place: usize, member: &MemberState) -> [Markup; 9] {
     let Input { language, snapshot, .. } = *input;
     let (report, name) = (member.report.as_ref(), &member.name);
     let host = report.and_then(|report| report.host.as_ref());
-    let row = snapshot.overview.iter().flat_map(|overview| &overview.members).find(|row| row.name == *name);
     // The most current member is the leader, if that answers.
     let round_trip = snapshot.current().and_then(|current| current.host.as_ref()?.round_trip_microseconds.get(name));
     let span =
@@ -46,7 +45,7 @@ fn cells(input: &Input<'_>, place: usize, member: &MemberState) -> [Markup; 9] {
     let cells = [
         Some(html! { span class=(member_class(place)) { (text(name)) } }),
         Some(role(language, member, snapshot.now)),
-        row.and_then(|row| row.entries_behind).map(|entries| html! { (count(entries)) }),
+        snapshot.entries_behind(name).map(|entries| html! { (count(entries)) }),
         span(round_trip.copied()),
         span(host.and_then(|host| host.log_sync_p99_microseconds)),
         report.and_then(|report| disk(language, report)),
@@ -67,7 +66,7 @@ fn role(language: Language, member: &MemberState, now: u64) -> Markup {
         let age = Duration::from_millis(now.saturating_sub(member.answered));
         return html! {
             (badge(Tone::Unknown, language.of(state)))
-            @if member.report.is_some() { " " span.note { (ago(language, age)) } }
+            @if member.report.is_some() { " " span.note { (language.of(words::LAST_FIGURES)) (ago(language, age)) } }
         };
     };
     match report.role.as_str() {

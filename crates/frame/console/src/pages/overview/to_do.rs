@@ -49,7 +49,7 @@ pub(super) fn tasks(input: &Input<'_>) -> Vec<Task> {
     let Some((overview, current)) = snapshot.overview.as_ref().zip(snapshot.current()) else { return Vec::new() };
     let mut tasks: Vec<Task> = overview.problems.iter().filter_map(|open| problem(input, open)).collect();
     tasks.extend(absent_members(input, current));
-    tasks.extend(lagging_voters(input.language, current));
+    tasks.extend(lagging_voters(input, current));
     for report in snapshot.reports() {
         tasks.extend(old_backup(input, report));
         tasks.extend(certificates(input, report));
@@ -140,9 +140,11 @@ fn absent_members(input: &Input<'_>, current: &Report) -> Vec<Task> {
 }
 
 /// They are the reason if the verdict tolerates fewer failures than the connections suggest.
-fn lagging_voters(language: Language, current: &Report) -> Vec<Task> {
+fn lagging_voters(input: &Input<'_>, current: &Report) -> Vec<Task> {
+    let Input { language, snapshot, .. } = *input;
     let task = |voter: &admin::MemberReport| {
-        let Progress::Behind(entries) = Progress::of(current, &voter.name) else { return None };
+        let is_behind = matches!(Progress::of(current, &voter.name), Progress::Behind(_));
+        let entries = snapshot.entries_behind(&voter.name).filter(|entries| is_behind && *entries > 0)?;
         let sentence = members::must_catch_up(language, &voter.name, count(entries));
         Some(Task::new(Tone::Warning, sentence, language.of(words::BEHIND_ADVICE)).at("members"))
     };
