@@ -61,7 +61,8 @@ pub(super) fn show(place: &Place, value: &[u8], here: &Link, download: &Link) ->
             span.note { (html::size(value.len() as u64)) }
             a id="download" href=(download) download { (place.say(words::DOWNLOAD)) }
         }
-        div id="value" data-as=(notation.texts().0) {
+        // A hex dump scrolls on a narrow screen, so the keyboard must reach it.
+        div id="value" data-as=(notation.texts().0) tabindex=[(notation == Notation::Hex).then_some(0)] {
             @match (notation, &json) {
                 (Notation::Json, Some(json)) => { (html::block(json)) }
                 (Notation::Hex, _) => {
