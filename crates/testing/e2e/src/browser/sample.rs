@@ -41,7 +41,8 @@ impl Sample {
         let zookeeper = runtime.block_on(write_zookeeper(&ensemble.zookeeper()))?;
         write_nacos(&member.nacos, ports)?;
         write_eureka(&member.eureka, ports)?;
-        let rocketmq = register_rocketmq(&member.rocketmq, ports[0])?;
+        // The registration ends with its connection, and the first member outlives the leader.
+        let rocketmq = register_rocketmq(&ensemble.members()[0].rocketmq, ports[0])?;
         let brokers = write_kafka(ensemble, member, [("orders", 6), ("payments", 3)])?;
         Ok(Sample { _brokers: brokers, _rocketmq: rocketmq, _zookeeper: zookeeper, _runtime: runtime })
     }
