@@ -2,6 +2,8 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use etcd_client::PutOptions;
@@ -15,17 +17,19 @@ use crate::load::{connect_zookeeper, open};
 use crate::{WAIT_TIMEOUT, eureka, nacos};
 
 /// Settings with which the stand-in brokers outlast a stall and a change of leader.
-pub const SETTINGS: [&str; 3] = ["kafka.session_timeout=10m", "kafka.fast_fencing=false", "rocketmq.idle_timeout=1h"];
+pub const SETTINGS: [&str; 2] = ["kafka.session_timeout=10m", "kafka.fast_fencing=false"];
 
 /// The lifetime of leases and registrations, which nobody renews.
 const LIFETIME_SECONDS: i64 = 3600;
 /// RocketMQ's request code.
 const REGISTER_BROKER: i32 = 103;
+/// A RocketMQ broker registers again at this interval. No registration lasts longer than two minutes.
+const RENEWAL: Duration = Duration::from_secs(10);
 
 /// The clients that keep the data alive.
 pub struct Sample {
     _brokers: Vec<StandInBroker>,
-    _rocketmq: TcpStream,
+    _rocketmq: mpsc::Sender<()>,
     _zookeeper: zookeeper_client::Client,
     _runtime: Runtime,
 }
@@ -106,14 +110,13 @@ fn write_eureka(address: &str, ports: [u16; 2]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Registers a master with two topics. The registration ends with the connection.
-fn register_rocketmq(address: &str, port: u16) -> anyhow::Result<TcpStream> {
+/// Registers a master with two topics. A thread renews that until the result is dropped.
+fn register_rocketmq(address: &str, port: u16) -> anyhow::Result<mpsc::Sender<()>> {
     let fields = json!({
         "clusterName": "DefaultCluster",
         "brokerName": "broker-a",
         "brokerId": "0",
         "brokerAddr": format!("127.0.0.1:{port}"),
-        "heartbeatTimeoutMillis": (LIFETIME_SECONDS * 1000).to_string(),
     });
     let header = json!({"code": REGISTER_BROKER, "opaque": 1, "version": 513, "extFields": fields}).to_string();
     let queues = json!({"readQueueNums": 8, "writeQueueNums": 8, "perm": 6});
@@ -121,7 +124,8 @@ fn register_rocketmq(address: &str, port: u16) -> anyhow::Result<TcpStream> {
     let with_length = |bytes: &[u8]| anyhow::Ok([&u32::try_from(bytes.len())?.to_be_bytes()[..], bytes].concat());
     let mut socket = TcpStream::connect(address)?;
     socket.set_read_timeout(Some(WAIT_TIMEOUT))?;
-    socket.write_all(&with_length(&[with_length(header.as_bytes())?, body.to_string().into_bytes()].concat())?)?;
+    let request = with_length(&[with_length(header.as_bytes())?, body.to_string().into_bytes()].concat())?;
+    socket.write_all(&request)?;
 
     let mut length = [0; 4];
     socket.read_exact(&mut length)?;
@@ -130,7 +134,12 @@ fn register_rocketmq(address: &str, port: u16) -> anyhow::Result<TcpStream> {
     let mut headers = serde_json::Deserializer::from_slice(frame.get(4..).unwrap_or_default()).into_iter::<Value>();
     let answer = headers.next().context("RocketMQ's answer has no header")??;
     ensure!(answer["code"] == 0, "the registration of a RocketMQ broker is refused: {answer}");
-    Ok(socket)
+    let (alive, dropped) = mpsc::channel();
+    // The later answers stay unread: those of an hour fit into the socket's buffer.
+    std::thread::spawn(move || {
+        while dropped.recv_timeout(RENEWAL) == Err(RecvTimeoutError::Timeout) && socket.write_all(&request).is_ok() {}
+    });
+    Ok(alive)
 }
 
 /// Starts three stand-in brokers at the leader, and creates these topics with their numbers of partitions.
