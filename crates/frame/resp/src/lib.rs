@@ -1,0 +1,48 @@
+//! Redis's serialization protocol, in the versions RESP2 and RESP3, and the part of a server that all its ports share.
+//!
+//! | module | content |
+//! |---|---|
+//! | `value`, `write` | the typed [`Value`], and its bytes in either version |
+//! | `request`, `inline` | the reader of commands, for a server |
+//! | `reply` | the reader of replies, for a client |
+//! | `number`, `glob`, [`errors`] | numbers, patterns and error texts as Redis has them |
+//! | `settings`, `password` | the configuration keys of a port, and its password |
+//! | `server` | connections: pipelines, memory, the handshake and subscriptions. A protocol adds its commands as a [`Service`] |
+//! | [`sample`] | parts of a sample client, for the kit of tests |
+//!
+//! It knows no key, no table and no command that reads or changes data.
+
+#![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
+
+pub mod errors;
+mod glob;
+mod inline;
+mod number;
+mod password;
+mod reply;
+mod request;
+pub mod sample;
+mod server;
+mod settings;
+#[cfg(test)]
+mod tests;
+mod value;
+mod write;
+
+#[doc(hidden)]
+pub use ::settings as keys;
+pub use errors::{ProtocolError, printable};
+pub use glob::glob_matches;
+pub use inline::words as inline_words;
+pub use number::{format_double, parse_integer};
+pub use password::Password;
+pub use reply::{DEPTH_MAX, ReplyReader};
+pub use request::Request;
+pub use server::{
+    Answer, Client, ClientInfo, CommandInfo, Counts, Mode, Server, ServerOptions, Service, is_connection_command,
+    select_sections,
+};
+pub use value::{Value, Version};
+pub use write::write_command;
+
+pub use crate::settings::PortSettings;

@@ -1,0 +1,247 @@
+//! One connection: commands in, replies out, one after the other. Knows no command about data.
+//!
+//! Beyond two small buffers, all that a connection holds is charged to its share: the command under way, replies that the client does
+//! not read, subscriptions and their messages.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use frontend::{Connection, is_stopping, wait_for_shutdown};
+use node::Charge;
+use socket2::{SockRef, TcpKeepalive};
+use tls::MaybeTls;
+use tokio::time::{Instant, sleep_until};
+use tracing::{debug, info};
+
+use super::handshake::Identity;
+use super::input::{Input, Progress};
+use super::output::{Output, poll_once};
+use super::subscribe::Subscriber;
+use super::subscriptions::Kind;
+use super::{Answer, Client, ClientInfo, End, Server, Service, command_list, count, lock};
+use crate::request::Unreadable;
+use crate::{ProtocolError, Request, Value, Version, errors};
+
+/// The size of the largest command of a client that has not authenticated.
+const ANONYMOUS_BYTES: usize = 8 << 10;
+/// Subscribers and pools are silent for days, so only TCP finds a client that is gone. Redis has the same time.
+const KEEPALIVE: Duration = Duration::from_secs(300);
+
+/// The state of one connection.
+pub(super) struct Link<'a, S: Service> {
+    pub(super) server: &'a Server,
+    service: &'a S,
+    session: S::Session,
+    pub(super) client: Client,
+    pub(super) identity: Identity,
+    pub(super) subscriber: Subscriber<'a>,
+    pub(super) output: Output<'a>,
+}
+
+/// Serves a connection to its end.
+pub(super) async fn serve<S: Service>(server: &Server, service: &S, connection: Connection) {
+    keep_alive(&connection);
+    let (id, address, options) = (connection.id, connection.client, &server.options);
+    let member = options.member.client(options.protocol, &connection.meter);
+    let mut link = Link {
+        server,
+        service,
+        session: S::Session::default(),
+        identity: Identity::default(),
+        subscriber: Subscriber::new(server, id, member.share()),
+        output: Output::new(server, connection, member.share().clone()),
+        client: Client { id, address, member, version: Version::Resp2, is_subscribed: false },
+    };
+    link.update_list();
+    let Err(end) = link.run().await;
+    if matches!(end, End::Invalid(_) | End::Limit(_)) {
+        info!(client = %address, "connection closed: {end}");
+    }
+    // The client notices a lost connection by itself.
+    let _ = link.finish(end).await;
+}
+
+fn keep_alive(connection: &Connection) {
+    let socket = match &connection.wire {
+        MaybeTls::Plain(socket) => socket,
+        MaybeTls::Encrypted(stream) => stream.get_ref().0,
+    };
+    if let Err(error) = SockRef::from(socket).set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE)) {
+        debug!(client = %connection.client, %error, "cannot enable TCP keep-alive");
+    }
+}
+
+impl<S: Service> Drop for Link<'_, S> {
+    fn drop(&mut self) {
+        lock(&self.server.clients).remove(&self.client.id);
+    }
+}
+
+impl<S: Service> Link<'_, S> {
+    async fn run(&mut self) -> Result<std::convert::Infallible, End> {
+        let (options, mut input) = (&self.server.options, Input::default());
+        let mut stopped = pin!(wait_for_shutdown(options.shutdown.clone()));
+        // When the command that has begun must be whole.
+        let mut whole_at = None;
+        loop {
+            while let Some((request, charge)) = self.take(&mut input)? {
+                whole_at = None;
+                let reply = self.answer(request).await?;
+                // An unread reply may need the whole share.
+                drop(charge);
+                if let Some(reply) = reply {
+                    self.put_messages().await?;
+                    self.put(reply).await?;
+                }
+                if is_stopping(&options.shutdown) {
+                    return Err(End::Stopping);
+                }
+                // A client that sends many commands at once lets other connections run.
+                tokio::task::consume_budget().await;
+            }
+            self.output.flush().await?;
+            let timeout = options.settings.request_timeout;
+            whole_at = whole_at.or_else(|| Some(Instant::now() + timeout)).filter(|_| !input.is_empty());
+            tokio::select! {
+                // Bytes that came while the member stood still are in time.
+                biased;
+                progress = input.read(&mut self.output.connection) => match progress? {
+                    Progress::End => return Err(End::Lost(std::io::ErrorKind::UnexpectedEof.into())),
+                    // The wait for memory is not the client's time.
+                    Progress::Memory => whole_at = None,
+                    Progress::Bytes => {}
+                },
+                () = sleep_until(whole_at.unwrap_or_else(Instant::now)), if whole_at.is_some() => {
+                    let cause = if input.is_waiting() {
+                        "limits.client_memory_bytes had no room for a command"
+                    } else {
+                        "the client did not send its whole command"
+                    };
+                    return Err(End::Limit(format!("{cause} within {}.request_timeout", options.name)));
+                }
+                () = &mut stopped => return Err(End::Stopping),
+                () = self.subscriber.inbox.arrival() => self.put_messages().await?,
+            }
+        }
+    }
+
+    async fn finish(&mut self, end: End) -> Result<(), End> {
+        match end {
+            End::Lost(_) | End::Limit(_) => Ok(()),
+            End::Stopping => self.output.flush().await,
+            End::Finished => self.output.close().await,
+            End::Invalid(error) => {
+                count(&self.server.counters.protocol_errors);
+                self.put(Value::Error(format!("ERR {error}"))).await?;
+                self.output.close().await
+            }
+        }
+    }
+
+    fn take(&self, input: &mut Input) -> Result<Option<(Request, Charge)>, ProtocolError> {
+        let (options, is_admitted) = (&self.server.options, self.is_admitted());
+        let limit = if is_admitted { options.max_request_bytes } else { ANONYMOUS_BYTES };
+        let too_large = |limit: String| ProtocolError::new(format!("the command is too large: the limit is {limit}"));
+        input.take(limit, self.client.member.share()).map_err(|cause| match cause {
+            Unreadable::Invalid(error) => error,
+            Unreadable::TooLarge if is_admitted => too_large(format!("{}.max_request_bytes = {limit}", options.name)),
+            Unreadable::TooLarge => too_large(format!("{limit} bytes before AUTH")),
+        })
+    }
+
+    /// The reply to a command. `None`: the command has sent its own replies.
+    async fn answer(&mut self, request: Request) -> Result<Option<Value>, End> {
+        count(&self.server.counters.commands);
+        self.output.connection.meter.count_requests(1);
+        let (name, arguments) = (request.name(), request.arguments());
+        if name == "post" || name == "host:" {
+            // A web page can make a browser send a form, whose lines would run as commands.
+            return Err(End::Limit("the client sent HTTP, but this port speaks Redis's protocol".to_owned()));
+        }
+        let own = command_list::own(&name);
+        let is_restricted = self.client.version == Version::Resp2 && self.client.is_subscribed;
+        let reply = match (name.as_str(), own) {
+            ("quit", _) => {
+                self.put(Value::ok()).await?;
+                return Err(End::Finished);
+            }
+            ("reset", _) if arguments.is_empty() => self.reset().await?,
+            _ if S::is_queueing(&self.session) => self.execute(request).await?,
+            (_, Some(own)) if !own.takes(request.words.len()) => errors::wrong_arity(&name),
+            ("auth", _) if !is_restricted => self.auth(arguments),
+            ("hello", _) if !is_restricted => self.hello(arguments).unwrap_or_else(|refusal| refusal),
+            _ if !self.is_admitted() => Value::error("NOAUTH Authentication required."),
+            ("subscribe", _) => return self.subscribe(Kind::Channel, arguments).await,
+            ("psubscribe", _) => return self.subscribe(Kind::Pattern, arguments).await,
+            ("unsubscribe", _) => return self.unsubscribe(Kind::Channel, arguments).await,
+            ("punsubscribe", _) => return self.unsubscribe(Kind::Pattern, arguments).await,
+            ("ping", _) => match arguments {
+                [_, _, ..] => errors::wrong_arity("ping"),
+                _ if is_restricted => Value::bulks([&b"pong"[..], arguments.first().map_or(&[][..], |text| text)]),
+                [text] => Value::Bulk(text.clone()),
+                [] => Value::simple("PONG"),
+            },
+            _ if is_restricted => Value::Error(format!(
+                "ERR Can't execute '{name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
+            )),
+            ("echo", _) => Value::Bulk(arguments[0].clone()),
+            ("client", _) => self.client_command(&arguments[0], &arguments[1..]),
+            ("command", _) => command_list::reply(self.service.commands(), arguments),
+            ("pubsub", _) => self.server.pubsub_command(&arguments[0], &arguments[1..]),
+            _ => self.execute(request).await?,
+        };
+        Ok(Some(reply))
+    }
+
+    /// Has the service answer. Earlier replies leave while it waits.
+    async fn execute(&mut self, request: Request) -> Result<Value, End> {
+        let mut answered = pin!(self.service.execute(&self.client, &mut self.session, request));
+        let answer = match poll_once(answered.as_mut()).await {
+            Some(answer) => answer,
+            None => {
+                // Both at once, so that a client that does not read keeps no lock of the service.
+                let (answer, flushed) = tokio::join!(answered, self.output.flush());
+                flushed?;
+                answer
+            }
+        };
+        match answer {
+            Answer::Reply(reply) => Ok(reply),
+            Answer::Close => Err(End::Finished),
+        }
+    }
+
+    async fn reset(&mut self) -> Result<Value, End> {
+        self.leave_all();
+        self.put_messages().await?;
+        (self.session, self.identity, self.client.version) = Default::default();
+        self.update_list();
+        Ok(Value::simple("RESET"))
+    }
+
+    pub(super) async fn put(&mut self, value: Value) -> Result<(), End> {
+        self.output.put(value, self.client.version).await
+    }
+
+    pub(super) fn is_admitted(&self) -> bool {
+        self.identity.is_authenticated || !self.server.options.password.is_required()
+    }
+
+    /// The connection's line in the list of clients.
+    pub(super) fn describe(&self) -> ClientInfo {
+        let Identity { name, library, library_version, .. } = &self.identity;
+        ClientInfo {
+            id: self.client.id,
+            address: self.client.address,
+            name: name.clone(),
+            library: format!("{library} {library_version}").trim_end().to_owned(),
+            version: self.client.version,
+            channels: self.subscriber.count_of(Kind::Channel),
+            patterns: self.subscriber.count_of(Kind::Pattern),
+        }
+    }
+
+    pub(super) fn update_list(&self) {
+        lock(&self.server.clients).insert(self.client.id, self.describe());
+    }
+}

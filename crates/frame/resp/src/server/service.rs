@@ -1,0 +1,98 @@
+//! The commands that a protocol adds to a server, as a trait. Knows none of them.
+
+use std::net::SocketAddr;
+
+use frontend::ConnectionId;
+use node::Handle;
+
+use crate::{Request, Value, Version};
+
+/// The kind of server that `HELLO` and `INFO` show.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mode {
+    /// A Sentinel.
+    Sentinel,
+    /// A master without replicas.
+    Standalone,
+}
+
+impl Mode {
+    pub(super) fn word(self) -> &'static str {
+        match self {
+            Mode::Sentinel => "sentinel",
+            Mode::Standalone => "standalone",
+        }
+    }
+}
+
+/// The result of a command.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Answer {
+    /// The client gets this value.
+    Reply(Value),
+    /// The outcome is unknown, and RESP has no error for that. Earlier replies leave, and then the connection closes.
+    Close,
+}
+
+impl From<Value> for Answer {
+    fn from(value: Value) -> Answer {
+        Answer::Reply(value)
+    }
+}
+
+/// A line of the reply to `COMMAND`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CommandInfo {
+    /// The name in lower case.
+    pub name: &'static str,
+    /// The number of words, the name included. A negative number is a minimum.
+    pub arity: i32,
+}
+
+impl CommandInfo {
+    /// Whether the command may have this number of words.
+    #[must_use]
+    pub fn takes(&self, words: usize) -> bool {
+        let stated = self.arity.unsigned_abs() as usize;
+        if self.arity < 0 { words >= stated } else { words == stated }
+    }
+}
+
+/// The connection that sent a command.
+pub struct Client {
+    /// Its identity.
+    pub id: ConnectionId,
+    /// The client's address.
+    pub address: SocketAddr,
+    /// Has the connection's share of the memory, its counters, and its turns at the leader.
+    pub member: Handle,
+    /// The version that it speaks.
+    pub version: Version,
+    /// Whether it has a subscription.
+    pub is_subscribed: bool,
+}
+
+/// The commands of one port. The server itself answers the handshake, `PING`, `ECHO`, `COMMAND` and subscriptions.
+pub trait Service: Send + Sync + 'static {
+    /// The state of one connection. `RESET` replaces it by the default.
+    type Session: Default + Send;
+
+    /// The kind of server.
+    const MODE: Mode;
+
+    /// Its commands, for `COMMAND`.
+    fn commands(&self) -> Vec<CommandInfo>;
+
+    /// Answers a command of an authenticated client, an unknown one too. A connection has one command under way at a time.
+    fn execute(
+        &self,
+        client: &Client,
+        session: &mut Self::Session,
+        request: Request,
+    ) -> impl Future<Output = Answer> + Send;
+
+    /// Whether a transaction is open. All commands but `QUIT` and `RESET` then go to [`Service::execute`].
+    fn is_queueing(_session: &Self::Session) -> bool {
+        false
+    }
+}

@@ -1,0 +1,90 @@
+//! The settings that each port with RESP has, and their configuration keys. Reads no file and opens no port.
+
+use std::time::Duration;
+
+/// The settings of one port. [`port_keys!`](crate::port_keys) makes the keys that fill it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PortSettings {
+    /// The file with the password. Without it, clients need none.
+    pub password_file: Option<String>,
+    /// The user's name, if it is not `default`.
+    pub user: Option<String>,
+    /// The time for a client to send the rest of a command, or to read a reply.
+    pub request_timeout: Duration,
+    /// The most channels and patterns of one connection.
+    pub subscriptions: usize,
+    /// The most bytes in the different patterns of all connections. Each message is compared with all of them.
+    pub pattern_bytes: usize,
+    /// The most bytes of messages that wait for one subscriber.
+    pub subscriber_bytes: usize,
+}
+
+impl Default for PortSettings {
+    fn default() -> PortSettings {
+        PortSettings {
+            password_file: None,
+            user: None,
+            request_timeout: Duration::from_secs(30),
+            subscriptions: 10_000,
+            pattern_bytes: 64 << 10,
+            subscriber_bytes: 8 << 20,
+        }
+    }
+}
+
+impl PortSettings {
+    /// Keys that are missing, in sentences. `section` is the protocol's name.
+    #[must_use]
+    pub fn check(&self, section: &str) -> Vec<String> {
+        let lacks_password = self.user.is_some() && self.password_file.is_none();
+        Vec::from_iter(
+            lacks_password.then(|| format!("{section}.password_file is missing: {section}.user requires it")),
+        )
+    }
+}
+
+/// The table of the keys that fill a protocol's [`PortSettings`]. The arguments are the protocol's name and the field in its settings.
+#[macro_export]
+macro_rules! port_keys {
+    ($section:literal, $field:ident) => {{
+        use $crate::keys::{KIB, Kind, MIB, Number, Presence, key, seconds};
+        &[
+            key(
+                concat!($section, ".password_file"),
+                Kind::OptionalText(|section| &mut section.$field.password_file),
+                Presence::Default,
+                "File with the password for `AUTH`. It is read at the start. Without it, clients need none. Redis: `requirepass`.",
+            ),
+            key(
+                concat!($section, ".user"),
+                Kind::OptionalText(|section| &mut section.$field.user),
+                Presence::Default,
+                "User name that clients send with the password. Without it, the user is `default`.",
+            ),
+            key(
+                concat!($section, ".request_timeout"),
+                Kind::Time(|section| &mut section.$field.request_timeout, seconds(1), seconds(3600)),
+                Presence::Default,
+                "Time for a client to send the rest of a command, or to read a reply. Beyond it the connection is closed.",
+            ),
+            key(
+                concat!($section, ".subscriptions"),
+                Kind::Count(Number::Word(|section| &mut section.$field.subscriptions), 1, 1_000_000),
+                Presence::Default,
+                "Maximum number of channels and patterns of one connection.",
+            ),
+            key(
+                concat!($section, ".pattern_bytes"),
+                Kind::Bytes(Number::Word(|section| &mut section.$field.pattern_bytes), KIB, 16 * MIB),
+                Presence::Default,
+                "Maximum size of all different patterns of `PSUBSCRIBE` on one member.",
+            ),
+            key(
+                concat!($section, ".subscriber_bytes"),
+                Kind::Bytes(Number::Word(|section| &mut section.$field.subscriber_bytes), 64 * KIB, 1024 * MIB),
+                Presence::Default,
+                "Maximum size of the messages that wait for one subscriber. Beyond it the connection is closed.",
+            ),
+        ]
+    }};
+}

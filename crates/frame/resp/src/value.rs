@@ -1,0 +1,134 @@
+//! Values of RESP, with the types of its third version. Knows no bytes on the wire.
+
+use bytes::Bytes;
+
+/// The version that a connection speaks. `HELLO` changes it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Version {
+    /// Has no maps, sets, pushes, doubles or booleans.
+    #[default]
+    Resp2,
+    /// Has all types.
+    Resp3,
+}
+
+impl Version {
+    /// Its number in `HELLO`.
+    #[must_use]
+    pub fn number(self) -> u8 {
+        match self {
+            Version::Resp2 => 2,
+            Version::Resp3 => 3,
+        }
+    }
+}
+
+/// A reply, or a message to a subscriber.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Value {
+    /// A status such as `OK`. The writer replaces line breaks by spaces.
+    Simple(String),
+    /// An error that begins with its code, such as `ERR`. The writer replaces line breaks by spaces.
+    Error(String),
+    /// A whole number.
+    Integer(i64),
+    /// Any bytes.
+    Bulk(Bytes),
+    /// A missing string.
+    Null,
+    /// A missing array. Only RESP2 tells it from [`Value::Null`].
+    NullArray,
+    /// A list.
+    Array(Vec<Value>),
+    /// Names with values. RESP2 has a flat array.
+    Map(Vec<(Value, Value)>),
+    /// A list without order. RESP2 has an array.
+    Set(Vec<Value>),
+    /// An event of a subscription. RESP2 has an array.
+    Push(Vec<Value>),
+    /// A number with a fraction. RESP2 has a bulk string.
+    Double(f64),
+    /// Yes or no. RESP2 has 1 or 0.
+    Boolean(bool),
+    /// Text for people. RESP2 has a bulk string.
+    Verbatim(Bytes),
+}
+
+impl Value {
+    /// The status `OK`.
+    #[must_use]
+    pub fn ok() -> Value {
+        Value::simple("OK")
+    }
+
+    /// A status.
+    pub fn simple(text: impl Into<String>) -> Value {
+        Value::Simple(text.into())
+    }
+
+    /// An error. The text begins with its code.
+    pub fn error(text: impl Into<String>) -> Value {
+        Value::Error(text.into())
+    }
+
+    /// A bulk string with a copy of these bytes.
+    pub fn bulk(bytes: impl AsRef<[u8]>) -> Value {
+        Value::Bulk(Bytes::copy_from_slice(bytes.as_ref()))
+    }
+
+    /// An integer that counts something.
+    #[must_use]
+    pub fn count(count: usize) -> Value {
+        Value::Integer(i64::try_from(count).unwrap_or(i64::MAX))
+    }
+
+    /// An array of bulk strings.
+    pub fn bulks<T: AsRef<[u8]>>(items: impl IntoIterator<Item = T>) -> Value {
+        Value::Array(items.into_iter().map(Value::bulk).collect())
+    }
+
+    /// A map of bulk strings.
+    pub fn fields<K: AsRef<[u8]>, V: AsRef<[u8]>>(fields: impl IntoIterator<Item = (K, V)>) -> Value {
+        Value::Map(fields.into_iter().map(|(name, value)| (Value::bulk(name), Value::bulk(value))).collect())
+    }
+
+    /// The bytes of a simple, bulk or verbatim string.
+    #[must_use]
+    pub fn as_bytes(&self) -> Option<&[u8]> {
+        match self {
+            Value::Simple(text) => Some(text.as_bytes()),
+            Value::Bulk(bytes) | Value::Verbatim(bytes) => Some(bytes),
+            _ => None,
+        }
+    }
+
+    /// The same, if they are UTF-8.
+    #[must_use]
+    pub fn as_str(&self) -> Option<&str> {
+        str::from_utf8(self.as_bytes()?).ok()
+    }
+
+    /// The number of an integer.
+    #[must_use]
+    pub fn as_integer(&self) -> Option<i64> {
+        if let Value::Integer(number) = self { Some(*number) } else { None }
+    }
+
+    /// The items of an array, a set or a push.
+    #[must_use]
+    pub fn as_array(&self) -> Option<&[Value]> {
+        if let Value::Array(items) | Value::Set(items) | Value::Push(items) = self { Some(items) } else { None }
+    }
+
+    /// The text of an error.
+    #[must_use]
+    pub fn as_error(&self) -> Option<&str> {
+        if let Value::Error(text) = self { Some(text) } else { None }
+    }
+
+    /// Whether it is an error.
+    #[must_use]
+    pub fn is_error(&self) -> bool {
+        self.as_error().is_some()
+    }
+}

@@ -1,0 +1,19 @@
+//! Locks and other coordination keys by Redis's protocol: strings, small collections, expiry by leases, transactions and scripts.
+//!
+//! It is no cache: each write is a commit. `docs/redis.md` lists the commands, and `docs/protocols.md` has the job of each module.
+
+#![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
+
+mod browser;
+mod command;
+mod explain;
+mod front_end;
+mod prepare;
+mod sample;
+mod script;
+mod serve;
+mod settings;
+mod tables;
+mod view;
+
+pub use front_end::{FRONT_END, RedisFrontEnd};

@@ -1,0 +1,20 @@
+//! Redis Sentinel: the members monitor Redis and Valkey servers, replace a failed master, and tell clients its address.
+//!
+//! The servers keep the data. `docs/redis.md` describes the behaviour, and `docs/protocols.md` has the job of each module.
+
+#![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
+
+mod browser;
+mod command;
+mod controller;
+mod driver;
+mod explain;
+mod front_end;
+mod prepare;
+mod sample;
+mod serve;
+mod settings;
+mod tables;
+mod view;
+
+pub use front_end::FRONT_END;
