@@ -1,0 +1,158 @@
+//! The handshake, pipelines, passwords and TLS.
+
+use std::sync::Arc;
+
+use frontend::view::Page;
+use resp::{Value, write_command};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::crypto::ring;
+use tokio_rustls::rustls::{ClientConfig, RootCertStore};
+
+use crate::client::Client;
+use crate::eventually;
+use crate::member::Member;
+
+#[tokio::test]
+async fn hello_chooses_the_version_and_reset_undoes_it() {
+    let member = Member::alone(&[]).await;
+    let mut client = member.client().await;
+    let id = client.shown("CLIENT ID").await;
+    let greeting = format!(
+        r#"{{"server": "redis", "version": "7.4.0", "proto": 3, "id": {id}, "mode": "standalone", "role": "master", "modules": []}}"#
+    );
+    client
+        .check(&[
+            ("HELLO 4", "-NOPROTO unsupported protocol version"),
+            ("HELLO x", "-ERR Protocol version is not an integer or out of range"),
+            ("HELLO 3 AUTH default", "-ERR Syntax error in HELLO option 'AUTH'"),
+            ("HELLO", r#"["server", "redis", "version", "7.4.0", "proto", 2, *"#),
+            ("AUTH any", "-ERR AUTH <password> called without any password configured*"),
+            ("hello 3 auth default any setname app", &greeting),
+            ("CLIENT GETNAME", r#""app""#),
+            ("HSET hash a 1", "1"),
+            ("HGETALL hash", r#"{"a": "1"}"#),
+            ("RESET", "RESET"),
+            ("HGETALL hash", r#"["a", "1"]"#),
+            ("CLIENT GETNAME", "nil"),
+            ("QUIT", "OK"),
+        ])
+        .await;
+    assert!(client.is_closed().await);
+    member.stop().await;
+}
+
+#[tokio::test]
+async fn the_opening_commands_of_libraries_keep_the_connection() {
+    let member = Member::alone(&[]).await;
+    let mut client = member.client().await;
+    client
+        .check(&[
+            ("CLIENT MAINT_NOTIFICATIONS ON", "-ERR unknown subcommand 'MAINT_NOTIFICATIONS'. Try CLIENT HELP."),
+            ("CLIENT SETINFO LIB-NAME redis-py", "OK"),
+            ("CLIENT SETINFO lib-ver 8.2", "OK"),
+            (r#"CLIENT SETNAME "a\nb""#, "-ERR Client names cannot contain spaces, newlines or special characters."),
+            ("CLIENT SETNAME", "-ERR wrong number of arguments for 'client|setname' command"),
+            ("CLIENT", "-ERR wrong number of arguments for 'client' command"),
+            ("SELECT 0", "OK"),
+            ("WAIT 1 0", "-ERR unknown command 'WAIT'*"),
+            ("PING", "PONG"),
+            ("ping 'a b'", r#""a b""#),
+            ("ECHO", "-ERR wrong number of arguments for 'echo' command"),
+            ("COMMAND INFO get none", r#"[["get", 2, [], 0, 0, 0, [], [], [], []], nil]"#),
+            ("ROLE", r#"["master", *"#),
+            ("INFO replication", r##""# Replication\r\nrole:master\r\nconnected_slaves:0\r\n""##),
+        ])
+        .await;
+    assert!(client.shown("INFO").await.contains(r"\r\nloading:0\r\n"));
+    assert!(client.shown("CLIENT LIST").await.contains("lib-name=redis-py lib-ver=8.2"));
+    let listed = || {
+        let mut page = Page::new(Vec::new(), 10);
+        member.view.clients(&mut page);
+        page.items().len()
+    };
+    assert_eq!(listed(), 1);
+    drop(client);
+    eventually(async || listed() == 0).await;
+    member.stop().await;
+}
+
+#[tokio::test]
+async fn a_pipeline_is_answered_in_order_on_every_member() {
+    let members = Member::three(&[]).await;
+    let mut total = 0;
+    for member in &members {
+        let (mut client, mut bytes) = (member.client().await, Vec::new());
+        for _ in 0..20 {
+            write_command(&["INCR", "total"], &mut bytes);
+            bytes.extend(b"\r\n*0\r\nGET total\n");
+        }
+        client.send_bytes(&bytes).await;
+        for _ in 0..20 {
+            total += 1;
+            assert_eq!(
+                [client.next().await, client.next().await],
+                [Value::Integer(total), Value::bulk(total.to_string())]
+            );
+        }
+    }
+    for member in members {
+        member.stop().await;
+    }
+}
+
+#[tokio::test]
+async fn a_password_guards_every_command_until_auth() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "secret\n").unwrap();
+    let member = Member::alone(&[("redis.password_file", file.path().to_str().unwrap())]).await;
+    let mut client = member.client().await;
+    for line in ["PING", "GET a", "SET a b", "SUBSCRIBE a", "INFO", "MULTI", "CLIENT LIST", "EVAL 'return 1' 0"] {
+        assert_eq!(client.shown(line).await, "-NOAUTH Authentication required.", "{line}");
+    }
+    client
+        .check(&[
+            ("HELLO 3", "-NOAUTH HELLO must be called*"),
+            ("AUTH wrong", "-WRONGPASS*"),
+            ("HELLO 3 AUTH other secret", "-WRONGPASS*"),
+            ("GET a", "-NOAUTH*"),
+            ("AUTH secret", "OK"),
+            ("GET a", "nil"),
+            ("RESET", "RESET"),
+            ("GET a", "-NOAUTH*"),
+        ])
+        .await;
+
+    let (large, mut bytes) = ("x".repeat(20_000), Vec::new());
+    write_command(&["HELLO", "3", "AUTH", "default", "secret"], &mut bytes);
+    write_command(&["SET", "a", &large], &mut bytes);
+    client.send_bytes(&bytes).await;
+    client.check(&[("", r#"{"server"*"#), ("", "OK"), ("RESET", "RESET")]).await;
+    client.send_bytes(b"*2\r\n$4\r\nAUTH\r\n$20000\r\n").await;
+    client.check(&[("", "-ERR Protocol error: the command is too large: the limit is 8192 bytes before AUTH")]).await;
+    member.stop().await;
+}
+
+#[tokio::test]
+async fn two_keys_turn_tls_on() {
+    let (folder, key) = (tempfile::tempdir().unwrap(), rcgen::KeyPair::generate().unwrap());
+    let certificate = rcgen::CertificateParams::new(["localhost".to_owned()]).unwrap().self_signed(&key).unwrap();
+    let file = |name: &str, text: String| {
+        std::fs::write(folder.path().join(name), text).unwrap();
+        folder.path().join(name).display().to_string()
+    };
+    let files = [file("server.pem", certificate.pem()), file("server.key", key.serialize_pem())];
+    let member = Member::alone(&[("redis.tls_certificate", &files[0]), ("redis.tls_key", &files[1])]).await;
+
+    let mut roots = RootCertStore::empty();
+    roots.add(certificate.der().clone()).unwrap();
+    let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
+    let config = config.with_safe_default_protocol_versions().unwrap().with_root_certificates(roots);
+    let connector = TlsConnector::from(Arc::new(config.with_no_client_auth()));
+    let socket = TcpStream::connect(&member.address).await.unwrap();
+    let mut client = Client::new(connector.connect("localhost".try_into().unwrap(), socket).await.unwrap());
+    let large = "x".repeat(60_000);
+    assert_eq!(client.ask(&["SET", "a", &large, "NX"]).await, Value::ok());
+    assert_eq!(client.ask(&["GET", "a"]).await, Value::bulk(large));
+    member.stop().await;
+}

@@ -1,0 +1,98 @@
+//! Publish and subscribe.
+
+use resp::Value;
+
+use crate::member::Member;
+
+#[tokio::test]
+async fn subscribers_on_all_members_get_each_message_in_order() {
+    let members = Member::three(&[]).await;
+    let (mut exact, mut fitting) = (members[0].client().await, members[1].client().await);
+    exact
+        .check(&[("SUBSCRIBE +down other", r#"["subscribe", "+down", 1]"#), ("", r#"["subscribe", "other", 2]"#)])
+        .await;
+    fitting.check(&[("HELLO 3", "{*"), ("PSUBSCRIBE [-+]down", r#">["psubscribe", "[-+]down", 1]"#)]).await;
+    let published = [
+        ("PUBLISH +down same", "0"),
+        ("PUBLISH down unheard", "0"),
+        ("MULTI", "OK"),
+        ("PUBLISH +down same", "QUEUED"),
+        ("PUBLISH +down same", "QUEUED"),
+        ("EXEC", "[0, 0]"),
+        (r#"EVAL "return redis.call('publish', '+down', 'last')" 0"#, "0"),
+    ];
+    members[2].client().await.check(&published).await;
+    for message in ["same", "same", "same", "last"] {
+        exact.check(&[("", &format!(r#"["message", "+down", "{message}"]"#))]).await;
+        fitting.check(&[("", &format!(r#">["pmessage", "[-+]down", "+down", "{message}"]"#))]).await;
+    }
+    for member in members {
+        member.stop().await;
+    }
+}
+
+#[tokio::test]
+async fn a_subscriber_in_resp2_takes_only_subscriptions_and_ping() {
+    let member = Member::alone(&[]).await;
+    let dialogue = [
+        ("UNSUBSCRIBE", r#"["unsubscribe", nil, 0]"#),
+        ("SUBSCRIBE a a", r#"["subscribe", "a", 1]"#),
+        ("", r#"["subscribe", "a", 1]"#),
+        ("PSUBSCRIBE b?", r#"["psubscribe", "b?", 2]"#),
+        ("GET a", "-ERR Can't execute 'get'*"),
+        ("HELLO 3", "-ERR Can't execute 'hello'*"),
+        ("PING text", r#"["pong", "text"]"#),
+        ("UNSUBSCRIBE", r#"["unsubscribe", "a", 1]"#),
+        ("PUNSUBSCRIBE other b?", r#"["punsubscribe", "other", 1]"#),
+        ("", r#"["punsubscribe", "b?", 0]"#),
+        ("PUBLISH a unheard", "0"),
+        ("PING", "PONG"),
+    ];
+    member.client().await.check(&dialogue).await;
+    member.stop().await;
+}
+
+#[tokio::test]
+async fn a_subscriber_in_resp3_gets_a_message_before_a_reply_that_saw_it() {
+    let member = Member::alone(&[]).await;
+    let mut client = member.client().await;
+    client.check(&[("HELLO 3", "{*"), ("SUBSCRIBE a", r#">["subscribe", "a", 1]"#), ("PING", "PONG")]).await;
+    for _ in 0..20 {
+        client.check(&[("PUBLISH a text", r#">["message", "a", "text"]"#), ("", "1")]).await;
+    }
+    let dialogue = [
+        ("PUBSUB NUMSUB a b", r#"["a", 1, "b", 0]"#),
+        ("PUBSUB CHANNELS ?", r#"["a"]"#),
+        ("RESET", "RESET"),
+        ("PUBSUB CHANNELS", "[]"),
+    ];
+    client.check(&dialogue).await;
+    member.stop().await;
+}
+
+#[tokio::test]
+async fn subscriptions_beyond_a_limit_are_refused() {
+    let member = Member::alone(&[("redis.subscriptions", "2"), ("redis.pattern_bytes", "1KiB")]).await;
+    let long = format!("PSUBSCRIBE {}", "x".repeat(1025));
+    let dialogue = [
+        (long.as_str(), "-ERR too many patterns: the limit is redis.pattern_bytes = 1024"),
+        ("SUBSCRIBE a b c", r#"["subscribe", "a", 1]"#),
+        ("", r#"["subscribe", "b", 2]"#),
+        ("", "-ERR too many subscriptions: the limit is redis.subscriptions = 2"),
+        ("SUBSCRIBE a", r#"["subscribe", "a", 2]"#),
+    ];
+    member.client().await.check(&dialogue).await;
+    member.stop().await;
+}
+
+#[tokio::test]
+async fn a_subscriber_that_misses_a_message_is_closed() {
+    let member = Member::alone(&[("redis.subscriber_bytes", "64KiB")]).await;
+    let (mut subscriber, mut publisher) = (member.client().await, member.client().await);
+    subscriber.check(&[("PSUBSCRIBE a a* *a", "[*"), ("", "[*"), ("", "[*")]).await;
+    // The test has one thread, so the connection cannot send between the three copies of the message.
+    assert_eq!(publisher.ask(&["PUBLISH", "a", &"x".repeat(40_000)]).await, Value::Integer(3));
+    assert!(subscriber.is_closed().await);
+    publisher.check(&[("PUBSUB NUMPAT", "0")]).await;
+    member.stop().await;
+}
