@@ -1,0 +1,101 @@
+//! The connections of clients and tools. Decides nothing: changes go to the leader, and reads come from the member's state.
+
+mod commands;
+mod events;
+mod fields;
+mod members;
+mod reads;
+
+use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, Mutex};
+
+use frontend::{AcceptOptions, Incoming, ListenError, OpenedFrontEnd, Port, Serving, listen_on, serve_connections};
+use node::{Failure, Handle, Operation, StreamId};
+use resp::{Password, Server, ServerOptions, Value};
+use tokio::sync::watch::Receiver;
+
+use crate::command::Kind;
+use crate::controller::Topology;
+use crate::driver::{self, Dialer, Observations};
+use crate::settings::{PROTOCOL_NAME, Settings};
+use crate::tables::PROTOCOL;
+use events::Feed;
+use members::Peer;
+
+/// The port, before clients are served.
+pub(crate) struct OpenPorts {
+    pub(crate) ports: Vec<Port>,
+    pub(crate) settings: Settings,
+    pub(crate) options: AcceptOptions,
+    pub(crate) password: Password,
+    pub(crate) dialer: Dialer,
+}
+
+/// The state that all connections, the driver and the view share.
+pub(crate) struct Shared {
+    pub(crate) member: Handle,
+    pub(crate) settings: Settings,
+    pub(crate) server: Arc<Server>,
+    pub(crate) dialer: Dialer,
+    pub(crate) observations: Observations,
+    /// Reads that were answered from the last state, because no leader confirmed it.
+    pub(crate) stale_reads: AtomicU64,
+    feed: Feed,
+    /// The reserved set, as subscribers last heard of it.
+    lock_topology: Mutex<Option<Topology>>,
+}
+
+impl OpenedFrontEnd for OpenPorts {
+    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<Serving, ListenError> {
+        let OpenPorts { ports, settings, options, password, dialer } = *self;
+        let incoming = Incoming::new(listen_on(ports)?, options);
+        let server = Server::new(ServerOptions {
+            name: PROTOCOL_NAME,
+            protocol: PROTOCOL,
+            settings: settings.port.clone(),
+            max_request_bytes: settings.listener.max_request_bytes,
+            password,
+            member: member.clone(),
+            shutdown: shutdown.clone(),
+        });
+        let shared = Arc::new(Shared {
+            // The requests of controllers take turns with those of connections.
+            member: member.connection(PROTOCOL),
+            settings,
+            server,
+            dialer,
+            observations: Observations::default(),
+            stale_reads: AtomicU64::new(0),
+            feed: Feed::new(member.mailbox()),
+            lock_topology: Mutex::default(),
+        });
+        Ok(Serving::new(run(Arc::clone(&shared), incoming, shutdown), shared))
+    }
+}
+
+async fn run(shared: Arc<Shared>, incoming: Incoming, shutdown: Receiver<bool>) {
+    let served = serve_connections(incoming, shutdown, |connection| {
+        Arc::clone(&shared.server).serve(Arc::clone(&shared), connection)
+    });
+    let control = async {
+        shared.member.clone().until_caught_up().await;
+        driver::run(Arc::clone(&shared)).await;
+    };
+    tokio::select! {
+        () = served => {}
+        _ = async { tokio::join!(shared.publish_feed(), shared.publish_members(), control) } => {}
+    }
+}
+
+impl Shared {
+    fn peers(&self) -> Vec<Peer> {
+        members::peers(self.member.view().members.ensemble_id, &self.member.status())
+    }
+}
+
+/// Has the leader decide a request about a set. A refusal is a [`Value::Error`].
+pub(crate) async fn submit(member: &Handle, name: &[u8], kind: Kind) -> Result<Value, Failure> {
+    let operation = Operation::new(kind.operation()).on(name);
+    let reply = member.submit(PROTOCOL, StreamId::NONE, kind.request(name)).named(operation).await?;
+    Ok(Value::from_bytes(&reply.bytes).unwrap_or_else(|error| Value::error(format!("ERR the leader's reply: {error}"))))
+}

@@ -1,0 +1,143 @@
+//! Several members as the Sentinels of one set: the same answers and events, the loss of the quorum, and the reserved set.
+
+use node::{MemberAddress, MembershipChange, NodeId};
+use resp::Value;
+
+use crate::client::{columns, row};
+use crate::member::Member;
+use crate::{eventually, within};
+
+/// Makes a member the leader, and waits until all members know it.
+async fn lead(members: &[Member], leader: &Member) {
+    assert_eq!(within(leader.handle().transfer_leadership(Some(leader.id))).await.unwrap(), Ok(leader.id));
+    for member in members {
+        eventually(async || member.handle().status().leader == Some(leader.id)).await;
+        member.is_ready().await;
+    }
+}
+
+#[tokio::test]
+async fn every_member_publishes_the_same_events_and_answers_with_the_new_master() {
+    let members = Member::ensemble(&[], [false; 3]).await;
+    let (mut subscribers, mut clients) = (Vec::new(), Vec::new());
+    for member in &members {
+        subscribers.push((member.subscriber("+s*").await, member.subscriber("[-+]sdown").await));
+        clients.push(member.client().await);
+    }
+    members[0].add_set("m").await;
+    members[1].edit("m", |topology| topology.replicas[1].is_down = true).await;
+    members[2].switch("m").await;
+    for client in &mut clients {
+        assert_eq!(client.master("m").await, "127.0.0.2:0");
+    }
+    let replica = |number, master| format!("slave 127.0.0.{number}:0 127.0.0.{number} 0 @ m 127.0.0.{master} 0");
+    for (all, down) in &mut subscribers {
+        for expected in [
+            format!("+slave {}", replica(2, 1)),
+            format!("+slave {}", replica(3, 1)),
+            format!("+sdown {}", replica(3, 1)),
+            "+switch-master m 127.0.0.1 0 127.0.0.2 0".to_owned(),
+            format!("+slave {}", replica(1, 2)),
+            format!("+slave {}", replica(3, 2)),
+        ] {
+            assert_eq!(all.event().await, expected);
+        }
+        assert_eq!(down.event().await, format!("+sdown {}", replica(3, 1)));
+    }
+    for member in members {
+        member.stop().await;
+    }
+}
+
+#[tokio::test]
+async fn a_tool_may_send_its_commands_to_every_member_and_each_names_the_others() {
+    let members = Member::ensemble(&[], [false; 3]).await;
+    let mut all = Vec::new();
+    for member in &members {
+        let mut client = member.client().await;
+        client.ok("SENTINEL MONITOR m 127.0.0.1 0 2").await;
+        client.ok("SENTINEL SET m parallel-syncs 4").await;
+        let id = client.call("SENTINEL MYID").await.as_str().unwrap().to_owned();
+        all.push(format!("{id} {id} {} sentinel 0 ? 0", member.address.replace(':', " ")));
+    }
+    for (place, member) in members.iter().enumerate() {
+        let (mut client, mut others) = (member.client().await, all.clone());
+        others.remove(place);
+        let shown = "name runid ip port flags last-hello-message voted-leader voted-leader-epoch";
+        assert_eq!(columns(&client.call("SENTINEL SENTINELS m").await, shown), others);
+        assert_eq!(columns(&client.call("SENTINEL MASTERS").await, "num-other-sentinels parallel-syncs"), ["2 4"]);
+        let quorum = Value::simple("OK 3 usable Sentinels. Quorum and failover authorization can be reached");
+        assert_eq!(client.call("SENTINEL CKQUORUM m").await, quorum);
+    }
+    for member in members {
+        member.stop().await;
+    }
+}
+
+#[tokio::test]
+async fn a_member_without_a_quorum_answers_from_its_last_state() {
+    let [last, one, other] = Member::ensemble(&[], [true; 3]).await;
+    last.add_set("m").await;
+    tokio::join!(one.stop(), other.stop());
+    let is_alone = async || {
+        let status = last.handle().status();
+        status.leader.is_none() && status.members.iter().filter(|member| member.connected).count() == 1
+    };
+    eventually(is_alone).await;
+    // `sentinel.read_timeout` is an hour, so these reads do not wait for it.
+    let mut client = last.client().await;
+    assert_eq!(client.master("m").await, "127.0.0.1:0");
+    assert_eq!(columns(&client.call("SENTINEL MASTERS").await, "name flags"), ["m master", "conclave master"]);
+    assert_eq!(columns(&client.call("SENTINEL SENTINELS m").await, "flags"), ["s_down,sentinel,disconnected"; 2]);
+    client.refused("SENTINEL CKQUORUM m", "NOQUORUM 1 usable Sentinels. ").await;
+    last.stop().await;
+}
+
+#[tokio::test]
+async fn the_reserved_set_follows_the_leader_on_every_member() {
+    let members = Member::ensemble(&[("sentinel.lock_set", "locks")], [true, true, false]).await;
+    lead(&members, &members[0]).await;
+    let mut listeners = Vec::new();
+    for member in &members {
+        let mut client = member.client().await;
+        assert_eq!(client.master("locks").await, members[0].lock_address());
+        listeners.push((client, member.subscriber("+switch-master").await));
+    }
+    // The third member has no port for locks, so the first one stands in.
+    for (leader, old, new) in [(1, 0, 1), (2, 1, 0)] {
+        lead(&members, &members[leader]).await;
+        let (old, new) = (members[old].lock_address(), members[new].lock_address());
+        for (client, subscriber) in &mut listeners {
+            assert_eq!(subscriber.event().await, format!("+switch-master locks {old} {new}").replace(':', " "));
+            assert_eq!(client.master("locks").await, new);
+        }
+    }
+    let mut client = members[2].client().await;
+    let shown = "flags num-slaves num-other-sentinels quorum";
+    assert_eq!(row(&client.call("SENTINEL MASTER locks").await, shown), "master 0 2 2");
+    assert_eq!(client.call("SENTINEL REPLICAS locks").await, Value::Array(Vec::new()));
+    for verb in ["MONITOR locks 127.0.0.1 0 2", "SET locks quorum 1", "REMOVE locks", "FAILOVER locks"] {
+        client.refused(&format!("SENTINEL {verb}"), "ERR the set locks is reserved").await;
+    }
+    for member in members {
+        member.stop().await;
+    }
+}
+
+#[tokio::test]
+async fn a_new_member_is_announced_as_a_sentinel() {
+    let member = Member::alone(&[]).await;
+    member.add_set("m").await;
+    let (mut subscriber, address) = (member.subscriber("+sentinel").await, test_ports::free_address());
+    let client = [("sentinel".to_owned(), address.clone())].into();
+    let added =
+        MemberAddress { id: NodeId(2), name: "m2".into(), peer: test_ports::free_address(), client, priority: 0 };
+    within(member.handle().change_members(MembershipChange::Add { member: added, learner: true }))
+        .await
+        .unwrap()
+        .unwrap();
+    let event = subscriber.event().await;
+    let end = format!(" {} @ m 127.0.0.1 0", address.replace(':', " "));
+    assert!(event.starts_with("+sentinel sentinel ") && event.ends_with(&end), "{event}");
+    member.stop().await;
+}
