@@ -1,0 +1,117 @@
+//! Decisions of the leader, and reads of any member. Knows no connection, clock or file.
+//!
+//! **Invariants.**
+//! - A command, an `EXEC` or a script is one decision. Over a limit, it leaves nothing. After any other error, its earlier writes
+//!   stay, as in Redis.
+//! - Only its lease or a command ends a key. No read compares a deadline with a clock, so clocks cannot give a lock two holders.
+
+mod arguments;
+mod dispatch;
+mod expiry;
+mod hashes;
+mod keys;
+mod keyspace;
+mod limits;
+mod lists;
+pub(crate) mod load_rules;
+mod scripts;
+mod server;
+mod sorted_sets;
+mod strings;
+#[cfg(test)]
+mod tests;
+mod transactions;
+
+use bytes::Bytes;
+use node::{Context, Protocol, ProtocolId};
+use prost::Message as _;
+use resp::Value;
+use state::{LeaseId, State, TableSpec, Transaction};
+
+pub(crate) use self::dispatch::{Access, Known, classify, commands};
+use self::keyspace::{Reader, Writer};
+pub(crate) use self::limits::Limits;
+pub(crate) use self::sorted_sets::for_version;
+use crate::command::{Command, Kind};
+use crate::tables::{PROTOCOL, SPECS};
+
+/// The decisions.
+pub(crate) struct Redis {
+    /// The limits of this member. They count while it leads.
+    pub(crate) limits: Limits,
+}
+
+/// The failure of a command.
+#[derive(Debug)]
+enum Refusal {
+    /// An error that Redis gives too. The command wrote nothing, and an `EXEC` or a `redis.pcall` goes on.
+    Error(Value),
+    /// A limit is reached. The whole request is rolled back, and this line is its error.
+    Limit(String),
+}
+
+impl From<Value> for Refusal {
+    fn from(error: Value) -> Refusal {
+        Refusal::Error(error)
+    }
+}
+
+impl Refusal {
+    fn error(line: impl Into<String>) -> Refusal {
+        Refusal::Error(Value::error(line))
+    }
+
+    fn syntax() -> Refusal {
+        Refusal::Error(resp::errors::syntax())
+    }
+
+    fn wrong_type() -> Refusal {
+        Refusal::error("WRONGTYPE Operation against a key holding the wrong kind of value")
+    }
+
+    fn into_reply(self) -> Value {
+        match self {
+            Refusal::Error(error) => error,
+            Refusal::Limit(line) => Value::Error(line),
+        }
+    }
+}
+
+/// The reply of a command, or its failure.
+type Outcome<T = Value> = Result<T, Refusal>;
+
+impl Protocol for Redis {
+    fn id(&self) -> ProtocolId {
+        PROTOCOL
+    }
+
+    fn tables(&self) -> &'static [TableSpec] {
+        &SPECS
+    }
+
+    /// The reply is for [`crate::command::reply`].
+    fn prepare(&self, context: &Context, transaction: &mut Transaction<'_>, request: &[u8]) -> Bytes {
+        let Ok(Command { kind: Some(kind) }) = Command::decode(request) else {
+            return Value::error("ERR the leader does not know this request: it runs another version").to_bytes();
+        };
+        let savepoint = transaction.savepoint();
+        let mut writer = Writer::new(transaction, &self.limits, context.random);
+        let outcome = match kind {
+            Kind::Single(command) => dispatch::run(&mut writer, &command.words),
+            Kind::Exec(exec) => transactions::exec(&mut writer, &exec),
+        };
+        if matches!(outcome, Err(Refusal::Limit(_))) {
+            transaction.rollback(&savepoint);
+        }
+        outcome.unwrap_or_else(Refusal::into_reply).to_bytes()
+    }
+
+    fn expire(&self, context: &Context, transaction: &mut Transaction<'_>, lease: LeaseId) {
+        expiry::end_lease(context, transaction, lease);
+    }
+}
+
+/// Answers a command of [`Access::Read`] from a state.
+pub(crate) fn read(state: &State, limits: &Limits, words: &[Bytes]) -> Value {
+    dispatch::read(&Reader::new(state, limits), words).unwrap_or_else(Refusal::into_reply)
+}

@@ -1,0 +1,131 @@
+//! `EVAL` and the cache of scripts. The cache is replicated, so a client may load a script at one member and call it at another.
+//! Knows no Lua.
+
+use std::ops::Bound;
+
+use bytes::Bytes;
+use resp::{Value, errors};
+use state::LeaseId;
+
+use super::arguments::{integer, option};
+use super::keyspace::{BYTES_PER_WORK, Writer};
+use super::{Outcome, Refusal, dispatch};
+use crate::script::{self, Host};
+use crate::tables::{SCRIPT_ORDER, SCRIPTS};
+
+/// The most scripts that a new one evicts. With two, the cache shrinks after its limit was lowered.
+const EVICTED_AT_ONCE: usize = 2;
+
+/// The commands of one run of a script.
+struct Calls<'w, 'a, 'state> {
+    writer: &'w mut Writer<'a, 'state>,
+    is_read_only: bool,
+}
+
+impl Host for Calls<'_, '_, '_> {
+    fn call(&mut self, arguments: &[Bytes]) -> Result<Value, String> {
+        match dispatch::run_in_script(self.writer, arguments, self.is_read_only) {
+            Ok(reply) | Err(Refusal::Error(reply)) => Ok(reply),
+            Err(Refusal::Limit(line)) => Err(line),
+        }
+    }
+}
+
+/// `KEYS` and `ARGV`, from the arguments behind the script.
+fn keys_and_values(arguments: &[Bytes]) -> Outcome<(&[Bytes], &[Bytes])> {
+    let keys = usize::try_from(integer(&arguments[1])?);
+    let keys = keys.map_err(|_| Refusal::error("ERR Number of keys can't be negative"))?;
+    let split = arguments[2..].split_at_checked(keys);
+    split.ok_or_else(|| Refusal::error("ERR Number of keys can't be greater than number of args"))
+}
+
+fn run(writer: &mut Writer<'_, '_>, source: &[u8], arguments: &[Bytes], is_read_only: bool) -> Outcome {
+    let ((keys, values), limits) = (keys_and_values(arguments)?, writer.limits);
+    let reply = script::run(source, keys, values, limits.of_scripts(), &mut Calls { writer, is_read_only });
+    let reply = reply.map_err(Refusal::Limit)?;
+    limits.check_reply(&reply)?;
+    Ok(reply)
+}
+
+fn run_source(writer: &mut Writer<'_, '_>, arguments: &[Bytes], is_read_only: bool) -> Outcome {
+    keys_and_values(arguments)?;
+    load(writer, &arguments[0])?;
+    run(writer, &arguments[0], arguments, is_read_only)
+}
+
+fn run_cached(writer: &mut Writer<'_, '_>, arguments: &[Bytes], is_read_only: bool) -> Outcome {
+    keys_and_values(arguments)?;
+    let row = writer.transaction.state().get(SCRIPTS, &arguments[0].to_ascii_lowercase()).cloned();
+    let row = row.ok_or_else(|| Refusal::error("NOSCRIPT No matching script. Please use EVAL."))?;
+    run(writer, row.value(), arguments, is_read_only)
+}
+
+pub(super) fn eval(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome {
+    run_source(writer, arguments, false)
+}
+
+pub(super) fn eval_ro(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome {
+    run_source(writer, arguments, true)
+}
+
+pub(super) fn evalsha(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome {
+    run_cached(writer, arguments, false)
+}
+
+pub(super) fn evalsha_ro(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome {
+    run_cached(writer, arguments, true)
+}
+
+/// Puts a script into the cache if it compiles, and gives its SHA-1. A client loads an evicted script again after `NOSCRIPT`.
+fn load(writer: &mut Writer<'_, '_>, source: &[u8]) -> Outcome<String> {
+    writer.limits.check_script(source)?;
+    writer.reader().spend(source.len() / BYTES_PER_WORK)?;
+    let (digest, transaction) = (script::sha1_hex(source), &mut *writer.transaction);
+    if transaction.state().get(SCRIPTS, digest.as_bytes()).is_some() {
+        return Ok(digest);
+    }
+    script::check(source, writer.limits.of_scripts()).map_err(Refusal::error)?;
+    let mut order = transaction.state().prefix(SCRIPT_ORDER, &[]);
+    let newest = order.next_back().and_then(|(number, _)| number.try_into().ok()).map_or(0, u64::from_be_bytes);
+    transaction.put(SCRIPT_ORDER, &(newest + 1).to_be_bytes(), digest.as_bytes(), LeaseId::NONE);
+    transaction.put(SCRIPTS, digest.as_bytes(), source, LeaseId::NONE);
+    let excess = transaction.state().len(SCRIPTS).saturating_sub(writer.limits.max_scripts);
+    for _ in 0..excess.min(EVICTED_AT_ONCE) {
+        let (number, oldest) = transaction.state().nth(SCRIPT_ORDER, 0).expect("each script has a number");
+        let oldest = oldest.clone();
+        transaction.delete(SCRIPTS, oldest.value());
+        transaction.delete(SCRIPT_ORDER, &number);
+    }
+    Ok(digest)
+}
+
+fn exists(writer: &Writer<'_, '_>, digests: &[Bytes]) -> Outcome {
+    let reader = writer.reader();
+    let is_cached = |digest: &Bytes| {
+        reader.spend(0)?;
+        Ok(Value::Integer(reader.state.get(SCRIPTS, &digest.to_ascii_lowercase()).is_some().into()))
+    };
+    digests.iter().map(is_cached).collect::<Outcome<Vec<Value>>>().map(Value::Array)
+}
+
+fn flush(writer: &mut Writer<'_, '_>, options: &[Bytes]) -> Outcome {
+    if options.len() > 1 || options.iter().any(|word| option(word, &["sync", "async"]).is_none()) {
+        return Err(Refusal::error("ERR SCRIPT FLUSH only support SYNC|ASYNC option"));
+    }
+    for table in [SCRIPTS, SCRIPT_ORDER] {
+        writer.transaction.delete_range(table, Bound::Unbounded, Bound::Unbounded);
+    }
+    Ok(Value::ok())
+}
+
+pub(super) fn script(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome {
+    match (option(&arguments[0], &["load", "exists", "flush", "kill"]), &arguments[1..]) {
+        (Some("load"), [source]) => load(writer, source).map(Value::bulk),
+        (Some("exists"), digests @ [_, ..]) => exists(writer, digests),
+        (Some("flush"), options) => flush(writer, options),
+        // A script ends at its limit of steps, before any other command is decided.
+        (Some("kill"), []) => Err(Refusal::error("NOTBUSY No scripts in execution right now.")),
+        (Some(name), _) => Err(errors::wrong_arity(&format!("script|{name}")).into()),
+        (None, _) => Err(errors::unknown_subcommand("SCRIPT", &arguments[0]).into()),
+    }
+}

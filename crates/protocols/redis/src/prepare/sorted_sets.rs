@@ -1,0 +1,280 @@
+//! Commands on sorted sets, for the timeouts of fair locks and semaphores. A sorted set lies in one row. Knows no row's format.
+
+use std::ops::{Bound, RangeBounds as _};
+
+use bytes::Bytes;
+use resp::{Value, Version};
+use state::Row;
+
+use super::arguments::{double, integer, option, places};
+use super::keyspace::{Reader, Ttl, Writer};
+use super::{Outcome, Refusal};
+use crate::tables::Data;
+
+/// A score and a member. No score is NaN, so they have a total order.
+type Element<'a> = (f64, &'a [u8]);
+type Scores = (Bound<f64>, Bound<f64>);
+
+/// A missing key is an empty sorted set.
+fn sorted_set<'r>(reader: &Reader<'_>, row: Option<&'r Row>) -> Outcome<Vec<Element<'r>>> {
+    match reader.data(row)? {
+        None => Ok(Vec::new()),
+        Some(Data::SortedSet(elements)) => Ok(elements),
+        Some(_) => Err(Refusal::wrong_type()),
+    }
+}
+
+fn place(reader: &Reader<'_>, elements: &[Element<'_>], member: &[u8]) -> Outcome<Option<usize>> {
+    reader.spend_on_search(elements.len(), member)?;
+    Ok(elements.iter().position(|(_, present)| *present == member))
+}
+
+fn score(word: &[u8]) -> Outcome<f64> {
+    double(word).ok_or_else(|| Refusal::error("ERR value is not a valid float"))
+}
+
+/// A `(` before a bound excludes it.
+fn scores(least: &[u8], most: &[u8]) -> Outcome<Scores> {
+    let bound = |word: &[u8]| match word.strip_prefix(b"(") {
+        Some(number) => double(number).map(Bound::Excluded),
+        None => double(word).map(Bound::Included),
+    };
+    bound(least).zip(bound(most)).ok_or_else(|| Refusal::error("ERR min or max is not a float"))
+}
+
+pub(super) fn zscore(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
+    let row = reader.row(&arguments[0])?;
+    let elements = sorted_set(reader, row.as_ref())?;
+    Ok(place(reader, &elements, &arguments[1])?.map_or(Value::Null, |place| Value::Double(elements[place].0)))
+}
+
+pub(super) fn zcard(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
+    let row = reader.row(&arguments[0])?;
+    Ok(Value::count(sorted_set(reader, row.as_ref())?.len()))
+}
+
+pub(super) fn zcount(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
+    let scores = scores(&arguments[1], &arguments[2])?;
+    let row = reader.row(&arguments[0])?;
+    Ok(Value::count(sorted_set(reader, row.as_ref())?.iter().filter(|(score, _)| scores.contains(score)).count()))
+}
+
+/// The options of `ZADD`.
+#[derive(Clone, Copy, Default)]
+struct AddOptions {
+    only_new: bool,
+    only_present: bool,
+    only_greater: bool,
+    only_less: bool,
+    counts_changes: bool,
+    increments: bool,
+}
+
+impl AddOptions {
+    /// The options, and the scores and members behind them.
+    fn parse(mut words: &[Bytes]) -> Outcome<(AddOptions, &[Bytes])> {
+        let mut options = AddOptions::default();
+        while let Some(name) = words.first().and_then(|word| option(word, &["nx", "xx", "gt", "lt", "ch", "incr"])) {
+            *match name {
+                "nx" => &mut options.only_new,
+                "xx" => &mut options.only_present,
+                "gt" => &mut options.only_greater,
+                "lt" => &mut options.only_less,
+                "ch" => &mut options.counts_changes,
+                _ => &mut options.increments,
+            } = true;
+            words = &words[1..];
+        }
+        let exclusive = [options.only_new, options.only_greater, options.only_less];
+        if words.is_empty() || !words.len().is_multiple_of(2) {
+            Err(Refusal::syntax())
+        } else if options.only_new && options.only_present {
+            Err(Refusal::error("ERR XX and NX options at the same time are not compatible"))
+        } else if exclusive.into_iter().filter(|is_given| *is_given).count() > 1 {
+            Err(Refusal::error("ERR GT, LT, and/or NX options at the same time are not compatible"))
+        } else if options.increments && words.len() > 2 {
+            Err(Refusal::error("ERR INCR option supports a single increment-element pair"))
+        } else {
+            Ok((options, words))
+        }
+    }
+
+    /// A member's new score. `None` if the options leave the member as it is.
+    fn new_score(self, present: Option<f64>, given: f64) -> Outcome<Option<f64>> {
+        let Some(present) = present else { return Ok((!self.only_present).then_some(given)) };
+        if self.only_new {
+            return Ok(None);
+        }
+        let score = if self.increments { present + given } else { given };
+        if score.is_nan() {
+            return Err(Refusal::error("ERR resulting score is not a number (NaN)"));
+        }
+        let is_refused = (self.only_greater && score <= present) || (self.only_less && score >= present);
+        Ok((!is_refused).then_some(score))
+    }
+}
+
+fn add(writer: &mut Writer<'_, '_>, key: &[u8], options: AddOptions, pairs: &[Bytes]) -> Outcome {
+    let given = pairs.chunks(2).map(|pair| Ok((score(&pair[0])?, &pair[1][..])));
+    let given = given.collect::<Outcome<Vec<Element<'_>>>>()?;
+    let row = writer.reader().row(key)?;
+    let mut elements = sorted_set(&writer.reader(), row.as_ref())?;
+    let (before, mut changed, mut last_score) = (elements.len(), 0, None);
+    for (given, member) in given {
+        let place = place(&writer.reader(), &elements, member)?;
+        let present = place.map(|place| elements[place].0);
+        last_score = options.new_score(present, given)?;
+        if let Some(score) = last_score.filter(|score| Some(*score) != present) {
+            if let Some(place) = place {
+                elements.remove(place);
+            }
+            elements.insert(elements.partition_point(|element| *element < (score, member)), (score, member));
+            changed += 1;
+        }
+    }
+    let added = elements.len() - before;
+    if changed > 0 {
+        writer.put(key, row.as_ref(), &Data::SortedSet(elements), Ttl::Keep)?;
+    }
+    if options.increments {
+        return Ok(last_score.map_or(Value::Null, Value::Double));
+    }
+    Ok(Value::count(if options.counts_changes { changed } else { added }))
+}
+
+pub(super) fn zadd(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome {
+    let (options, pairs) = AddOptions::parse(&arguments[1..])?;
+    add(writer, &arguments[0], options, pairs)
+}
+
+pub(super) fn zincrby(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome {
+    add(writer, &arguments[0], AddOptions { increments: true, ..AddOptions::default() }, &arguments[1..])
+}
+
+/// Stores the elements that `remove` leaves, and counts the others.
+fn shrink(
+    writer: &mut Writer<'_, '_>,
+    key: &[u8],
+    remove: impl FnOnce(&Reader<'_>, &mut Vec<Element<'_>>) -> Outcome<()>,
+) -> Outcome {
+    let row = writer.reader().row(key)?;
+    let mut elements = sorted_set(&writer.reader(), row.as_ref())?;
+    let before = elements.len();
+    remove(&writer.reader(), &mut elements)?;
+    let removed = before - elements.len();
+    if removed > 0 {
+        writer.put(key, row.as_ref(), &Data::SortedSet(elements), Ttl::Keep)?;
+    }
+    Ok(Value::count(removed))
+}
+
+pub(super) fn zrem(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome {
+    shrink(writer, &arguments[0], |reader, elements| {
+        for member in &arguments[1..] {
+            if let Some(place) = place(reader, elements, member)? {
+                elements.remove(place);
+            }
+        }
+        Ok(())
+    })
+}
+
+pub(super) fn zremrangebyscore(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome {
+    let scores = scores(&arguments[1], &arguments[2])?;
+    shrink(writer, &arguments[0], |_, elements| {
+        elements.retain(|(score, _)| !scores.contains(score));
+        Ok(())
+    })
+}
+
+/// The options of `ZRANGE` and its older forms.
+#[derive(Clone, Copy, Default)]
+struct RangeOptions {
+    is_by_score: bool,
+    is_reversed: bool,
+    has_scores: bool,
+    /// An offset and a count. A negative count means all.
+    limit: Option<(i64, i64)>,
+}
+
+impl RangeOptions {
+    /// Adds the options in `words`. The command allows those in `names`.
+    fn parse(mut self, words: &[Bytes], names: &[&'static str]) -> Outcome<RangeOptions> {
+        let mut words = words.iter();
+        while let Some(word) = words.next() {
+            match option(word, names) {
+                Some("withscores") => self.has_scores = true,
+                Some("byscore") if !self.is_by_score => self.is_by_score = true,
+                Some("rev") if !self.is_reversed => self.is_reversed = true,
+                Some("limit") => {
+                    let (offset, count) = words.next().zip(words.next()).ok_or_else(Refusal::syntax)?;
+                    self.limit = Some((integer(offset)?, integer(count)?));
+                }
+                _ => return Err(Refusal::syntax()),
+            }
+        }
+        if !self.is_by_score && self.limit.is_some_and(|(_, count)| count != -1) {
+            let line = "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX";
+            return Err(Refusal::error(line));
+        }
+        Ok(self)
+    }
+}
+
+fn range(reader: &Reader<'_>, arguments: &[Bytes], options: RangeOptions) -> Outcome {
+    let (from, to) = (&arguments[1], &arguments[2]);
+    let (scores, ranks) = match options {
+        RangeOptions { is_by_score: false, .. } => (None, (integer(from)?, integer(to)?)),
+        RangeOptions { is_reversed: false, .. } => (Some(scores(from, to)?), (0, -1)),
+        RangeOptions { .. } => (Some(scores(to, from)?), (0, -1)),
+    };
+    let row = reader.row(&arguments[0])?;
+    let mut elements = sorted_set(reader, row.as_ref())?;
+    if options.is_reversed {
+        elements.reverse();
+    }
+    let (offset, count) = options.limit.filter(|_| options.is_by_score).unwrap_or((0, -1));
+    let all_if_negative = |number: i64| usize::try_from(number).unwrap_or(usize::MAX);
+    let ranked = elements[places(ranks.0, ranks.1, elements.len())].iter();
+    let found = ranked.filter(|(score, _)| scores.is_none_or(|scores| scores.contains(score)));
+    let found: Vec<&Element<'_>> = found.skip(all_if_negative(offset)).take(all_if_negative(count)).collect();
+    if options.has_scores && !found.is_empty() {
+        return Ok(Value::Map(
+            found.iter().map(|(score, member)| (Value::bulk(member), Value::Double(*score))).collect(),
+        ));
+    }
+    Ok(Value::bulks(found.iter().map(|(_, member)| member)))
+}
+
+pub(super) fn zrange(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
+    let options = RangeOptions::default().parse(&arguments[3..], &["withscores", "limit", "byscore", "rev"])?;
+    range(reader, arguments, options)
+}
+
+pub(super) fn zrevrange(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
+    let options = RangeOptions { is_reversed: true, ..RangeOptions::default() };
+    range(reader, arguments, options.parse(&arguments[3..], &["withscores", "limit"])?)
+}
+
+pub(super) fn zrangebyscore(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
+    let options = RangeOptions { is_by_score: true, ..RangeOptions::default() };
+    range(reader, arguments, options.parse(&arguments[3..], &["withscores", "limit"])?)
+}
+
+/// A reply in the shape that a connection's version has.
+///
+/// Members with scores travel as a map of doubles, which RESP2 and scripts flatten. RESP3 has an array of pairs in its place.
+pub(crate) fn for_version(reply: Value, version: Version) -> Value {
+    let nest = |reply| match reply {
+        Value::Map(pairs) if matches!(pairs.first(), Some((_, Value::Double(_)))) => {
+            Value::Array(pairs.into_iter().map(|(member, score)| Value::Array(vec![member, score])).collect())
+        }
+        other => other,
+    };
+    match (version, reply) {
+        (Version::Resp2, reply) => reply,
+        // The replies of an `EXEC`.
+        (Version::Resp3, Value::Array(replies)) => Value::Array(replies.into_iter().map(nest).collect()),
+        (Version::Resp3, reply) => nest(reply),
+    }
+}
