@@ -1,0 +1,108 @@
+//! Scripts: Lua with the globals, conversions and error texts of Redis. It knows no command and no table.
+
+mod conversions;
+mod globals;
+#[cfg(test)]
+mod tests;
+
+use bytes::Bytes;
+use lua::{Failure, Heap, Refusal};
+use resp::Value;
+use ring::digest;
+use state::Work;
+
+use globals::Globals;
+
+/// The name of every script in error messages, as in Redis.
+const NAME: &str = "user_script";
+
+/// Steps that take about as long as reading one row.
+const STEPS_PER_ROW: u64 = 32;
+
+/// The commands that a script calls.
+pub(crate) trait Host {
+    /// Runs one command. `arguments` begins with its name, in any case. The command's own error is an `Ok` with [`Value::Error`].
+    /// An `Err` ends the script past every `pcall`, and [`run`] returns it. The call may unwind.
+    fn call(&mut self, arguments: &[Bytes]) -> Result<Value, String>;
+}
+
+/// The budget of one run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Limits {
+    /// A step is one instruction, or 64 bytes that are copied or compared. Compiling takes steps too.
+    pub(crate) steps: u64,
+    /// The sum of all allocations, with the reply.
+    pub(crate) memory_bytes: u64,
+}
+
+impl Limits {
+    /// The steps are less work than the default of `limits.step_rows`.
+    pub(crate) const DEFAULT: Limits = Limits { steps: 200_000, memory_bytes: 8 << 20 };
+}
+
+/// Runs a script in a fresh state, and counts its steps as [`Work`].
+///
+/// After an `Ok` the writes stay, as in Redis, even if the reply is an error. After an `Err` the caller rolls them back and
+/// answers with that error: the script is over a limit, or it uses an unsupported part of Lua.
+pub(crate) fn run(
+    source: &[u8],
+    keys: &[Bytes],
+    arguments: &[Bytes],
+    limits: Limits,
+    host: &mut dyn Host,
+) -> Result<Value, String> {
+    with_heap(source, limits, |heap| match lua::run(source, NAME, heap, &mut Globals { keys, arguments, host }) {
+        Ok(value) => conversions::to_reply(heap, value),
+        Err(Failure::Syntax { message, line }) => Ok(Value::Error(syntax_error(&message, line))),
+        Err(Failure::Raised { value, line }) => {
+            let message = conversions::to_error(heap, value)?;
+            Ok(Value::Error(format!("{message} script: {}, on @{NAME}:{line}.", sha1_hex(source))))
+        }
+        Err(Failure::Refused(refusal)) => Err(refusal),
+    })
+}
+
+/// Compiles a script and does not run it. An `Err` is the error for the client.
+pub(crate) fn check(source: &[u8], limits: Limits) -> Result<(), String> {
+    with_heap(source, limits, |heap| match lua::check(source, heap) {
+        Ok(()) => Ok(Ok(())),
+        Err(Failure::Syntax { message, line }) => Ok(Err(syntax_error(&message, line))),
+        Err(Failure::Raised { .. }) => unreachable!("compiling runs nothing"),
+        Err(Failure::Refused(refusal)) => Err(refusal),
+    })?
+}
+
+/// The SHA-1 of a script, as 40 lower-case hex digits.
+pub(crate) fn sha1_hex(source: &[u8]) -> String {
+    let hash = digest::digest(&digest::SHA1_FOR_LEGACY_USE_ONLY, source);
+    let digits = hash.as_ref().iter().flat_map(|byte| [byte >> 4, byte & 0xf]);
+    digits.map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)])).collect()
+}
+
+fn with_heap<T>(
+    source: &[u8],
+    limits: Limits,
+    work: impl FnOnce(&mut Heap) -> Result<T, Refusal>,
+) -> Result<T, String> {
+    let mut heap = Heap::new(lua::Limits { steps: limits.steps, memory_bytes: limits.memory_bytes });
+    let result = if source.starts_with(b"#!") { Err(Refusal::Unsupported("a shebang line")) } else { work(&mut heap) };
+    Work::add(heap.steps() / STEPS_PER_ROW);
+    result.map_err(|refusal| refusal_error(refusal, limits))
+}
+
+fn syntax_error(message: &str, line: usize) -> String {
+    format!("ERR Error compiling script (new function): {NAME}:{line}: {}", conversions::one_line(message.as_bytes()))
+}
+
+fn refusal_error(refusal: Refusal, limits: Limits) -> String {
+    let reason = match refusal {
+        Refusal::Host(error) => return error,
+        Refusal::Steps => format!("takes too many steps: the limit is redis.max_script_steps = {}", limits.steps),
+        Refusal::Memory => {
+            format!("takes too much memory: the limit is redis.max_script_memory_bytes = {}", limits.memory_bytes)
+        }
+        Refusal::Depth { of, limit } => format!("nests {of} too deeply: the limit is {limit} levels"),
+        Refusal::Unsupported(name) => format!("uses {name}, which Conclave does not support"),
+    };
+    format!("ERR the script {reason}. Nothing was changed.")
+}
