@@ -1,0 +1,182 @@
+//! One connection to a server: pipelines of requests, the login, and renamed commands. Knows no timeout and no retry.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use resp::{ReplyReader, Value, printable, write_command};
+use tls::MaybeTls;
+use tokio::io::AsyncWriteExt as _;
+use tokio::sync::OwnedSemaphorePermit;
+
+use super::{encryption, parse};
+use crate::controller::{Command, Info};
+use crate::tables::SetOptions;
+
+/// The name of the connections in a server's `CLIENT LIST`.
+const CLIENT_NAME: &str = "conclave-sentinel";
+
+/// The reason why a server gives no answer. [`crate::controller::Reply`] describes the variants.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum LinkError {
+    #[error("{0}")]
+    Denied(String),
+    #[error("connection refused")]
+    Refused,
+    #[error("{0}")]
+    Failed(String),
+}
+
+impl From<io::Error> for LinkError {
+    fn from(error: io::Error) -> LinkError {
+        if encryption::is_refusal(&error) {
+            LinkError::Denied(format!("TLS fails: {error}"))
+        } else {
+            LinkError::Failed(error.to_string())
+        }
+    }
+}
+
+/// The options of a set that its connections need. It holds secrets, so it has no `Debug`.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub(super) struct Access {
+    user: String,
+    password: String,
+    renamed_commands: BTreeMap<String, String>,
+}
+
+impl Access {
+    pub(super) fn of(options: &SetOptions) -> Access {
+        let (user, password) = (options.auth_user.clone(), options.auth_pass.clone());
+        Access { user, password, renamed_commands: options.renamed_commands.clone() }
+    }
+
+    /// The text of a server's error, without the secrets that the server repeats in it.
+    fn shown(&self, error: &str) -> String {
+        // The server cuts long arguments, so a search for the whole secret could miss them.
+        let text = if error.starts_with("ERR unknown command") { "ERR unknown command" } else { error };
+        let secrets = self.renamed_commands.values().chain([&self.password]).filter(|secret| !secret.is_empty());
+        printable(secrets.fold(text.to_owned(), |text, secret| text.replace(secret, "***")).as_bytes())
+    }
+}
+
+/// Requests that leave in one write.
+pub(super) struct Pipeline<'a> {
+    access: &'a Access,
+    bytes: Vec<u8>,
+    requests: usize,
+}
+
+impl Pipeline<'_> {
+    pub(super) fn new(access: &Access) -> Pipeline<'_> {
+        Pipeline { access, bytes: Vec::new(), requests: 0 }
+    }
+
+    /// Adds a request, whose first word is in upper case.
+    pub(super) fn push<T: AsRef<str>>(&mut self, words: &[T]) {
+        let mut words: Vec<&str> = words.iter().map(AsRef::as_ref).collect();
+        if let Some(renamed) = self.access.renamed_commands.get(words[0]) {
+            words[0] = renamed;
+        }
+        write_command(&words, &mut self.bytes);
+        self.requests += 1;
+    }
+}
+
+/// An open connection. After any error it must be dropped.
+pub(super) struct Connection {
+    pub(super) number: u64,
+    stream: MaybeTls,
+    replies: ReplyReader,
+    /// The error of `AUTH`. It matters only if the server then refuses a command: a server without a password refuses `AUTH` too.
+    login_error: Option<String>,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl Connection {
+    pub(super) fn new(number: u64, stream: MaybeTls, reply_bytes: usize, permit: OwnedSemaphorePermit) -> Connection {
+        Connection { number, stream, replies: ReplyReader::new(reply_bytes), login_error: None, _permit: permit }
+    }
+
+    /// Sends the password if the set has one, and names the connection.
+    pub(super) async fn log_in(&mut self, access: &Access) -> Result<(), LinkError> {
+        let mut pipeline = Pipeline::new(access);
+        match (access.user.as_str(), access.password.as_str()) {
+            ("", "") => {}
+            ("", password) => pipeline.push(&["AUTH", password]),
+            (user, password) => pipeline.push(&["AUTH", user, password]),
+        }
+        let has_login = pipeline.requests > 0;
+        pipeline.push(&["CLIENT", "SETNAME", CLIENT_NAME]);
+        let replies = self.exchange(&pipeline).await?;
+        self.login_error = replies[0].as_error().filter(|_| has_login).map(|error| access.shown(error));
+        Ok(())
+    }
+
+    /// Sends `INFO`.
+    pub(super) async fn info(&mut self, access: &Access) -> Result<Info, LinkError> {
+        let mut pipeline = Pipeline::new(access);
+        pipeline.push(&["INFO"]);
+        let replies = self.exchange(&pipeline).await?;
+        self.read_info(&replies[0], access)
+    }
+
+    /// Sends a command, then `INFO`. The second result is the error of the command.
+    pub(super) async fn run(
+        &mut self,
+        command: &Command,
+        access: &Access,
+    ) -> Result<(Info, Option<String>), LinkError> {
+        let mut pipeline = Pipeline::new(access);
+        pipeline.push(&["MULTI"]);
+        command.transaction().iter().for_each(|words| pipeline.push(words));
+        pipeline.push(&["EXEC"]);
+        let counted = pipeline.requests;
+        command.afterwards().iter().for_each(|words| pipeline.push(words));
+        pipeline.push(&["INFO"]);
+        let replies = self.exchange(&pipeline).await?;
+        let results = replies[counted - 1].as_array().unwrap_or_default();
+        let error = replies[..counted].iter().chain(results).find_map(Value::as_error).map(|error| access.shown(error));
+        Ok((self.read_info(&replies[replies.len() - 1], access)?, error))
+    }
+
+    /// Writes the requests without reading a reply.
+    pub(super) async fn send(&mut self, pipeline: &Pipeline<'_>) -> io::Result<()> {
+        self.stream.write_all(&pipeline.bytes).await?;
+        self.stream.flush().await
+    }
+
+    /// The next reply or message. Cancel safe.
+    pub(super) async fn receive(&mut self) -> io::Result<Value> {
+        self.replies.read(&mut self.stream).await
+    }
+
+    /// One reply for each request.
+    async fn exchange(&mut self, pipeline: &Pipeline<'_>) -> Result<Vec<Value>, LinkError> {
+        self.send(pipeline).await?;
+        let mut replies = Vec::with_capacity(pipeline.requests);
+        while replies.len() < pipeline.requests {
+            let reply = self.receive().await?;
+            // The server closes the connection behind these errors, and the close would hide them.
+            let is_final = |error: &&str| error.starts_with("ERR max number of clients") || error.starts_with("DENIED");
+            if let Some(error) = reply.as_error().filter(is_final) {
+                return Err(LinkError::Denied(pipeline.access.shown(error)));
+            }
+            replies.push(reply);
+        }
+        Ok(replies)
+    }
+
+    fn read_info(&self, reply: &Value, access: &Access) -> Result<Info, LinkError> {
+        let Some(error) = reply.as_error() else {
+            let text = String::from_utf8_lossy(reply.as_bytes().unwrap_or_default());
+            return parse::info(&text).map_err(|field| LinkError::Failed(format!("INFO has no valid field {field}")));
+        };
+        let shown = access.shown(error);
+        Err(match (error.split(' ').next(), &self.login_error) {
+            (Some("BUSY"), _) => LinkError::Failed(shown),
+            (_, Some(login)) => LinkError::Denied(format!("AUTH fails ({login}): check auth-user and auth-pass")),
+            (Some("NOAUTH"), None) => LinkError::Denied(format!("INFO fails ({shown}): set auth-pass")),
+            (_, None) => LinkError::Denied(format!("INFO fails: {shown}")),
+        })
+    }
+}

@@ -1,0 +1,130 @@
+//! Opening of connections to servers: names, sockets, TLS, and the limit on connections. Knows no command.
+
+use std::io::{self, ErrorKind};
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use frontend::failure_detector::Outcome;
+use node::FileBudget;
+use tls::MaybeTls;
+use tokio::net::TcpStream;
+use tokio::sync::Semaphore;
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
+
+use super::DriverSettings;
+use super::connection::{Connection, LinkError};
+use super::encryption::Encryption;
+use crate::controller::Address;
+
+/// The most lookups of names under way. Each holds a thread until the system answers, even after its timeout.
+const LOOKUPS_MAX: usize = 64;
+/// The time for each address of a name but the last, which has all the time that is left.
+const ADDRESS_TIMEOUT: Duration = Duration::from_secs(1);
+/// The time for one probe of the failure detector.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+/// `ENFILE` and `EMFILE`: the member has no file descriptor left.
+const TOO_MANY_FILES: [i32; 2] = [23, 24];
+
+/// The member's means to connect to servers. Clones share the limits.
+#[derive(Clone)]
+pub(crate) struct Dialer {
+    encryption: Option<Arc<Encryption>>,
+    connections: Arc<Semaphore>,
+    connections_max: usize,
+    reply_bytes: usize,
+    lookups: Arc<Semaphore>,
+    last_number: Arc<AtomicU64>,
+}
+
+impl Dialer {
+    /// Reads the files for TLS, which are relative to `base`.
+    pub(crate) fn open(settings: &DriverSettings, base: &Path) -> Result<Dialer, String> {
+        let connections_max = settings.connections.min(FileBudget::of_process().clients / 2);
+        Ok(Dialer {
+            encryption: Encryption::open(settings, base)?.map(Arc::new),
+            connections: Arc::new(Semaphore::new(connections_max)),
+            connections_max,
+            reply_bytes: settings.reply_bytes,
+            lookups: Arc::new(Semaphore::new(LOOKUPS_MAX)),
+            last_number: Arc::default(),
+        })
+    }
+
+    /// A new connection, with a number that no other one has. The caller limits the time.
+    pub(super) async fn connect(&self, address: &Address) -> Result<Connection, LinkError> {
+        let permit = Arc::clone(&self.connections).try_acquire_owned().map_err(|_| {
+            LinkError::Denied(format!(
+                "too many connections to servers: the limit is {}. Raise sentinel.server_connections, or the limit on open files",
+                self.connections_max
+            ))
+        })?;
+        let socket = self.socket(address).await?;
+        socket.set_nodelay(true)?;
+        let stream = match &self.encryption {
+            Some(encryption) => encryption.connect(&address.host, socket).await?,
+            None => MaybeTls::Plain(socket),
+        };
+        let number = self.last_number.fetch_add(1, Ordering::Relaxed) + 1;
+        Ok(Connection::new(number, stream, self.reply_bytes, permit))
+    }
+
+    /// Opens a socket and closes it at once.
+    pub(super) async fn probe(&self, address: &Address) -> Outcome {
+        match timeout(PROBE_TIMEOUT, self.socket(address)).await {
+            Ok(Ok(_)) => Outcome::Answered,
+            Ok(Err(LinkError::Refused)) => Outcome::Refused,
+            Ok(Err(_)) | Err(_) => Outcome::Unanswered,
+        }
+    }
+
+    /// The error is [`LinkError::Refused`] only if each address of the name refuses.
+    async fn socket(&self, address: &Address) -> Result<TcpStream, LinkError> {
+        let mut found = self.resolve(address).await?.into_iter().peekable();
+        let mut problem = LinkError::Refused;
+        while let Some(target) = found.next() {
+            let connected = if found.peek().is_some() {
+                let in_time = timeout(ADDRESS_TIMEOUT, TcpStream::connect(target)).await;
+                in_time.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into()))
+            } else {
+                TcpStream::connect(target).await
+            };
+            match connected {
+                // TCP connects a socket with itself if the system gives it the closed port that it dials.
+                Ok(socket) if socket.local_addr().is_ok_and(|own| own == target) => {}
+                Ok(socket) => return Ok(socket),
+                Err(error) if error.kind() == ErrorKind::ConnectionRefused => {}
+                Err(error) if error.raw_os_error().is_some_and(|code| TOO_MANY_FILES.contains(&code)) => {
+                    return Err(LinkError::Denied(format!("the member cannot open a socket: {error}")));
+                }
+                Err(error) => problem = error.into(),
+            }
+        }
+        Err(problem)
+    }
+
+    /// At least one address. A name is looked up for each connection, since pods move.
+    async fn resolve(&self, Address { host, port }: &Address) -> Result<Vec<SocketAddr>, LinkError> {
+        let Some(port) = u16::try_from(*port).ok().filter(|port| *port != 0) else {
+            return Err(LinkError::Failed(format!("no server can have port {port}")));
+        };
+        if let Ok(address) = host.parse::<IpAddr>() {
+            return Ok(vec![SocketAddr::new(address, port)]);
+        }
+        let permit = Arc::clone(&self.lookups).acquire_owned().await.expect("the semaphore is never closed");
+        let name = host.clone();
+        let lookup = spawn_blocking(move || {
+            let _permit = permit;
+            (name.as_str(), port).to_socket_addrs()
+        });
+        match lookup.await.map_err(io::Error::other)?.map(Iterator::collect::<Vec<_>>) {
+            Ok(found) if found.is_empty() => {
+                Err(LinkError::Failed(format!("cannot resolve {host}: it has no address")))
+            }
+            found => found.map_err(|error| LinkError::Failed(format!("cannot resolve {host}: {error}"))),
+        }
+    }
+}
