@@ -18,6 +18,7 @@ const SLOW: &[(&str, &str)] = &[
     ("cluster", "live_import::"),
     ("cluster", "loading::slow::"),
     ("cluster", "secure_cluster::"),
+    ("cluster", "sentinel::"),
     ("cluster", "storm::"),
 ];
 
@@ -56,6 +57,7 @@ mod tests {
             "live_import::",
             "loading::slow::",
             "secure_cluster::",
+            "sentinel::",
             "storm::",
         ];
         let skipped = slow.iter().flat_map(|tests| ["--skip", tests]).collect();

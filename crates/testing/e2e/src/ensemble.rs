@@ -39,6 +39,10 @@ pub struct Member {
     pub nacos: String,
     /// Where Eureka's clients reach it; empty if it serves none.
     pub eureka: String,
+    /// Its Sentinel port; empty if it has none.
+    pub sentinel: String,
+    /// Its port for Redis locks; empty if it has none.
+    pub redis: String,
     /// Where it answers by HTTP.
     pub admin: String,
     /// Its configuration file.
@@ -120,6 +124,8 @@ pub fn members(line: &str) -> anyhow::Result<Vec<Member>> {
             rocketmq: text("rocketmq").unwrap_or_default(),
             nacos: text("nacos").unwrap_or_default(),
             eureka: text("eureka").unwrap_or_default(),
+            sentinel: text("sentinel").unwrap_or_default(),
+            redis: text("redis").unwrap_or_default(),
             admin: text("admin")?,
             config,
             data,
@@ -437,6 +443,8 @@ impl Ensemble {
             rocketmq,
             nacos: String::new(),
             eureka: String::new(),
+            sentinel: String::new(),
+            redis: String::new(),
             admin,
             config,
             data,

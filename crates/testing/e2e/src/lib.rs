@@ -13,6 +13,7 @@
 //! | [`eureka`] | a lean client of Eureka, and the real server |
 //! | [`kafka`] | real Kafka brokers with an ensemble as their controllers |
 //! | [`nacos`] | lean clients of Nacos, and kills of members under the official ones |
+//! | [`redis`] | real servers and Sentinels of Redis, and a small client |
 //! | [`zookeeper`] | random requests to a real ZooKeeper and to an ensemble of ours, compared |
 //! | [`proxy`] | a proxy between members that breaks once |
 //! | [`relay`] | a proxy between members whose answers can be held back |
@@ -41,6 +42,7 @@ pub mod measure;
 pub mod nacos;
 pub mod process;
 pub mod proxy;
+pub mod redis;
 pub mod relay;
 pub mod rocketmq;
 pub mod small_disk;

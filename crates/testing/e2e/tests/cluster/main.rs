@@ -41,6 +41,7 @@ mod recovery;
 mod restarts;
 mod rocketmq;
 mod secure_cluster;
+mod sentinel;
 mod status;
 mod storage;
 mod storm;

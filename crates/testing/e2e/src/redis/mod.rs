@@ -1,0 +1,57 @@
+//! Real servers of Redis and Valkey, real Sentinels, and a small client for them and for members.
+
+mod client;
+mod gate;
+mod server;
+mod set;
+mod writer;
+
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use anyhow::Context as _;
+
+pub use self::client::{Client, Reply};
+pub use self::gate::{Gate, Hold, Trap};
+pub use self::server::{Addresses, Server};
+pub use self::set::{ReplicaSet, master_address};
+pub use self::writer::{Writer, Written};
+use crate::WAIT_TIMEOUT;
+use crate::ensemble::Ensemble;
+
+/// The program of the server: `CONCLAVE_REDIS_SERVER`, or that of Debian's package `redis-server`.
+#[must_use]
+pub fn debian_server() -> PathBuf {
+    std::env::var_os("CONCLAVE_REDIS_SERVER").map_or_else(|| PathBuf::from("redis-server"), PathBuf::from)
+}
+
+/// Starts an ensemble, and waits until the Sentinel port of each member answers.
+///
+/// # Errors
+/// Fails if a member does not serve.
+pub fn ensemble(count: usize) -> anyhow::Result<Ensemble> {
+    let ensemble = Ensemble::start(count)?;
+    for member in ensemble.members() {
+        wait_for("the Sentinel port", || Client::connect(&member.sentinel)?.call(&["PING"]))?;
+    }
+    Ok(ensemble)
+}
+
+/// Repeats a check until it passes. Redis has no event for most changes of its state.
+///
+/// # Errors
+/// Fails after [`WAIT_TIMEOUT`], with the last error of the check.
+pub fn wait_for<T>(what: &str, mut check: impl FnMut() -> anyhow::Result<T>) -> anyhow::Result<T> {
+    let deadline = Instant::now() + WAIT_TIMEOUT;
+    loop {
+        match check() {
+            Err(_) if Instant::now() < deadline => std::thread::sleep(Duration::from_millis(10)),
+            result => return result.with_context(|| format!("waited {WAIT_TIMEOUT:?} for {what}")),
+        }
+    }
+}
+
+/// The host and the port of `host:port`.
+fn host_and_port(address: &str) -> (&str, &str) {
+    address.rsplit_once(':').expect("an address has a port")
+}
