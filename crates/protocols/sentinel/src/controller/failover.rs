@@ -1,0 +1,211 @@
+//! Failover: the choice after a fault, the promotion, the switch, and the way back. `planned` has the steps before a planned promotion.
+//! Repoints no replica.
+
+use std::time::Duration;
+
+use super::observed::{Done, Observed};
+use super::{Address, Command, Controller, Failover, Info, Phase, Reason, Record, Topology, Turn};
+
+/// The state of a failover's target.
+pub(super) enum Target<'a> {
+    /// It is the chosen process, and holds the data for which it was chosen.
+    Intact(&'a Address, &'a Info),
+    /// It has not answered yet.
+    Unknown,
+    Lost(String),
+}
+
+impl Controller {
+    pub(super) fn fail_over(&mut self) {
+        if !self.is_in_charge() && !self.topology.is_changing_roles() {
+            return;
+        }
+        match self.topology.failover.clone() {
+            Some(failover) if failover.phase() == Phase::Promoting => self.promote(&failover),
+            _ if self.fault.is_some() => self.choose(),
+            Some(failover) if failover.phase() == Phase::Reverting => self.restore_master(),
+            Some(failover) if failover.phase() == Phase::Demoting => self.demote(&failover),
+            // A backup of the rows, taken before a failover, can name a master that the failover has demoted.
+            _ if self.info(&self.topology.master).is_some_and(Info::is_detached) => {
+                self.revert("the master is a replica of nothing, and no failover explains that");
+            }
+            Some(_) => self.catch_up(),
+            None => {}
+        }
+    }
+
+    /// Chooses the target for a failed master, from offsets that were read after the fault.
+    fn choose(&mut self) {
+        let Some(fault) = &self.fault else { return };
+        let (reason, since, cause) = (fault.reason, fault.since, fault.evidence.clone());
+        if !self.are_replicas_heard(since, self.options.answer_wait()) {
+            return;
+        }
+        let candidates = self.candidates(reason);
+        let evidence = format!("{cause}; {}", candidates.evidence());
+        let Some(best) = candidates.ranked.first() else {
+            self.obstacle = Some(format!("no replica can replace the master: {evidence}"));
+            if reason == Reason::Restarted {
+                self.keep_restarted_master(since, &evidence);
+            }
+            return;
+        };
+        // If all servers were silent, this member was cut off. The master's answer may only be the last to arrive.
+        let is_witness =
+            |observed: &Observed| self.now.saturating_sub(observed.reachable_since) >= self.options.down_after;
+        let mut witnesses = candidates.ranked.iter().filter_map(|candidate| self.observed(candidate.address));
+        if reason == Reason::Silent && !witnesses.any(is_witness) {
+            return;
+        }
+        let failover = best.failover(reason, Phase::Promoting);
+        if self.topology.failover.as_ref() != Some(&failover) {
+            let record = Record::new(format!("chose {} as the next master", best.address), reason.cause(), &evidence);
+            let mut topology = self.promoting(failover);
+            topology.master.is_down = true;
+            self.commit(topology, vec![record]);
+        }
+    }
+
+    /// The row before a promotion. The target needs a repoint from now on, unless it becomes the master.
+    pub(super) fn promoting(&self, failover: Failover) -> Topology {
+        let mut topology = self.topology.clone();
+        for replica in &mut topology.replicas {
+            if failover.target.as_ref() == Some(&replica.address) {
+                (replica.needs_repoint, replica.was_master) = (true, true);
+            }
+        }
+        topology.failover = Some(failover);
+        topology
+    }
+
+    /// Accepts the new process, since no replica has better data. That is final, so slow replicas get their full time.
+    fn keep_restarted_master(&mut self, since: Turn, evidence: &str) {
+        if !self.are_replicas_heard(since, self.options.down_after) {
+            return;
+        }
+        let mut topology = self.topology.clone();
+        let observed = self.observed(&topology.master.address).filter(|observed| !observed.is_foreign());
+        let Some(info) = observed.and_then(Observed::info) else { return };
+        topology.master.run_id.clone_from(&info.run_id);
+        (topology.master.is_down, topology.failover) = (false, None);
+        topology.note_replication_id(&info.replication_id);
+        let action = format!("kept the restarted master {}", topology.master.address);
+        self.commit(topology, vec![Record::new(action, "no replica can replace it", evidence)]);
+    }
+
+    pub(super) fn target(&self, failover: &Failover) -> Target<'_> {
+        let replica = failover.target.as_ref().and_then(|address| self.topology.replica(address));
+        let Some((address, observed)) =
+            replica.and_then(|replica| Some((&replica.address, self.observed(&replica.address)?)))
+        else {
+            return Target::Lost("the target has left the set".to_owned());
+        };
+        let limit = if failover.reason() == Reason::Planned { self.options.catch_up_timeout } else { Duration::MAX };
+        if observed.death().is_some() || observed.silence(self.now) >= limit.min(self.options.down_after) {
+            return Target::Lost(format!("the target {address} does not answer"));
+        }
+        if let Some(error) = &observed.denial {
+            return Target::Lost(format!("the target {address} refuses this member: {error}"));
+        }
+        let Some(info) = observed.info() else { return Target::Unknown };
+        let has_history = info.replication_id == failover.replication_id
+            || (info.is_master() && info.previous_replication_id == failover.replication_id);
+        if info.run_id != failover.run_id {
+            Target::Lost(format!("the target {address} has restarted"))
+        } else if !has_history || info.applied_offset() < failover.offset {
+            Target::Lost(format!("the target {address} no longer holds the data for which it was chosen"))
+        } else if let Some(Done { error: Some(error), .. }) = self.done(address, &self.promotion()) {
+            Target::Lost(format!("the target {address} rejects its promotion: {error}"))
+        } else {
+            Target::Intact(address, info)
+        }
+    }
+
+    fn promotion(&self) -> Command {
+        Command::Promote { lifts_fence: self.topology.has_fence }
+    }
+
+    fn promote(&mut self, failover: &Failover) {
+        // No client knows the target yet, and the master may have taken writes since the choice.
+        if self.healthy_master().is_some() {
+            return self.revert("the master answers again");
+        }
+        let master = self.topology.master.address.clone();
+        let is_master_heard = self.fault.is_some() || self.is_heard(&master, 0, self.options.answer_wait());
+        match self.target(failover) {
+            Target::Intact(address, info) if info.is_master() && self.done(address, &self.promotion()).is_some() => {
+                let (topology, record) = self.switched(failover, address, info);
+                self.commit(topology, vec![record]);
+            }
+            Target::Intact(address, _) if is_master_heard => self.send(&address.clone(), self.promotion()),
+            Target::Intact(..) | Target::Unknown => {}
+            Target::Lost(cause) => {
+                let master = self.recent_info(&self.topology.master, self.options.suspect_after());
+                if self.fault.is_none() && master.is_some_and(Info::is_detached) {
+                    return self.revert(&cause);
+                }
+                self.choose();
+                self.obstacle = Some(self.obstacle.take().map_or(cause.clone(), |rest| format!("{cause}; {rest}")));
+            }
+        }
+    }
+
+    /// The row that names the promoted target to clients.
+    fn switched(&self, failover: &Failover, address: &Address, info: &Info) -> (Topology, Record) {
+        let mut topology = self.topology.clone();
+        topology.switch_to(address);
+        topology.replication_id.clone_from(&info.replication_id);
+        topology.previous_replication_id.clone_from(&info.previous_replication_id);
+        topology.last_reason = Some(failover.reason);
+        topology.replicas.iter_mut().for_each(|replica| replica.needs_repoint = true);
+        let action = format!("switched the master from {} to {address}", self.topology.master.address);
+        let evidence = format!("{address} reports the role master at offset {}; epoch {}", info.offset, topology.epoch);
+        (topology, Record::new(action, failover.reason().cause(), &evidence))
+    }
+
+    /// Gives up a failover that may have changed a role.
+    pub(super) fn revert(&mut self, cause: &str) {
+        let mut topology = self.topology.clone();
+        topology.failover.get_or_insert_default().set_phase(Phase::Reverting);
+        let action = format!("restores {} as the master", topology.master.address);
+        self.commit(topology, vec![Record::new(action, cause, "")]);
+    }
+
+    /// Promotes the master even if it reports that role: an earlier leader's demotion may still be on its way.
+    fn restore_master(&mut self) {
+        if self.stage.abort.is_some() {
+            return self.abort();
+        }
+        let (master, promotion) = (self.topology.master.address.clone(), Command::Promote { lifts_fence: false });
+        match (self.done(&master, &promotion).map(|done| done.error.clone()), self.healthy_master()) {
+            (Some(None), Some(_)) => self.end_without_switch("the old master has its role again"),
+            // A server that rejects the promotion rejects the demotion too.
+            (Some(Some(error)), Some(_)) => {
+                self.stage.abort = Some(format!("{master} rejects changes of its role: {error}"));
+                self.abort();
+            }
+            _ => self.send(&master, promotion),
+        }
+    }
+
+    /// Ends a failover that has changed no role, for the cause in the stage. The pause ends first, if the master can be reached.
+    pub(super) fn abort(&mut self) {
+        let master = self.topology.master.address.clone();
+        if self.info(&self.topology.master).is_some() && self.done(&master, &Command::Unpause).is_none() {
+            self.send(&master, Command::Unpause);
+        } else if let Some(cause) = self.stage.abort.clone() {
+            self.end_without_switch(&cause);
+        }
+    }
+
+    fn end_without_switch(&mut self, cause: &str) {
+        let mut topology = self.topology.clone();
+        topology.failover = None;
+        if let Some(info) = self.healthy_master() {
+            topology.master.is_down = false;
+            topology.note_replication_id(&info.replication_id);
+        }
+        let evidence = format!("{} stays the master", topology.master.address);
+        self.commit(topology, vec![Record::new("aborted the failover".to_owned(), cause, &evidence)]);
+    }
+}

@@ -1,0 +1,227 @@
+//! Membership: which processes belong to the set, and their flags in the row. Sends no command and changes no master.
+//!
+//! `SLAVEOF` deletes the data of a server. An address can pass to another server, so a new process must show that it belongs to the set.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::observed::Observed;
+use super::{Address, Controller, Info, Link, Mode, Reason, Record, Server, Topology};
+
+/// A new process without a sign of its set waits this long, as in Sentinel. Meanwhile another set may claim it.
+const CLAIM_WAIT: Duration = Duration::from_secs(8);
+/// The address of a stranger leaves the set after this time. Until then, the process may still turn out to belong to it.
+const STRANGER_FOR: Duration = Duration::from_secs(60);
+
+/// The set of a new process at a replica's address.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Owner {
+    ThisSet,
+    Unknown,
+    Other,
+}
+
+/// The next row, and the records of its differences.
+struct Draft {
+    topology: Topology,
+    records: Vec<Record>,
+}
+
+impl Controller {
+    /// Addresses outside the row that are polled, since they may join it.
+    pub(super) fn newcomers(&self) -> BTreeSet<Address> {
+        let listed = self.listed_replicas().filter(|(address, _)| !self.topology.contains(address));
+        let addresses = listed.map(|(address, _)| address).take(self.options.replicas_max);
+        addresses.chain(self.announced_newcomer()).filter(|address| address.port != 0).cloned().collect()
+    }
+
+    /// The replicas in the master's last answer, and whether each is online. The list still counts after the master's death.
+    fn listed_replicas(&self) -> impl Iterator<Item = (&Address, bool)> {
+        let master = &self.topology.master;
+        let info = self.observed(&master.address).and_then(|observed| observed.sample.as_ref()).map(|last| &last.info);
+        let info = info.filter(|info| info.run_id == master.run_id && info.is_master());
+        info.into_iter().flat_map(|info| &info.replicas).map(|listed| (&listed.address, listed.is_online))
+    }
+
+    /// Commits the observations that differ from the row.
+    pub(super) fn update_servers(&mut self) {
+        self.note_links();
+        let fault = self.fault.as_ref().map(|fault| fault.since);
+        let is_confirmed = fault.is_some_and(|since| self.are_replicas_heard(since, self.options.answer_wait()));
+        let mut draft = Draft { topology: self.topology.clone(), records: Vec::new() };
+        self.update_master(is_confirmed, &mut draft);
+        draft.topology.replicas.clear();
+        for replica in &self.topology.replicas {
+            let updated = self.updated_replica(replica, &mut draft);
+            draft.topology.replicas.extend(updated);
+        }
+        for address in self.newcomers() {
+            self.admit(address, &mut draft);
+        }
+        // The flag is committed before the first command, and ends after the last server has dropped the setting.
+        let is_lifted = |server| self.info(server).is_some_and(|info| !info.is_fenced);
+        draft.topology.has_fence =
+            self.options.fence || (self.topology.has_fence && !self.topology.servers().all(is_lifted));
+        if draft.topology != self.topology {
+            self.commit(draft.topology, draft.records);
+        }
+    }
+
+    fn note_links(&mut self) {
+        let is_linked = |replica: &&Server| {
+            self.recent_info(replica, self.options.answer_wait()).is_some_and(|info| self.is_replicating(info))
+                || self.listed_replicas().any(|listed| listed == (&replica.address, true))
+        };
+        let linked: Vec<&Address> = self.topology.replicas.iter().filter(is_linked).map(|one| &one.address).collect();
+        for (_, observed) in self.servers.iter_mut().filter(|(address, _)| linked.contains(address)) {
+            observed.linked_at = self.now;
+        }
+    }
+
+    fn update_master(&self, is_confirmed: bool, Draft { topology, records }: &mut Draft) {
+        let Some(observed) = self.observed(&self.topology.master.address) else { return };
+        if let Some(info) = observed.info() {
+            let may_change = topology.master.run_id.is_empty() || topology.mode() == Mode::Following;
+            if may_change && !observed.is_foreign() {
+                topology.master.run_id.clone_from(&info.run_id);
+            }
+            let is_master = info.run_id == topology.master.run_id && info.is_master();
+            if is_master && !info.is_loading && !topology.is_changing_roles() {
+                topology.note_replication_id(&info.replication_id);
+            }
+        }
+        let master = &mut topology.master;
+        let has_answered = observed.info().is_some() || observed.denial.is_some();
+        let is_alive = observed.silent_since.map_or(has_answered, |since| self.progress_at > Some(since));
+        match &self.fault {
+            Some(fault) if is_confirmed && !master.is_down => {
+                if fault.reason != Reason::Restarted || observed.is_foreign() {
+                    master.is_down = true;
+                    let action = format!("marked the master {} as down", master.address);
+                    records.push(Record::new(action, fault.reason.cause(), &fault.evidence));
+                }
+            }
+            None if master.is_down && is_alive => {
+                master.is_down = false;
+                records.push(Record::new(format!("marked the master {} as up", master.address), "it runs again", ""));
+            }
+            _ => {}
+        }
+    }
+
+    /// The replica's next entry, or `None` if it leaves the set.
+    fn updated_replica(&self, replica: &Server, draft: &mut Draft) -> Option<Server> {
+        let (address, mut next) = (&replica.address, replica.clone());
+        let Some(observed) = self.observed(address) else { return Some(next) };
+        let silence = observed.silence(self.now);
+        let mut note = |verb: &str, cause: &str| {
+            draft.records.push(Record::routine(format!("{verb} the replica {address}"), cause));
+        };
+        if observed.death().is_some() || silence >= self.options.down_after {
+            if silence >= self.options.forget_after && self.healthy_master().is_some() {
+                note("forgot", &format!("it did not answer for {} seconds", silence.as_secs()));
+                return None;
+            }
+            next.is_down = true;
+        } else if let Some(info) = observed.info().filter(|info| info.run_id != replica.run_id) {
+            let mut known = self.topology.servers().chain(draft.topology.servers());
+            if known.any(|other| other.run_id == info.run_id) {
+                note("forgot", "the set has its process under another address");
+                return None;
+            }
+            let (owner, age) = (self.owner(replica, observed, info), self.now.saturating_sub(observed.process_since));
+            if observed.is_foreign() || (owner == Owner::Other && age >= STRANGER_FOR) {
+                note("forgot", "a server of another set has its address");
+                return None;
+            }
+            if owner == Owner::ThisSet || (owner == Owner::Unknown && age >= CLAIM_WAIT) {
+                next.run_id.clone_from(&info.run_id);
+                (next.was_master, next.is_down) = (false, false);
+            } else {
+                next.is_down = true;
+            }
+        } else if observed.info().is_some() {
+            next.is_down = false;
+        }
+        if next.is_down != replica.is_down {
+            let cause =
+                if observed.info().is_some() { "another process has its address" } else { "it does not answer" };
+            if next.is_down { note("lost", cause) } else { note("regained", "it answers again") }
+        }
+        self.update_flags(&mut next, observed);
+        Some(next)
+    }
+
+    fn update_flags(&self, replica: &mut Server, observed: &Observed) {
+        let info = self.recent_info(replica, self.options.answer_wait());
+        let upstream = info.and_then(|info| info.upstream.as_ref());
+        if let Some(upstream) = upstream {
+            (replica.priority, replica.is_hidden) = (Some(upstream.priority), upstream.is_hidden);
+        }
+        if self.healthy_master().is_none() || self.topology.is_changing_roles() {
+            return;
+        }
+        if info.is_some_and(|info| self.is_replicating(info)) {
+            replica.is_stale = false;
+            if !replica.needs_repoint || self.is_repointed(&replica.address) {
+                (replica.needs_repoint, replica.was_master) = (false, false);
+            }
+            return;
+        }
+        // After a failover, the replica's own figure includes the time without a master.
+        let reported = match upstream.map(|upstream| upstream.link) {
+            Some(Link::DownFor(time)) if !replica.needs_repoint => time,
+            _ => Duration::ZERO,
+        };
+        replica.is_stale |= reported.max(self.now.saturating_sub(observed.linked_at)) > self.options.stale_after();
+    }
+
+    fn owner(&self, replica: &Server, observed: &Observed, info: &Info) -> Owner {
+        let topology = &self.topology;
+        let has_history =
+            [&info.replication_id, &info.previous_replication_id].into_iter().any(|id| topology.has_replication_id(id));
+        let has_own_replica = info.replicas.iter().any(|listed| topology.contains(&listed.address));
+        let follows_set = info.upstream.as_ref().is_some_and(|upstream| topology.contains(&upstream.master));
+        // Clients still write to a master that restarts during its failover, so it must not wait.
+        let is_restart = !info.has_keys || observed.process_since <= self.stage.began + CLAIM_WAIT;
+        if has_history || has_own_replica || follows_set {
+            Owner::ThisSet
+        } else if info.is_linked() || !info.replicas.is_empty() || (replica.run_id.is_empty() && info.has_keys) {
+            Owner::Other
+        } else if replica.was_master && info.is_master() && !info.is_loading && is_restart {
+            Owner::ThisSet
+        } else {
+            // A server that restarts from its append-only file has data and a new replication ID, like a stranger.
+            Owner::Unknown
+        }
+    }
+
+    /// Adds a listed replica once it has the master's data. One process has one entry, whichever addresses lead to it.
+    fn admit(&self, address: Address, Draft { topology, records }: &mut Draft) {
+        let observed = self.observed(&address).filter(|observed| !observed.is_foreign());
+        let Some(info) = observed.and_then(Observed::info) else { return };
+        let is_replica = !info.is_master() && info.replication_id == topology.replication_id;
+        if info.run_id == topology.master.run_id || !(is_replica || self.announced_newcomer() == Some(&address)) {
+            return;
+        }
+        let is_full = topology.replicas.len() >= self.options.replicas_max;
+        let twin = topology.replicas.iter().position(|replica| replica.run_id == info.run_id);
+        if twin.is_some() || is_full {
+            let replaced = twin.or_else(|| topology.replicas.iter().position(|replica| replica.is_down));
+            let Some(index) = replaced.filter(|index| topology.replicas[*index].is_down) else { return };
+            if topology.is_changing_roles() {
+                return;
+            }
+            let action = format!("forgot the replica {}", topology.replicas.remove(index).address);
+            records.push(Record::routine(action, &format!("it is down, and {address} takes its place")));
+        }
+        records.push(Record::routine(format!("added the replica {address}"), "it replicates with the set"));
+        let upstream = info.upstream.as_ref();
+        topology.replicas.push(Server {
+            run_id: info.run_id.clone(),
+            priority: upstream.map(|upstream| upstream.priority),
+            is_hidden: upstream.is_some_and(|upstream| upstream.is_hidden),
+            ..Server::at(address)
+        });
+    }
+}

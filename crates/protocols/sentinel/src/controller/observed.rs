@@ -1,0 +1,217 @@
+//! Observations of one server: its last answer, its silence, its connection and its last command. Knows no other server and no row.
+
+use std::time::Duration;
+
+use super::{Command, Info, Options, Reply, Turn};
+
+/// Refusals in a row that stand for a verdict, if the server never answered. The failure detector knows only lost connections.
+const REFUSALS: u32 = 3;
+/// A command that fails this often in a row without an answer counts as rejected.
+const SEND_FAILURES: u32 = 5;
+/// The least time between an answer and the poll for a closed connection. A proxy may close each connection at once.
+const RECONNECT: Duration = Duration::from_millis(10);
+
+/// An answer to `INFO`.
+#[derive(Debug)]
+pub(super) struct Sample {
+    pub(super) info: Info,
+    pub(super) is_foreign: bool,
+    /// The turn and the time of the request. The answer shows all that happened before.
+    pub(super) asked: Turn,
+    pub(super) asked_at: Duration,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Connection {
+    pub(super) number: u64,
+    /// A command needs a proof of leadership that began in this turn or later.
+    pub(super) proof_from: Turn,
+}
+
+/// The request under way.
+#[derive(Debug)]
+pub(super) struct Pending {
+    pub(super) command: Option<Command>,
+    turn: Turn,
+    at: Duration,
+}
+
+/// A command that the server has run or rejected.
+#[derive(Debug)]
+pub(super) struct Done {
+    pub(super) command: Command,
+    pub(super) error: Option<String>,
+    /// The server's offset right after the command.
+    pub(super) offset: u64,
+    pub(super) sent: Turn,
+    pub(super) at: Duration,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Observed {
+    pub(super) sample: Option<Sample>,
+    /// The connection of `sample`, until it closes or a request fails.
+    pub(super) connection: Option<Connection>,
+    pub(super) pending: Option<Pending>,
+    pub(super) done: Option<Done>,
+    /// The time of the next poll, if it is earlier than the interval gives.
+    pub(super) due: Option<Duration>,
+    pub(super) replied_at: Duration,
+    /// The time of the first request since the last answer.
+    pub(super) silent_since: Option<Duration>,
+    /// Since this time, all answers came promptly.
+    pub(super) reachable_since: Duration,
+    /// The time of the first answer of this process.
+    pub(super) process_since: Duration,
+    /// The last time at which a replica was linked to its master, or could not be.
+    pub(super) linked_at: Duration,
+    /// Since this time, the server reports the role of a replica.
+    pub(super) replica_since: Option<Duration>,
+    /// The turn in which the server was first seen to differ from the row.
+    pub(super) deviation: Option<Turn>,
+    /// The last time at which the server rejected its promotion.
+    pub(super) rejected_at: Option<Duration>,
+    /// The text of the last reply, if that was [`Reply::Denied`].
+    pub(super) denial: Option<String>,
+    /// The text of the last [`Reply::Failed`] since the last answer.
+    pub(super) failure: Option<String>,
+    /// [`Reply::Refused`] in a row.
+    pub(super) refusals: u32,
+    send_failures: u32,
+    verdict: Option<String>,
+}
+
+impl Observed {
+    pub(super) fn new(now: Duration) -> Observed {
+        Observed { due: Some(now), linked_at: now, ..Observed::default() }
+    }
+
+    /// The last answer, while its connection is open.
+    pub(super) fn info(&self) -> Option<&Info> {
+        self.connection.and(self.sample.as_ref()).map(|sample| &sample.info)
+    }
+
+    pub(super) fn is_foreign(&self) -> bool {
+        self.sample.as_ref().is_some_and(|sample| sample.is_foreign)
+    }
+
+    /// Whether the last answer shows all that happened up to `turn`.
+    pub(super) fn is_fresh(&self, turn: Turn) -> bool {
+        self.connection.is_some() && self.sample.as_ref().is_some_and(|sample| sample.asked >= turn)
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.pending.is_none()
+    }
+
+    pub(super) fn silence(&self, now: Duration) -> Duration {
+        self.silent_since.map_or(Duration::ZERO, |since| now.saturating_sub(since))
+    }
+
+    /// The evidence that no process listens at the address. A verdict may be late, so the last poll must agree with it.
+    pub(super) fn death(&self) -> Option<&str> {
+        let is_unreached = self.sample.is_none() && self.refusals >= REFUSALS;
+        let verdict = self.verdict.as_deref().filter(|_| self.refusals > 0);
+        verdict.or(is_unreached.then_some("the port refused each connection of this leader"))
+    }
+
+    /// The times that a stall of the member moves.
+    pub(super) fn timers(&mut self) -> impl Iterator<Item = &mut Duration> {
+        let optional = [self.silent_since.as_mut(), self.replica_since.as_mut()];
+        optional.into_iter().flatten().chain([&mut self.linked_at, &mut self.process_since])
+    }
+
+    /// Asks for a poll at `time` or earlier.
+    pub(super) fn poll_by(&mut self, time: Duration) {
+        self.due = Some(self.due.map_or(time, |due| due.min(time)));
+    }
+
+    /// Notes that the server differs from the row, and returns the turn in which that began. A deposed leader sees its successor's work as
+    /// such a difference, so the correction needs a new proof.
+    pub(super) fn deviate(&mut self, turn: Turn) -> Turn {
+        if let (None, Some(connection)) = (self.deviation, &mut self.connection) {
+            connection.proof_from = turn;
+        }
+        *self.deviation.get_or_insert(turn)
+    }
+
+    pub(super) fn begin(&mut self, command: Option<Command>, turn: Turn, now: Duration) {
+        assert!(self.is_idle(), "one request is under way for each server");
+        self.pending = Some(Pending { command, turn, at: now });
+        self.silent_since.get_or_insert(now);
+        self.due = None;
+    }
+
+    pub(super) fn lose_connection(&mut self) {
+        if self.connection.take().is_some() {
+            self.poll_by(self.replied_at + RECONNECT);
+        }
+    }
+
+    pub(super) fn take_verdict(&mut self, evidence: String, now: Duration) {
+        self.verdict = Some(evidence);
+        if self.refusals == 0 {
+            self.poll_by(now);
+        }
+    }
+
+    pub(super) fn take(&mut self, reply: Reply, turn: Turn, now: Duration, options: &Options) {
+        let Some(pending) = self.pending.take() else { return };
+        self.refusals = if reply == Reply::Refused { self.refusals.saturating_add(1) } else { 0 };
+        self.denial = None;
+        match reply {
+            Reply::Answered { connection: number, info, error, is_foreign } => {
+                if self.sample.is_none() || self.silence(now) > options.down_after / 2 {
+                    self.reachable_since = now;
+                }
+                if self.connection.is_none_or(|connection| connection.number != number) {
+                    self.connection = Some(Connection { number, proof_from: turn });
+                }
+                self.take_answer(Sample { info: *info, is_foreign, asked: pending.turn, asked_at: pending.at }, now);
+                self.finish(pending, error, now);
+            }
+            Reply::Denied(error) => {
+                (self.connection, self.silent_since, self.verdict) = (None, None, None);
+                self.fail(pending, &error, now);
+                self.denial = Some(error);
+            }
+            Reply::Refused => self.fail(pending, "the port refuses connections", now),
+            Reply::Failed(error) => {
+                self.fail(pending, &error, now);
+                self.failure = Some(error);
+            }
+        }
+        self.replied_at = now;
+    }
+
+    fn take_answer(&mut self, sample: Sample, now: Duration) {
+        if self.sample.as_ref().is_none_or(|last| last.info.run_id != sample.info.run_id) {
+            self.process_since = now;
+            (self.done, self.deviation, self.rejected_at, self.replica_since) = (None, None, None, None);
+        }
+        self.replica_since = if sample.info.is_master() { None } else { self.replica_since.or(Some(now)) };
+        (self.silent_since, self.verdict, self.failure) = (None, None, None);
+        self.sample = Some(sample);
+    }
+
+    fn fail(&mut self, pending: Pending, error: &str, now: Duration) {
+        self.lose_connection();
+        if pending.command.is_some() {
+            self.send_failures += 1;
+            if self.send_failures >= SEND_FAILURES {
+                self.finish(pending, Some(error.to_owned()), now);
+            }
+        }
+    }
+
+    /// Notes the result of the command, if the request had one. `EXEC` can succeed without the effect, so `INFO` must show it.
+    fn finish(&mut self, pending: Pending, error: Option<String>, now: Duration) {
+        let (Some(command), Some(Sample { info, .. })) = (pending.command, &self.sample) else { return };
+        let error = error.or_else(|| (!command.shows_in(info)).then(|| "INFO does not show the change".to_owned()));
+        if error.is_some() && matches!(command, Command::Promote { .. }) {
+            self.rejected_at = Some(now);
+        }
+        self.done = Some(Done { command, error, offset: info.offset, sent: pending.turn, at: now });
+        self.send_failures = 0;
+    }
+}

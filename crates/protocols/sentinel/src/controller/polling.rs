@@ -1,0 +1,110 @@
+//! Polling: which servers are asked, and when. Changes no server and no row.
+
+use std::time::Duration;
+
+use super::observed::Observed;
+use super::{Action, Address, Controller, Failover, Phase, Turn};
+
+/// The time between two polls of a replica while writes wait for it.
+const CATCH_UP_INTERVAL: Duration = Duration::from_millis(5);
+/// Trouble gets fast polls for this time. Sets that stay broken then cost as little as healthy ones.
+const FAST_FOR: Duration = Duration::from_secs(60);
+
+impl Controller {
+    /// Adds the addresses that need observations, and drops the others.
+    pub(super) fn watch_servers(&mut self) {
+        let mut wanted = self.newcomers();
+        wanted.extend(self.topology.servers().map(|server| server.address.clone()).filter(|address| address.port != 0));
+        self.servers.retain(|address, observed| {
+            let stays = !observed.is_idle() || wanted.contains(address);
+            if !stays {
+                self.actions.push(Action::Release(address.clone()));
+            }
+            stays
+        });
+        for address in wanted {
+            self.servers.entry(address).or_insert_with(|| Observed::new(self.now));
+        }
+    }
+
+    /// Whether the server has answered a request of `turn` or later, or is not worth waiting for. Asks it if not.
+    pub(super) fn is_heard(&mut self, address: &Address, turn: Turn, wait: Duration) -> bool {
+        let is_down = self.topology.replica(address).is_some_and(|replica| replica.is_down);
+        let Some(observed) = self.servers.get_mut(address) else { return true };
+        let is_absent = observed.refusals > 0 || observed.denial.is_some() || (is_down && observed.info().is_none());
+        let is_heard = is_absent || observed.is_fresh(turn) || observed.silence(self.now) >= wait;
+        if !is_heard && observed.is_idle() && observed.connection.is_some() {
+            observed.poll_by(self.now);
+        }
+        is_heard
+    }
+
+    /// The same for all replicas.
+    pub(super) fn are_replicas_heard(&mut self, turn: Turn, wait: Duration) -> bool {
+        let addresses: Vec<Address> = self.topology.replicas.iter().map(|replica| replica.address.clone()).collect();
+        addresses.iter().filter(|address| !self.is_heard(address, turn, wait)).count() == 0
+    }
+
+    /// Begins the polls that are due. Returns the time of the next poll or timeout.
+    pub(super) fn poll(&mut self) -> Duration {
+        let (now, options) = (self.now, self.options);
+        let intervals: Vec<Duration> = self.servers.keys().map(|address| self.interval(address)).collect();
+        let mut wake_at = now + options.interval();
+        let mut wake = |time: Duration| {
+            if time > now {
+                wake_at = wake_at.min(time);
+            }
+        };
+        for ((address, observed), interval) in self.servers.iter_mut().zip(intervals) {
+            let regular = observed.replied_at + interval;
+            let due = observed.due.map_or(regular, |due| due.min(regular));
+            if observed.is_idle() && due <= now {
+                observed.begin(None, self.turn, now);
+                self.actions.push(Action::Poll { server: address.clone(), timeout: options.request_timeout() });
+            } else if observed.is_idle() {
+                wake(due);
+            }
+            if let Some(since) = observed.silent_since {
+                for limit in [options.suspect_after(), options.answer_wait(), options.down_after] {
+                    wake(since.saturating_add(limit));
+                }
+            }
+        }
+        wake(self.retry_at);
+        wake(self.sentinels.absent_at(self.topology.mode()).unwrap_or_default());
+        wake_at
+    }
+
+    fn interval(&self, address: &Address) -> Duration {
+        let is_recent = self.now < self.alerted_at + FAST_FOR;
+        let master = &self.topology.master.address;
+        let replica = self.topology.replica(address);
+        let answers = self.observed(address).is_some_and(|observed| observed.info().is_some());
+        if is_recent && answers && replica.is_some() && self.is_catching_up() {
+            return CATCH_UP_INTERVAL;
+        }
+        let is_suspected = |address: &Address| {
+            let has_failed = self.observed(address).is_some_and(|observed| observed.connection.is_none());
+            let silence = self.silence(address);
+            (has_failed || silence >= self.options.suspect_after()) && !silence.is_zero() && silence < FAST_FOR
+        };
+        // A former master that returns takes writes until it is repointed.
+        let is_awaited = replica.is_some_and(|replica| replica.needs_repoint);
+        let is_troubled = self.fault.is_some() || self.topology.failover.is_some() || is_awaited;
+        let is_failing = replica.is_some_and(|replica| !replica.is_down) && is_suspected(address);
+        if (is_recent && is_troubled) || is_suspected(master) || is_failing {
+            self.options.fast_interval()
+        } else {
+            self.options.interval()
+        }
+    }
+
+    /// Whether writes wait for a replica.
+    fn is_catching_up(&self) -> bool {
+        match self.topology.failover.as_ref().map(Failover::phase) {
+            Some(Phase::Pausing) => self.done(&self.topology.master.address, &self.pause()).is_some(),
+            Some(Phase::Demoting) => true,
+            Some(Phase::Promoting | Phase::Reverting) | None => false,
+        }
+    }
+}

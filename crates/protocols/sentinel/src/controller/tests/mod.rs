@@ -1,0 +1,20 @@
+//! Tests of the controller, against model servers and in model time.
+
+mod following;
+mod leader_changes;
+mod membership;
+mod planned;
+mod repair;
+mod server;
+mod unplanned;
+mod world;
+
+use std::time::Duration;
+
+fn milliseconds(count: u64) -> Duration {
+    Duration::from_millis(count)
+}
+
+fn seconds(count: u64) -> Duration {
+    Duration::from_secs(count)
+}

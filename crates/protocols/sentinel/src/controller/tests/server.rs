@@ -1,0 +1,186 @@
+//! A model of Redis servers: roles, replication, connections and the words of commands. Knows no controller.
+
+use std::collections::BTreeSet;
+use std::mem::replace;
+use std::time::Duration;
+
+use super::{milliseconds, seconds};
+use crate::controller::{Address, Command, Info, Link, ListedReplica, Upstream, Words};
+
+/// A full copy waits for this time, and then takes it again.
+const COPY: Duration = Duration::from_secs(1);
+
+/// The address of the server with this index.
+pub(super) fn address(index: usize) -> Address {
+    Address { host: "127.0.0.1".to_owned(), port: u32::try_from(index).unwrap() + 1 }
+}
+
+pub(super) fn index_of(address: &Address) -> Option<usize> {
+    usize::try_from(address.port).unwrap().checked_sub(1)
+}
+
+/// How a server treats the members.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Access {
+    #[default]
+    Open,
+    /// Packets are dropped.
+    Cut,
+    /// A firewall refuses connections.
+    Rejected,
+    WrongPassword,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Model {
+    pub(super) run_id: String,
+    pub(super) history: String,
+    /// The history before the last promotion, and the offset at its end.
+    previous: (String, usize),
+    /// The writes. Their number is the offset.
+    pub(super) data: Vec<u64>,
+    pub(super) upstream: Option<Address>,
+    pub(super) is_linked: bool,
+    link_lost_at: Option<Duration>,
+    pub(super) copy_began: Option<Duration>,
+    pub(super) connections: BTreeSet<u64>,
+    pub(super) paused_until: Duration,
+    pub(super) is_fenced: bool,
+    pub(super) priority: u32,
+    pub(super) is_dead: bool,
+    pub(super) is_hung: bool,
+    /// The link stays up, but carries nothing.
+    pub(super) is_lagging: bool,
+    pub(super) cannot_link: bool,
+    pub(super) is_writable: bool,
+    pub(super) is_foreign: bool,
+    pub(super) access: Access,
+    /// The ACL forbids requests that begin with one of these texts.
+    pub(super) forbidden: Vec<&'static str>,
+    /// The address in its master's list, if that is not its own.
+    pub(super) announced: Option<Address>,
+}
+
+impl Model {
+    /// A process without data. `name` is unique.
+    pub(super) fn new(name: &str, upstream: Option<Address>) -> Model {
+        let (run_id, history) = (format!("run {name}"), format!("history {name}"));
+        Model { run_id, history, upstream, priority: 100, ..Model::default() }
+    }
+
+    pub(super) fn unlink(&mut self, now: Duration) {
+        self.copy_began = None;
+        if replace(&mut self.is_linked, false) {
+            self.link_lost_at = Some(now);
+        }
+    }
+
+    pub(super) fn follow(&mut self, master: Address, now: Duration) {
+        if self.upstream.as_ref() != Some(&master) {
+            self.unlink(now);
+            self.upstream = Some(master);
+        }
+    }
+
+    pub(super) fn promote(&mut self) {
+        if self.upstream.take().is_some() {
+            let history = format!("{} + {}", self.history, self.run_id);
+            self.previous = (replace(&mut self.history, history), self.data.len());
+            (self.is_linked, self.link_lost_at, self.copy_began) = (false, None, None);
+        }
+    }
+
+    /// Runs a command that came on `connection`. One forbidden request discards the transaction.
+    pub(super) fn run(&mut self, command: &Command, connection: u64, now: Duration) -> Option<String> {
+        let forbidden = self.forbidden.clone();
+        let is_allowed = |words: &Words| !forbidden.iter().any(|text| words.join(" ").starts_with(text));
+        let is_discarded = !command.transaction().iter().all(is_allowed);
+        let transaction = if is_discarded { Vec::new() } else { command.transaction() };
+        for words in transaction.into_iter().chain(command.afterwards()).filter(is_allowed) {
+            match words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+                ["SLAVEOF", "NO", "ONE"] => self.promote(),
+                ["SLAVEOF", host, port] => self.follow(Address::new(host, port.parse().unwrap()), now),
+                ["CLIENT", "KILL", "TYPE", "normal"] => self.connections.retain(|other| *other == connection),
+                ["CLIENT", "PAUSE", time, "WRITE"] => self.paused_until = now + milliseconds(time.parse().unwrap()),
+                ["CLIENT", "UNPAUSE"] => self.paused_until = now,
+                ["CONFIG", "SET", "min-slaves-to-write", count] => self.is_fenced = count != "0",
+                ["CLIENT", "KILL", "TYPE", "pubsub"] | ["CLIENT", "KILL", "ADDR", _] => {}
+                ["CONFIG", "REWRITE"] | ["CONFIG", "SET", "min-slaves-max-lag", "1"] => {}
+                _ => panic!("unknown request {words:?}"),
+            }
+        }
+        is_discarded.then(|| "EXECABORT".to_owned())
+    }
+}
+
+/// The replicas that are connected to a server.
+pub(super) fn listed(servers: &[Model], index: usize) -> Vec<ListedReplica> {
+    let replicas = servers.iter().enumerate().filter(|(_, server)| {
+        server.upstream == Some(address(index)) && !server.is_dead && (server.is_linked || server.copy_began.is_some())
+    });
+    let line = |(index, server): (usize, &Model)| ListedReplica {
+        address: server.announced.clone().unwrap_or_else(|| address(index)),
+        is_online: server.is_linked,
+        lag_seconds: if server.is_hung { 9 } else { 0 },
+    };
+    replicas.map(line).collect()
+}
+
+pub(super) fn info(servers: &[Model], index: usize, now: Duration) -> Info {
+    let server = &servers[index];
+    let offset = u64::try_from(server.data.len()).unwrap();
+    let down = server.link_lost_at.map_or(Link::NeverUp, |time| Link::DownFor(seconds((now - time).as_secs())));
+    let upstream = server.upstream.clone().map(|master| Upstream {
+        master,
+        link: if server.is_linked { Link::Up } else { down },
+        is_syncing: server.copy_began.is_some_and(|time| now >= time + COPY),
+        offset,
+        priority: server.priority,
+        is_writable: server.is_writable,
+        is_hidden: false,
+    });
+    Info {
+        run_id: server.run_id.clone(),
+        replication_id: server.history.clone(),
+        previous_replication_id: server.previous.0.clone(),
+        offset,
+        upstream,
+        replicas: listed(servers, index),
+        is_loading: false,
+        is_fenced: server.is_fenced,
+        has_keys: offset > 0,
+    }
+}
+
+/// Moves data to the replica `index`. Returns whether it finished a full copy.
+pub(super) fn replicate(servers: &mut [Model], index: usize, now: Duration) -> bool {
+    let source = servers[index].upstream.as_ref().and_then(index_of);
+    let Some([replica, master]) = source.and_then(|source| servers.get_disjoint_mut([index, source]).ok()) else {
+        return false;
+    };
+    if replica.is_dead || replica.is_hung {
+        return false;
+    }
+    if master.is_dead || replica.cannot_link || (replica.is_linked && replica.history != master.history) {
+        replica.unlink(now);
+        return false;
+    }
+    if master.is_hung || (!replica.is_linked && master.upstream.is_some() && !master.is_linked) {
+        return false;
+    }
+    let is_partial = replica.is_linked
+        || replica.history == master.history
+        || (replica.history == master.previous.0 && replica.data.len() <= master.previous.1);
+    if !is_partial {
+        if now < *replica.copy_began.get_or_insert(now) + 2 * COPY {
+            return false;
+        }
+        (replica.data, replica.previous) = (master.data.clone(), Default::default());
+    }
+    replica.history.clone_from(&master.history);
+    (replica.is_linked, replica.copy_began) = (true, None);
+    if !replica.is_lagging {
+        replica.data.extend_from_slice(master.data.get(replica.data.len()..).unwrap_or_default());
+    }
+    !is_partial
+}
