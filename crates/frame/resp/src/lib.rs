@@ -8,6 +8,7 @@
 //! | `number`, `glob`, [`errors`] | numbers, patterns and error texts as Redis has them |
 //! | `settings`, `password` | the configuration keys of a port, and its password |
 //! | `server` | connections: pipelines, memory, the handshake and subscriptions. A protocol adds its commands as a [`Service`] |
+//! | `operations` | the clients, the metrics and the login of a port, for the admin address and the console |
 //! | [`sample`] | parts of a sample client, for the kit of tests |
 //!
 //! It knows no key, no table and no command that reads or changes data.
@@ -18,6 +19,7 @@ pub mod errors;
 mod glob;
 mod inline;
 mod number;
+mod operations;
 mod password;
 mod reply;
 mod request;

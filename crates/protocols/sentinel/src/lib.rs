@@ -10,11 +10,13 @@ mod controller;
 mod driver;
 mod explain;
 mod front_end;
+mod metrics;
 mod prepare;
 mod sample;
 mod serve;
 mod settings;
 mod tables;
+mod translate;
 mod view;
 
 pub use front_end::FRONT_END;

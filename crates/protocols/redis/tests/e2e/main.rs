@@ -2,10 +2,13 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod client;
+mod commands;
 mod connection;
 mod guards;
 mod member;
 mod messages;
+mod operations;
+mod scripts;
 mod transactions;
 
 use std::time::Duration;

@@ -6,6 +6,7 @@ mod client;
 mod commands;
 mod ensemble;
 mod member;
+mod operations;
 mod rows;
 
 use std::time::Duration;

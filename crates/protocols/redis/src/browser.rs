@@ -1,0 +1,172 @@
+//! Keys and scripts in the console, with their labels. Knows no page, and decides nothing: a change is a transaction of the port.
+
+use std::future::ready;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use frontend::BoxFuture;
+use frontend::view::browser::{
+    BrowseError, BrowseErrorKind, BrowseResult, Caller, Change, Collection, Entry, Listing, Login, Query, Row, Scan,
+    readable_state,
+};
+use frontend::view::{Browser, Labels, ProblemLabel, Text};
+use node::{Failure, Handle, StreamId, View};
+use resp::{Password, Value, format_double};
+use state::{State, TableId};
+
+use crate::command::{self, Watch};
+use crate::tables::{self, Data, PROTOCOL};
+use crate::view;
+
+const KEYS: Collection =
+    Collection { separator: Some(b':'), has_values: true, ..Collection::new("keys", Text::new("Keys", "键")) };
+const SCRIPTS: Collection =
+    Collection { has_values: true, ..Collection::new("scripts", Text::new("Scripts", "脚本")) };
+
+pub(crate) const CONNECTION_LIMIT: ProblemLabel = ProblemLabel {
+    kind: "connection_limit",
+    text: Text::new("members that refuse connections", "拒绝连接的节点"),
+    advice: Text::new("Raise redis.connections.", "请调大 redis.connections。"),
+};
+
+pub(crate) const LABELS: Labels = Labels {
+    fields: &[
+        ("channels", Text::new("Channels", "订阅的频道")),
+        ("elements", Text::new("Elements", "元素数")),
+        ("expiring_keys", Text::new("Keys with a TTL", "带 TTL 的键")),
+        ("keys", KEYS.title),
+        ("library", Text::new("Library", "客户端库")),
+        ("name", Text::new("Name", "名称")),
+        ("patterns", Text::new("Patterns", "订阅的模式")),
+        ("remaining_milliseconds", Text::new("Expires in", "剩余时间")),
+        ("resp", Text::new("RESP version", "RESP 版本")),
+        ("scripts", SCRIPTS.title),
+        ("type", Text::new("Type", "类型")),
+        ("value_bytes", Text::new("Size", "大小")),
+    ],
+    problems: &[CONNECTION_LIMIT],
+};
+
+/// The browser of one member.
+pub(crate) struct RedisBrowser {
+    pub(crate) member: Handle,
+    pub(crate) password: Password,
+    pub(crate) demands_certificates: bool,
+}
+
+impl Browser for RedisBrowser {
+    fn collections(&self) -> &'static [Collection] {
+        &[KEYS, SCRIPTS]
+    }
+
+    fn has_login(&self) -> bool {
+        self.password.is_required()
+    }
+
+    fn login<'a>(&'a self, _: &'a Caller, user: &'a str, password: &'a str) -> BoxFuture<'a, BrowseResult<Login>> {
+        Box::pin(ready(self.password.login(user, password)))
+    }
+
+    fn list(&self, caller: &Caller, collection: &str, query: &Query) -> BrowseResult<Listing> {
+        let ((view, table), mut scan) = (self.admit(caller, collection)?, Scan::new(query));
+        if table == tables::KEYS {
+            scan.table(&view, table, KEYS.separator, |row, stored| key_row(&view, &row.name, stored));
+        } else {
+            scan.table(&view, table, None, script_row);
+        }
+        let total = scan.prefix().is_empty().then(|| view.len(table) as u64);
+        Ok(Listing { total, ..scan.finish() })
+    }
+
+    fn read(&self, caller: &Caller, collection: &str, name: &[u8]) -> BrowseResult<Entry> {
+        let (view, table) = self.admit(caller, collection)?;
+        let stored = view.get(table, name).ok_or_else(|| BrowseError::not_found("key or script"))?;
+        if table == tables::SCRIPTS {
+            return Ok(Entry { value: Some(stored.value().to_vec()), ..Entry::of(script_row(Row::new(name), stored)) });
+        }
+        let data = tables::Entry::of(stored).data;
+        let is_string = matches!(data, Data::String(_));
+        let entry = Entry {
+            value: Some(text(&data)),
+            version: stored.modified().to_string(),
+            can_put: is_string,
+            can_delete: true,
+            subject: view::key(&view, name, stored).subject,
+            ..Entry::of(key_row(&view, name, stored))
+        };
+        Ok(if is_string { entry } else { entry.field("elements", data.elements()) })
+    }
+
+    fn change<'a>(
+        &'a self,
+        caller: &'a Caller,
+        collection: &'a str,
+        change: Change,
+    ) -> BoxFuture<'a, BrowseResult<()>> {
+        Box::pin(async move {
+            let (_, table) = self.admit(caller, collection)?;
+            match change {
+                Change::Put { name, value, expected: Some(expected) } if table == tables::KEYS => {
+                    self.replace(name.into(), Some(value.into()), &expected).await
+                }
+                Change::Delete { name, expected } if table == tables::KEYS => {
+                    self.replace(name.into(), None, &expected).await
+                }
+                _ => Err(BrowseError::unsupported("this change")),
+            }
+        })
+    }
+}
+
+impl RedisBrowser {
+    /// The state and the table to read, for a caller that the port would serve.
+    fn admit(&self, caller: &Caller, collection: &str) -> BrowseResult<(Arc<View>, TableId)> {
+        self.password.admit(caller)?;
+        caller.check_certificate(self.demands_certificates)?;
+        let known = [(KEYS.name, tables::KEYS), (SCRIPTS.name, tables::SCRIPTS)];
+        let table = known.into_iter().find_map(|(name, table)| (name == collection).then_some(table));
+        Ok((readable_state(&self.member)?, table.ok_or_else(|| BrowseError::not_found("collection"))?))
+    }
+
+    /// Sets a string and keeps its TTL, or deletes a key. A renewal changes the version, so the lock of a live holder is a conflict.
+    async fn replace(&self, key: Bytes, value: Option<Bytes>, expected: &str) -> BrowseResult<()> {
+        let conflict = || BrowseError::new(BrowseErrorKind::Conflict, "a client has changed or renewed the key");
+        let view = self.member.barrier().await.map_err(|failure| Failure::NotApplied(failure.reason().clone()))?;
+        let stored = view.get(tables::KEYS, &key).filter(|row| row.modified().to_string() == expected);
+        let is_string = matches!(tables::Entry::header_of(stored.ok_or_else(conflict)?).data, Data::String(_));
+        let words = match value {
+            Some(value) if is_string => vec!["SET".into(), key.clone(), value, "KEEPTTL".into()],
+            Some(_) => return Err(BrowseError::unsupported("editing a hash, a list or a sorted set")),
+            None => vec!["DEL".into(), key.clone()],
+        };
+        let request = command::exec(vec![words], vec![Watch { key, revision: view.revision() }]);
+        drop(view);
+        let reply = command::reply(&self.member.submit(PROTOCOL, StreamId::NONE, request).await?.bytes);
+        if reply == Value::NullArray {
+            return Err(conflict());
+        }
+        let error = reply.as_array().and_then(<[Value]>::first).unwrap_or(&reply).as_error();
+        error.map_or(Ok(()), |error| Err(BrowseError::new(BrowseErrorKind::Invalid, error)))
+    }
+}
+
+fn key_row(state: &State, name: &[u8], stored: &state::Row) -> Row {
+    Row { fields: view::key(state, name, stored).fields, ..Row::new(name) }
+}
+
+fn script_row(row: Row, stored: &state::Row) -> Row {
+    row.field("value_bytes", stored.value().len())
+}
+
+/// A string as it is, and a collection with one line for each element.
+fn text(data: &Data<'_>) -> Vec<u8> {
+    let line = |first: &[u8], second: &[u8]| [first, b" ", second, b"\n"].concat();
+    match data {
+        Data::String(bytes) => bytes.to_vec(),
+        Data::Hash(pairs) => pairs.iter().flat_map(|(field, value)| line(field, value)).collect(),
+        Data::List(elements) => elements.iter().flat_map(|element| element.iter().chain(b"\n")).copied().collect(),
+        Data::SortedSet(elements) => {
+            elements.iter().flat_map(|(score, member)| line(format_double(*score).as_bytes(), member)).collect()
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! Labels of Sentinel's figures, fields and problems, in English and Chinese.
+
+use frontend::view::{Labels, ProblemLabel, Text};
+
+pub(crate) const SETS_WITHOUT_MASTER: ProblemLabel = ProblemLabel {
+    kind: "sets_without_master",
+    text: Text::new("replica sets without a master", "没有可用主节点的主从组"),
+    advice: Text::new(
+        "Start the master or a replica. conclave why shows the reason for which no failover ends.",
+        "请启动主节点或从节点。conclave why 会给出故障转移未完成的原因。",
+    ),
+};
+
+pub(crate) const SETS_WITHOUT_REPLICA: ProblemLabel = ProblemLabel {
+    kind: "sets_without_replica",
+    text: Text::new("replica sets in which no replica can be promoted", "没有可提升从节点的主从组"),
+    advice: Text::new(
+        "Start a replica with a replica-priority above 0, and check its link to the master.",
+        "请启动一个 replica-priority 大于 0 的从节点，并检查它与主节点的连接。",
+    ),
+};
+
+pub(crate) const DOWN_REPLICAS: ProblemLabel = ProblemLabel {
+    kind: "sets_with_down_replicas",
+    text: Text::new("replica sets with replicas that are down", "有从节点下线的主从组"),
+    advice: Text::new(
+        "Start these replicas, or forget them with SENTINEL RESET.",
+        "请启动这些从节点，或用 SENTINEL RESET 移除它们。",
+    ),
+};
+
+pub(crate) const FOLLOWING_SETS: ProblemLabel = ProblemLabel {
+    kind: "following_sets",
+    text: Text::new("replica sets that Redis's Sentinels still manage", "仍由 Redis Sentinel 管理的主从组"),
+    advice: Text::new(
+        "Move the clients to the members, then stop the Sentinels.",
+        "请先将客户端切换到本集群，再停止原有的 Sentinel。",
+    ),
+};
+
+pub(crate) const SERVER_ERRORS: ProblemLabel = ProblemLabel {
+    kind: "server_errors",
+    text: Text::new(
+        "replica sets with servers that fail the leader's requests",
+        "有服务器无法处理 Leader 请求的主从组",
+    ),
+    advice: Text::new(
+        "Read the error in conclave why. Check auth-user, auth-pass and the TLS settings.",
+        "请在 conclave why 中查看错误，并检查 auth-user、auth-pass 和 TLS 设置。",
+    ),
+};
+
+pub(crate) const LABELS: Labels = Labels {
+    fields: &[
+        ("auth_user", Text::new("ACL user", "ACL 用户")),
+        ("changed_unix_milliseconds", Text::new("Last change", "最近变更")),
+        ("channels", Text::new("Channels", "订阅的频道")),
+        ("connected", Text::new("Connected", "已连接")),
+        ("down", Text::new("Down", "已下线")),
+        ("down_after_milliseconds", Text::new("Down after", "下线判定时间")),
+        ("epoch", Text::new("Epoch", "配置纪元")),
+        ("error", Text::new("Last error", "最近错误")),
+        ("failover", Text::new("Failover step", "故障转移阶段")),
+        ("failover_timeout_milliseconds", Text::new("Failover timeout", "故障转移超时")),
+        ("fence", Text::new("Fence", "写入隔离")),
+        ("has_password", Text::new("Has a password", "已设置密码")),
+        ("library", Text::new("Library", "客户端库")),
+        ("master", Text::new("Master", "主节点")),
+        ("master_down", Text::new("Master is down", "主节点已下线")),
+        ("mode", Text::new("Mode", "模式")),
+        ("name", Text::new("Name", "名称")),
+        ("obstacle", Text::new("The leader waits", "Leader 等待的原因")),
+        ("offset", Text::new("Replication offset", "复制偏移量")),
+        ("parallel_syncs", Text::new("Parallel syncs", "并行同步数")),
+        ("patterns", Text::new("Patterns", "订阅的模式")),
+        ("priority", Text::new("Priority", "优先级")),
+        ("promotable", Text::new("Promotable", "可提升")),
+        ("promotable_replicas", Text::new("Promotable replicas", "可提升的从节点")),
+        ("replicas", Text::new("Replicas", "从节点")),
+        ("resp", Text::new("RESP version", "RESP 版本")),
+        ("run_id", Text::new("Run ID", "运行 ID")),
+        ("sets", Text::new("Replica sets", "主从组")),
+    ],
+    problems: &[SETS_WITHOUT_MASTER, SETS_WITHOUT_REPLICA, DOWN_REPLICAS, FOLLOWING_SETS, SERVER_ERRORS],
+};

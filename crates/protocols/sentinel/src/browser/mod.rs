@@ -1,0 +1,175 @@
+//! Replica sets in the console, and the planned failover as an action. Knows no page, and shows no password.
+
+pub(crate) mod labels;
+
+use std::future::ready;
+use std::ops::Bound;
+use std::sync::Arc;
+
+use frontend::BoxFuture;
+use frontend::view::browser::{
+    Action, BrowseError, BrowseErrorKind, BrowseResult, Caller, Change, Collection, Entry, Listing, Login, Query, Row,
+    Scan, Table, readable_state,
+};
+use frontend::view::{Browser, Severity, Text};
+use node::{Failure, Handle, View};
+use resp::Password;
+
+pub(crate) use self::labels::LABELS;
+use crate::command::Kind;
+use crate::controller::Topology;
+use crate::driver::{Observations, SetObservations};
+use crate::serve::submit;
+use crate::tables::{self, ReplicaSet};
+use crate::view;
+
+const SETS: Collection = Collection::new("sets", Text::new("Replica sets", "主从组"));
+
+const FAILOVER: &str = "failover";
+
+/// The browser of one member.
+pub(crate) struct SentinelBrowser {
+    pub(crate) member: Handle,
+    pub(crate) password: Password,
+    pub(crate) demands_certificates: bool,
+    pub(crate) observations: Observations,
+}
+
+impl Browser for SentinelBrowser {
+    fn collections(&self) -> &'static [Collection] {
+        &[SETS]
+    }
+
+    fn has_login(&self) -> bool {
+        self.password.is_required()
+    }
+
+    fn login<'a>(&'a self, _: &'a Caller, user: &'a str, password: &'a str) -> BoxFuture<'a, BrowseResult<Login>> {
+        Box::pin(ready(self.password.login(user, password)))
+    }
+
+    fn list(&self, caller: &Caller, collection: &str, query: &Query) -> BrowseResult<Listing> {
+        let (view, mut scan) = (self.admit(caller, collection)?, Scan::new(query));
+        let mut rows = view.range(tables::SETS, Bound::Included(&scan.start()), Bound::Unbounded);
+        while let Some((name, stored)) = rows.next() {
+            // The row holds `auth-pass`, so a search must not see its bytes.
+            let describe = |_| set_row(name, &tables::decode::<ReplicaSet>(stored.value()).topology);
+            if !name.starts_with(scan.prefix()) || scan.offer_at(name, name, &[], describe).is_break() {
+                break;
+            }
+        }
+        let total = scan.prefix().is_empty().then(|| view.len(tables::SETS) as u64);
+        Ok(Listing { total, ..scan.finish() })
+    }
+
+    fn read(&self, caller: &Caller, collection: &str, name: &[u8]) -> BrowseResult<Entry> {
+        let view = self.admit(caller, collection)?;
+        let set = tables::replica_set(&view, name).ok_or_else(|| BrowseError::not_found("replica set"))?;
+        let (ReplicaSet { topology, options, changed_unix_milliseconds }, observed) =
+            (set, self.observations.of_set(name));
+        let entry = Entry {
+            subject: Some(String::from_utf8_lossy(name).into_owned()),
+            actions: failover_action(&topology).into_iter().collect(),
+            ..Entry::of(set_row(name, &topology))
+        };
+        let entry = entry
+            .field("changed_unix_milliseconds", changed_unix_milliseconds)
+            .field("down_after_milliseconds", options.down_after_milliseconds)
+            .field("failover_timeout_milliseconds", options.failover_timeout_milliseconds)
+            .field("parallel_syncs", options.parallel_syncs)
+            .field("fence", options.fence)
+            .field("auth_user", options.auth_user)
+            .field("has_password", !options.auth_pass.is_empty())
+            .table(servers(&topology));
+        let Some(observed) = observed else { return Ok(entry) };
+        Ok(entry.table(connections(&observed)).field("obstacle", observed.obstacle))
+    }
+
+    fn change<'a>(
+        &'a self,
+        caller: &'a Caller,
+        collection: &'a str,
+        change: Change,
+    ) -> BoxFuture<'a, BrowseResult<()>> {
+        Box::pin(async move {
+            self.admit(caller, collection)?;
+            match change {
+                Change::Act { name, action, argument } if action == FAILOVER => self.fail_over(&name, &argument).await,
+                Change::Act { .. } => Err(BrowseError::not_found("action")),
+                _ => Err(BrowseError::unsupported("this change")),
+            }
+        })
+    }
+}
+
+impl SentinelBrowser {
+    /// The state to read, for a caller that the port would serve.
+    fn admit(&self, caller: &Caller, collection: &str) -> BrowseResult<Arc<View>> {
+        self.password.admit(caller)?;
+        caller.check_certificate(self.demands_certificates)?;
+        if collection == SETS.name { readable_state(&self.member) } else { Err(BrowseError::not_found("collection")) }
+    }
+
+    /// `epoch` is the one that the user saw, so a form that is sent again starts no second failover.
+    async fn fail_over(&self, name: &[u8], epoch: &[u8]) -> BrowseResult<()> {
+        let view = self.member.barrier().await.map_err(|failure| Failure::NotApplied(failure.reason().clone()))?;
+        let set = tables::replica_set(&view, name).ok_or_else(|| BrowseError::not_found("replica set"))?;
+        drop(view);
+        if set.topology.epoch.to_string().as_bytes() != epoch {
+            let message = format!("the set has the master {} by now", set.topology.master.address);
+            return Err(BrowseError::new(BrowseErrorKind::Conflict, message));
+        }
+        let reply = submit(&self.member, name, Kind::Failover(())).await?;
+        reply.as_error().map_or(Ok(()), |error| Err(BrowseError::new(BrowseErrorKind::Conflict, error)))
+    }
+}
+
+/// The action, if the leader would accept it now.
+fn failover_action(topology: &Topology) -> Option<Action> {
+    topology.clone().request_failover().ok()?;
+    let effect = Text::new(
+        "Writes wait until a replica has all data. That replica becomes the master, and clients connect again.",
+        "写入将暂停，直到某个从节点拥有全部数据。该从节点随后成为主节点，客户端会重新连接。",
+    );
+    Some(Action {
+        name: FAILOVER,
+        title: Text::new("Fail over", "故障转移"),
+        effect,
+        argument: topology.epoch.to_string().into(),
+    })
+}
+
+fn set_row(name: &[u8], topology: &Topology) -> Row {
+    let severity = match view::problems_of(topology) {
+        [true, ..] => Some(Severity::Critical),
+        problems => problems.contains(&true).then_some(Severity::Warning),
+    };
+    Row { fields: view::resource(&String::from_utf8_lossy(name), topology).fields, ..Row::new(name) }.severity(severity)
+}
+
+fn servers(topology: &Topology) -> Table {
+    let rows = topology.servers().map(|server| {
+        let is_master = server.address == topology.master.address;
+        let severity = if is_master { Severity::Critical } else { Severity::Warning };
+        Row::new(server.address.to_string())
+            .field("master", is_master)
+            .field("down", server.is_down)
+            .field("promotable", (!is_master).then(|| server.is_eligible() && !server.is_down))
+            .field("priority", server.priority)
+            .field("run_id", server.run_id.as_str())
+            .severity(server.is_down.then_some(severity))
+    });
+    Table::new("servers", Text::new("Servers", "服务器"), rows)
+}
+
+/// The last answers of the servers, which only the leader has.
+fn connections(observed: &SetObservations) -> Table {
+    let rows = observed.servers.iter().map(|(address, server)| {
+        Row::new(address)
+            .field("connected", server.is_connected)
+            .field("offset", server.info.as_ref().map(|info| info.offset))
+            .field("error", server.error.as_deref())
+            .severity(server.error.is_some().then_some(Severity::Warning))
+    });
+    Table::new("connections", Text::new("Connections of the leader", "Leader 的连接"), rows).local()
+}

@@ -1,0 +1,173 @@
+//! Members of the ensemble, from the known Sentinels or from the command line, and the ports of this one.
+
+use std::collections::BTreeSet;
+
+use settings::translation::{
+    Address, Document, LOOPBACK_HOST, ListedMember, SourceSettings, host_of, is_any, is_loopback,
+};
+
+use super::file::{Line, lossy, number};
+use super::{Arguments, NAME, is_yes};
+
+const CLIENT_PORT: u16 = 26379;
+const PEER_PORT: u16 = 7271;
+
+/// Lists the members, and opens the ports of this one. `has_password` says whether clients must authenticate.
+pub(super) fn translate(
+    lines: &[Line],
+    settings: &SourceSettings,
+    arguments: &Arguments,
+    has_password: bool,
+    document: &mut Document<'_>,
+) -> Result<(), String> {
+    let (bound, known) = (bound_hosts(lines)?, known_sentinels(lines)?);
+    let listened_port = listened_port(settings)?;
+    let host = own_host(settings, arguments, &bound, &known, document)?;
+    let own =
+        Address::on(&host, port(settings, "sentinel announce-port")?.filter(|port| *port > 0).unwrap_or(listened_port));
+    let (all, place) = addresses(arguments, &own, known, document)?;
+    for (index, address) in all.iter().enumerate() {
+        // Members on one machine get ports of their own, the same in every file.
+        let before = all[..index].iter().filter(|other| other.host == address.host).count();
+        let on = |port: u16| Address::on(&address.host, port.saturating_add(u16::try_from(before).unwrap_or(u16::MAX)));
+        let shared_port = arguments.port.or((!arguments.members.is_empty()).then_some(own.port));
+        let clients = [(NAME, shared_port.map_or_else(|| address.clone(), on))].into();
+        let id = index as u64 + 1;
+        document.members.push(ListedMember { id, name: format!("m{id}"), peer: on(PEER_PORT), clients });
+    }
+    let ListedMember { name, peer, clients, .. } = document.members[place].clone();
+    document.member = name;
+    let port = Some(clients[NAME].port).filter(|port| *port != own.port || arguments.port.is_some());
+    let host = listened_host(settings, &bound, &host, has_password, document)?;
+    document.put("listen.sentinel", &Address::on(&host, port.unwrap_or(listened_port)).to_string());
+    if all.len() == 1 {
+        document.put("listen.peer", &Address::on(LOOPBACK_HOST, peer.port).to_string());
+    } else {
+        let remark = format!("members.peer = {peer}: new port. Open it in the firewall for the other members only");
+        document.remarks.push(remark);
+    }
+    Ok(())
+}
+
+fn port(settings: &SourceSettings, name: &str) -> Result<Option<u16>, String> {
+    let Some(setting) = settings.get(name) else { return Ok(None) };
+    setting.value.parse().map(Some).map_err(|_| format!("{}: must be a port, 0 to 65535", setting.shown()))
+}
+
+/// The plain port and the port for TLS. `None`: it is off.
+pub(super) fn ports(settings: &SourceSettings) -> Result<(Option<u16>, Option<u16>), String> {
+    let plain = port(settings, "port")?.or(Some(CLIENT_PORT));
+    Ok((plain.filter(|port| *port > 0), port(settings, "tls-port")?.filter(|port| *port > 0)))
+}
+
+/// The port that the Sentinel announces to the others.
+pub(super) fn listened_port(settings: &SourceSettings) -> Result<u16, String> {
+    let (plain, encrypted) = ports(settings)?;
+    let port = if is_yes(settings, "tls-replication")? { encrypted.or(plain) } else { plain.or(encrypted) };
+    port.ok_or_else(|| "port is 0 and tls-port is not set: a member needs a TCP port. Set one of them".to_owned())
+}
+
+/// The hosts of the last `bind`.
+fn bound_hosts(lines: &[Line]) -> Result<Vec<String>, String> {
+    let Some(line) = lines.iter().rfind(|line| line.name == "bind") else { return Ok(Vec::new()) };
+    let words = line.arguments.iter().take_while(|word| !word.starts_with(b"#")).map(|word| lossy(word));
+    let host = |word: String| match word.strip_prefix('-').unwrap_or(&word) {
+        "*" => Some("0.0.0.0".to_owned()),
+        "::*" => Some("[::]".to_owned()),
+        "" => None,
+        host => host_of(host),
+    };
+    let hosts = words.map(host).collect::<Option<Vec<String>>>().filter(|hosts| !hosts.is_empty());
+    hosts.ok_or_else(|| format!("{}: must be host names or addresses without ports, separated by spaces", line.named()))
+}
+
+/// The other Sentinels of all sets.
+fn known_sentinels(lines: &[Line]) -> Result<BTreeSet<Address>, String> {
+    let address = |line: &Line| {
+        let [_, host, port] = line.arguments.first_chunk()?;
+        Some(Address::on(&machine(&lossy(host)).ok()?, number(port).filter(|port| *port > 0)?))
+    };
+    let known = lines.iter().filter(|line| line.name == "sentinel known-sentinel");
+    known.map(|line| address(line).ok_or_else(|| format!("{}: must be NAME HOST PORT ID", line.named()))).collect()
+}
+
+fn machine(text: &str) -> Result<String, String> {
+    let host = host_of(text).filter(|host| !is_any(host));
+    host.ok_or_else(|| format!("{text:?} is no host name or address of a machine. Write it without a port"))
+}
+
+/// The host at which clients and the other members reach this one.
+fn own_host(
+    settings: &SourceSettings,
+    arguments: &Arguments,
+    bound: &[String],
+    known: &BTreeSet<Address>,
+    document: &mut Document<'_>,
+) -> Result<String, String> {
+    if let Some(host) = arguments.host.as_deref().or(settings.value("sentinel announce-ip")) {
+        return machine(host);
+    }
+    let specific = || bound.iter().filter(|host| !is_any(host));
+    if known.is_empty() || !known.iter().all(Address::is_loopback) {
+        match specific().filter(|host| !is_loopback(host)).collect::<Vec<_>>()[..] {
+            [host] => return Ok(host.clone()),
+            [] if known.is_empty() => {}
+            _ => {
+                return Err(
+                    "this machine's address is unknown: add --host with the address that the other Sentinels use"
+                        .to_owned(),
+                );
+            }
+        }
+    }
+    let host = specific().find(|host| is_loopback(host)).map_or(LOOPBACK_HOST, String::as_str);
+    document.remarks.push(format!("members.sentinel is on {host}. Clients on other machines need --host"));
+    Ok(host.to_owned())
+}
+
+/// All members in an order that is the same for each Sentinel's file, and the place of this one.
+fn addresses(
+    arguments: &Arguments,
+    own: &Address,
+    mut known: BTreeSet<Address>,
+    document: &mut Document<'_>,
+) -> Result<(Vec<Address>, usize), String> {
+    let all: Vec<Address> = if arguments.members.is_empty() {
+        document.remarks.push(if known.is_empty() {
+            "the ensemble has one member, because the file knows no other Sentinel. For several, translate with --members".to_owned()
+        } else {
+            "the members are this Sentinel and each known-sentinel. If one of them is gone, translate with --members".to_owned()
+        });
+        known.insert(own.clone());
+        known.into_iter().collect()
+    } else {
+        let hosts = arguments.members.iter().map(|host| Ok(Address::on(&machine(host)?, own.port)));
+        hosts.collect::<Result<_, String>>()?
+    };
+    let place = all.iter().position(|address| address == own).ok_or("--host must be one of --members")?;
+    Ok((all, place))
+}
+
+/// One of the hosts on which the Sentinel accepted clients.
+fn listened_host(
+    settings: &SourceSettings,
+    bound: &[String],
+    own: &str,
+    has_password: bool,
+    document: &mut Document<'_>,
+) -> Result<String, String> {
+    let every = if own.starts_with('[') { "[::]" } else { "0.0.0.0" };
+    let preferred = [every, own].into_iter().find(|wanted| bound.iter().any(|host| host == wanted));
+    let other = || bound.iter().find(|host| !is_loopback(host)).or(bound.first()).map(String::as_str);
+    let host = preferred.or_else(other).unwrap_or(every);
+    if is_yes(settings, "protected-mode")? && !has_password && !is_loopback(host) {
+        document.remarks.push(
+            "protected-mode is on and there is no password, so listen.sentinel is open to this machine only".to_owned(),
+        );
+        return Ok(if is_loopback(own) { own } else { LOOPBACK_HOST }.to_owned());
+    }
+    if bound.len() > 1 {
+        document.remarks.push(format!("bind has several addresses, but listen.sentinel takes one: {host}"));
+    }
+    Ok(host.to_owned())
+}

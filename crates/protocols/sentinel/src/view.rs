@@ -1,0 +1,138 @@
+//! Data for the admin address and `conclave status`: figures, problems, replica sets and clients. Shows no password.
+
+use std::iter::from_fn;
+use std::ops::Bound;
+use std::sync::Arc;
+
+use frontend::view::{Browser, Client, Page, Resource, ResourceKind, Summary};
+use frontend::{MetricsPage, ProtocolView};
+use state::State;
+
+use crate::browser::SentinelBrowser;
+use crate::browser::labels::{DOWN_REPLICAS, FOLLOWING_SETS, SERVER_ERRORS, SETS_WITHOUT_MASTER, SETS_WITHOUT_REPLICA};
+use crate::controller::{Mode, Phase, Server, Topology};
+use crate::driver::SetObservations;
+use crate::serve::Shared;
+use crate::tables::{self, ReplicaSet, SETS};
+
+impl ProtocolView for Shared {
+    fn summary(&self) -> Summary {
+        let view = self.member.view();
+        let mut problems = [
+            SETS_WITHOUT_MASTER.critical(),
+            SETS_WITHOUT_REPLICA.warning(),
+            DOWN_REPLICAS.warning(),
+            FOLLOWING_SETS.warning(),
+        ];
+        let (mut replicas, mut errors) = (0, SERVER_ERRORS.warning().local());
+        for (name, ReplicaSet { topology, .. }) in sets(&view, &[]) {
+            replicas += topology.replicas.len();
+            for (problem, _) in problems.iter_mut().zip(problems_of(&topology)).filter(|(_, is_open)| *is_open) {
+                problem.add(|| name.clone());
+            }
+            if self.observations.of_set(name.as_bytes()).is_some_and(|observed| has_errors(&topology, &observed)) {
+                errors.add(|| name);
+            }
+        }
+        let figures = Summary::default().figure("sets", view.len(SETS)).figure("replicas", replicas);
+        problems.into_iter().chain([errors]).fold(figures, Summary::problem)
+    }
+
+    fn metrics(&self, page: &mut MetricsPage) {
+        crate::metrics::write(self, page);
+    }
+
+    fn kinds(&self) -> &'static [ResourceKind] {
+        &[ResourceKind { name: "sets", about: "replica sets with their masters and replicas" }]
+    }
+
+    fn resources(&self, _: &str, page: &mut Page<Resource>) {
+        let (view, start) = (self.member.view(), page.start().to_vec());
+        for (name, set) in sets(&view, &start) {
+            if page.offer(name.as_bytes(), || resource(&name, &set.topology)).is_break() {
+                break;
+            }
+        }
+    }
+
+    fn clients(&self, page: &mut Page<Client>) {
+        self.server.list_clients(page);
+    }
+
+    fn explain_local(&self, subject: &str) -> Vec<String> {
+        self.observations
+            .of_set(subject.as_bytes())
+            .map(|observed| crate::explain::observed(&observed))
+            .unwrap_or_default()
+    }
+
+    fn browser(&self) -> Option<Arc<dyn Browser>> {
+        Some(Arc::new(SentinelBrowser {
+            member: self.member.clone(),
+            password: self.server.password().clone(),
+            demands_certificates: self.settings.listener.demands_certificates(),
+            observations: self.observations.clone(),
+        }))
+    }
+}
+
+/// The sets with their names, from the name `start` on.
+pub(crate) fn sets<'a>(state: &'a State, start: &[u8]) -> impl Iterator<Item = (String, ReplicaSet)> + use<'a> {
+    let mut rows = state.range(SETS, Bound::Included(start), Bound::Unbounded);
+    from_fn(move || {
+        rows.next().map(|(name, row)| (String::from_utf8_lossy(name).into_owned(), tables::decode(row.value())))
+    })
+}
+
+/// Whether the address that clients get takes writes, apart from a pause.
+pub(crate) fn has_master(topology: &Topology) -> bool {
+    !topology.master.is_down && !topology.is_changing_roles()
+}
+
+/// The replicas that could replace the master.
+pub(crate) fn promotable(topology: &Topology) -> impl Iterator<Item = &Server> {
+    topology.replicas.iter().filter(|replica| replica.is_eligible() && !replica.is_down)
+}
+
+pub(crate) fn down_replicas(topology: &Topology) -> impl Iterator<Item = &Server> {
+    topology.replicas.iter().filter(|replica| replica.is_down)
+}
+
+/// Whether the set has no master, has no promotable replica, has a replica that is down, and follows Redis's Sentinels.
+pub(crate) fn problems_of(topology: &Topology) -> [bool; 4] {
+    [
+        !has_master(topology),
+        promotable(topology).next().is_none(),
+        down_replicas(topology).next().is_some(),
+        topology.mode() == Mode::Following,
+    ]
+}
+
+/// Whether a server that is not down fails the leader's requests, as with a wrong password.
+fn has_errors(topology: &Topology, observed: &SetObservations) -> bool {
+    let mut running = topology.servers().filter(|server| !server.is_down);
+    running.any(|server| observed.servers.get(&server.address.to_string()).is_some_and(|seen| seen.error.is_some()))
+}
+
+pub(crate) fn resource(name: &str, topology: &Topology) -> Resource {
+    let mode = match topology.mode() {
+        Mode::Listening => "listening",
+        Mode::Active => "active",
+        Mode::Following => "following",
+    };
+    let phase = topology.failover.as_ref().map(|failover| match failover.phase() {
+        Phase::Pausing => "pausing",
+        Phase::Demoting => "demoting",
+        Phase::Promoting => "promoting",
+        Phase::Reverting => "reverting",
+    });
+    Resource::new(name)
+        .subject(name.to_owned())
+        .field("master", topology.master.address.to_string())
+        .field("master_down", topology.master.is_down)
+        .field("epoch", topology.epoch)
+        .field("replicas", topology.replicas.len())
+        .field("promotable_replicas", promotable(topology).count())
+        .field("mode", mode)
+        .field("failover", phase)
+}
