@@ -227,7 +227,7 @@ impl Topology {
     }
 
     /// Whether a failover may have changed a role.
-    pub(super) fn is_changing_roles(&self) -> bool {
+    pub(crate) fn is_changing_roles(&self) -> bool {
         self.failover.as_ref().is_some_and(|failover| failover.phase() != Phase::Pausing)
     }
 
