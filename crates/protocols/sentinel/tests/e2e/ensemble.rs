@@ -9,7 +9,8 @@ use crate::{eventually, within};
 
 /// Makes a member the leader, and waits until all members know it.
 async fn lead(members: &[Member], leader: &Member) {
-    assert_eq!(within(leader.handle().transfer_leadership(Some(leader.id))).await.unwrap(), Ok(leader.id));
+    // A new leader refuses the hand-over until it has heard from the successor.
+    eventually(async || leader.handle().transfer_leadership(Some(leader.id)).await.unwrap() == Ok(leader.id)).await;
     for member in members {
         eventually(async || member.handle().status().leader == Some(leader.id)).await;
         member.is_ready().await;
