@@ -93,13 +93,13 @@ impl Controller {
         let master = &mut topology.master;
         let has_answered = observed.info().is_some() || observed.denial.is_some();
         let is_alive = observed.silent_since.map_or(has_answered, |since| self.progress_at > Some(since));
+        // A restarted master serves until a replica replaces it, unless it is a stranger.
+        let is_outage = |reason| reason != Reason::Restarted || observed.is_foreign();
         match &self.fault {
-            Some(fault) if is_confirmed && !master.is_down => {
-                if fault.reason != Reason::Restarted || observed.is_foreign() {
-                    master.is_down = true;
-                    let action = format!("marked the master {} as down", master.address);
-                    records.push(Record::new(action, fault.reason.cause(), &fault.evidence));
-                }
+            Some(fault) if is_confirmed && !master.is_down && is_outage(fault.reason) => {
+                master.is_down = true;
+                let action = format!("marked the master {} as down", master.address);
+                records.push(Record::new(action, fault.reason.cause(), &fault.evidence));
             }
             None if master.is_down && is_alive => {
                 master.is_down = false;

@@ -4,7 +4,7 @@
 //! | failover | steps; a commit stands before each |
 //! |---|---|
 //! | unplanned | promote the target ([`Phase::Promoting`]); name it to clients, and repoint the others |
-//! | planned | pause writes and wait for a replica ([`Phase::Pausing`]); demote the master and compare offsets ([`Phase::Demoting`]); then as above |
+//! | planned | pause writes ([`Phase::Pausing`]); demote the master and compare offsets ([`Phase::Demoting`]); then as above |
 //! | aborted | promote the old master ([`Phase::Reverting`]); repoint the target |
 //!
 //! Invariants:
