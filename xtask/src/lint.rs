@@ -11,8 +11,11 @@ use crate::test::install;
 
 const SHELL_SCRIPTS: [&str; 2] = [".ci/run", "packaging/debian/conclave.postinst"];
 const CONSOLE_SCRIPT: &str = "crates/frame/console/assets/console.js";
-const PYTHON_SCRIPTS: [&str; 2] =
-    ["crates/testing/e2e/scripts/nacos/client.py", "crates/testing/e2e/scripts/eureka/client.py"];
+const PYTHON_SCRIPTS: [&str; 3] = [
+    "crates/testing/e2e/scripts/nacos/client.py",
+    "crates/testing/e2e/scripts/eureka/client.py",
+    "crates/testing/e2e/scripts/redis/client.py",
+];
 
 /// Installs the linters, and fails at the first finding.
 pub(crate) fn run(root: &Path) -> anyhow::Result<ExitCode> {
@@ -22,6 +25,7 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<ExitCode> {
     std::thread::scope(|scope| {
         let nacos = scope.spawn(|| pinned::nacos::vet_go_client(root));
         pinned::vet_rocketmq_producer(root)?;
+        pinned::redis::vet_go_programs(root)?;
         eslint(root)?;
         console_script(root)?;
         ruff(root)?;
@@ -34,8 +38,9 @@ fn eslint(root: &Path) -> anyhow::Result<()> {
     let folder = pinned::node_etcd(root)?;
     pinned::nacos::copy_source(root, "client.mjs", &folder)?;
     pinned::eureka::copy_script(root, &folder)?;
+    pinned::redis::copy_script(root, &folder)?;
     let mut eslint = Command::new(folder.join("node_modules/.bin/eslint"));
-    eslint.args(["--max-warnings", "0", "many_calls.mjs", "client.mjs", "eureka.mjs"]);
+    eslint.args(["--max-warnings", "0", "many_calls.mjs", "client.mjs", "eureka.mjs", "redis.mjs"]);
     must_succeed(eslint.current_dir(&folder))
 }
 

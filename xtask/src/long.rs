@@ -48,7 +48,9 @@ pub(crate) fn clients(root: &Path, names: &[OsString]) -> anyhow::Result<ExitCod
     let mut run_it = built(root, "clients")?;
     let wanted = |case: &str| names.is_empty() || names.iter().any(|name| name == case);
     run_it.envs(pinned::nacos::clients(root, wanted)?).envs(pinned::eureka::clients(root, wanted)?);
-    let is_installed = |name: &[u8]| name.starts_with(b"nacos-") || name.starts_with(b"eureka-");
+    run_it.envs(pinned::redis::clients(root, names)?);
+    let prefixes = ["nacos-", "eureka-", "sentinel-", "locks-"];
+    let is_installed = |name: &[u8]| prefixes.iter().any(|prefix| name.starts_with(prefix.as_bytes()));
     if !names.is_empty() && names.iter().all(|name| is_installed(name.as_encoded_bytes())) {
         return run(root, run_it.args(names));
     }

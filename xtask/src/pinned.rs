@@ -1,8 +1,9 @@
 //! Real clients and servers of pinned versions, for `cargo xtask clients`, `cargo xtask kubernetes` and the oracles: Go
-//! modules, jars, Python environments, npm packages, and Kubernetes from conda-forge. All of it lies below `target/clients`.
+//! modules, jars, Python environments, npm packages, and servers from conda-forge. All of it lies below `target/clients`.
 
 pub(crate) mod eureka;
 pub(crate) mod nacos;
+pub(crate) mod redis;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -257,14 +258,22 @@ pub(crate) fn project(wanted: &[Jar]) -> String {
 
 /// The folder with kube-apiserver, kube-controller-manager and kubectl.
 pub(crate) fn kubernetes(root: &Path) -> anyhow::Result<PathBuf> {
-    let folder = folder(root).join("kubernetes");
-    let mark = Mark { file: folder.join("installed"), content: KUBERNETES.join(" ") };
+    conda(&folder(root).join("kubernetes"), &KUBERNETES)
+}
+
+/// Installs these packages of conda-forge in a folder, and returns the folder with their programs.
+fn conda(folder: &Path, packages: &[&str]) -> anyhow::Result<PathBuf> {
+    let mark = Mark { file: folder.join("installed"), content: packages.join(" ") };
     if !mark.stands() {
-        say(&format!("  installing {} from conda-forge with micromamba", KUBERNETES.join(" and ")));
+        let names = packages.join(" and ");
+        say(&format!("  installing {names} from conda-forge with micromamba"));
+        Command::new("micromamba").arg("--version").output().with_context(|| {
+            format!("micromamba cannot be started, and {names} cannot be installed without it: put it on the PATH")
+        })?;
         let mut install = Command::new("micromamba");
-        install.env("MAMBA_ROOT_PREFIX", folder.with_extension("cache"));
-        install.args(["create", "-q", "-y", "-c", "conda-forge", "-p"]).arg(&folder);
-        must_succeed(install.args(KUBERNETES))?;
+        install.env("MAMBA_ROOT_PREFIX", folder.with_file_name("conda.cache"));
+        install.args(["create", "-q", "-y", "-c", "conda-forge", "-p"]).arg(folder);
+        must_succeed(install.args(packages))?;
         mark.set()?;
     }
     Ok(folder.join("bin"))

@@ -1,4 +1,4 @@
-//! Compilation and start of our Java programs with clients of Nacos and Eureka.
+//! Compilation and start of our Java programs with clients of Nacos, Eureka and Redis.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -30,10 +30,21 @@ pub(crate) struct Java {
 impl Java {
     /// Compiles a class of the package `trial` with the class path in this variable. `source` gives the path of its file.
     pub(crate) fn compile(source: fn(&str) -> PathBuf, main: &'static str, variable: &str) -> anyhow::Result<Java> {
+        Java::compile_with(source, main, &[], variable)
+    }
+
+    /// The same, together with further classes.
+    pub(crate) fn compile_with(
+        source: fn(&str) -> PathBuf,
+        main: &'static str,
+        others: &[&str],
+        variable: &str,
+    ) -> anyhow::Result<Java> {
         let (jars, classes) = (told(variable)?, tempfile::tempdir()?);
         let mut javac = Command::new("javac");
         javac.args(SMALL_JVM.map(|option| format!("-J{option}")));
-        javac.args(["-proc:none", "-cp", &jars, "-d"]).arg(classes.path()).arg(source(&format!("{main}.java")));
+        javac.args(["-proc:none", "-cp", &jars, "-d"]).arg(classes.path());
+        javac.args([main].iter().chain(others).map(|class| source(&format!("{class}.java"))));
         let CommandOutput { success, output, errors, .. } = run(&mut javac, "")?;
         ensure!(success, "javac:\n{output}{errors}");
         // This file replaces DNS. Dubbo takes no loopback address as its host, and would listen on all interfaces. It takes a name.

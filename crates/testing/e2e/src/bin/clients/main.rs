@@ -7,6 +7,7 @@ mod eureka;
 mod java;
 mod kafka;
 mod nacos;
+mod redis;
 mod rocketmq;
 mod rocketmq_move;
 mod zookeeper;
@@ -20,6 +21,8 @@ use anyhow::{Context as _, ensure};
 use conclave_e2e::command_line::say;
 use conclave_e2e::kafka::{Layout, move_with_guards};
 use conclave_e2e::zookeeper::live::{Finish, take_over};
+
+use crate::redis::{Library, REDISSON};
 
 /// A name on the command line, and what it runs.
 type Scenario = (&'static str, fn() -> anyhow::Result<()>);
@@ -74,6 +77,20 @@ const SCENARIOS: &[Scenario] = &[
     ("eureka-node", eureka::node),
     ("eureka-prometheus", eureka::prometheus),
     ("eureka-cross", eureka::cross::calls_in_both_directions),
+    ("sentinel-redis-py", || redis::sentinel(Library::Python)),
+    ("sentinel-ioredis", || redis::sentinel(Library::Node("5"))),
+    ("sentinel-go-redis", || redis::sentinel(Library::Go("CONCLAVE_GO_REDIS"))),
+    ("sentinel-jedis", || redis::sentinel(Library::Java("WithJedis", "CONCLAVE_JEDIS"))),
+    ("sentinel-lettuce", || redis::sentinel(Library::Java("WithLettuce", "CONCLAVE_LETTUCE"))),
+    ("sentinel-redisson", || redis::sentinel(REDISSON)),
+    ("locks-redisson", || redis::locks(REDISSON)),
+    ("locks-redisson-objects", redis::redisson_objects),
+    ("locks-redis-py", || redis::locks(Library::Python)),
+    ("locks-redsync", || redis::locks(Library::Go("CONCLAVE_REDSYNC"))),
+    ("locks-node-redlock", || redis::locks(Library::Node("5"))),
+    ("locks-node-redlock-4", || redis::locks(Library::Node("4"))),
+    ("locks-shedlock", || redis::locks(Library::Spring("WithShedLock", "CONCLAVE_SHEDLOCK"))),
+    ("locks-spring", || redis::locks(Library::Spring("WithSpring", "CONCLAVE_SPRING_INTEGRATION"))),
 ];
 
 fn main() -> anyhow::Result<ExitCode> {
@@ -91,10 +108,10 @@ fn main() -> anyhow::Result<ExitCode> {
         let outcome = scenario();
         let seconds = begin.elapsed().as_secs_f64();
         match outcome {
-            Ok(()) => say(&format!("{name:<16} {seconds:>5.1} s  ok"))?,
+            Ok(()) => say(&format!("{name:<22} {seconds:>5.1} s  ok"))?,
             Err(error) => {
                 failed += 1;
-                say(&format!("{name:<16} {seconds:>5.1} s  FAILED: {error:#}"))?;
+                say(&format!("{name:<22} {seconds:>5.1} s  FAILED: {error:#}"))?;
             }
         }
     }

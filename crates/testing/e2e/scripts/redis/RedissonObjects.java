@@ -1,0 +1,139 @@
+package trial;
+
+import static java.util.concurrent.TimeUnit.SECONDS;
+
+import java.time.Duration;
+import java.util.concurrent.Callable;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
+import java.util.concurrent.Future;
+import java.util.function.Function;
+import org.redisson.Redisson;
+import org.redisson.api.RLock;
+import org.redisson.api.RedissonClient;
+import org.redisson.config.Config;
+
+/** Redisson's further locks, its semaphore, its latch and its watchdog, with one client at each of two addresses. */
+public class RedissonObjects {
+    /** Longer than the test may take. A waiter goes on only if it hears of the release. */
+    private static final long LONG_SECONDS = 600;
+
+    private static final ExecutorService OTHER_THREAD = Executors.newSingleThreadExecutor();
+
+    private static RedissonClient first;
+    private static RedissonClient second;
+
+    public static void main(String[] arguments) {
+        try {
+            first = connect(arguments[0]);
+            second = connect(arguments[1]);
+            handOver("plain lock", client -> client.getLock("plain"));
+            handOver("fair lock", client -> client.getFairLock("fair"));
+            handOver("spin lock", client -> client.getSpinLock("spin"));
+            handOver("write lock", client -> client.getReadWriteLock("write").writeLock());
+            handOver("fenced lock", client -> client.getFencedLock("fenced"));
+            readers();
+            tokens();
+            semaphore();
+            latch();
+            watchdog();
+            System.exit(0);
+        } catch (Exception | AssertionError error) {
+            error.printStackTrace();
+            System.exit(1);
+        }
+    }
+
+    private static RedissonClient connect(String address) {
+        Config config = new Config().setNettyThreads(2).setLockWatchdogTimeout(6000);
+        config.useSingleServer().setAddress("redis://" + address).setTimeout(60_000);
+        return Redisson.create(config);
+    }
+
+    private static void check(boolean holds, String claim) {
+        if (!holds) {
+            throw new AssertionError("expected: " + claim);
+        }
+    }
+
+    /** Runs `waiter` in the other thread, and returns when that thread waits or has finished. */
+    private static Future<Boolean> waitFor(Callable<Boolean> waiter) throws Exception {
+        Future<Boolean> outcome = OTHER_THREAD.submit(waiter);
+        // The outcome is the same in either order. The pause only makes it likely that the waiter has subscribed.
+        Thread.sleep(200);
+        return outcome;
+    }
+
+    private static void handOver(String kind, Function<RedissonClient, RLock> get) throws Exception {
+        RLock held = get.apply(first);
+        RLock wanted = get.apply(second);
+        check(held.tryLock(0, LONG_SECONDS, SECONDS), "a free " + kind + " is granted");
+        check(held.tryLock(0, LONG_SECONDS, SECONDS) && held.getHoldCount() == 2, "a " + kind + " is reentrant");
+        Future<Boolean> waiter = waitFor(() -> wanted.tryLock(LONG_SECONDS, LONG_SECONDS, SECONDS));
+        held.unlock();
+        check(wanted.isLocked() && !waiter.isDone(), "a " + kind + " has one holder");
+        held.unlock();
+        check(waiter.get(), "the waiter gets the " + kind);
+        OTHER_THREAD.submit(wanted::unlock).get();
+        check(!held.isLocked(), "a released " + kind + " is free");
+    }
+
+    private static void readers() throws Exception {
+        var one = first.getReadWriteLock("read");
+        var other = second.getReadWriteLock("read");
+        check(one.readLock().tryLock(0, LONG_SECONDS, SECONDS), "a free read lock is granted");
+        check(other.readLock().tryLock(0, LONG_SECONDS, SECONDS), "two readers share a lock");
+        Future<Boolean> writer = waitFor(() -> other.writeLock().tryLock(LONG_SECONDS, LONG_SECONDS, SECONDS));
+        other.readLock().unlock();
+        check(!other.writeLock().isLocked() && !writer.isDone(), "a reader keeps a writer out");
+        one.readLock().unlock();
+        check(writer.get(), "the writer follows the last reader");
+        check(!one.readLock().tryLock(0, LONG_SECONDS, SECONDS), "a writer keeps a reader out");
+    }
+
+    private static void tokens() {
+        long earlier = first.getFencedLock("tokens").lockAndGetToken(LONG_SECONDS, SECONDS);
+        first.getFencedLock("tokens").unlock();
+        long later = second.getFencedLock("tokens").lockAndGetToken(LONG_SECONDS, SECONDS);
+        check(later > earlier, "the token " + later + " is higher than " + earlier);
+    }
+
+    private static void semaphore() throws Exception {
+        var one = first.getSemaphore("semaphore");
+        var other = second.getSemaphore("semaphore");
+        check(one.trySetPermits(2) && !other.trySetPermits(5), "permits are set once");
+        check(one.tryAcquire() && other.tryAcquire() && !one.tryAcquire(), "a semaphore has two permits");
+        Future<Boolean> waiter = waitFor(() -> other.tryAcquire(Duration.ofSeconds(LONG_SECONDS)));
+        one.release();
+        check(waiter.get() && one.availablePermits() == 0, "the waiter gets the released permit");
+    }
+
+    private static void latch() throws Exception {
+        var latch = first.getCountDownLatch("latch");
+        check(latch.trySetCount(2), "a new latch takes its count");
+        Future<Boolean> waiter = waitFor(() -> second.getCountDownLatch("latch").await(LONG_SECONDS, SECONDS));
+        latch.countDown();
+        check(latch.getCount() == 1 && !waiter.isDone(), "a latch is closed until its count is 0");
+        latch.countDown();
+        check(waiter.get(), "the latch opens");
+    }
+
+    /** A lock without a lease is renewed: its time to live grows. */
+    private static void watchdog() throws Exception {
+        RLock[] locks = {first.getLock("renewed"), first.getReadWriteLock("renewed-read").readLock()};
+        for (RLock lock : locks) {
+            lock.lock();
+        }
+        for (RLock lock : locks) {
+            long before;
+            long left = lock.remainTimeToLive();
+            do {
+                Thread.sleep(50);
+                before = left;
+                left = lock.remainTimeToLive();
+                check(left > 0, "the watchdog keeps " + lock.getName());
+            } while (left <= before + 500);
+            lock.unlock();
+        }
+    }
+}
