@@ -78,7 +78,7 @@ impl Encryption {
                         info!("certificates for Redis servers reloaded");
                     }
                     Err(error) => {
-                        warn!(%error, "certificates for Redis servers not reloaded, the old ones stay in use")
+                        warn!(%error, "certificates for Redis servers not reloaded, the old ones stay in use");
                     }
                 }
             }
