@@ -67,7 +67,7 @@ use clap::{Parser, Subcommand};
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Coordination server: one cluster in place of etcd, ZooKeeper, the controllers of Kafka, the name servers and controllers of
-/// RocketMQ, Nacos, and Eureka.
+/// RocketMQ, Nacos, Eureka, Redis Sentinel, and a Redis for locks.
 #[derive(Parser)]
 #[command(name = "conclave", version)]
 struct Arguments {

@@ -52,6 +52,14 @@ const PINNED: &str = "\
 12 0xc7 Unversioned nacos_counters
 12 0xc8 Unversioned nacos_accounts
 12 0xc9 EventsOnly nacos_locks
+14 0xe0 EventsOnly replica sets
+14 0xe1 EventsOnly events of Sentinel
+14 0xe2 Unversioned servers of replica sets
+15 0xd0 EventsOnly redis_keys
+15 0xd1 EventsOnly redis_messages
+15 0xd2 Unversioned redis_scripts
+15 0xd3 Unversioned redis_script_order
+15 0xd4 Unversioned redis_scan_order
 ";
 
 #[test]

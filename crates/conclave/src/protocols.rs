@@ -16,6 +16,8 @@ pub(crate) static FRONT_ENDS: &[&dyn FrontEnd] = &[
     &rocketmq::FRONT_END,
     &nacos::FRONT_END,
     &eureka::FRONT_END,
+    &sentinel::FRONT_END,
+    &redis::FRONT_END,
 ];
 
 /// All protocols, as far as their tables go: for commands that read what those hold.

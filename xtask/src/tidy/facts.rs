@@ -12,7 +12,7 @@ const ERRORS: (&str, &str) = ("docs/operations.md", "## Errors");
 /// The source with the names of the metrics.
 const METRICS: &str = "crates/frame/admin/src/metrics.rs";
 /// Sections of the configuration.
-const SECTIONS: [&str; 15] = [
+const SECTIONS: [&str; 17] = [
     "admin",
     "backup",
     "console",
@@ -25,9 +25,24 @@ const SECTIONS: [&str; 15] = [
     "nacos",
     "peers",
     "quota",
+    "redis",
     "rocketmq",
+    "sentinel",
     "timing",
     "zookeeper",
+];
+
+/// Files and Lua functions of Redis, whose names look like keys.
+const FOREIGN: [&str; 9] = [
+    "sentinel.conf",
+    "redis.conf",
+    "redis.call",
+    "redis.pcall",
+    "redis.error_reply",
+    "redis.status_reply",
+    "redis.sha1hex",
+    "redis.log",
+    "redis.setresp",
 ];
 
 /// What the program has.
@@ -82,6 +97,7 @@ impl Facts {
                     found.push(format!("metric {name}"));
                 }
             } else if name.split_once('.').is_some_and(|(section, key)| SECTIONS.contains(&section) && key != "md")
+                && !FOREIGN.contains(&name)
                 && !self.keys.contains(name)
             {
                 found.push(format!("configuration key {name}"));

@@ -29,7 +29,7 @@ const UNESCAPED: [&str; 2] = ["PreEscaped", "render_to"];
 const MAY_RENDER: &str = "crates/frame/console/src/query.rs";
 
 /// Words of protocols.
-const PROTOCOL_WORDS: [&str; 14] = [
+const PROTOCOL_WORDS: [&str; 16] = [
     "etcd",
     "etcdctl",
     "zookeeper",
@@ -44,6 +44,8 @@ const PROTOCOL_WORDS: [&str; 14] = [
     "nacos",
     "eureka",
     "rocketmq",
+    "redis",
+    "valkey",
 ];
 
 /// Words with which no head opens: nobody searches for them.

@@ -315,7 +315,8 @@ fn a_protocol_without_an_address_is_off() {
     assert_eq!(
         load(&[etcd, zookeeper], "").warnings,
         [
-            "m1 serves no clients: set members.etcd or members.zookeeper or members.kafka or members.rocketmq or members.nacos or members.eureka"
+            "m1 serves no clients: set members.etcd or members.zookeeper or members.kafka or members.rocketmq or members.nacos \
+             or members.eureka or members.sentinel or members.redis"
         ]
     );
 }

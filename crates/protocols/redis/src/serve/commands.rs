@@ -70,14 +70,6 @@ impl Service for Shared {
 }
 
 impl Shared {
-    /// Runs one command as the port does.
-    pub(crate) async fn run(&self, member: &Handle, words: Vec<Bytes>) -> Result<Value, Failure> {
-        match prepare::classify(&words) {
-            Ok(known) => Ok(self.dispatch(member, &known, words).await?.0),
-            Err(refusal) => Ok(refusal),
-        }
-    }
-
     async fn single(&self, client: &Client, known: &Known, words: Vec<Bytes>) -> Answer {
         // As in a Redis Cluster, the reply counts only the subscribers of this node.
         let channel =

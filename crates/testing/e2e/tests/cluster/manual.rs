@@ -66,6 +66,8 @@ fn addresses(ensemble: &Ensemble) -> BTreeMap<String, String> {
             (2181, &member.zookeeper),
             (8848, &member.nacos),
             (8761, &member.eureka),
+            (26379, &member.sentinel),
+            (6379, &member.redis),
             (7281, &member.admin),
         ];
         known.extend(served.map(|(first, address)| (format!("{HOST}{}", first + place), address.clone())));

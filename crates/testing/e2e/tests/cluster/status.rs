@@ -61,7 +61,10 @@ async fn status_shows_members_protocols_and_problems_also_without_a_quorum() {
         status["problems"] == json!([]) && status["protocols"][0]["figures"]["keys"] == 2
     });
     assert_eq!(column(&well["members"], "name"), ["m1", "m2", "m3"]);
-    assert_eq!(column(&well["protocols"], "name"), ["etcd", "zookeeper", "kafka", "rocketmq", "nacos", "eureka"]);
+    assert_eq!(
+        column(&well["protocols"], "name"),
+        ["etcd", "zookeeper", "kafka", "rocketmq", "nacos", "eureka", "sentinel", "redis"]
+    );
 
     ensemble.kill("m3").unwrap();
     wait_for_screen(&ensemble, &["No voter may fail", "m3      unreachable", "members that are not connected: 1 (m3)"]);

@@ -8,7 +8,7 @@ use conclave_e2e::{WAIT_TIMEOUT, free_addresses};
 
 use super::{Visitor, etcd, logged};
 
-const PROTOCOLS: [&str; 6] = ["etcd", "zookeeper", "kafka", "rocketmq", "nacos", "eureka"];
+const PROTOCOLS: [&str; 8] = ["etcd", "zookeeper", "kafka", "rocketmq", "nacos", "eureka", "sentinel", "redis"];
 const UNCONFIRMED: &str = "no leader has confirmed";
 
 impl Visitor {
@@ -42,14 +42,17 @@ fn each_login_opens_its_own_protocol_and_an_operator_needs_it_too() {
         std::fs::write(folder.path().join(key), text).unwrap();
         format!("{key}={}", folder.path().join(key).display())
     };
-    let settings: [&str; 9] = [
+    let settings: [&str; 12] = [
         &file("zookeeper.digest_users", "app:zookeeper-password"),
         &file("kafka.sasl_users", "app:kafka-password"),
         &file("nacos.admin_password_file", "nacos-password"),
         &file("eureka.password_file", "eureka-password"),
+        &file("sentinel.password_file", "sentinel-password"),
+        &file("redis.password_file", "redis-password"),
         &format!("console.listen={address}"),
         "zookeeper.required_schemes=digest",
         "eureka.user=app",
+        "redis.user=app",
         "nacos.password_cost=4",
         "console.login_attempts=100",
     ];
@@ -62,7 +65,15 @@ fn each_login_opens_its_own_protocol_and_an_operator_needs_it_too() {
     assert_eq!(operator.open(ensemble.fact("console").unwrap()), 303);
     assert_eq!(operator.opened_protocols(), ["rocketmq"]);
 
-    let users = [("etcd", "root"), ("zookeeper", "app"), ("kafka", "app"), ("nacos", "nacos"), ("eureka", "app")];
+    let users = [
+        ("etcd", "root"),
+        ("zookeeper", "app"),
+        ("kafka", "app"),
+        ("nacos", "nacos"),
+        ("eureka", "app"),
+        ("sentinel", "default"),
+        ("redis", "app"),
+    ];
     for (protocol, name) in users {
         let (user, password) = (visitor(), format!("{protocol}-password"));
         assert!(user.sees("login", &format!("<option value=\"{protocol}\"")), "{protocol}");
@@ -98,7 +109,7 @@ fn ports_that_require_client_certificates_show_nothing_to_a_reader() {
     assert_eq!(operator.open(ensemble.fact("console").unwrap()), 303);
     assert_eq!(operator.opened_protocols(), PROTOCOLS);
     assert_eq!(reader.log_in("zookeeper", "any", "body"), 303, "an invented password only adds an identity");
-    assert_eq!(PROTOCOLS.map(|protocol| reader.list(protocol)), [403; 6]);
+    assert_eq!(PROTOCOLS.map(|protocol| reader.list(protocol)), [403; 8]);
     ensemble.stop().unwrap();
 }
 
@@ -118,7 +129,7 @@ fn a_restarted_member_shows_no_data_and_counts_no_failed_login_until_it_has_a_le
     assert_eq!([visitor.log_in("nacos", "app", "old"), visitor.log_in("nacos", "app", "old")], [503; 2]);
 
     ensemble.restart("m2").unwrap();
-    assert_eq!(visitor.opened_protocols(), ["etcd", "zookeeper", "kafka", "rocketmq", "eureka"]);
+    assert_eq!(visitor.opened_protocols(), ["etcd", "zookeeper", "kafka", "rocketmq", "eureka", "sentinel", "redis"]);
     assert_eq!([visitor.log_in("nacos", "app", "old"), visitor.log_in("nacos", "app", "old")], [403, 429]);
     ensemble.stop().unwrap();
 }
