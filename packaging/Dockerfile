@@ -17,8 +17,8 @@ RUN useradd --uid 10001 --home-dir /var/lib/conclave --create-home conclave
 COPY --from=build /conclave/target/package/conclave /usr/local/bin/
 USER 10001
 VOLUME /var/lib/conclave
-# etcd, ZooKeeper, Kafka, RocketMQ, Nacos (HTTP and gRPC), Eureka, the other members, the admin address.
-EXPOSE 2379 2181 9093 9876 8848 9848 8761 7271 7281
+# etcd, ZooKeeper, Kafka, RocketMQ, Nacos (HTTP and gRPC), Eureka, Sentinel, Redis locks, the other members, the admin address.
+EXPOSE 2379 2181 9093 9876 8848 9848 8761 26379 6379 7271 7281
 HEALTHCHECK --start-period=30s CMD ["conclave", "health", "--alive", "--config", "/etc/conclave/conclave.toml"]
 ENTRYPOINT ["conclave"]
 CMD ["serve", "--config", "/etc/conclave/conclave.toml"]

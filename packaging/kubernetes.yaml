@@ -22,6 +22,8 @@ data:
     rocketmq = "conclave-0.conclave:9876"
     nacos = "conclave-0.conclave:8848"
     eureka = "conclave-0.conclave:8761"
+    sentinel = "conclave-0.conclave:26379"
+    redis = "conclave-0.conclave:6379"
     admin = "conclave-0.conclave:7281"
 
     [[members]]
@@ -34,6 +36,8 @@ data:
     rocketmq = "conclave-1.conclave:9876"
     nacos = "conclave-1.conclave:8848"
     eureka = "conclave-1.conclave:8761"
+    sentinel = "conclave-1.conclave:26379"
+    redis = "conclave-1.conclave:6379"
     admin = "conclave-1.conclave:7281"
 
     [[members]]
@@ -46,6 +50,8 @@ data:
     rocketmq = "conclave-2.conclave:9876"
     nacos = "conclave-2.conclave:8848"
     eureka = "conclave-2.conclave:8761"
+    sentinel = "conclave-2.conclave:26379"
+    redis = "conclave-2.conclave:6379"
     admin = "conclave-2.conclave:7281"
 
     # A pod does not find itself by its name before it runs.
@@ -57,6 +63,8 @@ data:
     rocketmq = "0.0.0.0:9876"
     nacos = "0.0.0.0:8848"
     eureka = "0.0.0.0:8761"
+    sentinel = "0.0.0.0:26379"
+    redis = "0.0.0.0:6379"
     admin = "0.0.0.0:7281"
 ---
 apiVersion: v1
@@ -75,6 +83,8 @@ spec:
     - { name: nacos, port: 8848 }
     - { name: nacos-grpc, port: 9848 }
     - { name: eureka, port: 8761 }
+    - { name: sentinel, port: 26379 }
+    - { name: redis, port: 6379 }
     - { name: peer, port: 7271 }
     - { name: admin, port: 7281 }
 ---
@@ -114,6 +124,8 @@ spec:
             - { name: nacos, containerPort: 8848 }
             - { name: nacos-grpc, containerPort: 9848 }
             - { name: eureka, containerPort: 8761 }
+            - { name: sentinel, containerPort: 26379 }
+            - { name: redis, containerPort: 6379 }
             - { name: peer, containerPort: 7271 }
             - { name: admin, containerPort: 7281 }
           # The limit has room for the default quota: see Sizing in docs/operations.md. A CPU limit would delay heartbeats.

@@ -220,3 +220,26 @@ groups:
         annotations:
           summary: "Eureka clients of {{ $labels.instance }} get lists that may be outdated"
           action: The member reaches no leader in time. Run `conclave status`.
+  - name: conclave-redis
+    rules:
+      - alert: ConclaveSentinelNoMaster
+        expr: min by (job, set) (sentinel_has_master{job=~"conclave.*"}) == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Redis replica set {{ $labels.set }} has no master"
+          action: Start the master or a replica. Run `conclave why sentinel/NAME`.
+      - alert: ConclaveSentinelNoPromotableReplica
+        expr: max by (job, set) (sentinel_promotable_replicas{job=~"conclave.*"}) == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "No replica can replace the master of Redis replica set {{ $labels.set }}"
+          action: Start a replica, or check its link to the master.
+      - alert: ConclaveRedisSlowSubscribers
+        expr: increase(redis_slow_subscribers_total{job=~"conclave.*"}[5m]) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} closes Redis subscribers again and again"
+          action: Find the client that does not read its messages, or raise `redis.subscriber_bytes`.

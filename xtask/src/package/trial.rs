@@ -153,7 +153,7 @@ fn check_member(member: &Child) -> anyhow::Result<()> {
     let user = fs::metadata(format!("/proc/{}", member.id()))?.uid();
     ensure!(user != 0, "the member runs as root");
     shell(&format!("test -z \"$(find {DATA} ! -uid {user})\""))?;
-    for port in [2379, 2181, 9093, 9876, 7271] {
+    for port in [2379, 2181, 9093, 9876, 26379, 6379, 7271] {
         TcpStream::connect(("10.0.0.1", port)).with_context(|| format!("port {port} is closed"))?;
     }
     shell("test \"$(etcdctl --endpoints 10.0.0.1:2379 get greeting --print-value-only)\" = hello")?;

@@ -20,7 +20,7 @@ const UNIT: &str = include_str!("../../../../../packaging/conclave.service");
 const BACKUP: &str = include_str!("../../../../../docs/backup.md");
 
 /// How the names of metrics begin.
-const PREFIXES: [&str; 6] = ["conclave_", "etcd_", "kafka_", "rocketmq_", "nacos_", "eureka_"];
+const PREFIXES: [&str; 8] = ["conclave_", "etcd_", "kafka_", "rocketmq_", "nacos_", "eureka_", "sentinel_", "redis_"];
 
 /// The metrics that a text names.
 fn metrics(text: &str) -> BTreeSet<&str> {
