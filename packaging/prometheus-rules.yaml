@@ -132,6 +132,7 @@ groups:
         expr: max by (job, protocol, kind)
           (conclave_problems{severity="critical", protocol!="", kind!="offline_partitions"}) > 0
           unless on (job, kind) label_replace(max by (job, set) (rocketmq_has_master) == 0, "kind", "sets_without_master", "", "")
+          unless on (job, protocol, kind) conclave_problems{protocol="sentinel", kind="sets_without_master"}
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -140,6 +141,7 @@ groups:
       - alert: ConclaveProtocolWarning
         expr: max by (job, protocol, kind)
           (conclave_problems{severity="warning", protocol!="", kind!~"fenced_brokers|under_replicated_sets"}) > 0
+          unless on (job, protocol, kind) conclave_problems{protocol="sentinel", kind="sets_without_replica"}
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -223,7 +225,7 @@ groups:
   - name: conclave-redis
     rules:
       - alert: ConclaveSentinelNoMaster
-        expr: min by (job, set) (sentinel_has_master{job=~"conclave.*"}) == 0
+        expr: max by (job, set) (sentinel_has_master{job=~"conclave.*"}) == 0
         for: 1m
         labels: { severity: critical }
         annotations:
