@@ -54,6 +54,12 @@ const LIMIT_KEYS: &[SettingKey<Settings>] = &[
         "Maximum size of a string, a message, or a whole hash, list or sorted set.",
     ),
     key(
+        "redis.max_elements",
+        Kind::Count(Number::Word(|s| &mut s.limits.max_elements), 16, 100_000),
+        Presence::Default,
+        "Maximum number of elements in a hash, list or sorted set. Fair locks and read locks need its square as `redis.max_work`.",
+    ),
+    key(
         "redis.max_reply_bytes",
         Kind::Bytes(Number::Word(|s| &mut s.limits.max_reply_bytes), 64 * KIB, 16 * MIB),
         Presence::Default,
@@ -79,13 +85,14 @@ const LIMIT_KEYS: &[SettingKey<Settings>] = &[
     ),
     key(
         "redis.max_script_steps",
-        Kind::Count(Number::Word(|s| &mut s.limits.max_script_steps), 1000, 10_000_000),
+        // Nothing interrupts a script, so the leader decides nothing else for that long.
+        Kind::Count(Number::Word(|s| &mut s.limits.max_script_steps), 1000, 1_000_000),
         Presence::Default,
         "Maximum number of steps of one run of a script. Beyond it the script is rolled back.",
     ),
     key(
         "redis.max_script_memory_bytes",
-        Kind::Bytes(Number::Word(|s| &mut s.limits.max_script_memory_bytes), 64 * KIB, 256 * MIB),
+        Kind::Bytes(Number::Word(|s| &mut s.limits.max_script_memory_bytes), 64 * KIB, 64 * MIB),
         Presence::Default,
         "Maximum memory of one run of a script. Beyond it the script is rolled back.",
     ),

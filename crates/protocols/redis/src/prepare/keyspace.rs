@@ -9,8 +9,8 @@ use crate::tables::{Data, Entry, KEYS, PROTOCOL, SCAN_ORDER, scan_key};
 
 /// Elements that can be compared in the time of reading a row.
 const COMPARED_PER_WORK: usize = 64;
-/// Elements that can be decoded and copied in that time.
-const DECODED_PER_WORK: usize = 8;
+/// Elements that can be decoded in that time. The state counts their bytes.
+const DECODED_PER_WORK: usize = 32;
 /// Bytes that can be compared in that time.
 pub(super) const BYTES_PER_WORK: usize = 256;
 
@@ -103,6 +103,7 @@ impl<'a, 'state> Writer<'a, 'state> {
         // After a limit was lowered, a holder can still renew and release its lock.
         if before.is_none_or(|row| Entry::HEADER_BYTES + data.bytes() > row.value().len()) {
             self.limits.check_value(data.type_name(), data.bytes())?;
+            self.limits.check_elements(data.type_name(), data.elements())?;
         }
         if before.is_none() {
             self.limits.check_name("key", key)?;

@@ -15,6 +15,8 @@ pub(crate) struct Limits {
     pub(crate) max_key_bytes: usize,
     /// Of a string, a message, and a whole hash, list or sorted set.
     pub(crate) max_value_bytes: usize,
+    /// Of a hash, list or sorted set. Scripts of locks run a command for each element, and each command reads all elements.
+    pub(crate) max_elements: usize,
     /// Of a reply that joins several values.
     pub(crate) max_reply_bytes: usize,
     /// Of one request, in the unit of `limits.step_rows`.
@@ -35,6 +37,8 @@ impl Default for Limits {
         Limits {
             max_key_bytes: 4 << 10,
             max_value_bytes: 64 << 10,
+            // The root of `max_work`. Otherwise a lock could gain more waiters or readers than any script can remove.
+            max_elements: 128,
             max_reply_bytes: 1 << 20,
             // Two default steps. With one script's steps on top, a request stays below the four that the leader decides at once.
             max_work: 16_384,
@@ -59,6 +63,16 @@ impl Limits {
     /// `what` is a type's name, or `message`.
     pub(super) fn check_value(&self, what: &str, bytes: usize) -> Outcome<()> {
         check_bytes(what, bytes, "max_value_bytes", self.max_value_bytes)
+    }
+
+    pub(super) fn check_elements(&self, type_name: &str, elements: usize) -> Outcome<()> {
+        if elements <= self.max_elements {
+            return Ok(());
+        }
+        Err(Refusal::Limit(format!(
+            "ERR {type_name} too large: {elements} elements, the limit is redis.max_elements = {}. Nothing was changed",
+            self.max_elements
+        )))
     }
 
     pub(super) fn check_script(&self, source: &[u8]) -> Outcome<()> {

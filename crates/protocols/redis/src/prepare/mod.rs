@@ -3,7 +3,7 @@
 //! **Invariants.**
 //! - A command, an `EXEC` or a script is one decision. Over a limit, it leaves nothing. After any other error, its earlier writes
 //!   stay, as in Redis.
-//! - Only its lease or a command ends a key. No read compares a deadline with a clock, so clocks cannot give a lock two holders.
+//! - Only its lease or a command ends a key. The wall clock only serves the commands that name or report a time.
 
 mod arguments;
 mod dispatch;

@@ -30,6 +30,7 @@ fn a_request_beyond_a_size_leaves_nothing() {
         (format!("HSET hash c {value}"), "max_value_bytes"),
         (format!("RPUSH list {value}"), "max_value_bytes"),
         (format!("ZADD set 1 {value}"), "max_value_bytes"),
+        (format!("RPUSH list{}", " x".repeat(129)), "max_elements"),
         (format!("SCRIPT LOAD --{value}"), "max_script_bytes"),
         (format!("MGET{}", " large".repeat(17)), "max_reply_bytes"),
     ] {
@@ -51,6 +52,7 @@ fn a_holder_renews_and_releases_after_the_limits_were_lowered() {
 #[test]
 fn no_request_costs_much_more_than_the_limit_of_work() {
     let mut bench = Bench::new();
+    bench.redis.limits.max_elements = usize::MAX;
     let numbered = |count: usize| (0..count).map(|number| format!(" {number} {number}")).collect::<String>();
     bench.run(&[&format!("RPUSH list{}", " x".repeat(13_000)), &format!("SET {} v", "k".repeat(4000))]);
     for request in [
@@ -65,6 +67,51 @@ fn no_request_costs_much_more_than_the_limit_of_work() {
         let ((), work) = Work::of(|| bench.refuses(&request, "max_work"));
         assert!(work.cost() < 17_000, "{work:?}");
     }
+}
+
+/// Fills a key with names like those of Redisson's threads, until the limit of elements refuses one.
+fn fill(bench: &mut Bench, script: &str) {
+    let ask = |number| {
+        let name = format!("01234567-89ab-cdef-0123-456789abcdef:{number:09}");
+        command::single(vec!["EVAL".into(), script.to_owned().into(), "0".into(), name.into()])
+    };
+    let most = bench.redis.limits.max_elements;
+    for number in 0..most {
+        assert_eq!(bench.request(&ask(number)), Value::Null);
+    }
+    bench.refuses(&ask(most), "max_elements");
+}
+
+#[test]
+fn a_fair_lock_with_the_most_waiters_serves_them_and_drops_them() {
+    let mut bench = Bench::new();
+    fill(&mut bench, "redis.call('zadd', 'timeouts', 1798000000123, ARGV[1]) redis.call('rpush', 'queue', ARGV[1])");
+    let serve = "for _, waiter in ipairs(redis.call('zrange', 'timeouts', 0, -1)) do
+        redis.call('zincrby', 'timeouts', -300000, waiter)
+    end";
+    assert_eq!(bench.eval(serve), Value::Null);
+    let drop_all = "while true do
+        local waiter = redis.call('lindex', 'queue', 0)
+        if not waiter or not redis.call('zscore', 'timeouts', waiter) then return redis.call('dbsize') end
+        redis.call('zrem', 'timeouts', waiter)
+        redis.call('lpop', 'queue')
+    end";
+    assert_eq!(bench.eval(drop_all), Value::Integer(0));
+}
+
+#[test]
+fn a_read_lock_with_the_most_readers_is_renewed_and_released() {
+    let mut bench = Bench::new();
+    fill(&mut bench, "redis.call('hincrby', 'lock', ARGV[1], 1) redis.call('psetex', ARGV[1] .. ':1', 1000, 1)");
+    let visit = "local sum = 0
+    for _, reader in ipairs(redis.call('hkeys', 'lock')) do
+        for count = 1, tonumber(redis.call('hget', 'lock', reader)) do
+            redis.call('pexpire', reader .. ':' .. count, 2000)
+            sum = sum + redis.call('pttl', reader .. ':' .. count)
+        end
+    end
+    return sum";
+    assert_eq!(bench.eval(visit), Value::Integer(128 * 2000));
 }
 
 #[test]
