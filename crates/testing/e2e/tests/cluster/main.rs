@@ -38,6 +38,7 @@ mod promises;
 mod quotas;
 mod recipes;
 mod recovery;
+mod redis;
 mod restarts;
 mod rocketmq;
 mod secure_cluster;

@@ -1,0 +1,4 @@
+//! The lock port on real members. `cargo xtask clients` has the lock libraries.
+
+mod compared;
+mod holders;
