@@ -160,7 +160,11 @@ impl Configuration {
             encryption: None,
             data: self.data_folder(),
             timing: self.timing,
-            limits: node::Limits { protocol_quotas: self.protocol_quotas(), ..self.limits },
+            limits: node::Limits {
+                protocol_quotas: self.protocol_quotas(),
+                served_protocols: crate::deferred_start::served(self).count(),
+                ..self.limits
+            },
         }
     }
 

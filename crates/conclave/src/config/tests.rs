@@ -309,6 +309,8 @@ fn a_protocol_without_an_address_is_off() {
     assert_eq!(loaded.configuration.listen_on("etcd").map(|listen| listen.address), Some("127.0.0.1:2379"));
     let client = &loaded.configuration.node_options().members[0].client;
     assert_eq!(client.keys().collect::<Vec<_>>(), ["admin", "etcd"]);
+    let reserves = |off: &[&str]| load(off, "").configuration.node_options().limits.served_protocols;
+    assert_eq!((reserves(&[]), reserves(&[zookeeper])), (2, 1));
     let listening = load(&[zookeeper], "[listen]\nzookeeper = \"0.0.0.0:2181\"");
     assert_eq!(listening.warnings, ["listen.zookeeper has no effect: members.zookeeper of m1 is missing"]);
     assert_eq!(listening.configuration.listen_on("zookeeper"), None);

@@ -104,6 +104,8 @@ pub struct Limits {
     pub queue_bytes: usize,
     /// Bytes that requests, answers and watches of all clients may hold. At the limit, the member stops reading or refuses.
     pub client_memory_bytes: usize,
+    /// How many protocols have a port on this member. Each has a reserve of `client_memory_bytes`.
+    pub served_protocols: usize,
     /// The [cost](state::Work::cost) of one step of a decision. A decision that costs four times as much runs in the background.
     pub step_rows: usize,
     /// Bytes of entries the leader prepared that are not committed yet; at the bound requests wait in the queue.
@@ -194,6 +196,7 @@ impl Default for Limits {
             queue_items: 64 * 1024,
             queue_bytes: 128 * 1024 * 1024,
             client_memory_bytes: 192 * 1024 * 1024,
+            served_protocols: 1,
             step_rows: 8192,
             uncommitted_bytes: 64 * 1024 * 1024,
             entries_in_flight: 2,

@@ -113,7 +113,7 @@ impl Shared {
             caught_up: AtomicBool::new(false),
             started: Instant::now(),
             confirmed_until: AtomicU64::new(0),
-            memory: Memory::new(limits.client_memory_bytes),
+            memory: Memory::for_protocols(limits.client_memory_bytes, limits.served_protocols),
             diary,
             next_tag: AtomicU64::new(1),
             // Leaders remember streams that ended badly for a while, beyond the restart of a member.

@@ -5,7 +5,7 @@
 //! | part | size | for |
 //! |---|---|---|
 //! | common | a half | every connection: protocols take turns, and their connections come in order |
-//! | reserve of a protocol | a sixteenth each | its connections, while the common part is full |
+//! | reserve of a protocol, and of the admin address | a sixteenth each, and at most three eighths together | its connections, while the common part is full |
 //! | small messages | an eighth | the first 64 KiB of each connection, so that signs of life never wait |
 //!
 //! A connection holds at most an eighth of the budget. A larger message waits until its connection holds nothing else.
@@ -34,6 +34,7 @@ const SMALL_BYTES: usize = 64 * 1024;
 #[derive(Debug)]
 pub struct Memory {
     limit: usize,
+    reserve_bytes: usize,
     common: Pool,
     small: Pool,
     protocols: Mutex<BTreeMap<ProtocolId, Arc<Account>>>,
@@ -60,18 +61,31 @@ pub struct MemoryUse {
 }
 
 impl Memory {
-    /// A budget of `limit` bytes.
+    /// A budget of `limit` bytes, for up to five protocols.
     #[must_use]
     pub fn new(limit: usize) -> Arc<Memory> {
+        Memory::for_protocols(limit, 1)
+    }
+
+    /// A budget of `limit` bytes, for this many served protocols and the admin address.
+    pub(crate) fn for_protocols(limit: usize, protocols: usize) -> Arc<Memory> {
+        let reserve_bytes = (limit / 16).min(limit / 8 * 3 / (protocols + 1));
         let (common, small) = (Pool::with_overdraft(limit / 2), Pool::new(limit / 8));
-        Arc::new(Memory { limit, common, small, protocols: Mutex::default(), connections: AtomicU64::new(1) })
+        Arc::new(Memory {
+            limit,
+            reserve_bytes,
+            common,
+            small,
+            protocols: Mutex::default(),
+            connections: AtomicU64::new(1),
+        })
     }
 
     /// The share of a new connection.
     #[must_use]
     pub fn share(self: &Arc<Self>, protocol: ProtocolId) -> Share {
         let account = || {
-            let (reserve, turn) = (Pool::new(self.limit / 16), tokio::sync::Mutex::new(()));
+            let (reserve, turn) = (Pool::new(self.reserve_bytes), tokio::sync::Mutex::new(()));
             Arc::new(Account { reserve, turn, held: AtomicUsize::new(0), waits: AtomicU64::new(0) })
         };
         let mut protocols = self.protocols.lock().unwrap_or_else(PoisonError::into_inner);
@@ -186,6 +200,12 @@ impl Share {
     #[must_use]
     pub fn limit(&self) -> usize {
         self.0.own.size
+    }
+
+    /// The largest charge that no other protocol can delay. It is at most half of [`Share::limit`].
+    #[must_use]
+    pub fn reserve_bytes(&self) -> usize {
+        self.0.account.reserve.size
     }
 
     /// Whether a connection of this protocol waits for more than its own share. All later ones wait behind it.

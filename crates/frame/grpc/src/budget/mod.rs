@@ -38,7 +38,7 @@ pub struct Budget {
     exhausted: Status,
     /// The resident memory of all connections.
     resident: Mutex<Option<Charge>>,
-    /// One reservation at a time may exceed half a share.
+    /// One reservation at a time may exceed the protocol's reserve.
     oversize: Arc<Semaphore>,
     /// Calls that wait for a reservation.
     waiting: AtomicUsize,
@@ -114,7 +114,7 @@ impl Budget {
 impl Account {
     /// Reserves `bytes` if that needs no wait.
     pub fn try_reserve(&self, bytes: usize) -> Option<Reserved> {
-        let most = self.share.limit() / 2;
+        let most = self.share.reserve_bytes();
         let oversize =
             if bytes > most { Some(Arc::clone(&self.budget.oversize).try_acquire_owned().ok()?) } else { None };
         Some(Reserved::new(self.share.try_reserve(bytes.min(most)).ok()?, bytes, oversize))
@@ -123,7 +123,7 @@ impl Account {
     /// Waits until `bytes` may be allocated.
     pub async fn reserve(&self, bytes: usize) -> Reserved {
         let _waiting = Waiting::new(self);
-        let most = self.share.limit() / 2;
+        let most = self.share.reserve_bytes();
         // The semaphore is never closed.
         let oversize = if bytes > most { Arc::clone(&self.budget.oversize).acquire_owned().await.ok() } else { None };
         Reserved::new(self.share.reserve(bytes.min(most)).await, bytes, oversize)
