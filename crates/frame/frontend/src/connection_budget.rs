@@ -26,7 +26,7 @@ pub struct ConnectionShare {
 
 /// One connection in the budget, until this value is dropped.
 #[derive(Debug)]
-pub(crate) struct BudgetPermit {
+pub struct BudgetPermit {
     share: Arc<ConnectionShare>,
     _permit: OwnedSemaphorePermit,
 }
@@ -72,8 +72,15 @@ impl ConnectionShare {
         self.refused.load(Ordering::Relaxed)
     }
 
-    /// Counts a new connection, unless the protocol's reserve and the common part are full.
-    pub(crate) fn admit(self: &Arc<Self>) -> Option<BudgetPermit> {
+    /// The most connections of all protocols.
+    #[must_use]
+    pub fn limit(&self) -> usize {
+        self.budget.limit
+    }
+
+    /// Counts a new connection, unless the protocol's reserve and the common part are full. [`crate::Incoming`] calls it for clients.
+    #[must_use]
+    pub fn admit(self: &Arc<Self>) -> Option<BudgetPermit> {
         let parts = [&self.reserve, &self.budget.common];
         let Some(permit) = parts.into_iter().find_map(|part| Arc::clone(part).try_acquire_owned().ok()) else {
             self.count_refusal();
@@ -89,7 +96,8 @@ impl ConnectionShare {
     }
 
     /// The log line for a refused connection.
-    pub(crate) fn refusal(&self, protocol: &str) -> String {
+    #[must_use]
+    pub fn refusal(&self, protocol: &str) -> String {
         let (ConnectionBudget { limit, remedy, .. }, open) = (&self.budget, self.open());
         format!("too many connections: {protocol} has {open}, and the limit for all protocols is {limit}. {remedy}")
     }
@@ -116,5 +124,16 @@ mod tests {
         assert_eq!(shares[0].refusal("first"), refusal);
         drop(greedy);
         assert_eq!((shares[0].open(), fill(&shares[1]).len()), (0, 120));
+    }
+
+    #[test]
+    fn any_number_of_protocols_stays_within_the_limit() {
+        for protocols in 4..=20 {
+            let budget = ConnectionBudget::new(160, protocols, "Raise it");
+            let shares: Vec<_> = (0..protocols).map(|_| budget.share()).collect();
+            let held: Vec<_> = shares.iter().flat_map(|share| std::iter::from_fn(|| share.admit())).collect();
+            assert_eq!(held.len(), 160, "{protocols} protocols");
+            assert!(shares.iter().all(|share| share.open() >= 4), "{protocols} protocols");
+        }
     }
 }

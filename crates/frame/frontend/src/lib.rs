@@ -55,7 +55,7 @@ pub use command::{
     CommandAction, CommandError, CommandResult, ExportData, FollowData, Followed, ImportResult, ImportRows,
     ProtocolCommand,
 };
-pub use connection_budget::{ConnectionBudget, ConnectionShare};
+pub use connection_budget::{BudgetPermit, ConnectionBudget, ConnectionShare};
 pub use dataset::{Dataset, SharedProtocol, datasets, shared_protocols};
 pub use decisions::{Decision, DecisionLog, DecisionRecord};
 pub use explanation::{Explanation, ProtocolEvent, SubjectForm, UnknownSubject};
