@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use super::{Address, Controller, Reason, Reply, Turn};
+use super::{Address, Controller, Reason, Reply, Server, Turn};
 
 /// A failure of the master.
 #[derive(Debug)]
@@ -22,6 +22,7 @@ impl Controller {
         if *address == self.topology.master.address {
             let is_answer = matches!(reply, Reply::Answered { .. } | Reply::Denied(_));
             self.stage.master_answers = self.stage.master_answers.saturating_add(is_answer.into());
+            self.is_cut_off &= !is_answer;
         } else if let Reply::Answered { info, .. } = reply
             && let Some(last) = self.observed(address).and_then(|observed| observed.sample.as_ref())
             && info.is_linked()
@@ -34,6 +35,7 @@ impl Controller {
     }
 
     pub(super) fn diagnose(&mut self) {
+        self.note_new_links();
         let known = self.fault.take();
         let Some((reason, evidence)) = self.find_fault() else { return };
         let since = known.filter(|known| known.reason == reason).map_or(self.turn, |known| known.since);
@@ -49,14 +51,14 @@ impl Controller {
         let master = &self.topology.master;
         let (address, observed) = (&master.address, self.observed(&master.address)?);
         if let Some(evidence) = observed.death()
-            && !self.has_linked_replica()
+            && !self.topology.replicas.iter().any(|replica| self.is_linked_to_master(replica))
+            && !self.awaits_witness()
         {
             return Some((Reason::Refused, evidence.to_owned()));
         }
-        let silence = self.master_silence();
-        if silence >= self.options.down_after && !silence.is_zero() {
+        if self.is_master_overdue() && !self.awaits_witness() {
             let error = observed.failure.as_ref().map(|error| format!("; last error: {error}")).unwrap_or_default();
-            let milliseconds = silence.as_millis();
+            let milliseconds = self.master_silence().as_millis();
             let evidence = format!("no answer from {address} and no data at its replicas for {milliseconds} ms{error}");
             return Some((Reason::Silent, evidence));
         }
@@ -74,16 +76,21 @@ impl Controller {
     }
 
     /// The time since the master last answered this member, or sent data to a replica.
-    fn master_silence(&self) -> Duration {
+    pub(super) fn master_silence(&self) -> Duration {
         let silence = self.silence(&self.topology.master.address);
         self.progress_at.map_or(silence, |time| silence.min(self.now.saturating_sub(time)))
     }
 
-    /// Whether a replica is linked to the master itself. It may know the master by another name, but not as one of the replicas.
-    fn has_linked_replica(&self) -> bool {
+    /// Whether the master has been silent for `down-after-milliseconds`.
+    pub(super) fn is_master_overdue(&self) -> bool {
+        let silence = self.master_silence();
+        silence >= self.options.down_after && !silence.is_zero()
+    }
+
+    /// Whether the replica is linked to the master itself. It may know the master by another name, but not as one of the replicas.
+    pub(super) fn is_linked_to_master(&self, replica: &Server) -> bool {
         let Controller { topology, options, .. } = self;
-        let infos = topology.replicas.iter().filter_map(|replica| self.recent_info(replica, options.answer_wait()));
-        infos.filter(|info| info.is_linked()).any(|info| {
+        self.recent_info(replica, options.answer_wait()).filter(|info| info.is_linked()).is_some_and(|info| {
             let is_chained = topology.replicas.iter().any(|replica| info.follows(&replica.address));
             info.follows(&topology.master.address) || (info.replication_id == topology.replication_id && !is_chained)
         })

@@ -44,12 +44,22 @@ impl Options {
         self.down_after.min(Duration::from_secs(2))
     }
 
+    /// The time that a replica has to link again. Before Redis 6.2, it can wait a second before it connects.
+    pub(super) fn relink_wait(&self) -> Duration {
+        (self.down_after / 4).clamp(Duration::from_millis(250), Duration::from_millis(1250))
+    }
+
     /// A replica without a link for this time is not promoted, as in Sentinel.
     pub(super) fn stale_after(&self) -> Duration {
         self.down_after.saturating_mul(10)
     }
 
-    /// The timeout of a request. A new connection after it finds a healed network sooner than TCP's retransmissions.
+    /// The timeout on an open connection. A firewall may have dropped only that one, so a new one is tried within `down_after`.
+    pub(super) fn connection_timeout(&self) -> Duration {
+        (self.down_after / 2).clamp(Duration::from_millis(100), self.request_timeout())
+    }
+
+    /// The timeout of other requests. A new connection after it finds a healed network sooner than TCP's retransmissions.
     pub(super) fn request_timeout(&self) -> Duration {
         self.down_after.clamp(Duration::from_secs(3), Duration::from_secs(10))
     }
@@ -205,6 +215,8 @@ pub(crate) enum Command {
     Repoint(Address),
     /// Sets `min-replicas-to-write`.
     Fence(bool),
+    /// Makes a replica close its link, and connect to its master again.
+    Relink,
 }
 
 /// The words of one request to a server.
@@ -233,13 +245,14 @@ impl Command {
                 vec![words("CONFIG SET min-slaves-max-lag 1"), words("CONFIG SET min-slaves-to-write 1")]
             }
             Command::Fence(false) => vec![words("CONFIG SET min-slaves-to-write 0")],
+            Command::Relink => vec![words("CLIENT KILL TYPE master")],
         }
     }
 
     /// Whether `info` shows the effect of the command.
     pub(super) fn shows_in(&self, info: &Info) -> bool {
         match self {
-            Command::Pause(_) | Command::Unpause => true,
+            Command::Pause(_) | Command::Unpause | Command::Relink => true,
             Command::Demote => info.is_detached(),
             Command::Promote { .. } => info.is_master(),
             Command::Repoint(master) => info.follows(master),
@@ -251,7 +264,7 @@ impl Command {
     pub(crate) fn afterwards(&self) -> Vec<Words> {
         let lines: &[&str] = match self {
             // A demoted master that restarts must not read "replica of nothing" in its file.
-            Command::Pause(_) | Command::Unpause | Command::Demote => &[],
+            Command::Pause(_) | Command::Unpause | Command::Demote | Command::Relink => &[],
             Command::Promote { lifts_fence: true } => {
                 &["CONFIG SET min-slaves-to-write 0", "CLIENT UNPAUSE", "CONFIG REWRITE"]
             }

@@ -31,6 +31,7 @@ mod repair;
 #[cfg(test)]
 mod tests;
 mod topology;
+mod witnesses;
 
 use std::collections::BTreeMap;
 use std::mem::take;
@@ -64,6 +65,8 @@ pub(crate) struct Controller {
     fault: Option<Fault>,
     /// A time after which a replica still got data from the master.
     progress_at: Option<Duration>,
+    /// A replica has linked again since the master's last answer.
+    is_cut_off: bool,
     sentinels: Sentinels,
     /// The proof or commit under way.
     request: Option<Request>,
@@ -107,6 +110,7 @@ impl Controller {
             stage: Stage { began: now, ..Stage::default() },
             fault: None,
             progress_at: None,
+            is_cut_off: false,
             sentinels: Sentinels::default(),
             request: None,
             proven: 0,
@@ -197,7 +201,7 @@ impl Controller {
             self.alerted_at = self.now;
         }
         if is_switch {
-            (self.fault, self.progress_at) = (None, None);
+            (self.fault, self.progress_at, self.is_cut_off) = (None, None, false);
             self.servers.values_mut().for_each(|observed| observed.deviation = None);
         }
         self.topology = topology;
@@ -206,7 +210,7 @@ impl Controller {
     /// Each part may begin a request. The parts behind it then wait for the result.
     fn decide(&mut self) {
         self.obstacle = None;
-        for part in [Self::follow_sentinels, Self::fail_over, Self::repair, Self::update_servers] {
+        for part in [Self::follow_sentinels, Self::test_links, Self::fail_over, Self::repair, Self::update_servers] {
             if self.request.is_none() {
                 part(self);
             }
@@ -240,7 +244,8 @@ impl Controller {
         let Some(connection) = observed.connection else { return };
         if connection.proof_from <= self.proven {
             observed.begin(Some(command.clone()), self.turn, self.now);
-            let (server, timeout) = (address.clone(), self.options.request_timeout());
+            let (server, is_master) = (address.clone(), *address == self.topology.master.address);
+            let timeout = if is_master { self.options.connection_timeout() } else { self.options.request_timeout() };
             self.actions.push(Action::Send { server, connection: connection.number, command, timeout });
         } else if self.request.is_none() {
             self.request = Some(Request { turn: self.turn, topology: None });

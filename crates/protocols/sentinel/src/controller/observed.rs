@@ -47,6 +47,16 @@ pub(super) struct Done {
     pub(super) at: Duration,
 }
 
+/// The state of [`Command::Relink`] on a replica, during one silence of the master.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum LinkTest {
+    #[default]
+    Untested,
+    /// The replica closed its link at this time.
+    Closed(Duration),
+    Rejected,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Observed {
     pub(super) sample: Option<Sample>,
@@ -67,6 +77,7 @@ pub(super) struct Observed {
     pub(super) linked_at: Duration,
     /// Since this time, the server reports the role of a replica.
     pub(super) replica_since: Option<Duration>,
+    pub(super) link_test: LinkTest,
     /// The turn in which the server was first seen to differ from the row.
     pub(super) deviation: Option<Turn>,
     /// The last time at which the server rejected its promotion.
@@ -117,7 +128,8 @@ impl Observed {
 
     /// The times that a stall of the member moves.
     pub(super) fn timers(&mut self) -> impl Iterator<Item = &mut Duration> {
-        let optional = [self.silent_since.as_mut(), self.replica_since.as_mut()];
+        let closed_at = if let LinkTest::Closed(time) = &mut self.link_test { Some(time) } else { None };
+        let optional = [self.silent_since.as_mut(), self.replica_since.as_mut(), closed_at];
         optional.into_iter().flatten().chain([&mut self.linked_at, &mut self.process_since])
     }
 
@@ -210,6 +222,9 @@ impl Observed {
         let error = error.or_else(|| (!command.shows_in(info)).then(|| "INFO does not show the change".to_owned()));
         if error.is_some() && matches!(command, Command::Promote { .. }) {
             self.rejected_at = Some(now);
+        }
+        if command == Command::Relink {
+            self.link_test = if error.is_some() { LinkTest::Rejected } else { LinkTest::Closed(now) };
         }
         self.done = Some(Done { command, error, offset: info.offset, sent: pending.turn, at: now });
         self.send_failures = 0;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::{milliseconds, seconds};
 use crate::controller::{Address, Command, Info, Link, ListedReplica, Upstream, Words};
 
-/// A full copy waits for this time, and then takes it again.
+/// The transfer of a full copy takes this time.
 const COPY: Duration = Duration::from_secs(1);
 
 /// The address of the server with this index.
@@ -40,6 +40,10 @@ pub(super) struct Model {
     /// The writes. Their number is the offset.
     pub(super) data: Vec<u64>,
     pub(super) upstream: Option<Address>,
+    /// The master in its file.
+    pub(super) saved_upstream: Option<Address>,
+    /// The wait before the transfer of a full copy.
+    pub(super) sync_delay: Duration,
     pub(super) is_linked: bool,
     link_lost_at: Option<Duration>,
     pub(super) copy_began: Option<Duration>,
@@ -65,7 +69,8 @@ impl Model {
     /// A process without data. `name` is unique.
     pub(super) fn new(name: &str, upstream: Option<Address>) -> Model {
         let (run_id, history) = (format!("run {name}"), format!("history {name}"));
-        Model { run_id, history, upstream, priority: 100, ..Model::default() }
+        let saved_upstream = upstream.clone();
+        Model { run_id, history, upstream, saved_upstream, sync_delay: seconds(1), priority: 100, ..Model::default() }
     }
 
     pub(super) fn unlink(&mut self, now: Duration) {
@@ -84,7 +89,7 @@ impl Model {
 
     pub(super) fn promote(&mut self) {
         if self.upstream.take().is_some() {
-            let history = format!("{} + {}", self.history, self.run_id);
+            let history = format!("{} + {} at {}", self.history, self.run_id, self.data.len());
             self.previous = (replace(&mut self.history, history), self.data.len());
             (self.is_linked, self.link_lost_at, self.copy_began) = (false, None, None);
         }
@@ -101,11 +106,13 @@ impl Model {
                 ["SLAVEOF", "NO", "ONE"] => self.promote(),
                 ["SLAVEOF", host, port] => self.follow(Address::new(host, port.parse().unwrap()), now),
                 ["CLIENT", "KILL", "TYPE", "normal"] => self.connections.retain(|other| *other == connection),
+                ["CLIENT", "KILL", "TYPE", "master"] => self.unlink(now),
                 ["CLIENT", "PAUSE", time, "WRITE"] => self.paused_until = now + milliseconds(time.parse().unwrap()),
                 ["CLIENT", "UNPAUSE"] => self.paused_until = now,
                 ["CONFIG", "SET", "min-slaves-to-write", count] => self.is_fenced = count != "0",
                 ["CLIENT", "KILL", "TYPE", "pubsub"] | ["CLIENT", "KILL", "ADDR", _] => {}
-                ["CONFIG", "REWRITE"] | ["CONFIG", "SET", "min-slaves-max-lag", "1"] => {}
+                ["CONFIG", "REWRITE"] => self.saved_upstream.clone_from(&self.upstream),
+                ["CONFIG", "SET", "min-slaves-max-lag", "1"] => {}
                 _ => panic!("unknown request {words:?}"),
             }
         }
@@ -133,7 +140,7 @@ pub(super) fn info(servers: &[Model], index: usize, now: Duration) -> Info {
     let upstream = server.upstream.clone().map(|master| Upstream {
         master,
         link: if server.is_linked { Link::Up } else { down },
-        is_syncing: server.copy_began.is_some_and(|time| now >= time + COPY),
+        is_syncing: server.copy_began.is_some_and(|time| now >= time + server.sync_delay),
         offset,
         priority: server.priority,
         is_writable: server.is_writable,
@@ -172,10 +179,12 @@ pub(super) fn replicate(servers: &mut [Model], index: usize, now: Duration) -> b
         || replica.history == master.history
         || (replica.history == master.previous.0 && replica.data.len() <= master.previous.1);
     if !is_partial {
-        if now < *replica.copy_began.get_or_insert(now) + 2 * COPY {
+        if now < *replica.copy_began.get_or_insert(now) + replica.sync_delay + COPY {
             return false;
         }
         (replica.data, replica.previous) = (master.data.clone(), Default::default());
+    } else if replica.history != master.history {
+        replica.previous = (replica.history.clone(), replica.data.len());
     }
     replica.history.clone_from(&master.history);
     (replica.is_linked, replica.copy_began) = (true, None);

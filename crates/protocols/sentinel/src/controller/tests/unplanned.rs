@@ -59,6 +59,34 @@ fn trouble_between_the_leader_and_a_working_master_changes_nothing() {
 }
 
 #[test]
+fn an_idle_master_stays_while_a_replica_can_link_to_it_again() {
+    for access in [Access::Cut, Access::Rejected] {
+        let mut world = World::new(2);
+        world.is_writing = false;
+        // The first replica is cut off too, and has not noticed it.
+        (world.servers[0].access, world.commands) = (access, Vec::new());
+        world.until(seconds(7), |world| !world.commands.is_empty());
+        world.servers[1].cannot_link = true;
+        let version = world.row.version;
+        world.run(seconds(30));
+        assert_eq!((world.row.version, world.full_copies), (version, 0), "{access:?}: {:?}", world.records);
+        let tests = world.commands.iter().filter(|sent| **sent == (2, Command::Relink)).count();
+        assert_eq!(tests, 3, "{:?}", world.commands);
+
+        world.servers[0].is_hung = true;
+        world.until(seconds(14), |world| world.master() != 0);
+    }
+}
+
+#[test]
+fn a_replica_that_rejects_the_test_of_its_link_delays_no_failover() {
+    let mut world = World::new(1);
+    world.servers[1].forbidden.push("CLIENT KILL TYPE master");
+    world.servers[0].is_hung = true;
+    world.until(milliseconds(6400), |world| world.master() == 1);
+}
+
+#[test]
 fn a_wrong_password_is_an_obstacle() {
     let mut world = World::new(1);
     world.servers[0].access = Access::WrongPassword;
@@ -96,7 +124,7 @@ fn a_hung_master_is_replaced_after_down_after_and_repointed_as_it_wakes() {
     world.servers[0].is_hung = true;
     world.run(seconds(5));
     assert_eq!(world.steps, 0);
-    world.until(milliseconds(1300), |world| world.master() == 1);
+    world.until(milliseconds(2700), |world| world.master() == 1);
     world.run(seconds(3));
     world.servers[0].is_hung = false;
     world.until(milliseconds(50), |world| world.servers[0].upstream == Some(address(1)));
@@ -108,7 +136,7 @@ fn a_hung_master_is_replaced_after_down_after_and_repointed_as_it_wakes() {
 fn a_master_that_wakes_before_the_switch_keeps_its_role_and_its_writes() {
     let mut world = World::new(2);
     world.servers[0].is_hung = true;
-    world.until(seconds(7), |world| world.phase() == Some(Phase::Promoting));
+    world.until(seconds(8), |world| world.phase() == Some(Phase::Promoting));
     world.servers[0].is_hung = false;
     world.settle();
     assert_eq!((world.master(), world.lost(), world.row.epoch), (0, 0, 0));
@@ -241,6 +269,19 @@ fn a_restarted_master_stays_if_its_replicas_have_copied_it() {
     assert!(world.recorded("kept the restarted master") && world.commands.is_empty());
     world.kill(0);
     world.until(seconds(1), |world| world.master() == 1);
+}
+
+#[test]
+fn a_restarted_master_that_answers_first_after_a_partition_wipes_no_replica() {
+    let mut world = World::new(2);
+    world.servers.iter_mut().for_each(|server| server.access = Access::Cut);
+    world.run(seconds(10));
+    let data = world.servers[1].data.clone();
+    world.restart(0, None);
+    world.run(milliseconds(300));
+    world.servers.iter_mut().for_each(|server| server.access = Access::Open);
+    world.settle();
+    assert!(world.servers.iter().all(|server| server.data.starts_with(&data)));
 }
 
 #[test]
