@@ -108,11 +108,15 @@ pub(crate) fn observed(observed: &SetObservations) -> Vec<String> {
     let heard = observed.foreign_sentinel_heard.iter();
     let heard =
         heard.map(|time| format!("The last hello of a Redis Sentinel came {} s ago.", time.elapsed().as_secs()));
+    let unheard = observed
+        .hello_error
+        .iter()
+        .map(|error| format!("The leader cannot subscribe to __sentinel__:hello at {}.", error.trim_end_matches('.')));
     let errors = observed.servers.iter().filter_map(|(address, server)| {
         Some(format!(
             "The leader's last request to {address} failed: {}.",
             server.error.as_ref()?.trim_end_matches('.')
         ))
     });
-    obstacle.chain(heard).chain(errors.take(LISTED_MAX)).collect()
+    obstacle.chain(heard).chain(unheard).chain(errors.take(LISTED_MAX)).collect()
 }

@@ -9,7 +9,10 @@ use frontend::{MetricsPage, ProtocolView};
 use state::State;
 
 use crate::browser::SentinelBrowser;
-use crate::browser::labels::{DOWN_REPLICAS, FOLLOWING_SETS, SERVER_ERRORS, SETS_WITHOUT_MASTER, SETS_WITHOUT_REPLICA};
+use crate::browser::labels::{
+    DOWN_REPLICAS, FOLLOWING_SETS, SERVER_ERRORS, SETS_WITHOUT_MASTER, SETS_WITHOUT_REPLICA, UNHEARD_SETS,
+    UNMONITORED_SETS,
+};
 use crate::controller::{Mode, Phase, Server, Topology};
 use crate::driver::SetObservations;
 use crate::serve::Shared;
@@ -24,18 +27,25 @@ impl ProtocolView for Shared {
             DOWN_REPLICAS.warning(),
             FOLLOWING_SETS.warning(),
         ];
-        let (mut replicas, mut errors) = (0, SERVER_ERRORS.warning().local());
+        let (mut replicas, mut errors, mut unheard) =
+            (0, SERVER_ERRORS.warning().local(), UNHEARD_SETS.warning().local());
         for (name, ReplicaSet { topology, .. }) in sets(&view, &[]) {
             replicas += topology.replicas.len();
             for (problem, _) in problems.iter_mut().zip(problems_of(&topology)).filter(|(_, is_open)| *is_open) {
                 problem.add(|| name.clone());
             }
-            if self.observations.of_set(name.as_bytes()).is_some_and(|observed| has_errors(&topology, &observed)) {
+            let Some(observed) = self.observations.of_set(name.as_bytes()) else { continue };
+            if observed.hello_error.is_some() && observed.servers.values().any(|server| server.is_connected) {
+                unheard.add(|| name.clone());
+            }
+            if has_errors(&topology, &observed) {
                 errors.add(|| name);
             }
         }
+        let unmonitored = if self.unmonitored().is_some() { view.len(SETS) as u64 } else { 0 };
         let figures = Summary::default().figure("sets", view.len(SETS)).figure("replicas", replicas);
-        problems.into_iter().chain([errors]).fold(figures, Summary::problem)
+        let figures = figures.problem(UNMONITORED_SETS.critical().with_count(unmonitored));
+        problems.into_iter().chain([errors, unheard]).fold(figures, Summary::problem)
     }
 
     fn metrics(&self, page: &mut MetricsPage) {

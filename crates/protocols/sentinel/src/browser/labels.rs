@@ -50,6 +50,24 @@ pub(crate) const SERVER_ERRORS: ProblemLabel = ProblemLabel {
     ),
 };
 
+pub(crate) const UNHEARD_SETS: ProblemLabel = ProblemLabel {
+    kind: "sets_without_hello_channel",
+    text: Text::new("replica sets in which running Sentinels go unnoticed", "无法发现运行中 Sentinel 的主从组"),
+    advice: Text::new(
+        "Read the error in conclave why. Allow +subscribe and &__sentinel__:hello in the ACL of the servers.",
+        "请在 conclave why 中查看错误，并在服务器的 ACL 中允许 +subscribe 和 &__sentinel__:hello。",
+    ),
+};
+
+pub(crate) const UNMONITORED_SETS: ProblemLabel = ProblemLabel {
+    kind: "unmonitored_sets",
+    text: Text::new("replica sets that the leader does not monitor", "Leader 未监控的主从组"),
+    advice: Text::new(
+        "The leader has no members.sentinel, so no failover happens. Give each voter that address.",
+        "Leader 没有配置 members.sentinel，因此不会发生故障转移。请为每个有投票权的节点配置该地址。",
+    ),
+};
+
 pub(crate) const LABELS: Labels = Labels {
     fields: &[
         ("auth_user", Text::new("ACL user", "ACL 用户")),
@@ -81,5 +99,13 @@ pub(crate) const LABELS: Labels = Labels {
         ("run_id", Text::new("Run ID", "运行 ID")),
         ("sets", Text::new("Replica sets", "主从组")),
     ],
-    problems: &[SETS_WITHOUT_MASTER, SETS_WITHOUT_REPLICA, DOWN_REPLICAS, FOLLOWING_SETS, SERVER_ERRORS],
+    problems: &[
+        UNMONITORED_SETS,
+        SETS_WITHOUT_MASTER,
+        SETS_WITHOUT_REPLICA,
+        DOWN_REPLICAS,
+        FOLLOWING_SETS,
+        SERVER_ERRORS,
+        UNHEARD_SETS,
+    ],
 };

@@ -6,7 +6,6 @@ use std::io;
 use resp::{ReplyReader, Value, printable, write_command};
 use tls::MaybeTls;
 use tokio::io::AsyncWriteExt as _;
-use tokio::sync::OwnedSemaphorePermit;
 
 use super::{encryption, parse};
 use crate::controller::{Command, Info};
@@ -51,7 +50,7 @@ impl Access {
     }
 
     /// The text of a server's error, without the secrets that the server repeats in it.
-    fn shown(&self, error: &str) -> String {
+    pub(super) fn shown(&self, error: &str) -> String {
         // The server cuts long arguments, so a search for the whole secret could miss them.
         let text = if error.starts_with("ERR unknown command") { "ERR unknown command" } else { error };
         let secrets = self.renamed_commands.values().chain([&self.password]).filter(|secret| !secret.is_empty());
@@ -89,12 +88,13 @@ pub(super) struct Connection {
     replies: ReplyReader,
     /// The error of `AUTH`. It matters only if the server then refuses a command: a server without a password refuses `AUTH` too.
     login_error: Option<String>,
-    _permit: OwnedSemaphorePermit,
+    /// The request of a poll. The first one asks for all sections, and its reply shows whether the server takes a list of them.
+    poll: &'static [&'static str],
 }
 
 impl Connection {
-    pub(super) fn new(number: u64, stream: MaybeTls, reply_bytes: usize, permit: OwnedSemaphorePermit) -> Connection {
-        Connection { number, stream, replies: ReplyReader::new(reply_bytes), login_error: None, _permit: permit }
+    pub(super) fn new(number: u64, stream: MaybeTls, reply_bytes: usize) -> Connection {
+        Connection { number, stream, replies: ReplyReader::new(reply_bytes), login_error: None, poll: &["INFO"] }
     }
 
     /// Sends the password if the set has one, and names the connection.
@@ -115,8 +115,11 @@ impl Connection {
     /// Sends `INFO`.
     pub(super) async fn info(&mut self, access: &Access) -> Result<Info, LinkError> {
         let mut pipeline = Pipeline::new(access);
-        pipeline.push(&["INFO"]);
+        pipeline.push(self.poll);
         let replies = self.exchange(&pipeline).await?;
+        if self.poll != parse::SHORT_INFO && replies[0].as_str().is_some_and(parse::takes_sections) {
+            self.poll = parse::SHORT_INFO;
+        }
         self.read_info(&replies[0], access)
     }
 
@@ -126,17 +129,36 @@ impl Connection {
         command: &Command,
         access: &Access,
     ) -> Result<(Info, Option<String>), LinkError> {
+        let (mut info, mut errors) = self.attempt(command, access, true).await?;
+        // At `maxmemory`, Redis 7.0 queues no command at all. It checks the rights first, so no request can fail alone for lack of them.
+        if matches!(&errors[..], [queued @ .., _] if !queued.is_empty() && queued.iter().all(|error| error.starts_with("OOM ")))
+        {
+            (info, errors) = self.attempt(command, access, false).await?;
+        }
+        Ok((self.read_info(&info, access)?, errors.into_iter().next()))
+    }
+
+    /// The reply to `INFO`, and the errors that count.
+    async fn attempt(
+        &mut self,
+        command: &Command,
+        access: &Access,
+        is_atomic: bool,
+    ) -> Result<(Value, Vec<String>), LinkError> {
+        let mut requests = command.transaction();
+        if is_atomic {
+            requests.insert(0, vec!["MULTI".to_owned()]);
+            requests.push(vec!["EXEC".to_owned()]);
+        }
         let mut pipeline = Pipeline::new(access);
-        pipeline.push(&["MULTI"]);
-        command.transaction().iter().for_each(|words| pipeline.push(words));
-        pipeline.push(&["EXEC"]);
-        let counted = pipeline.requests;
-        command.afterwards().iter().for_each(|words| pipeline.push(words));
+        requests.iter().chain(&command.afterwards()).for_each(|words| pipeline.push(words));
         pipeline.push(&["INFO"]);
-        let replies = self.exchange(&pipeline).await?;
-        let results = replies[counted - 1].as_array().unwrap_or_default();
-        let error = replies[..counted].iter().chain(results).find_map(Value::as_error).map(|error| access.shown(error));
-        Ok((self.read_info(&replies[replies.len() - 1], access)?, error))
+        let mut replies = self.exchange(&pipeline).await?;
+        let info = replies.pop().expect("each request has a reply");
+        let counted = &replies[..requests.len()];
+        let results = counted.last().and_then(Value::as_array).unwrap_or_default();
+        let errors = counted.iter().chain(results).filter_map(Value::as_error).map(|error| access.shown(error));
+        Ok((info, errors.collect()))
     }
 
     /// Writes the requests without reading a reply.

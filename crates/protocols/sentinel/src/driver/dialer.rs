@@ -8,10 +8,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use frontend::failure_detector::Outcome;
-use node::FileBudget;
+use frontend::{BudgetPermit, Scope};
 use tls::MaybeTls;
 use tokio::net::TcpStream;
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
@@ -26,6 +26,8 @@ const LOOKUPS_MAX: usize = 64;
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(1);
 /// The time for one probe of the failure detector.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The probes beyond the budget. The member's reserve of open files has room for them.
+const SPARE_PROBES: usize = 4;
 /// `ENFILE` and `EMFILE`: the member has no file descriptor left.
 const TOO_MANY_FILES: [i32; 2] = [23, 24];
 
@@ -37,31 +39,61 @@ pub(crate) struct Dialer {
     connections_max: usize,
     reply_bytes: usize,
     lookups: Arc<Semaphore>,
+    spare_probes: Arc<Semaphore>,
     last_number: Arc<AtomicU64>,
 }
+
+/// The right to one socket at a time, in `sentinel.server_connections` and in the member's budget of connections.
+///
+/// A task keeps it between two connections. Each failover closes some, and clients must not take their place.
+#[derive(Default)]
+pub(super) struct Slot(Option<(OwnedSemaphorePermit, Option<BudgetPermit>)>);
 
 impl Dialer {
     /// Reads the files for TLS, which are relative to `base`.
     pub(crate) fn open(settings: &DriverSettings, base: &Path) -> Result<Dialer, String> {
-        let connections_max = settings.connections.min(FileBudget::of_process().clients / 2);
+        let connections_max = settings.connections;
         Ok(Dialer {
             encryption: Encryption::open(settings, base)?.map(Arc::new),
             connections: Arc::new(Semaphore::new(connections_max)),
             connections_max,
             reply_bytes: settings.reply_bytes,
             lookups: Arc::new(Semaphore::new(LOOKUPS_MAX)),
+            spare_probes: Arc::new(Semaphore::new(SPARE_PROBES)),
             last_number: Arc::default(),
         })
     }
 
-    /// A new connection, with a number that no other one has. The caller limits the time.
-    pub(super) async fn connect(&self, address: &Address) -> Result<Connection, LinkError> {
-        let permit = Arc::clone(&self.connections).try_acquire_owned().map_err(|_| {
-            LinkError::Denied(format!(
-                "too many connections to servers: the limit is {}. Raise sentinel.server_connections, or the limit on open files",
-                self.connections_max
-            ))
-        })?;
+    /// Fills an empty slot. Servers get at most half of the budget, so that clients can still ask for the masters.
+    fn fill(&self, slot: &mut Slot) -> Result<(), LinkError> {
+        if slot.0.is_some() {
+            return Ok(());
+        }
+        let scope = Scope::current();
+        let half = scope.as_ref().map_or(usize::MAX, |scope| scope.connections.limit() / 2);
+        let permit = Arc::clone(&self.connections).try_acquire_owned().ok();
+        let Some(permit) = permit.filter(|_| self.connections_max - self.connections.available_permits() <= half)
+        else {
+            let keys = if half < self.connections_max {
+                "limits.client_connections and the limit on open files"
+            } else {
+                "sentinel.server_connections"
+            };
+            let limit = half.min(self.connections_max);
+            return Err(LinkError::Denied(format!(
+                "too many connections to servers: the limit is {limit}. Raise {keys}"
+            )));
+        };
+        let admit = |scope: Arc<Scope>| {
+            scope.connections.admit().ok_or_else(|| LinkError::Denied(scope.connections.refusal(scope.name)))
+        };
+        slot.0 = Some((permit, scope.map(admit).transpose()?));
+        Ok(())
+    }
+
+    /// A new connection, with a number that no other one has. The caller has closed the slot's last one, and limits the time.
+    pub(super) async fn connect(&self, address: &Address, slot: &mut Slot) -> Result<Connection, LinkError> {
+        self.fill(slot)?;
         let socket = self.socket(address).await?;
         socket.set_nodelay(true)?;
         let stream = match &self.encryption {
@@ -69,11 +101,13 @@ impl Dialer {
             None => MaybeTls::Plain(socket),
         };
         let number = self.last_number.fetch_add(1, Ordering::Relaxed) + 1;
-        Ok(Connection::new(number, stream, self.reply_bytes, permit))
+        Ok(Connection::new(number, stream, self.reply_bytes))
     }
 
-    /// Opens a socket and closes it at once.
+    /// Opens a socket and closes it at once. While the member's budget is full, it waits for one of a few spare sockets.
     pub(super) async fn probe(&self, address: &Address) -> Outcome {
+        let permit = Scope::current().and_then(|scope| scope.connections.admit());
+        let _spare = if permit.is_none() { self.spare_probes.acquire().await.ok() } else { None };
         match timeout(PROBE_TIMEOUT, self.socket(address)).await {
             Ok(Ok(_)) => Outcome::Answered,
             Ok(Err(LinkError::Refused)) => Outcome::Refused,

@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use resp::Value;
 use tokio::sync::mpsc::Sender;
-use tokio::sync::watch::Receiver;
+use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
 use super::connection::{Access, Connection, LinkError, Pipeline};
+use super::dialer::Slot;
 use super::{Dialer, parse};
 use crate::controller::{Address, Input};
 
@@ -25,7 +26,7 @@ const PING_AFTER: Duration = Duration::from_secs(1);
 const RESUBSCRIBE_PAUSE: Duration = Duration::from_millis(50);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// The time after which a refused subscription is tried again.
-const REFUSAL_PAUSE: Duration = Duration::from_secs(60);
+const REFUSAL_PAUSE: Duration = Duration::from_secs(30);
 
 /// The servers that can carry the subscription.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -35,55 +36,107 @@ pub(super) struct Sources {
     pub(super) access: Arc<Access>,
 }
 
-/// Keeps one subscription, on the next server after each failure. Ends with the sender of `sources`.
-pub(super) async fn listen(
-    dialer: Dialer,
-    mut sources: Receiver<Sources>,
-    inputs: Sender<Input>,
-    subscribe_timeout: Duration,
-) {
-    let mut has_warned = false;
-    for attempt in 0_usize.. {
-        let known = sources.wait_for(|sources| !sources.servers.is_empty()).await.map(|known| known.clone());
-        let Ok(Sources { servers, access }) = known else { return };
-        let server = &servers[attempt % servers.len()];
-        let Ok(Ok(subscribed)) = timeout(subscribe_timeout, Box::pin(subscribe(&dialer, server, &access))).await else {
-            sleep(RETRY_PAUSE).await;
-            continue;
-        };
-        if subscribed.is_none() && !std::mem::replace(&mut has_warned, true) {
-            warn!(%server, "the Redis server refuses SUBSCRIBE {CHANNEL}, so running Sentinels go unnoticed. Allow it in the ACL");
-        }
-        // Sends fail only if the set is gone, and then `sources` ends too.
-        let _ = inputs.send(Input::Listening(true)).await;
-        let is_outdated = |now: &Sources| !now.servers.contains(server) || now.access != access;
-        let outdated = async { drop(sources.wait_for(is_outdated).await) };
-        tokio::select! {
-            () = outdated => {}
-            () = forward(subscribed, &access, &inputs) => {}
-        }
-        let _ = inputs.send(Input::Listening(false)).await;
-        sleep(RESUBSCRIBE_PAUSE).await;
-    }
+/// The task that keeps the subscription of one set.
+pub(super) struct Listener {
+    pub(super) dialer: Dialer,
+    pub(super) inputs: Sender<Input>,
+    /// The reason why there is no subscription, after each server was tried. An [`Input::Listening`] follows each change.
+    pub(super) error: watch::Sender<Option<String>>,
+    pub(super) subscribe_timeout: Duration,
 }
 
-/// `None`: the server does not allow the command or the channel.
-async fn subscribe(dialer: &Dialer, server: &Address, access: &Access) -> Result<Option<Connection>, LinkError> {
-    let mut connection = dialer.connect(server).await?;
-    connection.log_in(access).await?;
-    let mut pipeline = Pipeline::new(access);
-    pipeline.push(&["SUBSCRIBE", CHANNEL]);
-    connection.send(&pipeline).await?;
-    match connection.receive().await?.as_error() {
-        None => Ok(Some(connection)),
-        Some(error) if error.starts_with("NOPERM") || error.starts_with("ERR unknown command") => Ok(None),
-        Some(_) => Err(LinkError::Failed("SUBSCRIBE fails".to_owned())),
+/// The reason why a server carries no subscription.
+struct Failure {
+    text: String,
+    /// The server does not allow the command or the channel.
+    is_forbidden: bool,
+}
+
+impl Listener {
+    /// Keeps one subscription, on the next server after each failure. Ends with the sender of `sources`.
+    pub(super) async fn run(self, mut sources: watch::Receiver<Sources>) {
+        let (mut slot, mut next) = (Slot::default(), 0);
+        loop {
+            let known = sources.wait_for(|sources| !sources.servers.is_empty()).await.map(|known| known.clone());
+            let Ok(known) = known else { return };
+            match self.subscribe_anywhere(&known, &mut next, &mut slot).await {
+                Ok((server, connection)) => {
+                    self.error.send_replace(None);
+                    self.tell(true).await;
+                    let is_outdated = |now: &Sources| !now.servers.contains(server) || now.access != known.access;
+                    tokio::select! {
+                        () = async { drop(sources.wait_for(is_outdated).await) } => {}
+                        () = forward(connection, &known.access, &self.inputs) => {}
+                    }
+                    self.tell(false).await;
+                    sleep(RESUBSCRIBE_PAUSE).await;
+                }
+                Err(Failure { text, is_forbidden }) => {
+                    if self.error.send_replace(Some(text.clone())).is_none() && is_forbidden {
+                        warn!(error = %text, "cannot subscribe to {CHANNEL}, so running Sentinels go unnoticed. Allow it in the ACL");
+                    }
+                    // A set without any failover is worse than one that cannot hear Sentinels.
+                    self.tell(is_forbidden).await;
+                    let pause = if is_forbidden { REFUSAL_PAUSE } else { RETRY_PAUSE };
+                    drop(timeout(pause, sources.wait_for(|now| *now != known)).await);
+                }
+            }
+        }
+    }
+
+    async fn tell(&self, is_listening: bool) {
+        // It fails only if the set is gone, and then the sources end too.
+        let _ = self.inputs.send(Input::Listening(is_listening)).await;
+    }
+
+    /// Tries each server, since each has its own ACL. The failure is a forbidden one only if all are.
+    async fn subscribe_anywhere<'a>(
+        &self,
+        Sources { servers, access }: &'a Sources,
+        next: &mut usize,
+        slot: &mut Slot,
+    ) -> Result<(&'a Address, Connection), Failure> {
+        let mut failure = Failure { text: String::new(), is_forbidden: true };
+        for _ in servers {
+            let server = &servers[*next % servers.len()];
+            *next = next.wrapping_add(1);
+            let result = timeout(self.subscribe_timeout, Box::pin(self.subscribe(server, access, slot))).await;
+            let (error, is_forbidden) = match result {
+                Ok(Ok((connection, reply))) => match reply.as_error() {
+                    None => return Ok((server, connection)),
+                    Some(error) => {
+                        (access.shown(error), error.starts_with("NOPERM") || error.starts_with("ERR unknown command"))
+                    }
+                },
+                Ok(Err(error)) => (error.to_string(), false),
+                Err(_) => (format!("no reply within {} ms", self.subscribe_timeout.as_millis()), false),
+            };
+            if failure.is_forbidden {
+                failure = Failure { text: format!("{server}: {error}"), is_forbidden };
+            }
+        }
+        Err(failure)
+    }
+
+    /// A new connection, and its reply to `SUBSCRIBE`.
+    async fn subscribe(
+        &self,
+        server: &Address,
+        access: &Access,
+        slot: &mut Slot,
+    ) -> Result<(Connection, Value), LinkError> {
+        let mut connection = self.dialer.connect(server, slot).await?;
+        connection.log_in(access).await?;
+        let mut pipeline = Pipeline::new(access);
+        pipeline.push(&["SUBSCRIBE", CHANNEL]);
+        connection.send(&pipeline).await?;
+        let reply = connection.receive().await?;
+        Ok((connection, reply))
     }
 }
 
 /// Passes on the messages, until the connection fails or the server hangs.
-async fn forward(connection: Option<Connection>, access: &Access, inputs: &Sender<Input>) {
-    let Some(mut connection) = connection else { return sleep(REFUSAL_PAUSE).await };
+async fn forward(mut connection: Connection, access: &Access, inputs: &Sender<Input>) {
     let mut ping = Pipeline::new(access);
     ping.push(&["PING"]);
     let mut is_pinged = false;

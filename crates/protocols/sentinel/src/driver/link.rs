@@ -9,6 +9,7 @@ use tokio::time::timeout;
 
 use super::Dialer;
 use super::connection::{Access, Connection, LinkError};
+use super::dialer::Slot;
 use super::liveness::Watch;
 use crate::controller::{Address, Command, Info, Input, Reply};
 
@@ -25,13 +26,14 @@ pub(super) struct ServerLink {
     dialer: Dialer,
     address: Address,
     watch: Watch,
+    slot: Slot,
     /// The connection, with the options of its login.
     connection: Option<(Connection, Arc<Access>)>,
 }
 
 impl ServerLink {
     pub(super) fn new(dialer: Dialer, address: Address, watch: Watch) -> ServerLink {
-        ServerLink { dialer, address, watch, connection: None }
+        ServerLink { dialer, address, watch, slot: Slot::default(), connection: None }
     }
 
     /// Answers each job with one [`Input::Reply`], in which `is_foreign` is false. Ends with either queue.
@@ -89,7 +91,7 @@ impl ServerLink {
             open
         } else {
             // Few polls connect, so the future of each link stays small.
-            let mut connection = Box::pin(self.dialer.connect(&self.address)).await?;
+            let mut connection = Box::pin(self.dialer.connect(&self.address, &mut self.slot)).await?;
             connection.log_in(&job.access).await?;
             connection
         };

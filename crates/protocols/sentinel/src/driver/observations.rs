@@ -20,6 +20,8 @@ pub(crate) struct SetObservations {
     pub(crate) servers: BTreeMap<String, Observed>,
     /// The time of the last hello message of a Redis Sentinel.
     pub(crate) foreign_sentinel_heard: Option<Instant>,
+    /// The reason why the member cannot subscribe to these messages.
+    pub(crate) hello_error: Option<String>,
     /// The reason why a needed failover or repair does not happen now.
     pub(crate) obstacle: Option<String>,
 }

@@ -7,6 +7,9 @@ use crate::controller::{Address, Hello, Info, Link, ListedReplica, Upstream};
 /// The longest host, run ID or replication ID.
 const WORD_BYTES_MAX: usize = 255;
 
+/// The request for only the sections that [`info`] reads. The whole `INFO` is more than twice as long, and costs a server more CPU time.
+pub(super) const SHORT_INFO: &[&str] = &["INFO", "server", "persistence", "replication", "keyspace"];
+
 /// The fields of `INFO`, each name with its value.
 struct Fields<'a>(Vec<(&'a str, &'a str)>);
 
@@ -52,6 +55,12 @@ pub(super) fn info(text: &str) -> Result<Info, &'static str> {
         is_fenced: fields.get("min_slaves_good_slaves").is_some(),
         has_keys: fields.numbered("db").next().is_some(),
     })
+}
+
+/// Whether the server with this `INFO` takes [`SHORT_INFO`]. Before Redis 7, `INFO` takes one section at most.
+pub(super) fn takes_sections(text: &str) -> bool {
+    let version = text.lines().find_map(|line| line.strip_prefix("redis_version:"));
+    version.and_then(|version| version.split('.').next()?.parse::<u32>().ok()).is_some_and(|major| major >= 7)
 }
 
 fn upstream(fields: &Fields<'_>) -> Result<Upstream, &'static str> {

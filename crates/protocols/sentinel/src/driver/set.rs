@@ -13,7 +13,7 @@ use tokio::time::{sleep, sleep_until};
 use tracing::{debug, info};
 
 use super::connection::Access;
-use super::hello::{self, Sources};
+use super::hello::{Listener, SUBSCRIBE_TIMEOUT, Sources};
 use super::link::{Job, ServerLink};
 use super::observations::Entry;
 use super::{RETRY_PAUSE, Term};
@@ -40,6 +40,7 @@ struct SetDriver {
     /// The servers that answered their last request, and belong to no other set.
     answering: BTreeSet<Address>,
     sources: watch::Sender<Sources>,
+    hello_error: watch::Receiver<Option<String>>,
     tasks: JoinSet<()>,
     observations: Entry,
 }
@@ -49,7 +50,10 @@ pub(super) async fn run(term: Term, name: Vec<u8>, row: ReplicaSet, changed: Arc
     let (inputs, queue) = mpsc::channel(INPUTS_MAX);
     let (sources, known_sources) = watch::channel(Sources::default());
     let mut tasks = JoinSet::new();
-    tasks.spawn(hello::listen(term.dialer.clone(), known_sources, inputs.clone(), hello::SUBSCRIBE_TIMEOUT));
+    let (error, hello_error) = watch::channel(None);
+    let listener =
+        Listener { dialer: term.dialer.clone(), inputs: inputs.clone(), error, subscribe_timeout: SUBSCRIBE_TIMEOUT };
+    tasks.spawn(listener.run(known_sources));
     let options = term.settings.controller_options(&row.options);
     let began = Instant::now();
     let driver = SetDriver {
@@ -65,6 +69,7 @@ pub(super) async fn run(term: Term, name: Vec<u8>, row: ReplicaSet, changed: Arc
         links: BTreeMap::new(),
         answering: BTreeSet::new(),
         sources,
+        hello_error,
         tasks,
     };
     driver.run(queue, &changed).await;
@@ -113,6 +118,7 @@ impl SetDriver {
                 self.observations.lock().servers.entry(address.to_string()).or_default().is_connected = false;
             }
             Input::Hello(_) => self.observations.lock().foreign_sentinel_heard = Some(Instant::now()),
+            Input::Listening(_) => self.observations.lock().hello_error.clone_from(&self.hello_error.borrow()),
             _ => {}
         }
         self.step(input);

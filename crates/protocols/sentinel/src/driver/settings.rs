@@ -49,7 +49,7 @@ pub(crate) const KEYS: &[SettingKey<Settings>] = &[
         Kind::Count(Number::Word(|s| &mut s.driver.connections), 1, 1_000_000),
         Presence::Default,
         "Maximum number of the leader's connections to servers: one for each server, and one for each set. \
-         They take at most half of the limit on open files. Further servers are not monitored.",
+         They count in `limits.client_connections`, and take at most half of it. Further servers are not monitored.",
     ),
     key(
         "sentinel.server_reply_bytes",

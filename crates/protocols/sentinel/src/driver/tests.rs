@@ -4,13 +4,14 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use frontend::{ConnectionBudget, Scope};
 use resp::{ReplyReader, Value, Version};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, watch};
 
 use super::connection::Access;
-use super::hello::{self, Sources};
+use super::hello::{Listener, Sources};
 use super::link::{Job, ServerLink};
 use super::liveness::Liveness;
 use super::{Dialer, DriverSettings};
@@ -110,6 +111,23 @@ impl TestLink {
         let mut peer = Peer::greet(listener).await;
         peer.answer("INFO", answer).await;
         self.reply().await
+    }
+}
+
+#[tokio::test]
+async fn polls_ask_for_few_sections_if_the_server_takes_a_list() {
+    let (listener, address) = listener().await;
+    let short = "INFO server persistence replication keyspace";
+    for (version, later) in [("6.2.14", "INFO"), ("7.0.15", short), ("10.0.0", short), ("other", "INFO")] {
+        let mut link = TestLink::start(&address);
+        link.ask(None, LONG);
+        let mut peer = Peer::greet(&listener).await;
+        let info = || Value::bulk(format!("redis_version:{version}\r\n{INFO}"));
+        peer.answer("INFO", info()).await;
+        assert!(matches!(link.reply().await, Reply::Answered { .. }));
+        link.ask(None, LONG);
+        peer.answer(later, info()).await;
+        assert!(matches!(link.reply().await, Reply::Answered { .. }));
     }
 }
 
@@ -222,11 +240,57 @@ async fn a_name_is_resolved_and_the_limit_on_connections_is_no_failure_of_the_se
 }
 
 #[tokio::test]
+async fn links_count_in_the_budget_take_half_at_most_and_keep_their_place() {
+    let share = ConnectionBudget::new(4, 1, "Raise it").share();
+    Scope::new("sentinel", Arc::clone(&share), LONG).enter();
+    let ((listener, address), dialer) = (listener().await, dialer(&DriverSettings::default()));
+    let [mut first, mut second, mut third] = [(); 3].map(|()| TestLink::start_with(&address, &dialer));
+    let _connected = first.connect(&listener).await;
+    let clients: Vec<_> = std::iter::from_fn(|| share.admit()).collect();
+    assert_eq!(clients.len(), 3);
+    second.ask(None, LONG);
+    assert_eq!(second.reply().await, Reply::Denied(share.refusal("sentinel")));
+    first.options.renamed_commands.insert("CONFIG".to_owned(), "OTHER".to_owned());
+    let _reconnected = first.connect(&listener).await;
+
+    drop(clients);
+    let _second = second.connect(&listener).await;
+    third.ask(None, LONG);
+    let reply = third.reply().await;
+    assert!(matches!(&reply, Reply::Denied(reason) if reason.contains("limit is 2. Raise limits.")), "{reply:?}");
+    assert_eq!(share.open(), 2);
+}
+
+#[tokio::test]
+async fn a_full_server_gets_the_command_without_a_transaction() {
+    let (listener, address) = listener().await;
+    let mut link = TestLink::start(&address);
+    let (mut peer, connection) = link.connect(&listener).await;
+    for second_error in ["NOPERM no", "OOM no"] {
+        link.ask(Some((Command::Demote, connection)), LONG);
+        peer.answer("MULTI", Value::ok()).await;
+        peer.answer("SLAVEOF 127.0.0.1 0", Value::error("OOM no")).await;
+        peer.answer("CLIENT KILL ADDR 0.0.0.0:0", Value::error(second_error)).await;
+        peer.answer("EXEC", Value::error("EXECABORT")).await;
+        peer.answer("INFO", Value::bulk(INFO)).await;
+        let is_full = second_error == "OOM no";
+        if is_full {
+            peer.answer("SLAVEOF 127.0.0.1 0", Value::ok()).await;
+            peer.answer("CLIENT KILL ADDR 0.0.0.0:0", Value::Integer(0)).await;
+            peer.answer("INFO", Value::bulk(INFO)).await;
+        }
+        let Reply::Answered { error, .. } = link.reply().await else { panic!("the command failed") };
+        assert_eq!(error.is_none(), is_full);
+    }
+}
+
+#[tokio::test]
 async fn the_subscription_passes_hellos_on_and_leaves_a_server_that_hangs() {
     let ((first, first_address), (second, second_address)) = (listener().await, listener().await);
     let sources = Sources { servers: vec![first_address, second_address], access: Arc::default() };
     let ((_sources, known), (sender, mut inputs)) = (watch::channel(sources), mpsc::channel(8));
-    tokio::spawn(hello::listen(dialer(&DriverSettings::default()), known, sender, LONG));
+    let ((error, reported), dialer) = (watch::channel(None), dialer(&DriverSettings::default()));
+    tokio::spawn(Listener { dialer, inputs: sender, error, subscribe_timeout: LONG }.run(known));
     let mut peer = Peer::greet(&first).await;
     // One write, so that no stall of the test separates the messages from the confirmation.
     let mut bytes = Vec::new();
@@ -240,9 +304,14 @@ async fn the_subscription_passes_hellos_on_and_leaves_a_server_that_hangs() {
     assert!(matches!(inputs.recv().await, Some(Input::Hello(hello)) if hello.master_epoch == 5));
     assert_eq!(peer.request().await, "PING");
     assert_eq!(inputs.recv().await, Some(Input::Listening(false)));
-    let mut peer = Peer::greet(&second).await;
-    peer.answer("SUBSCRIBE __sentinel__:hello", Value::error("NOPERM No permissions to access a channel")).await;
-    assert_eq!(inputs.recv().await, Some(Input::Listening(true)));
+    // Only the refusal of all servers counts as listening.
+    for (last_error, is_listening) in [("LOADING", false), ("NOPERM", true)] {
+        for (listener, error) in [(&second, "NOPERM"), (&first, last_error)] {
+            Peer::greet(listener).await.answer("SUBSCRIBE __sentinel__:hello", Value::error(error)).await;
+        }
+        assert_eq!(inputs.recv().await, Some(Input::Listening(is_listening)));
+        assert!(reported.borrow().as_ref().unwrap().ends_with(last_error));
+    }
 }
 
 #[test]

@@ -5,6 +5,7 @@
 mod access;
 mod leader;
 mod moving;
+mod servers;
 
 use anyhow::ensure;
 use conclave_e2e::WAIT_TIMEOUT;
@@ -48,6 +49,27 @@ fn wait_for_field(sentinel: &str, name: &str, expected: &str) {
         Ok(())
     };
     wait_for(expected, check).unwrap();
+}
+
+/// Waits until `conclave status` has this problem, or no longer has it.
+fn wait_for_problem(ensemble: &Ensemble, kind: &str, is_open: bool) {
+    let check = || {
+        let status = ensemble.command("status", &[])?;
+        let problems = status["problems"].as_array().unwrap();
+        ensure!(problems.iter().any(|problem| problem["kind"] == kind) == is_open, "{problems:?}");
+        Ok(())
+    };
+    wait_for(kind, check).unwrap();
+}
+
+/// Waits until `conclave why` has this text.
+fn wait_for_explanation(ensemble: &Ensemble, text: &str) {
+    let check = || {
+        let explanation = ensemble.command("why", &[&format!("sentinel/{NAME}")])?.to_string();
+        ensure!(explanation.contains(text), "{explanation}");
+        Ok(())
+    };
+    wait_for(text, check).unwrap();
 }
 
 /// Waits until the failover away from `old` has ended on all servers and in the row. Returns the new master.

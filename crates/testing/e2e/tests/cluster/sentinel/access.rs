@@ -2,9 +2,12 @@
 
 use anyhow::ensure;
 use conclave_e2e::certificates::certificates;
-use conclave_e2e::redis::{Addresses, ReplicaSet, debian_server, wait_for};
+use conclave_e2e::redis::{Addresses, ReplicaSet, Server, debian_server, wait_for};
 
-use super::{NAME, field, has_key, start_members, tell, wait_for_failover, wait_for_field, write_everywhere};
+use super::{
+    NAME, field, has_key, start_members, tell, wait_for_explanation, wait_for_failover, wait_for_field,
+    wait_for_problem, write_everywhere,
+};
 
 /// The rights that Redis's documentation gives the user of Sentinels. They lack `CLIENT PAUSE`.
 const DOCUMENTED_USER: &str = "user watcher on >other allchannels +multi +slaveof +ping +exec +subscribe +config|rewrite \
@@ -54,6 +57,53 @@ fn the_documented_acl_user_is_enough() {
     let mut set = start_set(&["requirepass secret", "masterauth secret", DOCUMENTED_USER]);
     set.monitor_with(&sentinel, &["auth-user", "watcher", "auth-pass", "other"]).unwrap();
     fail_over_twice(&mut set, &sentinel);
+}
+
+#[test]
+fn a_forbidden_hello_channel_is_a_problem_and_stops_no_failover() {
+    let (ensemble, sentinel) = start_members(1, &[]);
+    let without_channel = DOCUMENTED_USER.replace("watcher", "limited").replace("allchannels", "resetchannels");
+    // A user without the right to `CONFIG` at all.
+    let without_channel = without_channel.replace("+config|rewrite", "");
+    let mut set = start_set(&["requirepass secret", "masterauth secret", DOCUMENTED_USER, &without_channel]);
+    set.monitor_with(&sentinel, &["auth-user", "limited", "auth-pass", "other"]).unwrap();
+    wait_for_problem(&ensemble, "sets_without_hello_channel", true);
+    wait_for_explanation(&ensemble, "cannot subscribe to __sentinel__:hello");
+    fail_over_twice(&mut set, &sentinel);
+
+    tell(&sentinel, "SET", &["auth-user", "watcher"]);
+    wait_for_problem(&ensemble, "sets_without_hello_channel", false);
+}
+
+#[test]
+fn a_certificate_needs_a_known_authority_and_by_default_the_name() {
+    let [trusted, other] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let authorities = other.path().join("trusted.crt");
+    certificates(trusted.path(), &[]).unwrap();
+    certificates(other.path(), &[]).unwrap();
+    let (files, addresses) = (trusted.path().display(), Addresses::different());
+    let lines = [
+        format!("tls-port {}\ntls-auth-clients no", addresses.announced_port()),
+        format!("tls-cert-file {files}/server.crt\ntls-key-file {files}/server.key"),
+    ];
+    let server = Server::start_at(&debian_server(), addresses, &lines).unwrap();
+    for verifies_names in [true, false] {
+        std::fs::copy(other.path().join("ca.crt"), &authorities).unwrap();
+        let file = format!("sentinel.server_tls_authorities={}", authorities.display());
+        let (ensemble, sentinel) =
+            start_members(1, &[&file, &format!("sentinel.server_tls_verify_names={verifies_names}")]);
+        // The certificate does not have this form of 127.0.0.1.
+        tell(&sentinel, "MONITOR", &["0x7f000001", &server.port().to_string(), "2"]);
+        wait_for_explanation(&ensemble, "invalid peer certificate");
+        wait_for_problem(&ensemble, "server_errors", true);
+
+        std::fs::copy(trusted.path().join("ca.crt"), &authorities).unwrap();
+        if verifies_names {
+            wait_for_explanation(&ensemble, "not valid for name");
+        } else {
+            wait_for_field(&sentinel, "runid", &server.info("run_id").unwrap());
+        }
+    }
 }
 
 #[test]
