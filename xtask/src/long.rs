@@ -138,6 +138,7 @@ pub(crate) fn must_succeed(command: &mut Command) -> anyhow::Result<()> {
 fn peers_of(program: &str) -> &'static [&'static str] {
     match program {
         "bench_ranges" => &["etcd-server"],
+        "bench_redis" => &["redis-server"],
         "clients" => &["etcd-client"],
         "bench_console" => &["chromium", "chromium-driver"],
         "screenshots" => &["chromium", "chromium-driver", "fonts-noto-cjk", "npm"],

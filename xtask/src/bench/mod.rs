@@ -67,6 +67,12 @@ pub(crate) enum Benchmark {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
+    /// Failovers of Redis servers beside real Sentinels, locks beside Redis, and the CPU time for 1,000 sets
+    Redis {
+        /// What the benchmark is told
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
     /// Quiet clients of each protocol beside a heavy load of another one; `memory` for a member's memory under large inputs;
     /// names choose rows, `--scale PERCENT` shrinks them
     Neighbours {
@@ -102,6 +108,7 @@ pub(crate) fn run(root: &Path, benchmark: &Benchmark) -> anyhow::Result<ExitCode
         Benchmark::Kafka { arguments } => long::kafka(root, arguments),
         Benchmark::Nacos { arguments } => long::trial(root, "bench_nacos", arguments),
         Benchmark::Eureka { arguments } => long::trial(root, "bench_eureka", arguments),
+        Benchmark::Redis { arguments } => long::trial(root, "bench_redis", arguments),
         Benchmark::Neighbours { arguments } => long::trial(root, "bench_neighbours", arguments),
         Benchmark::Rocketmq => long::rocketmq(root),
         Benchmark::Leases { arguments } => leases::run(root, arguments),
