@@ -166,7 +166,7 @@ impl<S: Service> Link<'_, S> {
                 return Err(End::Finished);
             }
             ("reset", _) if arguments.is_empty() => self.reset().await?,
-            _ if S::is_queueing(&self.session) => self.execute(request).await?,
+            _ if S::is_queueing(&self.session) => return self.execute(request).await,
             (_, Some(own)) if !own.takes(request.words.len()) => errors::wrong_arity(&name),
             ("auth", _) if !is_restricted => self.auth(arguments),
             ("hello", _) if !is_restricted => self.hello(arguments).unwrap_or_else(|refusal| refusal),
@@ -188,25 +188,32 @@ impl<S: Service> Link<'_, S> {
             ("client", _) => self.client_command(&arguments[0], &arguments[1..]),
             ("command", _) => command_list::reply(self.service.commands(), arguments),
             ("pubsub", _) => self.server.pubsub_command(&arguments[0], &arguments[1..]),
-            _ => self.execute(request).await?,
+            _ => return self.execute(request).await,
         };
         Ok(Some(reply))
     }
 
     /// Has the service answer. Earlier replies leave while it waits.
-    async fn execute(&mut self, request: Request) -> Result<Value, End> {
-        let mut answered = pin!(self.service.execute(&self.client, &mut self.session, request));
-        let answer = match poll_once(answered.as_mut()).await {
-            Some(answer) => answer,
-            None => {
-                // Both at once, so that a client that does not read keeps no lock of the service.
-                let (answer, flushed) = tokio::join!(answered, self.output.flush());
-                flushed?;
-                answer
+    async fn execute(&mut self, request: Request) -> Result<Option<Value>, End> {
+        let answer = {
+            let mut answered = pin!(self.service.execute(&self.client, &mut self.session, request));
+            match poll_once(answered.as_mut()).await {
+                Some(answer) => answer,
+                None => {
+                    // Both at once, so that a client that does not read keeps no lock of the service.
+                    let (answer, flushed) = tokio::join!(answered, self.output.flush());
+                    flushed?;
+                    answer
+                }
             }
         };
         match answer {
-            Answer::Reply(reply) => Ok(reply),
+            Answer::Reply(reply) => Ok(Some(reply)),
+            Answer::Reserved(reply, charge) => {
+                self.put_messages().await?;
+                self.output.put_reserved(reply, self.client.version, charge).await?;
+                Ok(None)
+            }
             Answer::Close => Err(End::Finished),
         }
     }

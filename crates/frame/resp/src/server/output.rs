@@ -6,7 +6,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use frontend::Connection;
-use node::Share;
+use node::{Charge, Share};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::timeout;
 
@@ -43,8 +43,20 @@ impl<'a> Output<'a> {
         if self.bytes.len() >= WRITE_BYTES { self.flush().await } else { Ok(()) }
     }
 
+    /// Sends a reply that has its memory. A new charge would fail whenever other connections wait for the budget.
+    pub(super) async fn put_reserved(&mut self, value: Value, version: Version, mut charge: Charge) -> Result<(), End> {
+        value.write(version, &mut self.bytes);
+        drop(value);
+        charge.resize(self.bytes.capacity());
+        self.send(Some(charge)).await
+    }
+
     /// Sends all replies. Bytes that the system does not take at once are charged.
     pub(super) async fn flush(&mut self) -> Result<(), End> {
+        self.send(None).await
+    }
+
+    async fn send(&mut self, reserved: Option<Charge>) -> Result<(), End> {
         if self.bytes.is_empty() {
             return Ok(());
         }
@@ -59,7 +71,8 @@ impl<'a> Output<'a> {
                 result?;
             } else {
                 let unread = |cause: String| End::Limit(format!("the client does not read its replies: {cause}"));
-                let _charge = self.share.try_reserve(held).map_err(|reason| unread(reason.to_string()))?;
+                let charge = reserved.map_or_else(|| self.share.try_reserve(held), Ok);
+                let _charge = charge.map_err(|reason| unread(reason.to_string()))?;
                 let written = timeout(options.settings.request_timeout, written).await;
                 written.map_err(|_| unread(format!("{}.request_timeout has passed", options.name)))??;
             }

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use frontend::ConnectionId;
-use node::Handle;
+use node::{Charge, Handle};
 
 use crate::{Request, Value, Version};
 
@@ -26,10 +26,12 @@ impl Mode {
 }
 
 /// The result of a command.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Debug)]
 pub enum Answer {
     /// The client gets this value.
     Reply(Value),
+    /// The same, with the memory that was reserved for it. The connection keeps that until the reply is sent.
+    Reserved(Value, Charge),
     /// The outcome is unknown, and RESP has no error for that. Earlier replies leave, and then the connection closes.
     Close,
 }

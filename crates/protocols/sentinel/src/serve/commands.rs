@@ -48,9 +48,9 @@ impl Service for Shared {
     async fn execute(&self, client: &Client, _: &mut (), request: Request) -> Answer {
         let name = request.name();
         Answer::Reply(match (name.as_str(), request.arguments()) {
-            ("sentinel", [subcommand, arguments @ ..]) => self.sentinel(client, subcommand, arguments).await,
-            ("info", sections) => self.snapshot(client).await.info(sections).await,
-            ("role", []) => self.snapshot(client).await.role().await,
+            ("sentinel", [subcommand, arguments @ ..]) => return self.sentinel(client, subcommand, arguments).await,
+            ("info", sections) => return self.snapshot(client).await.info(sections).await,
+            ("role", []) => return self.snapshot(client).await.role().await,
             ("publish", [_, _]) => Value::error("ERR PUBLISH is not allowed: only the members publish on this port"),
             ("sentinel" | "role" | "publish", _) => errors::wrong_arity(&name),
             _ => errors::unknown_command(&request.words),
@@ -59,7 +59,7 @@ impl Service for Shared {
 }
 
 impl Shared {
-    async fn sentinel(&self, client: &Client, subcommand: &[u8], arguments: &[Bytes]) -> Value {
+    async fn sentinel(&self, client: &Client, subcommand: &[u8], arguments: &[Bytes]) -> Answer {
         let lower_case = printable(subcommand).to_ascii_lowercase();
         // Valkey's names.
         let verb = match lower_case.as_str() {
@@ -69,9 +69,9 @@ impl Shared {
             "slaves" => "replicas",
             verb => verb,
         };
-        match (verb, arguments) {
+        Answer::Reply(match (verb, arguments) {
             ("get-master-addr-by-name", [name]) => self.snapshot(client).await.master_address(name),
-            ("masters", []) => self.snapshot(client).await.masters().await,
+            ("masters", []) => return self.snapshot(client).await.masters().await,
             ("master", [name]) => self.snapshot(client).await.about(name, Snapshot::master),
             ("replicas", [name]) => self.snapshot(client).await.about(name, Snapshot::replicas),
             ("sentinels", [name]) => self.snapshot(client).await.about(name, Snapshot::sentinels),
@@ -101,7 +101,7 @@ impl Shared {
                 errors::wrong_arity(&format!("sentinel|{lower_case}"))
             }
             _ => errors::unknown_subcommand("sentinel", subcommand),
-        }
+        })
     }
 
     /// Reads the arguments. The leader checks their values.
@@ -129,6 +129,10 @@ impl Shared {
             return Value::error(format!(
                 "ERR the set {name} is reserved: use another name, or change sentinel.lock_set"
             ));
+        }
+        // The failover would wait in the row, and begin at some later change of leader.
+        if let Some(cause) = self.unmonitored().filter(|_| matches!(kind, Kind::Failover(()))) {
+            return Value::error(format!("ERR no failover can happen, because {cause}"));
         }
         // A repetition does no harm, so the connection can stay after an unknown outcome.
         let reply = submit(&client.member, name, kind).await;

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use node::{Charge, Handle, View};
-use resp::{Client, Mode, Value, select_sections};
+use resp::{Answer, Client, Mode, Value, select_sections};
 use tokio::task::yield_now;
 use tokio::time::timeout;
 
@@ -92,7 +92,9 @@ impl Snapshot<'_> {
     /// A failover needs the quorum of the ensemble, whatever the set's option says.
     pub(super) fn quorum(&self) -> Value {
         let usable = 1 + self.shared.peers().iter().filter(|peer| peer.is_connected).count();
-        if self.is_confirmed {
+        if let Some(cause) = self.shared.unmonitored() {
+            Value::error(format!("NOQUORUM {usable} usable Sentinels. No failover can happen, because {cause}"))
+        } else if self.is_confirmed {
             Value::simple(format!("OK {usable} usable Sentinels. Quorum and failover authorization can be reached"))
         } else {
             Value::error(format!(
@@ -101,19 +103,21 @@ impl Snapshot<'_> {
         }
     }
 
-    pub(super) async fn masters(&self) -> Value {
+    pub(super) async fn masters(&self) -> Answer {
         let (others, observations) = (self.shared.peers().len(), &self.shared.observations);
         let master =
             |name: &[u8], set: &ReplicaSet| fields::master(name, set, others, observations.of_set(name).as_ref());
-        self.list(MASTER_BYTES, master).await.map_or_else(|error| error, |(masters, _)| Value::Array(masters))
+        let masters = self.list(MASTER_BYTES, master).await;
+        masters.map_or_else(Answer::Reply, |(masters, charge)| Answer::Reserved(Value::Array(masters), charge))
     }
 
-    pub(super) async fn role(&self) -> Value {
+    pub(super) async fn role(&self) -> Answer {
         let names = self.list(LINE_BYTES, |name, _| Value::bulk(name)).await;
-        names.map_or_else(|error| error, |(names, _)| Value::Array(vec![Value::bulk("sentinel"), Value::Array(names)]))
+        let role = |names| Value::Array(vec![Value::bulk("sentinel"), Value::Array(names)]);
+        names.map_or_else(Answer::Reply, |(names, charge)| Answer::Reserved(role(names), charge))
     }
 
-    pub(super) async fn info(&self, sections: &[Bytes]) -> Value {
+    pub(super) async fn info(&self, sections: &[Bytes]) -> Answer {
         let sentinels = self.shared.peers().len() + 1;
         let line = |name: &[u8], ReplicaSet { topology, .. }: &ReplicaSet| {
             let (name, address) = (String::from_utf8_lossy(name), &topology.master.address);
@@ -121,9 +125,9 @@ impl Snapshot<'_> {
             let status = if topology.master.is_down { "odown" } else { "ok" };
             format!("name={name},status={status},address={host}:{port},slaves={replicas},sentinels={sentinels}")
         };
-        let (lines, _charge) = match self.list(LINE_BYTES, line).await {
+        let (lines, charge) = match self.list(LINE_BYTES, line).await {
             Ok(listed) => listed,
-            Err(error) => return error,
+            Err(error) => return error.into(),
         };
         let head = format!(
             "{}# Sentinel\r\nsentinel_masters:{}\r\nsentinel_tilt:0\r\nsentinel_tilt_since_seconds:-1\r\n\
@@ -132,7 +136,7 @@ impl Snapshot<'_> {
             lines.len()
         );
         let lines = lines.into_iter().enumerate().map(|(number, line)| format!("master{number}:{line}\r\n"));
-        select_sections(&once(head).chain(lines).collect::<String>(), sections)
+        Answer::Reserved(select_sections(&once(head).chain(lines).collect::<String>(), sections), charge)
     }
 
     /// An item for each set, by name. The reserved set comes last, because some tools take the first set for the only one.
@@ -165,7 +169,7 @@ impl Snapshot<'_> {
         }
     }
 
-    /// Charges a list. The connection holds its input meanwhile, so it waits for at most half of its share, and not for ever.
+    /// Charges a list. The connection holds its input meanwhile, so it waits for at most the protocol's reserve, and not for ever.
     async fn reserve(&self, item_bytes: usize) -> Result<Charge, Value> {
         let row_bytes = usize::try_from(self.view.table_bytes(SETS)).expect("the rows are in memory");
         let (bytes, share) = (2 * row_bytes + (self.view.len(SETS) + 1) * item_bytes, self.member.share());

@@ -20,10 +20,14 @@ impl Client {
 
     /// Sends a command whose words are separated by single spaces, and returns the next value.
     pub(crate) async fn call(&mut self, line: &str) -> Value {
+        self.send(line).await;
+        self.receive().await
+    }
+
+    pub(crate) async fn send(&mut self, line: &str) {
         let mut request = Vec::new();
         write_command(&line.split(' ').collect::<Vec<_>>(), &mut request);
         self.socket.write_all(&request).await.unwrap();
-        self.receive().await
     }
 
     pub(crate) async fn receive(&mut self) -> Value {

@@ -2,8 +2,9 @@
 
 use node::{MemberAddress, MembershipChange, NodeId};
 use resp::Value;
+use tokio::task::JoinSet;
 
-use crate::client::{columns, row};
+use crate::client::{Client, columns, row};
 use crate::member::Member;
 use crate::{eventually, within};
 
@@ -140,5 +141,48 @@ async fn a_new_member_is_announced_as_a_sentinel() {
     let event = subscriber.event().await;
     let end = format!(" {} @ m 127.0.0.1 0", address.replace(':', " "));
     assert!(event.starts_with("+sentinel sentinel ") && event.ends_with(&end), "{event}");
+    member.stop().await;
+}
+
+#[tokio::test]
+async fn a_leader_without_the_port_is_a_critical_problem_and_fails_the_check_of_the_quorum() {
+    let member = Member::unlisted().await;
+    assert_eq!(member.view.summary().problems, []);
+    member.add_set("m").await;
+    let mut client = member.client().await;
+    let cause = "failover can happen, because the leader m1 has no members.sentinel";
+    client.refused("SENTINEL CKQUORUM m", &format!("NOQUORUM 1 usable Sentinels. No {cause}")).await;
+    client.refused("SENTINEL FAILOVER m", &format!("ERR no {cause}")).await;
+    let problems = member.view.summary().problems;
+    assert_eq!(problems.iter().map(|open| &open.kind[..]).collect::<Vec<_>>(), ["unmonitored_sets"]);
+    member.stop().await;
+}
+
+/// After a failover, each new connection of redis-py asks for all sets.
+#[tokio::test]
+async fn clients_that_ask_for_all_sets_at_once_wait_for_memory_and_stay_connected() {
+    const SETS: usize = 100;
+    const ROUNDS: usize = 50;
+    let member = Member::with_memory(1 << 20).await;
+    let mut first = member.client().await;
+    for number in 0..SETS {
+        first.ok(&format!("SENTINEL MONITOR {number:01000} 127.0.1.{number} 0 2")).await;
+    }
+    let mut clients = Vec::new();
+    for _ in 0..8 {
+        let mut client = member.client().await;
+        // The replies exceed the buffers of the socket.
+        for _ in 0..ROUNDS {
+            client.send("SENTINEL MASTERS").await;
+        }
+        clients.push(client);
+    }
+    eventually(async || member.handle().memory().uses().values().any(|used| used.waits > 0)).await;
+    let read = |mut client: Client| async move {
+        for _ in 0..ROUNDS {
+            assert_eq!(client.receive().await.as_array().map(<[Value]>::len), Some(SETS));
+        }
+    };
+    clients.into_iter().map(read).collect::<JoinSet<()>>().join_all().await;
     member.stop().await;
 }

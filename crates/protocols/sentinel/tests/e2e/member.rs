@@ -33,6 +33,9 @@ pub(crate) struct Stopped {
     id: NodeId,
     members: Vec<MemberAddress>,
     keys: Vec<(String, String)>,
+    /// It listens on this address, also if `members` lacks it.
+    address: String,
+    client_memory_bytes: usize,
 }
 
 pub(crate) struct Member {
@@ -65,7 +68,9 @@ impl Stopped {
         std::array::from_fn(|place| {
             let folder = tempfile::tempdir().unwrap();
             std::fs::write(folder.path().join("password"), PASSWORD).unwrap();
-            Stopped { folder, id: members[place].id, members: members.clone(), keys: keys.clone() }
+            let (id, address) = (members[place].id, members[place].client["sentinel"].clone());
+            let client_memory_bytes = Limits::default().client_memory_bytes;
+            Stopped { folder, id, members: members.clone(), keys: keys.clone(), address, client_memory_bytes }
         })
     }
 
@@ -88,9 +93,13 @@ impl Stopped {
             encryption: None,
             data: base.join("data"),
             timing: STEADY,
-            limits: Limits { request_timeout: TEST_TIMEOUT, ..Limits::default() },
+            limits: Limits {
+                request_timeout: TEST_TIMEOUT,
+                client_memory_bytes: self.client_memory_bytes,
+                ..Limits::default()
+            },
         };
-        let address = self.address("sentinel").to_owned();
+        let address = self.address.clone();
         let ports = vec![bind(&Listen::at(&address)).await.unwrap()];
         let opening = OpenContext { settings: &settings, base, data: base, ports, encrypted_peers: false };
         let opened = FRONT_END.open(opening).await.unwrap();
@@ -105,6 +114,23 @@ impl Member {
     /// The only member of an ensemble, with these keys and their values. It has no `redis` address.
     pub(crate) async fn alone(keys: &[(&str, &str)]) -> Member {
         let [member] = Member::ensemble(keys, [false]).await;
+        member
+    }
+
+    /// The only member of an ensemble, with this `limits.client_memory_bytes`.
+    pub(crate) async fn with_memory(client_memory_bytes: usize) -> Member {
+        let [stopped] = Stopped::ensemble(&[], [false]);
+        let member = Stopped { client_memory_bytes, ..stopped }.start().await;
+        member.is_ready().await;
+        member
+    }
+
+    /// A leader that has no `sentinel` address in the list of members.
+    pub(crate) async fn unlisted() -> Member {
+        let [mut stopped] = Stopped::ensemble(&[], [false]);
+        stopped.members[0].client.clear();
+        let member = stopped.start().await;
+        member.is_ready().await;
         member
     }
 
