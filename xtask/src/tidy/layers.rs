@@ -13,6 +13,9 @@ struct Layer {
 /// Every crate may use it in its tests.
 const TEST_PORTS: &str = "testing/test-ports";
 
+/// A protocol may run on its members, in tests only.
+const SIM: &str = "testing/sim";
+
 /// Only the binary may use it.
 const CONSOLE: &str = "frame/console";
 
@@ -67,10 +70,12 @@ pub(super) fn check(metadata: &Value) -> Vec<String> {
         };
         let all = package["dependencies"].as_array().map_or(&[][..], Vec::as_slice);
         let (ours, foreign): (Vec<_>, Vec<_>) = all.iter().partition(|dependency| dependency["path"].is_string());
-        for other in ours.iter().map(|dependency| folder(root, &dependency["path"])) {
-            let is_oracle = (name, other) == ORACLE;
+        for dependency in ours {
+            let other = folder(root, &dependency["path"]);
+            let is_simulation = other == SIM && layer_of(name) == "protocols" && dependency["kind"] == "dev";
+            let is_exception = is_simulation || other == TEST_PORTS || (name, other) == ORACLE;
             let is_below = may_use.contains(&other) || may_use.contains(&layer_of(other));
-            if (!is_oracle && other != TEST_PORTS && !is_below) || (other == CONSOLE && name != "conclave") {
+            if (!is_exception && !is_below) || (other == CONSOLE && name != "conclave") {
                 findings.push(format!("{name} may not depend on {other} (xtask/src/tidy/layers.rs)"));
             }
         }
@@ -139,6 +144,14 @@ mod tests {
         assert_eq!(findings("protocols/etcd", &[ours("protocols/zookeeper")]), 1);
         assert_eq!(findings("core/node", &[ours("protocols/etcd")]), 1);
         assert_eq!(findings("frame/frontend", &[ours("protocols/etcd")]), 1);
+    }
+
+    #[test]
+    fn a_protocol_uses_the_simulator_only_in_its_tests() {
+        let mut simulator = ours("testing/sim");
+        assert_eq!(findings("protocols/sentinel", &[simulator.clone()]), 1);
+        simulator["kind"] = json!("dev");
+        assert_eq!(findings("protocols/sentinel", &[simulator]), 0);
     }
 
     #[test]
