@@ -78,19 +78,20 @@ fn the_master_of_another_set_at_the_address_of_a_replica_keeps_its_data() {
 
 #[test]
 fn connections_to_servers_take_at_most_half_of_the_limit_on_connections() {
-    let (ensemble, sentinel) = start_members(1, &["limits.client_connections=64"]);
-    let server = Server::start(&debian_server(), &[]).unwrap();
+    let (ensemble, sentinel) = start_members(1, &["limits.client_connections=16"]);
+    let servers = [(); 9].map(|()| Server::start(&debian_server(), &[]).unwrap());
     let mut member = Client::connect(&sentinel).unwrap();
-    // Leading zeros give one server many addresses.
-    for number in 1..=33 {
-        let (name, host) = (format!("set-{number}"), format!("127.0.0.{}1", "0".repeat(number)));
-        member.ok(&["SENTINEL", "MONITOR", &name, &host, &server.port().to_string(), "2"]).unwrap();
+    for port in servers.iter().map(|server| server.port().to_string()) {
+        member.ok(&["SENTINEL", "MONITOR", &port, "127.0.0.1", &port, "2"]).unwrap();
     }
     wait_for_problem(&ensemble, "server_errors", true);
     let is_full = || {
-        let clients = server.client()?.ok(&["CLIENT", "LIST"])?;
-        let connections = clients.text().unwrap().matches("name=conclave-sentinel").count();
-        ensure!(connections == 32, "the member has {connections} connections");
+        let mut connections = 0;
+        for server in &servers {
+            let clients = server.client()?.ok(&["CLIENT", "LIST"])?;
+            connections += clients.text().unwrap().matches("name=conclave-sentinel").count();
+        }
+        ensure!(connections == 8, "the member has {connections} connections");
         Ok(())
     };
     wait_for("half of the limit", is_full).unwrap();
