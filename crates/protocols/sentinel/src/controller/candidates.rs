@@ -104,11 +104,13 @@ impl Controller {
             && master.is_some_and(|sample| sample.info.has_keys)
             && link_down > self.options.stale_after();
         let is_successor = reason == Reason::Demoted && self.successor() == Some(address);
+        // Old data are better than none, and no link can come up any more.
+        let needs_link = !replica.was_master && self.deadlocked_master().is_none_or(|master| master.has_keys);
         let flaws = [
             (priority == 0, "has priority 0"),
             (info.is_loading, "is loading its data"),
             (upstream.is_some_and(|upstream| upstream.is_syncing), "is in a full synchronization"),
-            (link == Some(Link::NeverUp) && !replica.was_master, "was never linked since its start"),
+            (link == Some(Link::NeverUp) && needs_link, "was never linked since its start"),
             (replica.is_stale || is_overtaken, "had no link for 10 times down-after-milliseconds"),
             (observed.rejected_at.is_some_and(|time| self.now < time + REJECTED_FOR), "rejected its promotion"),
             (reason == Reason::Planned && !info.is_linked(), "is not linked to the master"),
@@ -137,6 +139,11 @@ impl Controller {
             let was_promoted = replica.was_master || info.replicas.iter().any(|listed| listed.is_online);
             return of(&info.replication_id).or_else(|| of(&info.previous_replication_id)).filter(|_| was_promoted);
         };
+        // A restored master has a new replication ID, which the row gets only at the end of the failover.
+        let is_reverting = topology.failover.as_ref().is_some_and(|failover| failover.phase() == Phase::Reverting);
+        if is_reverting && of(&info.previous_replication_id) == Some(History::Current) {
+            return Some(History::Current);
+        }
         // After a restart of the master, an unknown ID means that the replica has copied the restarted one.
         let may_hold_data = reason != Reason::Restarted && (info.has_keys || topology.replication_id.is_empty());
         of(&info.replication_id).or((may_hold_data && topology.contains(&upstream.master)).then_some(History::Unknown))

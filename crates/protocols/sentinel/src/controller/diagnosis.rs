@@ -96,6 +96,14 @@ impl Controller {
         })
     }
 
+    /// The master's answer, if it waits for data from a server of the set that waits for data itself. Servers restart like that if their
+    /// files name an earlier master.
+    pub(super) fn deadlocked_master(&self) -> Option<&Info> {
+        let unlinked = |server| self.info(server).filter(|info| !info.is_master() && !info.is_linked());
+        let info = unlinked(&self.topology.master)?;
+        unlinked(self.topology.servers().find(|server| info.follows(&server.address))?).and(Some(info))
+    }
+
     /// The server of the set that the master follows, if that is a master: an operator has swapped their roles.
     pub(super) fn successor(&self) -> Option<&Address> {
         let replica = self.topology.replica(&self.info(&self.topology.master)?.upstream.as_ref()?.master)?;

@@ -47,14 +47,17 @@ impl Controller {
             self.obstacle = Some(format!("no replica can replace the master: {evidence}"));
             if reason == Reason::Restarted {
                 self.keep_restarted_master(since, &evidence);
+            } else if reason == Reason::Demoted && self.deadlocked_master().is_some() {
+                match self.topology.failover.as_ref().map(Failover::phase) {
+                    Some(Phase::Reverting) => self.restore_master(),
+                    _ => self.revert("the master is a replica of a replica, and no replica can replace it"),
+                }
             }
             return;
         };
         // If all servers were silent, this member was cut off. The master's answer may only be the last to arrive.
-        let is_witness =
-            |observed: &Observed| self.now.saturating_sub(observed.reachable_since) >= self.options.down_after;
         let mut witnesses = candidates.ranked.iter().filter_map(|candidate| self.observed(candidate.address));
-        if reason == Reason::Silent && !witnesses.any(is_witness) {
+        if reason == Reason::Silent && !witnesses.any(|observed| self.is_witness(observed)) {
             return;
         }
         let failover = best.failover(reason, Phase::Promoting);
@@ -64,6 +67,11 @@ impl Controller {
             topology.master.is_down = true;
             self.commit(topology, vec![record]);
         }
+    }
+
+    /// Whether the server has answered promptly for `down_after`. Then this member was not cut off from all servers.
+    fn is_witness(&self, observed: &Observed) -> bool {
+        self.now.saturating_sub(observed.reachable_since) >= self.options.down_after
     }
 
     /// The row before a promotion. The target needs a repoint from now on, unless it becomes the master.
@@ -80,7 +88,12 @@ impl Controller {
 
     /// Accepts the new process, since no replica has better data. That is final, so slow replicas get their full time.
     fn keep_restarted_master(&mut self, since: Turn, evidence: &str) {
-        if !self.are_replicas_heard(since, self.options.down_after) {
+        // After a partition or an election, the master may only be the first server that answers.
+        let is_unreached = |observed: &Observed| observed.connection.is_none() && observed.refusals == 0;
+        let eligible = self.topology.replicas.iter().filter(|replica| replica.is_eligible());
+        let is_early = eligible.filter_map(|replica| self.observed(&replica.address)).any(is_unreached)
+            && self.observed(&self.topology.master.address).is_some_and(|master| !self.is_witness(master));
+        if is_early || !self.are_replicas_heard(since, self.options.down_after) {
             return;
         }
         let mut topology = self.topology.clone();
@@ -126,8 +139,10 @@ impl Controller {
     }
 
     fn promote(&mut self, failover: &Failover) {
-        // No client knows the target yet, and the master may have taken writes since the choice.
-        if self.healthy_master().is_some() {
+        // No client knows the target yet, and the master may have writes that the target lacks. Only a planned choice rules that out.
+        let master = self.recent_info(&self.topology.master, self.options.suspect_after());
+        let is_demoted = self.fault.is_none() && master.is_some_and(Info::is_detached);
+        if self.healthy_master().is_some() || (is_demoted && failover.reason() != Reason::Planned) {
             return self.revert("the master answers again");
         }
         let master = self.topology.master.address.clone();
@@ -139,11 +154,8 @@ impl Controller {
             }
             Target::Intact(address, _) if is_master_heard => self.send(&address.clone(), self.promotion()),
             Target::Intact(..) | Target::Unknown => {}
+            Target::Lost(cause) if is_demoted => self.revert(&cause),
             Target::Lost(cause) => {
-                let master = self.recent_info(&self.topology.master, self.options.suspect_after());
-                if self.fault.is_none() && master.is_some_and(Info::is_detached) {
-                    return self.revert(&cause);
-                }
                 self.choose();
                 self.obstacle = Some(self.obstacle.take().map_or(cause.clone(), |rest| format!("{cause}; {rest}")));
             }

@@ -60,7 +60,9 @@ impl Controller {
             let due = observed.due.map_or(regular, |due| due.min(regular));
             if observed.is_idle() && due <= now {
                 observed.begin(None, self.turn, now);
-                self.actions.push(Action::Poll { server: address.clone(), timeout: options.request_timeout() });
+                let is_open = observed.connection.is_some();
+                let timeout = if is_open { options.connection_timeout() } else { options.request_timeout() };
+                self.actions.push(Action::Poll { server: address.clone(), timeout });
             } else if observed.is_idle() {
                 wake(due);
             }

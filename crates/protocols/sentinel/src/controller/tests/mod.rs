@@ -6,6 +6,7 @@ mod membership;
 mod planned;
 mod repair;
 mod server;
+mod simulation;
 mod unplanned;
 mod world;
 

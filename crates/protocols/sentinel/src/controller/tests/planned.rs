@@ -144,6 +144,35 @@ fn a_stalled_master_does_not_use_up_the_time_of_the_target() {
 }
 
 #[test]
+fn a_demoted_master_that_answers_again_before_the_switch_keeps_its_writes() {
+    let mut world = at(Phase::Demoting, |world| world.configure(|options| options.catch_up_timeout = seconds(20)));
+    world.servers[0].paused_until = world.now;
+    world.servers[1..].iter_mut().for_each(|server| server.is_lagging = true);
+    world.until(seconds(1), |world| world.servers[0].upstream.is_some());
+    assert!(world.servers[0].data.len() > world.servers[1].data.len());
+    world.servers[0].is_hung = true;
+    world.until(seconds(8), |world| world.phase() == Some(Phase::Promoting));
+    world.servers[0].is_hung = false;
+    world.settle();
+    assert_eq!((world.master(), world.lost()), (0, 0));
+}
+
+#[test]
+fn an_empty_restart_right_after_an_abort_wipes_no_replica() {
+    let mut world = at(Phase::Demoting, |_| {});
+    (world.servers[0].paused_until, world.servers[1].is_lagging) = (world.now, true);
+    world.until(seconds(3), |world| world.phase() == Some(Phase::Reverting) && world.servers[0].upstream.is_none());
+    world.leaders.clear();
+    world.servers[1].is_lagging = false;
+    world.run(milliseconds(100));
+    let data = world.servers[0].data.clone();
+    world.restart(0, None);
+    world.elect();
+    world.settle();
+    assert!(world.servers.iter().all(|server| server.data.starts_with(&data)));
+}
+
+#[test]
 fn a_demoted_master_without_a_failover_is_restored() {
     let mut world = World::new(2);
     world.servers[0].run(&Command::Demote, 0, world.now);

@@ -88,6 +88,7 @@ fn a_fenced_master_that_is_cut_off_stops_before_its_successor_writes() {
     world.until(seconds(7), |world| world.master() == 1);
     assert!(world.lost() <= 1, "{} writes are lost", world.lost());
     assert!(!world.servers[1].is_fenced);
+    world.until(seconds(1), |world| world.servers[2].upstream == Some(address(1)));
     world.servers[2].cannot_link = false;
     world.until(seconds(2), |world| world.servers[1].is_fenced);
     world.servers[0].access = Access::Open;

@@ -103,7 +103,8 @@ fn a_leader_that_was_cut_off_from_all_servers_waits_for_the_master_again() {
     world.run(seconds(4));
     world.servers[0].access = Access::Open;
     world.settle();
-    assert_eq!((world.master(), world.commands.len()), (0, 0));
+    assert_eq!(world.master(), 0);
+    assert!(world.commands.iter().all(|(_, command)| *command == Command::Relink), "{:?}", world.commands);
 }
 
 #[test]
@@ -282,6 +283,20 @@ fn a_restarted_master_that_answers_first_after_a_partition_wipes_no_replica() {
     world.servers.iter_mut().for_each(|server| server.access = Access::Open);
     world.settle();
     assert!(world.servers.iter().all(|server| server.data.starts_with(&data)));
+}
+
+#[test]
+fn servers_that_restart_as_replicas_of_each_other_get_a_master_with_data() {
+    for (data, winner) in [([vec![1], vec![2]], 0), ([vec![], vec![2]], 1), ([vec![], vec![]], 0)] {
+        let mut world = World::new(1);
+        for (index, data) in data.iter().enumerate() {
+            world.restart(index, Some(1 - index));
+            world.servers[index].data.clone_from(data);
+        }
+        world.settle();
+        assert_eq!(world.master(), winner);
+        assert!(world.servers.iter().all(|server| server.data.starts_with(&data[winner])));
+    }
 }
 
 #[test]
