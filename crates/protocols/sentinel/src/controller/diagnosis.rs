@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use super::{Address, Controller, Reason, Reply, Server, Turn};
+use super::{Address, Controller, Info, Reason, Reply, Server, Turn};
 
 /// A failure of the master.
 #[derive(Debug)]
