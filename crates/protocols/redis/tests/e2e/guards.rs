@@ -94,6 +94,13 @@ async fn an_unknown_outcome_closes_the_connection() {
     let mut members = Vec::from(Member::ensemble::<3>(&[], limits).await);
     members.sort_by_key(|member| member.handle().status().role == MemberRole::Leader);
     let leader = members.pop().unwrap();
+    // The first write needs all members. A stall can make it time out.
+    eventually(async || {
+        let mut first = leader.client().await;
+        first.send(&["SET", "a", "first"]).await;
+        first.receive().await == Some(Value::ok())
+    })
+    .await;
     let mut client = leader.client().await;
     client.check(&[("PING", "PONG")]).await;
     for follower in members {
