@@ -87,7 +87,7 @@ fn value<'a>(text: &'a str, beginning: &str) -> &'a str {
 fn each_port_of_the_manual_is_in_the_example_the_image_and_the_manifest() {
     let rows = MANUAL.lines().filter_map(|line| line.strip_prefix("| ")?.split_once(" | `members."));
     let ports: Vec<(&str, &str)> = rows.map(|(port, rest)| (rest.split('`').next().unwrap(), port)).collect();
-    assert_eq!(ports.len(), 8, "{ports:?}");
+    assert_eq!(ports.len(), 10, "{ports:?}");
     for (name, port) in ports {
         assert!(value(DOCKERFILE, "EXPOSE ").split(' ').any(|exposed| exposed == port), "{name}");
         assert!(EXAMPLE.contains(&format!("{name} = \"10.0.0.3:{port}\"")), "{name}");
