@@ -28,7 +28,7 @@ pub(super) enum LinkError {
 impl From<io::Error> for LinkError {
     fn from(error: io::Error) -> LinkError {
         if encryption::is_refusal(&error) {
-            LinkError::Denied(format!("TLS fails: {error}"))
+            LinkError::Denied(format!("TLS fails: {}", encryption::describe(&error)))
         } else {
             LinkError::Failed(error.to_string())
         }

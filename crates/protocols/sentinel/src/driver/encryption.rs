@@ -92,6 +92,16 @@ pub(super) fn is_refusal(error: &io::Error) -> bool {
     error.get_ref().is_some_and(|cause| cause.downcast_ref::<Error>().is_some())
 }
 
+/// The text of an error of TLS. Redis accepts certificates of X.509 version 1, and its own script makes them with OpenSSL 3.0.
+pub(super) fn describe(error: &impl ToString) -> String {
+    let text = error.to_string();
+    if text.contains("UnsupportedCertVersion") {
+        "the certificate has X.509 version 1. Issue it again with an extension, such as subjectAltName".to_owned()
+    } else {
+        text
+    }
+}
+
 impl Files {
     fn stamps(&self) -> Vec<Option<(SystemTime, u64)>> {
         let stamp = |file: &PathBuf| {
@@ -121,7 +131,10 @@ impl Files {
                 let key = PrivateKeyDer::from_pem_file(key)
                     .map_err(|error| unreadable("sentinel.server_tls_key", key, &error.to_string()))?;
                 builder.with_client_auth_cert(chain, key).map_err(|error| {
-                    format!("sentinel.server_tls_certificate does not match sentinel.server_tls_key: {error}")
+                    format!(
+                        "cannot use sentinel.server_tls_certificate with sentinel.server_tls_key: {}",
+                        describe(&error)
+                    )
                 })?
             }
         };
