@@ -188,11 +188,8 @@ fn broken_connections_and_a_slow_command_change_no_master() {
     let wait_for_poll = |client: &mut Client| {
         let check = || {
             let clients = client.ok(&["CLIENT", "LIST"])?;
-            let mut lines = clients.text().unwrap().lines();
-            ensure!(
-                lines.any(|line| line.contains("name=conclave-sentinel") && line.contains("cmd=info")),
-                "{clients:?}"
-            );
+            // The connection may lack its name: a busy server refuses `CLIENT SETNAME`.
+            ensure!(clients.text().unwrap().contains("cmd=info"), "{clients:?}");
             Ok(())
         };
         wait_for("a new connection of the member", check).unwrap();
