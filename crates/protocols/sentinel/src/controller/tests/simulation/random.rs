@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use super::super::milliseconds;
 use super::super::server::{Access, address};
+use super::super::{milliseconds, seconds};
 use super::run::{Due, FIRST_WRITE, Fate, Late, Run};
 use super::seeds;
 use crate::command::Kind;
@@ -98,7 +98,7 @@ fn close_connections(run: &mut Run) {
 
 /// The members' open connections to one server carry nothing, as after a firewall has forgotten them. New ones work.
 fn hold_connections(run: &mut Run) {
-    let (index, time) = (run.any_server(), run.time(10, 12_000));
+    let (index, time) = (run.any_server(), run.time(500, 12_000));
     run.stuck.extend(run.drivers.values().filter_map(|driver| driver.connections.get(&index)));
     run.harm(index, "has stuck connections", time, |run, _| run.stuck.clear());
 }
@@ -214,6 +214,20 @@ fn broken_connections_and_slow_commands_alone_change_no_role() {
         let idle: Fault = |run| run.is_idle = true;
         with_faults(seed, &[close_connections, delay_alone, delay_alone, delay_alone, fail_leader, idle], |run| {
             assert!(run.steps.iter().all(|step| step.ends_with("Fence")), "the leader began a failover");
+        });
+    }
+}
+
+#[test]
+fn a_connection_that_is_dropped_without_an_error_is_replaced_before_the_master_counts_as_silent() {
+    for seed in seeds(1) {
+        Run::with(seed, 2, |run| {
+            run.is_idle = true;
+            run.wait(seconds(2));
+            run.stuck.extend(run.drivers.values().filter_map(|driver| driver.connections.get(&0)));
+            assert_eq!(run.stuck.len(), 1);
+            run.wait(seconds(15));
+            assert!(run.steps.is_empty() && run.is_settled());
         });
     }
 }

@@ -229,7 +229,7 @@ impl Run {
             Fate::Paused => {
                 // The driver goes on before its member has heard of the next term.
                 self.pauses.insert(member, self.now + time);
-                self.ensemble.pause(member, time + milliseconds(30));
+                self.ensemble.pause(member, time + milliseconds(300));
             }
             Fate::CutOff => self.ensemble.cut(member, time),
             Fate::QuorumLost => {
