@@ -117,7 +117,7 @@ impl Heap {
             Value::Number(number) => Some(number),
             Value::String(string) => {
                 let text = self.bytes(string);
-                self.charge_steps(LOOKUP_STEPS + text.len())?;
+                self.charge_steps(LOOKUP_STEPS + number::parse_steps(&text))?;
                 number::parse(&text)
             }
             _ => None,

@@ -190,7 +190,7 @@ impl<'a> Lexer<'a> {
             self.position += 2;
         }
         self.skip_while(is_in_name);
-        heap.charge_steps(self.token().len())?;
+        heap.charge_steps(number::parse_steps(self.token()))?;
         let number = number::parse(self.token()).ok_or_else(|| self.error("malformed number"))?;
         Ok(Token::Literal(Value::Number(number)))
     }

@@ -11,6 +11,13 @@ pub(crate) fn is_space(byte: u8) -> bool {
     matches!(byte, b' ' | b'\t'..=b'\r')
 }
 
+/// The steps of [`parse`]. With more than 19 digits, the nearest number may take arithmetic on big numbers.
+pub(crate) fn parse_steps(text: &[u8]) -> usize {
+    const BIG_NUMBER_STEPS: usize = 512;
+    let mut digits = text.iter().take_while(|byte| !byte.is_ascii_alphabetic()).filter(|byte| byte.is_ascii_digit());
+    text.len() + digits.nth(19).map_or(0, |_| BIG_NUMBER_STEPS)
+}
+
 /// A decimal or hexadecimal number between spaces.
 pub(crate) fn parse(text: &[u8]) -> Option<f64> {
     let text = trim(text)?;

@@ -66,6 +66,7 @@ fn one_call_of_the_library_ends_at_the_limit_of_steps() {
         "string.gsub(('a'):rep(1e3), '', ('%0'):rep(1e3))",
         "table.insert({}, -2^31, 1)",
         "tonumber(('1'):rep(1e6))",
+        "for i = 1, 1000 do tonumber('2.4703282292062327208e-324') end",
         "local s = ('a'):rep(1e6) local t = s .. 'b' for i = 1, 100 do local less = s < t end",
         "local t = {} for i = 1, 2000 do t[-i] = 1 end for k in pairs(t) do t[k] = nil end for i = 1, 200 do next(t) end",
     ] {

@@ -3,8 +3,12 @@
 use std::ops::Range;
 
 use resp::errors;
+use state::Work;
 
 use super::{Outcome, Refusal};
+
+/// The work of reading a number with many digits.
+const BIG_NUMBER_WORK: u64 = 16;
 
 /// Whether a word is this option, in any case.
 pub(super) fn is(word: &[u8], option: &str) -> bool {
@@ -22,6 +26,10 @@ pub(super) fn integer(word: &[u8]) -> Outcome<i64> {
 
 /// A number or an infinity, but never NaN.
 pub(super) fn double(word: &[u8]) -> Option<f64> {
+    // With more than 19 digits, the nearest number may take arithmetic on big numbers.
+    if word.len() > 19 {
+        Work::add(BIG_NUMBER_WORK);
+    }
     let number: f64 = str::from_utf8(word).ok()?.parse().ok()?;
     let is_out_of_range = number.is_infinite() && word.iter().any(u8::is_ascii_digit);
     (!number.is_nan() && !is_out_of_range).then_some(number)

@@ -51,6 +51,7 @@ fn match_work(pattern: &[u8], key: &[u8]) -> usize {
 
 pub(super) fn keys(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
     let pattern = &arguments[0];
+    reader.spend(match_work(pattern, &[]))?;
     let prefix = pattern.split(|byte| b"*?[\\".contains(byte)).next().unwrap_or_default();
     let (mut rows, mut replies) = (reader.state.prefix(KEYS, prefix), Replies::new(reader.limits));
     let advise = |refusal| match refusal {

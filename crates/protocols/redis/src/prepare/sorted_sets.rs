@@ -115,7 +115,10 @@ impl AddOptions {
 }
 
 fn add(writer: &mut Writer<'_, '_>, key: &[u8], options: AddOptions, pairs: &[Bytes]) -> Outcome {
-    let given = pairs.chunks(2).map(|pair| Ok((score(&pair[0])?, &pair[1][..])));
+    let given = pairs.chunks(2).map(|pair| {
+        writer.reader().spend(0)?;
+        Ok((score(&pair[0])?, &pair[1][..]))
+    });
     let given = given.collect::<Outcome<Vec<Element<'_>>>>()?;
     let row = writer.reader().row(key)?;
     let mut elements = sorted_set(&writer.reader(), row.as_ref())?;

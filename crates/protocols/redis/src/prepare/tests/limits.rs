@@ -61,6 +61,8 @@ fn no_request_costs_much_more_than_the_limit_of_work() {
         command::single(words(&format!("ZADD set{}", numbered(10_000)))),
         command::single(words(&format!("EXISTS{}", numbered(10_000)))),
         command::single(words(&format!("KEYS {}", "*k".repeat(10_000)))),
+        command::single(words(&format!("ZADD set XX{}", " 2.4703282292062327208e-324 a".repeat(5000)))),
+        command::exec(vec![words(&format!("KEYS {}", "x".repeat(100_000))); 50], Vec::new()),
         command::exec(vec![words("LLEN list"); 100], Vec::new()),
         command::exec(vec![words("PUBLISH a b"); 10_000], Vec::new()),
     ] {

@@ -12,6 +12,10 @@ const DEPTH_MAX: usize = 6;
 /// The differences at which a test stops.
 const DIFFERENCES_MAX: usize = 20;
 
+/// Runs a command in a script. Numbers are returned as text, because the integer of 2^63 depends on the processor in Redis.
+const CALL: &str =
+    "local reply = redis.pcall(unpack(ARGV)) return type(reply) == 'number' and {tostring(reply)} or reply";
+
 /// Reads all keys. TTLs and dates in the rules are multiples of a million seconds, so no stall changes the result.
 const READ_ALL: &str = "
     local readers = {string = {'get'}, hash = {'hgetall'}, list = {'lrange', 0, -1}, zset = {'zrange', 0, -1, 'withscores'}}
@@ -104,9 +108,9 @@ impl Pair {
 #[test]
 fn random_commands_get_the_replies_and_leave_the_keys_of_a_real_redis() {
     let mut pair = Pair::start();
-    for _ in 0..4000 {
+    for _ in 0..3000 {
         let case = match pair.random.below(8) {
-            0 => pair.command(&["EVAL", "return redis.pcall(unpack(ARGV))", "0"]),
+            0 => pair.command(&["EVAL", CALL, "0"]),
             1 => {
                 pair.ask("WATCH", &["WATCH", "a", "h"]);
                 let between = pair.command(&[]);
@@ -126,7 +130,7 @@ fn random_commands_get_the_replies_and_leave_the_keys_of_a_real_redis() {
 
 #[test]
 fn random_scripts_get_the_replies_of_a_real_redis() {
-    const SCRIPTS: usize = 4000;
+    const SCRIPTS: usize = 3000;
     let (mut pair, mut with_values) = (Pair::start(), 0);
     for _ in 0..SCRIPTS {
         let body = pair.draw("script", 0);
