@@ -96,8 +96,8 @@ impl Trial {
         if let Some(password) = self.password {
             sentinel.ok(&["SENTINEL", "SET", SET, "auth-pass", password])?;
         }
-        self.wait_for_replicas()?;
         let mut program = Program::start(command, &sentinels(&self.ensemble), SET, self.password)?;
+        self.wait_for_replicas()?;
         let writes = Writes::default();
         let pauses = std::thread::scope(|scope| {
             let writer = scope.spawn(|| {
@@ -177,7 +177,7 @@ impl Trial {
         Ok(())
     }
 
-    /// Waits until both replicas follow the master, and no failover is under way.
+    /// Waits until both replicas follow the master, and a failover can begin.
     fn wait_for_replicas(&self) -> anyhow::Result<()> {
         let (mut sentinel, port) = (self.sentinel()?, self.set.servers[self.master].port().to_string());
         let follows = |replica: &&Reply| {
@@ -188,7 +188,8 @@ impl Trial {
             let replicas = sentinel.ok(&["SENTINEL", "REPLICAS", SET])?;
             ensure!(replicas.list().iter().filter(follows).count() == 2, "the replicas are {replicas:?}");
             let master = sentinel.ok(&["SENTINEL", "MASTER", SET])?;
-            ensure!(master.field("flags") == Some("master"), "the master is {master:?}");
+            let state = ["flags", "conclave-mode"].map(|name| master.field(name));
+            ensure!(state == [Some("master"), Some("active")], "the master is {master:?}");
             let mut others = self.set.servers.iter().filter(|server| server.port().to_string() != port);
             others.try_for_each(|server| {
                 let link = [server.info("master_port")?, server.info("master_link_status")?];

@@ -35,6 +35,8 @@ const LONG_WAIT: Duration = Duration::from_secs(3600);
 
 /// The turns that a program must complete during each fault and after it.
 const TURNS: u64 = 3;
+/// These locks are not fair. A program that has had this many turns lets the others complete theirs.
+const TURNS_MAX: u64 = 6;
 /// The index of the program that follows the leader.
 const FOLLOWING: usize = 2;
 
@@ -57,6 +59,8 @@ const FAULTS: [Fault; 4] = [
 struct Progress {
     /// Turns in which it took, extended and released the lock without an error.
     turns: u64,
+    /// The value of `turns` at which it stops competing.
+    limit: Option<u64>,
     last_error: Option<String>,
     has_ended: bool,
 }
@@ -120,23 +124,30 @@ impl Competition {
 
     fn take_turns(&self, index: usize, holder: &mut Holder) -> anyhow::Result<()> {
         while !self.is_over.load(Ordering::Relaxed) {
-            let mut answers = vec![holder.acquire(CONTENDED, SHORT_WAIT)?];
-            if answers[0] == Answer::Done {
-                std::thread::sleep(TURN);
-                answers.extend([holder.extend(CONTENDED)?, holder.release(CONTENDED)?]);
+            if self.update(|all| all[index].limit.is_none_or(|limit| all[index].turns < limit)) {
+                self.take_turn(index, holder)?;
             }
-            self.update(|all| {
-                all[index].turns += u64::from(answers.iter().all(|answer| *answer == Answer::Done));
-                for answer in answers {
-                    if let Answer::Failed(error) = answer {
-                        all[index].last_error = Some(error);
-                    }
-                }
-            });
             let has_taken = index != 0 && holder.acquire(HELD, Duration::ZERO)? == Answer::Done;
             ensure!(!has_taken, "client {index} got the lock that client 0 holds");
             std::thread::sleep(TURN);
         }
+        Ok(())
+    }
+
+    fn take_turn(&self, index: usize, holder: &mut Holder) -> anyhow::Result<()> {
+        let mut answers = vec![holder.acquire(CONTENDED, SHORT_WAIT)?];
+        if answers[0] == Answer::Done {
+            std::thread::sleep(TURN);
+            answers.extend([holder.extend(CONTENDED)?, holder.release(CONTENDED)?]);
+        }
+        self.update(|all| {
+            all[index].turns += u64::from(answers.iter().all(|answer| *answer == Answer::Done));
+            for answer in answers {
+                if let Answer::Failed(error) = answer {
+                    all[index].last_error = Some(error);
+                }
+            }
+        });
         Ok(())
     }
 
@@ -148,8 +159,11 @@ impl Competition {
             Ok(all)
         };
         let before = read()?;
+        self.update(|all| all.iter_mut().for_each(|progress| progress.limit = Some(progress.turns + TURNS_MAX)));
         let has_advanced = |now: &[Progress; 3]| programs.iter().all(|&at| now[at].turns >= before[at].turns + TURNS);
-        poll(&format!("turns of clients {programs:?}"), read, has_advanced).map(drop)
+        poll(&format!("turns of clients {programs:?}"), read, has_advanced)?;
+        self.update(|all| all.iter_mut().for_each(|progress| progress.limit = None));
+        Ok(())
     }
 
     fn survive(&self, ensemble: &mut Ensemble, fault: &Fault) -> anyhow::Result<()> {
