@@ -61,10 +61,7 @@ fn a_killed_leader_keeps_its_figures_with_their_age() {
 
 #[test]
 fn the_page_needs_no_leader_and_no_log() {
-    assert_shows(
-        &without_quorum(entries()),
-        &["No quorum. Writes fail.", "reaches 1 of 3 voters", "as of revision 4"],
-    );
+    assert_shows(&without_quorum(entries()), &["No quorum. Writes fail.", "reaches 1 of 3 voters", "as of revision 4"]);
     let starting = || MemberState { name: "m3".to_owned(), is_starting: true, ..MemberState::default() };
     assert_shows(
         &snapshot(vec![silent(1), starting()], Vec::new()),
