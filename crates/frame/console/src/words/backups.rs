@@ -45,7 +45,7 @@ super::words! {
         "A span ends with its last change. Only a restore checks all files.",
         "每个时段截至其最后一次变更。只有执行恢复时才会校验全部文件。";
 
-    RESTORE: "Restore a moment", "恢复到指定时刻";
+    RESTORE: "Restore to a point in time", "恢复到指定时刻";
     SOURCE: "Backup of", "备份所在节点";
     MOMENT: "Revision, or time in UTC; empty for the newest", "修订版本或 UTC 时间；留空表示最新";
     SHOW_COMMAND: "Show the command", "生成命令";

@@ -112,7 +112,7 @@ super::words! {
         "{member} is receiving a snapshot: {bytes} of {total}.",
         "{member} 正在接收快照：{bytes} / {total}。";
 
-    LAST_CHANGE: "Last change", "最近一次切换";
+    LAST_CHANGE: "Last leader change", "最近一次切换";
     DATA: "Data", "数据量";
     of_quotas(soft, hard): "warning at {soft}, limit {hard}", "告警线 {soft}，上限 {hard}";
     WRITES: "Writes", "写入";

@@ -19,8 +19,8 @@ super::words! {
     NEWEST: "Newest events", "最新的事件";
     NO_EVENTS: "The diaries have no such event.", "事件日志中没有符合条件的事件。";
     DECISIONS:
-        "The decisions of a protocol are on the page of each item, under Data. conclave why PROTOCOL lists the last ones.",
-        "协议的决策记录见“数据”中各条目的页面。conclave why PROTOCOL 会列出最近的决策。";
+        "The decisions of a protocol are on the page of each item, under Data. The command conclave why PROTOCOL lists the last ones.",
+        "协议的决策记录见“数据”中各条目的页面。命令 conclave why PROTOCOL 会列出最近的决策。";
     TERM: "Term", "任期";
     DIARY_LINE: "Diary", "日志原文";
     VOTES: "Votes", "投票";
@@ -104,7 +104,7 @@ super::words! {
     DEPOSED: "it lost leadership, and there was no other leader", "它失去了领导权，且没有其他领导者";
     ONLY_VOTER: "it is the only voter", "它是唯一的投票节点";
     heard_leader(member): "it heard from the leader {member}", "收到了领导者 {member} 的消息";
-    LATER_TERM: "another member has a later term", "其他节点的任期更新";
+    LATER_TERM: "another member has a later term", "其他节点的任期更高";
     lost_quorum(voters): "it lost the quorum (voters in contact: {voters})", "失去多数派（只能联系到 {voters} 个投票节点）";
     TRANSFER_REQUESTED: "the transfer was requested", "收到了移交请求";
     SLOW_DISK: "slow disk: a write exceeded the election timeout", "磁盘过慢，一次写入超过了选举超时";
