@@ -81,7 +81,7 @@ super::words! {
     must_catch_up(member, entries): "{member} must catch up: it is {entries} entries behind.", "{member} 需要追平日志：落后 {entries} 个条目。";
     NO_MARGIN: "Afterwards, writes stop if one more voter fails.", "变更后，再有一个投票节点故障，写入就会停止。";
     even(count, fewer):
-        "{count} voters tolerate no more failures than {fewer}. Use an odd number.",
+        "{count} voters tolerate no more failures than a cluster of {fewer}. Use an odd number.",
         "{count} 个投票节点的容错能力并不高于 {fewer} 个。请使用奇数个。";
     LAG_UNKNOWN:
         "The leader's status is missing, so a member that is behind counts as healthy here.",
