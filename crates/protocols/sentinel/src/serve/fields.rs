@@ -1,6 +1,6 @@
 //! The fields of a master, a replica and a Sentinel, with Redis's names and order. All values are strings. Knows no command.
 //!
-//! Each field by which a client chooses a server comes from the row, so all members agree on it. Times and offsets come from
+//! Each field by which a client chooses a server comes from the row. Times and offsets come from
 //! observations, which only the leader has. Other members show 0.
 
 use std::time::Instant;
@@ -74,10 +74,14 @@ pub(super) fn master(
     name: &[u8],
     set: &ReplicaSet,
     other_sentinels: usize,
+    leads: bool,
     observations: Option<&SetObservations>,
 ) -> Value {
     let ReplicaSet { topology, options, .. } = set;
-    let (is_down, observed) = (topology.master.is_down, observed(observations, &topology.master.address));
+    // A leader that reaches no server of the set may be the one that is cut off. redis-py then finds the master at another member.
+    let is_doubtful = !leads && topology.servers().all(|server| server.is_down);
+    let (is_down, observed) =
+        (topology.master.is_down && !is_doubtful, observed(observations, &topology.master.address));
     let flags = flags([
         ("s_down", is_down),
         ("o_down", is_down),

@@ -76,7 +76,8 @@ impl Snapshot<'_> {
     }
 
     pub(super) fn master(&self, name: &[u8], set: &ReplicaSet) -> Value {
-        fields::master(name, set, self.shared.peers().len(), self.shared.observations.of_set(name).as_ref())
+        let leads = self.shared.member.is_confirmed_leader();
+        fields::master(name, set, self.shared.peers().len(), leads, self.shared.observations.of_set(name).as_ref())
     }
 
     pub(super) fn replicas(&self, name: &[u8], set: &ReplicaSet) -> Value {
@@ -105,8 +106,10 @@ impl Snapshot<'_> {
 
     pub(super) async fn masters(&self) -> Answer {
         let (others, observations) = (self.shared.peers().len(), &self.shared.observations);
-        let master =
-            |name: &[u8], set: &ReplicaSet| fields::master(name, set, others, observations.of_set(name).as_ref());
+        let leads = self.shared.member.is_confirmed_leader();
+        let master = |name: &[u8], set: &ReplicaSet| {
+            fields::master(name, set, others, leads, observations.of_set(name).as_ref())
+        };
         let masters = self.list(MASTER_BYTES, master).await;
         masters.map_or_else(Answer::Reply, |(masters, charge)| Answer::Reserved(Value::Array(masters), charge))
     }

@@ -19,6 +19,32 @@ async fn lead(members: &[Member], leader: &Member) {
 }
 
 #[tokio::test]
+async fn only_the_leader_flags_the_master_of_a_set_that_it_cannot_reach_at_all() {
+    let members = Member::ensemble(&[], [false; 3]).await;
+    members[0].add_set("m").await;
+    members[0]
+        .edit("m", |topology| {
+            topology.master.is_down = true;
+            for replica in &mut topology.replicas {
+                replica.is_down = true;
+            }
+        })
+        .await;
+    eventually(async || {
+        let mut flags = Vec::new();
+        for member in &members {
+            flags.extend(columns(&member.client().await.call("SENTINEL MASTERS").await, "flags"));
+        }
+        flags.sort();
+        flags == ["master", "master", "s_down,o_down,master,disconnected"]
+    })
+    .await;
+    for member in members {
+        member.stop().await;
+    }
+}
+
+#[tokio::test]
 async fn every_member_publishes_the_same_events_and_answers_with_the_new_master() {
     let members = Member::ensemble(&[], [false; 3]).await;
     let (mut subscribers, mut clients) = (Vec::new(), Vec::new());
