@@ -49,7 +49,8 @@ impl Controller {
 
     fn needs_repoint(&mut self, replica: &Server, repoint: &Command) -> bool {
         let Some(info) = self.info(replica).filter(|info| !info.is_loading) else { return false };
-        let is_right = repoint.shows_in(info) || self.is_replicating(info);
+        let is_chained = self.topology.replicas.iter().any(|other| info.follows(&other.address));
+        let is_right = repoint.shows_in(info) || (self.is_replicating(info) && !is_chained);
         // After a failover the command also closes clients and fences earlier leaders, so the reported role does not matter.
         if replica.needs_repoint && !self.is_repointed(&replica.address) {
             return true;

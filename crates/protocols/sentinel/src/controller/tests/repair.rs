@@ -15,6 +15,14 @@ fn a_replica_that_strays_is_repointed() {
 }
 
 #[test]
+fn a_replica_of_another_replica_is_repointed() {
+    let mut world = World::new(2);
+    world.servers[2].follow(address(1), world.now);
+    world.settle();
+    assert_eq!(world.commands, [(2, Command::Repoint(address(0)))]);
+}
+
+#[test]
 fn roles_that_an_operator_swaps_are_accepted() {
     let mut world = World::new(2);
     world.run(milliseconds(500));
