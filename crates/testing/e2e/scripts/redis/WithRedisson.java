@@ -3,6 +3,8 @@ package trial;
 import static java.util.concurrent.TimeUnit.MILLISECONDS;
 
 import java.time.Duration;
+import java.util.HashMap;
+import java.util.Map;
 import org.redisson.Redisson;
 import org.redisson.api.RedissonClient;
 import org.redisson.client.codec.StringCodec;
@@ -11,15 +13,18 @@ import org.redisson.config.Config;
 /** Writes and locks with Redisson. */
 public class WithRedisson extends Lines {
     private final RedissonClient client;
+    /** The owner of each lock. Each request has a new one, so a release that timed out cannot end a later grant. */
+    private final Map<String, Long> owners = new HashMap<>();
+    private long requests;
 
     WithRedisson(String[] arguments) {
         super(arguments);
         Config config = new Config().setCodec(StringCodec.INSTANCE).setPassword(PASSWORD).setNettyThreads(2);
-        int timeout = (int) TIMEOUT.toMillis();
+        // A command whose connection closes waits for this whole time, so the default of 3 seconds stays.
         if (set.isEmpty()) {
-            config.useSingleServer().setAddress("redis://" + addresses.get(0)).setTimeout(timeout);
+            config.useSingleServer().setAddress("redis://" + addresses.get(0));
         } else {
-            var sentinels = config.useSentinelServers().setMasterName(set).setTimeout(timeout);
+            var sentinels = config.useSentinelServers().setMasterName(set);
             addresses.forEach(address -> sentinels.addSentinelAddress("redis://" + address));
         }
         client = Redisson.create(config);
@@ -31,28 +36,29 @@ public class WithRedisson extends Lines {
     }
 
     @Override
-    boolean acquire(String name, Duration lease, Duration wait) throws InterruptedException {
-        return client.getLock(name).tryLock(wait.toMillis(), lease.toMillis(), MILLISECONDS);
+    boolean acquire(String name, Duration lease, Duration wait) throws Exception {
+        owners.put(name, ++requests);
+        return client.getLock(name).tryLockAsync(wait.toMillis(), lease.toMillis(), MILLISECONDS, requests).get();
     }
 
     /** A holder that enters its lock again begins a new lease. */
     @Override
-    boolean extend(String name, Duration lease) throws InterruptedException {
+    boolean extend(String name, Duration lease) throws Exception {
         var lock = client.getLock(name);
-        if (!lock.tryLock(0, lease.toMillis(), MILLISECONDS)) {
+        if (!lock.tryLockAsync(0, lease.toMillis(), MILLISECONDS, owners.get(name)).get()) {
             return false;
         }
-        lock.unlock();
-        return lock.isHeldByCurrentThread();
+        lock.unlockAsync(owners.get(name)).get();
+        return lock.isHeldByThread(owners.get(name));
     }
 
-    /** Redisson repeats a command after a broken connection, so the thread may have entered more than once. */
+    /** Redisson repeats a command after a broken connection, so the owner may have entered more than once. */
     @Override
-    void release(String name) {
+    void release(String name) throws Exception {
         var lock = client.getLock(name);
         do {
-            lock.unlock();
-        } while (lock.isHeldByCurrentThread());
+            lock.unlockAsync(owners.get(name)).get();
+        } while (lock.isHeldByThread(owners.get(name)));
     }
 
     public static void main(String[] arguments) {
