@@ -8,6 +8,8 @@ const SLOW: &[(&str, &str)] = &[
     ("salvage", ""),
     ("drill", ""),
     ("model", ""),
+    ("worlds", ""),
+    ("kit", ""),
     ("conclave_backup", "archive::tests::faults::"),
     ("conclave_kafka", "prepare::tests::large::the_largest"),
     ("conclave_kafka", "testing::replication::"),
