@@ -56,7 +56,7 @@ public class RedissonObjects {
         }
     }
 
-    /** Runs `waiter` in the other thread, and returns when that thread waits or has finished. */
+    /** Runs `waiter` in the other thread, and gives it a head start. */
     private static Future<Boolean> waitFor(Callable<Boolean> waiter) throws Exception {
         Future<Boolean> outcome = OTHER_THREAD.submit(waiter);
         // The outcome is the same in either order. The pause only makes it likely that the waiter has subscribed.
