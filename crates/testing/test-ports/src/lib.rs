@@ -40,6 +40,14 @@ pub fn free_address() -> String {
     panic!("none of {COUNT} ports from {FIRST} on is free");
 }
 
+/// Listens on this port, as a foreign program would. `None` if the port is in use, or if an ensemble has chosen it: its member may
+/// not listen yet, and would fail to start.
+#[must_use]
+pub fn occupy(port: u16) -> Option<TcpListener> {
+    let _name = reserve(port)?;
+    TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok()
+}
+
 /// The name of a port that no process has, and on which nobody listens.
 fn reserve(port: u16) -> Option<UnixListener> {
     let name = SocketAddr::from_abstract_name(format!("conclave-dev-port-{port}")).ok()?;
@@ -52,7 +60,7 @@ mod tests {
     use std::collections::BTreeSet;
     use std::net::{SocketAddr, TcpListener};
 
-    use super::{COUNT, FIRST, free_address, reserve};
+    use super::{COUNT, FIRST, free_address, occupy, reserve};
 
     #[test]
     fn every_address_is_free_another_one_and_not_of_those_that_the_system_gives() {
@@ -66,5 +74,12 @@ mod tests {
         }
         let given = TcpListener::bind("127.0.0.1:0").expect("a port").local_addr().expect("it has one");
         assert!(!(FIRST..FIRST + COUNT).contains(&given.port()), "{given}");
+    }
+
+    #[test]
+    fn a_port_that_a_member_will_listen_on_is_not_occupied() {
+        let chosen: SocketAddr = free_address().parse().expect("it is an address");
+        assert!(occupy(chosen.port()).is_none());
+        TcpListener::bind(chosen).expect("the member can start");
     }
 }

@@ -1,7 +1,5 @@
 //! `conclave dev`, as somebody sees it who tries things out.
 
-use std::net::TcpListener;
-
 use conclave_e2e::admin;
 use conclave_e2e::clients::etcdctl;
 use conclave_e2e::ensemble::{Ensemble, dev, members};
@@ -121,7 +119,7 @@ fn killing_dev_outright_leaves_no_member_behind() {
 #[test]
 fn taken_ports_are_told_and_the_next_ones_used() {
     loop {
-        let held = TcpListener::bind("127.0.0.1:2181");
+        let held = test_ports::occupy(2181);
         let folder = tempfile::tempdir().unwrap();
         let mut dev = dev(&folder.path().join("e"), &["--members", "1"]).unwrap();
         let welcome = hear_welcome(&mut dev);
@@ -129,7 +127,7 @@ fn taken_ports_are_told_and_the_next_ones_used() {
         assert!(dev.ended().unwrap().0.success());
         assert!(welcome.iter().any(|line| line.contains("zkCli.sh -server 127.0.0.1:2")), "{welcome:?}");
         let told = welcome.iter().any(|line| line.starts_with("ZooKeeper: port 2181"));
-        assert!(told || held.is_err(), "{welcome:?}");
+        assert!(told || held.is_none(), "{welcome:?}");
         // An ensemble of another test that has the port may give it up before it is looked for.
         if told {
             return;
