@@ -1,0 +1,1 @@
+//! Placement of shards for any application with an etcd client.
