@@ -6,6 +6,7 @@
 mod clients;
 mod entry;
 mod error;
+mod grid;
 mod listing;
 mod scan;
 #[cfg(test)]
@@ -20,6 +21,7 @@ use node::{Failure, Handle, Reason, View};
 pub use clients::{ItemClient, ItemClients};
 pub use entry::{Action, Entry, History, HistoryQuery, Table, Version};
 pub use error::{BrowseError, BrowseErrorKind, BrowseResult};
+pub use grid::{Grid, GridChoice, GridMove, GridReplica, GridShard, GridWords, ReplicaState, Urgency};
 pub use listing::{Link, Listing, Query, Row, RowKind, Search};
 pub use scan::{Scan, Step};
 

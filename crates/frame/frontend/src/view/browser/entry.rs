@@ -1,6 +1,6 @@
 //! Items of a [`super::Browser`]: one item with its related tables and actions, and its history.
 
-use super::{Row, RowKind};
+use super::{Grid, Row, RowKind};
 use crate::view::{Fields, Severity, Text, Value};
 
 /// The rows of a [`Table`].
@@ -27,6 +27,8 @@ pub struct Entry {
     pub severity: Option<Severity>,
     /// Its name for [`crate::FrontEnd::explain`], if that accepts it.
     pub subject: Option<String>,
+    /// The nodes that hold its replicas.
+    pub grid: Option<Grid>,
     /// Related rows, such as its watchers, its owner or its access list.
     pub tables: Vec<Table>,
     /// The title of its clients, if [`super::Browser::clients_of`] knows them. The console asks all members.

@@ -82,3 +82,42 @@ fn only_an_operator_or_a_verified_login_replaces_a_certificate() {
     assert!(passes(true, None) && passes(false, Some(true)));
     assert!(!passes(false, None) && !passes(false, Some(false)));
 }
+
+/// The grid of `shards` shards with three replicas each, which are dealt out to `nodes` nodes. The last node has a severity.
+fn grid_of(nodes: u32, shards: u32, urgency: impl Fn(u32) -> Urgency) -> Grid {
+    let word = Text::new("word", "词");
+    let words = GridWords { node: word, shard: word, primary: word, secondary: word };
+    let row =
+        |node: u32| Row::new(node.to_string()).severity((node + 1 == nodes).then_some(crate::view::Severity::Warning));
+    let mut choice = GridChoice::default();
+    for number in 0..shards {
+        choice.offer(urgency(number), || number);
+    }
+    choice.into_grid(words, (0..nodes).map(row).collect(), |number| {
+        let replica = |at| GridReplica { node: ((number * 3 + at) % nodes).to_string(), state: ReplicaState::InSync };
+        GridShard { number, replicas: (0..3).map(replica).collect(), ..GridShard::default() }
+    })
+}
+
+#[test]
+fn a_grid_has_the_most_urgent_shards_and_counts_all() {
+    let grid = grid_of(9, 100_000, |number| match number {
+        99_999 => Urgency::NoPrimary,
+        70_000 => Urgency::Moving,
+        50_000 | 60_000 => Urgency::Unplaced,
+        _ => Urgency::Settled,
+    });
+    let numbers: Vec<u32> = grid.shards.iter().map(|shard| shard.number).collect();
+    assert_eq!(numbers[..6], [99_999, 70_000, 50_000, 60_000, 0, 1]);
+    assert_eq!((numbers.len(), grid.shard_count, grid.unsettled_count), (grid::REPLICAS_MAX / 3, 100_000, 4));
+    assert_eq!((grid.nodes.len(), grid.node_count), (9, 9));
+}
+
+#[test]
+fn a_grid_of_many_nodes_has_a_row_for_each_replica_and_for_nodes_that_need_attention() {
+    let grid = grid_of(1000, 5000, |_| Urgency::Settled);
+    let has_row = |name: &str| grid.nodes.iter().any(|node| node.name == name.as_bytes());
+    assert_eq!((grid.nodes.len(), grid.node_count, grid.shards.len()), (grid::NODES_MAX, 1000, grid::NODES_MAX / 3));
+    assert!(grid.shards.iter().flat_map(|shard| &shard.replicas).all(|replica| has_row(&replica.node)));
+    assert!(has_row("999"));
+}
