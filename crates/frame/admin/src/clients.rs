@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use frontend::FrontEnd;
 use node::{Handle, ProtocolId, Slots};
 use serde::Serialize;
 
@@ -49,13 +50,17 @@ impl ClientsReport {
             ..Usage::default()
         };
         let mut clients = BTreeMap::new();
-        for ProtocolOptions { id: protocol, scope, .. } in admin.protocols.iter().map(|slot| &slot.options) {
+        for ProtocolOptions { id: protocol, scope, .. } in admin.all_protocols() {
             let (connections, connections_refused) = (scope.connections.open() as u64, scope.connections.refused());
             let usage = Usage { connections, connections_refused, panics: scope.panic_count(), ..Usage::default() };
             clients.insert(scope.name, with_work(*protocol, with_memory(*protocol, usage)));
         }
-        for shared in admin.protocols.iter().filter_map(|slot| slot.options.front_end.shared()) {
+        for shared in admin.front_ends().filter_map(FrontEnd::shared) {
             clients.insert(shared.name, with_work((shared.protocol)().id(), Usage::default()));
+        }
+        // The requests of a service count for the protocol that holds its data.
+        for service in admin.slots.iter().filter(|slot| slot.protocol.is_none()) {
+            clients.insert(service.name(), Usage { panics: service.scope.panic_count(), ..Usage::default() });
         }
         let import = &admin.import_scope;
         let usage = Usage { panics: import.panic_count(), ..Usage::default() };

@@ -31,8 +31,7 @@ pub(crate) async fn crash(site: String) -> Response {
 pub(crate) async fn panic(State(shared): State<Arc<Shared>>, site: String) -> StatusCode {
     assert!(site != "member:task", "a test asked for this panic");
     let (name, site) = site.split_once(':').unwrap_or_default();
-    let Some(scope) = shared.admin.protocols.iter().map(|slot| &slot.options.scope).find(|scope| scope.name == name)
-    else {
+    let Some(scope) = shared.admin.slots.iter().map(|slot| &slot.scope).find(|scope| scope.name == name) else {
         return StatusCode::BAD_REQUEST;
     };
     match site {

@@ -46,7 +46,7 @@ pub(crate) async fn show(State(shared): State<Arc<Shared>>) -> Response {
             revision: found.map_or(0, |found| found.revision),
         }
     };
-    Json(shared.admin.protocols.iter().map(|slot| line(&slot.options)).collect::<Vec<_>>()).into_response()
+    Json(shared.admin.all_protocols().map(line).collect::<Vec<_>>()).into_response()
 }
 
 pub(crate) async fn order(State(shared): State<Arc<Shared>>, request: Request) -> Response {

@@ -83,7 +83,7 @@ pub use mount::{Connection, Mount, serve_mount};
 use probe::Probe;
 pub use problems::{MIXED_VERSIONS, member_problems};
 use protocols::ProtocolSlot;
-pub use protocols::{ProtocolOptions, Registration, Unavailable};
+pub use protocols::{ProtocolOptions, Registration, ServiceOptions, Unavailable};
 pub use report::{BackupReport, ChangeReport, MemberReport, Report, ScrubReport, ShortageReport, TransferReport};
 pub use shell::shell_word;
 pub use template::Template;
@@ -113,6 +113,8 @@ pub struct Options {
     pub timeout: Duration,
     /// All protocols of the program, in the order in which they are shown.
     pub protocols: Vec<ProtocolOptions>,
+    /// All services of the program. They are shown behind the protocols.
+    pub services: Vec<ServiceOptions>,
     /// The scope of the decisions of live imports and loads.
     pub import_scope: Arc<Scope>,
     /// The limit on the connections of all protocols.
@@ -131,7 +133,8 @@ pub struct Admin {
     hosts: Hosts,
     anonymous_role: Role,
     timeout: Duration,
-    protocols: Vec<Arc<ProtocolSlot>>,
+    /// The protocols, and then the services.
+    slots: Vec<Arc<ProtocolSlot>>,
     import_scope: Arc<Scope>,
     connection_limit: usize,
     open_files: fn() -> (u64, u64),
@@ -152,6 +155,7 @@ impl Admin {
     /// An admin address whose member still starts: it answers probes only.
     #[must_use]
     pub fn new(options: Options) -> Admin {
+        let protocols = options.protocols.into_iter().map(ProtocolSlot::of_protocol);
         Admin {
             member: options.member,
             ensemble: options.ensemble,
@@ -159,7 +163,7 @@ impl Admin {
             hosts: Hosts::new(&options.hosts),
             anonymous_role: options.anonymous_role,
             timeout: options.timeout,
-            protocols: options.protocols.into_iter().map(ProtocolSlot::new).collect(),
+            slots: protocols.chain(options.services.into_iter().map(ProtocolSlot::of_service)).collect(),
             import_scope: options.import_scope,
             connection_limit: options.connection_limit,
             open_files: options.open_files,
@@ -183,10 +187,10 @@ impl Admin {
         assert!(self.handle.set(member.handle()).is_ok(), "a member is started once");
     }
 
-    /// Answers with this view and these pages of a protocol until the result is dropped. They run on `runtime`.
+    /// Answers with this view and these pages of a protocol or service until the result is dropped. They run on `runtime`.
     ///
     /// # Panics
-    /// [`Options::protocols`] does not list it as served.
+    /// It is no service, and [`Options::protocols`] does not list it as served.
     pub fn register(
         &self,
         protocol: &str,
@@ -198,9 +202,14 @@ impl Admin {
         slot.register(view, access::restrict(pages, &self.hosts), runtime)
     }
 
-    /// The protocols for which the member has an address.
+    /// All protocols of the program, served or not.
+    fn all_protocols(&self) -> impl Iterator<Item = &ProtocolOptions> {
+        self.slots.iter().filter_map(|slot| slot.protocol.as_ref())
+    }
+
+    /// The protocols for which the member has an address, and the services.
     fn served(&self) -> impl Iterator<Item = &Arc<ProtocolSlot>> {
-        self.protocols.iter().filter(|slot| slot.options.is_served)
+        self.slots.iter().filter(|slot| slot.is_served())
     }
 
     fn status(&self) -> Option<Arc<Status>> {

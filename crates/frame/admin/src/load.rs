@@ -40,7 +40,7 @@ pub(crate) async fn show(State(shared): State<Arc<Shared>>) -> Response {
     let holdings = |data: &frontend::Dataset| {
         (data.name.to_owned(), DataUsage::of(&view, data.protocol.id(), data.protocol.tables(), data.load_rules))
     };
-    let front_ends: Vec<_> = shared.admin.protocols.iter().map(|slot| slot.options.front_end).collect();
+    let front_ends: Vec<_> = shared.admin.front_ends().collect();
     let quotas = handle.limits().protocol_quotas.iter();
     let report = LoadReport {
         quota_reserve_bytes: handle.limits().quota_reserve_bytes(),

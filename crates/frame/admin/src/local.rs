@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use frontend::view::{Browser, ResourceKind};
-use frontend::{FrontEnd, ProtocolView};
+use frontend::{Component, FrontEnd, ProtocolView};
 use hyper::Request;
 use node::Handle;
 use serde::de::DeserializeOwned;
@@ -47,18 +47,27 @@ impl Admin {
 
     /// The answer of `/view` for this role. It waits at most `wait` for the summaries. `None` while the member reads its log.
     pub async fn view(&self, role: Role, wait: Duration) -> Option<ViewReport> {
-        let (member, slots) = (self.handle()?, self.served().collect());
-        Some(ViewReport::of(member, slots, wait).await.for_role(role))
+        Some(ViewReport::of_all(self, self.handle()?, wait).await.for_role(role))
     }
 
     /// All protocols of the program, served or not.
     pub fn front_ends(&self) -> impl Iterator<Item = &'static dyn FrontEnd> {
-        self.protocols.iter().map(|slot| slot.options.front_end)
+        self.all_protocols().map(|options| options.front_end)
+    }
+
+    /// All protocols and services of the program.
+    pub fn components(&self) -> impl Iterator<Item = Component> {
+        self.slots.iter().map(|slot| slot.component)
+    }
+
+    /// The protocols for which the member has an address, and the services. The calls below take their names.
+    pub fn served_components(&self) -> impl Iterator<Item = Component> {
+        self.served().map(|slot| slot.component)
     }
 
     /// The protocols for which the member has an address.
     pub fn protocols(&self) -> impl Iterator<Item = &ProtocolOptions> {
-        self.served().map(|slot| &slot.options)
+        self.all_protocols().filter(|options| options.is_served)
     }
 
     /// The browser of a protocol, if it has one. Call its methods inside [`Admin::call`] and [`Admin::run`].

@@ -20,8 +20,7 @@ const SUMMARY_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) async fn show(State(shared): State<Arc<Shared>>) -> Response {
     let admin = &shared.admin;
     let Some(handle) = admin.handle.get() else { return starting(admin) };
-    let slots = admin.served().collect();
-    let view = ViewReport::of(handle, slots, SUMMARY_TIMEOUT).await;
+    let view = ViewReport::of_all(admin, handle, SUMMARY_TIMEOUT).await;
     let text = text(&handle.status(), (admin.open_files)(), &ClientsReport::of(admin, handle), &view);
     ([(header::CONTENT_TYPE, CONTENT_TYPE)], text).into_response()
 }

@@ -12,7 +12,7 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use frontend::scoped_runtime::ScopedRuntime;
 use frontend::view::{Browser, ResourceKind};
-use frontend::{FrontEnd, ProtocolView, Scope};
+use frontend::{Component, FrontEnd, ProtocolView, Scope, Service};
 use node::ProtocolId;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
@@ -41,9 +41,20 @@ pub struct ProtocolOptions {
     pub awaits_import: bool,
 }
 
-/// One protocol, and its server while that runs.
+/// One service of the program. Every member runs it.
+pub struct ServiceOptions {
+    /// Its description.
+    pub service: &'static dyn Service,
+    /// Its counter of panics.
+    pub scope: Arc<Scope>,
+}
+
+/// One protocol or service, and its server while that runs.
 pub(crate) struct ProtocolSlot {
-    pub(crate) options: ProtocolOptions,
+    pub(crate) component: Component,
+    pub(crate) scope: Arc<Scope>,
+    /// `None` for a service.
+    pub(crate) protocol: Option<ProtocolOptions>,
     server: Mutex<Option<Arc<Server>>>,
     /// For routes that need no server. The first request starts it.
     runtime: Mutex<Option<ScopedRuntime>>,
@@ -121,12 +132,29 @@ impl IntoResponse for Unavailable {
 }
 
 impl ProtocolSlot {
-    pub(crate) fn new(options: ProtocolOptions) -> Arc<ProtocolSlot> {
-        Arc::new(ProtocolSlot { options, server: Mutex::new(None), runtime: Mutex::new(None) })
+    pub(crate) fn of_protocol(options: ProtocolOptions) -> Arc<ProtocolSlot> {
+        ProtocolSlot::new(options.front_end.into(), Arc::clone(&options.scope), Some(options))
+    }
+
+    pub(crate) fn of_service(options: ServiceOptions) -> Arc<ProtocolSlot> {
+        ProtocolSlot::new(options.service.into(), options.scope, None)
+    }
+
+    fn new(component: Component, scope: Arc<Scope>, protocol: Option<ProtocolOptions>) -> Arc<ProtocolSlot> {
+        Arc::new(ProtocolSlot { component, scope, protocol, server: Mutex::new(None), runtime: Mutex::new(None) })
+    }
+
+    pub(crate) fn is_served(&self) -> bool {
+        self.protocol.as_ref().is_none_or(|protocol| protocol.is_served)
+    }
+
+    /// See [`FrontEnd::page_index`].
+    pub(crate) fn page_index(&self) -> &'static [(&'static str, &'static str)] {
+        self.component.front_end().map_or(&[], FrontEnd::page_index)
     }
 
     pub(crate) fn name(&self) -> &'static str {
-        self.options.front_end.name()
+        self.component.name()
     }
 
     /// Empty while the protocol's server does not run.
@@ -149,12 +177,12 @@ impl ProtocolSlot {
     }
 
     pub(crate) fn server(&self) -> Result<Arc<Server>, Unavailable> {
-        lock(&self.server).clone().ok_or(Unavailable::Starting(self.options.front_end.title()))
+        lock(&self.server).clone().ok_or(Unavailable::Starting(self.component.title()))
     }
 
     /// Whether the path is one of the protocol's own, or below one.
     pub(crate) fn has_page(&self, path: &str) -> bool {
-        let mut rests = self.options.front_end.page_index().iter().filter_map(|(own, _)| path.strip_prefix(own));
+        let mut rests = self.page_index().iter().filter_map(|(own, _)| path.strip_prefix(own));
         rests.any(|rest| rest.is_empty() || rest.starts_with('/'))
     }
 
@@ -179,7 +207,7 @@ impl ProtocolSlot {
 
     fn runtime(&self) -> std::io::Result<Handle> {
         let mut runtime = lock(&self.runtime);
-        let started = runtime.take().map_or_else(|| ScopedRuntime::start(&self.options.scope, Some(1)), Ok)?;
+        let started = runtime.take().map_or_else(|| ScopedRuntime::start(&self.scope, Some(1)), Ok)?;
         Ok(runtime.insert(started).handle().clone())
     }
 }

@@ -88,14 +88,14 @@ pub(crate) fn router(shared: &Arc<Shared>) -> Router {
         .merge(require(Role::Operator, hosts, mounted))
 }
 
-/// `/NAME/why` of every protocol. They read the state, so they answer also where the protocol is not served.
+/// `/NAME/why` of every protocol and service. They read the state, so they answer also where the protocol is not served.
 fn explanations(shared: &Shared) -> Router {
-    shared.admin.protocols.iter().fold(Router::new(), |all, slot| {
+    shared.admin.slots.iter().fold(Router::new(), |all, slot| {
         let admin = Arc::clone(&shared.admin);
         let (served, start) = (Arc::clone(slot), format!("{LOCAL_SENTENCE}{}: ", admin.member));
         let explain_local =
             move |subject: &str| served.explain_local(subject).iter().map(|line| format!("{start}{line}")).collect();
-        let route = frontend::why::route(slot.options.front_end, move || admin.handle.get().cloned(), explain_local);
+        let route = frontend::why::route(slot.component, move || admin.handle.get().cloned(), explain_local);
         all.merge(slot.in_scope(route))
     })
 }
@@ -110,9 +110,9 @@ async fn index(State(shared): State<Arc<Shared>>) -> String {
     for (path, about) in shared.mount.iter().flat_map(|mount| mount.index()) {
         line(path, about);
     }
-    for front_end in shared.admin.served().map(|slot| slot.options.front_end) {
-        line(&format!("/metrics/{}", front_end.name()), &format!("metrics of {}", front_end.title()));
-        for (path, about) in front_end.page_index() {
+    for slot in shared.admin.served() {
+        line(&format!("/metrics/{}", slot.name()), &format!("metrics of {}", slot.component.title()));
+        for (path, about) in slot.page_index() {
             line(path, about);
         }
     }

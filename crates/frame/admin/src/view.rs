@@ -35,7 +35,7 @@ pub struct ViewReport {
     pub member: String,
     /// Open problems that belong to no protocol.
     pub problems: Vec<Problem>,
-    /// The protocols for which the member has an address.
+    /// The protocols for which the member has an address, and the services that are in use.
     pub protocols: Vec<ProtocolReport>,
 }
 
@@ -71,8 +71,16 @@ pub enum ProtocolState {
 }
 
 impl ViewReport {
-    /// Waits at most `wait` for the summaries of these protocols.
-    pub(crate) async fn of(member: &Handle, slots: Vec<&Arc<ProtocolSlot>>, wait: Duration) -> ViewReport {
+    /// The report on all that the member serves. A service with an empty summary is not in use, and is left out.
+    pub(crate) async fn of_all(admin: &Admin, member: &Handle, wait: Duration) -> ViewReport {
+        let mut report = ViewReport::of(member, admin.served().collect(), wait).await;
+        let is_protocol = |name: &str| admin.front_ends().any(|front_end| front_end.name() == name);
+        report.protocols.retain(|one| is_protocol(&one.name) || one.summary != Summary::default());
+        report
+    }
+
+    /// Waits at most `wait` for the summaries of these protocols and services.
+    async fn of(member: &Handle, slots: Vec<&Arc<ProtocolSlot>>, wait: Duration) -> ViewReport {
         let deadline = Instant::now() + wait;
         let has_caught_up = member.has_caught_up();
         let mut requested = Vec::new();
@@ -85,11 +93,13 @@ impl ViewReport {
                 Some((kinds, summary)) => {
                     (ProtocolState::Serving, kinds, summary.until(deadline).await.unwrap_or_else(no_summary))
                 }
+                // The protocol that holds its data reports the reason.
+                None if slot.protocol.is_none() => (ProtocolState::Closed, &[][..], Summary::default()),
                 None if awaits_import(member, slot) => (ProtocolState::AwaitingImport, &[][..], Summary::default()),
                 None => (ProtocolState::Closed, &[][..], closed()),
             };
-            let (name, title) = (slot.name().to_owned(), slot.options.front_end.title().to_owned());
-            let connections = slot.options.scope.connections.open() as u64;
+            let (name, title) = (slot.name().to_owned(), slot.component.title().to_owned());
+            let connections = slot.scope.connections.open() as u64;
             protocols.push(ProtocolReport { name, title, state, connections, summary, kinds });
         }
         let status = member.status();
@@ -120,8 +130,8 @@ impl ViewReport {
 }
 
 fn awaits_import(member: &Handle, slot: &ProtocolSlot) -> bool {
-    let is_over = || import_status(&member.view(), slot.options.id).is_some_and(|import| import.stage == Stage::Open);
-    slot.options.awaits_import && !is_over()
+    let is_over = |id| import_status(&member.view(), id).is_some_and(|import| import.stage == Stage::Open);
+    slot.protocol.as_ref().is_some_and(|protocol| protocol.awaits_import && !is_over(protocol.id))
 }
 
 fn no_summary() -> Summary {
@@ -174,8 +184,7 @@ fn find<'a>(admin: &'a Admin, name: &str) -> Result<&'a Arc<ProtocolSlot>, Refus
 
 pub(crate) async fn overview(State(shared): State<Arc<Shared>>, Extension(role): Extension<Role>) -> Response {
     let Some(member) = shared.admin.handle.get() else { return starting(&shared.admin) };
-    let slots = shared.admin.served().collect();
-    Json(ViewReport::of(member, slots, SUMMARY_TIMEOUT).await.for_role(role)).into_response()
+    Json(ViewReport::of_all(&shared.admin, member, SUMMARY_TIMEOUT).await.for_role(role)).into_response()
 }
 
 pub(crate) async fn protocol(

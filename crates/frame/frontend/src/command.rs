@@ -60,6 +60,8 @@ pub struct ProtocolCommand {
 pub enum CommandAction {
     /// `conclave NAME`
     Run(RunCommand),
+    /// `conclave NAME`, for a command that asks admin addresses.
+    Admin(RunAdminCommand),
     /// `conclave config NAME`: prints a configuration of another system as one of ours.
     Translate(TranslateConfiguration),
     /// `conclave import NAME … --output BACKUP`: reads data of another system. The program writes the rows as a backup.
@@ -72,6 +74,36 @@ pub enum CommandAction {
 
 /// Runs a command with its arguments.
 pub type RunCommand = Box<dyn Fn(&ArgMatches) -> BoxFuture<'static, CommandResult>>;
+
+/// Runs a command with its arguments and the members that they lead to.
+pub type RunAdminCommand = Box<dyn Fn(&ArgMatches, Arc<dyn AdminClient>) -> BoxFuture<'static, CommandResult>>;
+
+/// The admin addresses of all members, as a command sees them. Requests show the client certificate of `--config`.
+pub trait AdminClient: Send + Sync {
+    /// The names of the members. Those of `--admin` and `--config` come first.
+    fn members(&self) -> Vec<String>;
+
+    /// The JSON that a member answers at `path`, to a POST with this body or else to a GET.
+    fn request<'a>(
+        &'a self,
+        member: &'a str,
+        path: &'a str,
+        json_body: Option<String>,
+    ) -> BoxFuture<'a, Result<String, AdminError>>;
+
+    /// Prints a line on standard error.
+    fn progress(&self, line: &str);
+}
+
+/// A request to an admin address has failed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct AdminError {
+    /// The status code. `None`: there is no usable answer, and the member may have carried the request out.
+    pub status: Option<u16>,
+    /// The body of the answer, or the reason why there is none.
+    pub message: String,
+}
 
 /// Translates the configuration that the arguments name. The error says what stands in the way.
 pub type TranslateConfiguration = Box<dyn Fn(&ArgMatches, &dyn Schema) -> CommandResult>;
@@ -98,6 +130,15 @@ impl ProtocolCommand {
     #[must_use]
     pub fn new<A: Parser + 'static>(run: fn(A) -> BoxFuture<'static, CommandResult>) -> ProtocolCommand {
         let action = CommandAction::Run(Box::new(move |matches| run(arguments(matches))));
+        ProtocolCommand { description: A::command(), action }
+    }
+
+    /// The same for a command that asks admin addresses. The program adds `--admin`, `--config` and `--data`.
+    #[must_use]
+    pub fn admin<A: Parser + 'static>(
+        run: fn(A, Arc<dyn AdminClient>) -> BoxFuture<'static, CommandResult>,
+    ) -> ProtocolCommand {
+        let action = CommandAction::Admin(Box::new(move |matches, members| run(arguments(matches), members)));
         ProtocolCommand { description: A::command(), action }
     }
 

@@ -3,6 +3,7 @@
 //! | module | content |
 //! |---|---|
 //! | [`front_end`] | the description of a protocol: its names, settings and ports, and its server |
+//! | [`service`] | the description of a service, which keeps its data in a protocol's tables |
 //! | [`dataset`] | protocols without a port that front ends share, and the names of all data |
 //! | [`register`] | the rules for the numbers of protocols and tables |
 //! | [`listen`] | named ports with offsets, and binding them |
@@ -46,14 +47,15 @@ pub mod register;
 pub mod sample;
 pub mod scope;
 pub mod scoped_runtime;
+pub mod service;
 pub mod serving;
 pub mod tls_files;
 pub mod view;
 pub mod why;
 
 pub use command::{
-    CommandAction, CommandError, CommandResult, ExportData, FollowData, Followed, ImportResult, ImportRows,
-    ProtocolCommand,
+    AdminClient, AdminError, CommandAction, CommandError, CommandResult, ExportData, FollowData, Followed,
+    ImportResult, ImportRows, ProtocolCommand, RunAdminCommand,
 };
 pub use connection_budget::{BudgetPermit, ConnectionBudget, ConnectionShare};
 pub use dataset::{Dataset, SharedProtocol, datasets, shared_protocols};
@@ -72,6 +74,7 @@ pub use metered::Metered;
 pub use metrics::MetricsPage;
 pub use pages::Pages;
 pub use scope::{Scope, inherit_scope};
+pub use service::{BaseBrowser, Component, Service, ServiceContext};
 pub use serving::{is_stopping, serve_connections, wait_for_shutdown, wait_until_caught_up, while_leading};
 pub use tls_files::TlsFiles;
 pub use view::ProtocolView;

@@ -25,6 +25,21 @@ impl ScopedRuntime {
         Ok(ScopedRuntime(Some(builder.build()?)))
     }
 
+    /// Starts one worker thread with low priority. Blocking tasks take turns on a second one.
+    ///
+    /// # Errors
+    /// The system refuses a thread or a file descriptor.
+    pub fn start_with_low_priority(scope: &Arc<Scope>) -> io::Result<ScopedRuntime> {
+        let entered = Arc::clone(scope);
+        let mut builder = Builder::new_multi_thread();
+        builder.enable_time().worker_threads(1).max_blocking_threads(1).thread_name(scope.name);
+        builder.on_thread_start(move || {
+            entered.enter();
+            node::lower_priority();
+        });
+        Ok(ScopedRuntime(Some(builder.build()?)))
+    }
+
     /// Spawns tasks on it.
     #[must_use]
     pub fn handle(&self) -> &Handle {

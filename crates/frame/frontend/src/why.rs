@@ -19,7 +19,7 @@ use tokio::sync::Semaphore;
 
 use crate::decisions::{DecisionLog, EXPLAINED_RECORDS};
 use crate::live::load::generation;
-use crate::{Explanation, FrontEnd, ProtocolEvent, UnknownSubject};
+use crate::{Component, Explanation, ProtocolEvent, UnknownSubject};
 
 /// The line of the route in the index of the admin address.
 pub const INDEX: &str =
@@ -60,12 +60,12 @@ struct Parameters {
 /// Calls [`crate::ProtocolView::explain_local`] if the member serves the protocol.
 type ExplainLocal = dyn Fn(&str) -> Vec<String> + Send + Sync;
 
-/// The route of one protocol.
+/// The route of one protocol or service.
 #[derive(Clone)]
 struct Route {
-    front_end: &'static dyn FrontEnd,
+    component: Component,
     protocol: ProtocolId,
-    /// `None` for a protocol without tables.
+    /// `None` for a service, and for a protocol without tables.
     log: Option<DecisionLog>,
     /// The number and the log of its shared protocol.
     shared: Option<(ProtocolId, DecisionLog)>,
@@ -73,34 +73,35 @@ struct Route {
     explain_local: Arc<ExplainLocal>,
 }
 
-/// The page `/NAME/why?of=SUBJECT` of one protocol. Without a subject it lists the newest decisions that are not routine.
+/// The page `/NAME/why?of=SUBJECT` of a protocol or a service. Without a subject, a protocol lists the newest decisions that are not routine.
 ///
 /// `member` returns `None` while the member starts. The page shows users' data, so mount it as a private page.
 pub fn route(
-    front_end: &'static dyn FrontEnd,
+    component: Component,
     member: impl Fn() -> Option<Handle> + Clone + Send + Sync + 'static,
     explain_local: impl Fn(&str) -> Vec<String> + Send + Sync + 'static,
 ) -> Router {
+    let front_end = component.base();
     let protocol = front_end.protocol(&front_end.settings());
     let shared = front_end.shared().map(|shared| (shared.protocol)());
     let route = Route {
-        front_end,
+        component,
         protocol: protocol.id(),
-        log: protocol.tables().first().map(|table| DecisionLog::of(table.id)),
+        log: component.front_end().and(protocol.tables().first()).map(|table| DecisionLog::of(table.id)),
         shared: shared.and_then(|shared| Some((shared.id(), DecisionLog::of(shared.tables().first()?.id)))),
         permits: Arc::new(Semaphore::new(PARALLEL_EXPLANATIONS)),
         explain_local: Arc::new(explain_local),
     };
     let page = move |Query(parameters): Query<Parameters>| route.respond(member(), parameters.of);
-    Router::new().route(&format!("/{}/why", front_end.name()), get(page))
+    Router::new().route(&format!("/{}/why", component.name()), get(page))
 }
 
-/// The valid forms of subjects of these protocols, each on a line with its meaning.
+/// The valid forms of subjects of these protocols and services, each on a line with its meaning.
 #[must_use]
-pub fn subject_forms(front_ends: &[&dyn FrontEnd]) -> String {
-    let forms = front_ends.iter().flat_map(|front_end| {
-        let own = front_end.subjects().iter();
-        own.map(|subject| (format!("{}/{}", front_end.name(), subject.form), subject.meaning))
+pub fn subject_forms(components: &[Component]) -> String {
+    let forms = components.iter().flat_map(|component| {
+        let own = component.subjects().iter();
+        own.map(|subject| (format!("{}/{}", component.name(), subject.form), subject.meaning))
     });
     let forms: Vec<_> = forms.chain([("PROTOCOL".to_owned(), "the last decisions of a protocol")]).collect();
     let width = forms.iter().map(|(form, _)| form.len()).max().unwrap_or(0);
@@ -129,14 +130,15 @@ impl Route {
     }
 
     fn explain(&self, member: &Handle, current: Option<Arc<View>>, subject: &str) -> Response {
-        let (is_current, name) = (current.is_some(), self.front_end.name());
+        let (is_current, name) = (current.is_some(), self.component.name());
         let view = current.unwrap_or_else(|| member.view());
         let is_loading = |protocol| generation(&view, protocol).is_none();
         if is_loading(self.protocol) || self.shared.is_some_and(|(shared, _)| is_loading(shared)) {
             return unavailable(&format!("`conclave snapshot load` is replacing the data of {name}: retry"));
         }
         let notes = self.notes(member, &view, is_current, subject);
-        let explained = if subject.is_empty() { Ok(self.list(&view)) } else { self.front_end.explain(&view, subject) };
+        let is_list = subject.is_empty() && self.component.front_end().is_some();
+        let explained = if is_list { Ok(self.list(&view)) } else { self.component.explain(&view, subject) };
         let (status, error) = match explained {
             Ok(mut explanation) => {
                 explanation.answer.extend((self.explain_local)(subject));
@@ -159,12 +161,12 @@ impl Route {
                 (status, [vec![error], notes].concat().join(" "))
             }
         };
-        (status, format!("{error}\n{}\n", subject_forms(&[self.front_end]))).into_response()
+        (status, format!("{error}\n{}\n", subject_forms(&[self.component]))).into_response()
     }
 
     fn list(&self, state: &State) -> Explanation {
         let notable = |log: DecisionLog| log.newest(state, EXPLAINED_RECORDS, |decision| !decision.is_routine);
-        let (mut decisions, title) = (self.log.map(notable).unwrap_or_default(), self.front_end.title());
+        let (mut decisions, title) = (self.log.map(notable).unwrap_or_default(), self.component.title());
         if let Some((_, log)) = self.shared {
             decisions.extend(notable(log));
             decisions.sort_by_key(|decision| (decision.term, decision.unix_milliseconds));
@@ -187,7 +189,7 @@ impl Route {
             ));
         }
         // A member that has not applied its log knows only an earlier version of the cluster.
-        if is_current && status.peer_version < DECISIONS_VERSION {
+        if is_current && self.component.front_end().is_some() && status.peer_version < DECISIONS_VERSION {
             notes.push("No decision is recorded before the upgrade is finished: see `conclave upgrade status`.".into());
         }
         let load = self.log.filter(|_| !subject.is_empty()).and_then(|log| log.last_load(view));

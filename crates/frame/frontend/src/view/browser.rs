@@ -59,6 +59,11 @@ pub trait Browser: Send + Sync {
     /// One item.
     fn read(&self, caller: &Caller, collection: &str, name: &[u8]) -> BrowseResult<Entry>;
 
+    /// Checks that the caller may read all items below a folder. A [`crate::Service`] asks this before it shows its data.
+    fn check_folder(&self, _caller: &Caller, _collection: &str, _folder: &[u8]) -> BrowseResult<()> {
+        Err(BrowseError::unsupported("checking a folder"))
+    }
+
     /// This member's clients of an item that has [`Entry::clients`].
     ///
     /// It checks no caller. The console has read the item first, and the admin address demands the role reader.
