@@ -16,6 +16,7 @@
 //! | `pages`, `metrics` | etcd's own `/health` and `/metrics` |
 //! | `view`, `browser`, `explain` | data for `conclave status`, the console and `conclave why` |
 //! | `migration`, `translate`, `cli` | `conclave import etcd` and `export etcd`, `conclave config from-etcd`, `conclave etcd` |
+//! | [`local`] | a client inside the process, for services |
 //! | `sample` | sample requests, for the tests that every protocol gets |
 //!
 //! It must not know other protocols, nor how the log, the members or the files work.
@@ -31,6 +32,7 @@ mod explain;
 mod front_end;
 #[cfg(test)]
 mod fuzz;
+pub mod local;
 mod metrics;
 mod migration;
 mod pages;
@@ -47,6 +49,7 @@ pub mod wire;
 
 pub use crate::settings::EtcdOptions;
 pub use auth::{TokenError, TokenKind};
+pub use cli::connection::{Access, Member};
 pub use error::Refusal;
 pub use front_end::FRONT_END;
 pub use prepare::Etcd;

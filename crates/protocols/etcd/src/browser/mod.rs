@@ -12,6 +12,7 @@ mod watchers;
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use frontend::BoxFuture;
 use frontend::view::Text;
 use frontend::view::browser::{
@@ -22,7 +23,9 @@ use node::View;
 use tonic::Request;
 
 use crate::auth::accounts::{ROLE, USER, enabled};
+use crate::auth::permit::Access;
 use crate::auth::{self, permit};
+use crate::local::prefix_end;
 use crate::prepare::alarms;
 use crate::serve::{Credentials, Shared};
 use crate::wire::etcdserverpb::AuthenticateRequest;
@@ -31,7 +34,7 @@ use crate::wire::etcdserverpb::auth_server::Auth as _;
 /// The end of a folder of keys. etcd has no folders, but its users write keys like paths.
 const SEPARATOR: u8 = b'/';
 
-const KEYS: &str = "keys";
+pub(crate) const KEYS: &str = "keys";
 const LEASES: &str = "leases";
 const WATCHERS: &str = "watchers";
 const USERS: &str = "users";
@@ -139,6 +142,12 @@ impl Browser for EtcdBrowser {
             ROLES => accounts::read(&self.reader(caller)?, ROLE, name),
             _ => Err(BrowseError::not_found("collection")),
         }
+    }
+
+    fn check_folder(&self, caller: &Caller, collection: &str, folder: &[u8]) -> BrowseResult<()> {
+        let reader = self.key_reader(caller, collection, "checking a folder")?;
+        let (start, end) = (Bytes::copy_from_slice(folder), prefix_end(folder));
+        Ok(permit::keys(&reader.state, &reader.caller, &start, &end, Access::Read)?)
     }
 
     fn history(&self, caller: &Caller, collection: &str, query: &HistoryQuery) -> BrowseResult<History> {

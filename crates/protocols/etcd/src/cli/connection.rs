@@ -14,7 +14,7 @@ use x509_parser::parse_x509_certificate;
 use crate::Refusal;
 use crate::wire::etcdserverpb::auth_client::AuthClient;
 use crate::wire::etcdserverpb::kv_client::KvClient;
-use crate::wire::etcdserverpb::{AuthenticateRequest, TxnRequest, TxnResponse};
+use crate::wire::etcdserverpb::{AuthenticateRequest, RangeRequest, RangeResponse, TxnRequest, TxnResponse};
 
 /// How long a member may take to accept a connection before the next one is tried.
 const CONNECTING: Duration = Duration::from_secs(2);
@@ -22,9 +22,12 @@ const CONNECTING: Duration = Duration::from_secs(2);
 /// How long an answer may take: an election, and the time limit of a request.
 const ANSWERING: Duration = Duration::from_secs(30);
 
+/// The largest response to a range. Larger ranges are read in pages.
+const RESPONSE_BYTES_MAX: usize = 256 << 20;
+
 /// What etcdctl takes as well, under the same names, and finds in the same variables.
 #[derive(clap::Args, Clone, Default)]
-pub(crate) struct Access {
+pub struct Access {
     /// Addresses for etcd clients; the first reachable one is used [default: ETCDCTL_ENDPOINTS, or 127.0.0.1:2379]
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', global = true)]
     endpoints: Vec<String>,
@@ -51,7 +54,7 @@ pub(crate) struct Access {
 
 /// A member that was reached, and who speaks to it.
 #[derive(Clone)]
-pub(crate) struct Member {
+pub struct Member {
     endpoint: String,
     channel: Channel,
     token: Option<MetadataValue<Ascii>>,
@@ -59,7 +62,8 @@ pub(crate) struct Member {
 
 impl Access {
     /// The way to one endpoint, with nothing else stated.
-    pub(crate) fn to(endpoint: &str) -> Access {
+    #[must_use]
+    pub fn to(endpoint: &str) -> Access {
         Access { endpoints: vec![endpoint.to_owned()], ..Access::default() }
     }
 
@@ -88,8 +92,17 @@ impl Access {
         self
     }
 
+    /// Takes flags that are not given from etcdctl's environment variables.
+    #[must_use]
+    pub fn or_environment(self) -> Access {
+        self.or_variables(super::variable)
+    }
+
     /// The first member that takes a connection, with whoever asks logged in. Nothing was sent to those before it.
-    pub(crate) async fn reach(&self) -> anyhow::Result<Member> {
+    ///
+    /// # Errors
+    /// No endpoint is reachable, a file cannot be used, or the login is refused.
+    pub async fn reach(&self) -> anyhow::Result<Member> {
         let tls = self.tls()?;
         let mut reasons = Vec::new();
         for endpoint in &self.endpoints {
@@ -156,12 +169,13 @@ impl Access {
 
 impl Member {
     /// The connection, for clients of any service.
-    pub(crate) fn channel(&self) -> Channel {
+    #[must_use]
+    pub fn channel(&self) -> Channel {
         self.channel.clone()
     }
 
     /// A request with the caller's token.
-    pub(crate) fn request<T>(&self, message: T) -> Request<T> {
+    pub fn request<T>(&self, message: T) -> Request<T> {
         let mut request = Request::new(message);
         if let Some(token) = &self.token {
             request.metadata_mut().insert("token", token.clone());
@@ -169,8 +183,21 @@ impl Member {
         request
     }
 
-    /// Has it write. A refusal says whether it is certain that nothing was written.
-    pub(super) async fn write(&mut self, transaction: TxnRequest) -> anyhow::Result<TxnResponse> {
+    /// Reads a range of keys.
+    ///
+    /// # Errors
+    /// The member refuses the request, or does not answer.
+    pub async fn range(&self, range: RangeRequest) -> anyhow::Result<RangeResponse> {
+        let mut client = KvClient::new(self.channel()).max_decoding_message_size(RESPONSE_BYTES_MAX);
+        let answered = client.range(self.request(range)).await;
+        Ok(answered.map_err(|status| anyhow::anyhow!("{}: {}", self.endpoint, status.message()))?.into_inner())
+    }
+
+    /// Sends a transaction.
+    ///
+    /// # Errors
+    /// The member refuses it, or does not answer. The error says whether it is certain that nothing was written.
+    pub async fn write(&mut self, transaction: TxnRequest) -> anyhow::Result<TxnResponse> {
         let answered = KvClient::new(self.channel()).txn(self.request(transaction)).await;
         Ok(answered.map_err(|status| in_words(&self.endpoint, &status))?.into_inner())
     }

@@ -87,7 +87,7 @@ async fn write(arguments: Arguments) -> anyhow::Result<String> {
             Operation::RequestDeleteRange(DeleteRangeRequest { key: key.into(), ..DeleteRangeRequest::default() })
         }
     };
-    let mut member = access.or_variables(variable).reach().await?;
+    let mut member = access.or_environment().reach().await?;
     let answer = member.write(transaction(&lock, write)).await?;
     Ok(format!("written at revision {}\n", verdict(&lock, &answer)?))
 }
