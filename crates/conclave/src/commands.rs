@@ -6,12 +6,13 @@ use std::marker::PhantomData;
 use std::path::Path;
 
 use clap::{ArgMatches, Args as _, Command, FromArgMatches, Subcommand};
-use frontend::{CommandAction, FrontEnd, ProtocolCommand};
+use frontend::{CommandAction, Component, FrontEnd, ProtocolCommand};
 use settings::translation::{ClientPort, Schema};
 
+use crate::cluster::Cluster;
 use crate::config::{self, Configuration, Keyed as _, Port};
-use crate::protocols::FRONT_ENDS;
-use crate::{live_import, migration, terminal};
+use crate::protocols::{FRONT_ENDS, components};
+use crate::{admin_command, live_import, migration, terminal};
 
 /// Where commands of protocols stand on the command line.
 pub(crate) trait CommandGroup {
@@ -36,7 +37,7 @@ pub(crate) struct InExport;
 
 impl CommandGroup for TopLevel {
     fn has(action: &CommandAction) -> bool {
-        matches!(action, CommandAction::Run(_))
+        matches!(action, CommandAction::Run(_) | CommandAction::Admin(_))
     }
 }
 
@@ -75,7 +76,7 @@ pub(crate) struct OfProtocol<P> {
 impl<P: CommandGroup> OfProtocol<P> {
     /// The commands that stand here. Help lists them in the order of the protocols.
     fn all() -> impl Iterator<Item = ProtocolCommand> {
-        let commands = FRONT_ENDS.iter().flat_map(|front_end| front_end.commands());
+        let commands = components().into_iter().flat_map(Component::commands);
         commands.filter(|command| P::has(&command.action))
     }
 
@@ -83,6 +84,7 @@ impl<P: CommandGroup> OfProtocol<P> {
     pub(crate) fn run(self) -> anyhow::Result<()> {
         let answer = match self.action {
             CommandAction::Run(run) => crate::runtime()?.block_on(run(&self.arguments))?,
+            CommandAction::Admin(run) => crate::runtime()?.block_on(admin_command::run(&run, &self.arguments))?,
             CommandAction::Translate(translate) => translate(&self.arguments, &WholeConfiguration)?,
             CommandAction::ImportRows(import) => migration::import(&import, &self.arguments)?,
             CommandAction::Follow(follow) => live_import::follow(&self.name, &follow, &self.arguments)?,
@@ -126,6 +128,7 @@ impl<P: CommandGroup> FromArgMatches for OfProtocol<P> {
 fn described(command: ProtocolCommand) -> Command {
     match command.action {
         CommandAction::Run(_) | CommandAction::Translate(_) => command.description,
+        CommandAction::Admin(_) => Cluster::augment_args(command.description),
         CommandAction::ImportRows(_) => migration::ImportFiles::augment_args(command.description),
         CommandAction::Follow(_) => live_import::Members::augment_args(command.description),
         CommandAction::Export(_) => migration::ExportFiles::augment_args(command.description),

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | [`config`] | the table of keys, and reading a configuration file by it |
 //! | [`serve`] | one member: binds its ports, starts the member and the protocols, stops them in order |
-//! | [`supervisor`], [`scopes`] | each protocol's own threads and limits, and its restart after a failure |
+//! | [`supervisor`], [`scopes`] | the threads and limits of each protocol and service, and its restart after a failure |
 //! | [`panics`] | which panics abort the process |
 //! | [`status`] | members, protocols and open problems on one screen |
 //! | [`console_link`] | the link that opens the web console |
@@ -13,7 +13,7 @@
 //! | [`preflight`] | what would keep a member from starting or running well |
 //! | [`health`] | the probes of the member on this machine |
 //! | [`upgrade`] | the versions of the members, and the end of a rolling upgrade |
-//! | [`commands`] | the commands that protocols add |
+//! | [`commands`], [`admin_command`] | the commands that protocols and services add |
 //! | [`snapshot`], [`restore`] | backups, at one moment and of every moment |
 //! | [`migration`] | data of other systems as a backup, and back |
 //! | [`file_owner`] | restored files belong to the user of the member |
@@ -26,6 +26,7 @@
 //!
 //! It wires crates together and decides nothing about consensus, storage or protocols.
 
+mod admin_command;
 mod cluster;
 mod commands;
 mod config;

@@ -1,4 +1,4 @@
-//! The protocols that this program speaks. Nothing else of the program knows any of them.
+//! The protocols that this program speaks, and its services. Nothing else of the program knows any of them.
 //!
 //! The tests in `tests/kit` include this file, so it uses no other module of the program.
 
@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use frontend::live::LiveImport;
 use frontend::live::load::Guarded;
-use frontend::{Dataset, FrontEnd, shared_protocols};
+use frontend::{Component, Dataset, FrontEnd, Service, shared_protocols};
 
 /// All protocols, in the order in which people read of them.
 pub(crate) static FRONT_ENDS: &[&dyn FrontEnd] = &[
@@ -19,6 +19,14 @@ pub(crate) static FRONT_ENDS: &[&dyn FrontEnd] = &[
     &sentinel::FRONT_END,
     &redis::FRONT_END,
 ];
+
+/// All services. Each keeps its data in one of the protocols.
+pub(crate) static SERVICES: &[&dyn Service] = &[&shards::SERVICE];
+
+/// All protocols, and then all services.
+pub(crate) fn components() -> Vec<Component> {
+    FRONT_ENDS.iter().copied().map(Component::from).chain(SERVICES.iter().copied().map(Component::from)).collect()
+}
 
 /// All protocols, as far as their tables go: for commands that read what those hold.
 pub(crate) fn all() -> Vec<Arc<dyn node::Protocol>> {

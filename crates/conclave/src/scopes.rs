@@ -4,12 +4,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use frontend::{ConnectionBudget, FrontEnd, Scope};
+use frontend::{ConnectionBudget, FrontEnd, Scope, Service};
 use node::{FileBudget, ProtocolId};
 
 use crate::config::Configuration;
 use crate::deferred_start;
-use crate::protocols::FRONT_ENDS;
+use crate::protocols::{FRONT_ENDS, SERVICES};
 
 /// Limits on the connections of clients.
 #[derive(Clone, Copy, Debug)]
@@ -27,10 +27,10 @@ impl Default for ClientLimits {
     }
 }
 
-/// The scopes of all protocols. Protocols that this member does not serve have one too, because it decides for them as leader.
-#[derive(Debug)]
+/// The scopes of all protocols and services. Protocols that this member does not serve have one too, because it decides for them as leader.
 pub(crate) struct Scopes {
     front_ends: Vec<(ProtocolId, Arc<Scope>)>,
+    pub(crate) services: Vec<(&'static dyn Service, Arc<Scope>)>,
     /// For decisions that belong to no front end.
     pub(crate) import: Arc<Scope>,
     /// The most connections of all protocols.
@@ -52,6 +52,7 @@ impl Scopes {
                 .iter()
                 .map(|protocol| (deferred_start::protocol_id(*protocol), scope(protocol.name())))
                 .collect(),
+            services: SERVICES.iter().map(|service| (*service, scope(service.name()))).collect(),
             import: scope("import"),
             connection_limit: budget.limit(),
         }

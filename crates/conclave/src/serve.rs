@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use admin::{Admin, Mount, Role};
 use anyhow::Context as _;
-use frontend::{FrontEnd, Listen, ListenError, bind};
+use frontend::{Component, FrontEnd, Listen, ListenError, Scope, bind};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -55,7 +55,7 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 /// What listens, in the order in which it ends.
 #[derive(Default)]
 struct Servers {
-    /// The supervisor of each served protocol.
+    /// The supervisor of each served protocol, and of each service.
     front_ends: JoinSet<()>,
     admin: JoinSet<()>,
 }
@@ -142,17 +142,23 @@ async fn start(
     let encryption = configuration.encryption().context("peers.tls_*")?;
     let admin = Arc::new(Admin::new(admin_options(configuration, scopes, encryption.clone())));
     let mut served = Vec::new();
+    let supervisor = |component: Component, scope: &Arc<Scope>| Supervisor {
+        component,
+        scope: Arc::clone(scope),
+        configuration: Arc::clone(configuration),
+        admin: Arc::clone(&admin),
+        stop: told_to_stop.clone(),
+    };
     for front_end in deferred_start::served(configuration) {
-        let supervisor = Supervisor {
-            front_end,
-            scope: Arc::clone(scopes.of(deferred_start::protocol_id(front_end))),
-            configuration: Arc::clone(configuration),
-            admin: Arc::clone(&admin),
-            stop: told_to_stop.clone(),
-        };
+        let supervisor = supervisor(front_end.into(), scopes.of(deferred_start::protocol_id(front_end)));
         let opened =
             if deferred_start::awaits(configuration, front_end) { None } else { Some(supervisor.open().await?) };
         served.push((supervisor, opened));
+    }
+    for (service, scope) in &scopes.services {
+        let supervisor = supervisor((*service).into(), scope);
+        let opened = supervisor.open().await?;
+        served.push((supervisor, Some(opened)));
     }
     let console = start_console(configuration, &admin, servers, told_to_stop).await?;
     servers.admin.spawn(admin::serve(admin_listener, Arc::clone(&admin), console, told_to_stop.clone()));
@@ -252,6 +258,7 @@ fn admin_options(
             awaits_import: deferred_start::awaits(configuration, *front_end),
         }
     };
+    let service = |(service, scope): &(_, _)| admin::ServiceOptions { service: *service, scope: Arc::clone(scope) };
     let by_default = if configuration.requires_peer_tls() { Role::Monitor } else { Role::Operator };
     admin::Options {
         member: configuration.member.clone(),
@@ -261,6 +268,7 @@ fn admin_options(
         anonymous_role: configuration.anonymous_role.unwrap_or(by_default),
         timeout: configuration.clients.first_byte_timeout,
         protocols: FRONT_ENDS.iter().map(protocol).collect(),
+        services: scopes.services.iter().map(service).collect(),
         import_scope: Arc::clone(&scopes.import),
         connection_limit: scopes.connection_limit,
         open_files: || {

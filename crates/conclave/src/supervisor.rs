@@ -1,4 +1,5 @@
-//! Serves one protocol on a runtime of its own, and starts it again if it fails or a load replaces its data. Knows no protocol by name.
+//! Serves one protocol or service on a runtime of its own, and starts it again if it fails or a load replaces its data. Knows none of
+//! them by name.
 //!
 //! A protocol that blocks its threads delays no other protocol, no peer and no probe. Each start has a new runtime, so no task or
 //! connection of the last one remains.
@@ -8,9 +9,12 @@ use std::time::{Duration, Instant};
 
 use admin::{Admin, Registration};
 use anyhow::{Context as _, Error};
-use frontend::live::load::{self, generation};
+use frontend::live::load;
 use frontend::scoped_runtime::ScopedRuntime;
-use frontend::{FrontEnd, OpenContext, OpenedFrontEnd, Scope, is_stopping, wait_for_shutdown};
+use frontend::{
+    Component, ListenError, OpenContext, OpenedFrontEnd, Scope, Service, ServiceContext, Serving, is_stopping,
+    wait_for_shutdown,
+};
 use node::{Handle, ProtocolId};
 use tokio::sync::watch::Receiver;
 use tokio::task::JoinHandle;
@@ -27,9 +31,9 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// The longest pause, for a server that fails again and again.
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
-/// Runs one protocol that this member serves.
+/// Runs one protocol that this member serves, or one service.
 pub(crate) struct Supervisor {
-    pub(crate) front_end: &'static dyn FrontEnd,
+    pub(crate) component: Component,
     pub(crate) scope: Arc<Scope>,
     pub(crate) configuration: Arc<Configuration>,
     pub(crate) admin: Arc<Admin>,
@@ -40,6 +44,26 @@ pub(crate) struct Supervisor {
 pub(crate) struct Opened {
     threads: ScopedRuntime,
     front_end: Box<dyn OpenedFrontEnd>,
+}
+
+/// A service has no port and no file to open.
+struct OpenedService {
+    service: &'static dyn Service,
+    configuration: Arc<Configuration>,
+    admin: Arc<Admin>,
+}
+
+impl OpenedFrontEnd for OpenedService {
+    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<Serving, ListenError> {
+        let OpenedService { service, configuration, admin } = *self;
+        Ok(service.start(ServiceContext {
+            settings: configuration.protocols.of_service(service),
+            base_settings: configuration.protocols.of(service.base()),
+            base_browser: Arc::new(move || admin.browser(service.base().name()).ok().flatten()),
+            member,
+            shutdown,
+        }))
+    }
 }
 
 /// A protocol that serves clients.
@@ -55,10 +79,20 @@ pub(crate) struct Server {
 impl Supervisor {
     /// Starts the protocol's threads, and binds its ports.
     pub(crate) async fn open(&self) -> anyhow::Result<Opened> {
-        let workers = self.front_end.threads(self.configuration.protocols.of(self.front_end));
+        let workers = match self.component {
+            Component::Protocol(front_end) => front_end.threads(self.configuration.protocols.of(front_end)),
+            Component::Service(_) => Some(1),
+        };
         let threads = ScopedRuntime::start(&self.scope, workers)
             .with_context(|| format!("cannot start the threads for {}", self.scope.name))?;
-        let (front_end, configuration) = (self.front_end, Arc::clone(&self.configuration));
+        let configuration = Arc::clone(&self.configuration);
+        let front_end = match self.component {
+            Component::Protocol(front_end) => front_end,
+            Component::Service(service) => {
+                let opened = OpenedService { service, configuration, admin: Arc::clone(&self.admin) };
+                return Ok(Opened { threads, front_end: Box::new(opened) });
+            }
+        };
         let opening = threads.handle().spawn(async move {
             let opening = OpenContext {
                 settings: configuration.protocols.of(front_end),
@@ -75,17 +109,18 @@ impl Supervisor {
 
     /// Serves the protocol's ports, and its view on the admin address. `None`: a load has closed the protocol.
     pub(crate) async fn listen(&self, opened: Opened, member: &Handle) -> anyhow::Result<Option<Server>> {
-        let (Opened { threads, front_end }, protocol) = (opened, deferred_start::protocol_id(self.front_end));
-        let view = member.view();
-        let served = self.protocols().into_iter().map(|id| Some((id, generation(&view, id)?)));
+        let (Opened { threads, front_end }, protocol) = (opened, deferred_start::protocol_id(self.component.base()));
+        let (view, component) = (member.view(), self.component);
+        let served = self.protocols().into_iter().map(|id| Some((id, component.generation(&view, id)?)));
         let Some(served) = served.collect::<Option<Vec<_>>>() else { return Ok(None) };
         drop(view);
-        let cut = member.until(move |state| served.iter().any(|(id, served)| generation(state, *id) != Some(*served)));
+        let cut = member
+            .until(move |state| served.iter().any(|(id, served)| component.generation(state, *id) != Some(*served)));
         let Some(member) = cut else { return Ok(None) };
         let (connection, stop) = (member.connection(protocol), self.stop.clone());
         // A socket belongs to the runtime on which it begins to listen.
         let listening = threads.handle().spawn(async move { front_end.serve(connection, stop) });
-        let frontend::Serving { work, view, pages } =
+        let Serving { work, view, pages } =
             listening.await.with_context(|| format!("cannot serve {}", self.scope.name))??;
         let registration = self.admin.register(self.scope.name, view, pages, threads.handle());
         #[cfg(debug_assertions)]
@@ -118,7 +153,14 @@ impl Supervisor {
             }
             if !has_failed {
                 pause = PAUSE;
-                info!("a load replaces the data of {}: its ports are closed", self.scope.name);
+                match self.component {
+                    Component::Protocol(_) => {
+                        info!("a load replaces the data of {}: its ports are closed", self.scope.name);
+                    }
+                    Component::Service(service) => {
+                        info!("{} is paused while the data of {} are replaced", service.name(), service.base().name());
+                    }
+                }
                 continue;
             }
             pause = if started.elapsed() > PAUSE_MAX { PAUSE } else { (2 * pause).clamp(PAUSE, PAUSE_MAX) };
@@ -128,16 +170,18 @@ impl Supervisor {
 
     /// Waits until clients may see the protocol's data.
     async fn until_ready(&self, member: &Handle) {
-        if deferred_start::awaits(&self.configuration, self.front_end) {
-            deferred_start::until_imported(self.front_end, member).await;
+        if let Component::Protocol(front_end) = self.component
+            && deferred_start::awaits(&self.configuration, front_end)
+        {
+            deferred_start::until_imported(front_end, member).await;
         }
-        let protocols = self.protocols();
-        member.wait_for_state(move |state| protocols.iter().all(|id| generation(state, *id).is_some())).await;
+        let (protocols, component) = (self.protocols(), self.component);
+        member.wait_for_state(move |state| protocols.iter().all(|id| component.generation(state, *id).is_some())).await;
     }
 
     /// The protocols whose tables the server reads.
     fn protocols(&self) -> Vec<ProtocolId> {
-        frontend::datasets(&[self.front_end]).iter().map(|data| data.protocol.id()).collect()
+        frontend::datasets(&[self.component.base()]).iter().map(|data| data.protocol.id()).collect()
     }
 
     /// Waits until the server ends or must start again, and says whether it has failed. Its connections close then.
@@ -158,7 +202,7 @@ impl Supervisor {
             match async { self.listen(self.open().await?, member).await }.await {
                 Ok(None) => self.until_ready(member).await,
                 Ok(Some(serving)) => {
-                    info!("serving {} clients", self.front_end.title());
+                    info!("serving {} clients", self.component.title());
                     return serving;
                 }
                 Err(error) if !std::mem::replace(&mut is_logged, true) => {

@@ -31,6 +31,12 @@ pub(crate) fn print_line(line: &str) {
     print(&format!("{line}\n"));
 }
 
+/// Prints one line on standard error, which scripts do not parse.
+pub(crate) fn print_note(line: &str) {
+    // A reader that has left needs no progress.
+    let _ = writeln!(std::io::stderr(), "{line}");
+}
+
 /// How long the end of this process waits for somebody to read why.
 const ERROR_TIMEOUT: Duration = Duration::from_secs(1);
 

@@ -13,7 +13,7 @@ use std::sync::LazyLock;
 use settings::{GIB, KIB, KeyDescription, Kind, MIB, Number, Presence, SettingKey, key, milliseconds, seconds};
 
 use super::{Configuration, Member};
-use crate::protocols::FRONT_ENDS;
+use crate::protocols::components;
 
 /// A structure that a file fills key by key. Names of keys come from [`Keyed::keys`].
 pub(crate) trait Keyed: Default {
@@ -51,7 +51,7 @@ impl Keyed for Member {
 impl Keyed for Configuration {
     fn keys() -> &'static [KeyDescription] {
         static KEYS: LazyLock<Vec<KeyDescription>> = LazyLock::new(|| {
-            let protocols = FRONT_ENDS.iter().flat_map(|front_end| front_end.settings().keys());
+            let protocols = components().into_iter().flat_map(|component| component.settings().keys());
             let quotas = quotas::KEYS.iter().map(SettingKey::describe);
             program().map(SettingKey::describe).chain(protocols).chain(quotas).collect()
         });

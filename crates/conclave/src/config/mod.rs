@@ -26,7 +26,7 @@ pub(crate) use ports::{Binding, Port, offset_conflicts, ports};
 pub(crate) use reference::{listing, page};
 use settings::{Addresses, Section};
 
-use crate::protocols::FRONT_ENDS;
+use crate::protocols::components;
 use crate::scopes::ClientLimits;
 
 /// Everything one member is told.
@@ -85,13 +85,13 @@ pub(crate) struct Member {
     pub(crate) priority: u8,
 }
 
-/// The settings of each protocol, by its name.
+/// The settings of each protocol and service, by its name.
 #[derive(Clone, Debug)]
 pub(crate) struct Sections(BTreeMap<&'static str, Section>);
 
 impl Default for Sections {
     fn default() -> Sections {
-        Sections(FRONT_ENDS.iter().map(|front_end| (front_end.name(), front_end.settings())).collect())
+        Sections(components().into_iter().map(|component| (component.name(), component.settings())).collect())
     }
 }
 
@@ -99,6 +99,11 @@ impl Sections {
     /// The settings of this protocol.
     pub(crate) fn of(&self, front_end: &dyn FrontEnd) -> &Section {
         self.holding(front_end.name())
+    }
+
+    /// The settings of this service.
+    pub(crate) fn of_service(&self, service: &dyn frontend::Service) -> &Section {
+        self.holding(service.name())
     }
 
     /// The section that holds the key `name`.

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::*;
+use crate::protocols::FRONT_ENDS;
 
 const MEMBERS: &str = r#"
 [[members]]

@@ -11,13 +11,13 @@ use admin::source::Source;
 use admin::time_format::date_and_time;
 use anyhow::{Context as _, anyhow, bail};
 use frontend::why::{FORMS_HEADING, MAX_SUBJECT_BYTES, WhyResponse, subject_forms};
-use frontend::{Explanation, FrontEnd, ProtocolEvent};
+use frontend::{Component, Explanation, ProtocolEvent};
 use hyper::StatusCode;
 use node::Encryption;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::protocols::FRONT_ENDS;
+use crate::protocols::{FRONT_ENDS, components};
 use crate::terminal::{Paint, Style, printable};
 
 /// The wait for a member's answer. It ends earlier when another member has a current one.
@@ -51,7 +51,7 @@ pub(super) async fn explain(
     {
         reply = ask_all(members.to_vec(), subject.path(), Some(encryption), patience).await;
     }
-    let forms = subject_forms(&[subject.front_end]);
+    let forms = subject_forms(&[subject.component]);
     match reply {
         Reply::Explained(response) => Ok(response),
         Reply::Unknown(error) => bail!("{error}\n{forms}"),
@@ -62,7 +62,7 @@ pub(super) async fn explain(
 /// A line for each of the newest decisions of all protocols, routine ones aside. A protocol that no member explains has none.
 pub(super) async fn last_decisions(members: &[Source], encryption: Option<&Encryption>) -> Vec<String> {
     let asked = FRONT_ENDS.iter().map(|&front_end| {
-        let path = Subject { front_end, name: String::new() }.path();
+        let path = Subject { component: front_end.into(), name: String::new() }.path();
         (front_end.name(), tokio::spawn(ask_all(members.to_vec(), path, encryption.cloned(), Duration::ZERO)))
     });
     let mut lines = Vec::new();
@@ -140,9 +140,9 @@ fn first_line(error: &str) -> String {
     printable(error.lines().next().unwrap_or_default())
 }
 
-/// A protocol, and the name of one of its subjects. The name is empty for the protocol itself.
+/// A protocol or a service, and the name of one of its subjects. The name is empty for the protocol itself.
 pub(super) struct Subject {
-    front_end: &'static dyn FrontEnd,
+    component: Component,
     name: String,
 }
 
@@ -153,20 +153,20 @@ impl Subject {
         if name.len() > MAX_SUBJECT_BYTES {
             bail!("the subject has {} bytes, the limit is {MAX_SUBJECT_BYTES}", name.len());
         }
-        let front_end = FRONT_ENDS.iter().copied().find(|front_end| front_end.name() == protocol);
-        let invalid = || anyhow!("invalid subject {text:?}: use PROTOCOL/SUBJECT.\n{}", subject_forms(FRONT_ENDS));
-        Ok(Subject { front_end: front_end.ok_or_else(invalid)?, name: name.to_owned() })
+        let component = components().into_iter().find(|component| component.name() == protocol);
+        let invalid = || anyhow!("invalid subject {text:?}: use PROTOCOL/SUBJECT.\n{}", subject_forms(&components()));
+        Ok(Subject { component: component.ok_or_else(invalid)?, name: name.to_owned() })
     }
 
     fn path(&self) -> String {
-        format!("/{}/why?of={}", self.front_end.name(), percent_encoded(&self.name))
+        format!("/{}/why?of={}", self.component.name(), percent_encoded(&self.name))
     }
 }
 
 impl std::fmt::Display for Subject {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let separator = if self.name.is_empty() { "" } else { "/" };
-        write!(formatter, "{}{separator}{}", self.front_end.name(), printable(&self.name))
+        write!(formatter, "{}{separator}{}", self.component.name(), printable(&self.name))
     }
 }
 
@@ -232,8 +232,8 @@ mod tests {
     fn a_subject_without_a_protocol_is_refused_with_the_forms_of_all() {
         let refused = Subject::parse("orders-0").err().unwrap().to_string();
         assert!(refused.starts_with("invalid subject \"orders-0\": use PROTOCOL/SUBJECT"), "{refused}");
-        for front_end in FRONT_ENDS {
-            assert!(refused.contains(&format!("\n  {}/", front_end.name())), "{refused}");
+        for component in components() {
+            assert!(refused.contains(&format!("\n  {}/", component.name())), "{refused}");
         }
     }
 
