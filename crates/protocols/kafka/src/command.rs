@@ -1,9 +1,12 @@
 //! Commands that a member sends to the leader, and their replies. Both travel between members of different releases, so their
 //! encodings never change: new commands take new numbers, new fields become tagged ones.
 
+pub(crate) mod balance;
+
 use bytes::Bytes;
 use uuid::Uuid;
 
+use self::balance::BalanceCommand;
 use crate::records::fields::{Field, Malformed, structure};
 use crate::records::{Endpoint, UserScramCredentialRecord};
 
@@ -98,6 +101,8 @@ pub(crate) enum Command {
     Tick,
     /// The log is quiet: it gets a record without content.
     Idle,
+    /// An order of the operator, or steps of a plan.
+    Balance(BalanceCommand),
 }
 
 /// What comes back.
@@ -158,6 +163,10 @@ impl Command {
             }
             Command::Tick => out.push(4),
             Command::Idle => out.push(5),
+            Command::Balance(command) => {
+                out.push(7);
+                command.write(&mut out, 0);
+            }
         }
         out.into()
     }
@@ -192,6 +201,7 @@ impl Command {
             3 => Command::Trim { before: i64::read(input, 0)? },
             4 => Command::Tick,
             5 => Command::Idle,
+            7 => Command::Balance(BalanceCommand::read(input, 0)?),
             _ => return Err(Malformed),
         };
         if input.is_empty() { Ok(command) } else { Err(Malformed) }
@@ -233,7 +243,9 @@ impl Reply {
 
 #[cfg(test)]
 mod tests {
+    use super::balance::{Advance, PartitionAction, PartitionStep, Steps};
     use super::*;
+    use crate::tables::balance::Assignment;
 
     #[test]
     fn a_fence_without_evidence_has_the_bytes_that_all_versions_know() {
@@ -268,7 +280,19 @@ mod tests {
             Command::Tick,
             Command::Idle,
         ];
-        for command in commands {
+        let step = |action| PartitionStep { action, cause: "a drain".into(), ..PartitionStep::default() };
+        let actions =
+            [PartitionAction::Move { from: 1, to: 4 }, PartitionAction::Lead { broker: 2 }, PartitionAction::Cancel];
+        let of_balance = [
+            BalanceCommand::Set(vec![Assignment { key: "heal".into(), value: "on".into() }]),
+            BalanceCommand::Run,
+            BalanceCommand::Stop,
+            BalanceCommand::Drain(1),
+            BalanceCommand::Undrain(1),
+            BalanceCommand::Advance(Advance { version: 3, ends_run: true, filling: vec![4] }),
+            BalanceCommand::Steps(Steps { version: 3, steps: actions.map(step).into() }),
+        ];
+        for command in commands.into_iter().chain(of_balance.map(Command::Balance)) {
             let bytes = command.encode();
             assert_eq!(Command::decode(&bytes), Ok(command.clone()));
             for length in 0..bytes.len() {

@@ -54,6 +54,7 @@ pub(crate) use self::epoch::{SUPPORTED_FEATURES, skip_ahead};
 pub(crate) use self::log_writer::{control, kraft_version, voters};
 pub(crate) use self::lookup::{Controller, look_up};
 pub(crate) use self::replay::replay;
+pub(crate) use self::topics::is_topic_name;
 
 pub(crate) use self::permissions::{Rights, is_allowed_on_cluster, may_forward};
 
@@ -212,6 +213,7 @@ impl Kafka {
                     })?;
                 }
             }
+            Command::Balance(_) => return Ok(Reply::Malformed),
             Command::Trim { before } => Unfinished::unless(epoch::trim(transaction, before))?,
             Command::Tick => {
                 self.change(context, transaction, Request::default(), cursor, |decision| drop(decision.tick()))?;

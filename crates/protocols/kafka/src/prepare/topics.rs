@@ -364,6 +364,11 @@ impl Decision<'_, '_> {
 }
 
 /// Whether a topic can have this name.
+pub(crate) fn is_topic_name(name: &str) -> bool {
+    check_name(name).is_ok()
+}
+
+/// The same, with the reason why not.
 pub(super) fn check_name(name: &str) -> Result<(), ApiError> {
     let cause = match name {
         "" => "the empty string is not allowed".to_owned(),

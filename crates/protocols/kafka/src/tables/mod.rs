@@ -1,4 +1,4 @@
-//! The rows, and typed reads of them. Only `replay` and the commands for the log write rows.
+//! The rows, and typed reads of them. Only decisions write rows.
 //!
 //! | table | key | value |
 //! |---|---|---|
@@ -7,6 +7,7 @@
 //! | quorum | 1, then resource, principal and ID of an ACL | nothing: the index of ACLs |
 //! | brokers | broker ID | `RegisterBrokerRecord`, with its changes since |
 //! | sessions | broker ID | [`Session`]; attached to the lease of its session |
+//! | sessions | `balance`, `move/`…, `throttle/`… | the rows of [`balance`] |
 //! | topics | topic ID | name |
 //! | topic names | name | topic ID |
 //! | partitions | topic ID, number | `PartitionRecord`, with its changes since |
@@ -20,6 +21,8 @@
 //!
 //! Numbers are big-endian, so rows stand in their order. Records are kept in their newest version.
 
+pub(crate) mod balance;
+mod balance_settings;
 pub(crate) mod snapshot;
 
 use std::ops::Bound;
