@@ -1,0 +1,318 @@
+//! Workers with data, two leaders and a slow network, in a random order of events.
+//!
+//! Workers pause, report late, restart, and go on serving after their lease has ended. Leaders read old keys, and their
+//! transactions arrive at any later time. No shard may have two primaries, and no acknowledged write may be lost.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::World;
+use super::store::Leader;
+use crate::group::{Limits, Outcome, Transaction};
+use crate::keys::Key;
+use crate::values::{self, Assignment, Health, Report, Role, Shard};
+
+const WORKERS: [&str; 5] = ["a1", "a2", "b1", "b2", "c1"];
+
+/// The spec can remove and add the last one, so it gets no writes.
+const SHARDS: [&str; 3] = ["s-0", "s-1", "s-2"];
+
+const SEEDS: u64 = 24;
+const EVENTS: usize = 2_500;
+
+/// SplitMix64.
+struct Random(u64);
+
+impl Random {
+    fn below(&mut self, end: usize) -> usize {
+        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        usize::try_from((mixed ^ (mixed >> 31)) % end as u64).unwrap()
+    }
+}
+
+/// A replica on a worker's disk. It takes writes only of its epoch.
+#[derive(Default)]
+struct Replica {
+    epoch: u64,
+    writes: BTreeSet<usize>,
+}
+
+/// One life of a worker.
+struct Process {
+    worker: &'static str,
+    create_revision: u64,
+    /// For each shard, the assignment that the process has seen last, with its revision.
+    seen: BTreeMap<&'static str, (Assignment, u64)>,
+    /// For each shard that it serves, the epoch and the reported in-sync set.
+    serving: BTreeMap<&'static str, (u64, Vec<String>)>,
+}
+
+struct Simulation {
+    world: World,
+    random: Random,
+    is_stateful: bool,
+    /// The leaders, each with the number of its life.
+    leaders: [(Leader, usize); 2],
+    /// Transactions on their way, each with the life of the leader that waits for it.
+    network: Vec<(Transaction, Option<usize>)>,
+    processes: Vec<Process>,
+    disks: BTreeMap<(String, &'static str), Replica>,
+    acknowledged: BTreeMap<&'static str, BTreeSet<usize>>,
+    /// The process that has served each epoch of each shard.
+    epochs: BTreeMap<(&'static str, u64), u64>,
+    /// The last value of each shard.
+    shards: BTreeMap<&'static str, Shard>,
+}
+
+impl Simulation {
+    fn new(seed: u64) -> Simulation {
+        let world = World::new("{}", &[]);
+        let leaders = [0, 1].map(|life| (Leader::new(&world.store, Limits::default(), world.now), life));
+        let mut simulation = Simulation {
+            world,
+            random: Random(seed),
+            is_stateful: !seed.is_multiple_of(4),
+            leaders,
+            network: Vec::new(),
+            processes: Vec::new(),
+            disks: BTreeMap::new(),
+            acknowledged: BTreeMap::new(),
+            epochs: BTreeMap::new(),
+            shards: BTreeMap::new(),
+        };
+        simulation.change_spec();
+        WORKERS.into_iter().for_each(|worker| simulation.start(worker));
+        simulation
+    }
+
+    fn change_spec(&mut self) {
+        let (shards, replicas, delay) = (2 + self.random.below(2), 1 + self.random.below(3), self.random.below(3));
+        let spec = serde_json::json!({
+            "shards": {"s": shards}, "stateful": self.is_stateful, "replicas": replicas,
+            "delay": format!("{delay}s"), "accept_data_loss": ["s-2"],
+        });
+        self.world.store.put(Key::Spec, &spec.to_string());
+    }
+
+    /// Starts a process unless the worker has one with a key. It ends all but the latest earlier process.
+    fn start(&mut self, worker: &'static str) {
+        if self.world.store.row(Key::Worker(worker)).is_none() {
+            self.world.join(worker);
+            let latest = self.processes.iter().rfind(|it| it.worker == worker).map(|it| it.create_revision);
+            self.processes.retain(|process| process.worker != worker || Some(process.create_revision) == latest);
+            let create_revision = self.world.store.revision;
+            self.processes.push(Process { worker, create_revision, seen: BTreeMap::new(), serving: BTreeMap::new() });
+        }
+    }
+
+    fn has_key(&self, process: &Process) -> bool {
+        let row = self.world.store.row(Key::Worker(process.worker));
+        row.is_some_and(|row| row.create_revision == process.create_revision)
+    }
+
+    fn event(&mut self, number: usize) {
+        self.world.now += 10;
+        let (worker, shard) = (WORKERS[self.random.below(5)], SHARDS[self.random.below(3)]);
+        let (leader, process) = (self.random.below(2), self.random.below(self.processes.len()));
+        let has_key = self.world.store.row(Key::Worker(worker)).is_some();
+        match self.random.below(400) {
+            0..5 => self.world.leave(worker),
+            5..30 => self.start(worker),
+            30..32 if has_key => self.world.drain(worker),
+            32..33 if has_key => self.world.store.put(Key::Worker(worker), "bad"),
+            33..40 if has_key => self.world.join(worker),
+            40..42 => self.change_spec(),
+            42..44 => {
+                let limits = Limits { transaction_operations: self.random.below(40), ..Limits::default() };
+                self.leaders[leader] = (Leader::new(&self.world.store, limits, self.world.now), number + 2);
+            }
+            44..100 => self.lead(leader),
+            100..150 => self.deliver(),
+            150..230 => SHARDS.into_iter().for_each(|shard| self.look(process, shard)),
+            230..330 => SHARDS.into_iter().for_each(|shard| self.follow(process, shard)),
+            _ => (0..self.processes.len()).for_each(|process| self.write(process, shard, number)),
+        }
+    }
+
+    fn lead(&mut self, index: usize) {
+        let revision = self.world.store.revision.saturating_sub(self.random.below(3) as u64);
+        let (leader, life) = &mut self.leaders[index];
+        leader.watch(&self.world.store, revision, self.world.now);
+        if let Some(transaction) = leader.group.next_transaction(self.world.now) {
+            let is_given_up = self.random.below(8) == 0;
+            self.network.push((transaction, (!is_given_up).then_some(*life)));
+            if is_given_up {
+                leader.group.finish(Outcome::Unknown);
+            }
+        }
+    }
+
+    fn deliver(&mut self) {
+        if self.network.is_empty() {
+            return;
+        }
+        let index = self.random.below(self.network.len());
+        if self.network[index].1.is_none() && self.random.below(4) > 0 {
+            return;
+        }
+        let (transaction, waiting) = self.network.swap_remove(index);
+        let outcome = self.world.store.commit(&transaction);
+        if let Some((leader, _)) = self.leaders.iter_mut().find(|(_, life)| Some(*life) == waiting) {
+            leader.group.finish(outcome);
+        }
+        self.check_shards();
+    }
+
+    /// A process sees assignments only while it has its key. It may follow them much later.
+    fn look(&mut self, index: usize, shard: &'static str) {
+        let process = &self.processes[index];
+        let row = self.world.store.row(Key::Assignment { worker: process.worker, shard });
+        if let Some(row) = row.filter(|row| row.mod_revision > process.create_revision && self.has_key(process)) {
+            let seen = (values::decode(row.value.as_bytes()).unwrap(), row.mod_revision);
+            self.processes[index].seen.insert(shard, seen);
+        }
+    }
+
+    fn follow(&mut self, index: usize, shard: &'static str) {
+        let Process { worker, create_revision, .. } = self.processes[index];
+        let Some((assignment, revision)) = self.processes[index].seen.get(shard).cloned() else { return };
+        // Only the latest process of a worker has its disk.
+        if self.processes[index + 1..].iter().any(|later| later.worker == worker) {
+            return;
+        }
+        let (Assignment { role, epoch, .. }, disk) = (&assignment, (worker.to_owned(), shard));
+        self.processes[index].serving.retain(|&other, served| other != shard || served.0 == *epoch);
+        self.disks.entry(disk.clone()).or_default().epoch = *epoch;
+        let mut in_sync = None;
+        match role {
+            Role::Primary => in_sync = Some(self.replicate(worker, shard, &assignment)),
+            Role::Secondary if self.catch_up(worker, shard, &assignment) => {}
+            Role::Secondary => return,
+            Role::Drop => drop(self.disks.remove(&disk)),
+        }
+        if self.world.store.row(Key::Assignment { worker, shard }).is_some_and(|row| row.mod_revision == revision) {
+            let report = values::encode(&Report { role: *role, epoch: *epoch, in_sync: in_sync.clone(), bytes: None });
+            self.world.store.put(Key::Report { worker, shard }, &report);
+            if let Some(in_sync) = in_sync {
+                self.processes[index].serving.insert(shard, (*epoch, in_sync));
+                assert_eq!(*self.epochs.entry((shard, *epoch)).or_insert(create_revision), create_revision);
+                let serving = self.processes.iter().filter(|it| it.serving.contains_key(shard) && self.has_key(it));
+                assert!(serving.count() <= 1, "{shard} has two primaries");
+            }
+        }
+    }
+
+    /// Copies the primary's writes to most replicas of its epoch, and returns those.
+    fn replicate(&mut self, primary: &str, shard: &'static str, assignment: &Assignment) -> Vec<String> {
+        let writes = self.disks[&(primary.to_owned(), shard)].writes.clone();
+        let mut in_sync = assignment.replicas.clone();
+        in_sync.retain(|worker| {
+            let replica = self.disks.get_mut(&(worker.clone(), shard)).filter(|it| it.epoch == assignment.epoch);
+            let replica = replica.filter(|_| worker == primary || self.random.below(4) > 0);
+            replica.map(|replica| replica.writes.clone_from(&writes)).is_some()
+        });
+        in_sync
+    }
+
+    fn catch_up(&mut self, worker: &str, shard: &'static str, assignment: &Assignment) -> bool {
+        let Some(primary) = assignment.primary.clone() else { return true };
+        let source = self.disks.get(&(primary, shard)).filter(|replica| replica.epoch == assignment.epoch);
+        let Some(writes) = source.map(|replica| replica.writes.clone()) else { return false };
+        self.disks.insert((worker.to_owned(), shard), Replica { epoch: assignment.epoch, writes });
+        true
+    }
+
+    /// A primary acknowledges a write that all of its reported set have taken, even after its lease has ended.
+    fn write(&mut self, index: usize, shard: &'static str, write: usize) {
+        let Some((epoch, in_sync)) = self.processes[index].serving.get(shard) else { return };
+        let mut replicas = in_sync.iter().map(|worker| (worker.clone(), shard));
+        let is_taken = replicas.all(|disk| {
+            let replica = self.disks.get_mut(&disk).filter(|replica| replica.epoch == *epoch);
+            replica.map(|replica| replica.writes.insert(write)).is_some()
+        });
+        if is_taken && self.is_stateful && shard != SHARDS[2] {
+            self.acknowledged.entry(shard).or_default().insert(write);
+            self.check_shards();
+        }
+    }
+
+    fn check_shards(&mut self) {
+        for name in SHARDS {
+            let Some(shard) = self.world.store.read::<Shard>(Key::Shard(name)) else { continue };
+            if let Some((primary, acknowledged)) = shard.primary.clone().zip(self.acknowledged.get(name)) {
+                let has_all = self.disks.get(&(primary, name)).is_some_and(|it| it.writes.is_superset(acknowledged));
+                assert!(has_all, "the primary of {name} lacks an acknowledged write: {shard:?}");
+            }
+            let old = self.shards.insert(name, shard.clone()).unwrap_or_default();
+            assert!(shard.epoch > old.epoch || (shard.epoch, &shard.primary) == (old.epoch, &old.primary));
+        }
+    }
+
+    /// The figures that a leader has kept up to date equal those of a new one.
+    fn check_figures(&mut self) {
+        let fresh = self.world.reader();
+        for (leader, life) in &mut self.leaders {
+            if !self.network.iter().any(|(_, waiting)| *waiting == Some(*life)) {
+                leader.watch(&self.world.store, u64::MAX, self.world.now);
+                leader.group.refresh();
+                assert_eq!(leader.group.shards().collect::<Vec<_>>(), fresh.shards().collect::<Vec<_>>());
+                let [kept, counted] = [&leader.group, &fresh].map(|group| {
+                    let counts = group.counts();
+                    let figures = [counts.without_primary, counts.missing_replicas, counts.awaited_reports];
+                    (figures, group.workers().into_iter().map(|it| (it.name, it.load)).collect::<Vec<_>>())
+                });
+                assert_eq!(kept, counted);
+            }
+        }
+    }
+
+    /// Once all workers are back, one of the leaders brings the group to rest.
+    fn recover(mut self) {
+        while !self.network.is_empty() {
+            self.deliver();
+        }
+        let [(leader, _), _] = self.leaders;
+        self.world.leader = leader;
+        for worker in WORKERS {
+            self.world.leave(worker);
+            self.world.join(worker);
+        }
+        self.world.settle();
+        let status = self.world.status();
+        assert!(status.health == Health::Green && status.settled && status.error.is_none(), "{status:?}");
+        assert_eq!(self.world.store.assignments().len() as u64, status.counts.replicas);
+        self.world.elect();
+        assert_eq!(self.world.run(), []);
+    }
+}
+
+#[test]
+fn no_shard_has_two_primaries_and_no_acknowledged_write_is_lost() {
+    let seeds = std::env::var("CONCLAVE_SEEDS").map_or(0..SEEDS, |range| {
+        let (first, end) = range.split_once("..").expect("CONCLAVE_SEEDS is FIRST..END");
+        first.parse().unwrap()..end.parse().unwrap()
+    });
+    let (mut epochs, mut writes) = (0, 0);
+    for seed in seeds.clone() {
+        let run = std::panic::catch_unwind(|| {
+            let mut simulation = Simulation::new(seed);
+            for number in 0..EVENTS {
+                simulation.event(number);
+                if number.is_multiple_of(100) {
+                    simulation.check_figures();
+                }
+            }
+            let work = (simulation.epochs.len(), simulation.acknowledged.values().map(BTreeSet::len).sum::<usize>());
+            simulation.recover();
+            work
+        });
+        let replay = format!("CONCLAVE_SEEDS={seed}..{} cargo test -p conclave-shards --lib simulation", seed + 1);
+        let work = run.unwrap_or_else(|_| panic!("seed {seed} fails; replay it with {replay}"));
+        (epochs, writes) = (epochs + work.0, writes + work.1);
+    }
+    assert!(
+        seeds != (0..SEEDS) || (epochs > 200 && writes > 1_000),
+        "too little work: {epochs} epochs, {writes} writes"
+    );
+}

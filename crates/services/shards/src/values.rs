@@ -1,0 +1,295 @@
+//! JSON values of a group's keys, except the spec. It knows no rule of placement.
+//!
+//! Unknown fields are skipped: they belong to the application, or to a newer release.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::json::{self, Field};
+
+/// The largest weight of a worker.
+pub const MAX_WEIGHT: u32 = 1_000_000;
+
+/// The most labels of a worker.
+pub const MAX_LABELS: usize = 64;
+
+/// The JSON text of a value of this module.
+pub fn encode(value: &impl Serialize) -> String {
+    serde_json::to_string(value).expect("the keys of all maps are strings")
+}
+
+/// Reads a value of this module. `None`: it is no JSON object of that form.
+pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
+    let text = json::trim(bytes);
+    // serde also reads a struct from an array.
+    text.starts_with(b"{").then(|| serde_json::from_slice(text).ok())?
+}
+
+/// The value of `workers/W`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Worker {
+    /// The failure domain. Empty: none.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub zone: String,
+    /// The worker's share relative to the others, from 1 to [`MAX_WEIGHT`].
+    pub weight: u32,
+    /// Labels for the spec's `require` and `exclude`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, String>,
+    /// The worker asks to be emptied.
+    #[serde(skip_serializing_if = "is_default")]
+    pub drain: bool,
+    /// The worker's disk, if it tells.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub disk: Option<Disk>,
+}
+
+impl Default for Worker {
+    fn default() -> Worker {
+        Worker { zone: String::new(), weight: 1, labels: BTreeMap::new(), drain: false, disk: None }
+    }
+}
+
+impl Worker {
+    /// Reads a worker's value. The error names the bad field.
+    pub fn parse(bytes: &[u8]) -> Result<Worker, String> {
+        let object = json::object(bytes)?;
+        let mut worker = Worker::default();
+        for field in json::fields(&object) {
+            match field.name() {
+                "zone" => worker.zone = field.text()?,
+                "weight" => worker.weight = field.number(1, MAX_WEIGHT)?,
+                "labels" => worker.labels = field.map(MAX_LABELS, Field::text)?,
+                "drain" => worker.drain = field.flag()?,
+                "disk" => {
+                    let total = field.member("total")?.number(1, u64::MAX)?;
+                    worker.disk = Some(Disk { total, free: field.member("free")?.number(0, total)? });
+                }
+                _ => {}
+            }
+        }
+        Ok(worker)
+    }
+}
+
+/// A worker's disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Disk {
+    /// Its size in bytes.
+    pub total: u64,
+    /// Its free bytes.
+    pub free: u64,
+}
+
+/// A worker's role in a shard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Role {
+    /// The worker serves the shard.
+    Primary,
+    /// The worker follows the primary.
+    Secondary,
+    /// The worker deletes its replica.
+    Drop,
+}
+
+impl fmt::Display for Role {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.pad(match self {
+            Role::Primary => "primary",
+            Role::Secondary => "secondary",
+            Role::Drop => "drop",
+        })
+    }
+}
+
+/// The value of `assignments/W/S`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Assignment {
+    /// The role that the worker must take.
+    pub role: Role,
+    /// The shard's epoch, which is the fencing token.
+    pub epoch: u64,
+    /// The shard's primary.
+    pub primary: Option<String>,
+    /// The shard's replicas, without those that drop.
+    pub replicas: Vec<String>,
+}
+
+/// The value of `reports/W/S`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Report {
+    /// The role that the worker has taken.
+    pub role: Role,
+    /// The epoch of the assignment that it follows.
+    pub epoch: u64,
+    /// From a stateful primary: the replicas that have every acknowledged write.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub in_sync: Option<Vec<String>>,
+    /// The size of the replica.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bytes: Option<u64>,
+}
+
+/// The value of `shards/S`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Shard {
+    /// The fencing token. It rises whenever `primary` changes or restarts.
+    pub epoch: u64,
+    /// The worker that serves the shard.
+    pub primary: Option<String>,
+    /// The workers with a replica, without those that drop.
+    pub replicas: Vec<String>,
+    /// The replicas that may become primary.
+    pub in_sync: Vec<String>,
+    /// The previous primary, until it has confirmed that it has stopped.
+    pub releasing: Option<String>,
+    /// The replica that becomes primary once `releasing` has stopped.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub successor: Option<String>,
+    /// The replicas that a move under way replaces.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub leaving: Vec<String>,
+    /// The workers that have yet to report the deletion of their replica.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub dropping: Vec<String>,
+    /// The last step and its cause, as a sentence.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub cause: String,
+}
+
+/// The health of a shard, or the worst of a group.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Health {
+    /// All wanted replicas are in sync on registered workers.
+    Green,
+    /// There is a primary, but too few replicas are in sync.
+    Yellow,
+    /// There is no primary.
+    #[default]
+    Red,
+}
+
+impl fmt::Display for Health {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.pad(match self {
+            Health::Green => "green",
+            Health::Yellow => "yellow",
+            Health::Red => "red",
+        })
+    }
+}
+
+/// The value of `status`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Status {
+    /// The worst health of a shard. A group without an accepted spec is red.
+    pub health: Health,
+    /// No report is awaited, and no step can start.
+    pub settled: bool,
+    /// All writes of workers and operators up to this revision are considered.
+    pub revision: u64,
+    /// The `mod_revision` of the spec last examined, good or bad.
+    pub spec_revision: u64,
+    /// The reason why that spec is refused.
+    pub error: Option<String>,
+    /// Workers that get no replicas, each with the reason. It lists 100 at most.
+    pub ignored: BTreeMap<String, String>,
+    /// Workers that hold replicas and are not registered, each with the start of its delay in Unix milliseconds.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub absent: BTreeMap<String, u64>,
+    /// The last values of absent workers. A new leader needs their zones, weights and labels.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub last_seen: BTreeMap<String, Worker>,
+    /// Figures for progress.
+    #[serde(skip_serializing_if = "is_default")]
+    pub counts: Counts,
+}
+
+/// The size and the progress of a group. The JSON omits each zero.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Counts {
+    /// Registered workers.
+    #[serde(skip_serializing_if = "is_default")]
+    pub workers: u64,
+    /// Shards of the accepted spec.
+    #[serde(skip_serializing_if = "is_default")]
+    pub shards: u64,
+    /// Replicas of the accepted spec, primaries included.
+    #[serde(skip_serializing_if = "is_default")]
+    pub replicas: u64,
+    /// Red shards.
+    #[serde(skip_serializing_if = "is_default")]
+    pub without_primary: u64,
+    /// Wanted replicas that are not in sync on a registered worker.
+    #[serde(skip_serializing_if = "is_default")]
+    pub missing_replicas: u64,
+    /// Reports that registered workers owe.
+    #[serde(skip_serializing_if = "is_default")]
+    pub awaited_reports: u64,
+    /// Moves under way.
+    #[serde(skip_serializing_if = "is_default")]
+    pub moves: u64,
+    /// Hand-overs under way.
+    #[serde(skip_serializing_if = "is_default")]
+    pub hand_overs: u64,
+    /// Copies that are planned and have not started.
+    #[serde(skip_serializing_if = "is_default")]
+    pub planned_copies: u64,
+    /// Hand-overs that are planned and have not started.
+    #[serde(skip_serializing_if = "is_default")]
+    pub planned_hand_overs: u64,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_have_the_documented_form() {
+        let shard = r#"{"epoch":812,"primary":"a1","replicas":["a1","b2"],"in_sync":["a1"],"releasing":null}"#;
+        assert_eq!(encode(&decode::<Shard>(shard.as_bytes()).unwrap()), shard);
+        let assignment = r#"{"role":"drop","epoch":812,"primary":null,"replicas":["a1"]}"#;
+        assert_eq!(encode(&decode::<Assignment>(assignment.as_bytes()).unwrap()), assignment);
+        let status = r#"{"health":"green","settled":true,"revision":950,"spec_revision":17,"error":null,"ignored":{}}"#;
+        assert_eq!(encode(&decode::<Status>(status.as_bytes()).unwrap()), status);
+    }
+
+    #[test]
+    fn a_report_is_an_object_with_role_and_epoch() {
+        assert!(
+            decode::<Report>(b"\xef\xbb\xbf {\"role\":\"primary\",\"epoch\":1,\"in_sync\":null,\"lag\":2}\r\n")
+                .is_some()
+        );
+        for bad in [r#"["primary",1,null,null]"#, r#"{"role":"primary"}"#, r#"{"role":"boss","epoch":1}"#, ""] {
+            assert_eq!(decode::<Report>(bad.as_bytes()), None, "{bad}");
+        }
+    }
+
+    #[test]
+    fn a_worker_keeps_its_own_fields_and_learns_of_bad_ones() {
+        assert_eq!(Worker::parse(br#"{"address":"db:5432","labels":null}"#), Ok(Worker::default()));
+        for (value, field) in [
+            (r#"{"weight":0}"#, "weight"),
+            (r#"{"zone":1}"#, "zone"),
+            (r#"{"labels":{"disk":1}}"#, "labels.disk"),
+            (r#"{"drain":"yes"}"#, "drain"),
+            (r#"{"disk":{"total":10}}"#, "disk.free"),
+            (r#"{"disk":{"total":10,"free":11}}"#, "disk.free"),
+        ] {
+            let error = Worker::parse(value.as_bytes()).unwrap_err();
+            assert!(error.starts_with(&format!("`{field}` ")), "{error}");
+        }
+    }
+}
