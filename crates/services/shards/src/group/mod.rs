@@ -39,7 +39,7 @@ use crate::keys::{self, Key};
 use crate::spec::{MAX_REPLICAS, Spec};
 use crate::values::{self, Status};
 
-/// The bounds of one group. A lower limit takes nothing away that the group has.
+/// The bounds of one group. A lower limit leaves the accepted spec in force, and registered workers registered.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Limits {
     /// A spec that grows beyond so many replicas is refused.

@@ -3,14 +3,18 @@
 //! The planner gets each shard's draft, not its stored value. So one transaction can end a primary and promote the next.
 //! The work grows with the changed shards, and with the shards of a worker that comes or goes.
 
-use placement::{NodeId, Replica, ShardId};
+use placement::{NodeId, Replica, SetId, ShardId};
 
 use super::Group;
 use super::draft::{Draft, Facts, has};
 use super::entry::{Entry, Holder};
 use super::status::Tally;
 use super::writes::Urgency;
+use crate::spec::Spec;
 use crate::values::Role;
+
+/// A larger reported size counts as this one, 16 TiB. The sum over a million replicas then fits into 64 bits.
+const MAX_BYTES: u64 = 1 << 44;
 
 impl Group {
     pub(super) fn refresh(&mut self) {
@@ -124,7 +128,7 @@ impl Group {
         }
     }
 
-    pub(super) fn entries_of(&self, set: placement::SetId) -> impl Iterator<Item = (&ShardId, &Entry)> {
+    pub(super) fn entries_of(&self, set: SetId) -> impl Iterator<Item = (&ShardId, &Entry)> {
         self.entries.range(ShardId { set, number: 0 }..=ShardId { set, number: u32::MAX })
     }
 
@@ -134,7 +138,7 @@ impl Group {
             entry,
             workers: &self.workers,
             revision: self.revision,
-            is_stateful: spec.is_some_and(|spec| spec.is_stateful()),
+            is_stateful: spec.is_some_and(Spec::is_stateful),
             wanted: spec.map_or(0, |spec| spec.wanted(self.planner.set_name(id.set), id.number)),
             promotion: spec.filter(|it| !it.promote.is_empty()).and_then(|it| it.promote.get(&self.shard_name(id))),
             has_reports: self.has_reports,
@@ -172,6 +176,3 @@ pub(super) fn bytes(entry: &Entry) -> Option<u64> {
         .max()
         .map(|it| it.min(MAX_BYTES))
 }
-
-/// A larger reported size counts as this one, 16 TiB. The sum over a million replicas then fits into 64 bits.
-const MAX_BYTES: u64 = 1 << 44;

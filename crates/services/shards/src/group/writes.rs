@@ -56,6 +56,8 @@ pub(super) struct Writer {
     new_primaries: Queue,
     routine: Queue,
     pending: Option<Pending>,
+    /// Whether the last transaction wrote `accepted`.
+    was_accepting: bool,
     /// The most shards of the next transaction, once one has failed or was full. One conflict fails all its shards.
     most_shards: Option<usize>,
     status_written_milliseconds: Option<u64>,
@@ -127,12 +129,24 @@ impl Group {
         if self.writer.pending.is_some() {
             return None;
         }
-        let alone = |transaction| (transaction, BTreeSet::new());
-        let (transaction, shards) = (self.acceptance().or_else(|| self.overdue_status()).map(alone))
-            .or_else(|| self.shard_writes())
-            .or_else(|| self.idle_status().map(alone))?;
+        let (transaction, shards) = self.choose()?;
         self.writer.pending = Some(Pending { shards, basis: self.revision, end: None });
         Some(transaction)
+    }
+
+    fn choose(&mut self) -> Option<(Transaction, BTreeSet<ShardId>)> {
+        let alone = |transaction| (transaction, BTreeSet::new());
+        // A spec that keeps changing, or whose write keeps failing, must not hold a promotion back.
+        if std::mem::take(&mut self.writer.was_accepting)
+            && let Some(writes) = self.shard_writes()
+        {
+            return Some(writes);
+        }
+        if let Some(transaction) = self.acceptance() {
+            self.writer.was_accepting = true;
+            return Some(alone(transaction));
+        }
+        self.overdue_status().map(alone).or_else(|| self.shard_writes()).or_else(|| self.idle_status().map(alone))
     }
 
     /// Takes the outcome of the last transaction. After [`Outcome::Unknown`] the caller should pause.

@@ -74,6 +74,18 @@ fn a_bad_or_deleted_spec_leaves_the_last_good_one_in_force() {
 }
 
 #[test]
+fn a_spec_that_cannot_be_written_holds_no_promotion_back() {
+    let mut world = World::one_shard(&["a1", "b1"]);
+    world.store.put(Key::Spec, &one_shard_spec(3, ""));
+    world.leave("a1");
+    assert!(world.propose().unwrap().puts[0].0.ends_with("/accepted"));
+    world.leader.group.finish(Outcome::Unknown);
+    let promotion = world.propose().unwrap();
+    world.store.commit(&promotion);
+    assert_eq!(world.primary().as_deref(), Some("b1"));
+}
+
+#[test]
 fn a_deleted_accepted_does_not_allow_data_loss() {
     let mut world = settled(ORDERS, &["a1", "b1", "c1"]);
     world.store.delete(Key::Accepted);
