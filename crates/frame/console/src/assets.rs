@@ -14,8 +14,10 @@ use axum::routing::get;
 
 use crate::query::{Link, Query};
 
+const STYLE_SOURCE: &str = include_str!("../assets/console.css");
+
 pub(crate) static STYLE: LazyLock<Asset> =
-    LazyLock::new(|| Asset::new("console.css", "text/css; charset=utf-8", include_str!("../assets/console.css")));
+    LazyLock::new(|| Asset::new("console.css", "text/css; charset=utf-8", &compact(STYLE_SOURCE)));
 pub(crate) static SCRIPT: LazyLock<Asset> =
     LazyLock::new(|| Asset::new("console.js", "text/javascript; charset=utf-8", include_str!("../assets/console.js")));
 pub(crate) static ICON: LazyLock<Asset> =
@@ -53,6 +55,12 @@ impl Asset {
         let cache = if is_current { "max-age=31536000, immutable" } else { "no-store" };
         ([(CONTENT_TYPE, self.content_type), (CACHE_CONTROL, cache)], self.content.as_str()).into_response()
     }
+}
+
+/// A style sheet without the spaces around its punctuation. It does not know strings: a test checks that none changes.
+fn compact(style: &str) -> String {
+    let shorter = [("; }", "}"), (" {", "{"), ("{ ", "{"), ("; ", ";"), (": ", ":"), (", ", ",")];
+    shorter.into_iter().fold(style.to_owned(), |style, (long, short)| style.replace(long, short))
 }
 
 /// The routes of all files. They need no role.

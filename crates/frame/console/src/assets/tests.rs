@@ -33,6 +33,13 @@ fn only_whole_lines_of_comment_are_left_out() {
 }
 
 #[test]
+fn the_style_sheet_loses_spaces_but_none_in_a_string() {
+    assert_eq!(compact("a :is(b, c) { d: e f; g: h; }"), "a :is(b,c){d:e f;g:h}");
+    let strings = |style: &str| style.split('"').skip(1).step_by(2).map(str::to_owned).collect::<Vec<_>>();
+    assert_eq!(strings(&STYLE.content), strings(STYLE_SOURCE));
+}
+
+#[test]
 fn only_the_current_version_is_cached() {
     let cache = |link: &str| STYLE.respond(&format!("/{link}").parse().unwrap()).headers()[CACHE_CONTROL].clone();
     assert_eq!(cache(&STYLE.link().to_string()), "max-age=31536000, immutable");
@@ -42,8 +49,8 @@ fn only_the_current_version_is_cached() {
 
 /// The colours of the rule with this selector, by name.
 fn colours(selector: &str) -> BTreeMap<&'static str, &'static str> {
-    let rule = STYLE.content.split_once(&format!("{selector} {{")).unwrap().1.split_once('}').unwrap().0;
-    rule.split(';').filter_map(|declaration| declaration.trim().strip_prefix("--")?.split_once(": #")).collect()
+    let rule = STYLE.content.split_once(&format!("{selector}{{")).unwrap().1.split_once('}').unwrap().0;
+    rule.split(';').filter_map(|declaration| declaration.trim().strip_prefix("--")?.split_once(":#")).collect()
 }
 
 /// The contrast ratio of WCAG 2, from 1 to 21.
@@ -79,6 +86,8 @@ fn both_themes_have_the_contrast_of_wcag_aa() {
             check(ink, "added", 4.5);
             check(ink, "removed", 4.5);
         }
+        // An unplaced replica.
+        check("failure", "removed", 4.5);
     }
 }
 
