@@ -83,6 +83,7 @@ impl Console {
             anonymous_role: admin::Role::Monitor,
             timeout: Duration::from_secs(30),
             protocols,
+            services: Vec::new(),
             import_scope: scope(),
             connection_limit: 16,
             open_files: || (0, 1024),

@@ -5,6 +5,7 @@
 pub(crate) mod backups;
 pub(crate) mod clients;
 pub(crate) mod data;
+pub(crate) mod grid;
 pub(crate) mod login;
 pub(crate) mod members;
 pub(crate) mod overview;

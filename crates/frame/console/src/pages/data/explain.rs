@@ -35,17 +35,17 @@ async fn of_resource(protocol: Protocol) -> Answer {
     let subject =
         subject.ok_or_else(|| Refusal::invalid(words::invalid_subject(context.language, MAX_SUBJECT_BYTES)))?;
     let explanation = explanation(&protocol, subject).await?;
-    let back = html! { a href=(protocol.link("data")) { (protocol.front_end.title()) } };
+    let back = html! { a href=(protocol.link("data")) { (protocol.component.title()) } };
     let body = html! { (html::heading(html::name(subject), back)) (explanation) };
     context.show(Page::new(Section::Data, html::visible(subject), body))
 }
 
 async fn explanation(protocol: &Protocol, subject: &str) -> Result<Markup, Refusal> {
-    let (admin, front_end, subject) = (protocol.context.admin(), protocol.front_end, subject.to_owned());
+    let (admin, component, subject) = (protocol.context.admin(), protocol.component, subject.to_owned());
     let member = admin.handle().cloned().ok_or(Refusal::Starting)?;
     let start = format!("{}{}: ", admin::LOCAL_SENTENCE, admin.member());
     let explain = move |view: &dyn ProtocolView| {
-        let mut explanation = front_end.explain(&member.view(), &subject)?;
+        let mut explanation = component.explain(&member.view(), &subject)?;
         explanation.answer.extend(view.explain_local(&subject).iter().map(|line| format!("{start}{line}")));
         Ok::<_, UnknownSubject>(explanation)
     };

@@ -8,7 +8,7 @@ use frontend::view::browser::{Action, Entry, Row, Table};
 use maud::{Markup, html};
 
 use super::place::Place;
-use super::{clients, history, rows, value};
+use super::{clients, grid, history, rows, value};
 use crate::html::{self, Tone};
 use crate::query::Link;
 use crate::words::{data as words, shell};
@@ -39,6 +39,7 @@ pub(super) async fn show(context: Context) -> Answer {
     let details = html! {
         @if let Some(entry) = entry {
             (html::section("fields", place.say(words::DETAILS), rows::facts(&place.protocol, &entry.fields)))
+            @if let Some(grid) = &entry.grid { (grid::show(&place, grid)) }
             @for table in &entry.tables { (related(&place, name, table)) }
             (clients)
         }
@@ -108,22 +109,22 @@ fn shown_value(place: &Place, name: &[u8], entry: &Entry) -> Markup {
         }
         return value::show(place, value, &place.item_link("item", name), &place.item_link("download", name));
     }
-    let login = place.context().login_link(Some(place.protocol.name()));
+    let login = place.context().login_link(Some(place.protocol.base().name()));
     let sentence = html! {
         p id="value-hidden" { (place.say(words::VALUE_HIDDEN)) " " a href=(login) { (place.say(shell::LOG_IN)) } }
     };
     html::notice(Tone::Unknown, sentence)
 }
 
+/// The name of a related row, as a link if the row opens an item.
+pub(super) fn row_name(place: &Place, row: &Row) -> Markup {
+    let Some(link) = &row.link else { return html::name(&row.name) };
+    let target = || place.item_link("item", &link.name).with("collection", link.collection);
+    rows::linked(place.language(), &row.name, &link.name, target)
+}
+
 fn related(place: &Place, name: &[u8], table: &Table) -> Markup {
-    let language = place.language();
-    let first = |row: &Row| match &row.link {
-        Some(link) => {
-            let target = || place.item_link("item", &link.name).with("collection", link.collection);
-            rows::linked(language, &row.name, &link.name, target)
-        }
-        None => html::name(&row.name),
-    };
+    let (language, first) = (place.language(), |row: &Row| row_name(place, row));
     let id = format!("rows-{}", table.name);
     let shown = rows::table(&place.protocol, &id, &table.rows, first, |row| actions(place, name, &row.actions));
     let body = html! {

@@ -5,7 +5,7 @@
 //! | `protocol`, `place` | the protocol and the collection of a request: links, calls and errors |
 //! | `index`, `list`, `resources` | all protocols; a folder or a search; the lists of a protocol without a browser |
 //! | `item`, `history`, `explain` | one item, its versions, and the causes of its state |
-//! | `clients` | the clients of one item on all members |
+//! | `clients`, `grid` | the clients of one item on all members; its nodes and replicas |
 //! | `edit`, `confirm` | the editor; restores, deletions and actions |
 //! | `rows`, `value` | tables of rows; values and their differences as HTML |
 //! | `encoding`, `notation`, `diff` | the text of an editor; JSON and hex dumps; the comparison of two values |
@@ -16,6 +16,7 @@ mod diff;
 mod edit;
 mod encoding;
 mod explain;
+mod grid;
 mod history;
 mod index;
 mod item;

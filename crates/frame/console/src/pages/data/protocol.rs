@@ -1,6 +1,6 @@
-//! Protocol of a request, and the parts that all of its pages have.
+//! Protocol or service of a request, and the parts that all of its pages have.
 
-use frontend::FrontEnd;
+use frontend::{Component, FrontEnd};
 use maud::{Markup, html};
 
 use crate::html::{self, Page, Section, Tone};
@@ -8,30 +8,40 @@ use crate::query::Link;
 use crate::words::{Text, data as words};
 use crate::{Context, Refusal};
 
-/// A request for the data of one served protocol.
+/// A request for the data of one served protocol or service.
 #[derive(Clone)]
 pub(super) struct Protocol {
     pub(super) context: Context,
-    pub(super) front_end: &'static dyn FrontEnd,
+    pub(super) component: Component,
+}
+
+/// The base of a service checks the console's users. So a service has pages only where its base is served.
+fn served(context: &Context) -> impl Iterator<Item = Component> {
+    let is_served = |name| context.admin().protocols().any(|options| options.front_end.name() == name);
+    context.admin().served_components().filter(move |component| is_served(component.base().name()))
 }
 
 impl Protocol {
-    /// The protocols that this member serves.
+    /// The protocols that this member serves, and the services on them.
     pub(super) fn all(context: &Context) -> impl Iterator<Item = Protocol> {
-        context.admin().protocols().map(|options| Protocol { context: context.clone(), front_end: options.front_end })
+        served(context).map(|component| Protocol { context: context.clone(), component })
     }
 
     /// The protocol that the query names.
     pub(super) fn of(context: Context) -> Result<Protocol, Refusal> {
         let name = context.query.required("protocol")?;
-        let found = context.admin().protocols().find(|options| options.front_end.name().as_bytes() == name);
+        let found = served(&context).find(|component| component.name().as_bytes() == name);
         let unknown = || Refusal::not_found(words::unknown_protocol(context.language, html::visible(name)));
-        let front_end = found.ok_or_else(unknown)?.front_end;
-        Ok(Protocol { context, front_end })
+        Ok(Protocol { component: found.ok_or_else(unknown)?, context })
     }
 
     pub(super) fn name(&self) -> &'static str {
-        self.front_end.name()
+        self.component.name()
+    }
+
+    /// The protocol whose login counts.
+    pub(super) fn base(&self) -> &'static dyn FrontEnd {
+        self.component.base()
     }
 
     /// The text in the language of the request.
@@ -52,9 +62,9 @@ impl Protocol {
         title: String,
         body: &Markup,
     ) -> Page {
-        let protocols = self.context.admin().protocols().map(|options| {
-            let name = options.front_end.name();
-            (Link::to("data").with("protocol", name), options.front_end.title().to_owned(), name == self.name())
+        let protocols = served(&self.context).map(|component| {
+            let name = component.name();
+            (Link::to("data").with("protocol", name), component.title().to_owned(), name == self.name())
         });
         let lists = lists
             .into_iter()
@@ -83,6 +93,6 @@ impl Protocol {
     /// The refusal of a list that the protocol does not have.
     pub(super) fn unknown_list(&self) -> Refusal {
         let name = html::visible(self.context.query.bytes("collection").unwrap_or_default());
-        Refusal::not_found(words::unknown_list(self.context.language, self.front_end.title(), name))
+        Refusal::not_found(words::unknown_list(self.context.language, self.component.title(), name))
     }
 }

@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use admin::Role;
 use admin::why::{Statement, statements};
-use frontend::FrontEnd;
+use frontend::{Component, FrontEnd};
 use maud::{Markup, html};
 
 use super::why::sentences;
@@ -41,6 +41,8 @@ struct Input<'a> {
     snapshot: &'a Snapshot,
     /// All protocols of the program.
     front_ends: &'a [&'static dyn FrontEnd],
+    /// The same, and the services.
+    components: &'a [Component],
     /// The viewer may see the names of users' data.
     shows_names: bool,
     /// The role of a client of the admin address without a certificate.
@@ -50,14 +52,14 @@ struct Input<'a> {
 }
 
 impl Input<'_> {
-    fn front_end(&self, name: &str) -> Option<&'static dyn FrontEnd> {
-        self.front_ends.iter().copied().find(|front_end| front_end.name() == name)
+    fn component(&self, name: &str) -> Option<Component> {
+        self.components.iter().copied().find(|component| component.name() == name)
     }
 
     /// Another member may have a protocol that this program lacks.
     fn title(&self, protocol: &str) -> String {
         let shared = || frontend::shared_protocols(self.front_ends).into_iter().find(|shared| shared.name == protocol);
-        let title = self.front_end(protocol).map(FrontEnd::title).or_else(|| Some(shared()?.title));
+        let title = self.component(protocol).map(Component::title).or_else(|| Some(shared()?.title));
         visible(title.unwrap_or(protocol))
     }
 }
@@ -70,11 +72,12 @@ async fn show(context: Context) -> Answer {
     let (cluster, admin, language) = (&context.console.cluster, context.admin(), context.language);
     let changes = cluster.changes();
     let snapshot = cluster.look().await;
-    let front_ends: Vec<_> = admin.front_ends().collect();
+    let (front_ends, components) = (Vec::from_iter(admin.front_ends()), Vec::from_iter(admin.components()));
     let body = body(&Input {
         language,
         snapshot: &snapshot,
         front_ends: &front_ends,
+        components: &components,
         shows_names: context.allows(Need::Reader),
         anonymous_role: admin.anonymous_role(),
         started: admin.started_unix_milliseconds(),

@@ -2,7 +2,7 @@
 
 use admin::ProtocolState;
 use admin::overview::ProtocolRow;
-use frontend::{Ensemble, FrontEnd};
+use frontend::{Component, Ensemble, FrontEnd};
 use maud::{Markup, html};
 
 use super::{Input, NONE};
@@ -27,7 +27,7 @@ pub(super) fn table(input: &Input<'_>) -> Markup {
 
 fn summary(input: &Input<'_>, row: &ProtocolRow) -> Markup {
     let language = input.language;
-    let labels = input.front_end(&row.name).map(FrontEnd::labels).unwrap_or_default();
+    let labels = input.component(&row.name).map(Component::labels).unwrap_or_default();
     let is_shared = frontend::shared_protocols(input.front_ends).iter().any(|shared| shared.name == row.name);
     match row.state {
         Some(ProtocolState::Serving) => html! {

@@ -14,7 +14,7 @@ const DAY: u64 = 86_400_000;
 
 fn input(snapshot: &Snapshot) -> Input<'_> {
     let (language, anonymous_role) = (Language::English, Role::Monitor);
-    Input { language, snapshot, front_ends: &[], shows_names: false, anonymous_role, started: NOON }
+    Input { language, snapshot, front_ends: &[], components: &[], shows_names: false, anonymous_role, started: NOON }
 }
 
 #[track_caller]

@@ -99,8 +99,8 @@ fn of_frame(language: Language, open: &OpenProblem) -> Option<Task> {
 /// A problem without a label, such as one of a newer version, keeps its English text.
 fn of_protocol(input: &Input<'_>, open: &OpenProblem) -> Task {
     let (language, problem) = (input.language, &open.problem);
-    let front_end = open.protocol.as_deref().and_then(|protocol| input.front_end(protocol));
-    let label = front_end.and_then(|front_end| front_end.labels().problem(&problem.kind));
+    let component = open.protocol.as_deref().and_then(|protocol| input.component(protocol));
+    let label = component.and_then(|component| component.labels().problem(&problem.kind));
     // A problem's own English text may have more details than its label.
     let (text, advice) = match label.filter(|_| language != Language::English) {
         Some(label) => (language.of(label.text), language.of(label.advice)),
@@ -111,9 +111,9 @@ fn of_protocol(input: &Input<'_>, open: &OpenProblem) -> Task {
         sentence = words::on_members(language, sentence, open.members.join(language.of(why::COMMA)));
     }
     let mut task = Task::new(problem.severity.into(), sentence, advice);
-    if let Some(front_end) = front_end.filter(|_| input.shows_names) {
+    if let Some(component) = component.filter(|_| input.shows_names) {
         task.subjects.clone_from(&problem.subjects);
-        task.page = Some(Link::to("data").with("protocol", front_end.name()));
+        task.page = Some(Link::to("data").with("protocol", component.name()));
     }
     task
 }

@@ -1,5 +1,6 @@
 //! Tests of the data pages, by requests to the mounted console.
 
+mod grid;
 mod store;
 mod visitor;
 

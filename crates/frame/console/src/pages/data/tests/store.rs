@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use frontend::sample::SampleClient;
 use frontend::view::browser::{
-    Action, BrowseError, BrowseErrorKind, BrowseResult, Caller, Change, Collection, Entry, History, HistoryQuery,
+    Action, BrowseError, BrowseErrorKind, BrowseResult, Caller, Change, Collection, Entry, Grid, History, HistoryQuery,
     Listing, Query, Row, RowKind, Scan, Step, Table, Version,
 };
 use frontend::view::{Browser, Client, Page, Resource, ResourceKind, Summary, Text};
@@ -99,6 +99,8 @@ pub(super) struct Store {
     keys: Mutex<BTreeMap<Vec<u8>, Versions>>,
     /// The answer to each change, if there is one.
     pub(super) refusal: Mutex<Option<BrowseErrorKind>>,
+    /// The grid of each key.
+    pub(super) grid: Mutex<Option<Grid>>,
 }
 
 impl Store {
@@ -180,6 +182,7 @@ impl Browser for Store {
             RowKind::Parent
         });
         let entry = Entry { value: self.value(name), version, can_put: true, can_delete: true, ..Entry::of(own) };
+        let entry = Entry { grid: self.grid.lock().unwrap().clone(), ..entry };
         Ok(entry.field("owner", MARKUP).table(Table::new("owners", Text::new("Owners", "所有者"), [row])))
     }
 
