@@ -90,7 +90,7 @@ pub enum Allocation {
     /// All replicas.
     #[default]
     All,
-    /// Empty primaries, and copies that replace a primary.
+    /// Only empty primaries.
     Primaries,
     /// Only the primaries of shards that have never started.
     NewPrimaries,

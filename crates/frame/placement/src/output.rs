@@ -187,7 +187,7 @@ pub struct DryRun {
     pub moves: Vec<Move>,
     /// The changes of running primaries, in the same order.
     pub hand_overs: Vec<HandOver>,
-    /// The fewest copies that give each node its share.
+    /// The fewest copies that give each node its planned number of replicas.
     pub lower_bound: u64,
     /// The shards with replicas that no node can take.
     pub unplaced: Vec<Unplaced>,

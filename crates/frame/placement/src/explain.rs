@@ -1,0 +1,350 @@
+//! Explanations: the deciders' answers for one shard at this moment. They need no plan, and take time for each node.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::deciders::Mismatch;
+use crate::model::{Allocation, NodeId, NodeState, Replica, Shard, ShardId};
+use crate::narrow;
+use crate::output::{Answer, Cause, Decider, NodeGroup, ShardExplanation};
+use crate::planner::Planner;
+use crate::words::{self, counted};
+
+/// What the shard needs next.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Need {
+    /// An empty first primary.
+    Primary,
+    /// One more replica.
+    Replica,
+    /// A successor for the replica on this node.
+    Move(NodeId),
+    /// Nothing. A replica could move for balance.
+    Nothing,
+}
+
+struct Inquiry<'a> {
+    planner: &'a Planner,
+    shard: &'a Shard,
+    now_milliseconds: u64,
+    zone_limit: usize,
+    /// The replicas that are neither lost nor being replaced.
+    staying: Vec<Replica>,
+}
+
+impl Planner {
+    /// The state of a shard, and each node's answer for its next replica. `None` if the shard is unknown.
+    pub fn explain(&self, id: ShardId, now_milliseconds: u64) -> Option<ShardExplanation> {
+        let shard = &self.shards[self.position(id)? as usize].shard;
+        let is_lost = |replica: &Replica| self.rules.is_lost(self.node(replica.node), now_milliseconds);
+        let mut staying: Vec<Replica> = shard
+            .replicas
+            .iter()
+            .filter(|replica| self.rules.loss(replica, is_lost(replica)).is_none())
+            .copied()
+            .collect();
+        while staying.len() > usize::from(shard.wanted)
+            && let Some(index) = staying.iter().position(|replica| replica.is_leaving)
+        {
+            staying.remove(index);
+        }
+        let zone_limit = self.zone_limits(now_milliseconds).of(shard.wanted);
+        let inquiry = Inquiry { planner: self, shard, now_milliseconds, zone_limit, staying };
+        let active = shard.replicas.iter().filter(|replica| self.is_active(replica));
+        let mut explanation = ShardExplanation {
+            name: format!("{}-{}", self.set_name(id.set), id.number),
+            wanted: shard.wanted,
+            running: narrow(shard.replicas.iter().filter(|replica| self.is_running(replica)).count()),
+            primary: self.running_primary(shard).map(|replica| self.node(replica.node).name.clone()),
+            in_sync: active.map(|replica| self.node(replica.node).name.clone()).collect(),
+            notes: shard.replicas.iter().filter_map(|replica| inquiry.note(replica)).collect(),
+            ..ShardExplanation::default()
+        };
+        explanation.notes.extend(inquiry.pin_notes());
+        inquiry.conclude(&mut explanation);
+        Some(explanation)
+    }
+}
+
+impl Inquiry<'_> {
+    fn name(&self, id: NodeId) -> &str {
+        &self.planner.node(id).name
+    }
+
+    fn note(&self, replica: &Replica) -> Option<String> {
+        let (planner, name) = (self.planner, self.name(replica.node));
+        if let NodeState::Absent { since_milliseconds } = planner.node(replica.node).state {
+            let absence = self.now_milliseconds.saturating_sub(since_milliseconds);
+            let outlook = match planner.rules.delay_milliseconds {
+                None => "Its replicas are not replaced.".to_owned(),
+                Some(delay) if delay <= absence => format!("Its delay of {} has passed.", words::duration(delay)),
+                Some(delay) => {
+                    format!("Its delay of {} ends in {}.", words::duration(delay), words::duration(delay - absence))
+                }
+            };
+            return Some(format!("{name} left {} ago. {outlook}", words::duration(absence)));
+        }
+        if replica.is_failed {
+            Some(format!("The replica on {name} has failed."))
+        } else if replica.is_leaving && self.shard.is_moving() {
+            Some(format!("The replica on {name} is leaving."))
+        } else if let Some(cause) = self.violation(replica) {
+            Some(format!("The replica on {name} may not stay: {}.", planner.describe(cause)))
+        } else if !replica.is_in_sync {
+            Some(format!("{name} is not in sync."))
+        } else {
+            None
+        }
+    }
+
+    fn pin_notes(&self) -> Vec<String> {
+        let pin: Vec<&str> = self.shard.pin.iter().map(|&node| self.name(node)).collect();
+        let mut notes = Vec::from_iter((!pin.is_empty()).then(|| format!("It is pinned to {}.", pin.join(", "))));
+        for &node in self.shard.pin.iter().filter(|&&node| !self.shard.has(node)) {
+            let pinned_in_zone = self.in_zone(node).filter(|replica| self.shard.pin.contains(&replica.node)).count();
+            if let Some(decider) = self.refusal(node, pinned_in_zone) {
+                let reason = self.reason(decider, node, Need::Replica);
+                notes.push(format!("{} cannot take it ({}: {reason}).", self.name(node), decider.name()));
+            }
+        }
+        notes
+    }
+
+    /// The staying replicas in the zone of a node.
+    fn in_zone(&self, node: NodeId) -> impl Iterator<Item = &Replica> {
+        let zone = &self.planner.node(node).zone;
+        self.staying.iter().filter(move |replica| self.planner.node(replica.node).zone == *zone)
+    }
+
+    /// The reason for which a running replica may not stay.
+    fn violation(&self, replica: &Replica) -> Option<Cause> {
+        let (planner, id) = (self.planner, replica.node);
+        let rules = &planner.rules;
+        if !planner.is_running(replica) {
+            return None;
+        }
+        let decider = if self.in_zone(id).count() > self.zone_limit {
+            Some(Decider::Awareness)
+        } else if planner.room(id).replicas < 0 {
+            Some(Decider::ShardsLimit)
+        } else {
+            (planner.excess_bytes(id) > 0 && self.shard.bytes != Some(0)).then_some(Decider::DiskThreshold)
+        };
+        let broken = decider.filter(|_| rules.corrects_violations).map(|decider| Cause::Violation(id, decider));
+        rules.eviction(id, planner.node(id)).or(broken)
+    }
+
+    fn conclude(&self, explanation: &mut ShardExplanation) {
+        let word = self.planner.rules.node_word;
+        let is_short = self.staying.len() < usize::from(self.shard.wanted);
+        if let Some((verdict, advice)) = self.obstacle() {
+            explanation.needs_node = is_short;
+            (explanation.verdict, explanation.advice) = (verdict.to_owned(), advice);
+            return;
+        }
+        let need = if self.planner.running_primary(self.shard).is_none() {
+            Need::Primary
+        } else if is_short {
+            Need::Replica
+        } else {
+            // Of several replicas that must move, one that can move tells more.
+            let moves = self.staying.iter().filter(|replica| self.violation(replica).is_some());
+            let best = |&need: &Need| self.planner.nodes().map(|(node, _)| self.answer(node, need).0).min();
+            moves.map(|replica| Need::Move(replica.node)).min_by_key(best).unwrap_or(Need::Nothing)
+        };
+        explanation.needs_node = need != Need::Nothing;
+        explanation.groups = self.groups(need);
+        let best = explanation.groups.iter().map(|group| group.answer).min().unwrap_or(Answer::No);
+        explanation.verdict = match (need, best) {
+            (Need::Nothing, Answer::No) => "No replica needs to move, and none can".to_owned(),
+            (Need::Nothing, _) => "No replica needs to move. The answers for a move for balance".to_owned(),
+            (_, Answer::Yes) => format!("A {word} can take the replica"),
+            (_, Answer::Throttle) => "The replica waits for other steps".to_owned(),
+            (_, Answer::No) if explanation.groups.is_empty() => format!("There is no {word}"),
+            (_, Answer::No) => format!("No {word} can take the replica"),
+        };
+        if need != Need::Nothing && best == Answer::No {
+            explanation.advice = Some(self.advice(need));
+        }
+    }
+
+    /// The verdict and advice for a shard that no new replica helps now.
+    fn obstacle(&self) -> Option<(&'static str, Option<String>)> {
+        let (planner, shard) = (self.planner, self.shard);
+        if shard.is_frozen {
+            Some(("The shard gets no step now: a change is under way, or it is excluded", None))
+        } else if shard.wanted == 0 {
+            Some(("The shard needs no replica", None))
+        } else if planner.running_primary(shard).is_some() {
+            None
+        } else if planner.has_no_source(shard) {
+            let holders = shard.replicas.iter().filter(|replica| replica.is_in_sync && !replica.is_failed);
+            let holders: Vec<&str> = holders.map(|replica| self.name(replica.node)).collect();
+            let advice = (!holders.is_empty()).then(|| format!("Start {} again.", holders.join(" or ")));
+            Some(("No running replica is in sync, so a new primary would lose data", advice))
+        } else if shard.replicas.iter().any(|replica| planner.is_running(replica)) {
+            Some(("A running replica becomes the primary next", None))
+        } else {
+            (!self.staying.is_empty()).then_some(("The shard waits for its absent replicas", None))
+        }
+    }
+
+    fn groups(&self, need: Need) -> Vec<NodeGroup> {
+        let mut groups: BTreeMap<_, Vec<String>> = BTreeMap::new();
+        for (id, node) in self.planner.nodes() {
+            let (answer, decider) = self.answer(id, need);
+            // A lost node is of interest only in the notes.
+            if !self.planner.rules.is_lost(node, self.now_milliseconds) {
+                let reason = decider.map(|decider| self.reason(decider, id, need)).unwrap_or_default();
+                groups.entry((answer, decider, reason)).or_default().push(node.name.clone());
+            }
+        }
+        let group = |((answer, decider, reason), nodes): ((Answer, Option<Decider>, String), _)| NodeGroup {
+            nodes,
+            answer,
+            decider: decider.map_or("", Decider::name),
+            reason,
+        };
+        groups.into_iter().map(group).collect()
+    }
+
+    /// The replicas that stay in a node's zone when it takes the new one.
+    fn others_in_zone(&self, node: NodeId, need: Need) -> usize {
+        match need {
+            Need::Nothing => self.in_zone(node).count().saturating_sub(1),
+            _ => self.in_zone(node).filter(|replica| need != Need::Move(replica.node)).count(),
+        }
+    }
+
+    /// The first decider that refuses the node for a reason of its own.
+    fn refusal(&self, node: NodeId, others_in_zone: usize) -> Option<Decider> {
+        let planner = self.planner;
+        if self.shard.has(node) {
+            return Some(Decider::SameShard);
+        }
+        let awareness = (others_in_zone >= self.zone_limit).then_some(Decider::Awareness);
+        let room = planner.room(node).refusal(self.shard.bytes.unwrap_or(0));
+        [planner.rules.refusal(planner.node(node)), awareness, room].into_iter().flatten().min()
+    }
+
+    fn answer(&self, node: NodeId, need: Need) -> (Answer, Option<Decider>) {
+        let (planner, shard, rules) = (self.planner, self.shard, &self.planner.rules);
+        let is_enabled = match need {
+            Need::Primary => rules.allows_start(shard),
+            Need::Replica | Need::Move(_) => rules.allows_copies(),
+            Need::Nothing => rules.balances_replicas() && rules.is_balance_target(planner.node(node)),
+        };
+        let refusal = self.refusal(node, self.others_in_zone(node, need));
+        if let Some(decider) = refusal.or((!is_enabled).then_some(Decider::Enable)) {
+            return (Answer::No, Some(decider));
+        }
+        let is_source_busy = matches!(need, Need::Move(from) if planner.is_throttled(from)) || shard.is_moving();
+        let throttle = if need == Need::Primary {
+            None
+        } else if !planner.running_primary(shard).is_some_and(|primary| primary.is_in_sync) {
+            Some(Decider::ReplicaAfterPrimaryActive)
+        } else if need == Need::Nothing && !shard.replicas.iter().all(|replica| planner.is_active(replica)) {
+            Some(Decider::RebalanceOnlyWhenActive)
+        } else if planner.is_throttled(node) || rules.counts_all_moves && is_source_busy {
+            Some(Decider::Throttling)
+        } else {
+            let is_limited = need == Need::Nothing || rules.counts_all_moves;
+            (is_limited && planner.are_moves_throttled()).then_some(Decider::ConcurrentRebalance)
+        };
+        (if throttle.is_some() { Answer::Throttle } else { Answer::Yes }, throttle)
+    }
+
+    fn reason(&self, decider: Decider, id: NodeId, need: Need) -> String {
+        let (planner, rules, node) = (self.planner, &self.planner.rules, self.planner.node(id));
+        let counts = planner.nodes[id.0 as usize].counts;
+        let limited = |fact: String, limit: u64| format!("{fact}, and the limit is {limit}");
+        match decider {
+            Decider::SameShard => "it has a replica of this shard".to_owned(),
+            Decider::NodeAbsent => "it is absent".to_owned(),
+            Decider::NodeShutdown => "it is draining".to_owned(),
+            Decider::Filter => match rules.mismatch(node) {
+                Some(Mismatch::Required { label, values }) => {
+                    format!("its label {label} is not {} (require)", values.join(" or "))
+                }
+                Some(Mismatch::Excluded { label, value }) => format!("its label {label} is {value} (exclude)"),
+                None => String::new(),
+            },
+            Decider::Awareness => {
+                let replicas = counted(self.in_zone(id).count() as u64, "replica");
+                limited(format!("its {} has {replicas}", rules.zone_word), self.zone_limit as u64)
+            }
+            Decider::NodeRefusal => node.refusal.clone().unwrap_or_else(|| "its weight is 0".to_owned()),
+            Decider::DiskThreshold => self.disk_reason(id),
+            Decider::ShardsLimit => limited(
+                format!("it has {}", counted(counts.replicas, "replica")),
+                rules.replicas_per_node.unwrap_or(u32::MAX).into(),
+            ),
+            Decider::Enable => match rules.allocation {
+                Allocation::Primaries => "allocation is primaries",
+                Allocation::NewPrimaries => "allocation is new_primaries",
+                Allocation::None => "allocation is none",
+                Allocation::All if need == Need::Nothing && rules.balances_replicas() => "balance fills only new nodes",
+                Allocation::All => "rebalance allows no copies",
+            }
+            .replace("node", rules.node_word),
+            Decider::ReplicaAfterPrimaryActive => "the primary has not reported yet".to_owned(),
+            Decider::RebalanceOnlyWhenActive => "a replica of this shard is not in sync".to_owned(),
+            Decider::Throttling if !planner.is_throttled(id) => "the source is busy with other moves".to_owned(),
+            Decider::Throttling => {
+                let (verb, noun) = if rules.counts_all_moves { ("has", "move") } else { ("prepares", "replica") };
+                limited(format!("it {verb} {}", counted(counts.recoveries, noun)), rules.recoveries_per_node.into())
+            }
+            Decider::ConcurrentRebalance => {
+                let moves = planner.totals.limited_moves;
+                let fact = format!("{} {} under way", counted(moves, "move"), if moves == 1 { "is" } else { "are" });
+                limited(fact, rules.concurrent_moves.into()) + " (concurrent_moves)"
+            }
+        }
+    }
+
+    fn disk_reason(&self, id: NodeId) -> String {
+        let (rules, disk) = (&self.planner.rules, self.planner.node(id).disk.unwrap_or_default());
+        let (mark, key) = (rules.disk_low_percent, "disk_low");
+        let (mark, key) =
+            if rules.disk_high_percent < mark { (rules.disk_high_percent, "disk_high") } else { (mark, key) };
+        let percent = |bytes: u128| (bytes * 100).div_ceil(disk.total_bytes.max(1).into());
+        let used = u128::from(disk.total_bytes.saturating_sub(disk.free_bytes));
+        if percent(used) > mark.into() {
+            return format!("{} % are used, and the limit is {mark} % ({key})", percent(used));
+        }
+        let coming = self.planner.nodes[id.0 as usize].counts.incoming_bytes + self.shard.bytes.map_or(0, u128::from);
+        format!("{} % would be used, and the limit is {mark} % ({key})", percent(used + coming))
+    }
+
+    /// The changes of which one gives the replica a node.
+    fn advice(&self, need: Need) -> String {
+        let (planner, rules) = (self.planner, &self.planner.rules);
+        let refused_by =
+            |decider| planner.nodes().map(|(id, _)| id).filter(move |&id| self.answer(id, need).1 == Some(decider));
+        if refused_by(Decider::Enable).next().is_some() {
+            return "Set allocation to all.".to_owned();
+        }
+        let mut zones: BTreeSet<&str> = rules.forced_zones.iter().map(String::as_str).collect();
+        zones.extend(planner.nodes().map(|(_, node)| node.zone.as_str()));
+        let known = zones.len();
+        for replica in self.staying.iter().filter(|replica| self.others_in_zone(replica.node, need) >= self.zone_limit)
+        {
+            zones.remove(planner.node(replica.node).zone.as_str());
+        }
+        zones.remove("");
+        let mut advice = format!("Add a {}", rules.node_word);
+        if !zones.is_empty() && zones.len() < known {
+            advice += &format!(" in {} {}", rules.zone_word, Vec::from_iter(zones.into_iter().take(6)).join(" or "));
+        }
+        if !rules.require.is_empty() || refused_by(Decider::Filter).next().is_some() {
+            advice += " that matches the filter";
+        }
+        let lack = |id| (self.shard.bytes.map_or(0, i128::from) - planner.room(id).bytes).unsigned_abs();
+        if let Some(id) = refused_by(Decider::DiskThreshold).min_by_key(|&id| lack(id)) {
+            advice += &format!(", or free {} on {}", words::size(lack(id)), self.name(id));
+        }
+        if refused_by(Decider::ShardsLimit).next().is_some() {
+            advice += &format!(", or raise replicas_per_{}", rules.node_word);
+        }
+        advice + "."
+    }
+}

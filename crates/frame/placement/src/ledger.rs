@@ -1,0 +1,117 @@
+//! Counts of load and progress, kept up to date with each change of a shard.
+//!
+//! A shard's part depends on the shard, its plan, the rules and the states of its nodes. So the shard is withdrawn
+//! before one of these changes, and entered again afterwards.
+
+use std::ops::{AddAssign, SubAssign};
+
+use crate::model::{NodeState, Shard};
+use crate::output::{Load, Progress};
+use crate::planner::Planner;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct NodeCounts {
+    pub(crate) replicas: u32,
+    pub(crate) primaries: u32,
+    pub(crate) incoming: u32,
+    /// The count that `recoveries_per_node` limits.
+    pub(crate) recoveries: u32,
+    pub(crate) bytes: u128,
+    /// Bytes that the disk may not show yet.
+    pub(crate) incoming_bytes: u128,
+}
+
+impl NodeCounts {
+    pub(crate) fn load(&self) -> Load {
+        let bytes = u64::try_from(self.bytes).unwrap_or(u64::MAX);
+        Load { replicas: self.replicas, primaries: self.primaries, bytes, incoming: self.incoming }
+    }
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Totals {
+    pub(crate) progress: Progress,
+    /// The count that `concurrent_moves` limits.
+    pub(crate) limited_moves: u64,
+}
+
+#[derive(Clone, Copy)]
+enum Sign {
+    Plus,
+    Minus,
+}
+
+impl Sign {
+    fn apply<T: AddAssign + SubAssign>(self, count: &mut T, amount: impl Into<T>) {
+        match self {
+            Sign::Plus => *count += amount.into(),
+            Sign::Minus => *count -= amount.into(),
+        }
+    }
+}
+
+impl Planner {
+    /// Adds a shard to the counts, and its next step to the queue.
+    pub(crate) fn enter(&mut self, position: u32) {
+        self.count_in(position);
+        self.enqueue(position);
+    }
+
+    pub(crate) fn count_in(&mut self, position: u32) {
+        self.count(position, Sign::Plus);
+    }
+
+    /// Takes a shard out of the counts and the queue.
+    pub(crate) fn withdraw(&mut self, position: u32) {
+        self.count(position, Sign::Minus);
+        self.dequeue(position);
+    }
+
+    fn count(&mut self, position: u32, sign: Sign) {
+        let entry = &self.shards[position as usize];
+        let shard = &entry.shard;
+        let (is_moving, has_source) = (shard.is_moving(), !self.has_no_source(shard));
+        let running = shard.replicas.iter().filter(|replica| self.is_running(replica)).count();
+        let leaving = shard.replicas.iter().filter(|replica| is_moving && replica.is_leaving).count();
+        let copies = entry.plan.as_ref().map_or(0, |plan| plan.pending_moves(shard).count());
+        let hands_over = self.pending_hand_over(entry).is_some();
+        let limited_moves = self.limited_moves(shard);
+
+        let progress = &mut self.totals.progress;
+        sign.apply(&mut progress.missing_replicas, usize::from(shard.wanted).saturating_sub(running) as u64);
+        sign.apply(&mut progress.moves_under_way, leaving as u64);
+        sign.apply(&mut progress.copies_planned, copies as u64);
+        sign.apply(&mut progress.hand_overs_planned, hands_over);
+        sign.apply(&mut self.totals.limited_moves, limited_moves);
+
+        let bytes = shard.bytes.unwrap_or(0);
+        for replica in &shard.replicas {
+            let is_primary = shard.primary == Some(replica.node);
+            let is_filling = !replica.is_in_sync && !replica.is_failed && has_source;
+            let (is_recovery, takes_bytes) = if self.rules.counts_all_moves {
+                (is_moving && (replica.is_leaving || is_filling), is_moving && is_filling && !replica.is_leaving)
+            } else {
+                (is_filling && !is_primary, is_filling)
+            };
+            let counts = &mut self.nodes[replica.node.0 as usize].counts;
+            sign.apply(&mut counts.replicas, true);
+            sign.apply(&mut counts.primaries, is_primary);
+            sign.apply(&mut counts.incoming, is_filling && !is_primary);
+            sign.apply(&mut counts.recoveries, is_recovery);
+            sign.apply(&mut counts.bytes, bytes);
+            sign.apply(&mut counts.incoming_bytes, if takes_bytes { bytes } else { 0 });
+        }
+    }
+
+    /// A shard does not store why a replica leaves. One that leaves a live node counts as a move for balance.
+    fn limited_moves(&self, shard: &Shard) -> u64 {
+        if !shard.is_moving() {
+            return 0;
+        }
+        if self.rules.counts_all_moves {
+            return 1;
+        }
+        let leaving = shard.replicas.iter().filter(|replica| replica.is_leaving && !replica.is_failed);
+        leaving.filter(|replica| self.node(replica.node).state == NodeState::Live).count() as u64
+    }
+}

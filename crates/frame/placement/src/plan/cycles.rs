@@ -1,0 +1,174 @@
+//! Removes needless copies, by cancelling cycles of negative cost as in a minimum-cost flow.
+//!
+//! An edge from one node to another is the cheapest move that keeps its set even. Moves along a cycle change no
+//! total. The work is bounded: a large plan keeps the few needless copies that its greedy choices have made.
+
+use std::collections::BTreeSet;
+
+use super::counts::Groups;
+use super::draft::{Draft, NONE};
+use crate::narrow;
+
+/// The pairs of a slot and a node, or of two nodes, that one plan may look at.
+const MOST_WORK: usize = 6_000_000;
+
+/// A move of `slot`. Without a slot, the source keeps one replica more and the target one less, which is as even.
+#[derive(Clone, Copy)]
+struct Edge {
+    cost: i8,
+    slot: u32,
+}
+
+pub(super) fn run(draft: &mut Draft) {
+    if draft.moves_made == 0 || !may_have_needless_copies(draft) {
+        return;
+    }
+    let groups = Groups::new(draft);
+    let mut work = 0;
+    for nodes in &groups.regions {
+        let mut search =
+            Search { groups: &groups, nodes, index_of: vec![NONE; draft.nodes.len()], failed: BTreeSet::new() };
+        nodes.iter().enumerate().for_each(|(index, &node)| search.index_of[node as usize] = narrow(index));
+        let slots: usize = nodes.iter().map(|&node| draft.node(node).total as usize).sum();
+        let work_of_graph = (slots + draft.sets.len() + nodes.len()) * nodes.len() + draft.node_of.len();
+        while work + work_of_graph <= MOST_WORK {
+            work += work_of_graph;
+            let edges = search.edges(draft);
+            let Some(cycle) = negative_cycle(&edges, nodes.len(), &mut work) else { break };
+            search.cancel(draft, &edges, &cycle);
+        }
+    }
+}
+
+/// Whether a node both gains and loses, or gains a replica that another node could have kept.
+fn may_have_needless_copies(draft: &Draft) -> bool {
+    let (mut gains, mut loses) = (vec![false; draft.nodes.len()], vec![false; draft.nodes.len()]);
+    for (&node, &home) in draft.node_of.iter().zip(&draft.home_of).filter(|(node, home)| node != home) {
+        gains[node as usize] = true;
+        if home != NONE {
+            loses[home as usize] = true;
+        }
+    }
+    let nodes = || draft.nodes.iter().enumerate();
+    let reliefs: BTreeSet<u64> =
+        nodes().filter(|&(index, _)| gains[index]).map(|(_, node)| node.relief(node.total)).collect();
+    nodes().any(|(index, node)| loses[index] && (gains[index] || reliefs.contains(&node.burden(node.total))))
+}
+
+struct Search<'a> {
+    groups: &'a Groups,
+    /// The nodes of one region. The graph numbers them by their place here.
+    nodes: &'a [u32],
+    index_of: Vec<u32>,
+    /// Moves that did not go together with the others of their cycle.
+    failed: BTreeSet<(u32, u32)>,
+}
+
+impl Search<'_> {
+    /// The matrix of edges, with one row for each source.
+    fn edges(&self, draft: &Draft) -> Vec<Option<Edge>> {
+        let size = self.nodes.len();
+        let mut edges = vec![None; size * size];
+        for (row, source) in self.nodes.iter().map(|&node| draft.node(node)).enumerate() {
+            for (column, target) in self.nodes.iter().map(|&node| draft.node(node)).enumerate() {
+                if row != column && source.burden(source.total) == target.relief(target.total) {
+                    edges[row * size + column] = Some(Edge { cost: 0, slot: NONE });
+                }
+            }
+        }
+        for set in 0..narrow(draft.sets.len()) {
+            let (counts, ranges) = self.counts(draft, set);
+            let class = |index: usize| self.groups.class_of[self.nodes[index] as usize];
+            let range =
+                |index: usize| ranges.get(class(index) as usize).copied().unwrap_or((counts[index], counts[index]));
+            for slot in draft.sets[set as usize].slots.clone().filter(|&slot| draft.is_movable(slot)) {
+                let row = self.index_of[draft.node_of[slot as usize] as usize] as usize;
+                if row >= size || counts[row] < range(row).1 {
+                    continue;
+                }
+                for (column, &to) in self.nodes.iter().enumerate() {
+                    if counts[column] > range(column).0 || class(row) == class(column) && counts[column] >= counts[row]
+                    {
+                        continue;
+                    }
+                    let (edge, cost) = (&mut edges[row * size + column], draft.cost(slot, to));
+                    if edge.is_none_or(|edge| cost < edge.cost)
+                        && draft.may_balance(slot, to)
+                        && !self.failed.contains(&(slot, to))
+                    {
+                        *edge = Some(Edge { cost, slot });
+                    }
+                }
+            }
+        }
+        edges
+    }
+
+    /// A set's count on each node of the region, and its lowest and highest count in each class.
+    fn counts(&self, draft: &Draft, set: u32) -> (Vec<u32>, Vec<(u32, u32)>) {
+        let counts: Vec<u32> = self.nodes.iter().map(|&node| draft.count(set, node)).collect();
+        let mut ranges = vec![(u32::MAX, 0); self.groups.classes.len()];
+        for (&node, &count) in self.nodes.iter().zip(&counts) {
+            if let Some(range) = ranges.get_mut(self.groups.class_of[node as usize] as usize) {
+                *range = (range.0.min(count), range.1.max(count));
+            }
+        }
+        (counts, ranges)
+    }
+
+    /// By how much the set's counts differ beyond 1, summed over the classes.
+    fn unevenness(&self, draft: &Draft, set: u32) -> u32 {
+        self.counts(draft, set).1.into_iter().map(|(low, high)| high.saturating_sub(low).saturating_sub(1)).sum()
+    }
+
+    /// Makes the moves of a cycle, or none if two of them conflict.
+    fn cancel(&mut self, draft: &mut Draft, edges: &[Option<Edge>], cycle: &[(usize, usize)]) {
+        let moves: Vec<(u32, u32, u32)> = cycle
+            .iter()
+            .filter_map(|&(row, column)| {
+                Some((edges[row * self.nodes.len() + column]?.slot, self.nodes[row], self.nodes[column]))
+            })
+            .filter(|&(slot, _, _)| slot != NONE)
+            .collect();
+        let unevenness = |draft: &Draft| -> Vec<u32> {
+            moves.iter().map(|&(slot, _, _)| self.unevenness(draft, draft.shard(slot).set)).collect()
+        };
+        let (before, mut made, mut cost) = (unevenness(draft), 0, 0);
+        while let Some(&(slot, _, to)) = moves.get(made).filter(|&&(slot, _, to)| draft.may_balance(slot, to)) {
+            cost += i32::from(draft.cost(slot, to));
+            draft.move_slot(slot, to);
+            made += 1;
+        }
+        if made < moves.len() || cost >= 0 || unevenness(draft).iter().zip(&before).any(|(now, before)| now > before) {
+            moves[..made].iter().rev().for_each(|&(slot, from, _)| draft.move_slot(slot, from));
+            let (slot, _, to) = moves[made.min(moves.len() - 1)];
+            self.failed.insert((slot, to));
+        }
+    }
+}
+
+/// The edges of a cycle of negative cost, by the algorithm of Bellman and Ford.
+fn negative_cycle(edges: &[Option<Edge>], size: usize, work: &mut usize) -> Option<Vec<(usize, usize)>> {
+    let (mut distances, mut previous) = (vec![0_i64; size], vec![None; size]);
+    while *work <= MOST_WORK {
+        *work += size * size;
+        let mut last = None;
+        for (row, targets) in edges.chunks(size).enumerate() {
+            for (column, edge) in targets.iter().enumerate() {
+                let Some(edge) = edge else { continue };
+                if distances[row] + i64::from(edge.cost) < distances[column] {
+                    distances[column] = distances[row] + i64::from(edge.cost);
+                    previous[column] = Some(row);
+                    last = Some(column);
+                }
+            }
+        }
+        // A walk back that is longer than the graph has entered a cycle, and each such cycle is negative.
+        let walk = |start: usize| std::iter::successors(Some(start), |&node| previous[node]);
+        if let Some(start) = walk(last?).nth(size) {
+            let length = walk(start).skip(1).position(|node| node == start)? + 1;
+            return Some(walk(start).skip(1).zip(walk(start)).take(length).collect());
+        }
+    }
+    None
+}
