@@ -1,7 +1,7 @@
 //! Dry runs: the plan that the steps follow, as a report.
 
 use crate::model::{NodeId, Shard};
-use crate::output::{Cause, DryRun, HandOver, Load, LoadChange, Move, Unplaced};
+use crate::output::{DryRun, HandOver, Load, LoadChange, Move, Unplaced};
 use crate::plan::ShardPlan;
 use crate::planner::{Freshness, Planner, ShardEntry};
 use crate::queue::{Lane, Priority};
@@ -83,12 +83,11 @@ fn project_shard(shard: &Shard, plan: &ShardPlan, loads: &mut [Load], gains: &mu
         gains[planned.to.0 as usize] += 1;
     }
     // No replica is dropped while the shard lacks one.
-    for replica in shard.replicas.iter().filter(|_| plan.unplaced == 0) {
-        let Some(cause) = plan.removal(replica.node) else { continue };
+    for replica in shard.replicas.iter().filter(|replica| plan.unplaced == 0 && plan.removal(replica.node).is_some()) {
         let load = &mut loads[replica.node.0 as usize];
         load.replicas -= 1;
         load.bytes = load.bytes.saturating_sub(bytes);
-        gains[replica.node.0 as usize] -= i64::from(matches!(cause, Cause::Balance | Cause::Bytes));
+        gains[replica.node.0 as usize] -= i64::from(!replica.is_failed);
     }
     if let Some(primary) = plan.primary {
         loads[primary.0 as usize].primaries += 1;

@@ -192,8 +192,8 @@ impl Inquiry<'_> {
         let mut groups: BTreeMap<_, Vec<String>> = BTreeMap::new();
         for (id, node) in self.planner.nodes() {
             let (answer, decider) = self.answer(id, need);
-            // A lost node is of interest only in the notes.
-            if !self.planner.rules.is_lost(node, self.now_milliseconds) {
+            // A note tells of a lost node that has a replica.
+            if !(self.shard.has(id) && self.planner.rules.is_lost(node, self.now_milliseconds)) {
                 let reason = decider.map(|decider| self.reason(decider, id, need)).unwrap_or_default();
                 groups.entry((answer, decider, reason)).or_default().push(node.name.clone());
             }

@@ -87,6 +87,7 @@ impl Planner {
         let bytes = shard.bytes.unwrap_or(0);
         for replica in &shard.replicas {
             let is_primary = shard.primary == Some(replica.node);
+            // A replica without a source copies nothing, and must not hold back other shards for ever.
             let is_filling = !replica.is_in_sync && !replica.is_failed && has_source;
             let (is_recovery, takes_bytes) = if self.rules.counts_all_moves {
                 (is_moving && (replica.is_leaving || is_filling), is_moving && is_filling && !replica.is_leaving)

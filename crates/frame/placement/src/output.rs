@@ -176,7 +176,7 @@ pub struct Load {
     pub primaries: u32,
     /// The known sizes of the replicas.
     pub bytes: u64,
-    /// Secondaries that are not in sync yet.
+    /// Secondaries that are not in sync yet, of shards that have a source to copy from.
     pub incoming: u32,
 }
 
@@ -297,7 +297,7 @@ pub struct ShardExplanation {
     pub needs_node: bool,
     /// The sentence that leads to the groups, without its last mark.
     pub verdict: String,
-    /// All nodes, grouped by answer. It is empty if no new replica would help.
+    /// All nodes but those of lost replicas, grouped by answer. It is empty if no new replica would help.
     pub groups: Vec<NodeGroup>,
     /// A sentence that tells the operator what to do.
     pub advice: Option<String>,

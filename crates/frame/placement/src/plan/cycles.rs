@@ -3,7 +3,7 @@
 //! An edge from one node to another is the cheapest move that keeps its set even. Moves along a cycle change no
 //! total. The work is bounded: a large plan keeps the few needless copies that its greedy choices have made.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::counts::Groups;
 use super::draft::{Draft, NONE};
@@ -11,6 +11,8 @@ use crate::narrow;
 
 /// The pairs of a slot and a node, or of two nodes, that one plan may look at.
 const MOST_WORK: usize = 6_000_000;
+/// The gained slots of a node that are tried in the place of one that it loses.
+const MOST_RELAYS: usize = 32;
 
 /// A move of `slot`. Without a slot, the source keeps one replica more and the target one less, which is as even.
 #[derive(Clone, Copy)]
@@ -22,6 +24,9 @@ struct Edge {
 pub(super) fn run(draft: &mut Draft) {
     if draft.moves_made == 0 || !may_have_needless_copies(draft) {
         return;
+    }
+    for set in 0..draft.sets.len() {
+        while skip_relays(draft, set) {}
     }
     let groups = Groups::new(draft);
     let mut work = 0;
@@ -38,6 +43,36 @@ pub(super) fn run(draft: &mut Draft) {
             search.cancel(draft, &edges, &cycle);
         }
     }
+}
+
+/// Where a node gains one slot of a set and loses another, it keeps its own, and the gained one goes to the other's
+/// target. That changes no count, and takes linear time. Returns whether it has saved a copy.
+fn skip_relays(draft: &mut Draft, set: usize) -> bool {
+    let copies: Vec<u32> = draft.sets[set].slots.clone().filter(|&slot| draft.is_copy(slot)).collect();
+    let mut gained: BTreeMap<u32, Vec<u32>> = BTreeMap::new();
+    for &slot in copies.iter().filter(|&&slot| draft.is_movable(slot)) {
+        gained.entry(draft.node_of[slot as usize]).or_default().push(slot);
+    }
+    let mut has_saved = false;
+    for lost in copies {
+        let (home, target) = (draft.home_of[lost as usize], draft.node_of[lost as usize]);
+        let Some(slots) = gained.get_mut(&home) else { continue };
+        if home == target || !draft.is_movable(lost) || !draft.may_balance(lost, home) {
+            continue;
+        }
+        draft.move_slot(lost, home);
+        let fits = |&index: &usize| {
+            let slot = slots[index];
+            draft.node_of[slot as usize] == home && draft.is_copy(slot) && draft.may_balance(slot, target)
+        };
+        if let Some(index) = (0..slots.len()).rev().take(MOST_RELAYS).find(fits) {
+            draft.move_slot(slots.swap_remove(index), target);
+            has_saved = true;
+        } else {
+            draft.move_slot(lost, target);
+        }
+    }
+    has_saved
 }
 
 /// Whether a node both gains and loses, or gains a replica that another node could have kept.

@@ -1,7 +1,7 @@
 //! The balancer: computes the desired placement from the present one, without throttles.
 //!
 //! 1. `read` makes a draft from the replicas that stay.
-//! 2. `repair` places missing replicas, pinned ones, and those that may not stay.
+//! 2. `repair` places missing replicas, pinned ones, and those that may not stay. `room` helps if nodes are full.
 //! 3. `counts` evens out the replicas of each set and of each node.
 //! 4. `cycles` removes copies that the same counts do not need.
 //! 5. `bytes` swaps large replicas for small ones.
@@ -19,6 +19,7 @@ mod movable;
 mod primaries;
 mod read;
 mod repair;
+mod room;
 mod write;
 
 use crate::model::{NodeId, Shard};

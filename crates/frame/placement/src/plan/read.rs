@@ -105,11 +105,7 @@ impl Reader<'_> {
             counts.resize(draft.nodes.len(), 0);
             slots.iter().filter(|&&node| node != NONE).for_each(|&node| counts[node as usize] += 1);
         }
-        draft.sets.push(DraftSet {
-            slots: narrow(first_slot)..narrow(draft.node_of.len()),
-            counts,
-            is_changed: true,
-        });
+        draft.sets.push(DraftSet { slots: narrow(first_slot)..narrow(draft.node_of.len()), counts, is_changed: true });
     }
 
     fn read_shard(&mut self, position: u32) {

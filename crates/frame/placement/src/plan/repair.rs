@@ -27,6 +27,9 @@ pub(super) fn run(draft: &mut Draft) -> bool {
     if repair.draft.corrects_violations && repair.draft.is_room_limited {
         repair.relieve_full_nodes();
     }
+    if draft.has_unplaced && draft.lacked_room.get() {
+        super::room::run(draft);
+    }
     draft.moves_made > moves
 }
 
@@ -41,10 +44,12 @@ pub(super) fn violation(draft: &Draft, slot: u32) -> Option<Cause> {
     node.eviction.or_else(|| is_crowded().then_some(Cause::Violation(node.id, Decider::Awareness)))
 }
 
-/// Moves a slot for a reason that bars its way back.
+/// Moves a slot, and bars its way back. Only awareness leaves that open, so that balance can choose which of a
+/// zone's replicas leaves.
 fn relocate(draft: &mut Draft, slot: u32, to: u32, cause: Cause) {
-    let home = std::mem::replace(&mut draft.home_of[slot as usize], NONE);
-    if home != NONE {
+    let home = draft.home_of[slot as usize];
+    if home != NONE && !matches!(cause, Cause::Violation(_, Decider::Awareness)) {
+        draft.home_of[slot as usize] = NONE;
         let shard = &mut draft.shards[draft.shard_of[slot as usize] as usize];
         shard.extra.get_or_insert_default().outgoing.push((home, cause));
         draft.nodes[home as usize].excess_bytes -= shard.bytes.map_or(0, i128::from);
@@ -52,7 +57,8 @@ fn relocate(draft: &mut Draft, slot: u32, to: u32, cause: Cause) {
     draft.move_slot(slot, to);
 }
 
-fn open_slots(shard: &DraftShard) -> impl Iterator<Item = u32> + use<> {
+/// The slots that a repair may place.
+pub(super) fn open_slots(shard: &DraftShard) -> impl Iterator<Item = u32> + use<> {
     shard.slots.clone().take(match shard.freedom {
         Freedom::Fixed => 0,
         Freedom::FirstPrimary => 1,
