@@ -10,9 +10,11 @@ use clap::Parser;
 use state::{LeaseId, State};
 use uuid::Uuid;
 
+use super::listed;
 use crate::command::Voter;
-use crate::prepare::skip_ahead;
+use crate::prepare::{remove_throttles, skip_ahead};
 use crate::records::Endpoint;
+use crate::tables::balance::Move;
 use crate::tables::snapshot::snapshot_for;
 use crate::tables::{QUORUM, Quorum, Tables, row_value};
 
@@ -43,20 +45,37 @@ pub(super) fn export(wanted: &ExportArguments, state: &State, folder: &Path) -> 
     });
     written.map_err(|error| format!("{}: {error}", file.display()))?;
     Ok(format!(
-        "Cluster {} up to offset {}, epoch {}, for {} controllers\n",
+        "Cluster {} up to offset {}, epoch {}, for {} controllers\n{}",
         quorum.cluster_id,
         quorum.end_offset,
         quorum.epoch,
-        controllers.len()
+        controllers.len(),
+        warning_of_moves(Tables(&state))
     ))
 }
 
+/// A line about the moves of Conclave that are under way. Cancelling them could delete the replica of one that has ended since the backup.
+pub(crate) fn warning_of_moves(tables: Tables<'_>) -> String {
+    let mut moves = tables.moves();
+    moves.retain(|row| tables.partition(row.topic_id, row.partition).is_some_and(|found| row.is_under_way(&found)));
+    if moves.is_empty() {
+        return String::new();
+    }
+    format!(
+        "WARNING: these partitions go on moving without a throttle: {}. To avoid that, run `conclave kafka balance stop` and export a \
+         new backup\n",
+        listed(moves.iter().map(Move::name))
+    )
+}
+
 /// The same beyond all that brokers may know from the time after the backup. They refuse controllers that know less than they do.
-pub(super) fn ahead(state: &State) -> Option<(State, Quorum)> {
+pub(crate) fn ahead(state: &State) -> Option<(State, Quorum)> {
     let mut state = state.clone();
     let mut quorum = Tables(&state).quorum()?;
     let mut transaction = state.begin(0);
     skip_ahead(&mut transaction, &mut quorum);
+    // Kafka's own controllers would never remove them.
+    remove_throttles(&mut transaction);
     transaction.put(QUORUM, &[], &row_value(&quorum), LeaseId::NONE);
     transaction.finish();
     Some((state, quorum))

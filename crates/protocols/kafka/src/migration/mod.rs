@@ -28,6 +28,8 @@ use frontend::{CommandError, Import, ImportError, ImportedRows, ProtocolCommand}
 use state::{LeaseId, RowNumbers, State};
 
 use self::export::{ExportArguments, export};
+#[cfg(test)]
+pub(crate) use self::export::{ahead, warning_of_moves};
 use self::folder::Folder;
 pub(crate) use self::folder::{Identity, METADATA_FOLDER};
 use self::replica::Replica;

@@ -8,6 +8,7 @@ use uuid::Uuid;
 use super::acls::index::Acls;
 use crate::records::{PartitionRecord, RegisterBrokerRecord};
 use crate::settings::Rules;
+use crate::tables::balance::Balance;
 use crate::tables::{ELIGIBLE_REPLICAS, Tables};
 
 /// The kinds of resources that have settings, by their numbers in records.
@@ -40,6 +41,7 @@ pub(super) struct Cluster<'s> {
     pub(super) tables: Tables<'s>,
     pub(super) rules: &'s Rules,
     brokers: OnceCell<BTreeMap<i32, RegisterBrokerRecord>>,
+    balance: OnceCell<Balance>,
     pub(super) acls: Acls<'s>,
     /// Whether the fencing of a broker is under way, for those that were looked at.
     being_fenced: RefCell<BTreeMap<i32, bool>>,
@@ -63,6 +65,7 @@ impl<'s> Cluster<'s> {
             tables,
             rules,
             brokers: OnceCell::new(),
+            balance: OnceCell::new(),
             acls: Acls::new(tables),
             being_fenced: RefCell::default(),
             level,
@@ -87,19 +90,19 @@ impl<'s> Cluster<'s> {
         self.brokers().get(&broker).is_some_and(|broker| !self.is_fenced(broker) && !broker.in_controlled_shutdown)
     }
 
+    /// Whether a broker gives up its replicas by `conclave kafka drain`.
+    pub(super) fn is_draining(&self, broker: i32) -> bool {
+        self.balance.get_or_init(|| self.tables.balance()).is_draining(broker)
+    }
+
     /// Whether a broker has the directory in which its replica of a partition lies.
     pub(super) fn has_directory_of(&self, broker: i32, partition: &PartitionRecord) -> bool {
-        self.has_directory(broker, directory_of(partition, broker))
+        self.brokers().get(&broker).is_some_and(|broker| has_replica_directory(broker, partition))
     }
 
     /// Whether a directory of a broker works.
     pub(super) fn has_directory(&self, broker: i32, directory: Uuid) -> bool {
-        let Some(broker) = self.brokers().get(&broker) else { return false };
-        match directory {
-            UNASSIGNED | MIGRATING => true,
-            LOST => false,
-            directory => broker.log_dirs.is_empty() || broker.log_dirs.contains(&directory),
-        }
+        self.brokers().get(&broker).is_some_and(|broker| is_online(broker, directory))
     }
 
     /// Where a new replica of a broker lies: known if the broker has a single directory.
@@ -156,6 +159,19 @@ impl<'s> Cluster<'s> {
 /// The cluster-wide `min.insync.replicas`, which overrides the value in each broker's file.
 pub(crate) fn cluster_min_in_sync(tables: Tables<'_>) -> Option<u32> {
     tables.setting(BROKER, "", MIN_IN_SYNC)?.trim().parse().ok()
+}
+
+/// Whether the log directory of a broker's replica works.
+pub(crate) fn has_replica_directory(broker: &RegisterBrokerRecord, partition: &PartitionRecord) -> bool {
+    is_online(broker, directory_of(partition, broker.broker_id))
+}
+
+fn is_online(broker: &RegisterBrokerRecord, directory: Uuid) -> bool {
+    match directory {
+        UNASSIGNED | MIGRATING => true,
+        LOST => false,
+        directory => broker.log_dirs.is_empty() || broker.log_dirs.contains(&directory),
+    }
 }
 
 /// The directory of a broker's replica.

@@ -88,6 +88,9 @@ impl Decision<'_, '_> {
 
     /// Periodic work: preferred leaders lead again, and partitions without a leader get one if their topic's rules allow one.
     pub(super) fn tick(&mut self) -> Result<(), ApiError> {
+        if !self.progress.is_at(Walk::Elect) {
+            self.reconcile_moves();
+        }
         self.repair_access_index()?;
         self.walk(Walk::Elect, |decision, partition| {
             let is_offline = partition.leader == NO_LEADER;

@@ -8,6 +8,7 @@ use kafka_protocol::protocol::{Encodable, StrBytes};
 use state::{LeaseId, Transaction};
 
 use super::acls::index;
+use super::balance::concerns_moves;
 use super::replay::replay;
 use crate::command::Voter;
 use crate::records::{Batch, BatchRecord, Record, encode_batch};
@@ -31,6 +32,8 @@ pub(super) struct LogWriter<'j, 't> {
     pub(super) quorum: Quorum,
     /// The partitions that `ClearElrRecord`s name are known to have no eligible replicas.
     pub(super) is_cleared: bool,
+    /// The moves of Conclave and their throttles must be checked before the step ends.
+    pub(super) concerns_moves: bool,
     level: i16,
     batch: Vec<BatchRecord>,
     bytes: usize,
@@ -39,7 +42,7 @@ pub(super) struct LogWriter<'j, 't> {
 impl<'j, 't> LogWriter<'j, 't> {
     pub(super) fn new(transaction: &'j mut Transaction<'t>, quorum: Quorum) -> LogWriter<'j, 't> {
         let level = Tables(transaction.state()).metadata_version();
-        LogWriter { transaction, quorum, is_cleared: false, level, batch: Vec::new(), bytes: 0 }
+        LogWriter { transaction, quorum, is_cleared: false, concerns_moves: false, level, batch: Vec::new(), bytes: 0 }
     }
 
     /// The offset of the next record.
@@ -69,6 +72,7 @@ impl<'j, 't> LogWriter<'j, 't> {
             let (written, _) = Record::decode(&value).expect("the record was just encoded");
             replay(self.transaction, written).expect("decisions change what exists");
         }
+        self.concerns_moves = self.concerns_moves || concerns_moves(Tables(self.transaction.state()), record);
         self.batch.push(BatchRecord { key: None, value });
     }
 

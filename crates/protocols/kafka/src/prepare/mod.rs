@@ -6,6 +6,7 @@
 mod acls;
 mod alter_partition;
 mod authorize;
+mod balance;
 mod broker_events;
 mod brokers;
 mod cluster;
@@ -45,8 +46,9 @@ use state::{LeaseId, TableSpec, Transaction};
 use uuid::Uuid;
 
 pub(crate) use self::authorize::Operation;
+pub(crate) use self::balance::remove_throttles;
 pub(crate) use self::brokers::heartbeat_answer;
-pub(crate) use self::cluster::{TOPIC as TOPIC_RESOURCE, cluster_min_in_sync};
+pub(crate) use self::cluster::{TOPIC as TOPIC_RESOURCE, cluster_min_in_sync, has_replica_directory};
 pub(crate) use self::configs::GroupLimits;
 pub(crate) use self::configs::imported::{InvalidSetting, invalid_setting};
 pub(crate) use self::elections::ELECTIONS;
@@ -187,7 +189,11 @@ impl Kafka {
                 if Tables(transaction.state()).is_unused() {
                     self.write(context, transaction, first_users.into_iter().map(Record::from))?;
                 }
+                self.change(context, transaction, Request::default(), &[], |decision| {
+                    decision.reconcile_moves();
+                })?;
             }
+            Command::Balance(command) => return self.balance(context, transaction, &command),
             _ if let Some(cause) = not_ready_reason => return Ok(Reply::Refused(cause.to_owned())),
             Command::Request { principal, host, key, version, body, read_offset, options } => {
                 let wants_report = options.wants_report;
@@ -213,7 +219,6 @@ impl Kafka {
                     })?;
                 }
             }
-            Command::Balance(_) => return Ok(Reply::Malformed),
             Command::Trim { before } => Unfinished::unless(epoch::trim(transaction, before))?,
             Command::Tick => {
                 self.change(context, transaction, Request::default(), cursor, |decision| drop(decision.tick()))?;
@@ -267,6 +272,9 @@ impl Kafka {
         let Decision { records, session, events, writer, .. } = decision;
         let mut writer = writer.expect("the decision keeps its writer");
         records.iter().for_each(|record| writer.append(record));
+        if writer.concerns_moves {
+            balance::reconcile(context, &mut writer);
+        }
         writer.close_batch();
         if let Some(change) = session {
             let last_offset = writer.next_offset() - 1;

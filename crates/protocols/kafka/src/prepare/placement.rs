@@ -4,7 +4,7 @@
 //!
 //! 1. The first replica is on an unfenced broker, so the partition has a leader at once.
 //! 2. The replicas of a partition are in as many racks as possible. Brokers without a rack count as one rack.
-//! 3. Within a rack, fenced brokers get a replica only after all unfenced ones. Brokers in controlled shutdown get none.
+//! 3. Within a rack, fenced brokers get a replica only after all unfenced ones. Brokers that drain or shut down get none.
 //! 4. Leaders and followers rotate over racks and brokers.
 //!
 //! The racks form a ring, and so do the brokers of each rack. A partition takes one broker from each rack in turn, and the next
@@ -77,7 +77,9 @@ pub(super) fn place(
     Work::add((cluster.brokers().len() + partitions * replicas.min(cluster.brokers().len())) as u64 / BROKERS_PER_COST);
     let mut racks: BTreeMap<Option<&str>, Rack> = BTreeMap::new();
     // A broker that stops gets nothing new. Once it has stopped, it is one of the fenced.
-    for broker in cluster.brokers().values().filter(|broker| broker.fenced || !broker.in_controlled_shutdown) {
+    let staying = cluster.brokers().values().filter(|broker| broker.fenced || !broker.in_controlled_shutdown);
+    let (draining, usable): (Vec<_>, Vec<_>) = staying.partition(|broker| cluster.is_draining(broker.broker_id));
+    for broker in usable {
         let rack = racks.entry(broker.rack.as_deref()).or_default();
         let ring = if cluster.is_fenced(broker) { &mut rack.fenced } else { &mut rack.unfenced };
         ring.brokers.push(broker.broker_id);
@@ -89,6 +91,16 @@ pub(super) fn place(
         let message = format!("Unable to replicate the partition {replicas} time(s): {cause}");
         Err(ApiError::new(ResponseError::InvalidReplicationFactor, message))
     };
+    if (unfenced == 0 || replicas > all)
+        && let Some(first) = draining.first()
+    {
+        return refused(format!(
+            "{} broker(s) are draining, and {all} other(s) remain, {unfenced} of them unfenced. Add a broker, or run \
+             `conclave kafka undrain {}`.",
+            draining.len(),
+            first.broker_id
+        ));
+    }
     if unfenced == 0 {
         return refused("All brokers are currently fenced.".to_owned());
     }

@@ -79,7 +79,7 @@ impl Decision<'_, '_> {
         }
     }
 
-    fn move_to(&self, partition: &PartitionRecord, target: Vec<i32>) -> Option<PartitionChangeRecord> {
+    pub(super) fn move_to(&self, partition: &PartitionRecord, target: Vec<i32>) -> Option<PartitionChangeRecord> {
         let without = |all: &[i32], others: &[i32]| -> Vec<i32> {
             let left: BTreeSet<i32> = all.iter().copied().filter(|broker| !others.contains(broker)).collect();
             left.into_iter().collect()

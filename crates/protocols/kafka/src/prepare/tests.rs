@@ -1,5 +1,6 @@
 //! Decisions on small clusters, seen in the tables and in the answers.
 
+mod balanced;
 mod browsed;
 mod explained;
 mod guards;

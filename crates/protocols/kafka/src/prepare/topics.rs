@@ -248,7 +248,8 @@ impl Decision<'_, '_> {
         // The topic may have been created or replaced since the first step.
         self.check_partitions([additional as i64].into_iter())?;
         let first = tables.partition(topic_id, 0).expect("a topic has at least one partition");
-        let replicas = first.replicas.len();
+        // A move of Conclave adds a replica for a while, which no client asked for.
+        let replicas = first.replicas.len() - usize::from(tables.move_of(&first).is_some());
         let (placed, error) = match &topic.assignments {
             None => {
                 (place(&self.cluster, &mut self.random, additional, replicas)?, ResponseError::InvalidReplicationFactor)

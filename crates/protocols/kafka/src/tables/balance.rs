@@ -6,10 +6,13 @@
 use state::{LeaseId, TableId, Transaction};
 use uuid::Uuid;
 
-pub(crate) use super::balance_settings::{Assignment, BalanceSettings, MOST_MOVES, RebalanceMode};
+pub(crate) use super::balance_settings::{Assignment, BalanceSettings, RebalanceMode};
 use super::{SESSIONS, Tables, partition_key, read_row, row_value, setting_key};
 use crate::records::PartitionRecord;
 use crate::records::fields::structure;
+
+/// The subject of orders and settings in the decision log.
+pub(crate) const BALANCE_SUBJECT: &str = "balance";
 
 const TABLE: TableId = SESSIONS;
 const BALANCE_KEY: &[u8] = b"balance";
@@ -125,7 +128,7 @@ impl Tables<'_> {
         self.0.get(TABLE, BALANCE_KEY).map(|row| read_row(row.value())).unwrap_or_default()
     }
 
-    /// The rows of all moves, at most [`MOST_MOVES`], in the order of topic IDs.
+    /// The rows of all moves, in the order of topic IDs.
     pub(crate) fn moves(self) -> Vec<Move> {
         self.rows(TABLE, MOVE_PREFIX)
     }

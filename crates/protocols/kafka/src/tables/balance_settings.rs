@@ -9,7 +9,7 @@ use crate::prepare::is_topic_name;
 use crate::records::fields::{Field, Malformed, structure};
 
 /// The highest value of `concurrent_moves`. The start and the end of a move read all other moves.
-pub(crate) const MOST_MOVES: u32 = 500;
+const MOST_MOVES: u32 = 500;
 
 /// The most bytes of `exclude_topics`.
 const EXCLUDED_BYTES: usize = 16 << 10;

@@ -38,7 +38,7 @@ const GROUP: i8 = 32;
 const CORDONED_DIRECTORIES: &str = "cordoned.log.dirs";
 
 /// Longest value of a setting.
-const VALUE_BYTES: usize = i16::MAX as usize;
+pub(super) const VALUE_BYTES: usize = i16::MAX as usize;
 
 /// Where a value in an answer comes from.
 const SET_ON_TOPIC: i8 = 1;

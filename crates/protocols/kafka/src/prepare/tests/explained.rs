@@ -12,7 +12,7 @@ use crate::view::{resources, summary};
 const EVIDENCE: &str = "10.0.0.1:9092 refused 3 connections in a row";
 
 /// Three brokers under a leader that records its decisions.
-fn recording() -> Leader {
+pub(super) fn recording() -> Leader {
     let mut leader = Leader::new(Rules::default(), CLUSTER);
     leader.state.write_as(Formats::Fifth);
     for broker in 1..=3 {

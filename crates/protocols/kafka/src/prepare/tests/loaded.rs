@@ -10,7 +10,7 @@ use crate::tables::{PARTITIONS, QUORUM};
 const SKIPPED: u64 = 1_000_000_000;
 
 /// The leader goes on with the rows of a backup.
-fn load(leader: &mut Leader, backup: &State) {
+pub(super) fn load(leader: &mut Leader, backup: &State) {
     let mut loaded = backup.clone();
     KafkaLoadRules.adapt(&mut loaded);
     let mut transaction = loaded.begin(0);
