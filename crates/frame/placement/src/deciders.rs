@@ -185,6 +185,11 @@ impl Planner {
         self.nodes[id.0 as usize].counts.recoveries >= self.rules.recoveries_per_node
     }
 
+    /// Whether a move from this node waits for its throttle. An absent node sends nothing.
+    pub(crate) fn counts_as_source(&self, id: NodeId) -> bool {
+        self.rules.counts_all_moves && !matches!(self.node(id).state, NodeState::Absent { .. })
+    }
+
     pub(crate) fn are_moves_throttled(&self) -> bool {
         self.totals.limited_moves >= u64::from(self.rules.concurrent_moves)
     }

@@ -9,7 +9,9 @@ use crate::output::{Answer, Cause, Decider, NodeGroup, ShardExplanation};
 use crate::planner::Planner;
 use crate::words::{self, counted};
 
-/// What the shard needs next.
+const WAITS_FOR_ABSENT: &str = "The shard waits for its absent replicas";
+
+/// The next need of a shard.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Need {
     /// An empty first primary.
@@ -151,6 +153,10 @@ impl Inquiry<'_> {
             let best = |&need: &Need| self.planner.nodes().map(|(node, _)| self.answer(node, need).0).min();
             moves.map(|replica| Need::Move(replica.node)).min_by_key(best).unwrap_or(Need::Nothing)
         };
+        if need == Need::Nothing && !self.staying.iter().all(|replica| self.planner.is_running(replica)) {
+            explanation.verdict = WAITS_FOR_ABSENT.to_owned();
+            return;
+        }
         explanation.needs_node = need != Need::Nothing;
         explanation.groups = self.groups(need);
         let best = explanation.groups.iter().map(|group| group.answer).min().unwrap_or(Answer::No);
@@ -184,7 +190,7 @@ impl Inquiry<'_> {
         } else if shard.replicas.iter().any(|replica| planner.is_running(replica)) {
             Some(("A running replica becomes the primary next", None))
         } else {
-            (!self.staying.is_empty()).then_some(("The shard waits for its absent replicas", None))
+            (!self.staying.is_empty()).then_some((WAITS_FOR_ABSENT, None))
         }
     }
 
@@ -237,14 +243,16 @@ impl Inquiry<'_> {
         if let Some(decider) = refusal.or((!is_enabled).then_some(Decider::Enable)) {
             return (Answer::No, Some(decider));
         }
-        let is_source_busy = matches!(need, Need::Move(from) if planner.is_throttled(from)) || shard.is_moving();
+        let is_source = |replica: &&Replica| replica.is_failed || self.violation(replica).is_some();
+        let is_busy = |replica: &Replica| planner.counts_as_source(replica.node) && planner.is_throttled(replica.node);
+        let is_source_busy = || shard.is_moving() || shard.replicas.iter().filter(is_source).any(is_busy);
         let throttle = if need == Need::Primary {
             None
         } else if !planner.running_primary(shard).is_some_and(|primary| primary.is_in_sync) {
             Some(Decider::ReplicaAfterPrimaryActive)
         } else if need == Need::Nothing && !shard.replicas.iter().all(|replica| planner.is_active(replica)) {
             Some(Decider::RebalanceOnlyWhenActive)
-        } else if planner.is_throttled(node) || rules.counts_all_moves && is_source_busy {
+        } else if planner.is_throttled(node) || rules.counts_all_moves && is_source_busy() {
             Some(Decider::Throttling)
         } else {
             let is_limited = need == Need::Nothing || rules.counts_all_moves;

@@ -143,7 +143,7 @@ pub struct Rules {
     /// Whether replicas hold data. Then only a replica in sync becomes primary.
     pub is_stateful: bool,
     /// Whether both throttles count all moves and nothing else, repairs and drains too. A move then counts for its
-    /// source and its target.
+    /// source, unless that is absent, and for its target.
     pub counts_all_moves: bool,
     /// If set, balance only fills the nodes of these names up to their share of replicas and primaries.
     pub balance_targets: Option<BTreeSet<String>>,

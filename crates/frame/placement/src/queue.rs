@@ -61,6 +61,10 @@ impl Queue {
         }
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.lanes.is_empty()
+    }
+
     pub(crate) fn head(&self, lane: Lane) -> Option<Ticket> {
         self.lanes.get(&lane)?.first().copied()
     }

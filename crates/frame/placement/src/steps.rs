@@ -25,7 +25,9 @@ impl Planner {
         let steps = self.start_steps(limit);
         let is_plan_due = match self.freshness {
             Freshness::Current => false,
-            Freshness::Improvable => self.totals.progress.moves_under_way == 0 || self.has_unplaced,
+            Freshness::Improvable => {
+                self.queue.is_empty() || self.totals.progress.moves_under_way == 0 || self.has_unplaced
+            }
             Freshness::Stale => true,
         };
         if !steps.is_empty() || !is_plan_due {
@@ -94,7 +96,7 @@ impl Planner {
         let lane = match action {
             Action::Add { node, replaces } => Lane {
                 target: Some(node),
-                source: replaces.filter(|_| self.rules.counts_all_moves),
+                source: replaces.filter(|&source| self.counts_as_source(source)),
                 is_limited: self.rules.counts_all_moves || cause.is_balance(),
             },
             _ => Lane::default(),
@@ -140,7 +142,7 @@ impl Planner {
             self.best_primary(shard, Some(plan), others.filter(|replica| self.is_active(replica)))
         };
         if self.is_draining(primary.node)
-            && let Some(to) = successor().filter(|&to| !self.is_draining(to))
+            && let Some(to) = successor().filter(|&to| !self.is_draining(to) && plan.removal(to).is_none())
         {
             return Some((Action::HandOver { to }, Cause::Drain(primary.node)));
         }
