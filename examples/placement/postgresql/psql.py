@@ -1,0 +1,21 @@
+"""Runs psql on the primary of a segment. Every client finds a primary this way: by the keys `shards/S` and `workers/W`."""
+import os
+import sys
+
+from gateway import Gateway
+from server import PROGRAMS, connection
+
+if len(sys.argv) < 4:
+    sys.exit("usage: psql.py HOST:PORT[,HOST:PORT...] GROUP SEGMENT [ARGUMENTS OF PSQL]")
+endpoints, group, segment, *arguments = sys.argv[1:]
+gateway = Gateway(endpoints, group)
+for _ in gateway.members:
+    try:
+        shard = gateway.get(f"shards/{segment}")
+        if shard is None or shard.value["primary"] is None:
+            sys.exit(f"{segment} has no primary: see `conclave why placement/{group}/{segment}`")
+        primary = gateway.address(shard.value["primary"], segment)
+        os.execv(PROGRAMS / "psql", ["psql", "-d", connection(primary), *arguments])
+    except OSError as error:
+        print(error, file=sys.stderr)
+sys.exit(1)
