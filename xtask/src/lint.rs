@@ -16,6 +16,7 @@ const PYTHON_SCRIPTS: [&str; 3] = [
     "crates/testing/e2e/scripts/eureka/client.py",
     "crates/testing/e2e/scripts/redis/client.py",
 ];
+const PYTHON_EXAMPLES: [&str; 2] = ["examples/placement/python", "examples/placement/postgresql"];
 
 /// Installs the linters, and fails at the first finding.
 pub(crate) fn run(root: &Path) -> anyhow::Result<ExitCode> {
@@ -26,9 +27,11 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<ExitCode> {
         let nacos = scope.spawn(|| pinned::nacos::vet_go_client(root));
         pinned::vet_rocketmq_producer(root)?;
         pinned::redis::vet_go_programs(root)?;
+        pinned::placement::vet_go_worker(root)?;
         eslint(root)?;
         console_script(root)?;
         ruff(root)?;
+        mypy(root)?;
         nacos.join().ok().context("the thread of go vet panicked")?
     })?;
     Ok(ExitCode::SUCCESS)
@@ -61,5 +64,14 @@ fn console_script(root: &Path) -> anyhow::Result<()> {
 /// The default rules, and `ANN`, which asks for type annotations.
 fn ruff(root: &Path) -> anyhow::Result<()> {
     let check = ["check", "--quiet", "--isolated", "--no-cache", "--extend-select", "ANN"];
-    must_succeed(Command::new(pinned::ruff(root)?).args(check).args(PYTHON_SCRIPTS).current_dir(root))
+    must_succeed(
+        Command::new(pinned::ruff(root)?).args(check).args(PYTHON_SCRIPTS).args(PYTHON_EXAMPLES).current_dir(root),
+    )
+}
+
+/// The strict check of the examples' types.
+fn mypy(root: &Path) -> anyhow::Result<()> {
+    let mut mypy = Command::new(pinned::mypy(root)?);
+    mypy.args(["--strict", "--no-error-summary", "--cache-dir", "target/clients/mypy-cache", "--python-executable"]);
+    must_succeed(mypy.arg(pinned::placement::python(root)?).args(PYTHON_EXAMPLES).current_dir(root))
 }

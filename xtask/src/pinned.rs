@@ -3,6 +3,7 @@
 
 pub(crate) mod eureka;
 pub(crate) mod nacos;
+pub(crate) mod placement;
 pub(crate) mod redis;
 
 use std::path::{Path, PathBuf};
@@ -41,7 +42,7 @@ const GO_CLIENTS: [GoProgram; 5] = [
 const KAZOO: [&str; 2] = ["kazoo==2.8.0", "kazoo==2.11.0"];
 
 /// A jar in Maven's repository: group, name, version.
-type Jar = (&'static str, &'static str, &'static str);
+pub(crate) type Jar = (&'static str, &'static str, &'static str);
 
 /// ZooKeeper with what its server needs at run time, and Curator.
 const JARS: [Jar; 4] = [
@@ -96,6 +97,7 @@ const EUREKA_SERVER: [Jar; 3] = [
 const LIBRDKAFKA: &str = "confluent-kafka==2.16.1";
 
 const RUFF: &str = "ruff==0.17.5";
+const MYPY: &str = "mypy==2.5.0";
 
 const KUBERNETES: [&str; 2] = ["kubernetes-server=1.34.3", "kubernetes-client=1.34.3"];
 
@@ -190,7 +192,7 @@ pub(crate) fn rocketmq(root: &Path) -> anyhow::Result<Vec<(&'static str, String)
 }
 
 /// The class path of one jar with all that it needs.
-fn class_path(root: &Path, jar: &Jar) -> anyhow::Result<String> {
+pub(crate) fn class_path(root: &Path, jar: &Jar) -> anyhow::Result<String> {
     let (_, name, version) = jar;
     Ok(format!("{}/*", copied(&folder(root).join(format!("{name}-{version}")), &[*jar])?.display()))
 }
@@ -213,6 +215,11 @@ pub(crate) fn eureka_server(root: &Path) -> anyhow::Result<PathBuf> {
 /// Ruff, the linter of Python.
 pub(crate) fn ruff(root: &Path) -> anyhow::Result<PathBuf> {
     Ok(python_with(root, RUFF)?.with_file_name("ruff"))
+}
+
+/// Mypy, the type checker of Python.
+pub(crate) fn mypy(root: &Path) -> anyhow::Result<PathBuf> {
+    Ok(python_with(root, MYPY)?.with_file_name("mypy"))
 }
 
 /// The Python interpreter with librdkafka.

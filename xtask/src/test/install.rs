@@ -16,7 +16,7 @@ struct Package {
     files: &'static [&'static str],
 }
 
-const PACKAGES: [Package; 21] = [
+const PACKAGES: [Package; 23] = [
     Package { name: "etcd-client", reason: "etcdctl", files: &["bin/etcdctl"] },
     Package { name: "etcd-server", reason: "the flags of the real etcd", files: &["bin/etcd"] },
     Package { name: "zookeeper", reason: "zkCli.sh", files: &["share/zookeeper/bin/zkCli.sh"] },
@@ -41,6 +41,8 @@ const PACKAGES: [Package; 21] = [
     Package { name: "maven", reason: "the jars of Kafka and RocketMQ", files: &["bin/mvn"] },
     Package { name: "haproxy", reason: "its checks of members", files: &["sbin/haproxy"] },
     Package { name: "redis-server", reason: "the failovers of Sentinel", files: &["bin/redis-server"] },
+    Package { name: "postgresql-15", reason: "the example of placement", files: &["lib/postgresql/15/bin/postgres"] },
+    Package { name: "util-linux", reason: "setpriv, for the example of placement", files: &["bin/setpriv"] },
     Package { name: "chromium", reason: "the tests of the console", files: &["bin/chromium"] },
     Package { name: "chromium-driver", reason: "the tests of the console", files: &["bin/chromedriver"] },
     Package {

@@ -83,6 +83,10 @@ impl Run<'_> {
                 (install::python(self.root), install::go(self.root), install::rocketmq(self.root));
             let nacos = install::nacos_python(self.root);
             let (python, go, kafka, (), _) = tokio::try_join!(python, go, kafka, rocketmq, nacos)?;
+            if self.selection == Selection::Slow {
+                let (root, programs) = (self.root.to_owned(), go.clone());
+                tokio::task::spawn_blocking(move || pinned::placement::build_go_worker(&root, &programs)).await??;
+            }
             clients = Some([python, go, kafka]);
             Ok(Count::default())
         };
