@@ -163,6 +163,13 @@ impl Planner {
         ZoneLimits { forced_zones: forced.len(), capacities }
     }
 
+    /// A node with replicas that is absent and may return within its delay. No replica moves for balance meanwhile,
+    /// so a restart causes no copy.
+    pub(crate) fn awaited_node(&self, now_milliseconds: u64) -> Option<&Node> {
+        let is_awaited = |node| self.rules.end_of_delay(node).is_some_and(|end| end > now_milliseconds);
+        self.nodes().find(|&(id, node)| is_awaited(node) && self.load(id).replicas > 0).map(|(_, node)| node)
+    }
+
     pub(crate) fn room(&self, id: NodeId) -> Room {
         /// More than all replicas together, and far from an overflow.
         const UNKNOWN_DISK: i128 = 1 << 120;

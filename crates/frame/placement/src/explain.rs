@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::deciders::Mismatch;
-use crate::model::{Allocation, NodeId, NodeState, Replica, Shard, ShardId};
+use crate::model::{Allocation, Node, NodeId, NodeState, Replica, Shard, ShardId};
 use crate::narrow;
 use crate::output::{Answer, Cause, Decider, NodeGroup, ShardExplanation};
 use crate::planner::Planner;
@@ -29,6 +29,7 @@ struct Inquiry<'a> {
     shard: &'a Shard,
     now_milliseconds: u64,
     zone_limit: usize,
+    awaited_node: Option<&'a Node>,
     /// The replicas that are neither lost nor being replaced.
     staying: Vec<Replica>,
 }
@@ -50,7 +51,8 @@ impl Planner {
             staying.remove(index);
         }
         let zone_limit = self.zone_limits(now_milliseconds).of(shard.wanted);
-        let inquiry = Inquiry { planner: self, shard, now_milliseconds, zone_limit, staying };
+        let awaited_node = self.awaited_node(now_milliseconds);
+        let inquiry = Inquiry { planner: self, shard, now_milliseconds, zone_limit, awaited_node, staying };
         let active = shard.replicas.iter().filter(|replica| self.is_active(replica));
         let mut explanation = ShardExplanation {
             name: format!("{}-{}", self.set_name(id.set), id.number),
@@ -124,12 +126,14 @@ impl Inquiry<'_> {
         if !planner.is_running(replica) {
             return None;
         }
+        let counts = &planner.nodes[id.0 as usize].counts;
         let decider = if self.in_zone(id).count() > self.zone_limit {
             Some(Decider::Awareness)
-        } else if planner.room(id).replicas < 0 {
+        } else if planner.room(id).replicas + i64::from(counts.leaving) < 0 {
             Some(Decider::ShardsLimit)
         } else {
-            (planner.excess_bytes(id) > 0 && self.shard.bytes != Some(0)).then_some(Decider::DiskThreshold)
+            (planner.excess_bytes(id) > counts.leaving_bytes.cast_signed() && self.shard.bytes != Some(0))
+                .then_some(Decider::DiskThreshold)
         };
         let broken = decider.filter(|_| rules.corrects_violations).map(|decider| Cause::Violation(id, decider));
         rules.eviction(id, planner.node(id)).or(broken)
@@ -250,7 +254,9 @@ impl Inquiry<'_> {
             None
         } else if !planner.running_primary(shard).is_some_and(|primary| primary.is_in_sync) {
             Some(Decider::ReplicaAfterPrimaryActive)
-        } else if need == Need::Nothing && !shard.replicas.iter().all(|replica| planner.is_active(replica)) {
+        } else if need == Need::Nothing
+            && (self.awaited_node.is_some() || !shard.replicas.iter().all(|replica| planner.is_active(replica)))
+        {
             Some(Decider::RebalanceOnlyWhenActive)
         } else if planner.is_throttled(node) || rules.counts_all_moves && is_source_busy() {
             Some(Decider::Throttling)
@@ -295,7 +301,10 @@ impl Inquiry<'_> {
             }
             .replace("node", rules.node_word),
             Decider::ReplicaAfterPrimaryActive => "the primary has not reported yet".to_owned(),
-            Decider::RebalanceOnlyWhenActive => "a replica of this shard is not in sync".to_owned(),
+            Decider::RebalanceOnlyWhenActive => match self.awaited_node {
+                Some(absent) => format!("{} is absent, and can return within its delay", absent.name),
+                None => "a replica of this shard is not in sync".to_owned(),
+            },
             Decider::Throttling if !planner.is_throttled(id) => "the source is busy with other moves".to_owned(),
             Decider::Throttling => {
                 let (verb, noun) = if rules.counts_all_moves { ("has", "move") } else { ("prepares", "replica") };

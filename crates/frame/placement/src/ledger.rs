@@ -19,6 +19,9 @@ pub(crate) struct NodeCounts {
     pub(crate) bytes: u128,
     /// Bytes that the disk may not show yet.
     pub(crate) incoming_bytes: u128,
+    /// Replicas that are being replaced or have failed, and their bytes.
+    pub(crate) leaving: u32,
+    pub(crate) leaving_bytes: u128,
 }
 
 impl NodeCounts {
@@ -100,6 +103,10 @@ impl Planner {
             sign.apply(&mut counts.incoming, is_filling && !is_primary);
             sign.apply(&mut counts.recoveries, is_recovery);
             sign.apply(&mut counts.bytes, bytes);
+            if is_moving && replica.is_leaving || self.rules.loss(replica, false).is_some() {
+                sign.apply(&mut counts.leaving, true);
+                sign.apply(&mut counts.leaving_bytes, bytes);
+            }
             sign.apply(&mut counts.incoming_bytes, if takes_bytes { bytes } else { 0 });
         }
     }

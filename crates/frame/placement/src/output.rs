@@ -125,7 +125,7 @@ pub enum Decider {
     Enable,
     /// A secondary starts after its primary has reported.
     ReplicaAfterPrimaryActive,
-    /// A shard moves for balance only while all its replicas are in sync.
+    /// A shard moves for balance only while all its replicas are in sync, and no node is absent within its delay.
     RebalanceOnlyWhenActive,
     /// The most recoveries of one node.
     Throttling,

@@ -329,7 +329,11 @@ impl Planner {
                 && new.primary != plan.and_then(|plan| plan.primary)
                 && (self.rules.balances_primaries() || self.is_draining(node) || !new.pin.is_empty())
         });
+        // A move has ended with the drop of another replica.
+        let stays_after_all =
+            old.is_moving() && !new.is_moving() && new.replicas.iter().any(|replica| replica.is_leaving);
         if has_other_primary
+            || stays_after_all
             || has_thawed && plan.is_some_and(|plan| plan.was_frozen)
             || self.lacked_room && removed.next().is_some()
             || old.bytes != new.bytes && self.have_bytes_drifted(new)

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::draft::{Draft, Freedom, NONE};
 use super::movable::{Choice, Movable};
+use super::sources::Sources;
 use crate::{hash, narrow};
 
 const MOST_ROUNDS: usize = 16;
@@ -86,6 +87,7 @@ pub(super) fn run(draft: &mut Draft) {
         let before = counts.score();
         counts.journal.clear();
         counts.even_sets();
+        counts.exchange_sources();
         counts.even_totals();
         if counts.journal.is_empty() {
             break;
@@ -201,6 +203,25 @@ impl Counts<'_> {
             counts.clone().max() > counts.min().map(|fewest| fewest + 1)
         });
         classes
+    }
+
+    /// Evens out totals at no cost, by taking planned copies from other nodes.
+    fn exchange_sources(&mut self) {
+        let groups = self.groups;
+        if self.journal.is_empty() || !groups.classes.iter().any(|nodes| self.is_uneven(nodes)) {
+            return;
+        }
+        let mut sources = Sources::new(self.draft);
+        for nodes in &groups.classes {
+            while let Some(moves) = sources.next_chain(self.draft, nodes, &groups.class_of) {
+                for (slot, to) in moves {
+                    let from = self.draft.node_of[slot as usize];
+                    self.draft.move_slot(slot, to);
+                    self.journal.push((slot, from));
+                    self.score_move(slot, from, to);
+                }
+            }
+        }
     }
 
     fn even_totals(&mut self) {

@@ -12,6 +12,8 @@ use crate::output::Cause;
 
 /// No node, or no slot.
 pub(super) const NONE: u32 = u32::MAX;
+/// The unit of the lightest node. Weights are exact to one part in this.
+pub(super) const LARGEST_UNIT: u64 = 1 << 24;
 
 pub(super) struct DraftNode {
     pub(super) id: NodeId,

@@ -2,7 +2,7 @@
 //!
 //! The nodes of a zone are neighbours, so the search skips a full zone in logarithmic time.
 
-use super::draft::{Draft, NONE};
+use super::draft::{Draft, LARGEST_UNIT, NONE};
 use crate::{hash, narrow};
 
 /// The best of the nodes below a vertex.
@@ -73,7 +73,8 @@ impl Emptiest {
             draft.lacked_room.set(true);
             return CLOSED;
         }
-        let in_set = u64::from(self.counts[index as usize]) * node.unit;
+        // Whole replicas for each weight of the lightest node. Finer steps would give a small set to all nodes alike.
+        let in_set = u64::from(self.counts[index as usize]) * (node.unit + 1) / LARGEST_UNIT;
         // The hash changes with each replica, so that a node's shards have many different partners.
         let tie = hash::mix(node.hash, node.total.into()) >> 50;
         let key = u128::from(in_set) << 72 | u128::from(node.burden(node.total)) << 14 | u128::from(tie);

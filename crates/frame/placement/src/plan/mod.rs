@@ -2,7 +2,7 @@
 //!
 //! 1. `read` makes a draft from the replicas that stay.
 //! 2. `repair` places missing replicas, pinned ones, and those that may not stay. `room` helps if nodes are full.
-//! 3. `counts` evens out the replicas of each set and of each node.
+//! 3. `counts` evens out the replicas of each set and of each node. `movable` and `sources` choose them.
 //! 4. `cycles` removes copies that the same counts do not need.
 //! 5. `bytes` swaps large replicas for small ones.
 //! 6. `primaries` evens out the primaries, which copies nothing.
@@ -20,6 +20,7 @@ mod primaries;
 mod read;
 mod repair;
 mod room;
+mod sources;
 mod write;
 
 use crate::model::{NodeId, Shard};
@@ -80,7 +81,7 @@ impl Planner {
             let moves = draft.moves_made;
             counts::run(&mut draft);
             cycles::run(&mut draft);
-            if self.rules.balances_bytes() {
+            if draft.balances_replicas && self.rules.balances_bytes() {
                 bytes::run(&mut draft, self.rules.threshold_percent);
             }
             if draft.moves_made == moves || !draft.has_unplaced || !repair::run(&mut draft) {

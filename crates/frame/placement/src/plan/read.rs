@@ -2,14 +2,12 @@
 
 use std::cmp::Reverse;
 
-use super::draft::{Draft, DraftNode, DraftSet, DraftShard, Freedom, NONE};
+use super::draft::{Draft, DraftNode, DraftSet, DraftShard, Freedom, LARGEST_UNIT, NONE};
 use crate::model::{NodeId, NodeState, Replica, Shard};
 use crate::output::Cause;
 use crate::planner::Planner;
 use crate::{hash, narrow};
 
-/// The unit of the lightest node. Weights are exact to one part in this.
-const LARGEST_UNIT: u64 = 1 << 24;
 /// The unit of a node of weight 0. Its first replica weighs more than a full share of any other node.
 const UNIT_WITHOUT_SHARE: u64 = 1 << 52;
 
@@ -22,7 +20,7 @@ pub(super) fn draft(planner: &Planner, now_milliseconds: u64) -> Draft {
     let draft = Draft {
         replicas_per_node: rules.replicas_per_node,
         corrects_violations: rules.corrects_violations,
-        balances_replicas: rules.balances_replicas(),
+        balances_replicas: rules.balances_replicas() && planner.awaited_node(now_milliseconds).is_none(),
         has_targets: rules.balance_targets.is_some(),
         is_room_limited: rules.replicas_per_node.is_some() || planner.nodes().any(|(_, node)| node.disk.is_some()),
         lacked_room: nodes.iter().any(|node| node.is_running && !node.room.fits(0)).into(),

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{Cluster, copies};
-use crate::{Cause, Disk, Rebalance, Rules};
+use crate::{Cause, Disk, NodeId, NodeState, Rebalance, Replica, Rules, Shard, ShardId};
 
 #[test]
 fn joins_and_a_loss_meet_the_lower_bound() {
@@ -24,6 +24,33 @@ fn joins_and_a_loss_meet_the_lower_bound() {
     cluster.now_milliseconds = 60_000;
     assert_eq!(copies(&cluster.settle()), 100);
     assert_eq!(cluster.replicas()[..4], [0, 150, 150, 100]);
+}
+
+#[test]
+fn a_join_takes_one_replica_from_each_node_if_the_sets_allow_it() {
+    let names: Vec<String> = (0..200).map(|number| format!("a{number}")).collect();
+    let mut cluster = Cluster::new(Rules::default(), &names.join(" "));
+    for set in 0..200 {
+        let id = cluster.planner.put_set(&format!("set{}", set * 37 % 200));
+        for (number, node) in (0..).zip((0..200).chain([set, (set + 1) % 200])) {
+            let (replicas, primary) = (vec![Replica::in_sync(NodeId(node))], Some(NodeId(node)));
+            cluster
+                .planner
+                .put_shard(ShardId { set: id, number }, Shard { wanted: 1, replicas, primary, ..Shard::default() });
+        }
+    }
+    cluster.join("a200");
+    assert_eq!(cluster.planner.dry_run(0).moves.len(), 200);
+}
+
+#[test]
+fn balance_waits_while_a_node_may_return() {
+    let mut cluster = Cluster::settled("a1 a2", 8, 1);
+    cluster.leave("a2");
+    cluster.join("a3");
+    assert_eq!(cluster.steps(), []);
+    cluster.change_node("a2", |node| node.state = NodeState::Live);
+    assert_eq!(copies(&cluster.settle()), 2);
 }
 
 #[test]
