@@ -135,13 +135,7 @@ impl Settings {
     }
 
     fn own(&self) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>), TlsError> {
-        let chain = certificates(&self.certificate, "certificate")?;
-        let key = PrivateKeyDer::from_pem_file(&self.key).map_err(|error| TlsError::File {
-            file: self.key.clone(),
-            what: "private key",
-            reason: error.to_string(),
-        })?;
-        Ok((chain, key))
+        Ok((certificates(&self.certificate, "certificate")?, private_key(&self.key)?))
     }
 
     fn unfit(&self, reason: &tokio_rustls::rustls::Error) -> TlsError {
@@ -167,7 +161,7 @@ impl Settings {
 
 pub(crate) const AUTHORITY: &str = "CA certificate";
 
-fn no_authority(file: &Path, reason: &dyn std::error::Error) -> TlsError {
+pub(crate) fn no_authority(file: &Path, reason: &dyn std::error::Error) -> TlsError {
     TlsError::File { file: file.to_owned(), what: AUTHORITY, reason: reason.to_string() }
 }
 
@@ -176,4 +170,9 @@ pub(crate) fn certificates(file: &Path, what: &'static str) -> Result<Vec<Certif
     let read = CertificateDer::pem_file_iter(file).map_err(|error| refused(error.to_string()))?;
     let read: Vec<_> = read.collect::<Result<_, _>>().map_err(|error| refused(error.to_string()))?;
     if read.is_empty() { Err(refused("no certificate found".to_owned())) } else { Ok(read) }
+}
+
+pub(crate) fn private_key(file: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
+    let refused = |reason: String| TlsError::File { file: file.to_owned(), what: "private key", reason };
+    PrivateKeyDer::from_pem_file(file).map_err(|error| refused(error.to_string()))
 }

@@ -3,6 +3,7 @@
 //!
 //! - [`Acceptor`] turns accepted connections of clients into encrypted ones.
 //! - [`MutualTls`] does that for both ends, which trust the same authorities.
+//! - [`Connector`] connects to the servers of other systems.
 //! - [`Peer`] is what a client's certificate says of the client.
 //! - [`ValidityPeriod`] are the times at which certificates begin and expire.
 //!
@@ -14,6 +15,7 @@ mod acceptor;
 mod authorities;
 mod chain;
 mod clients;
+mod connector;
 mod der;
 mod expiry;
 mod files;
@@ -26,6 +28,7 @@ mod signatures;
 mod tests;
 
 pub use acceptor::{Acceptor, Encrypted, certificate_refusal, peer_of};
+pub use connector::Connector;
 pub use expiry::{ValidityPeriod, WARNING_SECONDS};
 pub use files::{ClientCertificates, Settings, TlsError};
 pub use mutual::{Encryptor, MaybeTls, MutualTls};

@@ -1,0 +1,55 @@
+//! TLS towards the servers of other systems, with or without a client certificate. It knows files and connections, no protocol.
+
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::ClientConfig;
+use tokio_rustls::rustls::pki_types::ServerName;
+
+use crate::authorities::Authorities;
+use crate::files::{AUTHORITY, TlsError, certificates, no_authority, private_key};
+use crate::mutual::MaybeTls;
+use crate::servers::ServerVerifier;
+use crate::signatures::provider;
+
+/// The client's side of TLS. It reads its files once: make a new one to use renewed files.
+#[derive(Clone, Debug)]
+pub struct Connector(Arc<ClientConfig>);
+
+impl Connector {
+    /// Trusts the CA certificates in `authorities`. `identity` names the client certificate and its key. All files are PEM.
+    ///
+    /// # Errors
+    /// A file cannot be read, or the key does not match the certificate.
+    pub fn new(authorities: &Path, identity: Option<(&Path, &Path)>) -> Result<Connector, TlsError> {
+        let trusted = Authorities::new(certificates(authorities, AUTHORITY)?.iter());
+        let trusted = trusted.map_err(|error| no_authority(authorities, &error))?;
+        let provider = Arc::new(provider());
+        let servers = ServerVerifier { authorities: trusted, algorithms: provider.signature_verification_algorithms };
+        let builder = ClientConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()
+            .expect("ring supports the default versions")
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(servers));
+        let config = match identity {
+            None => builder.with_no_client_auth(),
+            Some((certificate, key)) => builder
+                .with_client_auth_cert(certificates(certificate, "certificate")?, private_key(key)?)
+                .map_err(|error| TlsError::Unfit { certificate: certificate.to_owned(), reason: error.to_string() })?,
+        };
+        Ok(Connector(Arc::new(config)))
+    }
+
+    /// The handshake with a server whose certificate must name `host`. The caller limits its time.
+    ///
+    /// # Errors
+    /// The server speaks no TLS, or its certificate is not trusted or is for another host.
+    pub async fn connect(&self, host: &str, connection: TcpStream) -> io::Result<MaybeTls> {
+        let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
+        let connected = TlsConnector::from(Arc::clone(&self.0)).connect(name, connection).await?;
+        Ok(MaybeTls::Encrypted(Box::new(connected.into())))
+    }
+}
