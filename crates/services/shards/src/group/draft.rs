@@ -83,6 +83,7 @@ impl<'a> Draft<'a> {
         } else if draft.is_vacant() {
             draft.fill_vacancy();
         }
+        draft.end_moves();
         draft.list_dropping();
         Some(draft)
     }
@@ -261,6 +262,7 @@ impl<'a> Draft<'a> {
                 format!("{} hands over to {worker}: {cause}", self.shard.releasing.as_deref().unwrap_or_default())
             }
         };
+        self.end_moves();
         self.list_dropping();
         true
     }
@@ -282,6 +284,13 @@ impl<'a> Draft<'a> {
             Change::HandOver(worker) => {
                 primary.is_some() && !self.has_new_epoch() && is_secondary(worker) && self.is_candidate(worker)
             }
+        }
+    }
+
+    /// A move also ends if its target is dropped, or if the spec wants more replicas.
+    fn end_moves(&mut self) {
+        if self.shard.replicas.len() <= usize::from(self.facts.wanted) {
+            self.shard.leaving.clear();
         }
     }
 

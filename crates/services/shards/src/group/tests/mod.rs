@@ -109,7 +109,7 @@ impl World {
                 return;
             }
         }
-        panic!("the group does not settle: {:?}", self.status());
+        panic!("the group does not settle: {:?}", self.reader().shards().collect::<Vec<_>>());
     }
 
     fn status(&self) -> Status {

@@ -185,6 +185,18 @@ fn a_move_is_not_settled_before_the_primary_lists_the_new_replica() {
 }
 
 #[test]
+fn a_move_ends_with_its_lost_target() {
+    let mut world = World::one_shard(&["a1"]);
+    world.join("b1");
+    world.store.put(Key::Spec, &one_shard_spec(1, r#","pin":{"s-0":["b1"]},"delay":"0s""#));
+    world.run();
+    assert_eq!(world.shard().leaving, ["a1"]);
+    world.leave("b1");
+    world.settle();
+    assert_eq!((world.shard().replicas, world.shard().leaving), (vec!["a1".to_owned()], vec![]));
+}
+
+#[test]
 fn limits_refuse_growth_and_name_their_key() {
     let mut world = World::new(JOB, &["c1", "b1", "a1"]);
     let mut limit = |limits: Limits| {

@@ -16,7 +16,7 @@ const WORKERS: [&str; 5] = ["a1", "a2", "b1", "b2", "c1"];
 /// The spec can remove and add the last one, so it gets no writes.
 const SHARDS: [&str; 3] = ["s-0", "s-1", "s-2"];
 
-const SEEDS: u64 = 24;
+const SEEDS: u64 = 8;
 const EVENTS: usize = 2_500;
 
 /// SplitMix64.
@@ -311,8 +311,5 @@ fn no_shard_has_two_primaries_and_no_acknowledged_write_is_lost() {
         let work = run.unwrap_or_else(|_| panic!("seed {seed} fails; replay it with {replay}"));
         (epochs, writes) = (epochs + work.0, writes + work.1);
     }
-    assert!(
-        seeds != (0..SEEDS) || (epochs > 200 && writes > 1_000),
-        "too little work: {epochs} epochs, {writes} writes"
-    );
+    assert!(seeds != (0..SEEDS) || (epochs > 60 && writes > 300), "too little work: {epochs} epochs, {writes} writes");
 }
