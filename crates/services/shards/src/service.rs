@@ -2,11 +2,21 @@
 
 use std::sync::Arc;
 
-use frontend::{FrontEnd, Service, ServiceContext, Serving, wait_for_shutdown};
+use etcd::EtcdOptions;
+use etcd::local::Rights;
+use frontend::view::Labels;
+use frontend::{
+    Explanation, FrontEnd, ProtocolCommand, Service, ServiceContext, Serving, SubjectForm, UnknownSubject,
+    wait_for_shutdown,
+};
 use settings::Section;
+use state::State;
 
+use crate::browser::PlacementBrowser;
+use crate::driver::{Driver, unix_milliseconds};
 use crate::settings::KEYS;
 use crate::view::PlacementView;
+use crate::{cli, explain, labels};
 
 /// The service, for the program's list of services.
 pub static SERVICE: Placement = Placement;
@@ -32,6 +42,35 @@ impl Service for Placement {
     }
 
     fn start(&self, context: ServiceContext<'_>) -> Serving {
-        Serving::new(wait_for_shutdown(context.shutdown), Arc::new(PlacementView))
+        let ServiceContext { settings, base_settings, base_browser, member, shutdown } = context;
+        let operations = base_settings.values::<EtcdOptions>().max_txn_operations;
+        let driver = Driver::new(member.clone(), *settings.values(), operations);
+        let rights = Rights::new(member.clone(), base_browser, base_settings);
+        let view =
+            PlacementView { driver: Arc::clone(&driver), browser: Arc::new(PlacementBrowser::new(member, rights)) };
+        let work = async move {
+            let scope = frontend::Scope::current().expect("a service runs on the threads of its scope");
+            tokio::select! {
+                () = driver.run(scope) => {}
+                () = wait_for_shutdown(shutdown) => {}
+            }
+        };
+        Serving::new(work, Arc::new(view))
+    }
+
+    fn labels(&self) -> Labels {
+        labels::LABELS
+    }
+
+    fn subjects(&self) -> &'static [SubjectForm] {
+        explain::SUBJECTS
+    }
+
+    fn explain(&self, state: &State, subject: &str) -> Result<Explanation, UnknownSubject> {
+        explain::explain(state, subject, unix_milliseconds())
+    }
+
+    fn commands(&self) -> Vec<ProtocolCommand> {
+        vec![cli::command()]
     }
 }

@@ -1,23 +1,192 @@
-//! Data for the admin address and `conclave status`. Changes nothing.
+//! Data for the admin address and `conclave status`: figures, problems and metrics. It reads only the `status` key of each group.
 
-use frontend::view::{Client, Page, Resource, ResourceKind, Summary};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+
+use frontend::metrics::label;
+use frontend::view::{Browser, Client, Page, ProblemLabel, Resource, ResourceKind, Summary, Text};
 use frontend::{MetricsPage, ProtocolView};
+use state::State;
+
+use crate::driver::{Driver, Stalls};
+use crate::values::{Counts, Status};
+use crate::{keys, store};
+
+pub(crate) const WITHOUT_PRIMARY: ProblemLabel = ProblemLabel {
+    kind: "shards_without_primary",
+    text: Text::new("shards without a primary", "没有主副本的分片"),
+    advice: Text::new("Start the missing workers of the group.", "请启动该组缺失的工作节点。"),
+};
+
+pub(crate) const MISSING_REPLICAS: ProblemLabel = ProblemLabel {
+    kind: "missing_replicas",
+    text: Text::new("replicas that are missing or not in sync", "缺失或未同步的副本"),
+    advice: Text::new("Wait for the copies, or add workers.", "请等待复制完成，或添加工作节点。"),
+};
+
+pub(crate) const REFUSED_SPECS: ProblemLabel = ProblemLabel {
+    kind: "refused_specs",
+    text: Text::new("groups whose spec is refused", "规格被拒绝的组"),
+    advice: Text::new("Correct the spec. The last good one stays in force.", "请修正规格。上一个有效的规格仍然生效。"),
+};
+
+pub(crate) const IGNORED_WORKERS: ProblemLabel = ProblemLabel {
+    kind: "ignored_workers",
+    text: Text::new("workers that are ignored", "被忽略的工作节点"),
+    advice: Text::new("The status of the group has each reason.", "各自的原因见该组的状态。"),
+};
+
+pub(crate) const STALLED_GROUPS: ProblemLabel = ProblemLabel {
+    kind: "stalled_groups",
+    text: Text::new("groups whose assignments the leader cannot write", "领导者无法写入分配的组"),
+    advice: Text::new(
+        "Check etcd's quota and alarms, and the limits of `[placement]`.",
+        "请检查 etcd 的配额和告警，以及 `[placement]` 的限制。",
+    ),
+};
+
+pub(crate) const TOO_MANY_GROUPS: ProblemLabel = ProblemLabel {
+    kind: "too_many_groups",
+    text: Text::new("leaders that leave groups without a status", "未能为所有组写入状态的领导者"),
+    advice: Text::new("Delete groups, or raise placement.groups.", "请删除一些组，或调高 placement.groups。"),
+};
+
+/// The groups that have their own series in the metrics.
+const METRIC_GROUPS: usize = 1000;
+
+/// The name and the help of a gauge, and its value for a group.
+type Gauge = (&'static str, &'static str, fn(&Counts) -> u64);
+
+const GAUGES: [Gauge; 7] = [
+    ("conclave_placement_workers", "Registered workers.", |counts| counts.workers),
+    ("conclave_placement_shards", "Shards of the accepted spec.", |counts| counts.shards),
+    ("conclave_placement_shards_without_primary", "Shards without a primary.", |counts| counts.without_primary),
+    ("conclave_placement_missing_replicas", "Replicas that are missing or not in sync.", |counts| {
+        counts.missing_replicas
+    }),
+    ("conclave_placement_awaited_reports", "Reports that workers owe.", |counts| counts.awaited_reports),
+    ("conclave_placement_moves", "Moves under way.", |counts| counts.moves),
+    ("conclave_placement_planned_copies", "Copies that have not started.", |counts| counts.planned_copies),
+];
 
 /// The view of one member.
-pub(crate) struct PlacementView;
+pub(crate) struct PlacementView {
+    pub(crate) driver: Arc<Driver>,
+    pub(crate) browser: Arc<dyn Browser>,
+}
+
+fn statuses(state: &State) -> impl Iterator<Item = (String, Status)> {
+    store::group_names(state).map(|name| {
+        let status = store::status(state, &name).unwrap_or_default();
+        (name, status)
+    })
+}
+
+/// The figures and problems of a member.
+pub(crate) fn summary_of(driver: &Driver) -> Summary {
+    summary(statuses(&driver.member.view()), &driver.stalls())
+}
+
+/// Empty without a group.
+fn summary(groups: impl Iterator<Item = (String, Status)>, stalls: &Stalls) -> Summary {
+    let mut problems =
+        [WITHOUT_PRIMARY.critical(), MISSING_REPLICAS.warning(), REFUSED_SPECS.warning(), IGNORED_WORKERS.warning()];
+    let mut figures = [("groups", 0_u64), ("workers", 0), ("shards", 0), ("moves", 0)];
+    // A client with the permission may have written any number, so the sums saturate.
+    for (name, Status { counts, error, ignored, .. }) in groups {
+        for ((_, sum), count) in figures.iter_mut().zip([1, counts.workers, counts.shards, counts.moves]) {
+            *sum = sum.saturating_add(count);
+        }
+        let cases = [counts.without_primary, counts.missing_replicas, error.is_some().into(), ignored.len() as u64];
+        for (problem, cases) in problems.iter_mut().zip(cases).filter(|(_, cases)| *cases > 0) {
+            let before = std::mem::take(&mut problem.count);
+            problem.add(|| name.clone());
+            problem.count = before.saturating_add(cases);
+        }
+    }
+    if figures[0].1 == 0 {
+        return Summary::default();
+    }
+    let mut stalled = STALLED_GROUPS.critical().local();
+    stalls.reasons.keys().for_each(|name| stalled.add(|| name.clone()));
+    let unserved = TOO_MANY_GROUPS.warning().with_count(stalls.has_unserved.into()).local();
+    let summary = figures.into_iter().fold(Summary::default(), |summary, (name, sum)| summary.figure(name, sum));
+    problems.into_iter().chain([stalled, unserved]).fold(summary, Summary::problem)
+}
 
 impl ProtocolView for PlacementView {
     fn summary(&self) -> Summary {
-        Summary::default()
+        summary_of(&self.driver)
     }
 
-    fn metrics(&self, _: &mut MetricsPage) {}
+    fn metrics(&self, page: &mut MetricsPage) {
+        let view = self.driver.member.view();
+        page.gauge("conclave_placement_groups", "Groups with a spec.", store::group_names(&view).count());
+        let groups = statuses(&view).take(METRIC_GROUPS).map(|(name, status)| (label("group", &name), status.counts));
+        let groups: Vec<_> = groups.collect();
+        for (name, help, value) in GAUGES {
+            page.head(name, "gauge", help);
+            groups.iter().for_each(|(labels, counts)| page.line(name, labels, value(counts)));
+        }
+        let counters = &self.driver.counters;
+        for (name, help, counter) in [
+            ("conclave_placement_transactions_total", "Committed transactions.", &counters.transactions),
+            ("conclave_placement_conflicts_total", "Transactions whose premises had changed.", &counters.conflicts),
+            ("conclave_placement_failures_total", "Transactions that were refused or lost.", &counters.failures),
+            ("conclave_placement_listings_total", "Readings of all keys of a group.", &counters.listings),
+        ] {
+            page.counter(name, help, counter.load(Relaxed));
+        }
+    }
 
     fn kinds(&self) -> &'static [ResourceKind] {
-        &[]
+        &[ResourceKind { name: "groups", about: "groups of workers, with their health" }]
     }
 
-    fn resources(&self, _: &str, _: &mut Page<Resource>) {}
+    fn resources(&self, _: &str, page: &mut Page<Resource>) {
+        let view = self.driver.member.view();
+        for name in store::group_names_from(&view, page.start()) {
+            let resource = || {
+                let Status { health, settled, counts, .. } = store::status(&view, &name).unwrap_or_default();
+                let resource = Resource::new(&name).subject(name.clone()).field("health", health.to_string());
+                resource.field("settled", settled).field("workers", counts.workers).field("shards", counts.shards)
+            };
+            if page.offer(keys::prefix(&name).as_bytes(), resource).is_break() {
+                break;
+            }
+        }
+    }
 
+    /// Workers are clients of etcd.
     fn clients(&self, _: &mut Page<Client>) {}
+
+    fn explain_local(&self, subject: &str) -> Vec<String> {
+        let group = subject.split_once('/').map_or(subject, |(group, _)| group);
+        let reason = self.driver.stalls().reasons.remove(group);
+        Vec::from_iter(reason.map(|reason| format!("{group} is stalled, because {reason}.")))
+    }
+
+    fn browser(&self) -> Option<Arc<dyn Browser>> {
+        Some(Arc::clone(&self.browser))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_summary_adds_up_the_groups_and_is_empty_without_one() {
+        assert_eq!(summary(std::iter::empty(), &Stalls::default()), Summary::default());
+        let group = |name: &str, without_primary| {
+            let counts = Counts { shards: 4, without_primary, ..Counts::default() };
+            (name.to_owned(), Status { counts, ..Status::default() })
+        };
+        let found = summary([group("a", 2), group("b", 0), group("c", 1)].into_iter(), &Stalls::default());
+        assert_eq!([found.value("groups"), found.value("shards")], [Some(&3_u64.into()), Some(&12_u64.into())]);
+        let [problem] = &found.problems[..] else { panic!("{found:?}") };
+        assert_eq!((problem.count, problem.subjects.join(" ")), (3, "a c".to_owned()));
+        let huge = summary([group("a", u64::MAX), group("b", u64::MAX)].into_iter(), &Stalls::default());
+        assert_eq!(huge.count(WITHOUT_PRIMARY.kind), u64::MAX);
+    }
 }

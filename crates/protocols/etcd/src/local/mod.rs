@@ -24,7 +24,7 @@ use crate::error::Refusal;
 use crate::prepare::alarms;
 use crate::range::key_range::after_prefix;
 use crate::tables::{KEYS, PROTOCOL};
-use crate::wire::etcdserverpb::{TxnRequest, TxnResponse};
+use crate::wire::etcdserverpb::{LeaseGrantRequest, TxnRequest, TxnResponse};
 
 /// The `range_end` of a request for all keys with this prefix.
 #[must_use]
@@ -70,6 +70,12 @@ pub fn check_readable(state: &State) -> Result<(), Refusal> {
 #[must_use]
 pub fn encode_transaction(request: &TxnRequest) -> Bytes {
     encode(&Caller { user: ROOT.to_owned(), ..Caller::anonymous() }, request)
+}
+
+/// The same for a lease with this ID, as the workers of a simulation need it.
+#[must_use]
+pub fn encode_lease_grant(id: i64, ttl_seconds: i64) -> Bytes {
+    encode(&Caller { user: ROOT.to_owned(), ..Caller::anonymous() }, &LeaseGrantRequest { id, ttl: ttl_seconds })
 }
 
 /// Reads the leader's reply to [`encode_transaction`]. Its header has only the revision.
