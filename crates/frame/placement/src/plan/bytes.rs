@@ -6,8 +6,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use super::counts::Groups;
 use super::draft::{Draft, NONE};
+use super::groups::Groups;
 use crate::narrow;
 
 /// The nodes at the other extreme with which a node tries to swap in one pass.

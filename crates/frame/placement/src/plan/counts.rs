@@ -7,7 +7,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use super::draft::{Draft, Freedom, NONE};
+use super::draft::{Draft, NONE};
+use super::groups::Groups;
 use super::movable::{Choice, Movable};
 use super::sources::Sources;
 use crate::{hash, narrow};
@@ -18,53 +19,6 @@ const MOST_REFUSALS: usize = 32;
 /// The slots that the search for chains may look at, beyond 8 for each slot of the draft.
 const CHAIN_WORK: usize = 1_000_000;
 
-/// The nodes that can exchange replicas, and those among them that should have equal counts of each set.
-pub(super) struct Groups {
-    /// One region for each zone if no replica can change its zone. Otherwise one for all nodes.
-    pub(super) regions: Vec<Vec<u32>>,
-    /// Like nodes: they take replicas, have the same weight, and are in zones of the same size and one region.
-    pub(super) classes: Vec<Vec<u32>>,
-    pub(super) class_of: Vec<u32>,
-}
-
-impl Groups {
-    pub(super) fn new(draft: &Draft) -> Groups {
-        let mut zone_sizes = vec![(0_u32, 0_u64); draft.nodes.last().map_or(0, |node| node.zone as usize + 1)];
-        for node in draft.nodes.iter().filter(|node| node.accepts) {
-            let size = &mut zone_sizes[node.zone as usize];
-            *size = (size.0 + 1, size.1 + u64::from(node.weight));
-        }
-        let is_bound = are_zones_bound(draft, &zone_sizes);
-        let (mut regions, mut classes) = (BTreeMap::<_, Vec<u32>>::new(), BTreeMap::<_, Vec<u32>>::new());
-        for (index, node) in draft.nodes.iter().enumerate().filter(|(_, node)| node.is_live) {
-            let region = if is_bound { node.zone } else { 0 };
-            regions.entry(region).or_default().push(narrow(index));
-            if node.accepts {
-                classes.entry((region, zone_sizes[node.zone as usize], node.weight)).or_default().push(narrow(index));
-            }
-        }
-        let mut class_of = vec![NONE; draft.nodes.len()];
-        for (class, nodes) in classes.values().enumerate() {
-            nodes.iter().for_each(|&node| class_of[node as usize] = narrow(class));
-        }
-        Groups { regions: regions.into_values().collect(), classes: classes.into_values().collect(), class_of }
-    }
-}
-
-/// Whether each shard has its most replicas in each zone that takes any.
-fn are_zones_bound(draft: &Draft, zone_sizes: &[(u32, u64)]) -> bool {
-    let open_zones = zone_sizes.iter().filter(|size| size.0 > 0).count();
-    draft.shards.iter().filter(|shard| shard.freedom != Freedom::Fixed).all(|shard| {
-        let zones = draft.members(shard).iter().filter(|&&node| node != NONE).map(|&node| draft.node(node).zone);
-        // Each full zone is counted at the replica that fills it.
-        let fills = |&(index, zone): &(usize, u32)| {
-            zone_sizes[zone as usize].0 > 0
-                && zones.clone().take(index).filter(|&other| other == zone).count() + 1 == usize::from(shard.zone_limit)
-        };
-        zones.clone().enumerate().filter(fills).count() == open_zones
-    })
-}
-
 /// The sums of weighted squares of the totals and of the sets' counts. The second is relative to its start.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Score(u128, i128);
@@ -74,6 +28,7 @@ pub(super) fn run(draft: &mut Draft) {
         return;
     }
     let groups = Groups::new(draft);
+    let by_zone = groups.by_zone(draft);
     let mut counts = Counts {
         movable: Movable::new(draft.nodes.len()),
         ceilings: ceilings(draft),
@@ -84,20 +39,28 @@ pub(super) fn run(draft: &mut Draft) {
         draft,
     };
     for _ in 0..MOST_ROUNDS {
-        let before = counts.score();
-        counts.journal.clear();
-        counts.even_sets();
-        counts.exchange_sources();
-        counts.even_totals();
-        if counts.journal.is_empty() {
-            break;
-        }
-        if counts.score() >= before {
-            counts.undo_to(0);
-            counts.even_totals();
-            break;
+        match counts.round(&groups) {
+            Round::Improved => {}
+            Round::Idle => break,
+            // Awareness can bar the moves that make up for a set's move between zones. Within a zone it bars none.
+            Round::Undone
+                if by_zone.classes.len() > groups.classes.len() && counts.round(&by_zone) == Round::Improved =>
+            {
+                counts.draft.sets.iter_mut().for_each(|set| set.is_changed = true);
+            }
+            Round::Undone => {
+                counts.even_totals();
+                break;
+            }
         }
     }
+}
+
+#[derive(PartialEq, Eq)]
+enum Round {
+    Idle,
+    Improved,
+    Undone,
 }
 
 /// The total up to which balance fills each node. Only the targets of `balance_targets` have one: their share of
@@ -134,7 +97,24 @@ struct Counts<'a> {
     set_score: i128,
 }
 
-impl Counts<'_> {
+impl<'a> Counts<'a> {
+    fn round(&mut self, groups: &'a Groups) -> Round {
+        let before = self.score();
+        self.groups = groups;
+        self.journal.clear();
+        self.even_sets();
+        self.exchange_sources();
+        self.even_totals();
+        if self.journal.is_empty() {
+            Round::Idle
+        } else if self.score() < before {
+            Round::Improved
+        } else {
+            self.undo_to(0);
+            Round::Undone
+        }
+    }
+
     fn score(&self) -> Score {
         let squares = self.draft.nodes.iter().map(|node| u128::from(node.total).pow(2) * u128::from(node.unit));
         Score(squares.sum(), self.set_score)

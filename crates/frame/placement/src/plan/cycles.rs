@@ -5,8 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::counts::Groups;
 use super::draft::{Draft, NONE};
+use super::groups::Groups;
 use crate::narrow;
 
 /// The pairs of a slot and a node, or of two nodes, that one plan may look at.
@@ -19,6 +19,8 @@ const MOST_RELAYS: usize = 32;
 struct Edge {
     cost: i8,
     slot: u32,
+    /// A slot of the same set that has left the target, or `NONE`. It returns, and `slot` goes to its place.
+    relay: u32,
 }
 
 pub(super) fn run(draft: &mut Draft) {
@@ -107,36 +109,51 @@ impl Search<'_> {
         for (row, source) in self.nodes.iter().map(|&node| draft.node(node)).enumerate() {
             for (column, target) in self.nodes.iter().map(|&node| draft.node(node)).enumerate() {
                 if row != column && source.burden(source.total) == target.relief(target.total) {
-                    edges[row * size + column] = Some(Edge { cost: 0, slot: NONE });
+                    edges[row * size + column] = Some(Edge { cost: 0, slot: NONE, relay: NONE });
                 }
             }
         }
-        for set in 0..narrow(draft.sets.len()) {
-            let (counts, ranges) = self.counts(draft, set);
-            let class = |index: usize| self.groups.class_of[self.nodes[index] as usize];
-            let range =
-                |index: usize| ranges.get(class(index) as usize).copied().unwrap_or((counts[index], counts[index]));
-            for slot in draft.sets[set as usize].slots.clone().filter(|&slot| draft.is_movable(slot)) {
-                let row = self.index_of[draft.node_of[slot as usize] as usize] as usize;
-                if row >= size || counts[row] < range(row).1 {
+        (0..narrow(draft.sets.len())).for_each(|set| self.add_edges(draft, set, &mut edges));
+        edges
+    }
+
+    fn add_edges(&self, draft: &Draft, set: u32, edges: &mut [Option<Edge>]) {
+        let size = self.nodes.len();
+        let (counts, ranges) = self.counts(draft, set);
+        let class = |index: usize| self.groups.class_of[self.nodes[index] as usize];
+        let range = |index: usize| ranges.get(class(index) as usize).copied().unwrap_or((counts[index], counts[index]));
+        let slots: Vec<u32> = draft.sets[set as usize].slots.clone().filter(|&slot| draft.is_movable(slot)).collect();
+        let mut relays = vec![NONE; size];
+        for &slot in slots.iter().filter(|&&slot| draft.is_copy(slot)) {
+            let home = draft.home_of[slot as usize];
+            let relay = self.index_of.get(home as usize).and_then(|&column| relays.get_mut(column as usize));
+            if let Some(relay) = relay.filter(|_| draft.is_legal(slot, home)) {
+                *relay = slot;
+            }
+        }
+        for slot in slots {
+            let row = self.index_of[draft.node_of[slot as usize] as usize] as usize;
+            if row >= size || counts[row] < range(row).1 {
+                continue;
+            }
+            for (column, &to) in self.nodes.iter().enumerate() {
+                if counts[column] > range(column).0 || class(row) == class(column) && counts[column] >= counts[row] {
                     continue;
                 }
-                for (column, &to) in self.nodes.iter().enumerate() {
-                    if counts[column] > range(column).0 || class(row) == class(column) && counts[column] >= counts[row]
-                    {
-                        continue;
+                let edge = &mut edges[row * size + column];
+                let mut offer = |place: u32, relay: u32| {
+                    let cost = draft.cost(slot, place) - i8::from(relay != NONE);
+                    let is_cheaper = edge.is_none_or(|edge| cost < edge.cost);
+                    if is_cheaper && draft.may_balance(slot, place) && !self.failed.contains(&(slot, place)) {
+                        *edge = Some(Edge { cost, slot, relay });
                     }
-                    let (edge, cost) = (&mut edges[row * size + column], draft.cost(slot, to));
-                    if edge.is_none_or(|edge| cost < edge.cost)
-                        && draft.may_balance(slot, to)
-                        && !self.failed.contains(&(slot, to))
-                    {
-                        *edge = Some(Edge { cost, slot });
-                    }
+                };
+                offer(to, NONE);
+                if relays[column] != NONE {
+                    offer(draft.node_of[relays[column] as usize], relays[column]);
                 }
             }
         }
-        edges
     }
 
     /// A set's count on each node of the region, and its lowest and highest count in each class.
@@ -158,26 +175,36 @@ impl Search<'_> {
 
     /// Makes the moves of a cycle, or none if two of them conflict.
     fn cancel(&mut self, draft: &mut Draft, edges: &[Option<Edge>], cycle: &[(usize, usize)]) {
-        let moves: Vec<(u32, u32, u32)> = cycle
-            .iter()
-            .filter_map(|&(row, column)| {
-                Some((edges[row * self.nodes.len() + column]?.slot, self.nodes[row], self.nodes[column]))
-            })
-            .filter(|&(slot, _, _)| slot != NONE)
-            .collect();
+        // A slot with its source and its target.
+        let (mut moves, mut suspect) = (Vec::<(u32, u32, u32)>::new(), (NONE, NONE));
+        for &(row, column) in cycle {
+            let Some(edge) = edges[row * self.nodes.len() + column].filter(|edge| edge.slot != NONE) else { continue };
+            let mut to = self.nodes[column];
+            if edge.relay != NONE {
+                moves.push((edge.relay, draft.node_of[edge.relay as usize], to));
+                to = draft.node_of[edge.relay as usize];
+            }
+            moves.push((edge.slot, self.nodes[row], to));
+            suspect = (edge.slot, to);
+        }
         let unevenness = |draft: &Draft| -> Vec<u32> {
             moves.iter().map(|&(slot, _, _)| self.unevenness(draft, draft.shard(slot).set)).collect()
         };
         let (before, mut made, mut cost) = (unevenness(draft), 0, 0);
-        while let Some(&(slot, _, to)) = moves.get(made).filter(|&&(slot, _, to)| draft.may_balance(slot, to)) {
+        while let Some(&(slot, from, to)) = moves.get(made)
+            && draft.node_of[slot as usize] == from
+            && draft.may_balance(slot, to)
+        {
             cost += i32::from(draft.cost(slot, to));
             draft.move_slot(slot, to);
             made += 1;
         }
         if made < moves.len() || cost >= 0 || unevenness(draft).iter().zip(&before).any(|(now, before)| now > before) {
             moves[..made].iter().rev().for_each(|&(slot, from, _)| draft.move_slot(slot, from));
-            let (slot, _, to) = moves[made.min(moves.len() - 1)];
-            self.failed.insert((slot, to));
+            // Each failure rules out a move, so the search goes on to another cycle.
+            if !moves.get(made).is_some_and(|&(slot, _, to)| self.failed.insert((slot, to))) {
+                self.failed.insert(suspect);
+            }
         }
     }
 }

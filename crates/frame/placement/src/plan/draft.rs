@@ -12,8 +12,8 @@ use crate::output::Cause;
 
 /// No node, or no slot.
 pub(super) const NONE: u32 = u32::MAX;
-/// The unit of the lightest node. Weights are exact to one part in this.
-pub(super) const LARGEST_UNIT: u64 = 1 << 24;
+/// The unit of the lightest node. The weights 1 to 16 and 100 divide it, so equal loads compare as equal.
+pub(super) const LARGEST_UNIT: u64 = 720_720 * 25;
 
 pub(super) struct DraftNode {
     pub(super) id: NodeId,

@@ -15,6 +15,7 @@ mod counts;
 mod cycles;
 mod draft;
 mod emptiest;
+mod groups;
 mod movable;
 mod primaries;
 mod read;

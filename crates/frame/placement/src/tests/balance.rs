@@ -54,6 +54,22 @@ fn balance_waits_while_a_node_may_return() {
 }
 
 #[test]
+fn a_set_is_even_within_a_zone_even_if_awareness_keeps_it_uneven_between_zones() {
+    let mut cluster = Cluster::new(Rules::default(), "a1 a2 a3 a4 b1 b2 b3 b4 c1 c2 c3 c4");
+    let others = "c2 b4,a4 b3,a3 c1,b2 c3,a2 b1,c1 a1,a3 c2,b3 a4";
+    for (number, nodes) in (0..).zip(others.split(',')) {
+        let id = cluster.put(number, nodes);
+        let (set, shard) = (cluster.planner.put_set(if number < 3 { "a" } else { "b" }), cluster.planner.shard(id));
+        cluster.planner.put_shard(ShardId { set, number }, shard.unwrap());
+        cluster.planner.remove_shard(id);
+    }
+    let orders = "b2 a2,b1 c3,a4 b4,b3 c4,c2 a1,c3 a2,b1 a3,c1 b2,a1 c4,c4 b4";
+    let ids: Vec<ShardId> = (0..).zip(orders.split(',')).map(|(number, nodes)| cluster.put(number, nodes)).collect();
+    cluster.settle();
+    assert_eq!(ids.into_iter().filter(|&id| cluster.planner.shard(id).unwrap().has(cluster.id("c4"))).count(), 2);
+}
+
+#[test]
 fn shares_follow_the_weights() {
     let mut cluster = Cluster::settled("a1 a2 a3", 24, 1);
     cluster.change_node("a2", |node| node.weight = 3);
