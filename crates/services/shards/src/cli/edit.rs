@@ -1,0 +1,221 @@
+//! Changes of a spec that the commands make, with their checks against the group. Knows no connection.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Context as _, anyhow, bail, ensure};
+use serde_json::{Map, Value, json};
+
+use super::change::{Change, Goal};
+use crate::group::{Group, KeyValue, ShardView, WhatIf};
+use crate::json;
+use crate::keys::Key;
+use crate::spec::Spec;
+use crate::survey::Survey;
+
+/// The names that a note lists.
+const NAMES_SHOWN: usize = 5;
+
+/// A spec as JSON, so that a change keeps all other fields as they are written.
+pub(super) struct Draft {
+    object: Map<String, Value>,
+    /// The spec before the change, as it is stored and as it is read.
+    stored: Vec<u8>,
+    before: Spec,
+}
+
+impl Draft {
+    /// Refuses a spec that the leader refuses: no change of it would take effect.
+    pub(super) fn of(stored: &[u8], group: &Group) -> anyhow::Result<Draft> {
+        let read = || {
+            let before = Spec::parse(stored)?;
+            group.spec().map_or(Ok(()), |accepted| before.check_change(accepted))?;
+            Ok(Draft { object: json::object(stored)?, stored: stored.to_vec(), before })
+        };
+        read().map_err(|error: String| {
+            anyhow!(
+                "the stored spec of {} is invalid: {error}. Nothing was written: apply a valid spec first",
+                group.name()
+            )
+        })
+    }
+
+    /// Sets or removes one member of an object, such as a shard in `pin`. An empty object is removed.
+    fn set(&mut self, field: &str, member: &str, value: Option<Value>) {
+        let mut members = match self.object.remove(field) {
+            Some(Value::Object(members)) => members,
+            _ => Map::new(),
+        };
+        match value {
+            Some(value) => members.insert(member.to_owned(), value),
+            None => members.remove(member),
+        };
+        if !members.is_empty() {
+            self.object.insert(field.to_owned(), members.into());
+        }
+    }
+
+    fn excluded(&self) -> Vec<String> {
+        self.before.rules.exclude.get("name").cloned().unwrap_or_default()
+    }
+
+    fn bytes(&self) -> Vec<u8> {
+        serde_json::to_vec(&self.object).expect("the keys of an object are strings")
+    }
+
+    /// The new value of `spec`. Without a change, it has the stored bytes.
+    pub(super) fn finish(self) -> anyhow::Result<Vec<u8>> {
+        Spec::parse(&self.bytes()).map_err(|error| anyhow!("the changed spec is invalid: {error}"))?;
+        Ok(if json::object(&self.stored).as_ref() == Ok(&self.object) { self.stored } else { self.bytes() })
+    }
+}
+
+fn note(sentence: String, goal: Goal) -> Change {
+    Change { notes: vec![sentence], goal }
+}
+
+fn find_shard(survey: &Survey<'_>, name: &str) -> anyhow::Result<ShardView> {
+    survey.group.shard(name).with_context(|| format!("the group {} has no shard {name}", survey.group.name()))
+}
+
+fn check_replica(shard: &ShardView, worker: &str) -> anyhow::Result<()> {
+    let replicas = &shard.value.replicas;
+    let places = if replicas.is_empty() { "no worker".to_owned() } else { replicas.join(", ") };
+    ensure!(
+        replicas.iter().any(|other| other == worker),
+        "{worker} has no replica of {}, which is on {places}",
+        shard.name
+    );
+    Ok(())
+}
+
+fn check_running(survey: &Survey<'_>, worker: &str) -> anyhow::Result<()> {
+    let group = survey.group.name();
+    ensure!(
+        survey.is_running(worker),
+        "{worker} is no running worker of {group}: see `conclave placement status {group}`"
+    );
+    Ok(())
+}
+
+pub(super) fn drain(draft: &mut Draft, survey: &Survey<'_>, worker: &str) -> anyhow::Result<Change> {
+    let (mut names, group) = (draft.excluded(), survey.group.name());
+    if !names.iter().any(|name| name == worker) {
+        ensure!(
+            survey.workers.contains_key(worker),
+            "the group {group} has no worker {worker}: see `conclave placement status {group}`"
+        );
+        names.push(worker.to_owned());
+        draft.set("exclude", "name", Some(names.into()));
+    }
+    let sentence = format!("{worker} takes no replica until `conclave placement undrain {group} {worker}`.");
+    Ok(note(sentence, Goal::Empty(worker.to_owned())))
+}
+
+pub(super) fn undrain(draft: &mut Draft, worker: &str) -> Change {
+    let (own, others): (Vec<_>, Vec<_>) = draft.excluded().into_iter().partition(|name| name == worker);
+    if own.is_empty() {
+        return note(format!("`exclude.name` does not list {worker}."), Goal::Green);
+    }
+    draft.set("exclude", "name", (!others.is_empty()).then(|| others.into()));
+    note(format!("{worker} takes replicas again."), Goal::Green)
+}
+
+/// Pins a shard to its present workers, with `to` in the place of `from`.
+pub(super) fn pin(draft: &mut Draft, survey: &Survey<'_>, name: &str, from: &str, to: &str) -> anyhow::Result<Change> {
+    let (shard, group) = (find_shard(survey, name)?, survey.group.name());
+    check_replica(&shard, from)?;
+    ensure!(from != to, "{name} is on {to} already");
+    check_running(survey, to)?;
+    ensure!(survey.moves(&shard.value).is_empty(), "a move of {name} is under way: wait for its end");
+    let primary = shard.value.primary.as_ref();
+    let primary =
+        primary.with_context(|| format!("{name} has no primary: see `conclave why placement/{group}/{name}`"))?;
+    let mut pin = shard.value.replicas.clone();
+    pin.sort_by_key(|worker| worker != primary);
+    let is_hand_over = pin.iter().any(|worker| worker == to);
+    ensure!(!is_hand_over || from == primary, "{to} has a replica of {name} already");
+    for worker in &mut pin {
+        if worker == from {
+            to.clone_into(worker);
+        } else if worker == to {
+            from.clone_into(worker);
+        }
+    }
+    draft.set("pin", name, Some(pin.clone().into()));
+    if !is_hand_over {
+        check_deciders(draft, survey, name, to)?;
+    }
+    let sentence = format!("{name} is pinned to {} until `conclave placement unpin {group} {name}`.", pin.join(", "));
+    Ok(note(sentence, Goal::Pinned(name.to_owned(), pin)))
+}
+
+/// A pin holds only if the deciders agree. So this plans on a copy of the group that has accepted the pin.
+fn check_deciders(draft: &Draft, survey: &Survey<'_>, shard: &str, to: &str) -> anyhow::Result<()> {
+    let (mut group, now) = (survey.group.clone(), survey.now_unix_milliseconds);
+    let (key, value, revision) = (Key::Accepted.path(group.name()), draft.bytes(), group.revision() + 1);
+    group.put(KeyValue {
+        key: key.as_bytes(),
+        value: &value,
+        create_revision: 1,
+        mod_revision: revision,
+        has_lease: false,
+    });
+    group.advance(revision, now);
+    let plan = group.dry_run(&WhatIf::default(), now).map_err(|error| anyhow!(error))?;
+    if plan.moves.iter().any(|planned| planned.shard == shard && planned.to == to) {
+        return Ok(());
+    }
+    // The first line only repeats the shard's state.
+    let lines = group.explain(shard, now).map(|explanation| explanation.lines).unwrap_or_default();
+    let is_about_target = |line: &&String| line.split([' ', ',']).any(|word| word == to);
+    let reason =
+        lines.iter().skip(1).find(is_about_target).map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "));
+    let reason = reason.unwrap_or_else(|| format!("See `conclave why placement/{}/{shard}`", group.name()));
+    bail!("the deciders refuse this move of {shard}. {}", reason.trim_end_matches('.'))
+}
+
+pub(super) fn unpin(draft: &mut Draft, shard: &str) -> Change {
+    if !draft.before.pin.contains_key(shard) {
+        return note(format!("`pin` does not list {shard}."), Goal::Green);
+    }
+    draft.set("pin", shard, None);
+    note(format!("{shard} may move again."), Goal::Green)
+}
+
+/// Names the present epoch, so the order ends with the shard's next primary.
+pub(super) fn promote(
+    draft: &mut Draft,
+    survey: &Survey<'_>,
+    name: &str,
+    worker: &str,
+    accepts_data_loss: bool,
+) -> anyhow::Result<Change> {
+    let shard = find_shard(survey, name)?;
+    if let Some(primary) = shard.value.primary.as_ref().or(shard.value.releasing.as_ref()) {
+        bail!("{name} has the primary {primary}: use `conclave placement move` to pass the role on");
+    }
+    check_replica(&shard, worker)?;
+    check_running(survey, worker)?;
+    ensure!(
+        accepts_data_loss,
+        "{worker} may lack acknowledged writes of {name}, which only {} had: start one of those, or add --accept-data-loss",
+        shard.value.in_sync.join(", ")
+    );
+    draft.set("promote", name, Some(json!({ "worker": worker, "epoch": shard.value.epoch })));
+    Ok(note(format!("{worker} becomes the primary of {name}. The writes that it lacks are lost."), Goal::Green))
+}
+
+/// Sentences on the drains and pins that end with a new spec. A file knows nothing of those that the commands have added.
+pub(super) fn ended_orders(accepted: &Spec, spec: &Spec) -> Vec<String> {
+    let still_excluded: BTreeSet<_> = spec.rules.exclude.get("name").into_iter().flatten().collect();
+    let drains =
+        accepted.rules.exclude.get("name").into_iter().flatten().filter(|worker| !still_excluded.contains(worker));
+    let pins = accepted.pin.keys().filter(|shard| !spec.pin.contains_key(*shard) && spec.has_shard(shard));
+    let sentence = |verb: &str, names: Vec<&String>| {
+        let shown: Vec<&str> = names.iter().take(NAMES_SHOWN).map(|name| name.as_str()).collect();
+        let more = names.len().checked_sub(NAMES_SHOWN + 1).map(|more| format!(" and {} more", more + 1));
+        (!shown.is_empty())
+            .then(|| format!("The spec no longer {verb} {}{}.", shown.join(", "), more.unwrap_or_default()))
+    };
+    [sentence("drains", drains.collect()), sentence("pins", pins.collect())].into_iter().flatten().collect()
+}
