@@ -219,7 +219,10 @@ impl Inquiry<'_> {
 
     /// The replicas that stay in a node's zone when it takes the new one.
     fn others_in_zone(&self, node: NodeId, need: Need) -> usize {
+        let is_tolerated =
+            |from| !self.planner.rules.corrects_violations && self.in_zone(node).any(|replica| replica.node == from);
         match need {
+            Need::Move(from) if is_tolerated(from) => 0,
             Need::Nothing => self.in_zone(node).count().saturating_sub(1),
             _ => self.in_zone(node).filter(|replica| need != Need::Move(replica.node)).count(),
         }

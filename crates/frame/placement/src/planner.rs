@@ -326,7 +326,9 @@ impl Planner {
         }
         let has_other_primary = new.primary.is_some_and(|node| {
             new.primary != old.primary
-                && new.primary != plan.and_then(|plan| plan.primary)
+                && plan
+                    .and_then(|plan| plan.primary)
+                    .is_none_or(|planned| planned != node && self.rules.balance_targets.is_some())
                 && (self.rules.balances_primaries() || self.is_draining(node) || !new.pin.is_empty())
         });
         // A move has ended with the drop of another replica.

@@ -3,6 +3,7 @@
 //! Steps that wait for the same throttles share a lane. A search for the next step skips a full lane as a whole, so
 //! its time does not depend on the number of waiting shards.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::model::NodeId;
@@ -12,9 +13,13 @@ use crate::model::NodeId;
 pub(crate) enum Priority {
     Promotion,
     FirstPrimary,
-    Repair { in_sync: u8 },
+    Repair {
+        in_sync: u8,
+    },
     Rule,
     Balance,
+    /// The large replica of a swap goes first. If a new plan comes in between, its counts complete the swap.
+    Bytes(Reverse<u64>),
 }
 
 /// The throttles that a step needs.

@@ -107,6 +107,7 @@ impl Planner {
             Action::Add { .. } if cause.is_repair() => {
                 Priority::Repair { in_sync: u8::try_from(self.count_active(&entry.shard)).unwrap_or(u8::MAX) }
             }
+            _ if cause == Cause::Bytes => Priority::Bytes(Reverse(entry.shard.bytes.unwrap_or(0))),
             _ if cause.is_balance() => Priority::Balance,
             _ => Priority::Rule,
         };

@@ -117,6 +117,8 @@ impl ShardExplanation {
         }
         let deciders = if deciders.is_empty() { String::new() } else { format!(" ({})", deciders.join(", ")) };
         let advice = self.advice.as_ref().map(|advice| format!(" {advice}")).unwrap_or_default();
-        format!("{}{deciders}.{advice}", self.verdict)
+        // Without answers, the notes tell which node is awaited, and for how long.
+        let notes: String = self.notes.iter().filter(|_| self.groups.is_empty()).flat_map(|note| [note, " "]).collect();
+        format!("{notes}{}{deciders}.{advice}", self.verdict)
     }
 }

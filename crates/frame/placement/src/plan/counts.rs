@@ -39,13 +39,11 @@ pub(super) fn run(draft: &mut Draft) {
         draft,
     };
     for _ in 0..MOST_ROUNDS {
-        match counts.round(&groups) {
+        match counts.round(&groups, false) {
             Round::Improved => {}
             Round::Idle => break,
-            // Awareness can bar the moves that make up for a set's move between zones. Within a zone it bars none.
-            Round::Undone
-                if by_zone.classes.len() > groups.classes.len() && counts.round(&by_zone) == Round::Improved =>
-            {
+            // Moves between zones or classes can undo a set's gain. A round within each zone's classes cannot.
+            Round::Undone if counts.round(&by_zone, true) == Round::Improved => {
                 counts.draft.sets.iter_mut().for_each(|set| set.is_changed = true);
             }
             Round::Undone => {
@@ -98,12 +96,18 @@ struct Counts<'a> {
 }
 
 impl<'a> Counts<'a> {
-    fn round(&mut self, groups: &'a Groups) -> Round {
+    fn round(&mut self, groups: &'a Groups, is_local: bool) -> Round {
         let before = self.score();
         self.groups = groups;
         self.journal.clear();
         self.even_sets();
         self.exchange_sources();
+        if is_local && !self.journal.is_empty() {
+            self.fill_all();
+            for nodes in &groups.classes {
+                while self.level(nodes, false) {}
+            }
+        }
         self.even_totals();
         if self.journal.is_empty() {
             Round::Idle

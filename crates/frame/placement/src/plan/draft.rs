@@ -24,6 +24,8 @@ pub(super) struct DraftNode {
     pub(super) unit: u64,
     /// The number of slots here.
     pub(super) total: u32,
+    /// The known sizes of these slots.
+    pub(super) bytes: i128,
     pub(super) room: Room,
     /// The bytes above the high mark, less those that leave.
     pub(super) excess_bytes: i128,
@@ -172,6 +174,10 @@ impl Draft {
     /// Whether the slot's shard can have it in that zone, beside its other slots.
     pub(super) fn fits_zone(&self, slot: u32, zone: u32) -> bool {
         let (shard, own) = (self.shard(slot), self.node_of[slot as usize]);
+        // A violation that is not corrected must not hold back a drain within its zone.
+        if !self.corrects_violations && own != NONE && self.node(own).zone == zone {
+            return true;
+        }
         let others = self.members(shard).iter().filter(|&&node| node != NONE && node != own);
         others.filter(|&&node| self.node(node).zone == zone).count() < usize::from(shard.zone_limit)
     }
@@ -227,6 +233,7 @@ impl Draft {
         if from != NONE {
             let node = &mut self.nodes[from as usize];
             node.total -= 1;
+            node.bytes -= bytes;
             if !self.home_of[shard.slot_range()].contains(&from) && shard.outgoing().iter().all(|gone| gone.0 != from) {
                 node.room = Room { replicas: node.room.replicas + 1, bytes: node.room.bytes + bytes };
             }
@@ -236,6 +243,7 @@ impl Draft {
         }
         let node = &mut self.nodes[to as usize];
         node.total += 1;
+        node.bytes += bytes;
         match shard.slot_range().find(|&other| self.home_of[other] == to) {
             Some(other) => self.home_of.swap(slot as usize, other),
             None => node.room = Room { replicas: node.room.replicas - 1, bytes: node.room.bytes - bytes },

@@ -27,6 +27,8 @@ struct Rank {
     cost: i8,
     is_recovering: bool,
     difference: Reverse<i64>,
+    /// The difference between the two nodes' bytes after the move.
+    byte_gap: u128,
     is_primary: bool,
 }
 
@@ -133,6 +135,7 @@ impl Movable {
                 cost: draft.cost(slot, to),
                 is_recovering: shard.is_recovering,
                 difference: Reverse(difference),
+                byte_gap: (source.bytes - target.bytes - 2 * shard.bytes.map_or(0, i128::from)).unsigned_abs(),
                 is_primary: shard.primary == from,
             };
             end = end.min(seen.saturating_add(if rank.unbalances_set { after_legal } else { AFTER_GOOD }));

@@ -55,6 +55,7 @@ fn read_nodes(planner: &Planner, now_milliseconds: u64) -> Vec<DraftNode> {
                 weight: node.weight,
                 unit: unit.map_or(UNIT_WITHOUT_SHARE, |unit| unit.max(1)),
                 total: 0,
+                bytes: 0,
                 room,
                 excess_bytes: planner.excess_bytes(id),
                 eviction: rules.eviction(id, node),
@@ -115,7 +116,9 @@ impl Reader<'_> {
         for index in 0..slots {
             let node = self.kept.get(index).map_or(NONE, |replica| self.index(replica.node));
             if node != NONE {
-                self.draft.nodes[node as usize].total += 1;
+                let holder = &mut self.draft.nodes[node as usize];
+                holder.total += 1;
+                holder.bytes += shard.bytes.map_or(0, i128::from);
             }
             self.draft.node_of.push(node);
             self.draft.home_of.push(node);

@@ -119,7 +119,10 @@ fn order(draft: &Draft, shard: &DraftShard, moves: &mut [Pair]) {
     for next in 0..moves.len() - 1 {
         let is_legal = |&index: &usize| {
             let started = [&moves[..next], &[moves[index]]].concat();
-            count_in_zone(draft, shard, &started, draft.node(moves[index].to).zone) <= usize::from(shard.zone_limit)
+            let zone = draft.node(moves[index].to).zone;
+            let is_within_zone = moves[index].from.is_some_and(|from| draft.node(from).zone == zone);
+            is_within_zone && !draft.corrects_violations
+                || count_in_zone(draft, shard, &started, zone) <= usize::from(shard.zone_limit)
         };
         let index = (next..moves.len()).find(is_legal).unwrap_or(next);
         moves[next..=index].rotate_right(1);

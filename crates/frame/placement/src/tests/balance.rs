@@ -136,6 +136,19 @@ fn large_replicas_are_swapped_for_small_ones() {
 }
 
 #[test]
+fn a_new_plan_completes_half_a_swap() {
+    let mut cluster = Cluster::new(Rules { concurrent_moves: 1, ..Rules::default() }, "a1 a2");
+    for (number, (node, bytes)) in (0..).zip([("a2", 100), ("a2", 100), ("a1", 300), ("a1", 300)]) {
+        let id = cluster.put(number, node);
+        cluster.change_shard(id, |shard| shard.bytes = Some(bytes));
+    }
+    let first = cluster.steps();
+    cluster.finish(&first[0]);
+    cluster.change_rules(|rules| rules.recoveries_per_node = 3);
+    assert_eq!((copies(&cluster.settle()), cluster.load("a1").bytes), (1, 400));
+}
+
+#[test]
 fn primaries_pass_along_a_chain_without_a_copy() {
     let mut cluster = Cluster::new(Rules { rebalance: Rebalance::Primaries, ..Rules::default() }, "a1 b1 c1");
     (0..).zip(["a1 b1", "a1 b1", "b1 c1"]).for_each(|(number, nodes)| _ = cluster.put(number, nodes));
@@ -181,6 +194,16 @@ fn a_violation_stays_if_it_is_not_to_be_corrected() {
     assert_eq!(cluster.steps(), []);
     cluster.change_rules(|rules| rules.corrects_violations = true);
     assert_eq!(cluster.settle()[0].cause.name(), "awareness");
+}
+
+#[test]
+fn a_violation_that_stays_does_not_hold_back_a_drain() {
+    let forced_zones = ["a", "b"].map(String::from).to_vec();
+    let mut cluster = Cluster::new(Rules { forced_zones, corrects_violations: false, ..Rules::default() }, "a1 a2 a3");
+    cluster.put(0, "a1 a2");
+    cluster.change_node("a2", |node| node.state = NodeState::Draining);
+    cluster.settle();
+    assert_eq!(cluster.replicas(), [1, 0, 1]);
 }
 
 #[test]

@@ -32,7 +32,11 @@ fn a_shard_without_a_source_names_the_node_to_start() {
     cluster.change_shard(id, |shard| shard.replicas[1].is_in_sync = false);
     cluster.leave("a1");
     let summary = cluster.planner.explain(id, 0).unwrap().summary();
-    assert_eq!(summary, "No running replica is in sync, so a new primary would lose data. Start a1 again.");
+    let notes = "a1 left 0s ago. Its delay of 1m ends in 1m. b1 is not in sync. ";
+    assert_eq!(
+        summary,
+        format!("{notes}No running replica is in sync, so a new primary would lose data. Start a1 again.")
+    );
 }
 
 #[test]
