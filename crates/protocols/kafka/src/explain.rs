@@ -8,12 +8,14 @@ use memchr::memmem::Finder;
 
 use crate::error::shown;
 use crate::records::{Batch, NO_LEADER, PartitionRecord, Record, RegisterBrokerRecord, SAME_LEADER, decode_batch};
+use crate::tables::balance::{BALANCE_SUBJECT, Move};
 use crate::tables::{DECISIONS, Tables};
 
 /// The subjects of [`explain`].
 pub(crate) const SUBJECTS: &[SubjectForm] = &[
     SubjectForm { form: "TOPIC-PARTITION", meaning: "a partition, such as orders-0" },
     SubjectForm { form: "broker/ID", meaning: "a broker, by its node.id" },
+    SubjectForm { form: BALANCE_SUBJECT, meaning: "the orders for balancing: settings, runs and stops" },
 ];
 
 /// The action of a decision that fences a broker.
@@ -50,13 +52,36 @@ pub(crate) fn explain(tables: Tables<'_>, subject: &str) -> Result<Explanation, 
     if let Some(id) = subject.strip_prefix(BROKER_PREFIX) {
         return explain_broker(tables, id.parse().map_err(|_| UnknownSubject::Invalid)?);
     }
+    if subject == BALANCE_SUBJECT {
+        return Ok(explain_balance(tables));
+    }
+    let (topic, partition) = find_partition(tables, subject)?;
+    Ok(explain_partition(tables, &partition, &format!("{topic}-{}", partition.partition_id)))
+}
+
+/// The topic's name and the partition for a subject such as `orders-7`.
+pub(crate) fn find_partition<'t>(
+    tables: Tables<'_>,
+    subject: &'t str,
+) -> Result<(&'t str, PartitionRecord), UnknownSubject> {
     let (topic, number) = subject.rsplit_once('-').ok_or(UnknownSubject::Invalid)?;
     let number: i32 = number.parse().map_err(|_| UnknownSubject::Invalid)?;
-    let name = format!("{}-{number}", shown(topic));
     match tables.topic_id(topic).and_then(|topic| tables.partition(topic, number)) {
-        Some(partition) => Ok(explain_partition(tables, &partition, &name)),
-        None => Err(UnknownSubject::NotFound(format!("Kafka partition {name}"))),
+        Some(partition) => Ok((topic, partition)),
+        None => Err(UnknownSubject::NotFound(format!("Kafka partition {}-{number}", shown(topic)))),
     }
+}
+
+fn explain_balance(tables: Tables<'_>) -> Explanation {
+    let balance = tables.balance();
+    let settings = balance.settings.assignments();
+    let settings: Vec<String> = settings.iter().map(|setting| format!("{}={}", setting.key, setting.value)).collect();
+    let state = match (balance.is_stopped, balance.is_running()) {
+        (true, _) => "Balancing is stopped. ",
+        (false, true) => "A run is under way. ",
+        (false, false) => "",
+    };
+    Explanation::new(format!("{state}Settings: {}.", settings.join(" ")), DECISIONS.about(tables.0, BALANCE_SUBJECT))
 }
 
 fn explain_broker(tables: Tables<'_>, id: i32) -> Result<Explanation, UnknownSubject> {
@@ -67,7 +92,11 @@ fn explain_broker(tables: Tables<'_>, id: i32) -> Result<Explanation, UnknownSub
         None if decisions.is_empty() => return Err(UnknownSubject::NotFound(format!("Kafka broker {id}"))),
         None => format!("Broker {id} is not registered."),
     };
-    Ok(Explanation::new(summary, decisions))
+    let mut explanation = Explanation::new(summary, decisions);
+    if tables.balance().is_draining(id) {
+        explanation.answer.push(format!("It is draining, and gets no replica until `conclave kafka undrain {id}`."));
+    }
+    Ok(explanation)
 }
 
 fn explain_partition(tables: Tables<'_>, partition: &PartitionRecord, name: &str) -> Explanation {
@@ -75,13 +104,15 @@ fn explain_partition(tables: Tables<'_>, partition: &PartitionRecord, name: &str
     // Decisions before the partition's creation or after its last change did not make it as it is.
     let period = created..=changes.last().map_or(u64::MAX, |change| change.unix_milliseconds);
     let replicas: BTreeSet<String> = partition.replicas.iter().copied().map(broker_subject).collect();
-    let all = DECISIONS.newest(tables.0, usize::MAX, |decision| replicas.contains(decision.subject));
+    let all = DECISIONS
+        .newest(tables.0, usize::MAX, |decision| decision.subject == name || replicas.contains(decision.subject));
     let causes = all.iter().filter(|decision| period.contains(&decision.unix_milliseconds));
     let mut causes: Vec<DecisionRecord> = causes.rev().take(EVENTS).cloned().collect();
     causes.reverse();
     let last_change = changes.last().map(|change| format!("Last change: {}.", change.text));
     let mut explanation = Explanation::new(leader(partition, name), causes).with_events(changes);
     explanation.answer.splice(1..1, last_change);
+    explanation.answer.extend(reassignment(tables, partition));
     let missing = partition.replicas.iter().filter(|replica| !partition.isr.contains(replica));
     explanation.answer.extend(missing.map(|&replica| absence(tables, replica, &all)));
     if partition.leader == NO_LEADER {
@@ -113,6 +144,16 @@ fn changes(tables: Tables<'_>, partition: &PartitionRecord) -> (Vec<ProtocolEven
     }
     changes.reverse();
     (changes, created)
+}
+
+fn reassignment(tables: Tables<'_>, partition: &PartitionRecord) -> Option<String> {
+    if let Some(Move { from, to, cause, .. }) = tables.move_of(partition) {
+        return Some(format!("A replica moves from broker {from} to broker {to}. Cause: {cause}."));
+    }
+    let (adding, removing) = (&partition.adding_replicas, &partition.removing_replicas);
+    (!adding.is_empty() || !removing.is_empty()).then(|| {
+        format!("A client reassigns it. New replicas: {}. Leaving replicas: {}.", list(adding), list(removing))
+    })
 }
 
 fn leader(partition: &PartitionRecord, name: &str) -> String {

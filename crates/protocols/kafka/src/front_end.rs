@@ -14,6 +14,7 @@ use state::State;
 use crate::auth::AuthConfig;
 use crate::auth::principal::PrincipalRules;
 use crate::auth::sasl::MECHANISM_NAMES;
+use crate::balance::{self, Balancing, BrokerClient};
 use crate::explain::{SUBJECTS, explain};
 use crate::ids;
 use crate::migration;
@@ -57,6 +58,7 @@ impl FrontEnd for KafkaFrontEnd {
         found.extend(settings.cluster_id.as_deref().and_then(|id| ids::check(id).err()));
         found.extend(PrincipalRules::parse(settings.tls_principal_rules.as_deref()).err());
         found.extend(GroupLimits::parse(settings.rules.group_limits.as_deref()).err());
+        found.extend(settings.broker_client.check());
         if settings.sasl_mechanisms.contains("PLAIN") && settings.sasl_users.is_none() {
             found.push("PLAIN in kafka.sasl_mechanisms requires kafka.sasl_users".to_owned());
         }
@@ -64,7 +66,9 @@ impl FrontEnd for KafkaFrontEnd {
     }
 
     fn check_files(&self, settings: &Section, base: &Path) -> Vec<String> {
-        AuthConfig::read(settings.values(), base).err().into_iter().collect()
+        let settings: &Settings = settings.values();
+        let broker_client = BrokerClient::read(&settings.broker_client, base).err();
+        AuthConfig::read(settings, base).err().into_iter().chain(broker_client).collect()
     }
 
     fn largest_request(&self, settings: &Section) -> Option<(&'static str, usize)> {
@@ -80,7 +84,9 @@ impl FrontEnd for KafkaFrontEnd {
             let settings = opening.settings.values::<Settings>().clone();
             let options = settings.listener.open(self.name(), opening.base, &[])?;
             let auth = AuthConfig::read(&settings, opening.base)?;
-            Ok(Box::new(Service::new(opening.ports, options, settings, auth)) as Box<dyn OpenedFrontEnd>)
+            let asks_brokers = BrokerClient::read(&settings.broker_client, opening.base)?.is_some();
+            let balance = Balancing::new(opening.base.to_owned(), asks_brokers);
+            Ok(Box::new(Service::new(opening.ports, options, settings, auth, balance)) as Box<dyn OpenedFrontEnd>)
         })
     }
 
@@ -107,6 +113,7 @@ impl FrontEnd for KafkaFrontEnd {
 
     fn commands(&self) -> Vec<ProtocolCommand> {
         let mut commands = migration::commands();
+        commands.push(balance::command());
         commands.push(ProtocolCommand::translation(|arguments, schema| {
             translate(arguments, schema).map_err(CommandError::Configuration)
         }));

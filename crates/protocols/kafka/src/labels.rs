@@ -26,28 +26,51 @@ pub(crate) const FENCED_BROKERS: ProblemLabel = ProblemLabel {
     ),
 };
 
+pub(crate) const STALLED_MOVES: ProblemLabel = ProblemLabel {
+    kind: "stalled_moves",
+    text: Text::new("moves whose lag has not fallen for 5 minutes", "延迟 5 分钟未下降的副本迁移"),
+    advice: Text::new(
+        "Raise the throttle with `conclave kafka balance set throttle=RATE`.",
+        "请用 `conclave kafka balance set throttle=RATE` 提高限速。",
+    ),
+};
+
+pub(crate) const BROKERS_WITHOUT_SIZES: ProblemLabel = ProblemLabel {
+    kind: "brokers_without_sizes",
+    text: Text::new("brokers that do not answer DescribeLogDirs", "未响应 DescribeLogDirs 的 Broker"),
+    advice: Text::new(
+        "`conclave kafka balance status` shows the errors.",
+        "`conclave kafka balance status` 会显示错误原因。",
+    ),
+};
+
 pub(crate) const LABELS: Labels = Labels {
     fields: &[
         ("adding_replicas", Text::new("Replicas being added", "正在添加的副本")),
         ("broker", Text::new("Broker", "Broker")),
         ("brokers", Text::new("Brokers", "Broker")),
+        ("disk_used", Text::new("Disk used", "磁盘使用率")),
         ("eligible_leader_replicas", Text::new("Eligible leader replicas", "可当选 Leader 的副本")),
         ("epoch", Text::new("Epoch", "Epoch")),
+        ("heal", Text::new("Healing", "自动修复")),
         ("id", Text::new("ID", "ID")),
         ("in_sync", Text::new("In sync", "已同步")),
         ("in_sync_replicas", Text::new("In-sync replicas", "同步副本（ISR）")),
         ("leader", Text::new("Leader", "Leader")),
         ("leader_epoch", Text::new("Leader epoch", "Leader Epoch")),
+        ("leaders", Text::new("Leaders", "Leader 数")),
         ("listeners", Text::new("Listeners", "监听器")),
         ("log_directories", Text::new("Log directories", "日志目录数")),
+        ("moves", Text::new("Moves under way", "正在进行的迁移")),
         ("partition_epoch", Text::new("Partition epoch", "分区 Epoch")),
         ("partitions", Text::new("Partitions", "分区")),
         ("rack", Text::new("Rack", "机架")),
+        ("rebalance", Text::new("Rebalancing", "自动均衡")),
         ("removing_replicas", Text::new("Replicas being removed", "正在移除的副本")),
         ("replicas", Text::new("Replicas", "副本")),
         ("replication_factor", Text::new("Replication factor", "副本因子")),
         ("state", Text::new("State", "状态")),
         ("topics", Text::new("Topics", "主题")),
     ],
-    problems: &[OFFLINE_PARTITIONS, UNDER_REPLICATED_PARTITIONS, FENCED_BROKERS],
+    problems: &[OFFLINE_PARTITIONS, UNDER_REPLICATED_PARTITIONS, FENCED_BROKERS, STALLED_MOVES, BROKERS_WITHOUT_SIZES],
 };

@@ -8,6 +8,7 @@
 //! | [`tables`], [`records`] | rows, metadata records and snapshots |
 //! | [`prepare`], [`error`] | the decisions, as functions of state and request, and their errors |
 //! | [`migration`], [`translate`] | clusters from and to Kafka's own controllers, and their configuration |
+//! | [`balance`] | plans that move replicas between brokers, and `conclave kafka` |
 //! | [`wire`], [`serve`] | frames and connections of brokers |
 //! | [`auth`] | users, SASL, and the principals of certificates |
 //! | [`sample`] | sample requests, for the tests that every protocol gets |
@@ -18,6 +19,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
 
 mod auth;
+mod balance;
 mod browser;
 mod command;
 mod error;

@@ -1,12 +1,13 @@
 //! Metrics under the names of Kafka's controllers: those that the JMX exporter makes of `kafka.controller:type=KafkaController`, in
-//! lower case.
+//! lower case. Those of balancing have names of their own.
 
 use frontend::MetricsPage;
 
+use crate::balance::{Observed, moves_under_way};
 use crate::records::NO_LEADER;
 use crate::tables::{TOPICS, Tables};
 
-/// Writes all metrics. `is_active`: this member is the active controller.
+/// Writes the metrics of Kafka's controllers. `is_active`: this member is the active controller.
 pub(crate) fn write(page: &mut MetricsPage, tables: Tables<'_>, is_active: bool) {
     let brokers = tables.brokers();
     let fenced = brokers.iter().filter(|broker| broker.fenced).count();
@@ -35,4 +36,15 @@ pub(crate) fn write(page: &mut MetricsPage, tables: Tables<'_>, is_active: bool)
     gauge("server_raftmetrics_current_leader", "Controller ID of the leader", quorum.leader.into());
     gauge("server_raftmetrics_current_epoch", "Epoch of the leader", quorum.epoch.into());
     gauge("server_raftmetrics_high_watermark", "End of the metadata log", quorum.end_offset);
+}
+
+/// Only the active controller knows the planned moves.
+pub(crate) fn write_balancing(page: &mut MetricsPage, tables: Tables<'_>, observed: &Observed) {
+    page.gauge("kafka_balance_moves", "Moves of replicas that Conclave has under way", moves_under_way(tables).count());
+    page.gauge("kafka_balance_planned_moves", "Moves that have not started yet", observed.planned_moves());
+    page.gauge(
+        "kafka_balance_draining_brokers",
+        "Brokers that are draining or drained",
+        tables.balance().draining.len(),
+    );
 }

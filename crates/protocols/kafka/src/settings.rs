@@ -45,6 +45,41 @@ pub(crate) struct Settings {
     pub(crate) mutation_quota_window: Duration,
     /// `controller.quota.window.num`
     pub(crate) mutation_quota_windows: u32,
+    /// How the active controller asks the brokers for sizes.
+    pub(crate) broker_client: BrokerClientSettings,
+}
+
+/// The member as a client of the brokers. Files are relative to the configuration file.
+#[derive(Clone, Debug)]
+pub(crate) struct BrokerClientSettings {
+    /// The name of the brokers' listener. Without it, no broker is asked.
+    pub(crate) listener: Option<String>,
+    /// With this file, connections use TLS.
+    pub(crate) tls_authorities: Option<String>,
+    pub(crate) tls_certificate: Option<String>,
+    pub(crate) tls_key: Option<String>,
+    /// With this file, connections use SASL.
+    pub(crate) sasl_user_file: Option<String>,
+    /// One of [`MECHANISM_NAMES`].
+    pub(crate) sasl_mechanism: &'static str,
+}
+
+impl BrokerClientSettings {
+    /// A sentence for each key that has no effect without another one.
+    pub(crate) fn check(&self) -> Vec<String> {
+        let (listener, authorities) = (("listener", &self.listener), ("tls_authorities", &self.tls_authorities));
+        let (certificate, key) = (("tls_certificate", &self.tls_certificate), ("tls_key", &self.tls_key));
+        let user = ("sasl_user_file", &self.sasl_user_file);
+        let needs = [
+            (authorities, listener),
+            (user, listener),
+            (certificate, authorities),
+            (certificate, key),
+            (key, certificate),
+        ];
+        let unmet = needs.into_iter().filter(|((_, set), (_, needed))| set.is_some() && needed.is_none());
+        unmet.map(|((set, _), (needed, _))| format!("kafka.broker_{set} requires kafka.broker_{needed}")).collect()
+    }
 }
 
 /// The settings that the leader decides by. The same on all members.
@@ -170,12 +205,20 @@ impl Default for Settings {
             idle_interval: Duration::ZERO,
             mutation_quota_window: Duration::from_secs(1),
             mutation_quota_windows: 11,
+            broker_client: BrokerClientSettings {
+                listener: None,
+                tls_authorities: None,
+                tls_certificate: None,
+                tls_key: None,
+                sasl_user_file: None,
+                sasl_mechanism: "SCRAM-SHA-512",
+            },
         }
     }
 }
 
 /// All keys.
-pub(crate) const KEYS: Keys<Settings> = &[PORT, LISTENER, RULES];
+pub(crate) const KEYS: Keys<Settings> = &[PORT, LISTENER, RULES, BROKER_CLIENT];
 
 const LISTENER: &[SettingKey<Settings>] = frontend::listener_keys!("kafka", listener, {
     connections: "A broker has about five.",
@@ -346,5 +389,48 @@ const RULES: &[SettingKey<Settings>] = &[
         Kind::Flag(|s| &mut s.rules.allow_without_acl),
         Presence::Default,
         "Allow requests for resources without an ACL (`allow.everyone.if.no.acl.found`). The same on all members.",
+    ),
+];
+
+const BROKER_CLIENT: &[SettingKey<Settings>] = &[
+    key(
+        "kafka.broker_listener",
+        Kind::OptionalText(|s| &mut s.broker_client.listener),
+        Presence::Default,
+        "Name of a listener of the brokers, such as `PLAINTEXT`. The active controller asks there for the sizes of replicas and disks.",
+    ),
+    key(
+        "kafka.broker_tls_authorities",
+        Kind::OptionalText(|s| &mut s.broker_client.tls_authorities),
+        Presence::Default,
+        "File with the CA certificates of that listener. Required if it uses `SSL` or `SASL_SSL`.",
+    ),
+    key(
+        "kafka.broker_tls_certificate",
+        Kind::OptionalText(|s| &mut s.broker_client.tls_certificate),
+        Presence::Default,
+        "File with the member's client certificate for that listener, if the brokers have `ssl.client.auth=required`.",
+    ),
+    key(
+        "kafka.broker_tls_key",
+        Kind::OptionalText(|s| &mut s.broker_client.tls_key),
+        Presence::Default,
+        "File with the private key of `kafka.broker_tls_certificate`.",
+    ),
+    key(
+        "kafka.broker_sasl_user_file",
+        Kind::OptionalText(|s| &mut s.broker_client.sasl_user_file),
+        Presence::Default,
+        "File with one line `user:password` for that listener, if it uses SASL. The user needs `Describe` on the cluster.",
+    ),
+    key(
+        "kafka.broker_sasl_mechanism",
+        Kind::Choice(
+            |s| s.broker_client.sasl_mechanism,
+            |s, name| s.broker_client.sasl_mechanism = name,
+            &MECHANISM_NAMES,
+        ),
+        Presence::Default,
+        "SASL mechanism for that listener.",
     ),
 ];

@@ -4,15 +4,17 @@ use std::sync::Arc;
 
 use frontend::view::{Browser, Client, Page, Resource, ResourceKind, Summary};
 use frontend::{MetricsPage, ProtocolView};
-use node::Handle;
 use tokio::sync::watch::Receiver;
 use uuid::Uuid;
 
-use crate::explain::{broker_state, broker_subject};
-use crate::labels::{FENCED_BROKERS, OFFLINE_PARTITIONS, UNDER_REPLICATED_PARTITIONS};
+use crate::balance::{Explainer, Observed, moves_under_way};
+use crate::explain::{broker_state, broker_subject, find_partition};
+use crate::labels::{
+    BROKERS_WITHOUT_SIZES, FENCED_BROKERS, OFFLINE_PARTITIONS, STALLED_MOVES, UNDER_REPLICATED_PARTITIONS,
+};
 use crate::metrics;
 use crate::records::{NO_LEADER, PartitionRecord, RegisterBrokerRecord};
-use crate::serve::Clients;
+use crate::serve::{Clients, Shared};
 use crate::tables::{BROKERS, PARTITIONS, TOPICS, Tables};
 
 const KINDS: &[ResourceKind] = &[
@@ -23,7 +25,7 @@ const KINDS: &[ResourceKind] = &[
 
 /// The view of one member.
 pub(crate) struct KafkaView {
-    pub(crate) member: Handle,
+    pub(crate) shared: Arc<Shared>,
     /// Whether this member is the active controller.
     pub(crate) active: Receiver<bool>,
     pub(crate) clients: Arc<Clients>,
@@ -32,12 +34,15 @@ pub(crate) struct KafkaView {
 
 impl ProtocolView for KafkaView {
     fn summary(&self) -> Summary {
-        summary(Tables(&self.member.view()))
+        let view = self.shared.member.view();
+        with_balancing(summary(Tables(&view)), Tables(&view), &self.shared.balance.observed())
     }
 
     fn metrics(&self, page: &mut MetricsPage) {
         let is_active = *self.active.borrow();
-        metrics::write(page, Tables(&self.member.view()), is_active);
+        let view = self.shared.member.view();
+        metrics::write(page, Tables(&view), is_active);
+        metrics::write_balancing(page, Tables(&view), &self.shared.balance.observed());
     }
 
     fn kinds(&self) -> &'static [ResourceKind] {
@@ -45,11 +50,23 @@ impl ProtocolView for KafkaView {
     }
 
     fn resources(&self, kind: &str, page: &mut Page<Resource>) {
-        resources(Tables(&self.member.view()), kind, page);
+        resources(Tables(&self.shared.member.view()), kind, page);
     }
 
     fn clients(&self, page: &mut Page<Client>) {
         self.clients.list(page);
+    }
+
+    /// Only the active controller has the sizes and the delays that the deciders use.
+    fn explain_local(&self, subject: &str) -> Vec<String> {
+        let view = self.shared.member.view();
+        let tables = Tables(&view);
+        match find_partition(tables, subject) {
+            Ok((topic, partition)) if self.shared.is_active() => {
+                Explainer::new(tables, &self.shared.balance.observed()).lines(topic, &partition)
+            }
+            _ => Vec::new(),
+        }
     }
 
     fn browser(&self) -> Option<Arc<dyn Browser>> {
@@ -80,6 +97,22 @@ pub(crate) fn summary(tables: Tables<'_>) -> Summary {
         .problem(offline)
         .problem(under_replicated)
         .problem(fenced)
+}
+
+/// Adds the number of moves while there are any, and the problems that only the active controller sees.
+fn with_balancing(mut summary: Summary, tables: Tables<'_>, observed: &Observed) -> Summary {
+    let (mut stalled, mut without_sizes) = (STALLED_MOVES.warning().local(), BROKERS_WITHOUT_SIZES.warning().local());
+    let moves: Vec<_> = moves_under_way(tables).collect();
+    for moving in moves.iter().filter(|one| observed.sizes.is_stalled(one.topic_id, one.partition, one.to)) {
+        stalled.add(|| moving.name());
+    }
+    for broker in observed.brokers_without_sizes() {
+        without_sizes.add(|| broker_subject(broker));
+    }
+    if !moves.is_empty() {
+        summary = summary.figure("moves", moves.len());
+    }
+    summary.problem(stalled).problem(without_sizes)
 }
 
 /// As in Kafka, replicas that a reassignment adds are not missed.

@@ -27,6 +27,7 @@ use node::Handle;
 use tokio::sync::watch::Receiver;
 
 use crate::auth::AuthConfig;
+use crate::balance::{self, Balancing};
 use crate::browser::KafkaBrowser;
 use crate::ids::cluster_id;
 use crate::pages::pages;
@@ -34,7 +35,7 @@ use crate::settings::Settings;
 use crate::tables::PROTOCOL;
 use crate::view::KafkaView;
 pub(crate) use clients::Clients;
-pub(crate) use shared::Shared;
+pub(crate) use shared::{Shared, SubmitError};
 
 /// The protocol's name in the configuration and in the list of members.
 pub(crate) const PROTOCOL_NAME: &str = "kafka";
@@ -45,22 +46,30 @@ pub(crate) struct Service {
     options: AcceptOptions,
     settings: Settings,
     auth: AuthConfig,
+    balance: Balancing,
 }
 
 impl Service {
-    pub(crate) fn new(ports: Vec<Port>, options: AcceptOptions, settings: Settings, auth: AuthConfig) -> Service {
-        Service { ports, options, settings, auth }
+    pub(crate) fn new(
+        ports: Vec<Port>,
+        options: AcceptOptions,
+        settings: Settings,
+        auth: AuthConfig,
+        balance: Balancing,
+    ) -> Service {
+        Service { ports, options, settings, auth, balance }
     }
 }
 
 impl OpenedFrontEnd for Service {
     fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<Serving, ListenError> {
-        let Service { ports, options, settings, auth } = *self;
+        let Service { ports, options, settings, auth, balance } = *self;
         let listeners = listen_on(ports)?;
-        let pages = pages(member.clone(), cluster_id(&settings, &member.status().ensemble));
-        let shared = Arc::new(Shared::new(member.connection(PROTOCOL), settings, auth));
+        let shared = Arc::new(Shared::new(member.connection(PROTOCOL), settings, auth, balance));
+        let pages = pages(&shared, cluster_id(&shared.settings, &member.status().ensemble));
         let (active, clients) = (shared.active.subscribe(), Arc::clone(&shared.clients));
-        let view = KafkaView { member, active, clients, browser: Arc::new(KafkaBrowser(Arc::clone(&shared))) };
+        let browser = Arc::new(KafkaBrowser(Arc::clone(&shared)));
+        let view = KafkaView { shared: Arc::clone(&shared), active, clients, browser };
         let (connected, stopping) = (Arc::clone(&shared), shutdown.clone());
         let served = serve_connections(Incoming::new(listeners, options), shutdown, move |connection| {
             connection::serve(Arc::clone(&connected), connection, stopping.clone())
@@ -71,7 +80,8 @@ impl OpenedFrontEnd for Service {
                     epoch::lead(&shared),
                     epoch::append_no_ops(&shared),
                     shared.detector.run(Arc::clone(&shared)),
-                    fencing_log::log_fencing(&shared)
+                    fencing_log::log_fencing(&shared),
+                    balance::lead(&shared)
                 );
             });
             tokio::select! {

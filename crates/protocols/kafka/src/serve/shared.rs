@@ -19,6 +19,7 @@ use super::memory::MemoryPools;
 use super::snapshots::Snapshots;
 use super::throttle::Buckets;
 use crate::auth::AuthConfig;
+use crate::balance::Balancing;
 use crate::command::{Command, Reply, Report, Voter};
 use crate::settings::Settings;
 use crate::tables::{PROTOCOL, Quorum, Tables};
@@ -28,6 +29,7 @@ pub(crate) struct Shared {
     pub(crate) member: Handle,
     pub(crate) settings: Settings,
     pub(crate) auth: AuthConfig,
+    pub(crate) balance: Balancing,
     /// Whether this member is the active controller: its epoch has begun and another one has not.
     pub(super) active: watch::Sender<bool>,
     /// Knows the connections of registered brokers, by broker ID.
@@ -58,7 +60,7 @@ pub(super) struct Observer {
 
 /// Why a command was not decided.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum SubmitError {
+pub(crate) enum SubmitError {
     #[error(transparent)]
     Failed(#[from] Failure),
     #[error("{0}")]
@@ -68,13 +70,14 @@ pub(super) enum SubmitError {
 }
 
 impl Shared {
-    pub(super) fn new(member: Handle, settings: Settings, auth: AuthConfig) -> Shared {
+    pub(super) fn new(member: Handle, settings: Settings, auth: AuthConfig, balance: Balancing) -> Shared {
         Shared {
             pools: MemoryPools::new(member.limits().client_memory_bytes),
             detector: FailureDetector::new(policy(&settings)),
             member,
             settings,
             auth,
+            balance,
             active: watch::Sender::new(false),
             clients: Arc::default(),
             snapshots: Snapshots::default(),
@@ -93,7 +96,7 @@ impl Shared {
 
     /// Whether this member answers as the active controller. A leader that no majority has lately confirmed may have been replaced.
     /// A follower takes the place of a leader that does not serve brokers.
-    pub(super) fn is_active(&self) -> bool {
+    pub(crate) fn is_active(&self) -> bool {
         let follows = || {
             let status = self.member.status();
             status.leader.is_some_and(|leader| leader != status.id)
@@ -117,7 +120,7 @@ impl Shared {
     }
 
     /// Has the leader decide a command of this member's own.
-    pub(super) async fn submit(&self, command: &Command) -> Result<(bytes::Bytes, Report), SubmitError> {
+    pub(crate) async fn submit(&self, command: &Command) -> Result<(bytes::Bytes, Report), SubmitError> {
         submit(&self.member, command).await
     }
 

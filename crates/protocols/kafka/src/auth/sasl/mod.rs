@@ -1,6 +1,7 @@
-//! The server's side of SASL on the port for brokers: mechanisms, and users with their passwords. It knows texts and proofs, no
+//! SASL on the port for brokers, and as their client: mechanisms, and users with their passwords. It knows texts and proofs, no
 //! connection and no table.
 
+pub(crate) mod client;
 mod plain;
 mod scram;
 mod users;

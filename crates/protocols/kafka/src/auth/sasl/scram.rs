@@ -20,14 +20,14 @@ pub(crate) enum Hash {
 }
 
 impl Hash {
-    fn algorithms(self) -> (&'static digest::Algorithm, hmac::Algorithm, pbkdf2::Algorithm) {
+    pub(super) fn algorithms(self) -> (&'static digest::Algorithm, hmac::Algorithm, pbkdf2::Algorithm) {
         match self {
             Hash::Sha256 => (&digest::SHA256, hmac::HMAC_SHA256, pbkdf2::PBKDF2_HMAC_SHA256),
             Hash::Sha512 => (&digest::SHA512, hmac::HMAC_SHA512, pbkdf2::PBKDF2_HMAC_SHA512),
         }
     }
 
-    fn sign(self, key: &[u8], message: &[u8]) -> hmac::Tag {
+    pub(super) fn sign(self, key: &[u8], message: &[u8]) -> hmac::Tag {
         hmac::sign(&hmac::Key::new(self.algorithms().1, key), message)
     }
 
@@ -44,10 +44,16 @@ impl Hash {
         })
     }
 
-    fn derive(self, name: &str, password: &str, salt: &[u8], iterations: NonZeroU32) -> UserScramCredentialRecord {
+    /// The salted password, from which all keys follow.
+    pub(super) fn salted(self, password: &str, salt: &[u8], iterations: NonZeroU32) -> Vec<u8> {
         let (digest, _, derivation) = self.algorithms();
         let mut salted = vec![0; digest.output_len()];
         pbkdf2::derive(derivation, iterations, salt, password.as_bytes(), &mut salted);
+        salted
+    }
+
+    fn derive(self, name: &str, password: &str, salt: &[u8], iterations: NonZeroU32) -> UserScramCredentialRecord {
+        let (digest, salted) = (self.algorithms().0, self.salted(password, salt, iterations));
         let client_key = self.sign(&salted, b"Client Key");
         UserScramCredentialRecord {
             name: name.to_owned(),

@@ -1,0 +1,114 @@
+//! The dry run of `conclave kafka balance plan`: the moves of a `balance run`, perhaps with other brokers. Changes nothing.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use placement::{Action, DryRun, Load, Move, Step};
+use uuid::Uuid;
+
+use super::Observed;
+use super::explainer::{Explainer, absences};
+use super::json::{BrokerChange, BrokerLoad, NewBroker, Plan, PlanRequest, PlannedMove, Waiting};
+use super::model::Model;
+use super::status::{WAITING_LISTED, notes_on_sizes};
+use crate::records::RegisterBrokerRecord;
+use crate::tables::Tables;
+
+/// The moves that a plan lists. With the longest names they take 4 MB.
+const MOVES_LISTED: usize = 10_000;
+
+/// The most brokers that a dry run adds.
+const MOST_NEW_BROKERS: usize = 1000;
+
+/// # Errors
+/// A sentence that names the broker that cannot be added or removed.
+pub(super) fn plan(tables: Tables<'_>, observed: &Observed, request: &PlanRequest) -> Result<Plan, String> {
+    let now = observed.now_milliseconds;
+    let mut balance = tables.balance();
+    balance.run_since_unix_milliseconds = now.max(1);
+    balance.is_stopped = false;
+    balance.draining.extend(&request.remove);
+    balance.draining.sort_unstable();
+    let brokers = with_new_brokers(tables.brokers(), &request.add)?;
+    let mut sizes = (*observed.sizes).clone();
+    request.add.iter().for_each(|new| sizes.assume_empty(new.broker, now));
+
+    let mut model = Model::with_absences(absences(tables, observed));
+    model.put_brokers(balance, brokers, &sizes, now);
+    model.put_partitions(tables, &sizes, |_| false);
+    if let Some(unknown) = request.remove.iter().find(|broker| !model.brokers.contains_key(broker)) {
+        return Err(format!("cannot remove broker {unknown}: it is not registered, and has no replica"));
+    }
+    let obstacle = model.balance_obstacle();
+    model.put_rules(obstacle.is_some());
+    let run = model.planner.dry_run(now);
+    let mut notes = notes_on_sizes(&observed.sizes);
+    notes.extend(obstacle.map(|obstacle| format!("The plan has no moves for balance, because {obstacle}.")));
+    let plan = describe(&model, &run, !observed.sizes.answers.is_empty());
+    let moved = run.moves.iter().map(|one| model.partition_of(one.shard)).collect();
+    let explainer = Explainer { model, sizes: Arc::new(sizes), now_milliseconds: now };
+    Ok(Plan { notes, waiting: waiting(tables, explainer, &moved), ..plan })
+}
+
+fn with_new_brokers(
+    mut all: Vec<RegisterBrokerRecord>,
+    new: &[NewBroker],
+) -> Result<Vec<RegisterBrokerRecord>, String> {
+    if new.len() > MOST_NEW_BROKERS {
+        return Err(format!("cannot add {} brokers: the limit is {MOST_NEW_BROKERS}", new.len()));
+    }
+    let has_racks = !all.is_empty() && all.iter().all(|broker| broker.rack.is_some());
+    for NewBroker { broker, rack } in new {
+        if *broker < 0 || all.iter().any(|known| known.broker_id == *broker) {
+            return Err(format!("cannot add broker {broker}: use an ID from 0 on that no other broker has"));
+        }
+        if has_racks && rack.is_none() {
+            return Err(format!(
+                "cannot add broker {broker} without a rack, because all others have one: use {broker}:RACK"
+            ));
+        }
+        all.push(RegisterBrokerRecord { broker_id: *broker, rack: rack.clone(), ..RegisterBrokerRecord::default() });
+    }
+    Ok(all)
+}
+
+fn describe(model: &Model, run: &DryRun, has_sizes: bool) -> Plan {
+    let load = |load: Load| BrokerLoad {
+        replicas: load.replicas,
+        preferred_leaders: load.primaries,
+        bytes: has_sizes.then_some(load.bytes),
+    };
+    let brokers = run.nodes.iter().map(|change| BrokerChange {
+        broker: model.broker_of(change.node),
+        rack: Some(model.planner.node(change.node).zone.clone()).filter(|rack| !rack.is_empty()),
+        before: load(change.before),
+        after: load(change.after),
+    });
+    let mut brokers: Vec<BrokerChange> = brokers.collect();
+    brokers.sort_by_key(|change| change.broker);
+    let planned = |&Move { shard, from, to, bytes, cause }: &Move| {
+        let step = Step { shard, action: Action::Add { node: to, replaces: from }, cause };
+        let (partition, cause) = (model.partition_name(shard), model.planner.cause_text(&step));
+        Some(PlannedMove { partition, from: model.broker_of(from?), to: model.broker_of(to), bytes, cause })
+    };
+    Plan {
+        move_count: run.moves.len() as u64,
+        bytes: has_sizes.then(|| run.moves.iter().filter_map(|one| one.bytes).fold(0, u64::saturating_add)),
+        lower_bound: run.lower_bound,
+        leader_changes: run.hand_overs.len() as u64,
+        brokers,
+        moves: run.moves.iter().filter_map(planned).take(MOVES_LISTED).collect(),
+        ..Plan::default()
+    }
+}
+
+/// The first partitions that keep a replica which is lost or must leave.
+fn waiting(tables: Tables<'_>, mut explainer: Explainer, moved: &BTreeSet<(Uuid, i32)>) -> Vec<Waiting> {
+    let mut found = Vec::new();
+    for (name, topic) in tables.topics_from(&[]) {
+        let staying = tables.partitions_from(topic, 0).filter(|one| !moved.contains(&(topic, one.partition_id)));
+        let explained = staying.filter_map(|partition| Waiting::of(&mut explainer, &name, &partition));
+        found.extend(explained.take(WAITING_LISTED - found.len()));
+    }
+    found
+}

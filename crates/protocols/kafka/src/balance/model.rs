@@ -1,0 +1,271 @@
+//! Kafka in the terms of the placement engine: brokers are nodes, racks are zones, topics are sets, and partitions are shards.
+//!
+//! The primary of a shard is the partition's preferred leader, not its present one. So a restart of a broker changes no count.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use placement::{Node, NodeId, NodeState, Planner, Rebalance, Replica, Rules, SetId, Shard, ShardId};
+use uuid::Uuid;
+
+use super::sizes::Sizes;
+use crate::prepare::has_replica_directory;
+use crate::records::{NO_LEADER, PartitionRecord, RegisterBrokerRecord};
+use crate::tables::Tables;
+use crate::tables::balance::{Balance, RebalanceMode};
+
+/// The engine, and the brokers and topics that it knows.
+#[derive(Default)]
+pub(super) struct Model {
+    pub(super) planner: Planner,
+    pub(super) balance: Balance,
+    /// The registered brokers, and others that hold replicas.
+    pub(super) brokers: BTreeMap<i32, Broker>,
+    /// The time at which each broker that is fenced or not registered was first seen so.
+    pub(super) absent_since: BTreeMap<i32, u64>,
+    sets: BTreeMap<Uuid, SetId>,
+    topics: BTreeMap<SetId, Uuid>,
+    now_milliseconds: u64,
+}
+
+pub(super) struct Broker {
+    pub(super) node: NodeId,
+    /// `None`: it is not registered.
+    pub(super) record: Option<RegisterBrokerRecord>,
+}
+
+impl Broker {
+    pub(super) fn is_absent(&self) -> bool {
+        self.record.as_ref().is_none_or(|record| record.fenced)
+    }
+
+    fn is_stopping(&self) -> bool {
+        self.record.as_ref().is_some_and(|record| record.in_controlled_shutdown)
+    }
+
+    /// Whether its replica of the partition lies in a log directory that has failed.
+    pub(super) fn has_lost(&self, partition: &PartitionRecord) -> bool {
+        self.record.as_ref().is_some_and(|record| !has_replica_directory(record, partition))
+    }
+}
+
+pub(super) fn is_reassigning(partition: &PartitionRecord) -> bool {
+    !partition.adding_replicas.is_empty() || !partition.removing_replicas.is_empty()
+}
+
+impl Model {
+    /// A model without brokers, whose delays have begun at these times.
+    pub(super) fn with_absences(absent_since: BTreeMap<i32, u64>) -> Model {
+        Model { absent_since, ..Model::default() }
+    }
+
+    /// Takes the operator's orders and all registered brokers. Returns whether the shards must be put again, because they depend on
+    /// something that has changed.
+    pub(super) fn put_brokers(
+        &mut self,
+        balance: Balance,
+        registered: Vec<RegisterBrokerRecord>,
+        sizes: &Sizes,
+        now_milliseconds: u64,
+    ) -> bool {
+        let mut has_changed = balance.draining != self.balance.draining
+            || balance.settings.exclude_topics != self.balance.settings.exclude_topics;
+        (self.balance, self.now_milliseconds) = (balance, now_milliseconds);
+        let mut records: BTreeMap<_, _> = self.brokers.keys().map(|&id| (id, None)).collect();
+        records.extend(registered.into_iter().map(|record| (record.broker_id, Some(record))));
+        for (id, record) in records {
+            let of_shards = |record: &RegisterBrokerRecord| (record.fenced, record.log_dirs.clone());
+            let known = self.brokers.get(&id).map(|known| known.record.as_ref().map(of_shards));
+            has_changed |= known.is_some_and(|known| known != record.as_ref().map(of_shards));
+            let is_registered = record.is_some();
+            let node = self.put_broker(id, record, sizes);
+            if !is_registered && self.planner.remove_node(node) {
+                self.brokers.remove(&id);
+                self.absent_since.remove(&id);
+            }
+        }
+        has_changed
+    }
+
+    fn put_broker(&mut self, id: i32, record: Option<RegisterBrokerRecord>, sizes: &Sizes) -> NodeId {
+        let rack = record.as_ref().and_then(|record| record.rack.as_deref()).unwrap_or_default();
+        let mut node = Node { disk: sizes.disk(id), ..Node::new(&id.to_string(), rack) };
+        let mut broker = Broker { node: NodeId::default(), record };
+        if broker.is_absent() {
+            let since_milliseconds = *self.absent_since.entry(id).or_insert(self.now_milliseconds);
+            node.state = NodeState::Absent { since_milliseconds };
+        } else {
+            self.absent_since.remove(&id);
+            if broker.is_stopping() {
+                node.refusal = Some("it is in controlled shutdown".to_owned());
+            } else if sizes.is_outdated(id, self.now_milliseconds) {
+                node.refusal = Some("it has not answered DescribeLogDirs in the last 2 minutes".to_owned());
+            }
+        }
+        // The drain of a dead broker replaces its replicas at once, and without `heal`.
+        if self.balance.is_draining(id) {
+            node.state = NodeState::Draining;
+        }
+        broker.node = self.planner.put_node(node);
+        self.brokers.entry(id).insert_entry(broker).get().node
+    }
+
+    /// Gives the engine the rules that follow from orders and brokers. With `is_paused`, nothing moves for balance.
+    pub(super) fn put_rules(&mut self, is_paused: bool) {
+        let settings = &self.balance.settings;
+        let balances_all = self.balances_all();
+        let racks: BTreeSet<&str> =
+            self.registered().map(|record| record.rack.as_deref().unwrap_or_default()).collect();
+        let heals = settings.heal && self.healing_obstacle().is_none();
+        let filled = self.balance.filling.iter().map(i32::to_string);
+        let rules = Rules {
+            forced_zones: racks.into_iter().map(str::to_owned).collect(),
+            disk_low_percent: settings.disk_low_percent,
+            disk_high_percent: settings.disk_high_percent,
+            rebalance: if self.balances() && !is_paused { Rebalance::All } else { Rebalance::None },
+            recoveries_per_node: settings.moves_per_broker,
+            concurrent_moves: settings.concurrent_moves,
+            delay_milliseconds: heals.then(|| u64::try_from(settings.heal_delay.as_millis()).unwrap_or(u64::MAX)),
+            threshold_percent: settings.threshold_percent,
+            counts_all_moves: true,
+            balance_targets: (!balances_all).then(|| filled.collect()),
+            corrects_violations: balances_all,
+            node_word: "broker",
+            zone_word: "rack",
+            ..Rules::default()
+        };
+        if *self.planner.rules() != rules {
+            self.planner.set_rules(rules);
+        }
+    }
+
+    fn balances_all(&self) -> bool {
+        self.balance.is_running() || self.balance.settings.rebalance == RebalanceMode::Always
+    }
+
+    /// Whether replicas are to move for balance.
+    pub(super) fn balances(&self) -> bool {
+        let fills = self.balance.settings.rebalance == RebalanceMode::NewBrokers && !self.balance.filling.is_empty();
+        fills || self.balances_all()
+    }
+
+    /// Why healing must wait: the loss of many brokers is more likely a fault of the network, and the rest could not take their data.
+    pub(super) fn healing_obstacle(&self) -> Option<String> {
+        let staying = || self.registered().filter(|record| !self.balance.is_draining(record.broker_id));
+        let (fenced, all) = (staying().filter(|record| record.fenced).count(), staying().count());
+        (fenced * 3 > all).then(|| format!("{fenced} of {all} brokers are fenced, which is more than a third"))
+    }
+
+    /// Why moves for balance must wait. A plan without one of the brokers would be undone when it is back.
+    pub(super) fn balance_obstacle(&self) -> Option<String> {
+        let mut staying = self.brokers.iter().filter(|(id, _)| !self.balance.is_draining(**id));
+        staying.find_map(|(id, broker)| match &self.planner.node(broker.node).refusal {
+            Some(refusal) => Some(format!("broker {id} takes no replica: {refusal}")),
+            None if broker.is_absent() && self.replicas_of(*id) > 0 => {
+                Some(format!("broker {id} has replicas, and does not run"))
+            }
+            None => None,
+        })
+    }
+
+    fn registered(&self) -> impl Iterator<Item = &RegisterBrokerRecord> {
+        self.brokers.values().filter_map(|broker| broker.record.as_ref())
+    }
+
+    pub(super) fn replicas_of(&self, broker: i32) -> u32 {
+        self.brokers.get(&broker).map_or(0, |broker| self.planner.load(broker.node).replicas)
+    }
+
+    pub(super) fn has_topics(&self) -> bool {
+        !self.sets.is_empty()
+    }
+
+    /// Whether a replica of the partition is on a broker that is absent or draining, or in a failed directory.
+    pub(super) fn has_replica_to_replace(&self, partition: &PartitionRecord) -> bool {
+        partition.replicas.iter().any(|id| {
+            let is_lost = |broker: &Broker| broker.is_absent() || broker.has_lost(partition);
+            self.balance.is_draining(*id) || self.brokers.get(id).is_none_or(is_lost)
+        })
+    }
+
+    /// Puts all partitions. `is_held` names those that get no step.
+    pub(super) fn put_partitions(
+        &mut self,
+        tables: Tables<'_>,
+        sizes: &Sizes,
+        is_held: impl Fn(&PartitionRecord) -> bool,
+    ) {
+        for (name, topic) in tables.topics_from(&[]) {
+            for partition in tables.partitions_from(topic, 0) {
+                self.put_partition(&name, &partition, sizes, is_held(&partition));
+            }
+        }
+    }
+
+    /// Puts a partition of the topic with this name. With `is_held`, it gets no step.
+    pub(super) fn put_partition(
+        &mut self,
+        name: &str,
+        partition: &PartitionRecord,
+        sizes: &Sizes,
+        is_held: bool,
+    ) -> ShardId {
+        let mut replicas = Vec::with_capacity(partition.replicas.len());
+        for &id in &partition.replicas {
+            let node = match self.brokers.get(&id) {
+                Some(broker) => broker.node,
+                None => self.put_broker(id, None, sizes),
+            };
+            replicas.push(Replica {
+                node,
+                is_in_sync: partition.isr.contains(&id),
+                is_leaving: partition.removing_replicas.contains(&id),
+                is_failed: self.brokers[&id].has_lost(partition),
+            });
+        }
+        // The engine starts no copy until the primary is in sync. A repair must not wait for the preferred leader.
+        let is_first_behind = replicas.first().is_none_or(|first| !first.is_in_sync);
+        let leader = partition.replicas.iter().position(|&id| id == partition.leader);
+        let is_repair = !is_reassigning(partition) && self.has_replica_to_replace(partition);
+        let primary = if is_first_behind && is_repair { leader } else { Some(0) };
+        let wanted = u8::try_from(replicas.iter().filter(|replica| !replica.is_leaving).count()).ok();
+        let shard = Shard {
+            wanted: wanted.unwrap_or(u8::MAX),
+            primary: primary.and_then(|place| replicas.get(place)).map(|replica| replica.node),
+            replicas,
+            bytes: sizes.partition_bytes(name, partition),
+            has_started: true,
+            // The controller ends a reassignment and elects leaders by itself.
+            is_frozen: is_held
+                || wanted.is_none()
+                || is_reassigning(partition)
+                || partition.leader == NO_LEADER
+                || self.balance.settings.excludes(name),
+            pin: Vec::new(),
+        };
+        let set = *self.sets.entry(partition.topic_id).or_insert_with(|| self.planner.put_set(name));
+        self.topics.insert(set, partition.topic_id);
+        let id = ShardId { set, number: partition.partition_id.cast_unsigned() };
+        self.planner.put_shard(id, shard);
+        id
+    }
+
+    pub(super) fn remove_topic(&mut self, topic: Uuid) {
+        if let Some(set) = self.sets.remove(&topic) {
+            self.topics.remove(&set);
+            self.planner.remove_set(set);
+        }
+    }
+
+    /// The topic and the number of a shard's partition.
+    pub(super) fn partition_of(&self, shard: ShardId) -> (Uuid, i32) {
+        (self.topics[&shard.set], shard.number.cast_signed())
+    }
+
+    pub(super) fn partition_name(&self, shard: ShardId) -> String {
+        format!("{}-{}", self.planner.set_name(shard.set), shard.number)
+    }
+
+    pub(super) fn broker_of(&self, node: NodeId) -> i32 {
+        self.planner.node(node).name.parse().expect("the name of a node is the ID of its broker")
+    }
+}

@@ -1,0 +1,203 @@
+//! Sizes of replicas and disks from the brokers' answers to DescribeLogDirs, and the lag of moves. Knows no connection and no clock.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use kafka_protocol::messages::DescribeLogDirsResponse;
+use placement::Disk;
+use uuid::Uuid;
+
+use crate::records::PartitionRecord;
+
+/// A broker takes no replica if its last answer is older than this.
+const FRESH_MILLISECONDS: u64 = 120_000;
+
+/// A move is stalled if its lag has not fallen for this long.
+const STALL_MILLISECONDS: u64 = 300_000;
+
+/// All that the active controller has heard from the brokers. It stays in memory.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Sizes {
+    /// Whether the member asks the brokers at all.
+    pub(super) is_enabled: bool,
+    /// Rises with each round of answers.
+    pub(super) version: u64,
+    pub(super) answers: BTreeMap<i32, Arc<LogDirs>>,
+    /// The error of each broker whose last request has failed.
+    pub(super) errors: BTreeMap<i32, String>,
+    /// By topic, partition and new broker.
+    lags: BTreeMap<(Uuid, i32, i32), Lag>,
+}
+
+/// One answer of a broker.
+#[derive(Debug, Default)]
+pub(super) struct LogDirs {
+    pub(super) time_milliseconds: u64,
+    /// The volume of its fullest directory: the broker picks the directory of a new replica.
+    pub(super) disk: Option<Disk>,
+    /// The bytes of each replica, by topic and partition.
+    pub(super) replicas: BTreeMap<String, BTreeMap<i32, u64>>,
+}
+
+/// The bytes that a new replica lacks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Lag {
+    pub(super) bytes: u64,
+    pub(super) is_stalled: bool,
+    lowest_bytes: u64,
+    /// The time at which the lag reached `lowest_bytes`.
+    lowest_milliseconds: u64,
+}
+
+impl LogDirs {
+    /// Leaves out failed directories, copies between directories, and the negative numbers that mean "unknown".
+    pub(super) fn new(response: &DescribeLogDirsResponse, time_milliseconds: u64) -> LogDirs {
+        let working = || response.results.iter().filter(|directory| directory.error_code == 0);
+        let disks = working().filter_map(|directory| {
+            let total_bytes = u64::try_from(directory.total_bytes).ok().filter(|total| *total > 0)?;
+            Some(Disk { total_bytes, free_bytes: u64::try_from(directory.usable_bytes).ok()?.min(total_bytes) })
+        });
+        let disk = disks.min_by_key(|disk| (u128::from(disk.free_bytes) << 32) / u128::from(disk.total_bytes));
+        let mut replicas: BTreeMap<String, BTreeMap<i32, u64>> = BTreeMap::new();
+        for topic in working().flat_map(|directory| &directory.topics) {
+            let present = topic.partitions.iter().filter(|partition| !partition.is_future_key);
+            let sizes = present.filter_map(|one| Some((one.partition_index, u64::try_from(one.partition_size).ok()?)));
+            replicas.entry(topic.name.to_string()).or_default().extend(sizes);
+        }
+        LogDirs { time_milliseconds, disk, replicas }
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        self.replicas.values().flat_map(BTreeMap::values).fold(0, |sum, bytes| sum.saturating_add(*bytes))
+    }
+}
+
+impl Sizes {
+    pub(super) fn new(is_enabled: bool) -> Sizes {
+        Sizes { is_enabled, ..Sizes::default() }
+    }
+
+    /// Keeps the outcome of a request. After an error the last answer stays.
+    pub(super) fn record(&mut self, broker: i32, outcome: Result<LogDirs, String>) {
+        match outcome {
+            Ok(answer) => {
+                self.version += 1;
+                self.answers.insert(broker, Arc::new(answer));
+                self.errors.remove(&broker);
+            }
+            Err(error) => _ = self.errors.insert(broker, error),
+        }
+    }
+
+    /// For a broker that a dry run adds. Its disk is unknown.
+    pub(super) fn assume_empty(&mut self, broker: i32, time_milliseconds: u64) {
+        self.record(broker, Ok(LogDirs { time_milliseconds, ..LogDirs::default() }));
+    }
+
+    pub(super) fn disk(&self, broker: i32) -> Option<Disk> {
+        self.answers.get(&broker)?.disk
+    }
+
+    /// The used part of a broker's fullest volume, rounded down.
+    pub(crate) fn disk_used_percent(&self, broker: i32) -> Option<u8> {
+        let Disk { total_bytes, free_bytes } = self.disk(broker)?;
+        u8::try_from(u128::from(total_bytes - free_bytes) * 100 / u128::from(total_bytes)).ok()
+    }
+
+    /// Whether the broker should have answered, and has not lately.
+    pub(super) fn is_outdated(&self, broker: i32, now_milliseconds: u64) -> bool {
+        let age = self.answers.get(&broker).map(|answer| now_milliseconds.saturating_sub(answer.time_milliseconds));
+        self.is_enabled && age.is_none_or(|age| age > FRESH_MILLISECONDS)
+    }
+
+    fn replica_bytes(&self, broker: i32, topic: &str, partition: i32) -> Option<u64> {
+        self.answers.get(&broker)?.replicas.get(topic)?.get(&partition).copied()
+    }
+
+    /// The size of the largest replica in sync.
+    pub(super) fn partition_bytes(&self, topic: &str, partition: &PartitionRecord) -> Option<u64> {
+        partition.isr.iter().filter_map(|&broker| self.replica_bytes(broker, topic, partition.partition_id)).max()
+    }
+
+    /// Measures the lag of these moves, and forgets all others. Each has its topic's name, its partition and its new broker.
+    ///
+    /// The field `OffsetLag` does not serve: a follower compares its log with its own high watermark.
+    pub(super) fn track_lags(&mut self, moves: impl Iterator<Item = (String, PartitionRecord, i32)>, now: u64) {
+        let lags = moves.filter_map(|(topic, partition, to)| {
+            let key = (partition.topic_id, partition.partition_id, to);
+            let copied = self.replica_bytes(to, &topic, partition.partition_id).unwrap_or(0);
+            let bytes = self.partition_bytes(&topic, &partition)?.saturating_sub(copied);
+            let earlier = self.lags.get(&key).filter(|earlier| earlier.lowest_bytes <= bytes);
+            let (lowest_bytes, since) = earlier.map_or((bytes, now), |lag| (lag.lowest_bytes, lag.lowest_milliseconds));
+            let is_stalled = now.saturating_sub(since) >= STALL_MILLISECONDS;
+            Some((key, Lag { bytes, is_stalled, lowest_bytes, lowest_milliseconds: since }))
+        });
+        self.lags = lags.collect();
+    }
+
+    pub(super) fn lag(&self, topic: Uuid, partition: i32, to: i32) -> Option<Lag> {
+        self.lags.get(&(topic, partition, to)).copied()
+    }
+
+    /// Whether the lag of the new replica on broker `to` has not fallen for 5 minutes.
+    pub(crate) fn is_stalled(&self, topic: Uuid, partition: i32, to: i32) -> bool {
+        self.lag(topic, partition, to).is_some_and(|lag| lag.is_stalled)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kafka_protocol::messages::TopicName;
+    use kafka_protocol::messages::describe_log_dirs_response::{
+        DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
+    };
+
+    use super::*;
+
+    fn directory(total: i64, usable: i64, sizes: &[(i32, i64, bool)]) -> DescribeLogDirsResult {
+        let partitions = sizes.iter().map(|&(index, size, is_future)| {
+            let partition = DescribeLogDirsPartition::default().with_partition_index(index);
+            partition.with_partition_size(size).with_is_future_key(is_future)
+        });
+        let topic = DescribeLogDirsTopic::default().with_name(TopicName("orders".into()));
+        let directory = DescribeLogDirsResult::default().with_total_bytes(total).with_usable_bytes(usable);
+        directory.with_topics(vec![topic.with_partitions(partitions.collect())])
+    }
+
+    fn answer(directories: Vec<DescribeLogDirsResult>, time: u64) -> Result<LogDirs, String> {
+        Ok(LogDirs::new(&DescribeLogDirsResponse::default().with_results(directories), time))
+    }
+
+    #[test]
+    fn a_broker_is_judged_by_its_fullest_directory_and_its_last_answer() {
+        let mut sizes = Sizes::new(true);
+        assert!(sizes.is_outdated(1, 0) && !Sizes::new(false).is_outdated(1, 0));
+        let directories = vec![
+            directory(1000, 300, &[(0, 5, false), (1, 7, true)]),
+            directory(10_000, 1000, &[(1, 20, false), (2, -1, false)]),
+            directory(-1, -1, &[]),
+            directory(100, 0, &[(3, 9, false)]).with_error_code(56),
+        ];
+        sizes.record(1, answer(directories, 1000));
+        sizes.record(1, Err("timed out".to_owned()));
+        assert_eq!((sizes.disk_used_percent(1), sizes.answers[&1].bytes()), (Some(90), 25));
+        assert!(!sizes.is_outdated(1, 121_000) && sizes.is_outdated(1, 121_001));
+    }
+
+    #[test]
+    fn a_move_is_stalled_when_its_lag_has_not_fallen_for_five_minutes() {
+        let partition = PartitionRecord { isr: vec![1], ..PartitionRecord::default() };
+        let mut sizes = Sizes::new(true);
+        let mut measure = |minute: u64, leader: i64, follower: i64| {
+            sizes.record(1, answer(vec![directory(1, 1, &[(0, leader, false)])], 0));
+            sizes.record(2, answer(vec![directory(1, 1, &[(0, follower, false)])], 0));
+            sizes.track_lags([("orders".to_owned(), partition.clone(), 2)].into_iter(), minute * 60_000);
+            sizes.lag(partition.topic_id, 0, 2).map(|lag| (lag.bytes, lag.is_stalled)).unwrap()
+        };
+        assert_eq!(measure(0, 100, 0), (100, false));
+        assert_eq!(measure(4, 150, 60), (90, false));
+        assert_eq!(measure(8, 300, 150), (150, false));
+        assert_eq!(measure(9, 320, 200), (120, true));
+        assert_eq!(measure(10, 330, 250), (80, false));
+    }
+}
