@@ -1,0 +1,235 @@
+//! Properties of the balancer under the default rules: even results, few copies, and none without need.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use conclave_placement::{Action, NodeId, NodeState, SetId};
+
+use crate::Checked;
+use crate::cases::{self, Case, Random, Size};
+use crate::run::{Leadership, Run};
+use crate::shrink::for_seeds;
+use crate::world::{Event, World, index, replica};
+
+const SIZE: Size = Size { nodes: 10, weight: 3, sets: 4, shards_per_set: 10, replicas: 3 };
+
+/// The live nodes, grouped by zone and weight.
+fn classes(world: &World) -> Vec<Vec<NodeId>> {
+    let mut classes = BTreeMap::<_, Vec<NodeId>>::new();
+    for (id, node) in world.node_ids().zip(&world.nodes).filter(|(_, node)| node.state == NodeState::Live) {
+        classes.entry((&node.zone, node.weight)).or_default().push(id);
+    }
+    classes.into_values().collect()
+}
+
+/// The largest difference between the counts of two nodes of a class.
+fn spread(classes: &[Vec<NodeId>], count: impl Fn(NodeId) -> u32) -> u32 {
+    let of_class = |class: &Vec<NodeId>| {
+        let counts = class.iter().map(|&node| count(node));
+        counts.clone().max().unwrap_or(0) - counts.min().unwrap_or(0)
+    };
+    classes.iter().map(of_class).max().unwrap_or(0)
+}
+
+/// Checks that replicas, replicas of each set and primaries differ by at most 1 within a class.
+pub(crate) fn is_even(world: &World) -> Checked {
+    let (classes, loads) = (classes(world), world.loads());
+    ensure!(spread(&classes, |node| loads[index(node)].replicas) <= 1, "replicas are uneven in\n{world}");
+    for set in world.shards.keys().map(|id| id.set).collect::<BTreeSet<SetId>>() {
+        let shards = || world.shards.iter().filter(|(id, _)| id.set == set);
+        let held = |node| shards().map(|(_, shard)| u32::from(replica(shard, node).is_some())).sum();
+        ensure!(spread(&classes, held) <= 1, "{set:?} is uneven in\n{world}");
+    }
+    // If shards differ in their number of replicas, even primaries can need copies. The balancer makes none for them.
+    let is_uniform = world.shards.values().map(|shard| shard.wanted).collect::<BTreeSet<u8>>().len() == 1;
+    for class in &classes {
+        for (&from, &to) in class.iter().flat_map(|from| class.iter().map(move |to| (from, to))) {
+            let is_uneven = loads[index(from)].primaries > loads[index(to)].primaries + 1;
+            ensure!(!is_uneven || !is_uniform && !has_chain(world, from, to), "primaries are uneven in\n{world}");
+        }
+    }
+    Ok(())
+}
+
+/// Whether hand-overs alone can take a primary from one node and give one to the other.
+fn has_chain(world: &World, from: NodeId, to: NodeId) -> bool {
+    let mut reached = BTreeSet::from([from]);
+    for _ in &world.nodes {
+        let led = world.shards.values().filter(|shard| shard.primary.is_some_and(|node| reached.contains(&node)));
+        let successors: Vec<NodeId> = led.flat_map(|shard| &shard.replicas).map(|replica| replica.node).collect();
+        reached.extend(successors);
+    }
+    reached.contains(&to)
+}
+
+/// The fewest copies that lead to these counts, if nodes of a class may exchange their counts.
+fn lower_bound(before: &World, after: &World) -> usize {
+    let (held, shares) = (before.loads(), after.loads());
+    let of_class = |class: &Vec<NodeId>| {
+        let [held, shares] = [&held, &shares].map(|loads| {
+            let mut counts: Vec<u32> = class.iter().map(|&node| loads[index(node)].replicas).collect();
+            counts.sort_unstable();
+            counts
+        });
+        shares.iter().zip(held).map(|(share, held)| share.saturating_sub(held) as usize).sum::<usize>()
+    };
+    classes(after).iter().map(of_class).sum()
+}
+
+/// The case's world after its first plan, with no step counted.
+fn at_rest(case: &Case) -> Checked<Run> {
+    let mut run = Run::new(&case.world, case.seed);
+    run.settle(Leadership::Stable)?;
+    run.steps.clear();
+    Ok(run)
+}
+
+fn with_events(case: &Case) -> Checked<Run> {
+    let mut run = at_rest(case)?;
+    case.events.iter().for_each(|event| run.world.apply(event));
+    Ok(run)
+}
+
+fn joins(random: &mut Random, size: Size) -> (World, Vec<Event>) {
+    let world = cases::empty_world(random, size);
+    let events = (0..random.between(1, 3)).map(|_| cases::join(random, &world)).collect();
+    (world, events)
+}
+
+/// Three zones, three replicas, and a node that is lost or drained.
+fn departure(random: &mut Random) -> (World, Vec<Event>) {
+    let mut world = cases::empty_world(random, SIZE);
+    world.nodes.clear();
+    for zone in ["a", "b", "c"].into_iter().cycle().take(random.between(6, 12) as usize) {
+        world.join(zone, 1);
+    }
+    world.shards.values_mut().for_each(|shard| shard.wanted = 3);
+    world.rules.delay_milliseconds = Some(0);
+    let node = random.node(&world);
+    (world, vec![random.pick(&[Event::Leave(node), Event::Drain(node)])])
+}
+
+fn any_start(random: &mut Random) -> (World, Vec<Event>) {
+    let mut world = cases::empty_world(random, SIZE);
+    if random.percent(70) {
+        cases::scatter(random, &mut world);
+    }
+    (world, Vec::new())
+}
+
+#[test]
+fn any_start_ends_even_as_the_dry_run_says() {
+    for_seeds(35, any_start, |case| {
+        let mut run = Run::new(&case.world, case.seed);
+        let dry_run = run.leader.dry_run();
+        run.settle(Leadership::Stable)?;
+        is_even(&run.world)?;
+        let made = run.steps.iter().filter_map(|step| match step.action {
+            Action::Start { node } | Action::Add { node, .. } => Some((step.shard, node)),
+            _ => None,
+        });
+        let (made, planned): (BTreeSet<_>, BTreeSet<_>) =
+            (made.collect(), dry_run.moves.iter().map(|it| (it.shard, it.to)).collect());
+        ensure!(made == planned && run.copies() == planned.len(), "the run made {made:?}, not {planned:?}");
+        let loads = run.world.loads();
+        ensure!(dry_run.nodes.iter().all(|it| it.after == loads[index(it.node)]), "{loads:?} are not {dry_run:?}");
+        ensure!(dry_run.lower_bound <= planned.len() as u64, "the lower bound is above the copies: {dry_run:?}");
+        let again = run.leader.dry_run();
+        ensure!(again.moves.is_empty() && again.hand_overs.is_empty(), "the result has a plan: {again:?}");
+        Ok(())
+    });
+}
+
+/// Checks that the events lead to an even world, with at most `excess(lower bound)` further copies.
+fn needs_few_copies(case: &Case, excess: fn(usize) -> usize) -> Checked {
+    let start = with_events(case)?;
+    for leadership in [Leadership::Stable, Leadership::ChangesEachRound] {
+        let mut run = start.clone();
+        run.settle(leadership)?;
+        is_even(&run.world)?;
+        let (copies, bound) = (run.copies(), lower_bound(&start.world, &run.world));
+        let (from, to) = (&start.world, &run.world);
+        ensure!(copies <= bound + excess(bound), "{leadership:?}: {copies} copies, not {bound}, from\n{from}to\n{to}");
+    }
+    Ok(())
+}
+
+fn a_tenth_or_two(bound: usize) -> usize {
+    (bound / 10).max(2)
+}
+
+#[test]
+fn a_join_costs_about_the_share_of_the_new_nodes() {
+    for_seeds(15, |random| joins(random, SIZE), |case| needs_few_copies(case, a_tenth_or_two));
+}
+
+#[test]
+fn a_loss_or_a_drain_costs_about_the_replicas_of_the_node() {
+    for_seeds(8, departure, |case| needs_few_copies(case, a_tenth_or_two));
+}
+
+#[test]
+fn one_set_without_secondaries_meets_the_lower_bound() {
+    let generate = |random: &mut Random| {
+        let (mut world, mut events) = joins(random, Size { sets: 1, shards_per_set: 30, replicas: 1, ..SIZE });
+        world.rules.is_stateful = random.percent(50);
+        events.extend(random.percent(50).then(|| Event::Drain(random.node(&world))));
+        (world, events)
+    };
+    for_seeds(20, generate, |case| needs_few_copies(case, |_| 0));
+}
+
+#[test]
+fn a_node_that_returns_within_the_delay_causes_no_copy() {
+    let generate = |random: &mut Random| {
+        let mut world = cases::empty_world(random, SIZE);
+        world.rules.is_stateful = random.percent(70);
+        let node = random.node(&world);
+        (world, vec![Event::Leave(node), Event::Wait { milliseconds: 59_999 }, Event::Return(node)])
+    };
+    for_seeds(20, generate, |case| {
+        let mut run = at_rest(case)?;
+        for event in &case.events {
+            run.world.apply(event);
+            if run.random.percent(30) {
+                run.change_leader();
+            }
+            run.settle(Leadership::Stable)?;
+            ensure!(run.copies() == 0, "{:?} after {event:?} in\n{}", run.steps, run.world);
+        }
+        let are_all_live = run.world.nodes.iter().all(|node| node.state == NodeState::Live);
+        if are_all_live { is_even(&run.world) } else { Ok(()) }
+    });
+}
+
+#[test]
+fn sizes_that_vary_by_less_than_the_threshold_cause_no_move() {
+    let generate = |random: &mut Random| (cases::empty_world(random, SIZE), Vec::new());
+    for_seeds(20, generate, |case| {
+        let mut run = at_rest(case)?;
+        for _ in 0..3 {
+            for shard in run.world.shards.values_mut() {
+                shard.bytes = Some(run.random.between(1_000, 1_090).into());
+            }
+            run.settle(Leadership::Stable)?;
+            ensure!(run.steps.is_empty(), "{:?} in\n{}", run.steps, run.world);
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn moves_for_bytes_keep_the_counts_even_and_lower_the_deviation() {
+    let generate = |random: &mut Random| (cases::empty_world(random, Size { weight: 1, ..SIZE }), Vec::new());
+    for_seeds(20, generate, |case| {
+        let mut run = at_rest(case)?;
+        for shard in run.world.shards.values_mut() {
+            shard.bytes = Some(run.random.pick(&[10, 20, 50, 400, 1_000]));
+        }
+        let squares = |world: &World| world.loads().iter().map(|load| load.bytes.pow(2)).sum::<u64>();
+        let before = run.world.clone();
+        run.settle(Leadership::Stable)?;
+        let is_better = run.copies() == 0 || squares(&run.world) < squares(&before);
+        ensure!(is_better, "the bytes are no more even, from\n{before}to\n{}", run.world);
+        is_even(&run.world)
+    });
+}
