@@ -3,6 +3,7 @@
 
 mod consensus;
 mod leases;
+mod placement;
 mod state;
 mod storage;
 
@@ -80,6 +81,12 @@ pub(crate) enum Benchmark {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
+    /// Placement of replicas beside the allocators of Elasticsearch and Helix (`peers`), and with a million replicas (`scale`)
+    Placement {
+        /// The tables to measure; both by default
+        #[arg(value_parser = ["peers", "scale"])]
+        tables: Vec<String>,
+    },
     /// Routes and elections beside a real name server and a real controller of RocketMQ
     Rocketmq,
     /// A million leases that are kept alive: time and memory of each, entries of the log; a number is how many leases
@@ -110,6 +117,7 @@ pub(crate) fn run(root: &Path, benchmark: &Benchmark) -> anyhow::Result<ExitCode
         Benchmark::Eureka { arguments } => long::trial(root, "bench_eureka", arguments),
         Benchmark::Redis { arguments } => long::trial(root, "bench_redis", arguments),
         Benchmark::Neighbours { arguments } => long::trial(root, "bench_neighbours", arguments),
+        Benchmark::Placement { tables } => placement::run(root, tables),
         Benchmark::Rocketmq => long::rocketmq(root),
         Benchmark::Leases { arguments } => leases::run(root, arguments),
         Benchmark::State { arguments } => state::run(root, arguments),
