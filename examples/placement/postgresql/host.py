@@ -6,6 +6,7 @@ import re
 import signal
 import threading
 import time
+from collections.abc import Callable
 from pathlib import Path
 from typing import NoReturn
 
@@ -24,31 +25,61 @@ def fail(reason: str) -> NoReturn:
     os._exit(1)
 
 
-def run_replica(replica: Replica) -> None:
+def repeat(subject: str, step: Callable[[], None]) -> NoReturn:
+    """Calls `step` for ever. An OSError is logged once while it lasts, and any other error ends the host."""
     last_error = ""
     while True:
         try:
-            assignment = replica.gateway.get(f"assignments/{replica.host}/{replica.segment}")
-            is_current = assignment is not None and assignment.mod_revision > replica.registered  # Rule 2
-            replica.follow(assignment if is_current else None)
+            step()
             last_error = ""
         except OSError as error:
             if str(error) != last_error:
-                log.warning("%s: trying again: %s", replica.segment, error)
+                log.warning("%s: trying again: %s", subject, error)
             last_error = str(error)
-        except Exception as error:  # noqa: BLE001 - a host must not stay registered without this thread
-            fail(f"{replica.segment}: {error!r}")
+        except Exception as error:  # noqa: BLE001 - a host must not stay registered without one of its threads
+            fail(f"{subject}: {error!r}")
         time.sleep(STEP_SECONDS)
 
 
-def renew(gateway: Gateway, lease: int) -> None:
-    """Rule 5: SIGALRM ends the process one second before the lease can end."""
-    sent = time.monotonic()
-    ttl = int(gateway.call("lease/keepalive", {"ID": lease})["result"].get("TTL", 0))
-    left = sent + ttl - 1 - time.monotonic()
-    if left <= 0:
-        fail("the lease has ended")
-    signal.setitimer(signal.ITIMER_REAL, left)
+class Host:
+    """Each replica has a thread of its own, so a long copy delays neither the lease nor a promotion."""
+
+    def __init__(self, options: argparse.Namespace) -> None:
+        self.options = options
+        self.gateway = Gateway(options.endpoints, options.group)
+        self.lease = 0
+        self.registered = 0  # The revision of the worker key.
+        self.segments: set[str] = set()
+
+    def step(self) -> None:
+        self.lease = self.lease or int(self.gateway.call("lease/grant", {"TTL": self.options.ttl})["ID"])
+        self.renew()
+        self.registered = self.registered or self.register()
+        for segment in self.gateway.children(f"assignments/{self.options.name}").keys() - self.segments:
+            address = (self.options.address, port_of(segment, self.options.first_port))
+            server = Server(self.options.data.resolve() / segment, address)
+            replica = Replica(self.gateway, self.options.name, self.registered, segment, server)
+            threading.Thread(target=repeat, args=(segment, replica.step), daemon=True).start()
+            self.segments.add(segment)
+
+    def renew(self) -> None:
+        """Rule 5: SIGALRM ends the process one second before the lease can end."""
+        sent = time.monotonic()
+        ttl = int(self.gateway.call("lease/keepalive", {"ID": self.lease})["result"].get("TTL", 0))
+        left = sent + ttl - 1 - time.monotonic()
+        if left <= 0:
+            fail("the lease has ended")
+        signal.setitimer(signal.ITIMER_REAL, left)
+
+    def register(self) -> int:
+        """Rule 1. Returns the revision of the worker key."""
+        key = f"workers/{self.options.name}"
+        worker = {"zone": self.options.zone, "address": self.options.address, "first_port": self.options.first_port}
+        self.gateway.put_if(key, worker, {key: 0}, self.lease)
+        holder = self.gateway.get(key)  # It may be from an earlier attempt whose reply was lost.
+        if holder is None or holder.lease != self.lease:
+            raise OSError("the name is in use until its lease ends")
+        return holder.mod_revision
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -74,43 +105,12 @@ def parse_arguments() -> argparse.Namespace:
 
 
 def main() -> None:
-    arguments = parse_arguments()
-    name = arguments.name
-    logging.basicConfig(level=logging.INFO, format=f"%(asctime)s {name} %(message)s")
+    options = parse_arguments()
+    logging.basicConfig(level=logging.INFO, format=f"%(asctime)s {options.name} %(message)s")
     signal.signal(signal.SIGINT, signal.SIG_DFL)
     signal.signal(signal.SIGALRM, lambda *_: fail("no member has renewed the lease"))
-    signal.alarm(arguments.ttl)
-    gateway = Gateway(arguments.endpoints, arguments.group)
-    worker = {"address": arguments.address, "first_port": arguments.first_port}
-    if arguments.zone:
-        worker["zone"] = arguments.zone
-    lease, registered, segments = 0, 0, set[str]()
-    while True:
-        try:
-            lease = lease or int(gateway.call("lease/grant", {"TTL": arguments.ttl})["ID"])
-            renew(gateway, lease)
-            registered = registered or register(gateway, name, worker, lease)
-            assigned = gateway.children(f"assignments/{name}") if registered else {}
-            for segment in assigned.keys() - segments:
-                address = (arguments.address, port_of(segment, arguments.first_port))
-                replica = Replica(gateway, name, registered, segment, Server(arguments.data.resolve() / segment, address))
-                threading.Thread(target=run_replica, args=(replica,), daemon=True).start()
-                segments.add(segment)
-        except OSError as error:
-            log.warning("trying again: %s", error)
-        time.sleep(STEP_SECONDS)
-
-
-def register(gateway: Gateway, name: str, worker: dict[str, object], lease: int) -> int:
-    """Rule 1. Returns the revision of the worker key, or 0 while another lease holds the name."""
-    key = f"workers/{name}"
-    if revision := gateway.put_if(key, worker, {key: 0}, lease):
-        return revision
-    holder = gateway.get(key)
-    if holder is not None and holder.lease == lease:  # The reply to an earlier attempt was lost.
-        return holder.mod_revision
-    log.info("the name is in use: waiting for the end of its lease")
-    return 0
+    signal.alarm(options.ttl)
+    repeat("host", Host(options).step)
 
 
 if __name__ == "__main__":

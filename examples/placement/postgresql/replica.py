@@ -1,4 +1,4 @@
-"""One replica of a segment follows its assignment: rules 3 and 4 of docs/placement.md.
+"""One replica of a segment follows its assignment: rules 2 to 4 of docs/placement.md.
 
 Invariant: a commit waits for every mirror in the primary's report. So a mirror enters `synchronous_standby_names`
 before it enters the report, and leaves the report first. This also fences a deposed primary: its successor was in
@@ -17,7 +17,7 @@ COPY_AFTER_SECONDS = 10
 
 
 class Replica:
-    """Each call of `follow` takes the next step. After an OSError the next call goes on."""
+    """Each call of `step` goes on from the present state, also after an OSError."""
 
     def __init__(self, gateway: Gateway, host: str, registered: int, segment: str, server: Server) -> None:
         self.gateway, self.host, self.registered, self.segment, self.server = gateway, host, registered, segment, server
@@ -28,8 +28,9 @@ class Replica:
         self.synchronous_from: str | None = None  # Primary: all commits after this WAL position have waited for them.
         self.streamed_at = 0.0  # Mirror: the time of its start, or of the last proof that it streams.
 
-    def follow(self, assignment: Item | None) -> None:
-        if assignment is None:
+    def step(self) -> None:
+        assignment = self.gateway.get(f"assignments/{self.host}/{self.segment}")
+        if assignment is None or assignment.mod_revision < self.registered:
             self.stop()
         elif assignment.value["role"] == "primary":
             self.lead(assignment)

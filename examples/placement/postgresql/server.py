@@ -14,7 +14,7 @@ SETTINGS = {
     "unix_socket_directories": "",
     "hot_standby": "off",  # A server that takes connections is a primary.
     "wal_keep_size": "1GB",  # A mirror that lags more needs a full copy.
-    "wal_sender_timeout": "5s",  # Commits wait this long for a silent mirror.
+    "wal_sender_timeout": "10s",  # Commits wait this long for a silent mirror.
     "wal_receiver_status_interval": "1s",
 }
 
@@ -70,7 +70,8 @@ class Server:
         """Copies the primary's data. The old data stay until the copy is complete."""
         self.stop()
         new = self.empty_folder()
-        run("pg_basebackup", "-w", "-D", new, "-d", connection(primary), "--checkpoint=fast")
+        source = f"{connection(primary)} options='-c wal_sender_timeout=1min'"  # No commit waits for a copy.
+        run("pg_basebackup", "-w", "-D", new, "-d", source, "--checkpoint=fast")
         self.replace_data(new)
 
     def empty_folder(self) -> Path:
