@@ -101,6 +101,7 @@ impl Swaps {
                 break;
             }
             if difference > self.most_difference(heavy, light)
+                || !self.survives_a_new_plan(draft, large, heavy, light)
                 || !draft.may_balance(large, light)
                 || !draft.may_balance(small, heavy)
             {
@@ -119,6 +120,15 @@ impl Swaps {
             self.slots[node as usize].retain(|&slot| draft.node_of[slot as usize] == node);
         }
         has_swapped
+    }
+
+    /// The large replica moves first, and a new plan can come before the small one does. Then the uneven counts must
+    /// complete the swap, or its first half must be a gain alone. Otherwise the next swap could take that half back.
+    fn survives_a_new_plan(&self, draft: &Draft, large: u32, heavy: u32, light: u32) -> bool {
+        let shard = draft.shard(large);
+        draft.node(heavy).total <= draft.node(light).total
+            || draft.count(shard.set, heavy) <= draft.count(shard.set, light)
+            || shard.bytes.map_or(0, i128::from) < self.deviation(heavy) - self.deviation(light)
     }
 
     /// Half of the gap would close it. A swap of nearly the whole gap would only exchange the two nodes' roles.

@@ -149,6 +149,23 @@ fn a_new_plan_completes_half_a_swap() {
 }
 
 #[test]
+fn swaps_end_although_a_new_plan_follows_each_step() {
+    let mut cluster =
+        Cluster::new(Rules { concurrent_moves: 1, rebalance: Rebalance::Replicas, ..Rules::default() }, "a1 a2");
+    for (number, (node, bytes)) in (0..).zip([("a1", 56), ("a1", 40), ("a2", 6), ("a2", 24), ("a1", 16)]) {
+        let id = cluster.put(number, node);
+        cluster.change_shard(id, |shard| shard.bytes = Some(bytes));
+    }
+    let has_ended = (0..30).any(|_| {
+        cluster.change_rules(|rules| rules.recoveries_per_node += 1);
+        let steps = cluster.steps();
+        steps.iter().for_each(|step| cluster.finish(step));
+        steps.is_empty()
+    });
+    assert!(has_ended);
+}
+
+#[test]
 fn primaries_pass_along_a_chain_without_a_copy() {
     let mut cluster = Cluster::new(Rules { rebalance: Rebalance::Primaries, ..Rules::default() }, "a1 b1 c1");
     (0..).zip(["a1 b1", "a1 b1", "b1 c1"]).for_each(|(number, nodes)| _ = cluster.put(number, nodes));
