@@ -4,7 +4,7 @@ use frontend::view::browser::{BrowseError, BrowseResult, Entry, Row, Table};
 use frontend::view::{Resource, Severity, Text};
 use uuid::Uuid;
 
-use super::{BROKERS, OFFLINE, OUT_OF_SYNC, PARTITIONS, TOPICS, denied, require_cluster};
+use super::{BROKERS, CLUSTER, OFFLINE, OUT_OF_SYNC, PARTITIONS, PLACEMENT, TOPICS, denied, require_cluster};
 use crate::explain::{broker_state, broker_subject};
 use crate::prepare::{Operation, Rights, TOPIC_RESOURCE};
 use crate::records::{NO_LEADER, PartitionRecord, RegisterBrokerRecord};
@@ -34,13 +34,15 @@ impl Health {
     }
 }
 
-/// One item of a collection.
+/// One item of a collection, without its grid.
 pub(crate) fn read(tables: Tables<'_>, rights: &Rights<'_>, collection: &str, name: &[u8]) -> BrowseResult<Entry> {
     let name = String::from_utf8_lossy(name);
     match collection {
         TOPICS => topic(tables, rights, &name),
         PARTITIONS | OFFLINE | OUT_OF_SYNC => partition(tables, rights, &name),
         BROKERS => require_cluster(rights).and_then(|()| broker(tables, &name)),
+        PLACEMENT if name == CLUSTER => require_cluster(rights).map(|()| Entry::of(cluster_row(tables))),
+        PLACEMENT => Err(BrowseError::not_found("cluster")),
         _ => Err(BrowseError::not_found("collection")),
     }
 }
@@ -62,6 +64,17 @@ pub(super) fn partition_row(topic: &str, partition: &PartitionRecord) -> Row {
 
 pub(super) fn broker_row(broker: &RegisterBrokerRecord) -> Row {
     row(view::broker(broker)).severity(broker.fenced.then_some(Severity::Warning))
+}
+
+/// The cluster with the switches of balancing. It has no figure of topics, which may be hidden from the caller.
+pub(super) fn cluster_row(tables: Tables<'_>) -> Row {
+    let settings = tables.balance().settings.assignments();
+    let with_setting = |row: Row, key: &'static str| {
+        row.field(key, settings.iter().find(|one| one.key == key).map(|one| one.value.as_str()))
+    };
+    ["rebalance", "heal"]
+        .into_iter()
+        .fold(Row::new(CLUSTER).field("brokers", tables.0.len(crate::tables::BROKERS)), with_setting)
 }
 
 /// The settings that were made for a topic, one `name=value` on each line. `None` if the caller may not describe them.

@@ -9,8 +9,8 @@ use frontend::view::browser::{BrowseError, BrowseResult, Listing, Query, Scan};
 use state::Work;
 use uuid::Uuid;
 
-use super::entries::{Health, broker_row, partition_row, settings_text, topic_row};
-use super::{BROKERS, OFFLINE, OUT_OF_SYNC, PARTITIONS, TOPICS, require_cluster};
+use super::entries::{Health, broker_row, cluster_row, partition_row, settings_text, topic_row};
+use super::{BROKERS, CLUSTER, OFFLINE, OUT_OF_SYNC, PARTITIONS, PLACEMENT, TOPICS, require_cluster};
 use crate::prepare::{Operation, Rights};
 use crate::records::PartitionRecord;
 use crate::tables::{self, TOPIC_NAMES, Tables, partition_key, read_row};
@@ -26,6 +26,7 @@ const ROW_BYTES: usize = 256;
 pub(crate) fn list(tables: Tables<'_>, rights: &Rights<'_>, collection: &str, asked: &Query) -> BrowseResult<Listing> {
     let only = match collection {
         BROKERS => return require_cluster(rights).map(|()| brokers(tables, asked)),
+        PLACEMENT => return require_cluster(rights).map(|()| cluster(tables, asked)),
         TOPICS | PARTITIONS => None,
         OFFLINE => Some(Health::Offline),
         OUT_OF_SYNC => Some(Health::UnderReplicated),
@@ -64,6 +65,12 @@ fn conceal(tables: Tables<'_>, rights: &Rights<'_>, cursor: Vec<u8>) -> Vec<u8> 
     }
     let position = tables.0.count(TOPIC_NAMES, Unbounded, Excluded(topic)) as u64;
     [&[POSITION][..], &position.to_be_bytes()].concat()
+}
+
+fn cluster(tables: Tables<'_>, query: &Query) -> Listing {
+    let mut scan = Scan::new(query);
+    _ = scan.offer_at(CLUSTER.as_bytes(), CLUSTER.as_bytes(), &[], |_| cluster_row(tables));
+    scan.finish()
 }
 
 fn brokers(tables: Tables<'_>, query: &Query) -> Listing {

@@ -1,6 +1,7 @@
-//! Browsing of topics, partitions and brokers for the console, with the users and ACLs of the port. Changes nothing.
+//! Browsing of topics, partitions, brokers and their placement for the console, with the users and ACLs of the port. Changes nothing.
 
 pub(crate) mod entries;
+pub(crate) mod grid;
 pub(crate) mod lists;
 mod login;
 
@@ -21,6 +22,9 @@ const PARTITIONS: &str = "partitions";
 const OFFLINE: &str = "offline_partitions";
 const OUT_OF_SYNC: &str = "under_replicated_partitions";
 const BROKERS: &str = "brokers";
+const PLACEMENT: &str = "placement";
+/// The only item of [`PLACEMENT`].
+const CLUSTER: &str = "cluster";
 
 const COLLECTIONS: &[Collection] = &[
     Collection { has_values: true, ..Collection::new(TOPICS, Text::new("Topics", "主题")) },
@@ -28,6 +32,7 @@ const COLLECTIONS: &[Collection] = &[
     Collection::new(OFFLINE, Text::new("Offline partitions", "离线分区")),
     Collection::new(OUT_OF_SYNC, Text::new("Under-replicated partitions", "副本未同步的分区")),
     Collection::new(BROKERS, Text::new("Brokers", "Broker")),
+    Collection::new(PLACEMENT, Text::new("Placement", "副本分布")),
 ];
 
 /// The browser of one member.
@@ -59,7 +64,14 @@ impl Browser for KafkaBrowser {
     fn read(&self, caller: &Caller, collection: &str, name: &[u8]) -> BrowseResult<Entry> {
         let view = readable_state(&self.0.member)?;
         let rights = login::rights(&self.0, Tables(&view), caller)?;
-        entries::read(Tables(&view), &rights, collection, name)
+        let (tables, observed) = (Tables(&view), || self.0.balance.observed());
+        let entry = entries::read(tables, &rights, collection, name)?;
+        let grid = match collection {
+            TOPICS => grid::of_topic(tables, &rights, &String::from_utf8_lossy(name), &observed()),
+            PLACEMENT => Some(grid::of_cluster(tables, &rights, &observed())),
+            _ => None,
+        };
+        Ok(Entry { grid, ..entry })
     }
 }
 

@@ -1,14 +1,17 @@
 //! The lists and entries of the console after real decisions, with ACLs and with 100,000 partitions.
 
-use frontend::view::browser::{BrowseErrorKind, Entry, Listing, Query, Search};
+use frontend::view::browser::{BrowseErrorKind, Entry, Listing, Query, ReplicaState, Search};
 use frontend::view::{Severity, Value};
 use state::{LeaseId, Work};
 
 use super::*;
+use crate::balance::Observed;
 use crate::browser::entries::read;
+use crate::browser::grid;
 use crate::browser::lists::list;
 use crate::labels::LABELS;
 use crate::tables::{PARTITIONS, TOPIC_NAMES, partition_key, row_value};
+use crate::testing::requests::reassign;
 
 const ALLOW: i8 = 3;
 
@@ -95,6 +98,33 @@ fn a_fenced_broker_shows_in_its_partitions_and_all_fields_have_labels() {
 }
 
 #[test]
+fn the_grid_has_each_reassignment_and_the_reason_for_each_lost_replica() {
+    let mut leader = three_brokers();
+    leader.create("calm", &[2, 3], &[]);
+    leader.create("lost", &[2, 1], &[]);
+    leader.create("moving", &[2, 1], &[]);
+    leader.kill(1);
+    leader.ask(&reassign("moving", 0, Some(&[2, 3])));
+    let grid = grid::of_cluster(leader.tables(), &Rights::unlimited(), &Observed::default());
+    let [moving, lost, calm] = &grid.shards[..] else { panic!("{grid:?}") };
+    assert_eq!([&moving.set, &lost.set, &calm.set], ["moving", "lost", "calm"]);
+    let [step] = &moving.moves[..] else { panic!("{moving:?}") };
+    assert_eq!((step.from.as_deref(), step.to.as_deref(), moving.unplaced), (Some("1"), Some("3"), 0));
+    assert!(lost.replicas.iter().map(|replica| replica.state).eq([ReplicaState::Primary, ReplicaState::Offline]));
+    assert!(
+        lost.unplaced == 1 && lost.reason.as_ref().is_some_and(|text| text.starts_with("Healing is off")),
+        "{lost:?}"
+    );
+    assert_eq!((&calm.reason, grid.unsettled_count), (&None, 2));
+    assert_eq!(grid.nodes[1].fields.get("leaders"), Some(&Value::from(3_u64)));
+    let cluster = leader.entry("placement", "cluster");
+    assert_eq!(cluster.fields.get("heal"), Some(&Value::from("off")));
+    for (name, _) in grid.nodes[0].fields.iter().chain(cluster.fields.iter()) {
+        assert!(LABELS.field(name).is_some(), "{name}");
+    }
+}
+
+#[test]
 fn acls_hide_topics_also_from_cursors_and_counts() {
     let rules = Rules { authorization: Some(true), super_users: Some("User:admin".into()), ..Rules::default() };
     let mut leader = Leader::new(rules.clone(), CLUSTER);
@@ -120,6 +150,9 @@ fn acls_hide_topics_also_from_cursors_and_counts() {
         assert_eq!(error.kind, BrowseErrorKind::NotAllowed, "{collection} {name}");
     }
     assert!(read(leader.tables(), &eve, "topics", b"visible").is_ok());
+    assert_eq!(read(leader.tables(), &eve, "placement", b"cluster").unwrap_err().kind, BrowseErrorKind::NotAllowed);
+    assert_eq!(grid::of_topic(leader.tables(), &eve, "visible", &Observed::default()), None);
+    assert_eq!(grid::of_cluster(leader.tables(), &eve, &Observed::default()).shard_count, 1);
 }
 
 #[test]
