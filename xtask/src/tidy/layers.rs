@@ -28,7 +28,7 @@ const LAYERS: [Layer; 7] = [
     Layer { folder: "protocols", may_use: &["frame", "formats", "core/node", "core/state"] },
     Layer { folder: "services", may_use: &["protocols", "frame", "core/node", "core/state"] },
     Layer { folder: "conclave", may_use: &["services", "protocols", "frame", "core/node", "core/backup"] },
-    Layer { folder: "testing", may_use: &["core", "protocols"] },
+    Layer { folder: "testing", may_use: &["core", "protocols", "services"] },
 ];
 
 /// The most dependencies from outside of a small crate.
