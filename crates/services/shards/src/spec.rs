@@ -136,7 +136,11 @@ impl Spec {
         }
         let (low, high) = (self.rules.disk_low_percent, self.rules.disk_high_percent);
         if low > high {
-            return Err(format!("`disk_low` is {low}, but it must not be above `disk_high`, which is {high}"));
+            let Rules { disk_low_percent, disk_high_percent, .. } = Rules::default();
+            return Err(format!(
+                "`disk_low` is {low} and `disk_high` is {high}, but the first must not be higher: \
+                 set both, because they are {disk_low_percent} and {disk_high_percent} by default"
+            ));
         }
         let named = self.pin.keys().map(|shard| ("pin", shard));
         for (field, shard) in named.chain(self.promote.keys().map(|shard| ("promote", shard))) {
@@ -235,6 +239,9 @@ fn choice<T: Copy>(field: &Field<'_>, choices: &[(&str, T)]) -> Result<T, String
 fn milliseconds(field: &Field<'_>) -> Result<u64, String> {
     let read = |text: &str| {
         let (mut rest, mut sum) = (text.trim(), None);
+        if rest == "0" {
+            return Some(0);
+        }
         while !rest.is_empty() {
             let (digits, tail) = rest.split_at(rest.find(|letter: char| !letter.is_ascii_digit())?);
             let (unit, tail) = tail.split_at(tail.find(|letter: char| letter.is_ascii_digit()).unwrap_or(tail.len()));
@@ -270,7 +277,7 @@ mod tests {
         let text = "\u{feff}{\"shards\":{\"a\":1},\r\n\"stateful\":false,\"rebalance\":\" None\",\"require\":{\"disk\":\"ssd\"}}\r\n";
         let rules = Spec::parse(text.as_bytes()).unwrap().rules;
         assert_eq!((rules.rebalance, &rules.require["disk"]), (Rebalance::None, &vec!["ssd".to_owned()]));
-        for (delay, expected) in [("0s", 0), ("250ms", 250), (" 2 M", 120_000), ("1h0m30s", 3_630_000)] {
+        for (delay, expected) in [("0s", 0), ("0", 0), ("250ms", 250), (" 2 M", 120_000), ("1h0m30s", 3_630_000)] {
             assert_eq!(parse(&format!(r#""delay":"{delay}""#)).unwrap().rules.delay_milliseconds, Some(expected));
         }
     }

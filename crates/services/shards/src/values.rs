@@ -201,6 +201,9 @@ pub struct Status {
     pub error: Option<String>,
     /// Workers that get no replicas, each with the reason. It lists 100 at most.
     pub ignored: BTreeMap<String, String>,
+    /// The first shard whose key a client has deleted or damaged beyond repair, with the remedy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub damaged: Option<String>,
     /// Workers that hold replicas and are not registered, each with the start of its delay in Unix milliseconds.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub absent: BTreeMap<String, u64>,

@@ -21,6 +21,9 @@ use crate::keys::Key;
 use crate::spec::Promotion;
 use crate::values::{self, Assignment, Report, Role, Shard};
 
+/// One transaction deletes so many stray reports of a shard.
+const STRAY_REPORTS: usize = 16;
+
 /// All that the rules read, at one revision.
 #[derive(Clone, Copy)]
 pub(super) struct Facts<'a> {
@@ -325,7 +328,7 @@ impl<'a> Draft<'a> {
     }
 
     /// Whether the worker's present process has reported this role in the present epoch.
-    pub(super) fn has_answered(&self, worker: &str, role: Role) -> bool {
+    fn has_answered(&self, worker: &str, role: Role) -> bool {
         !self.facts.has_reports || (self.has_reported(worker, role) && self.is_report_fresh(worker))
     }
 
@@ -353,6 +356,13 @@ impl<'a> Draft<'a> {
         assignees.filter(|worker| !has(&self.shard.replicas, worker) && !has(&self.shard.dropping, worker))
     }
 
+    /// Reports without an assignment. They are deleted, so that they fill neither the store nor the leader's memory.
+    fn strays(&self) -> impl Iterator<Item = &Holder> {
+        let is_stray = |holder: &&Holder| holder.report.is_some() && !holder.is_listed;
+        let strays = self.facts.entry.holders.iter().filter(is_stray);
+        strays.filter(|holder| !has(&self.shard.replicas, &holder.worker)).take(STRAY_REPORTS)
+    }
+
     /// Whether the shard needs no key: it has never had a worker, or it is removed and all workers have dropped it.
     fn is_blank(&self) -> bool {
         let is_unused = self.shard.replicas.is_empty() && self.shard.dropping.is_empty();
@@ -366,7 +376,10 @@ impl<'a> Draft<'a> {
         } else {
             self.facts.entry.value() == Some(&self.shard)
         };
-        !is_stored || self.outdated().next().is_some() || self.finished().next().is_some()
+        !is_stored
+            || self.outdated().next().is_some()
+            || self.finished().next().is_some()
+            || self.strays().next().is_some()
     }
 
     /// The transaction that stores this draft. The caller adds the compare of `accepted`.
@@ -379,6 +392,10 @@ impl<'a> Draft<'a> {
         let mut transaction = Transaction { compares: self.compares(group, shard), ..Transaction::default() };
         if self.is_blank() && self.facts.entry.key.is_some() {
             transaction.deletes.push(Key::Shard(shard).path(group));
+        } else if let Some(stray) = self.strays().next().filter(|_| self.is_blank()) {
+            // With this compare a commit always changes a key, so the watch brings its revision.
+            let revision = mod_revision(stray.report.as_ref());
+            transaction.compares.push(Compare::ModRevision { key: report(&stray.worker), revision });
         } else {
             transaction.puts.push((Key::Shard(shard).path(group), values::encode(&self.shard)));
         }
@@ -387,6 +404,7 @@ impl<'a> Draft<'a> {
             transaction.puts.push((assignment(worker), values::encode(&value)));
         }
         transaction.deletes.extend(self.finished().flat_map(|worker| [assignment(worker), report(worker)]));
+        transaction.deletes.extend(self.strays().map(|stray| report(&stray.worker)));
         // A report about an earlier replica on the same worker says nothing about the new one.
         let added = replicas.iter().filter(|worker| !has(&self.before.replicas, worker));
         let known = added.filter(|worker| self.facts.entry.holder(worker).is_some());

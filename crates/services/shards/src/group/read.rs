@@ -224,10 +224,9 @@ impl Group {
         let Some(mut explanation) = self.planner.explain(id, now_milliseconds) else {
             return Some(plain([format!("The spec has removed {name}.")].into_iter().chain(waits).collect()));
         };
-        // The planner counts a successor as the primary, and a primary as in sync only after its report.
+        // The planner counts a successor as the primary.
         explanation.primary = stored.primary.clone().filter(|_| !draft.has_new_epoch());
         explanation.epoch = Some(stored.epoch).filter(|&epoch| epoch > 0);
-        explanation.in_sync = draft.shard.in_sync.iter().filter(|it| self.workers.is_registered(it)).cloned().collect();
         let summary = waits.first().filter(|_| draft.shard.releasing.is_some()).cloned();
         let summary = summary.unwrap_or_else(|| explanation.summary());
         explanation.notes.splice(0..0, waits);

@@ -149,9 +149,8 @@ impl Group {
         let shard = &draft.shard;
         let node = |worker: &String| -> Option<NodeId> { self.planner.node_id(worker) };
         let replica = |worker: &String| {
-            // Secondaries and hand-overs wait until the primary has reported its epoch.
-            let is_starting = shard.primary.as_ref() == Some(worker) && !draft.has_answered(worker, Role::Primary);
-            let is_in_sync = has(&shard.in_sync, worker) && !is_starting;
+            // A promoted replica is in sync before its report. Otherwise it would be the first that the planner gives up.
+            let is_in_sync = has(&shard.in_sync, worker);
             Some(Replica { node: node(worker)?, is_in_sync, is_leaving: has(&shard.leaving, worker), is_failed: false })
         };
         let pin = self.spec().filter(|spec| !spec.pin.is_empty()).and_then(|spec| spec.pin.get(&self.shard_name(id)));

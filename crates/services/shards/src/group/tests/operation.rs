@@ -185,6 +185,30 @@ fn a_move_is_not_settled_before_the_primary_lists_the_new_replica() {
 }
 
 #[test]
+fn fewer_replicas_cause_no_endless_hand_overs() {
+    let spec = |n| format!(r#"{{"shards":{{"s":2}},"stateful":true,"replicas":{n},"rebalance":"replicas"}}"#);
+    let mut world = settled(&spec(1), &["a1"]);
+    world.join("b1");
+    for replicas in [2, 1] {
+        world.store.put(Key::Spec, &spec(replicas));
+        world.settle();
+    }
+    assert_eq!(world.loads(), [(1, 1); 2]);
+}
+
+#[test]
+fn reports_without_an_assignment_are_deleted() {
+    let mut world = World::one_shard(&["a1"]);
+    let (before, keys) = (world.shard(), world.store.rows.len());
+    for number in 0..20 {
+        world.store.put(Key::Report { worker: &format!("x{number}"), shard: SHARD }, "{}");
+        world.store.put(Key::Report { worker: "a1", shard: &format!("stray-{number}") }, "{}");
+    }
+    world.run();
+    assert_eq!((world.shard(), world.store.rows.len(), world.leader.group.entries.len()), (before, keys, 1));
+}
+
+#[test]
 fn a_move_ends_with_its_lost_target() {
     let mut world = World::one_shard(&["a1"]);
     world.join("b1");

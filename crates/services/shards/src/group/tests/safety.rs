@@ -230,7 +230,8 @@ fn a_deleted_shard_key_starts_no_second_primary() {
     world.store.put(Key::Shard(SHARD), r#"{"epoch":1,"primary":"x/y","replicas":["x/y"],"in_sync":[]}"#);
     world.run();
     assert_eq!((world.role("a1"), world.role("b1")), (Some(Role::Secondary), Some(Role::Secondary)));
-    assert!(world.status().error.unwrap().starts_with("`shards/s-0` is deleted or damaged"));
+    assert_eq!(world.status().error, None, "the spec is not refused");
+    assert!(world.status().damaged.unwrap().starts_with("`shards/s-0` is deleted or damaged"));
 }
 
 #[test]
