@@ -202,7 +202,10 @@ impl Supervisor {
             match async { self.listen(self.open().await?, member).await }.await {
                 Ok(None) => self.until_ready(member).await,
                 Ok(Some(serving)) => {
-                    info!("serving {} clients", self.component.title());
+                    match self.component {
+                        Component::Protocol(front_end) => info!("serving {} clients", front_end.title()),
+                        Component::Service(service) => info!("{} runs again", service.name()),
+                    }
                     return serving;
                 }
                 Err(error) if !std::mem::replace(&mut is_logged, true) => {

@@ -114,3 +114,21 @@ async fn a_protocol_that_blocks_its_threads_stops_no_other_protocol_no_probe_and
     wait("its health", || solo.get("/health").expect("it answers").starts_with("HTTP/1.0 200"));
     assert!(solo.stop().success());
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_service_starts_again_after_a_panic_and_has_a_row_only_while_it_is_in_use() {
+    let mut solo = started();
+    let is_listed = |solo: &SingleMember| solo.get("/view").expect("it answers").contains(r#""name":"placement""#);
+    assert!(!is_listed(&solo));
+    arm(&solo, "placement:serving");
+    wait("the restart", || solo.log().contains("the server for placement failed"));
+    assert_eq!(["placement", "etcd"].map(|name| solo.metric("protocol_panics_total", name)), [1, 0]);
+
+    let mut client = Client::connect([&solo.addresses[ETCD]], None).await.unwrap();
+    client.put("/conclave/placement/g/spec", r#"{"shards":{"job":2},"stateful":false}"#, None).await.unwrap();
+    let gauge = "conclave_placement_shards_without_primary{group=\"g\"} 2";
+    wait("the status", || solo.get("/metrics/placement").expect("it answers").contains(gauge));
+    wait("the row", || is_listed(&solo));
+    drop(client);
+    assert!(solo.stop().success());
+}
