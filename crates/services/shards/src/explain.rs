@@ -1,6 +1,7 @@
 //! Answers to `conclave why placement`, `placement/GROUP` and `placement/GROUP/SHARD`, from any member's state. Changes nothing.
 
 use std::ops::ControlFlow::{Break, Continue};
+use std::sync::{Mutex, PoisonError};
 
 use etcd::local;
 use frontend::{Explanation, SubjectForm, UnknownSubject};
@@ -8,6 +9,7 @@ use state::State;
 
 use crate::group::Limits;
 use crate::keys::{self, Key};
+use crate::spec::Spec;
 use crate::store;
 use crate::values::{Counts, Shard, Status, decode};
 
@@ -75,6 +77,7 @@ fn group(state: &State, name: &str) -> Vec<String> {
         ));
         lines.extend(store::get(state, name, Key::Accepted).map(|_| "The last good spec stays in force.".to_owned()));
     }
+    lines.extend(status.damaged.as_ref().map(|damage| format!("{damage}.")));
     lines.extend(progress(&status.counts));
     let absent: Vec<&str> = status.absent.keys().take(LISTED).map(String::as_str).collect();
     if !absent.is_empty() {
@@ -83,8 +86,9 @@ fn group(state: &State, name: &str) -> Vec<String> {
     }
     lines.extend(status.ignored.iter().take(LISTED).map(|(worker, reason)| format!("{worker} is ignored: {reason}.")));
     if status.counts.missing_replicas > 0 || status.counts.without_primary > 0 {
-        let shard = worst_shard(state, name).unwrap_or_else(|| "SHARD".to_owned());
-        lines.push(format!("See: conclave why placement/{name}/{shard}"));
+        let first = || accepted(state, name)?.shards.keys().next().map(|set| keys::shard_name(set, 0));
+        let shard = worst_shard(state, name).or_else(first);
+        lines.extend(shard.map(|shard| format!("See: conclave why placement/{name}/{shard}")));
     }
     lines
 }
@@ -119,15 +123,30 @@ fn worst_shard(state: &State, group: &str) -> Option<String> {
     worst.map(|(_, name)| name)
 }
 
+fn accepted(state: &State, group: &str) -> Option<Spec> {
+    Spec::parse(store::get(state, group, Key::Accepted)?.value()).ok()
+}
+
+/// The deciders need the load of every worker, so this takes time and memory for all shards of the group.
 fn shard(state: &State, group: &str, name: &str, now: u64) -> Result<Vec<String>, UnknownSubject> {
+    /// Held while a large group is in memory, so that concurrent questions do not multiply it.
+    static LOADING: Mutex<()> = Mutex::new(());
+
+    let (spec, unknown) = (accepted(state, group), || UnknownSubject::NotFound(format!("shard {name} of {group}")));
+    if !spec.as_ref().is_some_and(|spec| spec.has_shard(name)) && store::get(state, group, Key::Shard(name)).is_none() {
+        return Err(unknown());
+    }
+    let replicas = spec.as_ref().map_or(0, Spec::replica_count);
     let is_large = local::count(state, keys::prefix(group).as_bytes()) > READ_KEYS;
+    let _turn =
+        (is_large || replicas > READ_KEYS as u64).then(|| LOADING.lock().unwrap_or_else(PoisonError::into_inner));
     let loaded = if is_large {
         store::load_routing(state, group, now)
     } else {
         store::load(state, group, Limits::default(), now)
     };
     let explanation = loaded.and_then(|loaded| loaded.explain(name, now));
-    let mut lines = explanation.ok_or_else(|| UnknownSubject::NotFound(format!("shard {name} of {group}")))?.lines;
+    let mut lines = explanation.ok_or_else(unknown)?.lines;
     lines.extend(is_large.then(|| "The group is large, so this answer leaves out the workers' reports.".to_owned()));
     Ok(lines)
 }

@@ -294,6 +294,8 @@ async fn why_lists_the_groups_and_explains_a_group_and_a_shard() {
     for part in ["1 shard on 1 worker", "is refused: ", "stays in force", "See: conclave why placement/g/job-0"] {
         assert!(group.contains(part), "{group}");
     }
+    member.until_status("g-2", |status| status.counts.without_primary == 1).await;
+    assert!(member.why("g-2").unwrap().ends_with("See: conclave why placement/g-2/job-0"), "it has no key of a shard");
     assert!(member.why("g/job-0").unwrap().starts_with("job-0 has "));
     assert_eq!(member.why("g/job-1"), Err(UnknownSubject::NotFound("shard job-1 of g".to_owned())));
     assert_eq!(member.why("workers-only"), Err(UnknownSubject::NotFound("group workers-only".to_owned())));
