@@ -237,9 +237,11 @@ impl Balancer {
 
     fn notes(&self, obstacle: Option<&str>) -> Vec<String> {
         let balance = obstacle.filter(|_| self.model.balances());
+        let drain = obstacle.filter(|_| self.is_draining() && balance.is_none());
         let healing = self.model.healing_obstacle().filter(|_| self.model.balance.settings.heal);
         let refusal = self.holds.values().next();
         let notes = [
+            drain.map(|obstacle| format!("The drain may have to wait, because {obstacle}.")),
             balance.map(|obstacle| format!("Moves for balance wait, because {obstacle}.")),
             healing.map(|obstacle| {
                 format!("Healing waits, because {obstacle}. Drain the brokers that are lost for good.")

@@ -10,7 +10,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::json::{
     BrokerChoice, DRAIN_PATH, NewBroker, PLAN_PATH, PlanRequest, RUN_PATH, SETTINGS_PATH, STATUS_PATH, STOP_PATH,
@@ -20,6 +20,9 @@ use super::text;
 
 /// The time between two requests of `--wait`.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The further wait for the active controller, once another member has answered.
+const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// `--wait` outlasts elections, and gives up when no member has answered for this long.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -61,7 +64,7 @@ enum KafkaCommand {
 enum BalanceAction {
     /// Shows the settings, the load of each broker, and the moves under way
     Status,
-    /// Changes settings. They are stored in the ensemble, and apply to moves under way
+    /// Changes settings. They are stored in the ensemble. A new throttle applies to moves under way
     #[command(after_help = SETTINGS_HELP)]
     Set {
         /// A setting and its value, such as rebalance=new_brokers
@@ -83,7 +86,7 @@ enum BalanceAction {
         #[arg(long)]
         wait: bool,
     },
-    /// Cancels the moves that Conclave started. None starts until `run`, `drain`, or a value for rebalance or heal
+    /// Cancels the moves that Conclave started. None starts until `run`, `drain`, or a `set` that turns rebalance or heal on
     Stop,
 }
 
@@ -173,15 +176,17 @@ struct Controller {
 }
 
 impl Controller {
-    /// Asks all members at once, so that one that hangs delays nothing.
+    /// Asks all members at once, so that one that hangs does not hold up the command.
     async fn find(members: Arc<dyn AdminClient>) -> Result<(Controller, Status), CommandError> {
         let mut requests = JoinSet::new();
         for name in members.members() {
             let controller = Controller { members: Arc::clone(&members), name };
             requests.spawn(async move { (controller.request::<Status>(STATUS_PATH, None).await, controller) });
         }
-        let (mut other, mut errors) = (None, Vec::new());
-        while let Some(answered) = requests.join_next().await {
+        let (mut other, mut errors): (Option<(Controller, Status)>, _) = (None, Vec::new());
+        loop {
+            let patience = if other.is_some() { CONTROLLER_TIMEOUT } else { Duration::MAX };
+            let Ok(Some(answered)) = timeout(patience, requests.join_next()).await else { break };
             match answered.expect("a request does not panic and is not cancelled") {
                 (Ok(status), controller) if status.is_active_controller => return Ok((controller, status)),
                 (Ok(status), controller) => other = other.or(Some((controller, status))),

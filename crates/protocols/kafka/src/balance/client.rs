@@ -16,6 +16,7 @@ use ring::rand::{SecureRandom as _, SystemRandom};
 use tls::{Connector, MaybeTls};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
+use tokio::task::spawn_blocking;
 
 use crate::auth::sasl::client::{ScramClient, plain_message};
 use crate::auth::sasl::{MECHANISMS, Mechanism};
@@ -141,7 +142,7 @@ impl Login {
         let client = ScramClient::new(hash, &self.user, &STANDARD.encode(nonce));
         let challenge = send_token(stream, client.first_message()).await?;
         let password = self.password.clone();
-        let answered = tokio::task::spawn_blocking(move || client.answer(&password, &challenge)).await?;
+        let answered = spawn_blocking(move || client.answer(&password, &challenge)).await?;
         let (answer, proof) = answered.map_err(anyhow::Error::msg)?;
         ensure!(proof.is_in(&send_token(stream, answer).await?), "the broker's SCRAM signature is wrong");
         Ok(())
@@ -155,7 +156,11 @@ async fn send_token(stream: &mut MaybeTls, token: String) -> anyhow::Result<Byte
 }
 
 /// Sends a request and reads its response.
-async fn exchange<R: Request>(stream: &mut MaybeTls, request: &R, version: i16) -> anyhow::Result<R::Response> {
+async fn exchange<R: Request<Response: Send + 'static>>(
+    stream: &mut MaybeTls,
+    request: &R,
+    version: i16,
+) -> anyhow::Result<R::Response> {
     let header = RequestHeader::default()
         .with_request_api_key(R::KEY)
         .with_request_api_version(version)
@@ -175,5 +180,5 @@ async fn exchange<R: Request>(stream: &mut MaybeTls, request: &R, version: i16) 
     ensure!(response.len() == length as usize, "the connection closed within the response");
     let mut response = Bytes::from(response);
     ResponseHeader::decode(&mut response, R::Response::header_version(version))?;
-    decode(&response, version).context("invalid response")
+    spawn_blocking(move || decode(&response, version)).await?.context("invalid response")
 }

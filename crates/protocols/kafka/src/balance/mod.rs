@@ -41,7 +41,7 @@ pub(crate) use self::routes::{changing_routes, reading_routes};
 use self::sizes::Sizes;
 pub(crate) use self::status::moves_under_way;
 
-/// The statuses and dry runs that are made at a time.
+/// The statuses that are made at a time, and the dry runs.
 const PARALLEL_SCANS: usize = 2;
 
 /// The part of balancing that is in the memory of one member.
@@ -52,6 +52,8 @@ pub(crate) struct Balancing {
     started: (Instant, Duration),
     observed: Mutex<Observed>,
     scans: Arc<Semaphore>,
+    /// Dry runs have their own turns, so that they never delay a `balance stop`.
+    dry_runs: Arc<Semaphore>,
 }
 
 /// The observations of the active controller. Other members have none.
@@ -85,6 +87,7 @@ impl Balancing {
             started: (Instant::now(), SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default()),
             observed: Mutex::new(observed),
             scans: Arc::new(Semaphore::new(PARALLEL_SCANS)),
+            dry_runs: Arc::new(Semaphore::new(PARALLEL_SCANS)),
         }
     }
 

@@ -24,6 +24,8 @@ pub(super) struct Model {
     pub(super) absent_since: BTreeMap<i32, u64>,
     sets: BTreeMap<Uuid, SetId>,
     topics: BTreeMap<SetId, Uuid>,
+    /// Whether `exclude_topics` names a topic. The list may be long, so it is searched once for each topic.
+    exclusions: BTreeMap<Uuid, bool>,
     now_milliseconds: u64,
 }
 
@@ -69,6 +71,9 @@ impl Model {
     ) -> bool {
         let mut has_changed = balance.draining != self.balance.draining
             || balance.settings.exclude_topics != self.balance.settings.exclude_topics;
+        if has_changed {
+            self.exclusions.clear();
+        }
         (self.balance, self.now_milliseconds) = (balance, now_milliseconds);
         let mut records: BTreeMap<_, _> = self.brokers.keys().map(|&id| (id, None)).collect();
         records.extend(registered.into_iter().map(|record| (record.broker_id, Some(record))));
@@ -239,7 +244,7 @@ impl Model {
                 || wanted.is_none()
                 || is_reassigning(partition)
                 || partition.leader == NO_LEADER
-                || self.balance.settings.excludes(name),
+                || *self.exclusions.entry(partition.topic_id).or_insert_with(|| self.balance.settings.excludes(name)),
             pin: Vec::new(),
         };
         let set = *self.sets.entry(partition.topic_id).or_insert_with(|| self.planner.put_set(name));
@@ -252,6 +257,7 @@ impl Model {
     pub(super) fn remove_topic(&mut self, topic: Uuid) {
         if let Some(set) = self.sets.remove(&topic) {
             self.topics.remove(&set);
+            self.exclusions.remove(&topic);
             self.planner.remove_set(set);
         }
     }

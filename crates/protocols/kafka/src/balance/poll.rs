@@ -43,7 +43,12 @@ pub(super) async fn ask_brokers(shared: &Arc<Shared>) {
         due.retain(|broker| !broker.fenced && asked.insert((broker.broker_id, broker.broker_epoch)));
         if !due.is_empty() {
             let outcomes = ask_all(shared, due).await;
-            publish(shared, outcomes);
+            // Sizes may be large, and this task also fences brokers. So other threads build the new ones and free the old ones.
+            let (merging, old) = (Arc::clone(shared), shared.balance.observed());
+            if let Ok(sizes) = spawn_blocking(move || merge(&merging, outcomes)).await {
+                shared.balance.publish_sizes(sizes);
+            }
+            spawn_blocking(move || drop(old));
         }
         sleep(CHECK_INTERVAL).await;
     }
@@ -64,7 +69,10 @@ async fn ask_all(shared: &Arc<Shared>, brokers: Vec<RegisterBrokerRecord>) -> BT
         requests.spawn(async move {
             let _permit = permits.acquire().await;
             let outcome = match timeout(ANSWER_TIMEOUT, client.describe_log_dirs(&broker)).await {
-                Ok(Ok(response)) => Ok(LogDirs::new(&response, shared.balance.now_milliseconds())),
+                Ok(Ok(response)) => {
+                    let now = shared.balance.now_milliseconds();
+                    spawn_blocking(move || LogDirs::new(&response, now)).await.map_err(|error| error.to_string())
+                }
                 Ok(Err(error)) => Err(format!("{error:#}")),
                 Err(_) => Err(format!("DescribeLogDirs timed out after {ANSWER_TIMEOUT:?}")),
             };
@@ -75,7 +83,7 @@ async fn ask_all(shared: &Arc<Shared>, brokers: Vec<RegisterBrokerRecord>) -> BT
 }
 
 /// All answers of a round take effect together, so that no plan favours the brokers that answer first.
-fn publish(shared: &Shared, outcomes: BTreeMap<i32, Result<LogDirs, String>>) {
+fn merge(shared: &Shared, outcomes: BTreeMap<i32, Result<LogDirs, String>>) -> Sizes {
     let observed = shared.balance.observed();
     let mut sizes = Sizes::clone(&observed.sizes);
     for (broker, outcome) in outcomes {
@@ -93,5 +101,5 @@ fn publish(shared: &Shared, outcomes: BTreeMap<i32, Result<LogDirs, String>>) {
     let moves = moves_under_way(tables)
         .filter_map(|moving| Some((moving.topic, tables.partition(moving.topic_id, moving.partition)?, moving.to)));
     sizes.track_lags(moves, observed.now_milliseconds);
-    shared.balance.publish_sizes(sizes);
+    sizes
 }

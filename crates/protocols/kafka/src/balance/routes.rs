@@ -10,7 +10,7 @@ use axum::http::StatusCode;
 use axum::response::Json;
 use axum::routing::{get, post};
 use serde_json::Value;
-use tokio::sync::oneshot;
+use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 
 use super::driver::explained;
@@ -55,7 +55,8 @@ async fn status(State(shared): State<Arc<Shared>>) -> Answer<Status> {
     let is_current = current.is_some();
     let view = current.unwrap_or_else(|| shared.member.view());
     let (observed, is_active) = (shared.balance.observed(), is_current && shared.is_active());
-    let mut status = scan(&shared, move || super::status::status(Tables(&view), &observed, is_active)).await?;
+    let mut status =
+        scan(&shared.balance.scans, move || super::status::status(Tables(&view), &observed, is_active)).await?;
     if !is_current {
         status.settled = false;
         status.notes.insert(0, "No leader has confirmed this state, so it may be old.".to_owned());
@@ -64,12 +65,15 @@ async fn status(State(shared): State<Arc<Shared>>) -> Answer<Status> {
 }
 
 async fn plan(State(shared): State<Arc<Shared>>, Json(request): Json<PlanRequest>) -> Answer<Plan> {
+    let view = shared.member.barrier().await.map_err(|error| unavailable(&error.to_string()))?;
+    if Tables(&view).quorum().is_none() {
+        return Err(refused("there is nothing to plan: no broker has connected yet"));
+    }
     if shared.settings.broker_client.listener.is_some() && !shared.is_active() {
         return Err(unavailable("only the active controller knows the sizes for a plan: ask that member"));
     }
-    let view = shared.member.barrier().await.map_err(|error| unavailable(&error.to_string()))?;
     let observed = shared.balance.observed();
-    let plan = scan(&shared, move || dry_run::plan(Tables(&view), &observed, &request)).await?;
+    let plan = scan(&shared.balance.dry_runs, move || dry_run::plan(Tables(&view), &observed, &request)).await?;
     plan.map(Json).map_err(|reason| refused(&reason))
 }
 
@@ -95,7 +99,7 @@ async fn undrain(shared: State<Arc<Shared>>, Json(BrokerChoice { broker }): Json
 /// Refuses a mistyped ID. The leader does not, because it would have to read all partitions.
 async fn check_known(shared: &Shared, broker: i32) -> Result<(), (StatusCode, String)> {
     let view = shared.member.barrier().await.map_err(|error| unavailable(&error.to_string()))?;
-    let is_known = scan(shared, move || {
+    let is_known = scan(&shared.balance.scans, move || {
         let tables = Tables(&view);
         tables.broker(broker).is_some()
             || tables.balance().is_draining(broker)
@@ -117,13 +121,11 @@ async fn order(shared: State<Arc<Shared>>, command: BalanceCommand) -> Answer<St
 
 /// Runs work that reads all partitions. It keeps its turn until it ends, also if the client leaves.
 async fn scan<T: Send + 'static>(
-    shared: &Shared,
+    turns: &Arc<Semaphore>,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, (StatusCode, String)> {
-    let Ok(Ok(permit)) = timeout(TURN_TIMEOUT, Arc::clone(&shared.balance.scans).acquire_owned()).await else {
-        return Err(unavailable(&format!(
-            "too many requests for plans and statuses run (limit {PARALLEL_SCANS}): retry"
-        )));
+    let Ok(Ok(permit)) = timeout(TURN_TIMEOUT, Arc::clone(turns).acquire_owned()).await else {
+        return Err(unavailable(&format!("too many such requests run (limit {PARALLEL_SCANS}): retry")));
     };
     let (result, received) = oneshot::channel();
     let started = spawn_low_priority(move || {

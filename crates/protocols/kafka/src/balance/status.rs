@@ -28,13 +28,15 @@ pub(super) fn status(tables: Tables<'_>, observed: &Observed, is_active_controll
     let mut notes = Vec::new();
     if balance.is_stopped {
         notes.push(
-            "Balancing is stopped. `balance run`, `drain`, or a value for rebalance or heal starts it again."
+            "Balancing is stopped. To go on, use `balance run` or `drain`, or turn rebalance or heal on again."
                 .to_owned(),
         );
     }
     notes.extend(outlook.notes);
     if is_active_controller {
         notes.extend(notes_on_sizes(&observed.sizes));
+    } else if tables.quorum().is_none() {
+        notes.push("No broker has connected yet.".to_owned());
     } else {
         notes.push("This member is not the active controller, so it knows neither sizes nor the plan.".to_owned());
     }
