@@ -1,7 +1,7 @@
 //! The leader's work: finds the groups, and runs one task for each. It decides nothing about shards.
 //!
-//! The tasks take turns on one thread of low priority. Large groups compute on a second one, so their plans delay no promotion of a
-//! small group. Both threads, and the watches, exist only while this member leads and a key stands under the prefix.
+//! The tasks take turns on one thread. Large groups compute on another one with low priority, so their plans delay no client, and no
+//! promotion of a small group. The threads, and the watches, exist only while this member leads and a key stands under the prefix.
 //! A deposed leader may still write: each transaction compares its premises.
 
 mod budget;
@@ -76,6 +76,7 @@ pub(crate) struct Stalls {
 /// The state that the tasks of one term share.
 struct Term {
     driver: Arc<Driver>,
+    /// Large groups compute on its blocking thread.
     threads: runtime::Handle,
     budget: Mutex<Budget>,
     /// Changes when a group gives back a part of the budget.
@@ -109,12 +110,13 @@ impl Driver {
         }
         loop {
             self.member.wait_for_state(has_keys).await;
-            match ScopedRuntime::start_with_low_priority(scope) {
-                Ok(threads) => {
-                    let term = Arc::new(Term::new(Arc::clone(self), threads.handle().clone()));
+            let tasks = ScopedRuntime::start(scope, Some(1));
+            match tasks.and_then(|tasks| Ok((tasks, ScopedRuntime::start_with_low_priority(scope)?))) {
+                Ok((tasks, large_groups)) => {
+                    let term = Arc::new(Term::new(Arc::clone(self), large_groups.handle().clone()));
                     *lock(&self.term) = Arc::downgrade(&term);
                     // The hook has reported a panic. The next round begins with a new list.
-                    let _ = threads.handle().spawn(Groups::new(term).run()).await;
+                    let _ = tasks.handle().spawn(Groups::new(term).run()).await;
                     sleep(PAUSE).await;
                 }
                 Err(error) => {
