@@ -2,6 +2,7 @@
 
 super::words! {
     PLACEMENT: "Placement", "副本分布";
+    SETTINGS: "Settings", "配置";
     EMPTY: "There is nothing to place, and no node.", "没有需要分配的副本，也没有节点。";
     CATCHING_UP: "Not in sync", "未同步";
     LEAVING: "Moving away", "正在迁出";

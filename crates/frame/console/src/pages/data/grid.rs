@@ -43,6 +43,11 @@ pub(super) fn show(place: &Place, grid: &Grid) -> Markup {
     }
 }
 
+/// The item's value stands below its grid, so it needs a heading.
+pub(super) fn settings(place: &Place, value: Markup) -> Markup {
+    if value.0.is_empty() { value } else { html::section("settings", place.say(words::SETTINGS), value) }
+}
+
 /// The value of `data-replica`, by which the style sheet draws a replica.
 fn style(mark: Mark) -> &'static str {
     match mark {

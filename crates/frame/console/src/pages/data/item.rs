@@ -39,7 +39,6 @@ pub(super) async fn show(context: Context) -> Answer {
     let details = html! {
         @if let Some(entry) = entry {
             (html::section("fields", place.say(words::DETAILS), rows::facts(&place.protocol, &entry.fields)))
-            @if let Some(grid) = &entry.grid { (grid::show(&place, grid)) }
             @for table in &entry.tables { (related(&place, name, table)) }
             (clients)
         }
@@ -48,12 +47,17 @@ pub(super) async fn show(context: Context) -> Answer {
         Some(entry) => shown_value(&place, name, entry),
         None => html::notice(Tone::Unknown, html! { p id="missing" { (place.say(words::MISSING)) } }),
     };
+    let (placement, content) = match entry.and_then(|entry| entry.grid.as_ref()) {
+        Some(grid) => (grid::show(&place, grid), grid::settings(&place, content)),
+        None => (html! {}, content),
+    };
     // A version may be a hash of the value, so a caller without the right to values does not get it.
     let version = entry.map(|entry| if place.may_read_values() { entry.version.as_str() } else { "" });
     let title = html! { (html::name(name)) (rows::badge(place.language(), entry.and_then(|entry| entry.severity))) };
     let body = html! {
         (html::live("title", html::heading(title, entry.map(|entry| tools(&place, name, entry)).unwrap_or_default())))
         (tabs(&place, name, entry.is_some_and(|entry| entry.subject.is_some()), Tab::Item))
+        (html::live_list("replica-grid", placement))
         (html::live_on_request("entry", format!("{version:?}"), place.say(words::CHANGED_SHOW), content))
         (html::live_list("details", details))
     };
