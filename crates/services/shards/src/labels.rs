@@ -8,6 +8,7 @@ pub(crate) const LABELS: Labels = Labels {
     fields: &[
         ("awaited_reports", Text::new("Awaited reports", "等待中的报告")),
         ("cause", Text::new("Last step", "最近一步")),
+        ("damaged", Text::new("Damaged shard", "损坏的分片")),
         ("disk_free_bytes", Text::new("Free disk", "磁盘可用")),
         ("dropping", Text::new("Replicas being dropped", "正在删除的副本")),
         ("epoch", Text::new("Epoch", "Epoch")),

@@ -1,6 +1,6 @@
 //! Condition of a group's workers and shards, as the console and the command line show it. Knows no page and no terminal.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use frontend::view::browser::{GridMove, ReplicaState, Urgency};
 
@@ -11,16 +11,13 @@ use crate::values::Shard;
 pub(crate) struct Survey<'a> {
     pub(crate) group: &'a Group,
     pub(crate) workers: BTreeMap<String, WorkerView>,
-    /// The workers that the spec excludes by name, as `conclave placement drain` does.
-    excluded: BTreeSet<&'a str>,
     pub(crate) now_unix_milliseconds: u64,
 }
 
 impl<'a> Survey<'a> {
     pub(crate) fn of(group: &'a Group, now_unix_milliseconds: u64) -> Survey<'a> {
         let workers = group.workers().into_iter().map(|worker| (worker.name.clone(), worker)).collect();
-        let excluded = group.spec().and_then(|spec| spec.rules.exclude.get("name")).into_iter().flatten();
-        Survey { group, workers, excluded: excluded.map(String::as_str).collect(), now_unix_milliseconds }
+        Survey { group, workers, now_unix_milliseconds }
     }
 
     /// Whether a worker is registered with a good value.
@@ -30,8 +27,7 @@ impl<'a> Survey<'a> {
     }
 
     fn is_draining(&self, worker: &str) -> bool {
-        let asks = self.workers.get(worker).is_some_and(|worker| matches!(worker.state, WorkerState::Draining));
-        asks || self.excluded.contains(worker)
+        self.workers.get(worker).is_some_and(|worker| worker.state == WorkerState::Draining)
     }
 
     /// The state of a worker in a few words.

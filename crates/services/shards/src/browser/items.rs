@@ -65,12 +65,14 @@ pub(super) fn list_shards(state: &State, query: &Query, may_read: impl Fn(&str) 
 fn group_row(name: &str, status: &Status) -> Row {
     let severity = match status.health {
         Health::Red => Some(Severity::Critical),
-        Health::Green if status.error.is_none() && status.ignored.is_empty() => None,
+        Health::Green if status.error.is_none() && status.damaged.is_none() && status.ignored.is_empty() => None,
         _ => Some(Severity::Warning),
     };
     let row = Row::new(name).field("health", status.health.to_string()).field("settled", status.settled);
     let row = row.field("workers", status.counts.workers).field("shards", status.counts.shards).severity(severity);
-    status.error.iter().fold(row, |row, error| row.field("error", error.as_str()))
+    let faults =
+        [("error", &status.error), ("damaged", &status.damaged)].into_iter().filter(|(_, text)| text.is_some());
+    faults.fold(row, |row, (name, text)| row.field(name, text.as_deref()))
 }
 
 fn shard_row(row: Row, shard: &Shard) -> Row {

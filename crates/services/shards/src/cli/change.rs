@@ -95,7 +95,9 @@ impl Look {
 
 /// The status, and the state of the goal at the same revision.
 async fn look(remote: &Remote<'_>, group: &str, goal: &Goal) -> anyhow::Result<(Status, Look, u64)> {
-    let (status, revision) = remote.status(group).await?;
+    let (mut status, revision) = remote.status(group).await?;
+    // A worker that the leader has not considered yet may be the one that the change needs.
+    status.settled = status.settled && !remote.has_new_worker(group, status.revision, revision).await?;
     let look = match goal {
         Goal::Green => Look::at_green(group, &status),
         Goal::Empty(worker) => Look::at_drain(worker, remote.assignments(group, worker, revision).await?, &status),

@@ -1,7 +1,5 @@
 //! Changes of a spec that the commands make, with their checks against the group. Knows no connection.
 
-use std::collections::BTreeSet;
-
 use anyhow::{Context as _, anyhow, bail, ensure};
 use serde_json::{Map, Value, json};
 
@@ -54,8 +52,15 @@ impl Draft {
         }
     }
 
-    fn excluded(&self) -> Vec<String> {
-        self.before.rules.exclude.get("name").cloned().unwrap_or_default()
+    /// Adds a worker to `drain`, or removes it. An empty list is removed.
+    fn set_drained(&mut self, worker: &str, is_drained: bool) {
+        let others = self.before.drain.iter().map(String::as_str).filter(|name| *name != worker);
+        let names: Vec<&str> = others.chain(is_drained.then_some(worker)).collect();
+        if names.is_empty() {
+            self.object.remove("drain");
+        } else {
+            self.object.insert("drain".to_owned(), names.into());
+        }
     }
 
     fn bytes(&self) -> Vec<u8> {
@@ -98,25 +103,23 @@ fn check_running(survey: &Survey<'_>, worker: &str) -> anyhow::Result<()> {
 }
 
 pub(super) fn drain(draft: &mut Draft, survey: &Survey<'_>, worker: &str) -> anyhow::Result<Change> {
-    let (mut names, group) = (draft.excluded(), survey.group.name());
-    if !names.iter().any(|name| name == worker) {
+    let group = survey.group.name();
+    if !draft.before.drain.contains(worker) {
         ensure!(
             survey.workers.contains_key(worker),
             "the group {group} has no worker {worker}: see `conclave placement status {group}`"
         );
-        names.push(worker.to_owned());
-        draft.set("exclude", "name", Some(names.into()));
+        draft.set_drained(worker, true);
     }
     let sentence = format!("{worker} takes no replica until `conclave placement undrain {group} {worker}`.");
     Ok(note(sentence, Goal::Empty(worker.to_owned())))
 }
 
 pub(super) fn undrain(draft: &mut Draft, worker: &str) -> Change {
-    let (own, others): (Vec<_>, Vec<_>) = draft.excluded().into_iter().partition(|name| name == worker);
-    if own.is_empty() {
-        return note(format!("`exclude.name` does not list {worker}."), Goal::Green);
+    if !draft.before.drain.contains(worker) {
+        return note(format!("The spec's `drain` does not list {worker}."), Goal::Green);
     }
-    draft.set("exclude", "name", (!others.is_empty()).then(|| others.into()));
+    draft.set_drained(worker, false);
     note(format!("{worker} takes replicas again."), Goal::Green)
 }
 
@@ -165,11 +168,10 @@ fn check_deciders(draft: &Draft, survey: &Survey<'_>, shard: &str, to: &str) -> 
     if plan.moves.iter().any(|planned| planned.shard == shard && planned.to == to) {
         return Ok(());
     }
-    // The first line only repeats the shard's state.
+    // The explanation has a note for each pinned worker that a decider refuses.
     let lines = group.explain(shard, now).map(|explanation| explanation.lines).unwrap_or_default();
-    let is_about_target = |line: &&String| line.split([' ', ',']).any(|word| word == to);
     let reason =
-        lines.iter().skip(1).find(is_about_target).map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "));
+        lines.iter().find_map(|line| line.get(line.find(&format!("{to} cannot take it"))?..)).map(str::to_owned);
     let reason = reason.unwrap_or_else(|| format!("See `conclave why placement/{}/{shard}`", group.name()));
     bail!("the deciders refuse this move of {shard}. {}", reason.trim_end_matches('.'))
 }
@@ -207,9 +209,7 @@ pub(super) fn promote(
 
 /// Sentences on the drains and pins that end with a new spec. A file knows nothing of those that the commands have added.
 pub(super) fn ended_orders(accepted: &Spec, spec: &Spec) -> Vec<String> {
-    let still_excluded: BTreeSet<_> = spec.rules.exclude.get("name").into_iter().flatten().collect();
-    let drains =
-        accepted.rules.exclude.get("name").into_iter().flatten().filter(|worker| !still_excluded.contains(worker));
+    let drains = accepted.drain.difference(&spec.drain);
     let pins = accepted.pin.keys().filter(|shard| !spec.pin.contains_key(*shard) && spec.has_shard(shard));
     let sentence = |verb: &str, names: Vec<&String>| {
         let shown: Vec<&str> = names.iter().take(NAMES_SHOWN).map(|name| name.as_str()).collect();

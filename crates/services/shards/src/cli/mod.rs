@@ -81,7 +81,7 @@ enum Task {
         #[arg(long, value_name = "WORKER", value_delimiter = ',', value_parser = name)]
         remove: Vec<String>,
     },
-    /// Move all replicas off a worker, by adding it to `exclude.name` in the spec
+    /// Move all replicas off a worker, by adding it to `drain` in the spec
     Drain {
         #[command(flatten)]
         target: Target,

@@ -35,6 +35,11 @@ pub(super) struct Specs {
 }
 
 impl Specs {
+    /// Whether the group exists. Workers alone make none.
+    fn exist(&self) -> bool {
+        self.spec.is_some() || self.accepted.is_some()
+    }
+
     /// The spec, or the accepted one if that is deleted. Empty if the group has neither.
     pub(super) fn newest(&self) -> &[u8] {
         self.spec.as_deref().or(self.accepted.as_deref()).unwrap_or_default()
@@ -98,6 +103,15 @@ impl<'a> Remote<'a> {
         Ok(unsigned(self.member.range(range).await?.count))
     }
 
+    /// Whether a worker has registered after `since`, as seen at `revision`.
+    pub(super) async fn has_new_worker(&self, group: &str, since: u64, revision: u64) -> anyhow::Result<bool> {
+        let prefix = Key::Worker("").path(group);
+        let (range_end, min_create_revision) = (prefix_end(prefix.as_bytes()), i64::try_from(since)?.saturating_add(1));
+        let range =
+            RangeRequest { range_end, min_create_revision, keys_only: true, limit: 1, ..request(prefix, revision) };
+        Ok(!self.member.range(range).await?.kvs.is_empty())
+    }
+
     pub(super) async fn specs(&self, group: &str) -> anyhow::Result<Specs> {
         let (spec, revision) = self.get(group, Key::Spec, NEWEST).await?;
         let (accepted, _) = self.get(group, Key::Accepted, revision).await?;
@@ -135,7 +149,7 @@ impl<'a> Remote<'a> {
     pub(super) async fn existing(&self, name: &str) -> anyhow::Result<(Group, Specs)> {
         let specs = self.specs(name).await?;
         ensure!(
-            specs.spec.is_some() || specs.accepted.is_some(),
+            specs.exist(),
             "the group {name} does not exist: list the groups with `conclave placement status`, or create it with `apply`"
         );
         Ok((self.load(name, specs.revision).await?, specs))
@@ -159,7 +173,7 @@ impl<'a> Remote<'a> {
                 None => [&first.key[..], b"\0"].concat(),
             };
             let Some(group) = keys::group_of(&first.key) else { continue };
-            if !self.specs(group).await?.newest().is_empty() {
+            if self.specs(group).await?.exist() {
                 groups.push(GroupStatus { group: group.to_owned(), status: self.status(group).await?.0 });
             }
         }

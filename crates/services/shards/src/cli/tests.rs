@@ -57,14 +57,14 @@ fn arguments_are_checked_before_any_connection() {
 }
 
 #[test]
-fn a_drain_excludes_a_known_worker_and_keeps_other_exclusions() {
+fn a_drain_lists_a_known_worker_and_keeps_the_others() {
     let drain = |spec: &str, worker: &str| edited(spec, |draft, survey| edit::drain(draft, survey, worker));
     let undrain = |spec: &str, worker: &str| edited(spec, |draft, _| Ok(edit::undrain(draft, worker)));
-    assert_eq!(drain(SPEC, "a1"), Ok(json!({"exclude": {"name": ["a1"]}})));
-    let other = with(r#""exclude":{"name":"gone","disk":["hdd"]}"#);
-    assert_eq!(drain(&other, "a1"), Ok(json!({"exclude": {"name": ["gone", "a1"], "disk": ["hdd"]}})));
-    assert_eq!(undrain(&other, "gone"), Ok(json!({"exclude": {"disk": ["hdd"]}})));
-    assert_eq!(undrain(&with(r#""exclude":{"name":["a1"]}"#), "a1"), Ok(json!({})));
+    assert_eq!(drain(SPEC, "a1"), Ok(json!({"drain": ["a1"]})));
+    let other = with(r#""drain":["gone"],"exclude":{"name":["b1"]}"#);
+    assert_eq!(drain(&other, "a1"), Ok(json!({"drain": ["gone", "a1"], "exclude": {"name": ["b1"]}})));
+    assert_eq!(undrain(&other, "gone"), Ok(json!({"exclude": {"name": ["b1"]}})));
+    assert_eq!(undrain(&with(r#""drain":["a1","a2"]"#), "a1"), Ok(json!({"drain": ["a2"]})));
     assert_refused(drain(SPEC, "a9"), "has no worker a9");
     assert_refused(drain("{", "a1"), "the stored spec of jobs is invalid");
     assert_refused(drain(&SPEC.replace("true", "false"), "a1"), "stateful");
@@ -117,7 +117,7 @@ fn a_promotion_needs_consent_and_names_the_epoch() {
 #[test]
 fn a_new_spec_names_the_drains_and_pins_that_it_ends() {
     let spec = |text: &str| Spec::parse(text.as_bytes()).unwrap();
-    let before = spec(&with(r#""pin":{"orders-0":["a1"]},"exclude":{"name":["a","b","c","d","e","f"]}"#));
+    let before = spec(&with(r#""pin":{"orders-0":["a1"]},"drain":["a","b","c","d","e","f"]"#));
     let expected = ["The spec no longer drains a, b, c, d, e and 1 more.", "The spec no longer pins orders-0."];
     assert_eq!(edit::ended_orders(&before, &spec(SPEC)), expected);
     assert_eq!(edit::ended_orders(&before, &before), [""; 0]);
@@ -165,6 +165,13 @@ fn the_status_shows_the_workers_and_the_most_urgent_shards_first() {
             "orders-2  -        a2,b1    Hand-over from b1 to a2 under way."
         ]
     );
+}
+
+#[test]
+fn the_list_of_groups_names_a_damaged_shard() {
+    let status = Status { damaged: Some("s-0 is damaged".to_owned()), ..Status::default() };
+    let shown = text::groups(&[GroupStatus { group: "jobs".to_owned(), status }]);
+    assert!(shown.ends_with("\n\nIn jobs, s-0 is damaged.\n"), "{shown}");
 }
 
 #[test]

@@ -22,11 +22,13 @@ pub(super) fn groups(groups: &[GroupStatus]) -> String {
         [group.clone(), status.health.to_string(), settled, workers, shards, missing, moves]
     };
     let head = ["GROUP", "HEALTH", "SETTLED", "WORKERS", "SHARDS", "MISSING REPLICAS", "MOVES"];
-    paragraphs([table(head, groups.iter().map(row)), groups.iter().filter_map(refusal).collect()])
+    paragraphs([table(head, groups.iter().map(row)), groups.iter().flat_map(faults).collect()])
 }
 
-fn refusal(GroupStatus { group, status }: &GroupStatus) -> Option<String> {
-    status.error.as_ref().map(|error| format!("The spec of {group} is refused: {error}."))
+/// Sentences on a refused spec and on a damaged shard.
+fn faults(GroupStatus { group, status }: &GroupStatus) -> Vec<String> {
+    let refusal = status.error.iter().map(|error| format!("The spec of {group} is refused: {error}."));
+    refusal.chain(status.damaged.iter().map(|damage| format!("In {group}, {damage}."))).collect()
 }
 
 /// The health of a group and its progress, on one line.
@@ -75,7 +77,7 @@ pub(super) fn status(head: &GroupStatus, survey: &Survey<'_>) -> String {
         [worker.name.clone(), value.zone.clone(), weight, replicas, primaries, size(load.bytes), disk, state]
     });
     paragraphs([
-        [headline(&head.group, &head.status)].into_iter().chain(refusal(head)).collect(),
+        [headline(&head.group, &head.status)].into_iter().chain(faults(head)).collect(),
         table(["WORKER", "ZONE", "WEIGHT", "REPLICAS", "PRIMARIES", "SIZE", "FREE DISK", "STATE"], workers),
         unsettled(survey),
     ])
