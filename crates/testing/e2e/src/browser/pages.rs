@@ -64,6 +64,7 @@ pub const PAGES: &[Page] = &[
     always("zookeeper-nodes", "data?protocol=zookeeper&collection=znodes"),
     always("kafka-topics", "data?protocol=kafka&collection=topics"),
     always("kafka-partitions", "data?protocol=kafka&collection=partitions"),
+    always("placement-groups", "data?protocol=placement&collection=groups"),
     always("rocketmq-sets", "data?protocol=rocketmq&collection=broker_sets"),
     always("nacos-configurations", "data?protocol=nacos&collection=configurations"),
     always("eureka-applications", "data?protocol=eureka&collection=applications"),
@@ -84,6 +85,7 @@ pub const PAGES: &[Page] = &[
     of_sample("etcd-lease", LEASES, &[FIRST_ROW]),
     of_sample("zookeeper-node", "item?protocol=zookeeper&collection=znodes&name=/jobs/leader", &[]),
     of_sample("kafka-topic", "item?protocol=kafka&collection=topics&name=orders", &[]),
+    of_sample("kafka-placement", "data?protocol=kafka&collection=placement", &[FIRST_ROW]),
     of_sample("kafka-why", "explain?protocol=kafka&collection=partitions&name=orders-0", &[]),
     of_sample("rocketmq-set", "item?protocol=rocketmq&collection=broker_sets&name=broker-a", &[]),
     of_sample(

@@ -1,6 +1,7 @@
 //! The console in headless Chromium, on three members. No test asserts a duration: `cargo xtask bench console` measures.
 
 mod every_page;
+mod placement;
 mod safety;
 
 use std::net::TcpStream;

@@ -48,8 +48,8 @@ fn too_large(browser: &Browser) -> Option<String> {
     (bytes > PAGE_BYTES_MAX).then(|| format!("the page has {bytes} bytes"))
 }
 
-fn findings(browser: &Browser, page: &Page) -> Vec<String> {
-    page.show(browser).unwrap();
+/// The faults of the open page.
+pub(super) fn findings_here(browser: &Browser) -> Vec<String> {
     let mut found = nameless(browser);
     found.extend(too_large(browser));
     for (width, theme) in [(360, "dark"), (1280, "light")] {
@@ -60,7 +60,12 @@ fn findings(browser: &Browser, page: &Page) -> Vec<String> {
     found.extend(unreached(browser));
     // The log also has each page with the status of an error.
     found.extend(browser.complaints().unwrap());
-    found.iter().map(|finding| format!("{}: {finding}", page.name)).collect()
+    found
+}
+
+fn findings(browser: &Browser, page: &Page) -> Vec<String> {
+    page.show(browser).unwrap();
+    findings_here(browser).iter().map(|finding| format!("{}: {finding}", page.name)).collect()
 }
 
 #[test]
