@@ -53,7 +53,7 @@ func main() {
 		log.Fatalf("the name %s is in use; after a crash it is free within %d s", name, ttl)
 	}
 	assignments, reported := prefix+"assignments/"+name+"/", map[string]int64{}
-	for stopping.Err() == nil {
+	for stopping.Err() == nil && must(client.Get(ctx, key)).Count > 0 {
 		listed := must(client.Get(ctx, assignments, etcd.WithPrefix(), etcd.WithMinModRev(registered.Header.Revision))) // Rule 2
 		for _, item := range listed.Kvs {
 			shard, assigned := path.Base(string(item.Key)), assignment{}
@@ -73,5 +73,6 @@ func main() {
 		<-client.Watch(pause, assignments, etcd.WithPrefix(), etcd.WithRev(listed.Header.Revision+1))
 		cancel()
 	}
+	log.Printf("%s stops: it got a signal, or its key has ended", name)
 	must(client.Revoke(ctx, lease)) // The work has stopped, so other workers need not wait for the TTL.
 }

@@ -55,6 +55,8 @@ class Host:
         self.lease = self.lease or int(self.gateway.call("lease/grant", {"TTL": self.options.ttl})["ID"])
         self.renew()
         self.registered = self.registered or self.register()
+        if self.gateway.get(f"workers/{self.options.name}") is None:
+            fail("the worker key has been deleted")
         for segment in self.gateway.children(f"assignments/{self.options.name}").keys() - self.segments:
             address = (self.options.address, port_of(segment, self.options.first_port))
             server = Server(self.options.data.resolve() / segment, address)

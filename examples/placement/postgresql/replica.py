@@ -13,6 +13,7 @@ from server import Server, query
 log = logging.getLogger(__name__)
 
 # A mirror that does not stream for this time has diverged from the primary, or lacks WAL that the primary has removed.
+# It may also be in a long recovery, so each copy doubles the time.
 COPY_AFTER_SECONDS = 10
 
 
@@ -27,6 +28,7 @@ class Replica:
         self.synchronous: set[str] = set()  # Primary: the mirrors that commits wait for.
         self.synchronous_from: str | None = None  # Primary: all commits after this WAL position have waited for them.
         self.streamed_at = 0.0  # Mirror: the time of its start, or of the last proof that it streams.
+        self.copy_after_seconds = COPY_AFTER_SECONDS
 
     def step(self) -> None:
         assignment = self.gateway.get(f"assignments/{self.host}/{self.segment}")
@@ -92,7 +94,7 @@ class Replica:
         if assignment.value["primary"] is None:  # A running mirror stays up for the last WAL of the old primary.
             self.report_once(assignment)
         elif self.started_as == role and self.server.is_running() and self.host in self.shard_in_sync():
-            self.streamed_at = time.monotonic()
+            self.streamed_at, self.copy_after_seconds = time.monotonic(), COPY_AFTER_SECONDS
             self.report_once(assignment)
         else:
             self.catch_up(assignment, role)
@@ -110,9 +112,10 @@ class Replica:
             if ["streaming"] in states:
                 self.report_once(assignment)
             return
-        if not self.server.generation() or (is_started and time.monotonic() > self.streamed_at + COPY_AFTER_SECONDS):
-            log.info("%s: copying all data from %s", self.segment, assignment.value["primary"])
+        if not self.server.generation() or (is_started and time.monotonic() > self.streamed_at + self.copy_after_seconds):
             self.server.copy(primary)
+            log.info("%s: copied all data from %s", self.segment, assignment.value["primary"])
+            self.copy_after_seconds *= 2
         elif is_started:
             return
         self.server.start_as_mirror(primary, self.host)

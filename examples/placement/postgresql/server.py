@@ -36,6 +36,13 @@ def query(address: tuple[str, int], sql: str) -> list[list[str]]:
     return [line.split("|") for line in run("psql", "-XAtqw", connection(address), "-c", sql).splitlines()]
 
 
+def rename_durably(old: Path, new: Path) -> None:
+    old.rename(new)
+    descriptor = os.open(new.parent, os.O_RDONLY)
+    os.fsync(descriptor)
+    os.close(descriptor)
+
+
 class Server:
     """The data are in the subfolder with the highest number, so one rename replaces them."""
 
@@ -67,8 +74,12 @@ class Server:
         self.replace_data(new)
 
     def copy(self, primary: tuple[str, int]) -> None:
-        """Copies the primary's data. The old data stay until the copy is complete."""
+        """Copies the primary's data. The old data stay until the copy is complete. Those of another database stay for good."""
         self.stop()
+        if self.generation():
+            identifier = query(primary, "select system_identifier from pg_control_system()")[0][0]
+            if identifier not in run("pg_controldata", "-D", self.data()).split():
+                raise OSError(f"{self.folder} holds another database than the primary: move it away to get a copy")
         new = self.empty_folder()
         source = f"{connection(primary)} options='-c wal_sender_timeout=1min'"  # No commit waits for a copy.
         run("pg_basebackup", "-w", "-D", new, "-d", source, "--checkpoint=fast")
@@ -81,17 +92,18 @@ class Server:
 
     def replace_data(self, new: Path) -> None:
         old = list(self.folder.glob("[0-9]*"))
-        new.rename(self.folder / str(self.generation() + 1))
-        descriptor = os.open(self.folder, os.O_RDONLY)
-        os.fsync(descriptor)
-        os.close(descriptor)
+        rename_durably(new, self.folder / str(self.generation() + 1))
         for path in old:
             shutil.rmtree(path)
 
     def delete(self) -> None:
+        """The rename comes first, so a crash leaves no half of the data that could pass for a replica."""
         self.stop()
+        deleted = self.folder.with_name(f"{self.folder.name}.deleted")
+        shutil.rmtree(deleted, ignore_errors=True)
         if self.folder.exists():
-            shutil.rmtree(self.folder)
+            rename_durably(self.folder, deleted)
+            shutil.rmtree(deleted)
 
     def configure(self, **settings: str) -> None:
         """Replaces the settings of the role. A running server reads them at once."""

@@ -21,8 +21,8 @@ def renew_lease() -> None:
     """Rule 5: returns only while two thirds of the TTL are left, counted from the request."""
     global renewed
     while (sent := time.monotonic()) > renewed + TTL / 3:
-        if lease.refresh() <= 0:
-            sys.exit(f"the lease of {name} has ended")
+        if lease.refresh() <= 0 or not etcd.get(f"{prefix}workers/{name}"):
+            sys.exit(f"the key of {name} has ended")
         renewed = sent
 
 
