@@ -14,7 +14,7 @@ use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::etcd::server::RealServer as RealEtcd;
 use conclave_e2e::process::run;
 use conclave_e2e::zookeeper::server::RealServer as RealZooKeeper;
-use conclave_e2e::{binary, free_addresses};
+use conclave_e2e::{binary, free_addresses, python};
 
 const HOST: &str = "127.0.0.1:";
 
@@ -98,7 +98,10 @@ fn run_page(page: &Path, blocks: &[Block]) {
     let ensemble = Ensemble::start(3).unwrap();
     let programs = tempfile::tempdir().unwrap();
     symlink(binary().canonicalize().unwrap(), programs.path().join("conclave")).unwrap();
-    let path = format!("{}:{}:{ZOOKEEPER}", programs.path().display(), std::env::var("PATH").unwrap_or_default());
+    // Pages run the examples from the root of the repository, with the Python clients installed.
+    symlink(root().join("examples"), ensemble.data().join("examples")).unwrap();
+    let (ours, usual) = (programs.path().display(), std::env::var("PATH").unwrap_or_default());
+    let path = format!("{ours}:{}:{usual}:{ZOOKEEPER}", python().parent().unwrap().display());
     let mut known = addresses(&ensemble);
     let old_etcd = blocks.iter().any(|block| block.commands.contains(OLD_ETCD)).then(|| {
         std::fs::create_dir(programs.path().join("etcd")).unwrap();
@@ -126,9 +129,14 @@ fn run_page(page: &Path, blocks: &[Block]) {
     ensemble.stop().unwrap();
 }
 
+/// The root of the repository.
+pub(crate) fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..")
+}
+
 #[test]
 fn the_commands_of_the_manual_work() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
+    let root = root();
     let docs = std::fs::read_dir(root.join("docs")).unwrap().map(|entry| entry.unwrap().path());
     let mut pages: Vec<PathBuf> = docs.filter(|path| path.extension().is_some_and(|kind| kind == "md")).collect();
     pages.push(root.join("README.md"));

@@ -1,0 +1,247 @@
+//! The example with real PostgreSQL: hosts are killed, return and hang while clients insert rows.
+
+use std::collections::BTreeSet;
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::process::CommandExt as _;
+use std::process::Command;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::thread::JoinHandle;
+use std::time::Instant;
+
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::process::{CommandOutput, Process, run, wait_gone};
+use conclave_e2e::{WAIT_TIMEOUT, free_addresses};
+use rustix::process::{Signal, geteuid};
+use serde_json::json;
+use tempfile::TempDir;
+
+use crate::manual::root;
+use crate::placement::group::{Group, PAUSE, primaries};
+
+const SEGMENTS: usize = 3;
+const PASSWORD: &str = "secret";
+const PSQL: &str = "/usr/lib/postgresql/15/bin/psql";
+
+/// No lease ends because the machine is busy. The test ends that of a failed host itself.
+const TTL_SECONDS: &str = "600";
+
+/// The user `nobody`, as whom root runs the hosts.
+const NOBODY: u32 = 65534;
+
+/// The rows that one `psql` inserts, each in a transaction of its own.
+const BATCH: usize = 25;
+
+/// A copy of the example that any user can read, with the data of all hosts.
+struct Example {
+    folder: TempDir,
+    endpoints: String,
+}
+
+impl Example {
+    fn copy(endpoints: &[String]) -> Example {
+        let folder = tempfile::tempdir().unwrap();
+        std::fs::set_permissions(folder.path(), Permissions::from_mode(0o755)).unwrap();
+        for entry in std::fs::read_dir(root().join("examples/placement/postgresql")).unwrap().map(Result::unwrap) {
+            if entry.path().is_file() {
+                std::fs::copy(entry.path(), folder.path().join(entry.file_name())).unwrap();
+            }
+        }
+        if geteuid().is_root() {
+            std::os::unix::fs::chown(folder.path(), Some(NOBODY), Some(NOBODY)).unwrap();
+        }
+        Example { folder, endpoints: endpoints.join(",") }
+    }
+
+    fn script(&self, name: &str) -> Command {
+        let mut command = Command::new("/usr/bin/python3");
+        command.args([name, &self.endpoints, Group::NAME]).current_dir(self.folder.path()).env("PGPASSWORD", PASSWORD);
+        if geteuid().is_root() {
+            command.uid(NOBODY).gid(NOBODY).env("HOME", self.folder.path());
+        }
+        command
+    }
+
+    fn start_host(&self, name: &'static str, first_port: usize) -> Host<'_> {
+        let mut command = self.script("host.py");
+        command.args([name, "--data", name, "--ttl", TTL_SECONDS, "--first-port", &first_port.to_string()]);
+        Host { example: self, name, process: Process::start(name, &mut command).unwrap() }
+    }
+
+    /// Runs SQL on the primary of a segment, up to the first error.
+    fn sql(&self, segment: usize, sql: &str) -> CommandOutput {
+        run(self.script("psql.py").args([&format!("segment-{segment}"), "-XAtq", "-v", "ON_ERROR_STOP=1"]), sql)
+            .unwrap()
+    }
+
+    /// The same once the segment has a primary that takes connections. Returns the output.
+    fn sql_when_ready(&self, segment: usize, sql: &str) -> String {
+        wait_until(sql, || Some(self.sql(segment, sql)).filter(|result| result.success)).output
+    }
+}
+
+fn wait_until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
+    let deadline = Instant::now() + WAIT_TIMEOUT;
+    loop {
+        if let Some(found) = look() {
+            return found;
+        }
+        assert!(Instant::now() < deadline, "no success within {WAIT_TIMEOUT:?}: {what}");
+        std::thread::sleep(PAUSE);
+    }
+}
+
+/// A running `host.py`. Dropping it kills it, and waits for the end of its servers.
+struct Host<'a> {
+    example: &'a Example,
+    name: &'static str,
+    process: Process,
+}
+
+impl Drop for Host<'_> {
+    fn drop(&mut self) {
+        let children = |folder| std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
+        let folders = children(self.example.folder.path().join(self.name)).flat_map(children);
+        let files = folders.filter_map(|data| std::fs::read_to_string(data.join("postmaster.pid")).ok());
+        let servers: Vec<u32> = files.filter_map(|file| file.lines().next()?.parse().ok()).collect();
+        // It fails only for a host that has ended by itself.
+        let _ = self.process.signal(Signal::KILL);
+        for server in servers {
+            assert!(wait_gone(server).is_ok() || std::thread::panicking(), "a server has outlived {}", self.name);
+        }
+    }
+}
+
+/// The first of as many free ports in a row as there are segments.
+fn free_ports() -> usize {
+    loop {
+        let ports = free_addresses::<SEGMENTS>().map(|address| address.rsplit(':').next().unwrap().parse().unwrap());
+        if ports.is_sorted_by(|port: &usize, next| port + 1 == *next) {
+            return ports[0];
+        }
+    }
+}
+
+/// A client that inserts rows into one segment, and remembers those whose commit was acknowledged.
+struct Writer {
+    committed: Arc<AtomicUsize>,
+    is_stopped: Arc<AtomicBool>,
+    thread: Option<JoinHandle<BTreeSet<usize>>>,
+}
+
+impl Writer {
+    fn start(example: Arc<Example>, segment: usize) -> Writer {
+        example.sql_when_ready(segment, "create table if not exists rows (id bigint primary key);");
+        let (committed, is_stopped) = (Arc::<AtomicUsize>::default(), Arc::<AtomicBool>::default());
+        let (count, stop) = (Arc::clone(&committed), Arc::clone(&is_stopped));
+        let thread = std::thread::spawn(move || {
+            let mut rows = BTreeSet::new();
+            for first in (0..).step_by(BATCH).take_while(|_| !stop.load(Ordering::Relaxed)) {
+                // The pause keeps a session busy at any moment, without taking a whole core.
+                let insert = |id| format!("insert into rows values ({id});\n\\echo {id}\nselect pg_sleep(0.02);\n");
+                let result = example.sql(segment, &(first..first + BATCH).map(insert).collect::<String>());
+                rows.extend(ids(&result.output));
+                count.store(rows.len(), Ordering::Relaxed);
+                if !result.success {
+                    std::thread::sleep(PAUSE * 10);
+                }
+            }
+            rows
+        });
+        Writer { committed, is_stopped, thread: Some(thread) }
+    }
+
+    fn stop(mut self) -> BTreeSet<usize> {
+        self.is_stopped.store(true, Ordering::Relaxed);
+        self.thread.take().unwrap().join().unwrap()
+    }
+}
+
+impl Drop for Writer {
+    fn drop(&mut self) {
+        self.is_stopped.store(true, Ordering::Relaxed);
+    }
+}
+
+/// Waits until each writer has more further commits than one batch has, so some of them begin after this call.
+fn advance(writers: &[Writer]) {
+    let goals: Vec<usize> = writers.iter().map(|writer| writer.committed.load(Ordering::Relaxed) + BATCH).collect();
+    for (writer, goal) in writers.iter().zip(goals) {
+        wait_until("further commits", || (writer.committed.load(Ordering::Relaxed) > goal).then_some(()));
+    }
+}
+
+fn ids(output: &str) -> impl Iterator<Item = usize> {
+    output.lines().filter(|line| !line.is_empty()).map(|line| line.parse().unwrap())
+}
+
+/// Stops a host's process while its servers run on. Its primary of this segment must acknowledge nothing after the failover.
+async fn hang(host: &mut Host<'_>, group: &Group, segment: usize, port: usize) {
+    let psql = |sql: &str| {
+        let mut command = Command::new(PSQL);
+        command.args(["-XAtq", "-h", "127.0.0.1", "-p", &port.to_string(), "-U", "postgres", "-c", sql]);
+        command.env("PGPASSWORD", PASSWORD);
+        command
+    };
+    host.process.signal(Signal::STOP).unwrap();
+    group.end_lease_of(host.name).await;
+    let is_replaced = |shard: &serde_json::Value| shard["primary"].as_str().is_some_and(|primary| primary != host.name);
+    group.wait(&format!("shards/segment-{segment}"), is_replaced).await;
+    host.example.sql_when_ready(segment, "select 1;");
+
+    let mut late = Process::start("psql", &mut psql("insert into rows values (-1)")).unwrap();
+    let waits = "select 1 from pg_stat_activity where wait_event = 'SyncRep' and query like '%(-1)'";
+    wait_until("a commit that waits for the mirror", || {
+        (run(&mut psql(waits), "").unwrap().output == "1\n").then_some(())
+    });
+    host.process.signal(Signal::CONT).unwrap();
+    assert!(!host.process.ended().unwrap().0.success(), "a host ends once its lease has");
+    assert!(!late.ended().unwrap().0.success(), "a deposed primary has acknowledged a commit");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn postgresql_loses_no_committed_row_when_hosts_fail() {
+    let ensemble = Ensemble::start(1).unwrap();
+    let group = Group::connect(&ensemble.etcd(), None).await;
+    let example = Arc::new(Example::copy(&ensemble.etcd()));
+    let ports = [(); 3].map(|()| free_ports());
+    let [first, mut second, _third] =
+        [("h1", 0), ("h2", 1), ("h3", 2)].map(|(name, at)| example.start_host(name, ports[at]));
+    for host in ["h1", "h2", "h3"] {
+        group.wait(&format!("workers/{host}"), |_| true).await;
+    }
+    let spec = std::fs::read_to_string(example.folder.path().join("spec.json")).unwrap();
+    assert_eq!(group.apply(&spec).await["error"], json!(null));
+    assert_eq!(primaries(&group.settled_with(3).await), [1; SEGMENTS]);
+    let writers: Vec<Writer> = (0..SEGMENTS).map(|segment| Writer::start(Arc::clone(&example), segment)).collect();
+    advance(&writers);
+
+    drop(first);
+    group.end_lease_of("h1").await;
+    group.wait("status", |status| status["health"] == "yellow" && status["absent"]["h1"].is_number()).await;
+    advance(&writers);
+
+    // The old primary returns as a mirror. Then a hand-over gives the host a primary again.
+    let _first = example.start_host("h1", ports[0]);
+    let shards = group.settled_with(3).await;
+    assert_eq!(primaries(&shards), [1; SEGMENTS]);
+    advance(&writers);
+
+    let segment = shards.values().position(|shard| shard["primary"] == "h2").unwrap();
+    hang(&mut second, &group, segment, ports[1] + segment).await;
+    drop(second);
+    // This host has a commit that its successor lacks, so it needs a full copy.
+    let _second = example.start_host("h2", ports[1]);
+    assert_eq!(primaries(&group.settled_with(3).await), [1; SEGMENTS]);
+    advance(&writers);
+
+    for (segment, writer) in writers.into_iter().enumerate() {
+        let committed = writer.stop();
+        let found = example.sql_when_ready(segment, "select id from rows;");
+        assert!(!found.contains('-'), "segment-{segment} has the row of the deposed primary");
+        let found: BTreeSet<usize> = ids(&found).collect();
+        let lost: Vec<&usize> = committed.difference(&found).collect();
+        assert!(lost.is_empty(), "segment-{segment} has lost {lost:?} of {} committed rows", committed.len());
+    }
+}
