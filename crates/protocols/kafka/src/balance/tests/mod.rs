@@ -8,6 +8,7 @@ use self::cluster::Cluster;
 use super::balancer::is_needed;
 use crate::command::balance::BalanceCommand;
 use crate::prepare::Random;
+use crate::tables::balance::Move;
 use crate::testing::requests::reassign;
 
 const MINUTE: u64 = 60_000;
@@ -206,9 +207,12 @@ fn excluded_topics_and_the_reassignments_of_clients_are_left_alone() {
     cluster.set("exclude_topics=logs.*");
     cluster.order(BalanceCommand::Drain(1));
     (0..3).for_each(|_| drop(cluster.plan()));
-    assert_eq!(cluster.tables().moves().iter().map(|moving| moving.name()).collect::<Vec<_>>(), ["orders-0"]);
+    assert_eq!(cluster.tables().moves().iter().map(Move::name).collect::<Vec<_>>(), ["orders-0"]);
     cluster.settle();
     assert_eq!((cluster.replicas()[0], cluster.partition("logs.a", 0).replicas), (1, vec![1, 2]));
+    cluster.set("exclude_topics=none");
+    cluster.settle();
+    assert_eq!(cluster.replicas()[0], 0);
 }
 
 #[test]
