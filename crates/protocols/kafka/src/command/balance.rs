@@ -12,7 +12,7 @@ pub(crate) const MOST_STEPS: usize = 128;
 /// A command of balancing. The reply is `Done` or `Refused`, unless the command says otherwise.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum BalanceCommand {
-    /// Changes all of these settings or none. A value for `rebalance` or `heal` ends a stop.
+    /// Changes all of these settings or none. A value other than `off` for `rebalance` or `heal` ends a stop.
     Set(Vec<Assignment>),
     /// Balances once, and ends a stop.
     Run,

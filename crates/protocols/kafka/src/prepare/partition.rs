@@ -192,10 +192,15 @@ impl<'c> Change<'c> {
         if let Some(leader) = self.last_known_leader() {
             return (leader, true);
         }
-        let uncleanly = (self.election == Election::Unclean)
-            .then(|| self.replicas.iter().copied().find(|&broker| self.is_alive(broker)))
-            .flatten();
+        let uncleanly = (self.election == Election::Unclean).then(|| self.unclean_leader()).flatten();
         uncleanly.map_or((NO_LEADER, false), |leader| (leader, true))
+    }
+
+    /// The first living replica, but not one that a move of Conclave is copying. Its election would end the move, and the old broker
+    /// would delete a log that may be the only whole one.
+    fn unclean_leader(&self) -> Option<i32> {
+        let copying = self.cluster.tables.move_of(self.partition).map(|moving| moving.to);
+        self.replicas.iter().copied().find(|&broker| Some(broker) != copying && self.is_alive(broker))
     }
 
     fn can_lead_cleanly(&self, broker: i32) -> bool {

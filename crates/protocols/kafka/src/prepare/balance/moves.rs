@@ -177,7 +177,7 @@ impl<'t> Decision<'_, 't> {
     /// Unlike a client's cancellation, this restores the order of the replicas, and works without a leader.
     fn cancel_move(&mut self, context: &Context, partition: &PartitionRecord, cause: &str) -> Result<(), String> {
         let moving = self.written().move_of(partition).ok_or("Conclave is not moving the partition")?;
-        // Only an unclean election brings the new replica into these sets before the end of the move.
+        // Only an unclean election by an older leader brings the new replica into these sets before the end of the move.
         let eligible = [&partition.eligible_leader_replicas, &partition.last_known_elr].into_iter().flatten().flatten();
         if partition.isr.iter().chain(eligible).any(|&broker| broker == moving.to) {
             return Err(format!("broker {} may have records that no other replica has", moving.to));

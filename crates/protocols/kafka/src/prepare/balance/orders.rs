@@ -7,7 +7,7 @@ use super::record;
 use crate::command::balance::{Advance, BalanceCommand, MOST_STEPS};
 use crate::explain::broker_subject;
 use crate::tables::Tables;
-use crate::tables::balance::{Assignment, BALANCE_SUBJECT, Balance};
+use crate::tables::balance::{Assignment, BALANCE_SUBJECT, Balance, RebalanceMode};
 
 /// The most brokers that drain, and the most that are getting their share.
 const MOST_BROKERS: usize = 4096;
@@ -84,7 +84,12 @@ fn apply(balance: &mut Balance, command: &BalanceCommand, now_milliseconds: u64)
 fn set(balance: &mut Balance, assignments: &[Assignment]) -> Result<Event, String> {
     let before = balance.settings.assignments();
     balance.settings = balance.settings.with(assignments)?;
-    if assignments.iter().any(|assignment| matches!(&*assignment.plain_key(), "rebalance" | "heal")) {
+    let turns_on = |assignment: &Assignment| match &*assignment.plain_key() {
+        "rebalance" => balance.settings.rebalance != RebalanceMode::Off,
+        "heal" => balance.settings.heal,
+        _ => false,
+    };
+    if assignments.iter().any(turns_on) {
         balance.is_stopped = false;
     }
     let changed = before.into_iter().zip(balance.settings.assignments()).filter(|(old, new)| old != new);

@@ -144,18 +144,22 @@ fn a_stop_restores_the_order_also_without_a_leader_and_holds_until_the_next_orde
     let partition = leader.partition(topic);
     assert_eq!((&partition.replicas[..], partition.leader), (&[1, 2, 3][..], NO_LEADER));
     assert_at_rest(&leader, &[]);
-    leader.set_balance("throttle", "1MiB");
-    assert_eq!(leader.try_step(topic, ONE_TO_FOUR).unwrap_err(), "balancing is stopped");
-    leader.order(BalanceCommand::Run);
+    for (key, value) in [("throttle", "1MiB"), ("rebalance", "off"), ("heal", "off")] {
+        leader.set_balance(key, value);
+        assert_eq!(leader.try_step(topic, ONE_TO_FOUR).unwrap_err(), "balancing is stopped");
+    }
+    leader.set_balance("heal", "on");
     assert_eq!(leader.try_step(topic, ONE_TO_FOUR).unwrap_err(), "the partition has no leader");
 }
 
 #[test]
-fn a_move_whose_new_replica_was_elected_uncleanly_is_not_cancelled() {
+fn the_new_replica_is_not_elected_uncleanly_and_stays_if_an_older_leader_elected_it() {
     let (mut leader, topic) = moving();
     leader.set_config(TOPIC, "orders", "unclean.leader.election.enable", Some("true"));
     (1..=3).for_each(|broker| leader.kill(broker));
-    assert_eq!(leader.partition(topic).leader, 4);
+    assert_eq!(leader.partition(topic).leader, NO_LEADER);
+    let elected = PartitionChangeRecord { topic_id: topic, leader: 4, isr: Some(vec![4]), ..Default::default() };
+    leader.call(|_, _, transaction| replay(transaction, elected.into()).unwrap());
     assert!(leader.try_step(topic, PartitionAction::Cancel).unwrap_err().starts_with("broker 4 may have records"));
 }
 
