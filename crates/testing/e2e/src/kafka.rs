@@ -49,6 +49,8 @@ pub struct Setup {
     pub properties: String,
     /// Whether ACLs apply, and clients log in as users by SCRAM. The brokers themselves stay anonymous.
     pub has_users: bool,
+    /// The racks of the brokers from ID 1 on. Further brokers have none.
+    pub racks: &'static [&'static str],
 }
 
 impl Setup {
@@ -57,7 +59,17 @@ impl Setup {
     /// # Errors
     /// Fails if its jars are not there.
     pub fn usual() -> anyhow::Result<Setup> {
-        Ok(Setup { jars: jars()?, heap: 320, properties: String::new(), has_users: false })
+        Ok(Setup { jars: jars()?, heap: 320, properties: String::new(), has_users: false, racks: &[] })
+    }
+
+    /// The same with little memory and few threads, for many brokers or long runs.
+    ///
+    /// # Errors
+    /// Fails if the jars are not there.
+    pub fn small() -> anyhow::Result<Setup> {
+        let properties =
+            "log.cleaner.dedupe.buffer.size=4194304\nnum.network.threads=2\nnum.io.threads=4\nbackground.threads=2\n";
+        Ok(Setup { heap: 160, properties: properties.to_owned(), ..Setup::usual()? })
     }
 }
 
@@ -125,6 +137,17 @@ impl Brokers {
         Ok(brokers)
     }
 
+    /// Starts one more broker, waits until it serves, and returns its ID.
+    ///
+    /// # Errors
+    /// Fails if it does not serve.
+    pub fn add(&mut self, controllers: &Controllers) -> anyhow::Result<usize> {
+        let id = self.brokers.len() + 1;
+        self.brokers.push(self.prepare(id, id, controllers)?);
+        self.restart(&[id])?;
+        Ok(id)
+    }
+
     /// Writes the properties of a broker, and formats its folder as `kafka-storage format` does.
     fn prepare(&self, id: usize, count: usize, controllers: &Controllers) -> anyhow::Result<Broker> {
         let Controllers { addresses, cluster_id } = controllers;
@@ -148,6 +171,9 @@ impl Brokers {
         };
         writeln!(text, "listeners=PLAINTEXT://{address}{listener}")?;
         writeln!(text, "listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT{protocol}")?;
+        if let Some(rack) = self.setup.racks.get(id - 1) {
+            writeln!(text, "broker.rack={rack}")?;
+        }
         // Small internal topics, so that a test does not wait for fifty partitions.
         for topic in ["offsets.topic", "transaction.state.log"] {
             writeln!(text, "{topic}.num.partitions=2\n{topic}.replication.factor={}", count.min(3))?;

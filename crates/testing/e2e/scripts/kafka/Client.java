@@ -8,8 +8,10 @@ import java.util.List;
 import java.util.Map;
 import java.util.Properties;
 import java.util.Set;
+import java.util.TreeMap;
 import java.util.concurrent.ConcurrentSkipListSet;
 import java.util.concurrent.ExecutionException;
+import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 import java.util.stream.Collectors;
 import org.apache.kafka.clients.admin.Admin;
@@ -71,6 +73,8 @@ public final class Client {
                 return read(words[1]);
             case "transactions":
                 return transactions(words[1], Integer.parseInt(words[2]));
+            case "fill":
+                return fill(words[1], Integer.parseInt(words[2]));
             case "once":
                 return once(words[1]);
             case "describe":
@@ -148,6 +152,25 @@ public final class Client {
             longest = 0;
             return milliseconds;
         }
+    }
+
+    /** Gives each partition so many records of 16 KiB, so that a copy of it takes time. */
+    private String fill(String topic, int count) throws ExecutionException, InterruptedException {
+        try (KafkaProducer<Long, Long> producer = producer("linger.ms", "0")) {
+            int partitions = producer.partitionsFor(topic).size();
+            Map<Long, Future<?>> sent = new TreeMap<>();
+            for (int index = 0; index < count * partitions; index++) {
+                long number = 2_000_000_000L + index;
+                ProducerRecord<Long, Long> record = new ProducerRecord<>(topic, index % partitions, number, number);
+                record.headers().add("padding", new byte[16 << 10]);
+                sent.put(number, producer.send(record));
+            }
+            for (Future<?> acknowledgement : sent.values()) {
+                acknowledgement.get();
+            }
+            written.addAll(sent.keySet());
+        }
+        return "filled";
     }
 
     /** Sends one record with acks=all and without a retry. Returns the name of the error, if there is one. */

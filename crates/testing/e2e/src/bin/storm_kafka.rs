@@ -37,10 +37,6 @@ const HANGS: u64 = 4_000;
 const SESSION: u64 = 9_000;
 const CLOCK: u64 = 1_000;
 
-/// Little memory and few threads: the storm is made to run for an hour beside other work.
-const SMALL: &str =
-    "log.cleaner.dedupe.buffer.size=4194304\nnum.network.threads=2\nnum.io.threads=4\nbackground.threads=2\n";
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Node {
     Member(usize),
@@ -82,8 +78,7 @@ fn main() -> anyhow::Result<()> {
     let seed = now() % 1_000_000;
     let [minutes, seed, gap] = numbers([("--minutes", 60), ("--seed", seed), ("--gap-seconds", 15)])?;
     let ensemble = Ensemble::start_as_shipped(EACH, &[])?;
-    let setup = Setup { heap: 160, properties: SMALL.to_owned(), ..Setup::usual()? };
-    let brokers = Brokers::start_under(&Controllers::of(&ensemble)?, EACH, setup)?;
+    let brokers = Brokers::start_under(&Controllers::of(&ensemble)?, EACH, Setup::small()?)?;
     let client = brokers.program("Storm")?;
     let events = File::create(brokers.folder().join("events.log"))?;
     let folders = format!("{} and {}", brokers.folder().display(), ensemble.data().display());
