@@ -16,6 +16,9 @@ pub const MAX_REPLICAS: u32 = 1_000_000;
 /// The most labels in `require` or `exclude`.
 const MAX_FILTERS: usize = 64;
 
+/// The most values in `zones`, and in all labels of `require` or `exclude`. The deciders compare each with each worker.
+const MAX_VALUES: usize = 256;
+
 /// The most shards in `pin` or `promote`. Each change of the workers looks at all of them.
 const MAX_NAMED_SHARDS: usize = 10_000;
 
@@ -104,9 +107,9 @@ impl Spec {
             "shards" => self.shards = field.map(MAX_REPLICAS as usize, |count| count.number(1, MAX_REPLICAS))?,
             "stateful" => rules.is_stateful = field.flag()?,
             "replicas" => self.replicas = field.number(1, MAX_SHARD_REPLICAS)?,
-            "zones" => rules.forced_zones = BTreeSet::from_iter(field.texts()?).into_iter().collect(),
-            "require" => rules.require = field.map(MAX_FILTERS, Field::texts)?,
-            "exclude" => rules.exclude = field.map(MAX_FILTERS, Field::texts)?,
+            "zones" => rules.forced_zones = zones(field)?,
+            "require" => rules.require = filter(field)?,
+            "exclude" => rules.exclude = filter(field)?,
             "drain" => self.drain = workers(field)?.into_iter().collect(),
             "disk_low" => rules.disk_low_percent = field.number(1, 100)?,
             "disk_high" => rules.disk_high_percent = field.number(1, 100)?,
@@ -208,6 +211,25 @@ impl Spec {
     pub(crate) fn wanted(&self, set: &str, number: u32) -> u8 {
         if self.shards.get(set).is_some_and(|&count| number < count) { self.replicas } else { 0 }
     }
+}
+
+fn zones(field: &Field<'_>) -> Result<Vec<String>, String> {
+    let zones = BTreeSet::from_iter(field.texts()?);
+    check_values(field, zones.len())?;
+    Ok(zones.into_iter().collect())
+}
+
+fn filter(field: &Field<'_>) -> Result<BTreeMap<String, Vec<String>>, String> {
+    let labels = field.map(MAX_FILTERS, Field::texts)?;
+    check_values(field, labels.values().map(Vec::len).sum())?;
+    Ok(labels)
+}
+
+fn check_values(field: &Field<'_>, count: usize) -> Result<(), String> {
+    if count > MAX_VALUES {
+        return Err(format!("`{}` has {count} values, and the limit is {MAX_VALUES}", field.name()));
+    }
+    Ok(())
 }
 
 fn workers(field: &Field<'_>) -> Result<Vec<String>, String> {
@@ -316,6 +338,16 @@ mod tests {
         for bytes in [&b""[..], b"[]", b"{", b"\xff", "[".repeat(10_000).as_bytes()] {
             assert!(Spec::parse(bytes).unwrap_err().starts_with("the value is no JSON object"));
         }
+    }
+
+    #[test]
+    fn zones_and_filters_have_a_limit() {
+        let list = |count: usize| format!("{:?}", (0..count).map(|number| number.to_string()).collect::<Vec<_>>());
+        assert!(parse(&format!(r#""zones":{0},"require":{{"a":{0}}}"#, list(256))).is_ok());
+        let error = parse(&format!(r#""zones":{}"#, list(257))).unwrap_err();
+        assert_eq!(error, "`zones` has 257 values, and the limit is 256");
+        let error = parse(&format!(r#""exclude":{{"a":{0},"b":{0}}}"#, list(200))).unwrap_err();
+        assert_eq!(error, "`exclude` has 400 values, and the limit is 256");
     }
 
     #[test]

@@ -18,7 +18,7 @@ use crate::keys::{self, Key};
 use crate::spec::Spec;
 use crate::store;
 
-/// A group with more replicas, or with more keys at its start, computes on the second thread.
+/// A group with more replicas or keys computes on the second thread.
 const SMALL_GROUP: u64 = 5_000;
 
 /// After this many failures in a row, a group counts as stalled. A change of the leader causes fewer.
@@ -38,7 +38,7 @@ enum Restart {
 
 /// Serves a group until it has no spec and no accepted one. Returns its name.
 pub(super) async fn run(term: Arc<Term>, name: String) -> String {
-    let mut runner = Runner { term: Arc::clone(&term), name: name.clone(), failures: 0, is_large: false };
+    let mut runner = Runner { term: Arc::clone(&term), name: name.clone(), failures: 0 };
     while let Err(restart) = runner.serve().await {
         runner.back_off(&restart.to_string()).await;
     }
@@ -52,7 +52,6 @@ struct Runner {
     name: String,
     /// Failures since the last success.
     failures: u32,
-    is_large: bool,
 }
 
 /// A group with the watch that keeps it current.
@@ -103,7 +102,6 @@ impl Runner {
             self.term.reserve(&self.name, accepted.value()).map_err(Restart::BeyondLimit)?;
         }
         driver.counters.listings.fetch_add(1, Relaxed);
-        self.is_large = local::count(&view, prefix.as_bytes()) as u64 > SMALL_GROUP;
         let watch = Watch::new(&driver.member, prefix.clone().into(), view.revision());
         let (mut group, mut next) = (Group::new(&self.name, limits(&self.term, &self.name)), Some(Vec::new()));
         while let Some(start) = next {
@@ -123,7 +121,8 @@ impl Runner {
     /// Runs one turn of the group, after those of the other groups that wait.
     async fn compute<T: Send + 'static>(&self, turn: impl FnOnce(&Term) -> T + Send + 'static) -> Result<T, Restart> {
         let term = Arc::clone(&self.term);
-        if self.is_large || lock(&term.budget).replicas_of(&self.name) > SMALL_GROUP {
+        let keys = local::count(&term.driver.member.view(), keys::prefix(&self.name).as_bytes());
+        if keys as u64 > SMALL_GROUP || lock(&term.budget).replicas_of(&self.name) > SMALL_GROUP {
             return self.term.threads.spawn_blocking(move || turn(&term)).await.map_err(|_| Restart::Panicked);
         }
         yield_now().await;

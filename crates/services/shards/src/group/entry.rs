@@ -11,6 +11,9 @@ use crate::values::{self, Assignment, Report, Role, Shard};
 /// An epoch is a revision, and etcd's revisions are signed.
 const MAX_EPOCH: u64 = i64::MAX as u64;
 
+/// The most names in a report's `in_sync`: twice the replicas of a spec, because each can be in a move.
+const MAX_IN_SYNC: usize = 30;
+
 /// A key's value, and the revision of its last change.
 #[derive(Clone, Debug)]
 pub(super) struct Stored<T> {
@@ -106,7 +109,7 @@ impl Entry {
 
     pub(super) fn set_report(&mut self, worker: &str, key: Option<KeyValue<'_>>) {
         self.holder_mut(worker).report =
-            key.map(|key| Stored { value: values::decode(key.value), mod_revision: key.mod_revision });
+            key.map(|key| Stored { value: values::decode(key.value).filter(is_small), mod_revision: key.mod_revision });
     }
 
     /// Tells `list` of each worker that has joined (`true`) or left the shard, and forgets those without keys.
@@ -139,6 +142,11 @@ impl Entry {
         });
         &mut self.holders[index]
     }
+}
+
+/// Whether a report may stay in memory. Decoded, a list of short names takes many times the bytes that count for the quota.
+fn is_small(report: &Report) -> bool {
+    report.in_sync.as_ref().is_none_or(|names| names.len() <= MAX_IN_SYNC)
 }
 
 /// Whether Conclave can have written this value. Any client with write permission can change the key.

@@ -145,7 +145,12 @@ fn a_stale_replica_is_promoted_only_by_the_operator_for_one_epoch() {
 
 #[test]
 fn a_bad_or_deleted_report_leaves_only_the_primary_in_sync() {
-    let damages: [fn(&mut World); 3] = [
+    let damages: [fn(&mut World); 4] = [
+        |world| {
+            let report =
+                serde_json::json!({"role": "primary", "epoch": world.shard().epoch, "in_sync": vec!["b1"; 31]});
+            world.store.put(A1_REPORT, &report.to_string());
+        },
         |world| world.store.put(A1_REPORT, r#"{"role":"primary","in_sync":"a1"}"#),
         |world| world.store.put(A1_REPORT, r#"{"role":"primary","epoch":1,"in_sync":["a1","b1"]}"#),
         |world| world.store.delete(A1_REPORT),
