@@ -150,7 +150,10 @@ impl Route {
             }
             Err(UnknownSubject::NotFound(what)) => {
                 let limit = member.limits().decision_records;
-                let (status, reason) = if is_current {
+                let (status, reason) = if is_current && self.component.front_end().is_none() {
+                    // A service has no decision log.
+                    (StatusCode::NOT_FOUND, "it does not exist".to_owned())
+                } else if is_current {
                     let reason = format!("it does not exist, and no record has it (limits.decision_records = {limit})");
                     (StatusCode::NOT_FOUND, reason)
                 } else {
