@@ -93,8 +93,9 @@ fn grid_of(nodes: u32, shards: u32, urgency: impl Fn(u32) -> Urgency) -> Grid {
     for number in 0..shards {
         choice.offer(urgency(number), || number);
     }
-    choice.into_grid(words, (0..nodes).map(row).collect(), |number| {
-        let replica = |at| GridReplica { node: ((number * 3 + at) % nodes).to_string(), state: ReplicaState::InSync };
+    choice.into_grid(words, (0..nodes).map(row).collect(), |number: u32| {
+        let replica =
+            |at: u32| GridReplica { node: ((number * 3 + at) % nodes).to_string(), state: ReplicaState::InSync };
         GridShard { number, replicas: (0..3).map(replica).collect(), ..GridShard::default() }
     })
 }
