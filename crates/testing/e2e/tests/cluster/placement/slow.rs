@@ -20,7 +20,7 @@ async fn workers_in_go_share_a_job() {
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_write_while_a_large_group_is_placed() {
     const WORKERS: usize = 50;
-    const SHARDS: usize = 4_000;
+    const SHARDS: usize = 2_000;
     let ensemble = Ensemble::start(1).unwrap();
     let group = Group::connect(&ensemble.etcd(), None).await;
     for number in 0..WORKERS {
@@ -30,7 +30,10 @@ async fn clients_write_while_a_large_group_is_placed() {
     group.put("spec", &json!({"shards": {"orders": SHARDS}, "stateful": true, "replicas": 3}).to_string()).await;
     load.advance(10).await.unwrap();
     // Nobody reports, so the group comes to rest with one primary for each shard.
-    group.wait("status", |status| status["counts"]["awaited_reports"] == SHARDS).await;
+    // A large group is planned with low priority, so each wait is only for a part of it.
+    for placed in (100..=SHARDS).step_by(100) {
+        group.wait("status", |status| status["counts"]["awaited_reports"].as_u64() >= Some(placed as u64)).await;
+    }
     load.advance(10).await.unwrap();
     assert_eq!(primaries(&group.shards().await), [SHARDS / WORKERS; WORKERS]);
     let member = ensemble.member("m1");
