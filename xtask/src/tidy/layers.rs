@@ -46,7 +46,7 @@ const SMALL: [(&str, &[&str], usize); 11] = [
     ("frame/external-sort", &[], FEW),
     ("formats/etcd-bolt", &[], 0),
     ("formats/zookeeper-data", &["frame/external-sort"], FEW),
-    (TEST_PORTS, &[], 0),
+    (TEST_PORTS, &[], 1),
 ];
 
 /// Crates that use none of ours. The end-to-end tests know the program only as a process.

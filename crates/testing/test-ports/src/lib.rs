@@ -7,10 +7,12 @@
 //! A process holds a name for every port that it gave, in the kernel's own name space, which forgets it when the process ends.
 //! `conclave dev` does the same, by the same names.
 
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddrV4, TcpListener};
 use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::net::{SocketAddr, UnixListener};
 use std::sync::Mutex;
+
+use socket2::{Domain, Socket, Type};
 
 /// The first of the ports, above those that servers of this field have by custom.
 const FIRST: u16 = 12_000;
@@ -52,7 +54,16 @@ pub fn occupy(port: u16) -> Option<TcpListener> {
 fn reserve(port: u16) -> Option<UnixListener> {
     let name = SocketAddr::from_abstract_name(format!("conclave-dev-port-{port}")).ok()?;
     let held = UnixListener::bind_addr(&name).ok()?;
-    TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok().then_some(held)
+    probe(port).map(|_| held)
+}
+
+/// Binds the port if a server could. The socket never listens, so it is in no server's way. That matters because it can outlive
+/// the probe: a child that another thread starts has a copy of every socket until it runs its program.
+fn probe(port: u16) -> Option<Socket> {
+    let socket = Socket::new(Domain::IPV4, Type::STREAM, None).ok()?;
+    socket.set_reuse_address(true).ok()?;
+    socket.bind(&SocketAddrV4::new(Ipv4Addr::LOCALHOST, port).into()).ok()?;
+    Some(socket)
 }
 
 #[cfg(test)]
@@ -60,7 +71,7 @@ mod tests {
     use std::collections::BTreeSet;
     use std::net::{SocketAddr, TcpListener};
 
-    use super::{COUNT, FIRST, free_address, occupy, reserve};
+    use super::{COUNT, FIRST, free_address, occupy, probe, reserve};
 
     #[test]
     fn every_address_is_free_another_one_and_not_of_those_that_the_system_gives() {
@@ -74,6 +85,14 @@ mod tests {
         }
         let given = TcpListener::bind("127.0.0.1:0").expect("a port").local_addr().expect("it has one");
         assert!(!(FIRST..FIRST + COUNT).contains(&given.port()), "{given}");
+    }
+
+    #[test]
+    fn a_probe_that_a_child_still_holds_is_in_no_listeners_way() {
+        let address: SocketAddr = free_address().parse().expect("it is an address");
+        let _inherited = probe(address.port()).expect("it is free");
+        let _listener = TcpListener::bind(address).expect("the server can start");
+        assert!(probe(address.port()).is_none(), "a listener takes the port");
     }
 
     #[test]
