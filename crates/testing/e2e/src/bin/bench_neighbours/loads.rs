@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use conclave_e2e::{WAIT_TIMEOUT, admin};
+use serde_json::Value;
 
 use crate::cluster::{BUDGET_BYTES, Cluster, OPEN_FILES, capped, connect};
 use crate::etcd::Etcd;
@@ -22,7 +23,7 @@ pub(crate) struct Achieved {
     pub(crate) sessions: Vec<KeptAlive>,
 }
 
-fn achieved(text: String) -> anyhow::Result<Achieved> {
+pub(crate) fn achieved(text: String) -> anyhow::Result<Achieved> {
     Ok(Achieved { text, sessions: Vec::new() })
 }
 
@@ -102,6 +103,35 @@ pub(crate) fn kafka_fencing(cluster: &Cluster, scale: Scale) -> anyhow::Result<L
             std::thread::sleep(Duration::from_millis(100));
         }
         Ok(Achieved { text: format!("a dead broker left {partitions} partitions"), sessions: heartbeats })
+    }))
+}
+
+pub(crate) fn kafka_balance(cluster: &Cluster, scale: Scale) -> anyhow::Result<Load<'_>> {
+    let partitions = scale.of(333_334);
+    let Brokers { mut heartbeats, .. } = Brokers::with_partitions(cluster, partitions)?;
+    heartbeats.push(keep_alive(kafka::broker(cluster, 4)?));
+    let ask = |path: &str, body: Option<&str>| {
+        let (address, path) = (&cluster.leader.admin, format!("/kafka/balance{path}"));
+        let (code, text) = body.map_or_else(|| admin::get(address, &path), |body| admin::post(address, &path, body))?;
+        ensure!(code == 200, "{path} has the status {code}: {text}");
+        Ok(text)
+    };
+    Ok(Box::new(move || {
+        let start = Instant::now();
+        ask("/plan", Some("{}"))?;
+        let planned = start.elapsed();
+        ask("/run", Some("{}"))?;
+        // The stand-ins copy nothing, so the first moves never end.
+        let moves = loop {
+            let status: Value = serde_json::from_str(&ask("", None)?)?;
+            if status["moves"].as_array().is_some_and(|moves| !moves.is_empty()) && status["planned_moves"] != 0 {
+                break status["planned_moves"].clone();
+            }
+            ensure!(start.elapsed() < WAIT_TIMEOUT, "no move has started after {WAIT_TIMEOUT:?}: {}", status["notes"]);
+            std::thread::sleep(Duration::from_millis(100));
+        };
+        let text = format!("a new broker gets {moves} replicas of {partitions} partitions; dry run {planned:.1?}");
+        Ok(Achieved { text, sessions: heartbeats })
     }))
 }
 

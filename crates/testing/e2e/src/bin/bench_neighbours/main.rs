@@ -2,17 +2,20 @@
 //!
 //! | module | what it holds |
 //! |---|---|
-//! | [`waits`], [`loads`], [`quiet`] | the table of waits: its rows, and the clients beside them |
+//! | [`waits`], [`loads`], [`placement`], [`quiet`] | the table of waits: its rows, and the clients beside them |
 //! | [`memory`] | the table of `bench neighbours memory` |
 //! | [`cluster`] | members, and a cap on their memory |
-//! | [`etcd`], [`zookeeper`], [`kafka`], [`rocketmq`] | the requests of each protocol |
+//! | [`etcd`], [`zookeeper`], [`kafka`], [`rocketmq`], [`registries`], [`redis`] | the requests of each protocol |
 
 mod cluster;
 mod etcd;
 mod kafka;
 mod loads;
 mod memory;
+mod placement;
 mod quiet;
+mod redis;
+mod registries;
 mod rocketmq;
 mod waits;
 mod zookeeper;

@@ -9,7 +9,7 @@ use conclave_e2e::process::processor_time;
 use crate::cluster::Cluster;
 use crate::loads::{self, Load};
 use crate::quiet::{KeptAlive, Renew, Repeated, SESSION_SECONDS, Write, Writes, keep_alive, keep_writing};
-use crate::{NAME_COLUMNS, Row, Scale, etcd, kafka, rocketmq, zookeeper};
+use crate::{NAME_COLUMNS, Row, Scale, etcd, kafka, placement, redis, registries, rocketmq, zookeeper};
 
 /// A wait passes if it is shorter than this, or than `FACTOR` times the wait on the second cluster.
 const SHORT: Duration = Duration::from_millis(250);
@@ -21,8 +21,15 @@ const LAG: Duration = Duration::from_secs(1);
 
 type Connect = fn(&Cluster) -> anyhow::Result<(Write, Renew)>;
 
-const PROTOCOLS: [(&str, Connect); 4] =
-    [("etcd", etcd::quiet), ("zookeeper", zookeeper::quiet), ("kafka", kafka::quiet), ("rocketmq", rocketmq::quiet)];
+const PROTOCOLS: [(&str, Connect); 7] = [
+    ("etcd", etcd::quiet),
+    ("zookeeper", zookeeper::quiet),
+    ("kafka", kafka::quiet),
+    ("rocketmq", rocketmq::quiet),
+    ("nacos", registries::quiet_nacos),
+    ("eureka", registries::quiet_eureka),
+    ("redis", redis::quiet),
+];
 
 type Prepare = for<'a> fn(&'a Cluster, Scale) -> anyhow::Result<Load<'a>>;
 
@@ -30,7 +37,7 @@ type Prepare = for<'a> fn(&'a Cluster, Scale) -> anyhow::Result<Load<'a>>;
 const IDLE_CONNECTIONS: &str = "idle-connections";
 
 /// The name of each row, the settings of its members, and its load. A protocol that starts the name has no quiet client.
-const LOADS: [(&str, &[&str], Prepare); 8] = [
+const LOADS: [(&str, &[&str], Prepare); 10] = [
     ("zookeeper-flood", &[], loads::zookeeper_flood),
     ("etcd-delete", &[], loads::etcd_delete),
     ("kafka-topics", &[], loads::kafka_topics),
@@ -39,6 +46,8 @@ const LOADS: [(&str, &[&str], Prepare); 8] = [
     (IDLE_CONNECTIONS, &[], loads::idle_connections),
     ("zookeeper-quota", &loads::QUOTA, loads::zookeeper_quota),
     ("zookeeper-history", &loads::HISTORY, loads::zookeeper_history),
+    ("placement-group", &[], placement::large_group),
+    ("placement-kafka", &[], loads::kafka_balance),
 ];
 
 pub(crate) fn head() -> String {
