@@ -1,27 +1,23 @@
 //! Removes needless copies, by cancelling cycles of negative cost as in a minimum-cost flow.
 //!
 //! An edge from one node to another is the cheapest move that keeps its set even. Moves along a cycle change no
-//! total. The work is bounded: a large plan keeps the few needless copies that its greedy choices have made.
+//! total. If these edges form no such cycle, whole paths of moves within a set serve as edges too.
+//!
+//! The work is bounded: a large plan keeps the few needless copies that its greedy choices have made.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::draft::{Draft, NONE};
 use super::groups::Groups;
+use super::paths::{self, Move, Path, is_cheaper};
 use crate::narrow;
 
 /// The pairs of a slot and a node, or of two nodes, that one plan may look at.
 const MOST_WORK: usize = 6_000_000;
+/// The most work for the paths of one graph. It grows with the cube of the nodes.
+const MOST_WORK_OF_PATHS: usize = 500_000;
 /// The gained slots of a node that are tried in the place of one that it loses.
 const MOST_RELAYS: usize = 32;
-
-/// A move of `slot`. Without a slot, the source keeps one replica more and the target one less, which is as even.
-#[derive(Clone, Copy)]
-struct Edge {
-    cost: i8,
-    slot: u32,
-    /// A slot of the same set that has left the target, or `NONE`. It returns, and `slot` goes to its place.
-    relay: u32,
-}
 
 pub(super) fn run(draft: &mut Draft) {
     if draft.moves_made == 0 || !may_have_needless_copies(draft) {
@@ -40,8 +36,12 @@ pub(super) fn run(draft: &mut Draft) {
         let work_of_graph = (slots + draft.sets.len() + nodes.len()) * nodes.len() + draft.node_of.len();
         while work + work_of_graph <= MOST_WORK {
             work += work_of_graph;
-            let edges = search.edges(draft);
-            let Some(cycle) = negative_cycle(&edges, nodes.len(), &mut work) else { break };
+            let mut edges = search.edges(draft);
+            let cycle = negative_cycle(&edges, nodes.len(), &mut work).or_else(|| {
+                search.add_paths(draft, &mut edges, &mut work)?;
+                negative_cycle(&edges, nodes.len(), &mut work)
+            });
+            let Some(cycle) = cycle else { break };
             search.cancel(draft, &edges, &cycle);
         }
     }
@@ -98,18 +98,19 @@ struct Search<'a> {
     nodes: &'a [u32],
     index_of: Vec<u32>,
     /// Moves that did not go together with the others of their cycle.
-    failed: BTreeSet<(u32, u32)>,
+    failed: BTreeSet<Move>,
 }
 
 impl Search<'_> {
     /// The matrix of edges, with one row for each source.
-    fn edges(&self, draft: &Draft) -> Vec<Option<Edge>> {
+    fn edges(&self, draft: &Draft) -> Vec<Option<Path>> {
         let size = self.nodes.len();
         let mut edges = vec![None; size * size];
         for (row, source) in self.nodes.iter().map(|&node| draft.node(node)).enumerate() {
             for (column, target) in self.nodes.iter().map(|&node| draft.node(node)).enumerate() {
                 if row != column && source.burden(source.total) == target.relief(target.total) {
-                    edges[row * size + column] = Some(Edge { cost: 0, slot: NONE, relay: NONE });
+                    // Without a move, the source keeps one replica more and the target one less, which is as even.
+                    edges[row * size + column] = Some(Path::default());
                 }
             }
         }
@@ -117,11 +118,14 @@ impl Search<'_> {
         edges
     }
 
-    fn add_edges(&self, draft: &Draft, set: u32, edges: &mut [Option<Edge>]) {
-        let size = self.nodes.len();
-        let (counts, ranges) = self.counts(draft, set);
-        let class = |index: usize| self.groups.class_of[self.nodes[index] as usize];
-        let range = |index: usize| ranges.get(class(index) as usize).copied().unwrap_or((counts[index], counts[index]));
+    fn is_allowed(&self, draft: &Draft, step: Move) -> bool {
+        draft.may_balance(step.slot, step.to) && !self.failed.contains(&step)
+    }
+
+    /// Adds the set's single moves, and those with a relay: a slot that has left the target returns, and the moved
+    /// slot goes to its place.
+    fn add_edges(&self, draft: &Draft, set: u32, edges: &mut [Option<Path>]) {
+        let (size, spread) = (self.nodes.len(), self.spread(draft, set));
         let slots: Vec<u32> = draft.sets[set as usize].slots.clone().filter(|&slot| draft.is_movable(slot)).collect();
         let mut relays = vec![NONE; size];
         for &slot in slots.iter().filter(|&&slot| draft.is_copy(slot)) {
@@ -133,65 +137,76 @@ impl Search<'_> {
         }
         for slot in slots {
             let row = self.index_of[draft.node_of[slot as usize] as usize] as usize;
-            if row >= size || counts[row] < range(row).1 {
+            if row >= size || !spread.may_give(row) {
                 continue;
             }
             for (column, &to) in self.nodes.iter().enumerate() {
-                if counts[column] > range(column).0 || class(row) == class(column) && counts[column] >= counts[row] {
+                if !spread.may_take(column, row) {
                     continue;
                 }
                 let edge = &mut edges[row * size + column];
-                let mut offer = |place: u32, relay: u32| {
-                    let cost = draft.cost(slot, place) - i8::from(relay != NONE);
-                    let is_cheaper = edge.is_none_or(|edge| cost < edge.cost);
-                    if is_cheaper && draft.may_balance(slot, place) && !self.failed.contains(&(slot, place)) {
-                        *edge = Some(Edge { cost, slot, relay });
+                let mut offer = |place: u32, relay: Option<Move>| {
+                    let cost = i32::from(draft.cost(slot, place)) - i32::from(relay.is_some());
+                    let step = Move { slot, to: place };
+                    if is_cheaper(cost, edge.as_ref()) && self.is_allowed(draft, step) {
+                        *edge = Some(Path { cost, moves: relay.into_iter().chain([step]).collect() });
                     }
                 };
-                offer(to, NONE);
+                offer(to, None);
                 if relays[column] != NONE {
-                    offer(draft.node_of[relays[column] as usize], relays[column]);
+                    offer(draft.node_of[relays[column] as usize], Some(Move { slot: relays[column], to }));
                 }
             }
         }
     }
 
-    /// A set's count on each node of the region, and its lowest and highest count in each class.
-    fn counts(&self, draft: &Draft, set: u32) -> (Vec<u32>, Vec<(u32, u32)>) {
-        let counts: Vec<u32> = self.nodes.iter().map(|&node| draft.count(set, node)).collect();
+    /// Adds the paths of the sets that have copies. Returns `None` if that is too much work.
+    fn add_paths(&self, draft: &Draft, edges: &mut [Option<Path>], work: &mut usize) -> Option<()> {
+        let (size, slots) = (self.nodes.len(), |set: u32| draft.sets[set as usize].slots.clone());
+        let has_copies = |&set: &u32| slots(set).any(|slot| draft.is_copy(slot));
+        let sets: Vec<u32> = (0..narrow(draft.sets.len())).filter(has_copies).collect();
+        let work_of_paths: usize = sets.iter().map(|&set| (slots(set).len() + size * size) * size).sum();
+        if work_of_paths > MOST_WORK_OF_PATHS {
+            return None;
+        }
+        *work += work_of_paths;
+        for set in sets {
+            let spread = self.spread(draft, set);
+            let paths = paths::of_set(draft, set, (self.nodes, &self.index_of), |step| self.is_allowed(draft, step));
+            for (index, path) in paths.into_iter().enumerate() {
+                let (row, column) = (index / size, index % size);
+                let stays_even = row == column || spread.may_give(row) && spread.may_take(column, row);
+                if stays_even && path.as_ref().is_some_and(|path| is_cheaper(path.cost, edges[index].as_ref())) {
+                    edges[index] = path;
+                }
+            }
+        }
+        Some(())
+    }
+
+    fn spread(&self, draft: &Draft, set: u32) -> Spread {
+        let place = |&node: &u32| (draft.count(set, node), self.groups.class_of[node as usize]);
+        let nodes: Vec<(u32, u32)> = self.nodes.iter().map(place).collect();
         let mut ranges = vec![(u32::MAX, 0); self.groups.classes.len()];
-        for (&node, &count) in self.nodes.iter().zip(&counts) {
-            if let Some(range) = ranges.get_mut(self.groups.class_of[node as usize] as usize) {
+        for &(count, class) in &nodes {
+            if let Some(range) = ranges.get_mut(class as usize) {
                 *range = (range.0.min(count), range.1.max(count));
             }
         }
-        (counts, ranges)
-    }
-
-    /// By how much the set's counts differ beyond 1, summed over the classes.
-    fn unevenness(&self, draft: &Draft, set: u32) -> u32 {
-        self.counts(draft, set).1.into_iter().map(|(low, high)| high.saturating_sub(low).saturating_sub(1)).sum()
+        Spread { nodes, ranges }
     }
 
     /// Makes the moves of a cycle, or none if two of them conflict.
-    fn cancel(&mut self, draft: &mut Draft, edges: &[Option<Edge>], cycle: &[(usize, usize)]) {
-        // A slot with its source and its target.
-        let (mut moves, mut suspect) = (Vec::<(u32, u32, u32)>::new(), (NONE, NONE));
-        for &(row, column) in cycle {
-            let Some(edge) = edges[row * self.nodes.len() + column].filter(|edge| edge.slot != NONE) else { continue };
-            let mut to = self.nodes[column];
-            if edge.relay != NONE {
-                moves.push((edge.relay, draft.node_of[edge.relay as usize], to));
-                to = draft.node_of[edge.relay as usize];
-            }
-            moves.push((edge.slot, self.nodes[row], to));
-            suspect = (edge.slot, to);
-        }
+    fn cancel(&mut self, draft: &mut Draft, edges: &[Option<Path>], cycle: &[(usize, usize)]) {
+        let paths = cycle.iter().filter_map(|&(row, column)| edges[row * self.nodes.len() + column].as_ref());
+        // Each move with its source.
+        let moves: Vec<(Move, u32)> =
+            paths.flat_map(|path| &path.moves).map(|&step| (step, draft.node_of[step.slot as usize])).collect();
         let unevenness = |draft: &Draft| -> Vec<u32> {
-            moves.iter().map(|&(slot, _, _)| self.unevenness(draft, draft.shard(slot).set)).collect()
+            moves.iter().map(|(step, _)| self.spread(draft, draft.shard(step.slot).set).unevenness()).collect()
         };
         let (before, mut made, mut cost) = (unevenness(draft), 0, 0);
-        while let Some(&(slot, from, to)) = moves.get(made)
+        while let Some(&(Move { slot, to }, from)) = moves.get(made)
             && draft.node_of[slot as usize] == from
             && draft.may_balance(slot, to)
         {
@@ -200,17 +215,43 @@ impl Search<'_> {
             made += 1;
         }
         if made < moves.len() || cost >= 0 || unevenness(draft).iter().zip(&before).any(|(now, before)| now > before) {
-            moves[..made].iter().rev().for_each(|&(slot, from, _)| draft.move_slot(slot, from));
+            moves[..made].iter().rev().for_each(|&(step, from)| draft.move_slot(step.slot, from));
             // Each failure rules out a move, so the search goes on to another cycle.
-            if !moves.get(made).is_some_and(|&(slot, _, to)| self.failed.insert((slot, to))) {
-                self.failed.insert(suspect);
+            if !moves.get(made).is_some_and(|&(step, _)| self.failed.insert(step)) {
+                self.failed.extend(moves.last().map(|&(step, _)| step));
             }
         }
     }
 }
 
+/// A set's counts in a region.
+struct Spread {
+    /// The count and the class of each node.
+    nodes: Vec<(u32, u32)>,
+    /// The lowest and the highest count of each class.
+    ranges: Vec<(u32, u32)>,
+}
+
+impl Spread {
+    fn may_give(&self, source: usize) -> bool {
+        let (count, class) = self.nodes[source];
+        self.ranges.get(class as usize).is_none_or(|range| count >= range.1)
+    }
+
+    fn may_take(&self, target: usize, source: usize) -> bool {
+        let ((count, class), (source_count, source_class)) = (self.nodes[target], self.nodes[source]);
+        self.ranges.get(class as usize).is_none_or(|range| count <= range.0)
+            && (class != source_class || count < source_count)
+    }
+
+    /// By how much the counts differ beyond 1, summed over the classes.
+    fn unevenness(&self) -> u32 {
+        self.ranges.iter().map(|&(low, high)| high.saturating_sub(low).saturating_sub(1)).sum()
+    }
+}
+
 /// The edges of a cycle of negative cost, by the algorithm of Bellman and Ford.
-fn negative_cycle(edges: &[Option<Edge>], size: usize, work: &mut usize) -> Option<Vec<(usize, usize)>> {
+fn negative_cycle(edges: &[Option<Path>], size: usize, work: &mut usize) -> Option<Vec<(usize, usize)>> {
     let (mut distances, mut previous) = (vec![0_i64; size], vec![None; size]);
     while *work <= MOST_WORK {
         *work += size * size;

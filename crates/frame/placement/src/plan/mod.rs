@@ -3,7 +3,7 @@
 //! 1. `read` makes a draft from the replicas that stay.
 //! 2. `repair` places missing replicas, pinned ones, and those that may not stay. `room` helps if nodes are full.
 //! 3. `counts` evens out the replicas of each set and of each node. `movable` and `sources` choose them.
-//! 4. `cycles` removes copies that the same counts do not need.
+//! 4. `cycles` removes copies that the same counts do not need. `paths` finds the longer detours.
 //! 5. `bytes` swaps large replicas for small ones.
 //! 6. `primaries` evens out the primaries, which copies nothing.
 //! 7. `write` compares the draft with the present placement.
@@ -17,6 +17,7 @@ mod draft;
 mod emptiest;
 mod groups;
 mod movable;
+mod paths;
 mod primaries;
 mod read;
 mod repair;

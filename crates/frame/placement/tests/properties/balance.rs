@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use conclave_placement::{Action, NodeId, NodeState, SetId};
+use conclave_placement::{Action, NodeId, NodeState, Replica, SetId, Shard, ShardId};
 
 use crate::Checked;
 use crate::cases::{self, Case, Random, Size};
+use crate::checker::zone_limit;
 use crate::run::{Leadership, Run};
 use crate::shrink::for_seeds;
 use crate::world::{Event, World, index, replica};
@@ -63,16 +64,54 @@ fn has_chain(world: &World, from: NodeId, to: NodeId) -> bool {
 
 /// The fewest copies that lead to these counts, if nodes of a class may exchange their counts.
 fn lower_bound(before: &World, after: &World) -> usize {
-    let (held, shares) = (before.loads(), after.loads());
+    let held = before.loads();
+    copies_beyond(after, |node, _| held[index(node)].replicas)
+}
+
+/// Like [`lower_bound`], but each set must end even within each class too.
+///
+/// Awareness limits a set's replicas in a class. A node of an even class has at most its part of them, rounded up.
+/// It cannot keep more than that, and the rest of its count is copied.
+fn lower_bound_with_even_sets(before: &World, after: &World) -> usize {
+    copies_beyond(after, |node, class_size| {
+        let mut sets = BTreeMap::<SetId, (usize, usize)>::new();
+        for (id, shard) in &before.shards {
+            let (held, most_in_class) = sets.entry(id.set).or_default();
+            *held += usize::from(replica(shard, node).is_some());
+            *most_in_class += zone_limit(after, shard.wanted);
+        }
+        let kept = sets.values().map(|&(held, most_in_class)| held.min(most_in_class.div_ceil(class_size)));
+        kept.sum::<usize>() as u32
+    })
+}
+
+/// The replicas in the world beyond those that each node can keep. `kept` gets a node and the size of its class.
+fn copies_beyond(world: &World, kept: impl Fn(NodeId, usize) -> u32) -> usize {
+    let loads = world.loads();
     let of_class = |class: &Vec<NodeId>| {
-        let [held, shares] = [&held, &shares].map(|loads| {
-            let mut counts: Vec<u32> = class.iter().map(|&node| loads[index(node)].replicas).collect();
-            counts.sort_unstable();
-            counts
-        });
-        shares.iter().zip(held).map(|(share, held)| share.saturating_sub(held) as usize).sum::<usize>()
+        let mut counts: Vec<(u32, u32)> =
+            class.iter().map(|&node| (kept(node, class.len()), loads[index(node)].replicas)).collect();
+        let mut shares: Vec<u32> = counts.iter().map(|count| count.1).collect();
+        counts.sort_unstable();
+        shares.sort_unstable();
+        shares.iter().zip(counts).map(|(share, (kept, _))| share.saturating_sub(kept) as usize).sum::<usize>()
     };
-    classes(after).iter().map(of_class).sum()
+    classes(world).iter().map(of_class).sum()
+}
+
+/// A world with one node for each letter of `zones`. A set is a list of shards, and a shard has a digit for each node.
+fn world_of(zones: &str, sets: &[&str]) -> World {
+    let mut world = World::default();
+    zones.chars().for_each(|zone| world.join(&zone.to_string(), 1));
+    for (set, shards) in (0..).map(SetId).zip(sets) {
+        for (number, nodes) in (0..).zip(shards.split(' ')) {
+            let replicas: Vec<_> = nodes.bytes().map(|digit| Replica::in_sync(NodeId((digit - b'0').into()))).collect();
+            let (wanted, primary) = (replicas.len() as u8, Some(replicas[0].node));
+            let shard = Shard { wanted, replicas, primary, has_started: true, ..Shard::default() };
+            world.shards.insert(ShardId { set, number }, shard);
+        }
+    }
+    world
 }
 
 /// The case's world after its first plan, with no step counted.
@@ -140,6 +179,8 @@ fn any_start_ends_even_as_the_dry_run_says() {
 }
 
 /// Checks that the events lead to an even world, with at most `excess(lower bound)` further copies.
+///
+/// If no even world is within that limit, only the copies that each even world needs are allowed.
 fn needs_few_copies(case: &Case, excess: fn(usize) -> usize) -> Checked {
     let start = with_events(case)?;
     for leadership in [Leadership::Stable, Leadership::ChangesEachRound] {
@@ -148,7 +189,8 @@ fn needs_few_copies(case: &Case, excess: fn(usize) -> usize) -> Checked {
         is_even(&run.world)?;
         let (copies, bound) = (run.copies(), lower_bound(&start.world, &run.world));
         let (from, to) = (&start.world, &run.world);
-        ensure!(copies <= bound + excess(bound), "{leadership:?}: {copies} copies, not {bound}, from\n{from}to\n{to}");
+        let most = (bound + excess(bound)).max(lower_bound_with_even_sets(from, to));
+        ensure!(copies <= most, "{leadership:?}: {copies} copies, not {bound}, from\n{from}to\n{to}");
     }
     Ok(())
 }
@@ -160,6 +202,30 @@ fn a_tenth_or_two(bound: usize) -> usize {
 #[test]
 fn a_join_costs_about_the_share_of_the_new_nodes() {
     for_seeds(15, |random| joins(random, SIZE), |case| needs_few_copies(case, a_tenth_or_two));
+}
+
+/// A new leader finds this join one copy before its end. The greedy plan has four, on a detour through both sets.
+#[test]
+fn a_new_leader_ends_a_join_without_a_detour() {
+    let world = world_of("babbabaaa", &["054 368 138 427 658 237 501 314 026", "507 627 451"]);
+    let mut run = Run::new(&world, 1);
+    run.settle(Leadership::Stable).unwrap();
+    is_even(&run.world).unwrap();
+    assert_eq!(run.copies(), 1);
+}
+
+/// Node 5 joins node 2 in zone c, and each node's share is 9. Two sets have a replica of each shard in that zone, so
+/// node 2 must give up half of its 12. It then needs 3 copies itself.
+#[test]
+fn even_sets_can_need_more_copies_than_the_limit() {
+    let sets = ["04", "321 402 213 240 312 402 132 204 213 402", "132 042", "31 04 13 10 40 31 04 43"];
+    let world = world_of("abcabc", &sets);
+    let mut run = Run::new(&world, 1);
+    run.settle(Leadership::Stable).unwrap();
+    is_even(&run.world).unwrap();
+    assert!(run.world.loads().iter().all(|load| load.replicas == 9));
+    let (bound, needed) = (lower_bound(&world, &run.world), lower_bound_with_even_sets(&world, &run.world));
+    assert_eq!((bound, bound + a_tenth_or_two(bound), needed, run.copies()), (9, 11, 12, 12));
 }
 
 #[test]
