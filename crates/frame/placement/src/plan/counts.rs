@@ -3,6 +3,8 @@
 //! The moves for a set are needed in any even placement. After them, a fuller node has one more of some set than an
 //! emptier like node, so the totals even out without harm to a set. Where unlike nodes or fixed replicas put the two
 //! goals in conflict, the totals win: a round that does not lower the [`Score`] is undone. So planning ends.
+//!
+//! Between unlike zones, the totals come before the first round.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -30,7 +32,7 @@ pub(super) fn run(draft: &mut Draft) {
     let groups = Groups::new(draft);
     let by_zone = groups.by_zone(draft);
     let mut counts = Counts {
-        movable: Movable::new(draft.nodes.len()),
+        movable: Movable::new(&groups),
         ceilings: ceilings(draft),
         in_set: vec![0; draft.nodes.len()],
         journal: Vec::new(),
@@ -38,6 +40,7 @@ pub(super) fn run(draft: &mut Draft) {
         groups: &groups,
         draft,
     };
+    counts.even_unlike_zones();
     for _ in 0..MOST_ROUNDS {
         match counts.round(&groups, false) {
             Round::Improved => {}
@@ -86,7 +89,7 @@ type Key = (u64, u64, u64, u32);
 struct Counts<'a> {
     draft: &'a mut Draft,
     groups: &'a Groups,
-    movable: Movable,
+    movable: Movable<'a>,
     ceilings: Vec<u64>,
     /// The counts of the set that is being evened out. All are 0 otherwise.
     in_set: Vec<u32>,
@@ -96,6 +99,21 @@ struct Counts<'a> {
 }
 
 impl<'a> Counts<'a> {
+    /// Evens out the totals first where replicas can pass between unlike zones. Otherwise a new node takes its part
+    /// of each set from its own zone, and the other zones must fill that zone up again.
+    fn even_unlike_zones(&mut self) {
+        let groups = self.groups;
+        for nodes in &groups.regions {
+            let zone = |node: Option<&u32>| node.map(|&node| self.draft.node(node).zone);
+            let mut classes = nodes.iter().map(|&node| groups.class_of[node as usize]).filter(|&class| class != NONE);
+            let has_classes = classes.next().is_some_and(|first| classes.any(|class| class != first));
+            if has_classes && zone(nodes.first()) != zone(nodes.last()) && self.is_uneven(nodes) {
+                self.fill_all();
+                while self.level(nodes, false) {}
+            }
+        }
+    }
+
     fn round(&mut self, groups: &'a Groups, is_local: bool) -> Round {
         let before = self.score();
         self.groups = groups;

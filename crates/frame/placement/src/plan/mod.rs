@@ -16,6 +16,7 @@ mod cycles;
 mod draft;
 mod emptiest;
 mod groups;
+mod means;
 mod movable;
 mod paths;
 mod primaries;

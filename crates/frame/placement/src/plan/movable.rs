@@ -6,6 +6,8 @@
 use std::cmp::Reverse;
 
 use super::draft::Draft;
+use super::groups::Groups;
+use super::means::Means;
 use crate::hash;
 
 /// The slots that a search looks at after the first good one.
@@ -22,7 +24,10 @@ struct Ring {
 /// The lowest rank is the best slot.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
-    /// Whether the source has no more of the slot's set than the target. Other slots are *good*.
+    /// The classes, of the source and of the target, in which the move leaves the slot's set uneven. Each costs
+    /// another copy. A move within a class has 0.
+    upset_classes: u8,
+    /// Whether the source has no more of the slot's set than the target.
     unbalances_set: bool,
     cost: i8,
     is_recovering: bool,
@@ -30,6 +35,12 @@ struct Rank {
     /// The difference between the two nodes' bytes after the move.
     byte_gap: u128,
     is_primary: bool,
+}
+
+impl Rank {
+    fn is_good(self) -> bool {
+        self.upset_classes == 0 && !self.unbalances_set
+    }
 }
 
 /// A slot that [`Movable::choose`] has found. It is valid until the next move.
@@ -40,7 +51,9 @@ pub(super) struct Choice {
     index: usize,
 }
 
-pub(super) struct Movable {
+pub(super) struct Movable<'a> {
+    groups: &'a Groups,
+    means: Means,
     /// For each node, the slots on their home and the planned copies.
     rings: Vec<[Ring; 2]>,
     /// For each node, whether a full search has found no good slot.
@@ -50,13 +63,16 @@ pub(super) struct Movable {
     pub(super) work: usize,
 }
 
-impl Movable {
-    pub(super) fn new(nodes: usize) -> Movable {
-        Movable { rings: vec![Default::default(); nodes], lacks_good: vec![false; nodes], filled: Vec::new(), work: 0 }
+impl<'a> Movable<'a> {
+    pub(super) fn new(groups: &'a Groups) -> Movable<'a> {
+        let nodes = groups.class_of.len();
+        let (rings, lacks_good) = (vec![Default::default(); nodes], vec![false; nodes]);
+        Movable { groups, means: Means::default(), rings, lacks_good, filled: Vec::new(), work: 0 }
     }
 
     /// Replaces the content with the movable ones among these slots.
     pub(super) fn fill(&mut self, draft: &Draft, slots: impl Iterator<Item = u32>) {
+        self.means = Means::default();
         for node in self.filled.drain(..) {
             self.lacks_good[node as usize] = false;
             for ring in &mut self.rings[node as usize] {
@@ -96,8 +112,8 @@ impl Movable {
     pub(super) fn choose(&mut self, draft: &Draft, from: u32, to: u32) -> Option<Choice> {
         let (source, target) = (draft.node(from), draft.node(to));
         // Between like nodes, the fuller one has more of some set, and only fixed slots can hide that.
-        let is_thorough = (source.zone, source.unit) == (target.zone, target.unit) && !self.lacks_good[from as usize];
-        let is_good = |choice: Option<Choice>| choice.is_some_and(|choice| !choice.rank.unbalances_set);
+        let is_thorough = source.unit == target.unit && !self.lacks_good[from as usize];
+        let is_good = |choice: Option<Choice>| choice.is_some_and(|choice| choice.rank.is_good());
         let mut best = self.search(draft, (from, to), true, AFTER_LEGAL);
         if !is_good(best) {
             let at_home = self.search(draft, (from, to), false, if is_thorough { usize::MAX } else { AFTER_LEGAL });
@@ -125,12 +141,16 @@ impl Movable {
                 continue;
             }
             let load = |node: u32, unit: u64| u64::from(draft.count(shard.set, node)).saturating_mul(unit) >> 1;
-            let difference = match last_set {
-                Some((set, difference)) if set == shard.set => difference,
-                _ => load(from, source.unit).cast_signed() - load(to, target.unit).cast_signed(),
+            let (difference, upset_classes) = match last_set {
+                Some((set, known)) if set == shard.set => known,
+                _ => (
+                    load(from, source.unit).cast_signed() - load(to, target.unit).cast_signed(),
+                    self.means.upset_classes(draft, self.groups, shard.set, (from, to)),
+                ),
             };
-            last_set = Some((shard.set, difference));
+            last_set = Some((shard.set, (difference, upset_classes)));
             let rank = Rank {
+                upset_classes,
                 unbalances_set: difference <= 0,
                 cost: draft.cost(slot, to),
                 is_recovering: shard.is_recovering,
@@ -138,7 +158,7 @@ impl Movable {
                 byte_gap: (source.bytes - target.bytes - 2 * shard.bytes.map_or(0, i128::from)).unsigned_abs(),
                 is_primary: shard.primary == from,
             };
-            end = end.min(seen.saturating_add(if rank.unbalances_set { after_legal } else { AFTER_GOOD }));
+            end = end.min(seen.saturating_add(if rank.is_good() { AFTER_GOOD } else { after_legal }));
             if best.is_none_or(|best| rank < best.rank) {
                 best = Some(Choice { rank, is_copy, index });
             }
@@ -152,6 +172,7 @@ impl Movable {
     pub(super) fn apply(&mut self, draft: &mut Draft, choice: Choice, from: u32, to: u32) -> u32 {
         let slot = self.rings[from as usize][usize::from(choice.is_copy)].slots.swap_remove(choice.index);
         draft.move_slot(slot, to);
+        self.means.note_move(self.groups, draft.shard(slot).set, (from, to));
         self.insert(draft, slot);
         slot
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{Cluster, copies};
-use crate::{Cause, Disk, NodeId, NodeState, Rebalance, Replica, Rules, Shard, ShardId};
+use crate::{Cause, Disk, Node, NodeId, NodeState, Planner, Rebalance, Replica, Rules, Shard, ShardId};
 
 #[test]
 fn joins_and_a_loss_meet_the_lower_bound() {
@@ -41,6 +41,29 @@ fn a_join_takes_one_replica_from_each_node_if_the_sets_allow_it() {
     }
     cluster.join("a200");
     assert_eq!(cluster.planner.dry_run(0).moves.len(), 200);
+}
+
+#[test]
+fn a_join_costs_about_its_share_with_more_zones_than_replicas() {
+    for (nodes, zones, sets, shards) in [(150, 150, 150, 51), (60, 5, 40, 48)] {
+        let mut planner = Planner::default();
+        let join = |planner: &mut Planner, number: u32| {
+            planner.put_node(Node::new(&number.to_string(), &format!("zone{}", number % zones)))
+        };
+        (0..nodes).for_each(|number| _ = join(&mut planner, number));
+        let mut cluster = Cluster { planner, now_milliseconds: 0 };
+        (0..sets).for_each(|set| cluster.create(&format!("set{set}"), shards, 3));
+        let first_plan = cluster.planner.dry_run(0).moves;
+        for moves in first_plan.chunk_by(|first, second| first.shard == second.shard) {
+            cluster.change_shard(moves[0].shard, |shard| {
+                shard.replicas = moves.iter().map(|it| Replica::in_sync(it.to)).collect();
+                (shard.primary, shard.has_started) = (Some(moves[0].to), true);
+            });
+        }
+        join(&mut cluster.planner, nodes);
+        let (copies, share) = (cluster.planner.dry_run(0).moves.len(), (3 * sets * shards / (nodes + 1)) as usize);
+        assert!(copies <= share + share / 10, "{copies} copies for a share of {share} in {zones} zones");
+    }
 }
 
 #[test]
