@@ -193,9 +193,13 @@ impl Reader<'_> {
         let (node, index) = (self.node(replica), self.index(replica.node));
         let in_zone = self.kept.iter().filter(|other| self.node(other).zone == node.zone).count();
         let present = self.planner.nodes[replica.node.0 as usize].counts.replicas;
+        let is_running = self.planner.is_running(replica);
         (
+            replica.is_leaving && (node.eviction.is_some() || !is_running),
+            // A copy that would have to move again is cancelled, and its source stays.
+            shard.is_moving() && node.eviction.is_some() && !replica.is_in_sync,
             replica.is_leaving,
-            !self.planner.is_running(replica),
+            !is_running,
             node.eviction.is_some(),
             in_zone > usize::from(self.zone_limits[usize::from(shard.wanted)]),
             !replica.is_in_sync,

@@ -153,3 +153,16 @@ fn a_dry_run_changes_no_shard() {
     cluster.settle();
     assert!(run.nodes.iter().all(|change| change.after == cluster.planner.load(change.node)));
 }
+
+#[test]
+fn a_move_is_cancelled_if_its_target_drains() {
+    let mut cluster = Cluster::settled("a1 a2", 6, 2);
+    cluster.join("a3");
+    let (moves, target) = (cluster.steps(), cluster.id("a3"));
+    let unfinished = moves.iter().filter(|step| matches!(step.action, Action::Add { .. })).count();
+    assert!(unfinished > 0, "{moves:?}");
+    cluster.change_node("a3", |node| node.state = NodeState::Draining);
+    let dropped = actions(&cluster.steps()).into_iter().filter(|action| *action == Action::Drop { node: target });
+    assert_eq!((dropped.count(), cluster.replicas()), (unfinished, vec![6, 6, 0]));
+    assert_eq!(copies(&cluster.settle()), 0);
+}
