@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
+use tokio::time::timeout;
 use tokio_rustls::rustls::RootCertStore;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, TrustAnchor};
@@ -14,9 +15,12 @@ use x509_parser::parse_x509_certificate;
 use crate::Refusal;
 use crate::wire::etcdserverpb::auth_client::AuthClient;
 use crate::wire::etcdserverpb::kv_client::KvClient;
-use crate::wire::etcdserverpb::{AuthenticateRequest, RangeRequest, RangeResponse, TxnRequest, TxnResponse};
+use crate::wire::etcdserverpb::maintenance_client::MaintenanceClient;
+use crate::wire::etcdserverpb::{
+    AuthenticateRequest, RangeRequest, RangeResponse, StatusRequest, TxnRequest, TxnResponse,
+};
 
-/// How long a member may take to accept a connection before the next one is tried.
+/// How long a member may take to accept a connection, and to tell its status, before the next one is tried.
 const CONNECTING: Duration = Duration::from_secs(2);
 
 /// How long an answer may take: an election, and the time limit of a request.
@@ -98,23 +102,33 @@ impl Access {
         self.or_variables(super::variable)
     }
 
-    /// The first member that takes a connection, with whoever asks logged in. Nothing was sent to those before it.
+    /// The first member that answers and has a leader, or else the best of the others. The user is logged in there.
+    /// Nothing was written to those before it.
     ///
     /// # Errors
     /// No endpoint is reachable, a file cannot be used, or the login is refused.
     pub async fn reach(&self) -> anyhow::Result<Member> {
         let tls = self.tls()?;
-        let mut reasons = Vec::new();
+        let (mut reasons, mut best) = (Vec::new(), None::<(Health, &String, Channel)>);
         for endpoint in &self.endpoints {
             match self.endpoint(endpoint, tls.as_ref())?.connect().await {
                 Ok(channel) => {
-                    let token = self.token(endpoint, &channel).await?;
-                    return Ok(Member { endpoint: endpoint.clone(), channel, token });
+                    let health = if self.endpoints.len() == 1 { Health::Serving } else { probe(&channel).await };
+                    if best.as_ref().is_none_or(|(known, ..)| health > *known) {
+                        best = Some((health, endpoint, channel));
+                    }
+                    if health == Health::Serving {
+                        break;
+                    }
                 }
                 Err(error) => reasons.push(format!("{endpoint}: {:#}", anyhow::Error::from(error))),
             }
         }
-        bail!("no endpoint reachable. Nothing was written. {}", reasons.join("; "))
+        let Some((_, endpoint, channel)) = best else {
+            bail!("no endpoint reachable. Nothing was written. {}", reasons.join("; "))
+        };
+        let token = self.token(endpoint, &channel).await?;
+        Ok(Member { endpoint: endpoint.clone(), channel, token })
     }
 
     fn endpoint(&self, endpoint: &str, tls: Option<&ClientTlsConfig>) -> anyhow::Result<Endpoint> {
@@ -200,6 +214,25 @@ impl Member {
     pub async fn write(&mut self, transaction: TxnRequest) -> anyhow::Result<TxnResponse> {
         let answered = KvClient::new(self.channel()).txn(self.request(transaction)).await;
         Ok(answered.map_err(|status| in_words(&self.endpoint, &status))?.into_inner())
+    }
+}
+
+/// The condition of a member that takes connections, the worst first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Health {
+    Silent,
+    Leaderless,
+    Serving,
+}
+
+/// The system accepts connections for a process that hangs, so only an answer shows that a member runs.
+async fn probe(channel: &Channel) -> Health {
+    match timeout(CONNECTING, MaintenanceClient::new(channel.clone()).status(StatusRequest {})).await {
+        Err(_) => Health::Silent,
+        Ok(Ok(status)) if status.get_ref().leader == 0 => Health::Leaderless,
+        Ok(Err(status)) if status.code() == Code::Unavailable => Health::Leaderless,
+        // The status can need a login. The refusal is an answer too.
+        Ok(_) => Health::Serving,
     }
 }
 
