@@ -129,6 +129,9 @@ async fn run(Arguments { json, command }: Arguments, members: Arc<dyn AdminClien
             let plan = controller.post(PLAN_PATH, &PlanRequest { add, remove }).await?;
             return Ok(if json { as_json(&plan) } else { text::plan(&plan) });
         }
+        KafkaCommand::Balance(BalanceAction::Run { .. }) if found.brokers.is_empty() => {
+            return Err(CommandError::Remote("there is nothing to balance: no broker has connected yet".to_owned()));
+        }
         KafkaCommand::Balance(BalanceAction::Run { wait }) => {
             let status = controller.post(RUN_PATH, &json!({})).await?;
             if wait { controller.wait(status, has_run_ended).await? } else { status }

@@ -159,3 +159,20 @@ fn an_operator_promotes_a_stale_replica() {
     jobs.ok("promote jobs orders-0 silent --accept-data-loss", "");
     wait_for("primary", json!(SILENT));
 }
+
+#[test]
+fn a_command_passes_over_a_member_that_hangs() {
+    let ensemble = Ensemble::start(1).unwrap();
+    let mut jobs = Jobs::start(&ensemble.member("m1").etcd, &[]);
+    // The system takes its connections, as it does for a paused process.
+    let hung = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    jobs.endpoint = format!("{},{}", hung.local_addr().unwrap(), jobs.endpoint);
+    assert_eq!(jobs.json("status"), json!({"groups": []}));
+}
+
+#[test]
+fn a_run_of_kafkas_balancer_is_refused_without_a_broker() {
+    let ensemble = Ensemble::start(1).unwrap();
+    let error = ensemble.command("kafka", &["balance", "run", "--wait"]).unwrap_err().to_string();
+    assert!(error.contains("there is nothing to balance"), "{error}");
+}
