@@ -1,8 +1,9 @@
 //! Reading of JSON that people write, with errors that name the field. It knows no field.
 
-use std::collections::BTreeMap;
-use std::fmt::Display;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::{self, Display};
 
+use serde::de::{self, Deserialize, Deserializer, IgnoredAny, MapAccess, Visitor};
 use serde_json::{Map, Value};
 
 /// The longest zone, label or other free text.
@@ -22,6 +23,66 @@ pub(crate) fn object(bytes: &[u8]) -> Result<Map<String, Value>, String> {
         Ok(Value::Object(object)) => Ok(object),
         Ok(other) => Err(format!("the value is no JSON object: it is {}", shorten(&other.to_string()))),
         Err(error) => Err(format!("the value is no JSON object: {error}")),
+    }
+}
+
+/// Refuses an [`object`] that has a field twice, itself or in an object that it has as a field. A parser would keep only the last.
+pub(crate) fn check_unique(bytes: &[u8]) -> Result<(), String> {
+    serde_json::from_slice::<Unique>(trim(bytes)).map(drop).map_err(|error| error.to_string())
+}
+
+/// Any value whose objects have each field once. The items of lists are not examined.
+struct Unique;
+
+impl<'de> Deserialize<'de> for Unique {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Unique, D::Error> {
+        deserializer.deserialize_any(Unique)
+    }
+}
+
+impl<'de> Visitor<'de> for Unique {
+    type Value = Unique;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("JSON")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut fields: A) -> Result<Unique, A::Error> {
+        let mut names = BTreeSet::new();
+        while let Some((name, Unique)) = fields.next_entry::<String, Unique>()? {
+            if let Some(name) = names.replace(name) {
+                return Err(de::Error::custom(format_args!("`{}` stands twice: remove the one", shorten(&name))));
+            }
+        }
+        Ok(Unique)
+    }
+
+    fn visit_seq<A: de::SeqAccess<'de>>(self, items: A) -> Result<Unique, A::Error> {
+        IgnoredAny.visit_seq(items).map(|_| Unique)
+    }
+
+    fn visit_str<E>(self, _: &str) -> Result<Unique, E> {
+        Ok(Unique)
+    }
+
+    fn visit_u64<E>(self, _: u64) -> Result<Unique, E> {
+        Ok(Unique)
+    }
+
+    fn visit_i64<E>(self, _: i64) -> Result<Unique, E> {
+        Ok(Unique)
+    }
+
+    fn visit_f64<E>(self, _: f64) -> Result<Unique, E> {
+        Ok(Unique)
+    }
+
+    fn visit_bool<E>(self, _: bool) -> Result<Unique, E> {
+        Ok(Unique)
+    }
+
+    fn visit_unit<E>(self) -> Result<Unique, E> {
+        Ok(Unique)
     }
 }
 

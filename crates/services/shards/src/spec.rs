@@ -77,6 +77,7 @@ impl Spec {
     /// Reads a spec. The error names the bad or unknown field, or says that the value is no JSON object.
     pub fn parse(bytes: &[u8]) -> Result<Spec, String> {
         let object = json::object(bytes)?;
+        json::check_unique(bytes)?;
         let has = |name: &str| object.get(name).is_some_and(|value| !value.is_null());
         let mut spec = Spec {
             shards: BTreeMap::new(),
@@ -214,15 +215,24 @@ impl Spec {
 }
 
 fn zones(field: &Field<'_>) -> Result<Vec<String>, String> {
-    let zones = BTreeSet::from_iter(field.texts()?);
+    let zones = BTreeSet::from_iter(values(field)?);
     check_values(field, zones.len())?;
     Ok(zones.into_iter().collect())
 }
 
 fn filter(field: &Field<'_>) -> Result<BTreeMap<String, Vec<String>>, String> {
-    let labels = field.map(MAX_FILTERS, Field::texts)?;
+    let labels = field.map(MAX_FILTERS, values)?;
     check_values(field, labels.values().map(Vec::len).sum())?;
     Ok(labels)
+}
+
+/// Elasticsearch separates these values by commas. As one value, such a list would match no worker.
+fn values(field: &Field<'_>) -> Result<Vec<String>, String> {
+    let values = field.texts()?;
+    if values.iter().any(|value| value.contains(',')) {
+        return Err(field.refuse(r#"a list of strings without commas, as in ["a","b"]"#));
+    }
+    Ok(values)
 }
 
 fn check_values(field: &Field<'_>, count: usize) -> Result<(), String> {
@@ -283,7 +293,8 @@ mod tests {
 
     /// A stateful spec of 12 shards with further fields, which may replace the first ones.
     fn parse(fields: &str) -> Result<Spec, String> {
-        Spec::parse(format!(r#"{{"shards":{{"orders":12}},"stateful":true,{fields}}}"#).as_bytes())
+        let merged = json::object(format!(r#"{{"shards":{{"orders":12}},"stateful":true,{fields}}}"#).as_bytes())?;
+        Spec::parse(&serde_json::to_vec(&merged).unwrap())
     }
 
     #[test]
@@ -318,6 +329,8 @@ mod tests {
             (r#""replicas":16"#, "replicas"),
             (r#""replicas":1.5"#, "replicas"),
             (r#""zones":[1]"#, "zones[0]"),
+            (r#""zones":"a,b,c""#, "zones"),
+            (r#""exclude":{"name":["a1, a2"]}"#, "exclude.name"),
             (r#""exclude":{"disk":7}"#, "exclude.disk"),
             (r#""drain":["a b"]"#, "drain"),
             (r#""disk_low":95"#, "disk_low"),
@@ -337,6 +350,17 @@ mod tests {
         }
         for bytes in [&b""[..], b"[]", b"{", b"\xff", "[".repeat(10_000).as_bytes()] {
             assert!(Spec::parse(bytes).unwrap_err().starts_with("the value is no JSON object"));
+        }
+    }
+
+    #[test]
+    fn a_field_that_stands_twice_is_refused() {
+        for (text, field) in [
+            (r#"{"shards":{"a":1},"stateful":false,"replicas":2,"replicas":1}"#, "replicas"),
+            (r#"{"shards":{"a":2,"a":1},"stateful":false}"#, "a"),
+        ] {
+            let error = Spec::parse(text.as_bytes()).unwrap_err();
+            assert!(error.starts_with(&format!("`{field}` stands twice")), "{error}");
         }
     }
 
