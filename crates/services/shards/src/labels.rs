@@ -2,7 +2,9 @@
 
 use frontend::view::{Labels, Text};
 
-use crate::view::{IGNORED_WORKERS, MISSING_REPLICAS, REFUSED_SPECS, STALLED_GROUPS, TOO_MANY_GROUPS, WITHOUT_PRIMARY};
+use crate::view::{
+    HAND_OVERS, IGNORED_WORKERS, MISSING_REPLICAS, REFUSED_SPECS, STALLED_GROUPS, TOO_MANY_GROUPS, WITHOUT_PRIMARY,
+};
 
 pub(crate) const LABELS: Labels = Labels {
     fields: &[
@@ -31,5 +33,13 @@ pub(crate) const LABELS: Labels = Labels {
         ("workers", Text::new("Workers", "工作节点")),
         ("zone", Text::new("Zone", "可用区")),
     ],
-    problems: &[WITHOUT_PRIMARY, MISSING_REPLICAS, REFUSED_SPECS, IGNORED_WORKERS, STALLED_GROUPS, TOO_MANY_GROUPS],
+    problems: &[
+        WITHOUT_PRIMARY,
+        HAND_OVERS,
+        MISSING_REPLICAS,
+        REFUSED_SPECS,
+        IGNORED_WORKERS,
+        STALLED_GROUPS,
+        TOO_MANY_GROUPS,
+    ],
 };

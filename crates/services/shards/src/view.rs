@@ -18,6 +18,15 @@ pub(crate) const WITHOUT_PRIMARY: ProblemLabel = ProblemLabel {
     advice: Text::new("Start the missing workers of the group.", "请启动该组缺失的工作节点。"),
 };
 
+pub(crate) const HAND_OVERS: ProblemLabel = ProblemLabel {
+    kind: "hand_overs",
+    text: Text::new("shards that wait for their old primary to stop", "正在等待原主副本卸任的分片"),
+    advice: Text::new(
+        "If this lasts, restart the worker that `conclave why` names.",
+        "如果持续如此，请重启 `conclave why` 指出的工作节点。",
+    ),
+};
+
 pub(crate) const MISSING_REPLICAS: ProblemLabel = ProblemLabel {
     kind: "missing_replicas",
     text: Text::new("replicas that are missing or not in sync", "缺失或未同步的副本"),
@@ -57,7 +66,7 @@ const METRIC_GROUPS: usize = 1000;
 /// The name and the help of a gauge, and its value for a group.
 type Gauge = (&'static str, &'static str, fn(&Counts) -> u64);
 
-const GAUGES: [Gauge; 7] = [
+const GAUGES: [Gauge; 8] = [
     ("conclave_placement_workers", "Registered workers.", |counts| counts.workers),
     ("conclave_placement_shards", "Shards of the accepted spec.", |counts| counts.shards),
     ("conclave_placement_shards_without_primary", "Shards without a primary.", |counts| counts.without_primary),
@@ -66,6 +75,9 @@ const GAUGES: [Gauge; 7] = [
     }),
     ("conclave_placement_awaited_reports", "Reports that workers owe.", |counts| counts.awaited_reports),
     ("conclave_placement_moves", "Moves under way.", |counts| counts.moves),
+    ("conclave_placement_hand_overs", "Hand-overs under way. Their shards have no primary.", |counts| {
+        counts.hand_overs
+    }),
     ("conclave_placement_planned_copies", "Copies that have not started.", |counts| counts.planned_copies),
 ];
 
@@ -89,15 +101,23 @@ pub(crate) fn summary_of(driver: &Driver) -> Summary {
 
 /// Empty without a group.
 fn summary(groups: impl Iterator<Item = (String, Status)>, stalls: &Stalls) -> Summary {
-    let mut problems =
-        [WITHOUT_PRIMARY.critical(), MISSING_REPLICAS.warning(), REFUSED_SPECS.warning(), IGNORED_WORKERS.warning()];
+    let mut problems = [
+        WITHOUT_PRIMARY.critical(),
+        HAND_OVERS.warning(),
+        MISSING_REPLICAS.warning(),
+        REFUSED_SPECS.warning(),
+        IGNORED_WORKERS.warning(),
+    ];
     let mut figures = [("groups", 0_u64), ("workers", 0), ("shards", 0), ("moves", 0)];
     // A client with the permission may have written any number, so the sums saturate.
     for (name, Status { counts, error, ignored, .. }) in groups {
         for ((_, sum), count) in figures.iter_mut().zip([1, counts.workers, counts.shards, counts.moves]) {
             *sum = sum.saturating_add(count);
         }
-        let cases = [counts.without_primary, counts.missing_replicas, error.is_some().into(), ignored.len() as u64];
+        // A hand-over is planned, and lacks no worker.
+        let unserved = counts.without_primary.saturating_sub(counts.hand_overs);
+        let cases =
+            [unserved, counts.hand_overs, counts.missing_replicas, error.is_some().into(), ignored.len() as u64];
         for (problem, cases) in problems.iter_mut().zip(cases).filter(|(_, cases)| *cases > 0) {
             let before = std::mem::take(&mut problem.count);
             problem.add(|| name.clone());
@@ -188,5 +208,13 @@ mod tests {
         assert_eq!((problem.count, problem.subjects.join(" ")), (3, "a c".to_owned()));
         let huge = summary([group("a", u64::MAX), group("b", u64::MAX)].into_iter(), &Stalls::default());
         assert_eq!(huge.count(WITHOUT_PRIMARY.kind), u64::MAX);
+    }
+
+    #[test]
+    fn a_hand_over_is_no_critical_problem() {
+        let counts = Counts { shards: 4, without_primary: 3, hand_overs: 2, ..Counts::default() };
+        let group = ("a".to_owned(), Status { counts, ..Status::default() });
+        let found = summary([group].into_iter(), &Stalls::default());
+        assert_eq!([found.count(WITHOUT_PRIMARY.kind), found.count(HAND_OVERS.kind)], [1, 2]);
     }
 }
