@@ -11,7 +11,7 @@ use crate::group::Limits;
 use crate::keys::{self, Key};
 use crate::spec::Spec;
 use crate::store;
-use crate::values::{Counts, Shard, Status, decode};
+use crate::values::{Awaited, Counts, Shard, Status, decode};
 
 pub(crate) const SUBJECTS: &[SubjectForm] = &[
     SubjectForm { form: "GROUP", meaning: "the health of a group of workers" },
@@ -79,6 +79,7 @@ fn group(state: &State, name: &str) -> Vec<String> {
     }
     lines.extend(status.damaged.as_ref().map(|damage| format!("{damage}.")));
     lines.extend(progress(&status.counts));
+    lines.extend(status.awaited.iter().map(|Awaited { worker, shard }| format!("{worker} owes a report for {shard}.")));
     let absent: Vec<&str> = status.absent.keys().take(LISTED).map(String::as_str).collect();
     if !absent.is_empty() {
         let more = if status.absent.len() > LISTED { ", …" } else { "" };

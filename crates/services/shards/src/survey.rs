@@ -36,7 +36,7 @@ impl<'a> Survey<'a> {
             WorkerState::Absent { .. } => "absent".to_owned(),
             WorkerState::Ignored { reason } => format!("ignored: {reason}"),
             _ if !self.is_draining(&worker.name) => "live".to_owned(),
-            _ if worker.load.replicas == 0 => "drained".to_owned(),
+            _ if worker.shards == 0 => "drained".to_owned(),
             _ => "draining".to_owned(),
         }
     }

@@ -204,6 +204,9 @@ pub struct Status {
     /// The first shard whose key a client has deleted or damaged beyond repair, with the remedy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub damaged: Option<String>,
+    /// One of the awaited reports.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub awaited: Option<Awaited>,
     /// Workers that hold replicas and are not registered, each with the start of its delay in Unix milliseconds.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub absent: BTreeMap<String, u64>,
@@ -213,6 +216,15 @@ pub struct Status {
     /// Figures for progress.
     #[serde(skip_serializing_if = "is_default")]
     pub counts: Counts,
+}
+
+/// A report that a worker owes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Awaited {
+    /// The worker's name.
+    pub worker: String,
+    /// The shard's name.
+    pub shard: String,
 }
 
 /// The size and the progress of a group. The JSON omits each zero.

@@ -44,6 +44,12 @@ pub fn count(state: &State, prefix: &[u8]) -> usize {
     state.count(KEYS, Included(prefix), after_prefix(prefix).as_deref().map_or(Unbounded, Excluded))
 }
 
+/// The revision up to which the history of the keys is compacted.
+#[must_use]
+pub fn compacted(state: &State) -> u64 {
+    state.compacted_of(KEYS)
+}
+
 /// Visits the keys with this prefix in their order, from `start` on, until the visitor breaks.
 pub fn range<B>(
     state: &State,

@@ -103,7 +103,8 @@ impl Runner {
         }
         driver.counters.listings.fetch_add(1, Relaxed);
         let watch = Watch::new(&driver.member, prefix.clone().into(), view.revision());
-        let (mut group, mut next) = (Group::new(&self.name, limits(&self.term, &self.name)), Some(Vec::new()));
+        let mut group = Group::new(&self.name, limits(&self.term, &self.name)).compacted_at(local::compacted(&view));
+        let mut next = Some(Vec::new());
         while let Some(start) = next {
             let (view, prefix) = (Arc::clone(&view), prefix.clone());
             let page = move |term: &Term| {

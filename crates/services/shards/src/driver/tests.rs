@@ -291,7 +291,13 @@ async fn why_lists_the_groups_and_explains_a_group_and_a_shard() {
     assert_eq!(Vec::from_iter(store::group_names(&member.node.handle().view())), ["g-2", "g"]);
     assert!(member.why("").unwrap().starts_with("Placement has 2 groups."));
     let group = member.why(" g/").unwrap();
-    for part in ["1 shard on 1 worker", "is refused: ", "stays in force", "See: conclave why placement/g/job-0"] {
+    for part in [
+        "1 shard on 1 worker",
+        "is refused: ",
+        "stays in force",
+        "a owes a report for job-0",
+        "See: conclave why placement/g/job-0",
+    ] {
         assert!(group.contains(part), "{group}");
     }
     member.until_status("g-2", |status| status.counts.without_primary == 1).await;

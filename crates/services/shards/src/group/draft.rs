@@ -24,12 +24,16 @@ use crate::values::{self, Assignment, Report, Role, Shard};
 /// One transaction deletes so many stray reports of a shard.
 const STRAY_REPORTS: usize = 16;
 
+/// A restore or a load of a backup compacts the history at least so many revisions above the backup's keys.
+const RESTORE_REVISIONS: u64 = 1_000_000_000;
+
 /// All that the rules read, at one revision.
 #[derive(Clone, Copy)]
 pub(super) struct Facts<'a> {
     pub(super) entry: &'a Entry,
     pub(super) workers: &'a Workers,
     pub(super) revision: u64,
+    pub(super) compacted: u64,
     pub(super) is_stateful: bool,
     /// 0: the spec has removed the shard.
     pub(super) wanted: u8,
@@ -156,6 +160,11 @@ impl<'a> Draft<'a> {
         let Some(primary) = self.shard.primary.clone() else { return };
         let may_serve = self.facts.wanted > 0 && self.is_registered(&primary);
         match (self.has_ended(&primary), may_serve) {
+            // The history that the backup lacks may have had higher epochs, which other systems remember.
+            (false, true) if self.facts.compacted.saturating_sub(self.written) >= RESTORE_REVISIONS => {
+                self.shard.cause = format!("{primary} gets a new epoch: the shard may come from a backup");
+                self.set_primary(Some(&primary));
+            }
             (false, true) => {}
             (true, true) => {
                 self.shard.cause = format!("{primary} is primary again: it has restarted");

@@ -23,6 +23,8 @@ pub struct WorkerView {
     pub state: WorkerState,
     /// Its replicas.
     pub load: Load,
+    /// Its replicas, and those that it has yet to drop.
+    pub shards: usize,
 }
 
 /// Whether a worker takes replicas.
@@ -176,7 +178,7 @@ impl Group {
                 },
             };
             let load = node.map(|node| self.planner.load(node).into()).unwrap_or_default();
-            WorkerView { name: name.clone(), value: record.value.clone(), state, load }
+            WorkerView { name: name.clone(), value: record.value.clone(), state, load, shards: record.shards.len() }
         };
         self.workers.all().map(view).collect()
     }

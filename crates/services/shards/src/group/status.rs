@@ -9,7 +9,7 @@ use super::entry::mod_revision;
 use super::{Compare, Group, Transaction};
 use crate::json;
 use crate::keys::Key;
-use crate::values::{self, Counts, Health, Status, Worker};
+use crate::values::{self, Awaited, Counts, Health, Status, Worker};
 
 /// The status lists so many ignored workers.
 const LISTED_IGNORED: usize = 100;
@@ -71,6 +71,7 @@ pub(super) struct Totals {
     missing_replicas: u64,
     awaited_reports: u64,
     hand_overs: u64,
+    awaiting: BTreeSet<ShardId>,
     damaged: BTreeSet<ShardId>,
 }
 
@@ -81,10 +82,13 @@ impl Totals {
         update(&mut self.missing_replicas, |tally| tally.missing_replicas.into());
         update(&mut self.awaited_reports, |tally| tally.awaited_reports.into());
         update(&mut self.hand_overs, |tally| tally.is_handing_over.into());
-        if new.is_damaged {
-            self.damaged.insert(id);
-        } else {
-            self.damaged.remove(&id);
+        for (shards, is_listed) in [(&mut self.awaiting, new.awaited_reports > 0), (&mut self.damaged, new.is_damaged)]
+        {
+            if is_listed {
+                shards.insert(id);
+            } else {
+                shards.remove(&id);
+            }
         }
     }
 }
@@ -156,11 +160,21 @@ impl Group {
             },
             error: self.specs.error(),
             damaged,
+            awaited: self.first_awaited(),
             ignored: ignored.take(LISTED_IGNORED).map(|(name, why)| (json::shorten(name), why.to_owned())).collect(),
             absent,
             last_seen,
             counts: self.counts(),
         }
+    }
+
+    /// Once all others have answered, this names the worker that hangs.
+    fn first_awaited(&self) -> Option<Awaited> {
+        let &id = self.totals.awaiting.first()?;
+        let draft = self.draft(id)?;
+        // A move whose replicas have all reported awaits the primary's new in-sync set.
+        let worker = draft.awaited().next().or(draft.shard.primary.as_deref())?;
+        Some(Awaited { worker: worker.to_owned(), shard: self.shard_name(id) })
     }
 
     fn absent_workers(&self) -> (BTreeMap<String, u64>, BTreeMap<String, Worker>) {

@@ -42,6 +42,28 @@ async fn a_bad_spec_is_refused_by_field_and_the_last_good_one_stays_in_force() {
     assert_eq!(group.apply(&good.to_string()).await["error"], Value::Null);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn the_epoch_rises_when_a_backup_brings_back_an_earlier_primary() {
+    let (ensemble, folder) = (Ensemble::start(1).unwrap(), tempfile::tempdir().unwrap());
+    let (group, backup) = (Group::connect(&ensemble.etcd(), None).await, folder.path().join("backup"));
+    let snapshot = |words: &[&str]| {
+        let mut command = Command::new(conclave_e2e::binary());
+        let output = command.arg("snapshot").args(words).arg(&backup).args(["--admin", &ensemble.member("m1").admin]);
+        let output = output.output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+    };
+    let [(first, _), (second, _)] = pair_in_sync(&group).await;
+    snapshot(&["save"]);
+    group.put(&format!("workers/{first}"), "{}").await;
+    group.report(first, "secondary", &[]).await;
+    let lost = group.wait("shards/orders-0", |shard| shard["primary"] == second).await;
+
+    snapshot(&["load", "--protocol", "etcd", "--replace", "--yes"]);
+    let group = Group::connect(&ensemble.etcd(), None).await;
+    let restored = group.wait("shards/orders-0", |shard| shard["epoch"].as_u64() > lost["epoch"].as_u64()).await;
+    assert_eq!(restored["primary"], first);
+}
+
 /// A stateful shard `orders-0` whose primary and secondary are in sync. Returns their names and leases.
 async fn pair_in_sync(group: &Group) -> [(&'static str, i64); 2] {
     let mut workers = [("a", group.register("a").await), ("b", group.register("b").await)];

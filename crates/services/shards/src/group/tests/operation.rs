@@ -309,3 +309,28 @@ fn a_reader_needs_no_assignments_and_reports() {
     let names: Vec<String> = whole.shards().map(|shard| shard.name).collect();
     assert_eq!((names.len(), &*names[0], &*names[11]), (12, "r-0", "s-10"));
 }
+
+#[test]
+fn a_draining_worker_is_named_and_not_drained_until_it_has_reported_its_drop() {
+    let mut world = World::new(&one_shard_spec(2, ""), &["a1"]);
+    world.settle();
+    world.join("b1");
+    world.settle();
+    world.join("b2");
+    world.drain("b1");
+    world.run();
+    world.answer("b2", SHARD, None);
+    world.answer("a1", SHARD, None);
+    world.run();
+    world.answer("a1", SHARD, None);
+    world.run();
+    let state = |world: &World| {
+        let reader = world.reader();
+        let survey = crate::survey::Survey::of(&reader, world.now);
+        survey.worker_state(&survey.workers["b1"])
+    };
+    assert_eq!((world.role("b1"), &*state(&world)), (Some(Role::Drop), "draining"));
+    assert_eq!(world.status().awaited.map(|awaited| awaited.worker).as_deref(), Some("b1"));
+    world.settle();
+    assert_eq!((world.status().awaited, &*state(&world)), (None, "drained"));
+}
