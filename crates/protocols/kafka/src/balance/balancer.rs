@@ -195,6 +195,8 @@ impl Balancer {
             let partition = tables.partition(topic, number).expect("the model has caught up with the tables");
             match self.action(&planned) {
                 Some(action) => steps.push(step_for(&partition, action, self.model.planner.cause_text(&planned))),
+                // The engine drops the new replica of a move that is cancelled above.
+                None if steps.iter().any(|step| (step.topic_id, step.partition) == (topic, number)) => {}
                 None => self.hold((topic, number), partition.partition_epoch, "Kafka has no such step".to_owned(), now),
             }
         }
