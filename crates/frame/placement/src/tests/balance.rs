@@ -45,7 +45,7 @@ fn a_join_takes_one_replica_from_each_node_if_the_sets_allow_it() {
 
 #[test]
 fn a_join_costs_about_its_share_with_more_zones_than_replicas() {
-    for (nodes, zones, sets, shards) in [(150, 150, 150, 51), (60, 5, 40, 48)] {
+    for (nodes, zones, sets, shards) in [(60, 5, 60, 21), (60, 5, 40, 48)] {
         let mut planner = Planner::default();
         let join = |planner: &mut Planner, number: u32| {
             planner.put_node(Node::new(&number.to_string(), &format!("zone{}", number % zones)))

@@ -81,7 +81,7 @@ fn lower_bound_with_even_sets(before: &World, after: &World) -> usize {
             *most_in_class += zone_limit(after, shard.wanted);
         }
         let kept = sets.values().map(|&(held, most_in_class)| held.min(most_in_class.div_ceil(class_size)));
-        kept.sum::<usize>() as u32
+        u32::try_from(kept.sum::<usize>()).expect("a node holds few replicas")
     })
 }
 
@@ -106,7 +106,8 @@ fn world_of(zones: &str, sets: &[&str]) -> World {
     for (set, shards) in (0..).map(SetId).zip(sets) {
         for (number, nodes) in (0..).zip(shards.split(' ')) {
             let replicas: Vec<_> = nodes.bytes().map(|digit| Replica::in_sync(NodeId((digit - b'0').into()))).collect();
-            let (wanted, primary) = (replicas.len() as u8, Some(replicas[0].node));
+            let wanted = u8::try_from(replicas.len()).expect("a shard has few replicas");
+            let primary = Some(replicas[0].node);
             let shard = Shard { wanted, replicas, primary, has_started: true, ..Shard::default() };
             world.shards.insert(ShardId { set, number }, shard);
         }
@@ -201,7 +202,17 @@ fn a_tenth_or_two(bound: usize) -> usize {
 
 #[test]
 fn a_join_costs_about_the_share_of_the_new_nodes() {
-    for_seeds(15, |random| joins(random, SIZE), |case| needs_few_copies(case, a_tenth_or_two));
+    for_seeds(11, |random| joins(random, SIZE), |case| needs_few_copies(case, a_tenth_or_two));
+}
+
+/// Few seeds need the search for detours, or come near the limit.
+#[test]
+fn hard_joins_cost_about_the_share_of_the_new_nodes() {
+    for seed in [84, 651, 2183, 2440] {
+        let (world, events) = joins(&mut Random::new(seed), SIZE);
+        let checked = needs_few_copies(&Case { world, events, seed }, a_tenth_or_two);
+        checked.unwrap_or_else(|error| panic!("seed {seed}: {error}"));
+    }
 }
 
 /// A new leader finds this join one copy before its end. The greedy plan has four, on a detour through both sets.

@@ -55,6 +55,11 @@ fn add(world: &World, shard: &Shard, node: NodeId, replaces: Option<NodeId>, is_
         ensure!(matches!(rules.rebalance, Rebalance::All | Rebalance::Replicas), "enable");
         let is_active = shard.replicas.iter().all(|it| it.is_in_sync && world.is_running(it));
         ensure!(is_active, "rebalance_only_when_active");
+        let may_return = |it: &Replica| {
+            let is_absent = matches!(world.node(it.node).state, NodeState::Absent { .. });
+            is_absent && rules.delay_milliseconds.is_some() && !world.is_lost(it.node)
+        };
+        ensure!(!world.shards.values().flat_map(|shard| &shard.replicas).any(may_return), "a node may return");
         let is_target = rules.balance_targets.as_ref().is_none_or(|names| names.contains(&world.node(node).name));
         ensure!(is_target, "the node is no target of balance");
     }

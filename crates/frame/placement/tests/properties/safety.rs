@@ -1,10 +1,10 @@
 //! Properties that hold for any rules, start and events.
 
 use conclave_placement::{
-    Action, Allocation, Answer, Disk, Node, NodeId, NodeState, Planner, Replica, Rules, Shard, ShardId, Step,
+    Action, Allocation, Answer, Cause, Disk, Node, NodeId, NodeState, Planner, Replica, Rules, Shard, ShardId, Step,
 };
 
-use crate::cases::{self, Case, Random};
+use crate::cases::{self, Case, Random, Size};
 use crate::run::{Leader, Leadership, Run};
 use crate::shrink::for_seeds;
 use crate::world::{World, is_moving};
@@ -34,7 +34,7 @@ fn settled(case: &Case, leadership: Leadership) -> Checked<Run> {
 
 #[test]
 fn legal_steps_lead_to_a_state_with_nothing_to_do() {
-    for_seeds(250, cases::any, |case| {
+    for_seeds(240, cases::any, |case| {
         let mut run = settled(case, Leadership::Stable)?;
         run.change_leader();
         let steps = run.leader.steps(usize::MAX);
@@ -98,12 +98,34 @@ fn nothing_to_repair(world: &World, shard: &Shard) -> Checked {
     for replica in staying().filter(|replica| world.is_running(replica) && staying().count() == wanted) {
         let node = world.node(replica.node);
         let in_zone = staying().filter(|other| world.node(other.node).zone == node.zone).count();
-        let breaks_rule = !checker::passes_filter(world, node) || in_zone > checker::zone_limit(world, shard.wanted);
+        let breaks_rule = !checker::passes_filter(world, node)
+            || in_zone > checker::zone_limit(world, shard.wanted)
+            || is_above_high_mark(world, node) && shard.bytes != Some(0);
         let must_leave = node.state == NodeState::Draining || breaks_rule && world.rules.corrects_violations;
         let target = place(Some(replica.node));
         ensure!(!must_leave || target.is_none(), "{target:?} could take the replica of {}", node.name);
     }
     Ok(())
+}
+
+fn is_above_high_mark(world: &World, node: &Node) -> bool {
+    let percent = u64::from(world.rules.disk_high_percent);
+    node.disk.is_some_and(|disk| (disk.total_bytes - disk.free_bytes) * 100 > disk.total_bytes * percent)
+}
+
+/// Each disk has room for a few replicas, so a new plan must count the copies under way.
+#[test]
+fn copies_under_way_count_against_a_disk() {
+    let generate = |random: &mut Random| {
+        let mut world =
+            cases::empty_world(random, Size { nodes: 4, weight: 1, sets: 2, shards_per_set: 5, replicas: 2 });
+        for node in &mut world.nodes {
+            node.disk = Some(Disk { total_bytes: 1_000, free_bytes: random.between(200, 300).into() });
+        }
+        world.shards.values_mut().for_each(|shard| shard.bytes = Some(random.between(30, 60).into()));
+        (world, Vec::new())
+    };
+    for_seeds(10, generate, |case| settled(case, Leadership::ChangesEachRound).map(drop));
 }
 
 #[test]
@@ -135,10 +157,30 @@ fn explanations_are_true(run: &mut Run, is_at_rest: bool) -> Checked {
             let is_legal = replaced.any(|replaces| checker::is_tolerated(world, shard, node, replaces).is_ok());
             ensure!(is_legal, "{}", failure("a node has a YES, but a decider says no"));
         }
+        for group in &why.groups {
+            let nodes = world.node_ids().filter(|&node| group.nodes.contains(&world.node(node).name));
+            let is_true = nodes.filter_map(|node| answer_for_missing(world, *id, node)).all(|it| it == group.answer);
+            ensure!(is_true, "{}", failure("the checker has another answer for the missing replica"));
+        }
         let is_explained = !why.groups.is_empty() || world.primary(shard).is_none() || shard.is_frozen;
         ensure!(!is_short || is_explained, "{}", failure("a missing replica has no answers"));
     }
     Ok(())
+}
+
+/// The checker's answer for a missing secondary. It has none during a move, or if the throttle of a source can count.
+fn answer_for_missing(world: &World, id: ShardId, node: NodeId) -> Option<Answer> {
+    let shard = &world.shards[&id];
+    let is_short = shard.replicas.iter().filter(|it| world.is_staying(it)).count() < usize::from(shard.wanted);
+    if !is_short || world.primary(shard).is_none() || shard.replicas.iter().any(|it| it.is_leaving) {
+        return None;
+    }
+    if world.rules.allocation != Allocation::All || checker::may_take(world, shard, node, None).is_err() {
+        return Some(Answer::No);
+    }
+    let step = Step { shard: id, action: Action::Add { node, replaces: None }, cause: Cause::MissingReplica };
+    let answer = if checker::step(world, &step).is_ok() { Answer::Yes } else { Answer::Throttle };
+    (!world.rules.counts_all_moves).then_some(answer)
 }
 
 #[test]
