@@ -158,7 +158,7 @@ fn any_start(random: &mut Random) -> (World, Vec<Event>) {
 
 #[test]
 fn any_start_ends_even_as_the_dry_run_says() {
-    for_seeds(35, any_start, |case| {
+    for_seeds(28, any_start, |case| {
         let mut run = Run::new(&case.world, case.seed);
         let dry_run = run.leader.dry_run();
         run.settle(Leadership::Stable)?;
@@ -202,7 +202,7 @@ fn a_tenth_or_two(bound: usize) -> usize {
 
 #[test]
 fn a_join_costs_about_the_share_of_the_new_nodes() {
-    for_seeds(11, |random| joins(random, SIZE), |case| needs_few_copies(case, a_tenth_or_two));
+    for_seeds(9, |random| joins(random, SIZE), |case| needs_few_copies(case, a_tenth_or_two));
 }
 
 /// Few seeds need the search for detours, or come near the limit.

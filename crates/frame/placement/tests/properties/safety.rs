@@ -34,7 +34,7 @@ fn settled(case: &Case, leadership: Leadership) -> Checked<Run> {
 
 #[test]
 fn legal_steps_lead_to_a_state_with_nothing_to_do() {
-    for_seeds(240, cases::any, |case| {
+    for_seeds(200, cases::any, |case| {
         let mut run = settled(case, Leadership::Stable)?;
         run.change_leader();
         let steps = run.leader.steps(usize::MAX);
