@@ -49,6 +49,11 @@ impl Cluster {
         self.ensemble.fact("kafka_cluster_id")
     }
 
+    /// The JSON that a command of the program prints for these members.
+    pub(crate) fn command(&self, name: &str, arguments: &[&str]) -> anyhow::Result<Value> {
+        self.ensemble.command(name, arguments)
+    }
+
     /// The bytes of the leader's rows, as its quota counts them.
     pub(crate) fn state_bytes(&self) -> anyhow::Result<u64> {
         number(&admin::status(&self.leader.admin)?, "state_bytes")

@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use conclave_e2e::{WAIT_TIMEOUT, admin};
-use serde_json::Value;
 
 use crate::cluster::{BUDGET_BYTES, Cluster, OPEN_FILES, capped, connect};
 use crate::etcd::Etcd;
@@ -110,20 +109,15 @@ pub(crate) fn kafka_balance(cluster: &Cluster, scale: Scale) -> anyhow::Result<L
     let partitions = scale.of(333_334);
     let Brokers { mut heartbeats, .. } = Brokers::with_partitions(cluster, partitions)?;
     heartbeats.push(keep_alive(kafka::broker(cluster, 4)?));
-    let ask = |path: &str, body: Option<&str>| {
-        let (address, path) = (&cluster.leader.admin, format!("/kafka/balance{path}"));
-        let (code, text) = body.map_or_else(|| admin::get(address, &path), |body| admin::post(address, &path, body))?;
-        ensure!(code == 200, "{path} has the status {code}: {text}");
-        Ok(text)
-    };
+    let balance = |action| cluster.command("kafka", &["balance", action]);
     Ok(Box::new(move || {
         let start = Instant::now();
-        ask("/plan", Some("{}"))?;
+        balance("plan")?;
         let planned = start.elapsed();
-        ask("/run", Some("{}"))?;
+        balance("run")?;
         // The stand-ins copy nothing, so the first moves never end.
         let moves = loop {
-            let status: Value = serde_json::from_str(&ask("", None)?)?;
+            let status = balance("status")?;
             if status["moves"].as_array().is_some_and(|moves| !moves.is_empty()) && status["planned_moves"] != 0 {
                 break status["planned_moves"].clone();
             }

@@ -15,6 +15,9 @@ use crate::Scale;
 use crate::cluster::Cluster;
 use crate::loads::{Load, achieved};
 
+/// The largest transactions that a group makes.
+pub(crate) const SETTINGS: [&str; 1] = ["etcd.max_txn_operations=512"];
+
 const GROUP: &str = "large";
 const PREFIX: &str = "/conclave/placement/large/";
 const SETS: usize = 1000;

@@ -46,7 +46,7 @@ const LOADS: [(&str, &[&str], Prepare); 10] = [
     (IDLE_CONNECTIONS, &[], loads::idle_connections),
     ("zookeeper-quota", &loads::QUOTA, loads::zookeeper_quota),
     ("zookeeper-history", &loads::HISTORY, loads::zookeeper_history),
-    ("placement-group", &[], placement::large_group),
+    ("placement-group", &placement::SETTINGS, placement::large_group),
     ("placement-kafka", &[], loads::kafka_balance),
 ];
 
