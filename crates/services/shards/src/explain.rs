@@ -10,7 +10,7 @@ use state::State;
 use crate::group::Limits;
 use crate::keys::{self, Key};
 use crate::spec::Spec;
-use crate::store;
+use crate::store::{self, accepted};
 use crate::values::{Awaited, Counts, Shard, Status, decode};
 
 pub(crate) const SUBJECTS: &[SubjectForm] = &[
@@ -124,11 +124,7 @@ fn worst_shard(state: &State, group: &str) -> Option<String> {
     worst.map(|(_, name)| name)
 }
 
-fn accepted(state: &State, group: &str) -> Option<Spec> {
-    Spec::parse(store::get(state, group, Key::Accepted)?.value()).ok()
-}
-
-/// The deciders need the load of every worker, so this takes time and memory for all shards of the group.
+/// The deciders need the load of every worker, so this takes time and memory for all shards of the group, up to a limit.
 fn shard(state: &State, group: &str, name: &str, now: u64) -> Result<Vec<String>, UnknownSubject> {
     /// Held while a large group is in memory, so that concurrent questions do not multiply it.
     static LOADING: Mutex<()> = Mutex::new(());
@@ -136,6 +132,15 @@ fn shard(state: &State, group: &str, name: &str, now: u64) -> Result<Vec<String>
     let (spec, unknown) = (accepted(state, group), || UnknownSubject::NotFound(format!("shard {name} of {group}")));
     if !spec.as_ref().is_some_and(|spec| spec.has_shard(name)) && store::get(state, group, Key::Shard(name)).is_none() {
         return Err(unknown());
+    }
+    if store::is_too_large_to_load(state, group) {
+        let explanation = store::load_shard(state, group, name, now).and_then(|loaded| loaded.explain(name, now));
+        let limit = format!(
+            "The group has more than {} replicas, so this answer leaves out the other shards. \
+             Throttles, incoming bytes and `replicas_per_worker` may turn a YES into a THROTTLE or a NO.",
+            store::LOADED_REPLICAS
+        );
+        return Ok([explanation.ok_or_else(unknown)?.lines, vec![limit]].concat());
     }
     let replicas = spec.as_ref().map_or(0, Spec::replica_count);
     let is_large = local::count(state, keys::prefix(group).as_bytes()) > READ_KEYS;

@@ -15,6 +15,7 @@ pub(crate) const LABELS: Labels = Labels {
         ("dropping", Text::new("Replicas being dropped", "正在删除的副本")),
         ("epoch", Text::new("Epoch", "Epoch")),
         ("error", Text::new("Error in the spec", "规格错误")),
+        ("grid_limit", Text::new("No grid, because the replicas exceed", "副本数超过此上限，不显示网格")),
         ("groups", Text::new("Groups", "组")),
         ("health", Text::new("Health", "健康状态")),
         ("in_sync", Text::new("In sync", "已同步")),

@@ -12,7 +12,11 @@ use state::{Change, LeaseId, Row, State};
 
 use crate::group::{Compare, Group, KeyValue, Limits, Outcome, Transaction};
 use crate::keys::{self, Key, ROOT};
-use crate::values::{Status, decode};
+use crate::spec::Spec;
+use crate::values::{Shard, Status, decode};
+
+/// The most replicas of a group that a member loads for a question. Each takes about 20 microseconds.
+pub const LOADED_REPLICAS: u64 = 200_000;
 
 /// The row of one key of a group.
 pub fn get<'a>(state: &'a State, group: &str, key: Key<'_>) -> Option<&'a Row> {
@@ -27,6 +31,17 @@ pub fn exists(state: &State, group: &str) -> bool {
 /// The stored status of a group.
 pub fn status(state: &State, group: &str) -> Option<Status> {
     decode(get(state, group, Key::Status)?.value())
+}
+
+/// The spec in force.
+pub fn accepted(state: &State, group: &str) -> Option<Spec> {
+    Spec::parse(get(state, group, Key::Accepted)?.value()).ok()
+}
+
+/// Whether a group has more than [`LOADED_REPLICAS`], by its spec or by its keys.
+pub fn is_too_large_to_load(state: &State, group: &str) -> bool {
+    let stored = local::count(state, Key::Shard("").path(group).as_bytes()) as u64;
+    accepted(state, group).map_or(0, |spec| spec.replica_count()).max(stored) > LOADED_REPLICAS
 }
 
 /// The names of all groups, in the order of their keys. It seeks past the keys of each.
@@ -89,14 +104,35 @@ pub fn load(state: &State, name: &str, limits: Limits, now_unix_milliseconds: u6
 
 /// A group without its assignments and reports, which are most of its keys. It lacks the sizes and the awaited reports.
 pub fn load_routing(state: &State, name: &str, now_unix_milliseconds: u64) -> Option<Group> {
-    let mut rows = exists(state, name).then(Vec::new)?;
-    for part in [Key::Accepted, Key::Status, Key::Worker(""), Key::Shard("")] {
-        let _ = local::range::<()>(state, part.path(name).as_bytes(), b"", |key, row| {
+    let parts = [Key::Accepted, Key::Status, Key::Worker(""), Key::Shard("")];
+    let rows = exists(state, name).then(|| rows_below(state, name, &parts))?;
+    Some(Group::load(name, rows.iter().map(|(key, row)| key_value(key, row)), state.revision(), now_unix_milliseconds))
+}
+
+/// A group with its workers and one shard. It takes no time for the other shards, and lacks their load on the workers.
+pub fn load_shard(state: &State, name: &str, shard: &str, now_unix_milliseconds: u64) -> Option<Group> {
+    let parts = [Key::Accepted, Key::Status, Key::Worker("")];
+    let mut rows = exists(state, name).then(|| rows_below(state, name, &parts))?;
+    let stored: Shard = get(state, name, Key::Shard(shard)).and_then(|row| decode(row.value())).unwrap_or_default();
+    let workers = stored.replicas.iter().chain(&stored.dropping).chain(&stored.releasing);
+    let own = workers.flat_map(|worker| [Key::Assignment { worker, shard }, Key::Report { worker, shard }]);
+    for key in own.chain([Key::Shard(shard)]) {
+        rows.extend(get(state, name, key).map(|row| (key.path(name).into_bytes(), row.clone())));
+    }
+    let keys = rows.iter().map(|(key, row)| key_value(key, row));
+    Some(Group::load_part(name, Some(shard), keys, state.revision(), now_unix_milliseconds))
+}
+
+/// All keys of a group that begin with one of these.
+fn rows_below(state: &State, group: &str, prefixes: &[Key<'_>]) -> Vec<(Vec<u8>, Row)> {
+    let mut rows = Vec::new();
+    for prefix in prefixes {
+        let _ = local::range::<()>(state, prefix.path(group).as_bytes(), b"", |key, row| {
             rows.push((key.to_vec(), row.clone()));
             Continue(())
         });
     }
-    Some(Group::load(name, rows.iter().map(|(key, row)| key_value(key, row)), state.revision(), now_unix_milliseconds))
+    rows
 }
 
 /// A transaction as etcd's request. [`local::encode_transaction`] makes the bytes for the leader.

@@ -13,7 +13,7 @@ use frontend::view::{Browser, Text};
 use node::Handle;
 
 use self::grid::Grids;
-use crate::keys;
+use crate::{keys, store};
 
 const GROUPS: &str = "groups";
 const SHARDS: &str = "shards";
@@ -69,6 +69,9 @@ impl Browser for PlacementBrowser {
             (GROUPS, _) => {
                 let state = readable(&name)?;
                 let entry = items::group(&state, &name).ok_or_else(|| BrowseError::not_found("group"))?;
+                if store::is_too_large_to_load(&state, &name) {
+                    return Ok(entry.field("grid_limit", store::LOADED_REPLICAS));
+                }
                 Ok(Entry { grid: self.grids.of(&state, &name), ..entry })
             }
             (SHARDS, Some((group, shard))) => {

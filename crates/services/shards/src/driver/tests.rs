@@ -307,3 +307,24 @@ async fn why_lists_the_groups_and_explains_a_group_and_a_shard() {
     assert_eq!(member.why("workers-only"), Err(UnknownSubject::NotFound("group workers-only".to_owned())));
     assert_eq!(["no name", "g/job", "g/a/b-1"].map(|it| member.why(it)), [const { Err(UnknownSubject::Invalid) }; 3]);
 }
+
+#[tokio::test]
+async fn why_reads_one_shard_of_a_group_with_a_million_replicas() {
+    let member = Member::new(Settings::default(), node::Limits::default()).await;
+    member.put("g", Key::Accepted, r#"{"shards":{"a":1,"job":499999},"stateful":true,"replicas":2}"#, 0).await;
+    member.register("g", "a").await;
+    member.register("g", "b").await;
+    let shard = r#"{"epoch":9,"primary":"a","replicas":["a"],"in_sync":["a"]}"#;
+    member.put("g", Key::Shard("job-7"), shard, 0).await;
+    let assignment = r#"{"role":"primary","epoch":9,"primary":"a","replicas":["a"]}"#;
+    member.put("g", Key::Assignment { worker: "a", shard: "job-7" }, assignment, 0).await;
+    member.put("g", Key::Report { worker: "a", shard: "job-7" }, r#"{"role":"primary","epoch":9}"#, 0).await;
+
+    let answer = member.why("g/job-7").unwrap();
+    for part in ["job-7 has 1 of 2 replicas", "in epoch 9", "same_shard", "leaves out the other shards"] {
+        assert!(answer.contains(part), "{answer}");
+    }
+    assert!(member.why("g/job-499998").unwrap().starts_with("job-499998 has 0 of 2 replicas"));
+    let loaded = store::load_shard(&member.node.handle().view(), "g", "job-7", 0).unwrap();
+    assert_eq!(Vec::from_iter(loaded.shards().map(|shard| shard.name)), ["job-7"]);
+}

@@ -5,7 +5,7 @@ use placement::ShardId;
 
 use super::{Compare, Group, KeyValue, Transaction};
 use crate::json;
-use crate::keys::Key;
+use crate::keys::{self, Key};
 use crate::spec::Spec;
 
 /// A key with its bytes.
@@ -104,7 +104,12 @@ impl Group {
         for either in old.iter().chain(&spec) {
             for (name, &end) in &either.shards {
                 let set = self.planner.set_id(name).unwrap_or_else(|| self.planner.put_set(name));
-                for number in count(&old, name).min(count(&spec, name))..end {
+                let numbers = match self.only_shard.as_deref().and_then(keys::split_shard) {
+                    None => count(&old, name).min(count(&spec, name))..end,
+                    Some((only, number)) if only == name => number..end.min(number.saturating_add(1)),
+                    Some(_) => continue,
+                };
+                for number in numbers {
                     self.entries.entry(ShardId { set, number }).or_default();
                     self.changed.insert(ShardId { set, number });
                 }

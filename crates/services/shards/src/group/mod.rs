@@ -82,6 +82,8 @@ pub struct Group {
     has_reports: bool,
     /// The revision of the last write of a worker or an operator.
     outside_revision: u64,
+    /// The only shard of the spec that a reader needs.
+    only_shard: Option<String>,
     specs: Specs,
     status: Option<Stored<Status>>,
     workers: Workers,
@@ -108,6 +110,7 @@ impl Group {
             is_advancing: true,
             has_reports: true,
             outside_revision: 0,
+            only_shard: None,
             specs: Specs::default(),
             status: None,
             workers: Workers::default(),
@@ -135,7 +138,19 @@ impl Group {
         revision: u64,
         now_milliseconds: u64,
     ) -> Group {
+        Group::load_part(name, None, keys, revision, now_milliseconds)
+    }
+
+    /// The same, or with `only_shard` a group that lacks all other shards. Its workers then seem to hold nothing else.
+    pub fn load_part<'a>(
+        name: &str,
+        only_shard: Option<&str>,
+        keys: impl IntoIterator<Item = KeyValue<'a>>,
+        revision: u64,
+        now_milliseconds: u64,
+    ) -> Group {
         let mut group = Group::new(name, Limits { workers: usize::MAX, ..Limits::default() });
+        group.only_shard = only_shard.map(str::to_owned);
         keys.into_iter().for_each(|key| group.put(key));
         let mut holders = group.entries.values().flat_map(|entry| &entry.holders).peekable();
         group.has_reports =

@@ -72,7 +72,7 @@ impl Times {
     }
 }
 
-/// Asks each question that reads the whole group.
+/// Asks an operator's questions.
 fn ask(cluster: &Cluster, times: &mut Times) -> anyhow::Result<()> {
     let (leader, shard) = (&cluster.leader, format!("placement/{GROUP}/set0-0"));
     for (part, arguments) in [
@@ -86,8 +86,8 @@ fn ask(cluster: &Cluster, times: &mut Times) -> anyhow::Result<()> {
     }
     let (start, path) = (Instant::now(), format!("/console/item?protocol=placement&collection=groups&name={GROUP}"));
     let (code, page) = admin::get(&leader.admin, &path)?;
-    ensure!(code == 200 && page.contains("w1"), "the console shows no grid: status {code}");
-    times.note("grid", start.elapsed());
+    ensure!(code == 200 && page.contains("green"), "the console does not show the group: status {code}");
+    times.note("console", start.elapsed());
     Ok(())
 }
 
