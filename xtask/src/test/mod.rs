@@ -66,7 +66,13 @@ impl Run<'_> {
         let (cluster_tests, programs): (Vec<Program>, _) =
             programs.into_iter().partition(|program| program.name == CLUSTER_TESTS);
         let cluster_tests = cluster_tests.first().context("the tests with real clients were not built")?;
-        tokio::try_join!(self.others(&programs), self.cluster_tests(cluster_tests, &clients))?;
+        let selected = self.selection.arguments(CLUSTER_TESTS).context("no test with real clients is selected")?;
+        let shared = [&selected[..], &["--skip", slow::ALONE]].concat();
+        let shared = self.cluster_tests("real clients, real kills", cluster_tests, &shared, &clients);
+        tokio::try_join!(self.others(&programs), shared)?;
+        if self.selection == Selection::Slow {
+            self.cluster_tests("real brokers, alone", cluster_tests, &[slow::ALONE], &clients).await?;
+        }
         Ok(())
     }
 
@@ -141,15 +147,20 @@ impl Run<'_> {
         self.part("unit and script tests", tests).await
     }
 
-    async fn cluster_tests(&self, program: &Program, [python, go, kafka]: &[PathBuf; 3]) -> anyhow::Result<()> {
-        let Some(selected) = self.selection.arguments(&program.name) else { return Ok(()) };
+    async fn cluster_tests(
+        &self,
+        title: &'static str,
+        program: &Program,
+        selected: &[&str],
+        [python, go, kafka]: &[PathBuf; 3],
+    ) -> anyhow::Result<()> {
         let cluster_tests =
-            step::command(&program.path, &["--test-threads", CLUSTER_TEST_THREADS]).and(&selected).counted();
+            step::command(&program.path, &["--test-threads", CLUSTER_TEST_THREADS]).and(selected).counted();
         let binary = self.root.join("target/debug/conclave");
         let cluster_tests =
             cluster_tests.with("CONCLAVE_BINARY", binary).with("CONCLAVE_PYTHON", python).with("CONCLAVE_GO", go);
         let cluster_tests = cluster_tests.with("CONCLAVE_KAFKA", kafka);
-        self.step(cluster_tests.titled("real clients, real kills")).await
+        self.step(cluster_tests.titled(title)).await
     }
 
     async fn step(&self, step: Step) -> anyhow::Result<()> {

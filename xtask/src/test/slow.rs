@@ -16,7 +16,7 @@ const SLOW: &[(&str, &str)] = &[
     ("conclave_zookeeper", "migration::follow::"),
     ("cluster", "backups::a_backup_comes"),
     ("cluster", "browser::"),
-    ("cluster", "kafka_balance::"),
+    ("cluster", ALONE),
     ("cluster", "large_values::"),
     ("cluster", "live_import::"),
     ("cluster", "loading::slow::"),
@@ -26,6 +26,9 @@ const SLOW: &[(&str, &str)] = &[
     ("cluster", "sentinel::"),
     ("cluster", "storm::"),
 ];
+
+/// The slow tests that run after all others. Their five brokers use both cores, and would starve a test beside them.
+pub(super) const ALONE: &str = "kafka_balance::";
 
 /// The tests that a run has.
 #[derive(Clone, Copy, PartialEq, Eq)]
