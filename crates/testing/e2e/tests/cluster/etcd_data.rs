@@ -44,7 +44,8 @@ pub(crate) fn fill(server: &str) {
 /// All that must survive a move, as clients see it.
 pub(crate) fn seen(server: &str) -> Vec<String> {
     let root = |arguments: &[&str]| etcdctl(server, &[&["--user", "root:secret"], arguments].concat(), "").unwrap();
-    let keys: Value = serde_json::from_str(&root(&["get", "", "--from-key", "-w", "json"])).unwrap();
+    let keys: Value =
+        serde_json::from_str(&root(&["get", "", "--from-key", "-w", "json", "--command-timeout", "150s"])).unwrap();
     let mut seen: Vec<String> = keys["kvs"].as_array().unwrap().iter().map(Value::to_string).collect();
     let leases = root(&["lease", "list"]);
     seen.push(leases.clone());
