@@ -195,7 +195,7 @@ async fn without_a_quorum_writes_and_renewals_get_503_and_never_404() {
     let [member, second, third] = Member::three(&[("eureka.leader_timeout", "10ms")]).await;
     member.register(&instance("ORDERS", "one")).await;
     let _stopped = (second.stop().await, third.stop().await);
-    eventually(async || member.handle().status().leader.is_none()).await;
+    member.until_alone().await;
     assert_eq!(member.post(&instance("ORDERS", "two")).await.status, 503);
     for id in ["one", "unknown"] {
         for (method, rest) in [("PUT", ""), ("DELETE", ""), ("PUT", "/status?value=DOWN"), ("PUT", "/metadata?a=b")] {

@@ -257,7 +257,7 @@ async fn without_quorum([kept, second, third]: [Member; 3]) -> Member {
     kept.is_ready().await;
     second.stop().await;
     third.stop().await;
-    eventually(async || kept.handle().status().leader.is_none()).await;
+    kept.until_alone().await;
     kept
 }
 

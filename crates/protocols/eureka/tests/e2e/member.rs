@@ -149,6 +149,15 @@ impl Member {
         within(handle.until_caught_up()).await;
     }
 
+    /// Waits until this member has no leader and no peer. While a peer is connected, its vote can still elect this member.
+    pub(crate) async fn until_alone(&self) {
+        let is_alone = async || {
+            let status = self.handle().status();
+            status.leader.is_none() && status.members.iter().filter(|member| member.connected).count() == 1
+        };
+        eventually(is_alone).await;
+    }
+
     pub(crate) async fn stop(self) -> Stopped {
         self.shutdown.send_replace(true);
         within(self.served).await.unwrap();

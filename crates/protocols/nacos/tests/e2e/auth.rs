@@ -152,6 +152,7 @@ async fn tokens_and_passwords_count_on_all_members_and_without_a_quorum() {
     assert_eq!(status(&second, &admin, "PUT", "/nacos/v3/auth/user?username=app&newPassword=other").await, 200);
     third.is_ready().await;
     let _stopped = (first.stop().await, second.stop().await);
+    third.until_alone().await;
     assert_eq!(status(&third, &app, "GET", &read).await, 403);
     assert_eq!(status(&third, &token(&third, "app", "other").await, "GET", &read).await, 200);
 }

@@ -158,7 +158,8 @@ async fn the_query_after_a_push_has_the_new_content_on_every_member() {
 
 #[tokio::test]
 async fn a_member_that_is_behind_takes_no_client_back_to_old_content() {
-    let [first, second, third] = Member::three(&[]).await;
+    // The member asks for a confirmation again at this interval.
+    let [first, second, third] = Member::three(&[("nacos.confirm_timeout", "1s")]).await;
     publish(&Client::connect(&first, "config").await, "a", "one").await;
     publish(&Client::connect(&first, "config").await, "a", "two").await;
     let (mut client, mut notified) = (Client::connect(&first, "config").await, Client::connect(&first, "config").await);
@@ -169,6 +170,7 @@ async fn a_member_that_is_behind_takes_no_client_back_to_old_content() {
     publish(&client, "b", "two").await;
     notified.acknowledged_push().await;
     let (second, _third) = (second.stop().await, third.stop().await);
+    first.until_alone().await;
     assert_eq!(query(&client, "a").await["md5"], TWO);
     // For all that the member knows, the others have rolled back to this content.
     assert_eq!(listen(&client, "", "a", ONE).await, json!([]));

@@ -29,8 +29,13 @@ const STEADY: Timing = Timing {
 };
 
 /// Timeouts that no stall of a busy machine reaches. A test that needs one sets it.
-const PATIENT: &[(&str, &str)] =
-    &[("nacos.isolation_timeout", "1h"), ("nacos.receive_timeout", "1h"), ("nacos.keepalive_timeout", "1h")];
+const PATIENT: &[(&str, &str)] = &[
+    ("nacos.isolation_timeout", "1h"),
+    ("nacos.receive_timeout", "1h"),
+    ("nacos.keepalive_timeout", "1h"),
+    ("nacos.push_timeout", "1h"),
+    ("nacos.confirm_timeout", "60s"),
+];
 
 /// A member that does not run, with its data.
 pub(crate) struct Stopped {
@@ -146,6 +151,15 @@ impl Member {
         let handle = self.handle();
         eventually(async || handle.status().can_commit && handle.barrier().await.is_ok()).await;
         within(handle.until_caught_up()).await;
+    }
+
+    /// Waits until this member has no leader and no peer. While a peer is connected, its vote can still elect this member.
+    pub(crate) async fn until_alone(&self) {
+        let is_alone = async || {
+            let status = self.handle().status();
+            status.leader.is_none() && status.members.iter().filter(|member| member.connected).count() == 1
+        };
+        eventually(is_alone).await;
     }
 
     pub(crate) async fn stop(self) -> Stopped {

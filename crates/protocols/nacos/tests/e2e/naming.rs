@@ -217,7 +217,7 @@ async fn without_a_leader_beats_are_refused_and_a_failed_registration_leads_to_a
     ok(&last, &format!("POST /v1/ns/instance?{instance}"), &[]).await;
     let mut client = Client::connect(&last, "naming").await;
     let (first, _second) = (first.stop().await, second.stop().await);
-    eventually(async || last.handle().status().leader.is_none()).await;
+    last.until_alone().await;
     let refused = ask(&last, &format!("PUT /v1/ns/instance/beat?{instance}"), &[]).await;
     assert!(refused.status == 503 && refused.text().contains("another member"), "{}", refused.text());
 
