@@ -68,8 +68,8 @@ fn etcd(member: &Member, path: &str, request: &Value) -> anyhow::Result<Value> {
     Ok(serde_json::from_str(&body)?)
 }
 
-/// All keys with their values and numbers.
-fn keys(member: &Member) -> Value {
+/// All keys with their values and numbers. After a load, it waits until the member serves the new ones.
+pub(crate) fn keys(member: &Member) -> Value {
     once_served(|| etcd(member, "kv/range", &json!({"key": "AA==", "range_end": "AA=="})))["kvs"].clone()
 }
 

@@ -12,6 +12,7 @@ use conclave_e2e::python;
 use etcd_client::{Client, ConnectOptions, DeleteOptions, GetOptions, Permission};
 use serde_json::{Value, json};
 
+use crate::loading;
 use crate::manual::root;
 use group::Group;
 
@@ -59,6 +60,8 @@ async fn the_epoch_rises_when_a_backup_brings_back_an_earlier_primary() {
     let lost = group.wait("shards/orders-0", |shard| shard["primary"] == second).await;
 
     snapshot(&["load", "--protocol", "etcd", "--replace", "--yes"]);
+    // The member opens its etcd port a moment after the load.
+    loading::keys(ensemble.member("m1"));
     let group = Group::connect(&ensemble.etcd(), None).await;
     let restored = group.wait("shards/orders-0", |shard| shard["epoch"].as_u64() > lost["epoch"].as_u64()).await;
     assert_eq!(restored["primary"], first);
@@ -116,7 +119,9 @@ async fn a_failover_promotes_only_a_replica_in_sync() {
     group.report(first, "secondary", &[]).await;
     let revision = group.revoke(second_lease).await;
     assert_eq!(group.status_at(revision).await["health"], "red");
-    assert_eq!(group.get("shards/orders-0").await["primary"], Value::Null);
+    // The status can show a loss before the shard's key does.
+    let shard = group.wait("shards/orders-0", |shard| shard["primary"] != second).await;
+    assert_eq!(shard["primary"], Value::Null);
     let mut why = Command::new(conclave_e2e::binary());
     let why = run(why.args(["why", "placement/test/orders-0", "--admin", &ensemble.member("m1").admin]), "").unwrap();
     assert!(why.success && why.output.contains(second), "{why:?}");

@@ -105,9 +105,10 @@ impl Group {
         self.client().lease_revoke(lease).await.unwrap().header().unwrap().revision()
     }
 
-    /// Does at once what the end of the worker's TTL would do.
+    /// Does at once what the end of the worker's TTL would do. Waits until the status has considered it.
     pub(super) async fn end_lease_of(&self, worker: &str) {
-        self.revoke(self.item(&format!("workers/{worker}")).await.unwrap().lease()).await;
+        let revision = self.revoke(self.item(&format!("workers/{worker}")).await.unwrap().lease()).await;
+        self.status_at(revision).await;
     }
 
     /// Waits until the worker has this role for `orders-0`, and reports it. Returns the revision of the report.
