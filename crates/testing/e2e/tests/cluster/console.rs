@@ -113,6 +113,8 @@ fn the_link_of_dev_lets_one_browser_change_data_and_the_log_names_the_change() {
     let (operator, other) = (Visitor::of(&ensemble, "m1"), Visitor::of(&ensemble, "m1"));
     let link = ensemble.fact("console").unwrap();
     assert_eq!([operator.open(link), other.open(link)], [303, 403]);
+    // The console refuses data until a leader confirms the member's state. A read waits for that.
+    assert_eq!(etcd(&ensemble, "get --prefix /").trim(), "");
     assert_eq!(other.create("/refused", "1").0, 403);
 
     assert_eq!(operator.create("/a%0Aforged", "secret-value").0, 303);

@@ -117,7 +117,8 @@ fn a_preview_refuses_the_loss_of_the_quorum_and_a_lost_quorum_shows_the_recovery
 #[test]
 fn the_command_and_the_download_of_the_page_backups_hold_the_last_write() {
     let mut ensemble = Ensemble::start(1).unwrap();
-    assert!(Visitor::of(&ensemble, "m1").sees("backups", "No member keeps a continuous backup"));
+    // The page leaves out a member that answers late, also its own.
+    Visitor::of(&ensemble, "m1").wait_for("backups", "No member keeps a continuous backup");
     let member = ensemble.member("m1").clone();
     ensemble.kill("m1").unwrap();
     let keys = "\n[backup]\nfolder = \"backup\"\nflush_interval = \"100ms\"\n";
