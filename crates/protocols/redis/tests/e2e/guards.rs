@@ -72,7 +72,12 @@ async fn without_a_leader_commands_are_refused_and_a_failed_watch_stops_its_tran
     let [one, two, three] = Member::ensemble(&[], limits).await;
     two.stop().await;
     three.stop().await;
-    eventually(async || one.handle().status().leader.is_none()).await;
+    // A stopping leader hands over, so the last member can still win with its vote.
+    let is_alone = async || {
+        let status = one.handle().status();
+        status.leader.is_none() && status.members.iter().filter(|member| member.connected).count() == 1
+    };
+    eventually(is_alone).await;
     let refused = "-TRYAGAIN not applied*";
     let dialogue = [
         ("PING", "PONG"),
