@@ -15,7 +15,12 @@ use conclave_e2e::redis::{Client, ReplicaSet, Reply, Server, Writer, debian_serv
 use rustix::process::Signal;
 
 const NAME: &str = "orders";
-const PATIENT: [&str; 3] = ["sentinel.down_after=600s", "sentinel.catch_up_timeout=600s", "sentinel.read_timeout=600s"];
+const PATIENT: [&str; 4] = [
+    "sentinel.down_after=600s",
+    "sentinel.catch_up_timeout=600s",
+    "sentinel.read_timeout=600s",
+    "limits.request_timeout=600s",
+];
 
 /// Members, and the Sentinel address of the first.
 fn start_members(count: usize, settings: &[&str]) -> (Ensemble, String) {
@@ -124,7 +129,9 @@ fn a_killed_master_is_replaced_on_every_member_and_returns_as_a_replica() {
     writer.wait_for_progress().unwrap();
     let event = format!("{NAME} 127.0.0.1 {} 127.0.0.1 {}", set.servers[0].port(), set.servers[master].port());
     for subscriber in &mut subscribers {
-        assert_eq!(subscriber.receive().unwrap().list()[2].text(), Some(event.as_str()));
+        // The reserved set has an event on this channel for each new leader.
+        let mut texts = std::iter::repeat_with(|| subscriber.receive().unwrap().list()[2].text().unwrap().to_owned());
+        assert_eq!(texts.find(|text| !text.starts_with("conclave ")).unwrap(), event);
     }
 
     set.servers[0].restart_empty().unwrap();

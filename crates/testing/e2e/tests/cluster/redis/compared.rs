@@ -54,7 +54,9 @@ struct Pair {
 
 impl Pair {
     fn start() -> Pair {
-        let (ensemble, server) = (Ensemble::start(1).unwrap(), Server::start(&debian_server(), &[]).unwrap());
+        // A write that times out during a stall closes the connection.
+        let ensemble = Ensemble::start_with(1, &["limits.request_timeout=600s"]).unwrap();
+        let server = Server::start(&debian_server(), &[]).unwrap();
         let mut rules = BTreeMap::<_, Vec<_>>::new();
         let lines = include_str!("grammar.txt").lines().filter(|line| !line.starts_with('#'));
         for (name, choices) in lines.filter_map(|line| line.split_once(" = ")) {
