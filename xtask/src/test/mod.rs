@@ -67,11 +67,13 @@ impl Run<'_> {
             programs.into_iter().partition(|program| program.name == CLUSTER_TESTS);
         let cluster_tests = cluster_tests.first().context("the tests with real clients were not built")?;
         let selected = self.selection.arguments(CLUSTER_TESTS).context("no test with real clients is selected")?;
-        let shared = [&selected[..], &["--skip", slow::ALONE]].concat();
+        let shared = [selected, slow::ALONE.iter().flat_map(|(_, tests)| ["--skip", tests]).collect()].concat();
         let shared = self.cluster_tests("real clients, real kills", cluster_tests, &shared, &clients);
         tokio::try_join!(self.others(&programs), shared)?;
         if self.selection == Selection::Slow {
-            self.cluster_tests("real brokers, alone", cluster_tests, &[slow::ALONE], &clients).await?;
+            for (title, tests) in slow::ALONE {
+                self.cluster_tests(title, cluster_tests, &[tests], &clients).await?;
+            }
         }
         Ok(())
     }

@@ -16,8 +16,8 @@ const SLOW: &[(&str, &str)] = &[
     ("conclave_zookeeper", "migration::follow::"),
     ("cluster", "backups::a_backup_comes"),
     ("cluster", "browser::"),
-    ("cluster", ALONE),
-    ("cluster", "large_values::"),
+    ("cluster", ALONE[0].1),
+    ("cluster", ALONE[1].1),
     ("cluster", "live_import::"),
     ("cluster", "loading::slow::"),
     ("cluster", "placement::slow::"),
@@ -27,8 +27,10 @@ const SLOW: &[(&str, &str)] = &[
     ("cluster", "storm::"),
 ];
 
-/// The slow tests that run after all others. Their five brokers use both cores, and would starve a test beside them.
-pub(super) const ALONE: &str = "kafka_balance::";
+/// The slow tests that run after all others, each kind alone, with their titles. Five brokers use both cores, and would starve a test
+/// beside them. A snapshot of large values is written with low priority, so other tests would starve it.
+pub(super) const ALONE: [(&str, &str); 2] =
+    [("real brokers, alone", "kafka_balance::"), ("large values, alone", "large_values::")];
 
 /// The tests that a run has.
 #[derive(Clone, Copy, PartialEq, Eq)]
