@@ -12,6 +12,7 @@ mod changes;
 mod entries;
 mod packed;
 mod pending;
+mod sealed;
 
 use std::slice;
 use std::sync::Arc;
@@ -23,6 +24,7 @@ pub(crate) use self::packed::LONG_KEY_BYTES;
 use self::packed::{Packed, Unpacking};
 pub(crate) use self::pending::Pending;
 use self::pending::Portion;
+use self::sealed::SealedPage;
 use crate::key::Key;
 use crate::row::Row;
 use crate::table::{History, TableId};
@@ -77,7 +79,7 @@ impl Change {
 #[derive(Clone)]
 pub(crate) struct FeedEntry {
     /// The leader's unix time, in milliseconds.
-    pub(crate) time_milliseconds: u64,
+    time_milliseconds: u64,
     /// The weight of all changes up to and including this revision, since this feed began.
     weight_through: u64,
     /// Its first changes: [`PART_CHANGES`] of them if there are more.
@@ -86,17 +88,39 @@ pub(crate) struct FeedEntry {
     others: Option<Arc<Vec<Packed>>>,
 }
 
-impl FeedEntry {
+/// A moment where it lies: see [`FeedEntry`] for its numbers.
+#[derive(Clone, Copy)]
+pub(crate) enum EntryRef<'a> {
+    Open(&'a FeedEntry),
+    /// With its place in the page.
+    Sealed(&'a SealedPage, usize),
+}
+
+impl<'a> EntryRef<'a> {
+    pub(crate) fn time_milliseconds(self) -> u64 {
+        match self {
+            EntryRef::Open(entry) => entry.time_milliseconds,
+            EntryRef::Sealed(page, place) => page.time_milliseconds(place),
+        }
+    }
+
+    fn weight_through(self) -> u64 {
+        match self {
+            EntryRef::Open(entry) => entry.weight_through,
+            EntryRef::Sealed(page, place) => page.weight_through(place),
+        }
+    }
+
     /// How many changes there are.
-    pub(crate) fn len(&self) -> usize {
-        self.first.len() + self.others().iter().map(Packed::len).sum::<usize>()
+    pub(crate) fn len(self) -> usize {
+        self.first().len() + self.others().iter().map(Packed::len).sum::<usize>()
     }
 
     /// Its changes, without so many of the first ones.
     #[inline]
-    pub(crate) fn changes_from(&self, place: usize) -> EntryChanges<'_> {
-        let mut changes = EntryChanges { part: self.first.unpack(), others: self.others().iter() };
-        let parts = if self.others.is_some() { place / PART_CHANGES } else { 0 };
+    pub(crate) fn changes_from(self, place: usize) -> EntryChanges<'a> {
+        let mut changes = EntryChanges { part: self.first(), others: self.others().iter() };
+        let parts = if self.others().is_empty() { 0 } else { place / PART_CHANGES };
         if let Some(skipped) = parts.checked_sub(1) {
             changes.part = changes.others.nth(skipped).map(Packed::unpack).unwrap_or_default();
         }
@@ -106,14 +130,32 @@ impl FeedEntry {
         changes
     }
 
-    /// The same with only the first `parts` of its other parts.
-    fn with_others(&self, parts: usize) -> FeedEntry {
-        let others = (parts > 0).then(|| Arc::new(self.others()[..parts].to_vec()));
-        FeedEntry { others, ..self.clone() }
+    fn to_entry(self) -> FeedEntry {
+        match self {
+            EntryRef::Open(entry) => entry.clone(),
+            EntryRef::Sealed(page, place) => page.to_entry(place),
+        }
     }
 
-    fn others(&self) -> &[Packed] {
-        self.others.as_deref().map_or(&[], Vec::as_slice)
+    /// The same with only the first `parts` of its other parts.
+    fn with_others(self, parts: usize) -> FeedEntry {
+        let others = (parts > 0).then(|| Arc::new(self.others()[..parts].to_vec()));
+        FeedEntry { others, ..self.to_entry() }
+    }
+
+    #[inline]
+    fn first(self) -> Unpacking<'a> {
+        match self {
+            EntryRef::Open(entry) => entry.first.unpack(),
+            EntryRef::Sealed(page, place) => page.unpack(place),
+        }
+    }
+
+    fn others(self) -> &'a [Packed] {
+        match self {
+            EntryRef::Open(FeedEntry { others: Some(others), .. }) => others,
+            _ => &[],
+        }
     }
 }
 
@@ -237,18 +279,19 @@ impl Feed {
     }
 
     /// The oldest remembered revision at or above `revision`.
-    pub(crate) fn first_from(&self, revision: u64) -> Option<(u64, &FeedEntry)> {
+    pub(crate) fn first_from(&self, revision: u64) -> Option<(u64, EntryRef<'_>)> {
         self.moments.iter_from(revision).next()
     }
 
     /// The newest remembered revision at or below `revision`.
-    pub(crate) fn last_through(&self, revision: u64) -> Option<(u64, &FeedEntry)> {
+    pub(crate) fn last_through(&self, revision: u64) -> Option<(u64, EntryRef<'_>)> {
         self.moments.last_through(revision)
     }
 
     /// The long key under which a row was put, if the feed still has that change.
     pub(crate) fn long_key_of(&self, row: &Row) -> Option<Key> {
-        self.last_through(row.modified())?.1.first.long_key_of(row)
+        let (_, EntryRef::Open(moment)) = self.last_through(row.modified())? else { return None };
+        moment.first.long_key_of(row)
     }
 
     /// How many revisions above `revision` changed a row.
@@ -263,7 +306,7 @@ impl Feed {
 
     /// What would be remembered if `revision` were the compaction point.
     pub(crate) fn weight_above(&self, revision: u64) -> u64 {
-        let through = self.last_through(revision).map_or(self.weight_compacted, |(_, moment)| moment.weight_through);
+        let through = self.last_through(revision).map_or(self.weight_compacted, |(_, moment)| moment.weight_through());
         self.weight - through.max(self.weight_compacted)
     }
 

@@ -52,10 +52,10 @@ impl Retained<'_> {
         let of_feed = |feed: &Feed| {
             let first_kept = self.first_revision_where(|revision| {
                 let next = feed.first_from(revision + 1);
-                next.is_none_or(|(_, moment)| moment.time_milliseconds >= time_milliseconds)
+                next.is_none_or(|(_, moment)| moment.time_milliseconds() >= time_milliseconds)
             });
             let (revision, moment) = feed.last_through(first_kept)?;
-            (revision > feed.compacted() && moment.time_milliseconds < time_milliseconds).then_some(revision)
+            (revision > feed.compacted() && moment.time_milliseconds() < time_milliseconds).then_some(revision)
         };
         self.feeds.iter().filter(|feed| feed.revisions() > 0).filter_map(of_feed).max()
     }

@@ -237,7 +237,7 @@ impl State {
     /// The leader's Unix time of a revision, in milliseconds. `None` if it is compacted, or changed no row of the table's protocol.
     pub fn time_of(&self, table: TableId, revision: u64) -> Option<u64> {
         let (found, entry) = self.feed(table).last_through(revision)?;
-        (found == revision && revision > self.compacted_of(table)).then_some(entry.time_milliseconds)
+        (found == revision && revision > self.compacted_of(table)).then(|| entry.time_milliseconds())
     }
 
     /// Rows between two bounds as they were at `revision`, in order.

@@ -42,6 +42,6 @@ fn a_new_key_takes_little_memory_beside_its_value() {
     let many = grown(&mut state, "bench", 100);
     assert!(many <= 200, "{many} bytes for a key that was put with others");
     let alone = grown(&mut state, "alone", 1);
-    assert!(alone <= 340, "{alone} bytes for a key that was put alone");
+    assert!(alone <= 230, "{alone} bytes for a key that was put alone");
     assert_eq!(state.len(TABLE), 3 * KEYS);
 }

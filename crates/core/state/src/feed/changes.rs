@@ -1,7 +1,7 @@
 //! Reading one feed, or several side by side. It does not know what may be read.
 
 use super::entries::Ascending;
-use super::{Change, ChangeRef, EntryChanges, Feed, FeedEntry};
+use super::{Change, ChangeRef, EntryChanges, EntryRef, Feed};
 use crate::table::TableId;
 
 /// Changes in the order in which they happened. Where one revision changed several protocols, they follow each other in the order
@@ -16,13 +16,13 @@ pub struct Changes<'a> {
 struct Cursor<'a> {
     moments: Ascending<'a>,
     /// The revision of the current changes.
-    at: Option<(u64, &'a FeedEntry)>,
+    at: Option<(u64, EntryRef<'a>)>,
     current: EntryChanges<'a>,
 }
 
 impl<'a> Cursor<'a> {
     /// The revision of the next change.
-    fn peek(&mut self) -> Option<(u64, &'a FeedEntry)> {
+    fn peek(&mut self) -> Option<(u64, EntryRef<'a>)> {
         while self.current.is_done() {
             let (revision, moment) = self.moments.read()?;
             (self.at, self.current) = (Some((revision, moment)), moment.changes_from(0));
@@ -72,7 +72,7 @@ impl<'a> Changes<'a> {
         let (revision, first) = self.cursors().filter_map(Cursor::peek).min_by_key(|(revision, _)| *revision)?;
         let moments = self.cursors().filter_map(Cursor::peek).filter(|(at, _)| *at == revision);
         let changes = moments.map(|(_, moment)| moment.len()).sum();
-        Some(Summary { revision, time_milliseconds: first.time_milliseconds, changes })
+        Some(Summary { revision, time_milliseconds: first.time_milliseconds(), changes })
     }
 
     /// Leaves out the first changes of the next revision, without reading them. None of its changes may have been read.

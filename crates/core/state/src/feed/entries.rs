@@ -2,10 +2,12 @@
 //!
 //! Moments lie side by side in pages, so most pushes fill one place and change no tree. Clones share the newest page: each place
 //! is filled once, and a clone sees only as many places as it knows of. A clone whose next place is taken copies the page.
+//! A page that takes no more moments is [sealed](SealedPage), which frees most of its memory.
 
 use std::sync::{Arc, OnceLock};
 
-use super::FeedEntry;
+use super::sealed::SealedPage;
+use super::{EntryRef, FeedEntry};
 use crate::tree::{Tree, Value};
 use crate::work;
 
@@ -33,7 +35,13 @@ struct Page {
     before: usize,
     /// How many places belong to it. A clone may have filled more.
     length: usize,
-    places: Arc<Places>,
+    form: Form,
+}
+
+#[derive(Clone)]
+enum Form {
+    Open(Arc<Places>),
+    Sealed(Arc<SealedPage>),
 }
 
 type Place = OnceLock<(u64, FeedEntry)>;
@@ -62,35 +70,64 @@ impl Page {
             places.0[length] = OnceLock::from(moment);
             length += 1;
         }
-        Page { before, length, places: Arc::new(places) }
+        Page { before, length, form: Form::Open(Arc::new(places)) }
     }
 
-    fn places(&self) -> &[Place] {
-        &self.places.0[..self.length]
+    /// The same moments in less memory, if they are small. It takes no more of them.
+    fn sealed(self) -> Page {
+        let Form::Open(places) = &self.form else { return self };
+        let Some(sealed) = SealedPage::new(places.0[..self.length].iter().map(filled)) else { return self };
+        Page { form: Form::Sealed(Arc::new(sealed)), ..self }
     }
 
-    fn first(&self) -> (u64, &FeedEntry) {
-        filled(&self.places.0[0])
+    #[inline]
+    fn get(&self, place: usize) -> (u64, EntryRef<'_>) {
+        debug_assert!(place < self.length, "a page sees only its own places");
+        match &self.form {
+            Form::Open(places) => {
+                let (revision, moment) = filled(&places.0[place]);
+                (revision, EntryRef::Open(moment))
+            }
+            Form::Sealed(page) => (page.revision(place), EntryRef::Sealed(page, place)),
+        }
     }
 
-    fn last(&self) -> (u64, &FeedEntry) {
-        filled(&self.places.0[self.length - 1])
+    fn first(&self) -> (u64, EntryRef<'_>) {
+        self.get(0)
+    }
+
+    fn last(&self) -> (u64, EntryRef<'_>) {
+        self.get(self.length - 1)
     }
 
     /// How many of its moments lie below `revision`.
     fn count_below(&self, revision: u64) -> usize {
-        self.places().partition_point(|place| filled(place).0 < revision)
+        let (mut low, mut high) = (0, self.length);
+        while low < high {
+            let middle = low.midpoint(high);
+            (low, high) = if self.get(middle).0 < revision { (middle + 1, high) } else { (low, middle) };
+        }
+        low
+    }
+
+    /// Asks for the texts that lie apart to be brought from memory, and waits for nothing.
+    fn fetch_texts(&self) {
+        if let Form::Open(places) = &self.form {
+            places.0[..self.length].iter().for_each(|place| filled(place).1.first.fetch_text());
+        }
     }
 
     fn has_room_for(&self, moment: &FeedEntry) -> bool {
-        self.length < PAGE_MOMENTS && moment.weight_through - self.first().1.weight_through <= PAGE_WEIGHT_BYTES
+        self.length < PAGE_MOMENTS && moment.weight_through - self.first().1.weight_through() <= PAGE_WEIGHT_BYTES
     }
 
     fn push(&mut self, revision: u64, moment: FeedEntry) {
-        match self.places.0[self.length].set((revision, moment)) {
+        let Form::Open(places) = &self.form else { unreachable!("the newest page is never sealed") };
+        match places.0[self.length].set((revision, moment)) {
             Ok(()) => self.length += 1,
             Err(newest) => {
-                let own = self.places().iter().map(filled).map(|(revision, moment)| (revision, moment.clone()));
+                let own =
+                    places.0[..self.length].iter().map(filled).map(|(revision, moment)| (revision, moment.clone()));
                 *self = Page::new(self.before, own.chain([newest]));
             }
         }
@@ -105,7 +142,7 @@ impl FeedEntries {
             open => {
                 if let Some(full) = open.replace(Page::new(self.pushed, [(revision, moment)])) {
                     let key = full.last().0.to_be_bytes();
-                    self.closed.insert_absent(&key, full);
+                    self.closed.insert_absent(&key, full.sealed());
                 }
             }
         }
@@ -121,8 +158,8 @@ impl FeedEntries {
             let page = self.page_from(0).expect("no more moments are dropped than there are");
             let (key, gone) = (page.last().0.to_be_bytes(), count.min(page.length));
             count -= gone;
-            let left = page.places()[gone..].iter().map(filled);
-            let left = left.map(|(revision, moment)| (revision, shortened.take().unwrap_or_else(|| moment.clone())));
+            let left = (gone..page.length).map(|place| page.get(place));
+            let left = left.map(|(revision, moment)| (revision, shortened.take().unwrap_or_else(|| moment.to_entry())));
             let rest = (gone < page.length).then(|| Page::new(page.before + gone, left));
             match rest {
                 rest if self.closed.is_empty() => self.open = rest,
@@ -135,15 +172,14 @@ impl FeedEntries {
     /// The moments at or above `revision`, oldest first.
     pub(super) fn iter_from(&self, revision: u64) -> Ascending<'_> {
         let page = self.page_from(revision);
-        let places = page.map_or(&[][..], |page| &page.places()[page.count_below(revision)..]);
-        Ascending { moments: self, page, places }
+        Ascending { moments: self, page, place: page.map_or(0, |page| page.count_below(revision)) }
     }
 
     /// The newest moment at or below `revision`.
-    pub(super) fn last_through(&self, revision: u64) -> Option<(u64, &FeedEntry)> {
+    pub(super) fn last_through(&self, revision: u64) -> Option<(u64, EntryRef<'_>)> {
         let page = self.page_from(revision).or(self.open.as_ref())?;
-        match page.places().partition_point(|place| filled(place).0 <= revision).checked_sub(1) {
-            Some(at) => Some(filled(&page.places()[at])),
+        match revision.checked_add(1).map_or(page.length, |next| page.count_below(next)).checked_sub(1) {
+            Some(at) => Some(page.get(at)),
             None => self.closed.last_at_or_before(&revision.to_be_bytes()).map(|(_, page)| page.last()),
         }
     }
@@ -177,36 +213,38 @@ impl FeedEntries {
 pub(super) struct Ascending<'a> {
     moments: &'a FeedEntries,
     page: Option<&'a Page>,
-    /// What is left of the page.
-    places: &'a [Place],
+    /// The next place in the page.
+    place: usize,
 }
 
 impl<'a> Ascending<'a> {
     /// The next moment, which counts as a row that is [read](crate::Work).
-    pub(super) fn read(&mut self) -> Option<(u64, &'a FeedEntry)> {
+    pub(super) fn read(&mut self) -> Option<(u64, EntryRef<'a>)> {
         self.next().inspect(|_| work::read(0))
     }
 }
 
 impl<'a> Iterator for Ascending<'a> {
-    type Item = (u64, &'a FeedEntry);
+    type Item = (u64, EntryRef<'a>);
 
     fn next(&mut self) -> Option<Self::Item> {
-        if self.places.is_empty() {
-            self.page = self.moments.page_from(self.page?.last().0.checked_add(1)?);
-            self.places = self.page?.places();
-            self.places.iter().for_each(|place| filled(place).1.first.fetch_text());
+        if self.place == self.page?.length {
+            (self.page, self.place) = (self.moments.page_from(self.page?.last().0.checked_add(1)?), 0);
+            self.page?.fetch_texts();
         }
-        let (place, rest) = self.places.split_first()?;
-        self.places = rest;
-        Some(filled(place))
+        self.place += 1;
+        Some(self.page?.get(self.place - 1))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::Packed;
+    use super::super::{Change, ChangeKind, LONG_KEY_BYTES, Packed};
     use super::*;
+    use crate::key::Key;
+    use crate::lease::LeaseId;
+    use crate::row::{Header, Row};
+    use crate::table::TableId;
 
     /// Revisions, each with the time of its moment.
     type Model = Vec<(u64, u64)>;
@@ -221,7 +259,7 @@ mod tests {
     }
 
     fn assert_same(moments: &FeedEntries, model: &Model) {
-        let plain = |(revision, moment): (u64, &FeedEntry)| (revision, moment.time_milliseconds);
+        let plain = |(revision, moment): (u64, EntryRef<'_>)| (revision, moment.time_milliseconds());
         for revision in (0..model.last().map_or(0, |last| last.0) + 3).chain([u64::MAX]) {
             let below = model.partition_point(|one| one.0 < revision);
             let through = model.partition_point(|one| one.0 <= revision);
@@ -262,12 +300,59 @@ mod tests {
         }
     }
 
+    /// Up to three changes whose keys share a beginning of any length with those of other revisions.
+    fn changes(revision: u64, key_bytes: usize) -> Vec<Change> {
+        let row = Row::build(Header { created: 1, modified: revision, version: 1, lease: LeaseId::NONE }, &[b"value"]);
+        let change = |number: u64| Change {
+            revision,
+            table: TableId(0x10 + u8::from(number == 1)),
+            kind: if number == 2 { ChangeKind::Delete } else { ChangeKind::Put },
+            key: Key::from(format!("{:k>key_bytes$}", (revision + number) * 37 % 1100).as_bytes()),
+            before: (number > 0).then(|| row.clone()),
+            after: (number < 2).then(|| row.clone()),
+        };
+        (0..revision % 4).map(change).collect()
+    }
+
+    #[test]
+    fn a_full_page_is_sealed_if_its_moments_are_small_and_near_and_reads_the_same_either_way() {
+        const DAYS_30: u64 = 30 * 86_400_000;
+        let cases = [
+            (1, 1, 0, true),
+            (1, 1, 200, true),
+            (1, 1, 3000, false),
+            (1, 1, LONG_KEY_BYTES, false),
+            ((1 << 32) + 1, 1, 0, false),
+            (1, DAYS_30, 0, false),
+        ];
+        for (gap, pause, key_bytes, is_sealed) in cases {
+            // The time also goes back.
+            let model = (0..40).map(|number| (1 + number * gap, (number + 2) % 5 * pause, 10 * number));
+            let mut model: Vec<_> = model.map(|numbers| (numbers, changes(numbers.0, key_bytes))).collect();
+            let mut moments = FeedEntries::default();
+            for ((revision, time, weight), changes) in model.clone() {
+                moments.push(revision, FeedEntry { first: Packed::new(changes), ..moment(time, weight) });
+            }
+            assert_eq!(matches!(moments.page_from(0).unwrap().form, Form::Sealed(_)), is_sealed, "{key_bytes}");
+            for dropped in [0, 3] {
+                moments.drop_oldest(dropped, None);
+                model.drain(..dropped);
+                let read = moments.iter_from(0).map(|(revision, moment)| {
+                    let mut changes = moment.changes_from(0);
+                    let changes = std::iter::from_fn(|| changes.next().map(|change| change.to_change(revision)));
+                    ((revision, moment.time_milliseconds(), moment.weight_through()), changes.collect::<Vec<_>>())
+                });
+                assert_eq!(read.collect::<Vec<_>>(), model);
+            }
+        }
+    }
+
     #[test]
     fn an_old_clone_does_not_keep_a_heavy_moment_alive() {
         let mut moments = FeedEntries::default();
         moments.push(1, moment(0, 0));
         let old = moments.clone();
         moments.push(2, moment(0, PAGE_WEIGHT_BYTES + 1));
-        assert!(old.open.is_some_and(|page| page.places.0[1].get().is_none()));
+        assert!(old.open.is_some_and(|page| matches!(page.form, Form::Open(places) if places.0[1].get().is_none())));
     }
 }

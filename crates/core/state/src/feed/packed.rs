@@ -129,10 +129,23 @@ impl Packed {
     /// Goes through all of them.
     #[inline]
     pub(crate) fn unpack(&self) -> Unpacking<'_> {
-        let (rows, long_keys) = (self.rows.as_slice().iter(), self.rows.long_keys().iter());
-        let mut unpacking = Unpacking { text: Input::new(&self.text), rows, long_keys, ..Unpacking::default() };
-        unpacking.left = unpacking.length().expect("packed changes begin with their number");
-        unpacking
+        Unpacking { long_keys: self.rows.long_keys().iter(), ..Unpacking::new(&self.text, &[], self.rows.as_slice()) }
+    }
+
+    /// The bytes of its text, and its rows. `None` if it has long keys.
+    pub(super) fn parts(&self) -> Option<(usize, &[Row])> {
+        self.rows.long_keys().is_empty().then(|| (self.text.len(), self.rows.as_slice()))
+    }
+
+    /// Appends its text as it is behind the key `last`. It may have no long keys.
+    pub(super) fn append_text(&self, last: &[u8], text: &mut Vec<u8>) {
+        let mut changes = self.unpack();
+        put_integer(text, changes.left as u64);
+        if !changes.is_done() {
+            let (rows, table) = changes.read().expect("packed changes are whole");
+            put_change(text, [rows, table.0], &changes.key, last);
+            text.extend_from_slice(&self.text[self.text.len() - changes.text.len()..]);
+        }
     }
 }
 
@@ -163,13 +176,18 @@ fn text_of_many(changes: &[Change], long_keys: &mut Vec<Key>) -> Shared {
             long_keys.push(change.key.clone());
             continue;
         }
-        text.extend_from_slice(&[rows_of(change), change.table.0]);
-        let shared = change.key.iter().zip(last).take_while(|(one, other)| one == other).count();
-        put_integer(&mut text, shared as u64);
-        put_counted(&mut text, &[&change.key[shared..]]);
+        put_change(&mut text, [rows_of(change), change.table.0], &change.key, last);
         last = &change.key;
     }
     Shared::from(&text[..])
+}
+
+/// Appends a change whose key is not long, and follows the key `last`.
+fn put_change(text: &mut Vec<u8>, rows_and_table: [u8; 2], key: &[u8], last: &[u8]) {
+    text.extend_from_slice(&rows_and_table);
+    let shared = key.iter().zip(last).take_while(|(one, other)| one == other).count();
+    put_integer(text, shared as u64);
+    put_counted(text, &[&key[shared..]]);
 }
 
 /// A change as it is found among others.
@@ -212,7 +230,21 @@ pub(crate) struct Unpacking<'a> {
     key: Cow<'a, [u8]>,
 }
 
-impl Unpacking<'_> {
+impl<'a> Unpacking<'a> {
+    /// Reads a text without long keys, which follows the key `last`.
+    #[inline]
+    pub(super) fn new(text: &'a [u8], last: &'a [u8], rows: &'a [Row]) -> Unpacking<'a> {
+        let (text, rows, key) = (Input::new(text), rows.iter(), Cow::Borrowed(last));
+        let mut unpacking = Unpacking { text, rows, key, ..Unpacking::default() };
+        unpacking.left = unpacking.length().expect("packed changes begin with their number");
+        unpacking
+    }
+
+    /// How many changes are still to come.
+    pub(super) fn len(&self) -> usize {
+        self.left
+    }
+
     pub(crate) fn is_done(&self) -> bool {
         self.left == 0
     }
