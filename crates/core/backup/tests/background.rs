@@ -344,6 +344,7 @@ async fn a_member_alone_whose_memory_fails_writes_no_snapshot_of_that_and_gets_i
     let running = alone(&options, None).await;
     let handle = running.handle();
     put_until_a_snapshot_is_needed(&handle).await;
+    let damaged_at = handle.view().index;
     handle.corrupt_silently();
     // The next snapshot is due soon, and shows it. From then on the member refuses what comes, until it has a state again.
     for number in 100.. {
@@ -359,6 +360,11 @@ async fn a_member_alone_whose_memory_fails_writes_no_snapshot_of_that_and_gets_i
     let (hash, anew) = (handle.view().state.hash(), handle.view().state.recompute_hash());
     assert_eq!(hash, anew, "every row is what was once put");
     wait_for_word(&handle, "memory error: data changed in RAM").await;
+    wait_for_word(&handle, "serving again").await;
+    let told = diary(&handle).await;
+    let (_, repaired) = told.split_once("from a snapshot of entry ").unwrap();
+    let read_to: u64 = repaired.split(',').next().unwrap().parse().unwrap();
+    assert!(read_to > damaged_at, "the log behind the last good snapshot is read from the disk: {told}");
     running.stop().await;
     let running = alone(&options, None).await;
     assert_eq!(running.handle().view().state.hash(), hash, "its disk never held anything else");

@@ -4,8 +4,8 @@
 //! The leader knows how far the disks of the others are, and tells them. While a member is down or behind, the entries that it lacks
 //! stay in memory.
 //!
-//! An ensemble with one voter keeps all entries: after a memory error the voter repairs itself from its snapshot and its log, and no
-//! other member can help. This file may not know files.
+//! The only voter of an ensemble also keeps the entries behind a snapshot that it writes. That snapshot may show a memory error. The
+//! voter then reads the state up to there from its disk, and no other member can give it the rest. This file may not know files.
 
 use std::collections::VecDeque;
 
@@ -60,9 +60,8 @@ impl Member {
         self.storage.log_memory.forget(self.raft.held_from());
         // A learner never leads, so it cannot give this member a state.
         let is_alone = self.raft.membership().all_voters().len() < 2;
-        let Some(held) = self.raft.held_by_all().filter(|_| !is_alone && !self.integrity.repair.is_under_way()) else {
-            return;
-        };
+        let Some(held) = self.raft.held_by_all().filter(|_| !self.integrity.repair.is_under_way()) else { return };
+        let held = self.storage.snapshots.unchecked().filter(|_| is_alone).map_or(held, |last| last.min(held));
         let Some(index) = self.storage.log_memory.pass(held, kept) else { return };
         self.raft.step(Input::Forget(index));
         let understands =

@@ -21,6 +21,8 @@ pub(super) struct SnapshotPlan {
     /// The newest durable snapshot.
     newest: Option<SnapshotMeta>,
     under_way: bool,
+    /// The last entry of the one that is under way, or was under way last.
+    begun: Index,
     /// Ordered as soon as this member's own disk holds everything that it covers.
     prepared: Option<SnapshotRequest>,
     /// Bytes of the log that were applied since the state was taken that was written down last.
@@ -62,6 +64,11 @@ impl SnapshotPlan {
     /// Whether one is being written, or about to be.
     pub(super) fn is_under_way(&self) -> bool {
         self.under_way
+    }
+
+    /// The last entry of the snapshot that is under way. Its check may still show a memory error.
+    pub(super) fn unchecked(&self) -> Option<Index> {
+        self.under_way.then_some(self.begun)
     }
 
     /// The state is not one to be written down.
@@ -120,7 +127,7 @@ impl Member {
             }
             return;
         }
-        plan.under_way = true;
+        (plan.under_way, plan.begun) = (true, meta.last.index);
         plan.needed = plan.needed_from.take().is_some();
         plan.applied_bytes = 0;
         plan.letting_go |= alone;
@@ -143,6 +150,7 @@ impl Member {
 
     pub(super) fn snapshot_failed(&mut self, now: Now, why: &str) {
         self.diary.note(DiaryKind::Snapshot, format!("cannot write a snapshot: {why}"));
+        self.check_repair_from_disk(now);
         let plan = &mut self.storage.snapshots;
         plan.under_way = false;
         // One that only a long log called for is tried when as much is logged again: the log keeps everything until then. But

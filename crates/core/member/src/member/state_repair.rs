@@ -30,6 +30,10 @@ const HAND_ON_EVERY: u64 = 100 * MILLISECOND;
 /// One in so many election timeouts it campaigns after all.
 const CAMPAIGN_AT: u32 = 8;
 
+/// Why the only voter stops when it cannot repair itself.
+const NO_COPY: &str =
+    "data changed in RAM, and no other voter has a copy: restart this member, which reads its data from the disk";
+
 /// How far a member is with getting another state.
 #[derive(Clone, Debug, Default)]
 pub(super) struct StateRepair {
@@ -130,14 +134,31 @@ impl Member {
             "memory error: data changed in RAM. The member stops serving and is repaired from its disk or the leader. Test \
                  this machine's memory".to_string(),
         );
-        // Its own disk helps if the log in memory goes on from the snapshot there.
-        let helps_itself = self.storage.snapshots.newest_index().unwrap_or_default() >= self.raft.held_from();
-        if !helps_itself && self.raft.membership().all_voters().into_iter().eq([self.options.id]) {
+        // Its own disk has the state up to the snapshot that showed the error. That helps if the log in memory goes on from there.
+        let on_disk = self.storage.snapshots.unchecked().max(self.storage.snapshots.newest_index());
+        let helps_itself = on_disk.unwrap_or_default() >= self.raft.held_from();
+        if !helps_itself && self.is_only_voter() {
             // The other voters were removed after the log had left memory. The disk still has all of it.
-            let why = "data changed in RAM, and no other voter has a copy: restart this member, which reads its data from the disk";
-            return self.fail(DiaryKind::Fatal, why.to_owned());
+            return self.fail(DiaryKind::Fatal, NO_COPY.to_owned());
         }
         self.give_up_state(now, now.nanoseconds.saturating_add(if helps_itself { ASK_AGAIN } else { 0 }));
+    }
+
+    /// The snapshot that showed a memory error has ended, so the disk has given back all that it could. If the log in memory does not
+    /// go on from there, only a leader can help.
+    pub(super) fn check_repair_from_disk(&mut self, now: Now) {
+        let (repair, held_from) = (&self.integrity.repair, self.raft.held_from());
+        if !repair.replaces_state() || repair.received.as_ref().is_some_and(|received| received.reached >= held_from) {
+            return;
+        }
+        if self.is_only_voter() {
+            return self.fail(DiaryKind::Fatal, NO_COPY.to_owned());
+        }
+        self.integrity.repair.ask_at = now.nanoseconds;
+    }
+
+    fn is_only_voter(&self) -> bool {
+        self.raft.membership().all_voters().into_iter().eq([self.options.id])
     }
 
     /// Another state is to take the place of this member's. The leader is asked for its own from `ask_at` on, in nanoseconds.

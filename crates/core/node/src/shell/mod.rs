@@ -191,10 +191,10 @@ pub async fn start_with(
     for what in findings.into_iter().chain(problem) {
         shared.inbox.post(Event::DamageFound { what });
     }
-    let store = Store::new(recovered.snapshots, shared.clone());
+    let (log_folder, snapshots) = (options.data.join(LOG_FOLDER), options.data.join(SNAPSHOT_FOLDER));
+    let store = Store::new(recovered.snapshots, &log_folder, shared.clone());
     let folder = recovered.writer.folder_number(&options);
     let (scrubs, stopped) = mpsc::channel();
-    let (log_folder, snapshots) = (options.data.join(LOG_FOLDER), options.data.join(SNAPSHOT_FOLDER));
     let scrubber = Scrubber { log: log_folder, snapshots, store: store.clone(), shared: shared.clone(), stopped };
     let transport = Transport::new(&options, own.clone(), folder, release, identities, store.clone(), shared.clone());
 

@@ -111,6 +111,48 @@ fn a_member_whose_memory_fails_asks_its_leader_at_once_if_its_own_snapshot_is_to
 }
 
 #[test]
+fn the_only_voter_keeps_in_memory_just_the_log_behind_the_snapshot_that_it_writes() {
+    let mut ensemble = Ensemble::new(1, Limits { log_memory_bytes: KEPT as u64, ..Limits::default() });
+    let alone = ensemble.leader();
+    write(&mut ensemble);
+    assert!(bytes_in_memory(&ensemble, alone) < 2 * KEPT);
+
+    // The order is not carried out, as if the snapshot took long.
+    let now = ensemble.now;
+    let member = &mut ensemble.seats.get_mut(&alone).expect("it is a member").member;
+    member.storage.snapshots.order_now();
+    let order = (0..2).find_map(|_| member.drain(now).save_snapshot).expect("the disk has all entries");
+    write(&mut ensemble);
+    assert!(held_from(&ensemble, alone) <= order.meta.last.index);
+
+    let right = hash(&ensemble, alone);
+    let member = &mut ensemble.seats.get_mut(&alone).expect("it is a member").member;
+    assert!(member.damage(TABLE, &7u64.to_le_bytes(), 3, Damage::Decay), "there is such a bit");
+    ensemble.step(alone, Event::Decayed);
+    ensemble.step(alone, Event::SnapshotReceived { meta: order.meta, state: Box::new(order.state) });
+    ensemble.step(alone, Event::SnapshotFailed { why: "its hash differs".into() });
+    ensemble.pass(Duration::from_secs(1));
+    assert_eq!(ensemble.seat(alone).member.committed.recompute_hash(), right);
+    assert!(bytes_in_memory(&ensemble, alone) < 2 * KEPT);
+}
+
+#[test]
+fn the_only_voter_stops_if_its_memory_fails_and_its_disk_gives_nothing_back() {
+    let mut ensemble = Ensemble::new(1, Limits { log_memory_bytes: KEPT as u64, ..Limits::default() });
+    let alone = ensemble.leader();
+    write(&mut ensemble);
+    let now = ensemble.now;
+    let member = &mut ensemble.seats.get_mut(&alone).expect("it is a member").member;
+    member.storage.snapshots.order_now();
+    (0..2).find_map(|_| member.drain(now).save_snapshot).expect("the disk has all entries");
+    member.step(now, Event::Decayed);
+    assert_eq!(member.drain(now).fatal, None, "it waits for its disk");
+    member.step(now, Event::SnapshotFailed { why: "its hash differs".into() });
+    let why = member.drain(now).fatal.expect("it cannot go on");
+    assert!(why.contains("restart this member"), "{why}");
+}
+
+#[test]
 fn the_last_voter_stops_if_its_memory_fails_and_its_log_is_on_the_disk_alone() {
     let mut ensemble = Ensemble::new(1, Limits::default());
     let alone = ensemble.leader();

@@ -33,7 +33,11 @@ fn store(data: &Path) -> Store {
     let (diary_store, ..) = diary::open(data);
     let folder = Folder::open(&data.join("snapshots")).expect("opens");
     let snapshots = Snapshots::open(folder, Vec::new()).expect("opens");
-    Store::new(snapshots, Shared::new(Inbox::new(limits), view, member.status(), limits, diary_store))
+    Store::new(
+        snapshots,
+        &data.join("log"),
+        Shared::new(Inbox::new(limits), view, member.status(), limits, diary_store),
+    )
 }
 
 #[test]
