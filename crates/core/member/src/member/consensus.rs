@@ -114,6 +114,7 @@ impl Member {
             if let Some((state, told)) = leading.committed(index) {
                 let threshold = self.forwarder.tracer.threshold;
                 self.effects.entry_traces.extend(leading.times.committed(index, &told, now.nanoseconds, threshold));
+                leading.pacing.committed(index, now.nanoseconds);
                 self.adopt(state);
                 self.respond_from(now, told);
             }

@@ -93,6 +93,7 @@ impl Member {
                     self.reports.counters.proposed += 1;
                     leading.proposed(index, bytes);
                     leading.times.proposed(index, now.nanoseconds);
+                    leading.pacing.proposed(index, now.nanoseconds);
                 }
                 Some(RaftRequest::Barrier(tag)) => self.raft.step(Input::ReadIndex(tag)),
                 None => break,
@@ -101,7 +102,8 @@ impl Member {
         self.take_report();
         let Some(leading) = &mut self.leading else { return };
         let declined = leading.take_declined();
-        let more = leading.has_work(&self.protocols, &self.options.limits, self.clock.awake());
+        let more = leading.has_work(&self.protocols, &self.options.limits, now, self.clock.awake());
+        self.schedule.gathers_until = leading.gathers_until(&self.options.limits, now);
         self.schedule.hurried = more && may_decide && self.raft.accepts_proposals();
         self.respond_from(now, declined);
     }

@@ -21,6 +21,7 @@ mod background;
 mod decision;
 mod entry_times;
 mod history;
+mod pacing;
 mod replies;
 mod report;
 mod task;
@@ -29,6 +30,7 @@ mod verdict;
 
 use self::background::Background;
 use self::entry_times::EntryTimes;
+use self::pacing::Pacing;
 use self::report::{Report, Tally};
 use self::task::Task;
 pub use self::task::{Job, JobResult};
@@ -49,6 +51,7 @@ pub(super) struct LeaderState {
     in_flight: VecDeque<InFlight>,
     in_flight_bytes: usize,
     pub(super) times: EntryTimes,
+    pub(super) pacing: Pacing,
     turn: Turn,
     backlog: Backlog,
     barriers: BTreeMap<Tag, Barrier>,
@@ -173,6 +176,7 @@ impl LeaderState {
             in_flight,
             in_flight_bytes,
             times: EntryTimes::default(),
+            pacing: Pacing::default(),
             turn: Turn::default(),
             backlog,
             barriers: BTreeMap::new(),
@@ -261,7 +265,7 @@ impl LeaderState {
 
     /// Decides what waits, as far as one entry and the bounds allow.
     pub(super) fn decide(&mut self, context: &mut DecisionContext<'_>) {
-        if !self.gathers(context.limits) {
+        if !self.gathers(context.limits, context.now) {
             self.decide_some(context, false);
         }
     }
@@ -305,11 +309,17 @@ impl LeaderState {
     }
 
     /// Whether requests wait for the next commit, to share an entry then. Each entry costs every member a sync, messages, and a copy of
-    /// each tree node that it changes. Below `entries_in_flight`, no request waits.
-    fn gathers(&self, limits: &Limits) -> bool {
+    /// each tree node that it changes. Below `entries_in_flight`, no request waits. Over a long distance, [`Pacing`] ends the wait sooner.
+    fn gathers(&self, limits: &Limits, now: Now) -> bool {
         self.in_flight.len() >= limits.entries_in_flight
             && self.turn.deltas.is_empty()
             && self.backlog.bytes() < limits.entry_bytes / 4
+            && self.pacing.next_entry_at().is_none_or(|at| now.nanoseconds < at)
+    }
+
+    /// The future time at which requests that gather get their entry without a commit, in nanoseconds.
+    pub(super) fn gathers_until(&self, limits: &Limits, now: Now) -> Option<u64> {
+        self.pacing.next_entry_at().filter(|_| self.gathers(limits, now) && self.backlog.is_ready(|_, _| true))
     }
 
     /// Whether another decision may go into the entry in the making.
@@ -369,9 +379,9 @@ impl LeaderState {
     }
 
     /// Whether there is something to decide and room for it.
-    pub(super) fn has_work(&self, protocols: &[Arc<dyn Protocol>], limits: &Limits, awake: u64) -> bool {
+    pub(super) fn has_work(&self, protocols: &[Arc<dyn Protocol>], limits: &Limits, now: Now, awake: u64) -> bool {
         let is_open = |protocol, is_urgent| self.is_open(protocol, is_urgent, protocols, limits);
-        let has_requests = self.backlog.is_ready(is_open) && !self.gathers(limits);
+        let has_requests = self.backlog.is_ready(is_open) && !self.gathers(limits, now);
         let waits = has_requests || self.leases_are_due(awake) || self.checkpoints.is_due(awake);
         self.has_background_work() || (waits && self.has_room(limits))
     }

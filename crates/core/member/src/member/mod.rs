@@ -202,7 +202,8 @@ impl Member {
         }
         let keeps_leases = self.leading.as_ref().is_some_and(LeaderState::keeps_leases);
         let look = if keeps_leases { self.clock.look_again_at() } else { u64::MAX };
-        self.timers.next().min(self.schedule.upkeep_at).min(look).min(self.membership.retires_at())
+        let entry = self.schedule.gathers_until.unwrap_or(u64::MAX);
+        self.timers.next().min(self.schedule.upkeep_at).min(look).min(entry).min(self.membership.retires_at())
     }
 
     /// The protocols that it decides for.
@@ -303,7 +304,7 @@ impl Member {
     pub fn drain(&mut self, now: Now) -> MemberEffects {
         // Whatever one part does may give another something to do: an election lets questions go, a question
         // becomes an entry, an entry of a lone member is committed at once. Each round makes progress or is last.
-        self.schedule.hurried = false;
+        (self.schedule.hurried, self.schedule.gathers_until) = (false, None);
         self.forwarder.tracer.now = now.nanoseconds;
         // Signs of life that came in this turn count before any lease is found to have run out.
         if std::mem::take(&mut self.schedule.has_sign_of_life) {

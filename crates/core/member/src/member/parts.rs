@@ -73,6 +73,8 @@ pub(super) struct Schedule {
     pub(super) upkeep_at: u64,
     /// More work waits than one turn should do.
     pub(super) hurried: bool,
+    /// When requests that gather get their entry, unless a commit comes first.
+    pub(super) gathers_until: Option<u64>,
     /// A renewal or an urgent request came since the last drain.
     pub(super) has_sign_of_life: bool,
     /// After a refusal by the leader, forwarding waits until this time, or until role, term or leader change.

@@ -1,5 +1,7 @@
 //! Requests that come while entries are in flight share the next entry.
 
+use std::time::Duration;
+
 use super::{Ask, Ensemble, Limits};
 
 /// Sends small requests to a leader whose entries cannot be committed, and then lets them be. Returns the numbers of new entries
@@ -33,4 +35,29 @@ fn requests_that_fill_a_quarter_of_an_entry_wait_for_no_commit() {
     // Four of them are a quarter.
     let limits = Limits { entry_bytes: 16_000, ..Limits::default() };
     assert_eq!(entries(limits, 1000, 2 + 4 + 4 + 1), (4, 5));
+}
+
+#[test]
+fn requests_do_not_wait_for_a_commit_that_is_known_to_take_long() {
+    let mut ensemble = Ensemble::new(3, Limits::default());
+    let leader = ensemble.leader();
+    let last = |ensemble: &Ensemble| ensemble.seat(leader).member.raft().last().index.0;
+    // The quick commits of the start are forgotten after two periods.
+    for _ in 0..2 {
+        ensemble.pass(Duration::from_secs(6));
+        ensemble.waiting.extend(ensemble.seats.keys().copied());
+        assert_eq!(ensemble.ask(leader, &Ask::Put(b"far", 1)), None);
+        ensemble.pass(Duration::from_millis(80));
+        ensemble.waiting.clear();
+        ensemble.settle();
+    }
+    let begin = last(&ensemble);
+    ensemble.waiting.extend(ensemble.seats.keys().copied());
+    for _ in 0..20 {
+        assert_eq!(ensemble.ask(leader, &Ask::Put(b"key", 1)), None);
+    }
+    assert_eq!(last(&ensemble) - begin, 2);
+    assert!(ensemble.seat(leader).member.deadline() <= ensemble.now.nanoseconds + 10_000_000);
+    ensemble.pass(Duration::from_millis(10));
+    assert_eq!(last(&ensemble) - begin, 3, "the others share an entry after an eighth of a commit's time");
 }
