@@ -25,16 +25,16 @@ struct GoProgram {
 }
 
 const ETCD: GoProgram =
-    GoProgram { name: "etcd-3.6", module: "go.etcd.io/etcd/server/v3", version: "v3.6.17", source: None };
+    GoProgram { name: "etcd-3.7", module: "go.etcd.io/etcd/server/v3", version: "v3.7.5", source: None };
 
 const WATCHERS: Option<&str> = Some("watchers");
 
 /// etcdctl, and our programs with the Go clients. The client 3.5.0 is that of Kubernetes 1.22 and 1.23.
 const GO_CLIENTS: [GoProgram; 5] = [
     GoProgram { name: "etcdctl-3.5", module: "go.etcd.io/etcd/etcdctl/v3", version: "v3.5.36", source: None },
-    GoProgram { name: "etcdctl-3.6", module: "go.etcd.io/etcd/etcdctl/v3", version: "v3.6.17", source: None },
+    GoProgram { name: "etcdctl-3.7", module: "go.etcd.io/etcd/etcdctl/v3", version: "v3.7.5", source: None },
     GoProgram { name: "watchers-3.5.0", module: "go.etcd.io/etcd/client/v3", version: "v3.5.0", source: WATCHERS },
-    GoProgram { name: "watchers-3.6", module: "go.etcd.io/etcd/client/v3", version: "v3.6.17", source: WATCHERS },
+    GoProgram { name: "watchers-3.7", module: "go.etcd.io/etcd/client/v3", version: "v3.7.5", source: WATCHERS },
     GoProgram { name: "franz", module: "github.com/twmb/franz-go", version: "v1.22.3", source: Some("franz") },
 ];
 
@@ -123,12 +123,12 @@ fn folder(root: &Path) -> PathBuf {
     root.join("target/clients")
 }
 
-/// The real etcd, newest release of 3.6.
+/// The real etcd, newest release of 3.7.
 pub(crate) fn etcd(root: &Path) -> anyhow::Result<PathBuf> {
     go(root, &ETCD)
 }
 
-/// The folder with the programs in Go: `etcdctl-3.5`, `etcdctl-3.6`, `watchers-3.5.0`, `watchers-3.6`, `franz`.
+/// The folder with the programs in Go: `etcdctl-3.5`, `etcdctl-3.7`, `watchers-3.5.0`, `watchers-3.7`, `franz`.
 pub(crate) fn go_clients(root: &Path) -> anyhow::Result<PathBuf> {
     for program in &GO_CLIENTS {
         go(root, program)?;

@@ -1,14 +1,21 @@
-//! TCP relay on this machine whose connections can be cut, and whose answers can be held back.
+//! TCP relay on this machine. It can delay all bytes, cut its connections, and hold answers back.
 
-use std::io;
+use std::io::{self, Read as _, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream};
+use std::sync::mpsc::sync_channel;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
-use std::thread::spawn;
+use std::thread::{sleep, spawn};
+use std::time::{Duration, Instant};
+
+/// The bytes of one read, and the most reads that are delayed in one direction of a connection.
+const READ_BYTES: usize = 64 * 1024;
+const DELAYED_READS: usize = 1024;
 
 /// Passes on what comes to one address to another one. Ends with the process.
 pub struct Relay {
     /// Where it listens.
     pub address: String,
+    delay: Duration,
     shared: Arc<(Mutex<Connections>, Condvar)>,
 }
 
@@ -26,9 +33,17 @@ impl Relay {
     /// # Errors
     /// Fails if there is no port to be had.
     pub fn start(target: String) -> io::Result<Relay> {
-        let listener = TcpListener::bind("127.0.0.1:0")?;
-        let relay = Relay { address: listener.local_addr()?.to_string(), shared: Arc::default() };
-        let accepting = Relay { address: relay.address.clone(), shared: Arc::clone(&relay.shared) };
+        Relay::delaying("127.0.0.1:0", target, Duration::ZERO)
+    }
+
+    /// Begins to listen at this address, and delays each direction by this time.
+    ///
+    /// # Errors
+    /// Fails if the address is in use.
+    pub fn delaying(address: &str, target: String, delay: Duration) -> io::Result<Relay> {
+        let listener = TcpListener::bind(address)?;
+        let relay = Relay { address: listener.local_addr()?.to_string(), delay, shared: Arc::default() };
+        let accepting = Relay { address: relay.address.clone(), delay, shared: Arc::clone(&relay.shared) };
         spawn(move || {
             for dialler in listener.incoming().map_while(Result::ok) {
                 // If the target cannot be reached, the dialler sees its connection closed.
@@ -55,16 +70,18 @@ impl Relay {
     }
 
     fn connect(&self, dialler: TcpStream, target: &str) -> io::Result<()> {
-        let target = TcpStream::connect(target)?;
+        let (target, delay) = (TcpStream::connect(target)?, self.delay);
+        target.set_nodelay(true)?;
+        dialler.set_nodelay(true)?;
         let (back_from, back_to) = (target.try_clone()?, dialler.try_clone()?);
         self.lock().open.push(dialler.try_clone()?);
-        spawn(move || pass(&dialler, &target));
+        spawn(move || pass(&dialler, &target, delay));
         let shared = Arc::clone(&self.shared);
         spawn(move || {
             let (connections, released) = &*shared;
             let connections = connections.lock().unwrap_or_else(PoisonError::into_inner);
             drop(released.wait_while(connections, |connections| connections.holds_answers));
-            pass(&back_from, &back_to);
+            pass(&back_from, &back_to, delay);
         });
         Ok(())
     }
@@ -75,8 +92,23 @@ impl Relay {
 }
 
 /// Copies until one end is closed, and closes the other.
-fn pass(mut from: &TcpStream, mut to: &TcpStream) {
+fn pass(mut from: &TcpStream, mut to: &TcpStream, delay: Duration) {
     // An error is the end of the connection as well.
-    let _ = io::copy(&mut from, &mut to);
+    let _ = if delay.is_zero() { io::copy(&mut from, &mut to).map(drop) } else { copy_later(from, to, delay) };
     let _ = to.shutdown(Shutdown::Both);
+}
+
+/// Writes each read `delay` later. A second thread reads on meanwhile, so the delay does not limit the throughput.
+fn copy_later(from: &TcpStream, mut to: &TcpStream, delay: Duration) -> io::Result<()> {
+    let (mut from, (delayed, reads)) = (from.try_clone()?, sync_channel(DELAYED_READS));
+    spawn(move || {
+        let mut buffer = vec![0; READ_BYTES];
+        while let Ok(read @ 1..) = from.read(&mut buffer)
+            && delayed.send((Instant::now() + delay, buffer[..read].to_vec())).is_ok()
+        {}
+    });
+    reads.into_iter().try_for_each(|(due, bytes)| {
+        sleep(due.saturating_duration_since(Instant::now()));
+        to.write_all(&bytes)
+    })
 }

@@ -18,7 +18,7 @@ use conclave_e2e::statistics::{median, with_commas};
 use rustix::process::Signal;
 
 /// Runs of each side, each with new controllers and brokers.
-const RUNS: usize = 3;
+const RUNS: usize = 5;
 /// Partitions of a topic. Larger requests are refused by both.
 const PARTITIONS: usize = 500;
 /// The base of controller IDs, on both sides.

@@ -5,8 +5,9 @@
 //! commit of the log, which is measured beside a bare loop of writes and syncs. Limits in seconds are for a machine of usual
 //! speed, so how fast this one is stands before the figures and behind them. With `-- --copy` only the last is measured,
 //! of the keys as they were filled in; else it is copied after the puts, with what they made of it. With `-- --puts` only
-//! the puts are measured, with `-- --together` only the restart of three members.
+//! the puts are measured, with `-- --together` only the restart of three members. `-- --growth` compares 10,000,000 keys with 1,000,000.
 
+mod growth;
 mod machine;
 mod puts;
 mod restart;
@@ -58,6 +59,8 @@ async fn main() -> anyhow::Result<()> {
         vec![copied_keys(scale).await?]
     } else if given("--puts") {
         vec![puts_alone(scale).await?]
+    } else if given("--growth") {
+        growth::tenfold(KEYS / scale).await?
     } else if given("--together") {
         vec![together(scale).await?]
     } else {

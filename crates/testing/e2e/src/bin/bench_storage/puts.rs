@@ -109,7 +109,12 @@ async fn watch_snapshots(folder: &Path) -> anyhow::Result<Vec<(u64, u64)>> {
 
 impl Puts {
     pub(crate) fn ratio(&self) -> f64 {
-        at(&self.beside, 99).as_secs_f64() / at(&self.without, 99).as_secs_f64()
+        self.p99_beside().as_secs_f64() / at(&self.without, 99).as_secs_f64()
+    }
+
+    /// The p99 while a snapshot is written.
+    pub(crate) fn p99_beside(&self) -> Duration {
+        at(&self.beside, 99)
     }
 }
 

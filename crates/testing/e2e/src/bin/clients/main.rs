@@ -29,10 +29,10 @@ type Scenario = (&'static str, fn() -> anyhow::Result<()>);
 
 const SCENARIOS: &[Scenario] = &[
     ("watches-3.5.0", || etcd::watches_over_killed_leaders("watchers-3.5.0")),
-    ("watches-3.6", || etcd::watches_over_killed_leaders("watchers-3.6")),
+    ("watches-3.7", || etcd::watches_over_killed_leaders("watchers-3.7")),
     ("etcdctl-3.4", || etcd::administration_by_a_user(&PathBuf::from("etcdctl"))),
     ("etcdctl-3.5", || etcd::administration_by_a_user(&go_client("etcdctl-3.5")?)),
-    ("etcdctl-3.6", || etcd::administration_by_a_user(&go_client("etcdctl-3.6")?)),
+    ("etcdctl-3.7", || etcd::administration_by_a_user(&go_client("etcdctl-3.7")?)),
     ("grpc-js-1.12", etcd::many_calls_from_node),
     ("kazoo-oldest", || zookeeper::limits(0)),
     ("kazoo-newest", || zookeeper::limits(1)),

@@ -13,7 +13,7 @@ use conclave_e2e::command_line::say;
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::process::run;
 
-use crate::lines::{Line, Measured, Protocol};
+use crate::lines::{Cluster, Line, Measured, Protocol};
 use crate::side::Side;
 
 /// Starts a member under callgrind. The script lies beside a link to the binary, and the profiles go there too.
@@ -35,8 +35,10 @@ pub(crate) async fn print(lines: &[(u64, Line)], protocol: Protocol, lasts: Dura
     let side = Side::of("Conclave", under_callgrind(folder.path())?, protocol).await?;
     control(&side, "--instr=on")?;
     say(&format!("{:<43} {:>12} {:>12} {:>12}", "", "instructions", "allocations", "operations"))?;
-    let loads = lines.iter().filter(|(_, (_, measured))| !matches!(measured, Measured::Memory { .. }));
-    for (dump, &(number, (title, measured))) in (1..).zip(loads) {
+    let loads = lines.iter().filter(|(_, (_, cluster, measured))| {
+        *cluster == Cluster::USUAL && !matches!(measured, Measured::Memory { .. })
+    });
+    for (dump, &(number, (title, _, measured))) in (1..).zip(loads) {
         let mut clients = side.clients(measured).await?;
         clients.run(0, lasts).await?;
         control(&side, "--zero")?;

@@ -1,4 +1,6 @@
-//! The lines of the comparison: a title and a load each.
+//! The lines of the comparison: a title, a cluster and a load each.
+
+use std::time::Duration;
 
 /// Keys that exist from the start, and that requests choose from.
 pub(crate) const KEYS: usize = 10_000;
@@ -32,6 +34,25 @@ pub(crate) struct Load {
     pub(crate) clients: usize,
     pub(crate) in_flight: usize,
     pub(crate) work: Work,
+    /// All clients use the leader. Otherwise they spread over the members, and the first one uses a follower.
+    pub(crate) is_at_leader: bool,
+}
+
+/// The members of each side.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Cluster {
+    pub(crate) members: usize,
+    /// The time that a relay adds to each round trip between two members. Zero: there is no relay.
+    pub(crate) distance: Duration,
+}
+
+impl Cluster {
+    /// Three members on loopback.
+    pub(crate) const USUAL: Cluster = Cluster::of(3, 0);
+
+    const fn of(members: usize, milliseconds: u64) -> Cluster {
+        Cluster { members, distance: Duration::from_millis(milliseconds) }
+    }
 }
 
 /// The subject of a line.
@@ -41,10 +62,18 @@ pub(crate) enum Measured {
     Etcd(Load),
     /// Requests by ZooKeeper's protocol.
     ZooKeeper(Load),
-    /// Events for etcd's watches of one key, on so many connections.
-    Events { watches: usize, connections: usize },
-    /// Bytes of memory for each of so many new keys of etcd.
-    Memory { keys: usize, value: usize },
+    /// Events for etcd's watches of one key.
+    Events(Watches),
+    /// Bytes of memory for each of `keys` new keys of etcd, written with `puts` puts in a revision.
+    Memory { keys: usize, puts: usize },
+}
+
+/// Watches, spread evenly over streams, and those over connections.
+#[derive(Clone, Copy)]
+pub(crate) struct Watches {
+    pub(crate) watches: usize,
+    pub(crate) streams: usize,
+    pub(crate) connections: usize,
 }
 
 impl Measured {
@@ -53,43 +82,78 @@ impl Measured {
     }
 }
 
-/// A title and a subject.
-pub(crate) type Line = (&'static str, Measured);
+/// A title, a cluster and a subject.
+pub(crate) type Line = (&'static str, Cluster, Measured);
 
 const fn etcd(clients: usize, in_flight: usize, work: Work) -> Measured {
-    Measured::Etcd(Load { clients, in_flight, work })
+    Measured::Etcd(Load { clients, in_flight, work, is_at_leader: false })
 }
 
 const fn zookeeper(clients: usize, in_flight: usize, work: Work) -> Measured {
-    Measured::ZooKeeper(Load { clients, in_flight, work })
+    Measured::ZooKeeper(Load { clients, in_flight, work, is_at_leader: false })
+}
+
+const fn puts_at_leader(clients: usize) -> Load {
+    Load { clients, in_flight: 1, work: PUT, is_at_leader: true }
+}
+
+const fn events(streams: usize, connections: usize) -> Measured {
+    Measured::Events(Watches { watches: 1000, streams, connections })
 }
 
 const PUT: Work = Work::Put { value: VALUE };
 const CREATE: Work = Work::Create { value: VALUE };
 const MIXED: Work = Work::Mixed { value: VALUE };
+const LONE_PUT: Measured = Measured::Etcd(puts_at_leader(1));
+
+const USUAL: Cluster = Cluster::USUAL;
+const SINGLE: Cluster = Cluster::of(1, 0);
+const FIVE: Cluster = Cluster::of(5, 0);
+const NEAR: Cluster = Cluster::of(3, 1);
+const FAR: Cluster = Cluster::of(3, 20);
+
+/// Bytes of each value in the lines of memory.
+pub(crate) const MEMORY_VALUE: usize = 100;
 
 /// A load that runs the code of both reads and writes.
 pub(crate) const ZOOKEEPER_MIXED: Measured = zookeeper(64, 16, MIXED);
 
-pub(crate) const LINES: [Line; 18] = [
-    ("put, 1 client", etcd(1, 1, PUT)),
-    ("put, 64 clients, 1 in flight", etcd(64, 1, PUT)),
-    ("put, 64 clients, 16 in flight", etcd(64, 16, PUT)),
-    ("put of 1 KiB, 64 x 16", etcd(64, 16, Work::Put { value: 1024 })),
-    ("create, 64 x 16", etcd(64, 16, CREATE)),
-    ("linearizable get, 64 x 16", etcd(64, 16, Work::Get { serializable: false })),
-    ("serializable get, 64 x 16", etcd(64, 16, Work::Get { serializable: true })),
-    ("90 % gets, 64 x 16", etcd(64, 16, MIXED)),
-    ("events, 1,000 watches, 16 connections", Measured::Events { watches: 1000, connections: 16 }),
-    ("events, 1,000 watches, 1,000 connections", Measured::Events { watches: 1000, connections: 1000 }),
-    ("memory per new key of 100 bytes", Measured::Memory { keys: 500_000, value: 100 }),
-    ("setData, 1 client", zookeeper(1, 1, PUT)),
-    ("setData, 1 client, 16 in flight", zookeeper(1, 16, PUT)),
-    ("setData, 64 clients, 1 in flight", zookeeper(64, 1, PUT)),
-    ("setData, 64 x 16", zookeeper(64, 16, PUT)),
-    ("getData, 64 x 16", zookeeper(64, 16, Work::Get { serializable: true })),
-    ("90 % getData, 64 x 16", ZOOKEEPER_MIXED),
-    ("create of nodes, 64 x 16", zookeeper(64, 16, CREATE)),
+/// The first lines, which take little time. A comparison with another commit ends after them, to have time for many runs.
+pub(crate) const QUICK_LINES: u64 = 21;
+
+pub(crate) const LINES: [Line; 32] = [
+    ("put, 1 client at the leader", USUAL, LONE_PUT),
+    ("put, 1 client at a follower", USUAL, etcd(1, 1, PUT)),
+    ("put, 64 clients, 1 in flight", USUAL, etcd(64, 1, PUT)),
+    ("put, 64 clients, 16 in flight", USUAL, etcd(64, 16, PUT)),
+    ("put of 1 KiB, 64 x 16", USUAL, etcd(64, 16, Work::Put { value: 1024 })),
+    ("create, 64 x 16", USUAL, etcd(64, 16, CREATE)),
+    ("linearizable get, 64 x 16", USUAL, etcd(64, 16, Work::Get { serializable: false })),
+    ("serializable get, 64 x 16", USUAL, etcd(64, 16, Work::Get { serializable: true })),
+    ("90 % gets, 64 x 16", USUAL, etcd(64, 16, MIXED)),
+    ("events, 1,000 watches, 16 streams", USUAL, events(16, 16)),
+    ("events, 1,000 streams, 16 connections", USUAL, events(1000, 16)),
+    ("events, 1,000 connections", USUAL, events(1000, 1000)),
+    ("memory per key, 128 puts in a transaction", USUAL, Measured::Memory { keys: 500_000, puts: 128 }),
+    ("setData, 1 client at the leader", USUAL, Measured::ZooKeeper(puts_at_leader(1))),
+    ("setData, 1 client at a follower", USUAL, zookeeper(1, 1, PUT)),
+    ("setData, 1 client, 16 in flight", USUAL, zookeeper(1, 16, PUT)),
+    ("setData, 64 clients, 1 in flight", USUAL, zookeeper(64, 1, PUT)),
+    ("setData, 64 x 16", USUAL, zookeeper(64, 16, PUT)),
+    ("getData, 64 x 16", USUAL, zookeeper(64, 16, Work::Get { serializable: true })),
+    ("90 % getData, 64 x 16", USUAL, ZOOKEEPER_MIXED),
+    ("create of nodes, 64 x 16", USUAL, zookeeper(64, 16, CREATE)),
+    ("memory per key, one put each", USUAL, Measured::Memory { keys: 500_000, puts: 1 }),
+    ("the same, 1,000,000 keys on 1 member", SINGLE, Measured::Memory { keys: 1_000_000, puts: 1 }),
+    ("5 members: put, 1 client at the leader", FIVE, LONE_PUT),
+    ("5 members: put, 64 x 16", FIVE, etcd(64, 16, PUT)),
+    ("loopback: put, 64 clients at the leader", USUAL, Measured::Etcd(puts_at_leader(64))),
+    ("1 ms: put, 1 client at the leader", NEAR, LONE_PUT),
+    ("1 ms: put, 64 clients at the leader", NEAR, Measured::Etcd(puts_at_leader(64))),
+    ("1 ms: put, 64 x 16", NEAR, etcd(64, 16, PUT)),
+    ("20 ms: put, 1 client at the leader", FAR, LONE_PUT),
+    ("20 ms: put, 64 clients at the leader", FAR, Measured::Etcd(puts_at_leader(64))),
+    ("20 ms: put, 64 x 16", FAR, etcd(64, 16, PUT)),
 ];
 
 /// The number of the key for one request of one client. Neighbours in time are no neighbours in the order of the keys.

@@ -1,10 +1,11 @@
-//! `cargo xtask compare`: three members of Conclave and three real servers, loaded in turns on this machine. If `CONCLAVE_OLD_BINARY`
+//! `cargo xtask compare`: a cluster of Conclave and one of real servers, loaded in turns on this machine. If `CONCLAVE_OLD_BINARY`
 //! names another build of Conclave, its members take the place of the real servers.
 //!
 //! | module | job |
 //! |---|---|
 //! | [`lines`] | the loads |
-//! | [`side`] | three members of one server |
+//! | [`side`] | the members of one server |
+//! | [`floor`] | the time of one sync and two round trips |
 //! | [`speed`] | rounds of a load, by the wall clock and by CPU time; memory |
 //! | [`report`] | medians and ratios, as Markdown |
 //! | [`counts`] | instructions and allocations per operation |
@@ -12,6 +13,7 @@
 
 mod counts;
 mod etcd;
+mod floor;
 mod lines;
 mod report;
 mod side;
@@ -22,10 +24,10 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
+use conclave_e2e::binary;
 use conclave_e2e::command_line::{numbers, say};
-use conclave_e2e::ensemble::Ensemble;
 
-use lines::{LINES, Line, Protocol};
+use lines::{Cluster, LINES, Line, Measured, Protocol, QUICK_LINES};
 use side::Side;
 use speed::{Rounds, Run};
 
@@ -47,14 +49,15 @@ struct Table {
 async fn main() -> anyhow::Result<()> {
     let old = std::env::var_os("CONCLAVE_OLD_BINARY").map(PathBuf::from);
     // Two commits differ little, so they need many samples. Real servers need long rounds, and Java a cluster that lives long.
-    let (runs, rounds, milliseconds) = if old.is_some() { (30, 4, 200) } else { (1, 6, 1000) };
+    let (runs, rounds, milliseconds, last) =
+        if old.is_some() { (30, 4, 200, QUICK_LINES) } else { (1, 6, 1000, LINES.len() as u64) };
     let [runs, seconds, rounds, milliseconds, first, last, alone, counts] = numbers([
         ("--runs", runs),
         ("--seconds", 460),
         ("--rounds", rounds),
         ("--milliseconds", milliseconds),
         ("--first-line", 1),
-        ("--last-line", LINES.len() as u64),
+        ("--last-line", last),
         ("--alone", 0),
         ("--counts", 0),
     ])?;
@@ -63,7 +66,7 @@ async fn main() -> anyhow::Result<()> {
     let mut tables = Vec::new();
     for protocol in [Protocol::Etcd, Protocol::ZooKeeper] {
         let mut lines: Vec<(u64, Line)> = (1..).zip(LINES).collect();
-        lines.retain(|(number, (_, measured))| (first..=last).contains(number) && measured.protocol() == protocol);
+        lines.retain(|(number, (.., measured))| (first..=last).contains(number) && measured.protocol() == protocol);
         if lines.is_empty() {
             continue;
         }
@@ -77,6 +80,7 @@ async fn main() -> anyhow::Result<()> {
     if tables.is_empty() {
         return Ok(());
     }
+    say(&floor::measure(tables.iter().flat_map(|table| &table.rows).map(|((_, cluster, _), _)| cluster.distance))?)?;
     let (begin, mut longest) = (Instant::now(), Duration::ZERO);
     let mut outcome = Ok(());
     for number in 1..=runs {
@@ -108,28 +112,45 @@ async fn run(
 ) -> anyhow::Result<()> {
     for table in tables {
         let protocol = table.protocol;
-        let (sides, first) = if is_alone {
-            (vec![own_side(old, protocol).await?], 0)
-        } else if is_swapped {
-            let other = other_side(old, protocol).await?;
-            (vec![own_side(old, protocol).await?, other], 1)
-        } else {
-            (vec![own_side(old, protocol).await?, other_side(old, protocol).await?], 0)
-        };
-        table.titles = sides.iter().map(|side| side.title).collect();
-        for ((title, measured), runs) in &mut table.rows {
+        let (mut sides, mut running) = (Vec::new(), None);
+        for ((title, cluster, measured), runs) in &mut table.rows {
+            // Memory that an earlier line has freed would hide the growth.
+            let is_memory = matches!(measured, Measured::Memory { .. });
+            if is_memory || running != Some(*cluster) {
+                sides.clear();
+                sides = start(old, is_alone, is_swapped, *cluster, protocol).await?;
+                table.titles = sides.iter().map(|side| side.title).collect();
+            }
+            running = (!is_memory).then_some(*cluster);
+            let first = usize::from(is_swapped && !is_alone);
             runs.push(speed::measure(*measured, &sides, rounds, first).await.context(*title)?);
         }
     }
     Ok(())
 }
 
-async fn own_side(old: Option<&Path>, protocol: Protocol) -> anyhow::Result<Side> {
-    let settings: &[&str] = if old.is_some() { &LONG_ELECTIONS } else { &[] };
-    Side::of("Conclave", Ensemble::start_as_shipped(3, settings)?, protocol).await
-}
-
-async fn other_side(old: Option<&Path>, protocol: Protocol) -> anyhow::Result<Side> {
-    let Some(old) = old else { return Side::real(protocol).await };
-    Side::of("the other commit", Ensemble::start_all(old, tempfile::tempdir()?, 3, &LONG_ELECTIONS)?, protocol).await
+/// Conclave's side, and the other one unless it `is_alone`.
+async fn start(
+    old: Option<&Path>,
+    is_alone: bool,
+    is_swapped: bool,
+    cluster: Cluster,
+    protocol: Protocol,
+) -> anyhow::Result<Vec<Side>> {
+    let (program, settings): (_, &[&str]) = (binary(), if old.is_some() { &LONG_ELECTIONS } else { &[] });
+    let own = Side::conclave("Conclave", &program, settings, cluster, protocol);
+    let other = async {
+        match old {
+            Some(old) => Side::conclave("the other commit", old, settings, cluster, protocol).await,
+            None => Side::real(cluster, protocol).await,
+        }
+    };
+    Ok(if is_alone {
+        vec![own.await?]
+    } else if is_swapped {
+        let other = other.await?;
+        vec![own.await?, other]
+    } else {
+        vec![own.await?, other.await?]
+    })
 }

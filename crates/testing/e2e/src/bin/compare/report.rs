@@ -15,28 +15,32 @@ type Figure = fn(&Figures) -> f64;
 pub(crate) fn head(titles: &[&str], is_judged: bool) -> String {
     let mut cells = vec!["load".to_owned()];
     for title in titles {
-        cells.extend([format!("{title}: per second"), "per CPU second".to_owned(), "p99".to_owned()]);
+        cells.push(format!("{title}: per second"));
+        cells.extend(["per CPU second", "median", "p99"].map(str::to_owned));
     }
     if titles.len() > 1 {
-        cells.extend(["ratio per second", "ratio per CPU second"].map(str::to_owned));
+        cells.extend(["ratio per second", "ratio per CPU second", "ratio of medians"].map(str::to_owned));
         cells.extend(is_judged.then(|| "over 5 % worse".to_owned()));
     }
     format!("| {} |\n|{}", cells.join(" | "), "---|".repeat(cells.len()))
 }
 
 /// The row of one line. A ratio above 1 means that the first side is better.
-pub(crate) fn row((title, measured): Line, runs: &[Run], is_judged: bool) -> String {
+pub(crate) fn row((title, _, measured): Line, runs: &[Run], is_judged: bool) -> String {
     let is_memory = matches!(measured, Measured::Memory { .. });
     let sides = runs.first().map_or(0, Vec::len);
     let mut cells = vec![title.to_owned()];
     for side in 0..sides {
         let middle = |figure: Figure| median(runs.iter().flat_map(|run| run[side].iter()).map(figure));
+        let elections: u64 = runs.iter().flat_map(|run| &run[side]).map(|round| round.elections).sum();
+        let elections = if elections == 0 { String::new() } else { format!(" (elections: {elections})") };
         cells.extend(if is_memory {
-            [format!("{:.0} B", middle(|round| round.bytes)), String::new(), String::new()]
+            [format!("{:.0} B", middle(|round| round.bytes)), String::new(), String::new(), String::new()]
         } else {
             [
-                with_commas(middle(|round| round.per_second)),
+                with_commas(middle(|round| round.per_second)) + &elections,
                 with_commas(middle(|round| round.per_cpu_second)),
+                format!("{:.2} ms", middle(|round| round.median_milliseconds)),
                 format!("{:.1} ms", middle(|round| round.p99_milliseconds)),
             ]
         });
@@ -44,11 +48,12 @@ pub(crate) fn row((title, measured): Line, runs: &[Run], is_judged: bool) -> Str
     if sides > 1 {
         let judged = if is_memory {
             let memory = ratio(runs, |round| round.bytes.max(1.0).recip());
-            cells.extend([memory.to_string(), String::new()]);
+            cells.extend([memory.to_string(), String::new(), String::new()]);
             memory
         } else {
             let cpu = ratio(runs, |round| round.per_cpu_second);
-            cells.extend([ratio(runs, |round| round.per_second).to_string(), cpu.to_string()]);
+            let latency = ratio(runs, |round| round.median_milliseconds.recip());
+            cells.extend([ratio(runs, |round| round.per_second), cpu, latency].map(|ratio| ratio.to_string()));
             cpu
         };
         cells.extend(is_judged.then(|| verdict(judged).to_owned()));

@@ -1,19 +1,21 @@
-//! One side of the comparison: three members of one server, filled with keys, and the clients that load them.
+//! One side of the comparison: the members of one server, filled with keys, and the clients that load them.
 
 use std::any::Any;
+use std::path::Path;
 use std::time::Duration;
 
-use anyhow::bail;
+use anyhow::{bail, ensure};
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::fill::{Fill, fill};
 use conclave_e2e::free_addresses;
 use conclave_e2e::process::resident_bytes;
+use conclave_e2e::relay::Relay;
 use conclave_e2e::zookeeper::server::{Purpose, classes};
 use conclave_e2e::zookeeper::servers::Servers;
 
 use crate::etcd::peers::Peers;
 use crate::etcd::watchers::Watchers;
-use crate::lines::{KEYS, Measured, Protocol, VALUE, ZOOKEEPER_MIXED};
+use crate::lines::{Cluster, KEYS, Load, Measured, Protocol, VALUE, ZOOKEEPER_MIXED};
 use crate::{etcd, zookeeper};
 
 /// Java compiles ZooKeeper while it runs. These are the times of load before the first line, and before each line.
@@ -23,7 +25,7 @@ const JAVA_WARM_UP: Duration = Duration::from_secs(4);
 /// Members of one server. They stop when this is dropped.
 pub(crate) struct Side {
     pub(crate) title: &'static str,
-    /// The leader's is the last one: a lone client uses a follower on every side, as two of three clients do.
+    /// The leader's is the last one.
     pub(crate) addresses: Vec<String>,
     pub(crate) processes: Vec<u32>,
     /// The shortest time of load before the first round of a line.
@@ -32,7 +34,22 @@ pub(crate) struct Side {
 }
 
 impl Side {
-    /// Members of Conclave.
+    /// New members of Conclave, which run this program.
+    pub(crate) async fn conclave(
+        title: &'static str,
+        program: &Path,
+        settings: &[&str],
+        cluster: Cluster,
+        protocol: Protocol,
+    ) -> anyhow::Result<Side> {
+        let mut ensemble = Ensemble::start_all(program, tempfile::tempdir()?, cluster.members, settings)?;
+        if !cluster.distance.is_zero() {
+            move_apart(&mut ensemble, cluster.distance)?;
+        }
+        Side::of(title, ensemble, protocol).await
+    }
+
+    /// Running members of Conclave.
     pub(crate) async fn of(title: &'static str, ensemble: Ensemble, protocol: Protocol) -> anyhow::Result<Side> {
         let members = ensemble.members().iter();
         let addresses = match protocol {
@@ -46,14 +63,15 @@ impl Side {
     }
 
     /// The real servers of a protocol.
-    pub(crate) async fn real(protocol: Protocol) -> anyhow::Result<Side> {
+    pub(crate) async fn real(cluster: Cluster, protocol: Protocol) -> anyhow::Result<Side> {
         let side = match protocol {
             Protocol::Etcd => {
-                let peers = Peers::start().await?;
+                let peers = Peers::start(cluster).await?;
                 let (addresses, processes) = (peers.addresses.clone(), peers.processes());
                 Side { title: "etcd", addresses, processes, warm_up: Duration::ZERO, _members: Box::new(peers) }
             }
             Protocol::ZooKeeper => {
+                ensure!(cluster == Cluster::USUAL, "ZooKeeper is compared only with three members on loopback");
                 let addresses = free_addresses::<3>().to_vec();
                 let servers = Servers::start(&classes(), &addresses, Purpose::Benchmark)?;
                 let processes = servers.processes();
@@ -93,16 +111,33 @@ impl Side {
 
     /// Connects the clients of a line.
     pub(crate) async fn clients(&self, measured: Measured) -> anyhow::Result<Clients> {
-        let addresses = &self.addresses;
+        let used_by = |load: Load| &self.addresses[if load.is_at_leader { self.addresses.len() - 1 } else { 0 }..];
         Ok(match measured {
-            Measured::Etcd(load) => Clients::Etcd(etcd::load::Clients::connect(load, addresses).await?),
-            Measured::ZooKeeper(load) => Clients::ZooKeeper(zookeeper::Clients::connect(load, addresses)?),
-            Measured::Events { watches, connections } => {
-                Clients::Watchers(Watchers::open(addresses, watches, connections).await?)
-            }
+            Measured::Etcd(load) => Clients::Etcd(etcd::load::Clients::connect(load, used_by(load)).await?),
+            Measured::ZooKeeper(load) => Clients::ZooKeeper(zookeeper::Clients::connect(load, used_by(load))?),
+            Measured::Events(watches) => Clients::Watchers(Watchers::open(&self.addresses, watches).await?),
             Measured::Memory { .. } => bail!("the line of memory has no clients"),
         })
     }
+}
+
+/// Starts the members again, each behind a relay at its old address for peers.
+fn move_apart(ensemble: &mut Ensemble, distance: Duration) -> anyhow::Result<()> {
+    let listed = ensemble.member_command(&["list"])?;
+    let members = ensemble.members().to_vec();
+    members.iter().try_for_each(|member| ensemble.kill(&member.name))?;
+    for member in &members {
+        let mut listed = listed["members"].as_array().into_iter().flatten();
+        let peer = listed.find(|listed| listed["name"] == member.name).and_then(|listed| listed["peer"].as_str());
+        let Some(peer) = peer else { bail!("`conclave member list` has no peer address of {}", member.name) };
+        let [listens] = free_addresses();
+        let configuration = std::fs::read_to_string(&member.config)?;
+        std::fs::write(&member.config, format!("{configuration}\n[listen]\npeer = \"{listens}\"\n"))?;
+        Relay::delaying(peer, listens, distance / 2)?;
+    }
+    let names: Vec<&str> = members.iter().map(|member| member.name.as_str()).collect();
+    ensemble.restart_together(&names)?;
+    names.iter().try_for_each(|name| ensemble.leader_known_by(name).map(drop))
 }
 
 /// The clients of one line on one side.

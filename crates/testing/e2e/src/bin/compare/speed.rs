@@ -4,10 +4,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::ensure;
 use conclave_e2e::cpu_clock::CpuClock;
-use conclave_e2e::fill::{Fill, fill};
+use conclave_e2e::fill::{Fill, fill_revisions};
 use conclave_e2e::measure::Latencies;
 
-use crate::lines::Measured;
+use crate::etcd;
+use crate::lines::{MEMORY_VALUE, Measured, Protocol};
 use crate::side::{Clients, Side};
 
 /// After a round, the members are idle once they use less than a fifth of a core for this long.
@@ -27,7 +28,10 @@ pub(crate) struct Rounds {
 pub(crate) struct Figures {
     pub(crate) per_second: f64,
     pub(crate) per_cpu_second: f64,
+    pub(crate) median_milliseconds: f64,
     pub(crate) p99_milliseconds: f64,
+    /// The terms that began since the line's last round. Only lines of etcd's protocol count them.
+    pub(crate) elections: u64,
     pub(crate) bytes: f64,
 }
 
@@ -36,13 +40,18 @@ pub(crate) type Run = Vec<Vec<Figures>>;
 
 /// Measures one line. The side at the place `first` begins.
 pub(crate) async fn measure(measured: Measured, sides: &[Side], rounds: Rounds, first: usize) -> anyhow::Result<Run> {
-    if let Measured::Memory { keys, value } = measured {
-        return memory(Fill { keys, value }, sides).await;
+    if let Measured::Memory { keys, puts } = measured {
+        return memory(Fill { keys, value: MEMORY_VALUE }, puts, sides).await;
     }
+    let term = async |side: &Side| match measured.protocol() {
+        Protocol::Etcd => etcd::term(&side.addresses[0]).await,
+        Protocol::ZooKeeper => Ok(0),
+    };
     let mut order: Vec<usize> = (0..sides.len()).collect();
     order.rotate_left(first);
-    let mut clients = Vec::new();
+    let (mut clients, mut terms) = (Vec::new(), Vec::new());
     for side in sides {
+        terms.push(term(side).await?);
         clients.push(side.clients(measured).await?);
     }
     for &place in &order {
@@ -52,7 +61,9 @@ pub(crate) async fn measure(measured: Measured, sides: &[Side], rounds: Rounds, 
     let mut run = vec![Vec::new(); sides.len()];
     for number in 1..=rounds.count {
         for &place in &order {
-            run[place].push(round(&sides[place], &mut clients[place], number, rounds.lasts).await?);
+            let figures = round(&sides[place], &mut clients[place], number, rounds.lasts).await?;
+            let before = std::mem::replace(&mut terms[place], term(&sides[place]).await?);
+            run[place].push(Figures { elections: terms[place].saturating_sub(before), ..figures });
         }
         order.reverse();
     }
@@ -67,8 +78,9 @@ async fn round(side: &Side, clients: &mut Clients, number: usize, lasts: Duratio
     let took: Latencies = took.into_iter().collect();
     ensure!(took.count() > 0, "{} completed no operation in {lasts:?}: raise --milliseconds", side.title);
     let per = |time: Duration| took.count() as f64 / time.as_secs_f64();
-    let p99_milliseconds = took.at(990).as_secs_f64() * 1000.0;
-    Ok(Figures { per_second: per(wall), per_cpu_second: per(spent), p99_milliseconds, bytes: 0.0 })
+    let [median_milliseconds, p99_milliseconds] = [500, 990].map(|rank| took.at(rank).as_secs_f64() * 1000.0);
+    let (per_second, per_cpu_second) = (per(wall), per(spent));
+    Ok(Figures { per_second, per_cpu_second, median_milliseconds, p99_milliseconds, ..Figures::default() })
 }
 
 /// Members work on after the last response. That work belongs to this round, and would slow down the next one.
@@ -84,12 +96,12 @@ async fn elapsed_when_idle(clock: &CpuClock) -> anyhow::Result<Duration> {
     Ok(spent)
 }
 
-/// The growth of the members for each key.
-async fn memory(wanted: Fill, sides: &[Side]) -> anyhow::Result<Run> {
+/// The growth of the members for each key, with `puts` puts in a revision.
+async fn memory(wanted: Fill, puts: usize, sides: &[Side]) -> anyhow::Result<Run> {
     let mut run = Vec::new();
     for side in sides {
         let before = side.memory()?;
-        fill(&side.addresses[0], wanted).await?;
+        fill_revisions(&side.addresses[0], wanted, puts).await?;
         let bytes = side.memory()?.saturating_sub(before) as f64 / wanted.keys as f64;
         run.push(vec![Figures { bytes, ..Figures::default() }]);
     }

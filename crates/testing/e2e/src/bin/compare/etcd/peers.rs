@@ -1,4 +1,4 @@
-//! Three members of the real etcd, with its defaults.
+//! Members of the real etcd, with its defaults.
 
 use std::process::Command;
 use std::time::Duration;
@@ -6,9 +6,12 @@ use std::time::Duration;
 use anyhow::Context as _;
 use conclave_e2e::free_addresses;
 use conclave_e2e::process::Process;
+use conclave_e2e::relay::Relay;
 use etcd_client::Client;
 
-/// Three members of etcd: the one that `CONCLAVE_ETCD` names, or Debian's. Stopped when dropped.
+use crate::lines::Cluster;
+
+/// Members of etcd: the one that `CONCLAVE_ETCD` names, or Debian's. Stopped when dropped.
 pub(crate) struct Peers {
     processes: Vec<Process>,
     pub(crate) addresses: Vec<String>,
@@ -16,30 +19,36 @@ pub(crate) struct Peers {
 }
 
 impl Peers {
-    pub(crate) async fn start() -> anyhow::Result<Peers> {
+    pub(crate) async fn start(Cluster { members, distance }: Cluster) -> anyhow::Result<Peers> {
         let folder = tempfile::tempdir()?;
         let url = |address: &String| format!("http://{address}");
-        let (clients, peers) = (free_addresses::<3>(), free_addresses::<3>());
+        let (clients, peers): (Vec<_>, Vec<_>) =
+            (0..members).map(|_| <(String, String)>::from(free_addresses::<2>())).unzip();
         let cluster: Vec<String> =
             peers.iter().enumerate().map(|(number, peer)| format!("e{number}={}", url(peer))).collect();
         let mut processes = Vec::new();
         let program = std::env::var_os("CONCLAVE_ETCD").unwrap_or_else(|| "etcd".into());
         for (number, (client, peer)) in clients.iter().zip(&peers).enumerate() {
             let name = format!("e{number}");
+            let mut listens = peer.clone();
+            if !distance.is_zero() {
+                [listens] = free_addresses();
+                Relay::delaying(peer, listens.clone(), distance / 2)?;
+            }
             // It ends with the thread that starts it, even if that is killed outright.
             let mut command = Command::new("setpriv");
             command.args(["--pdeathsig", "KILL", "--"]).arg(&program);
             command.args(["--name", &name, "--logger", "zap", "--log-outputs", "/dev/null"]);
             command.arg("--data-dir").arg(folder.path().join(&name));
             command.args(["--listen-client-urls", &url(client), "--advertise-client-urls", &url(client)]);
-            command.args(["--listen-peer-urls", &url(peer), "--initial-advertise-peer-urls", &url(peer)]);
+            command.args(["--listen-peer-urls", &url(&listens), "--initial-advertise-peer-urls", &url(peer)]);
             command.args(["--initial-cluster", &cluster.join(",")]);
             processes.push(Process::start("etcd", &mut command)?);
         }
         for address in &clients {
             serves(address).await?;
         }
-        Ok(Peers { processes, addresses: clients.to_vec(), _folder: folder })
+        Ok(Peers { processes, addresses: clients, _folder: folder })
     }
 
     pub(crate) fn processes(&self) -> Vec<u32> {

@@ -1,4 +1,4 @@
-//! Many watches of one key, spread over connections with one stream each. Knows no server.
+//! Many watches of one key, spread over streams and connections. Knows no server.
 
 use std::time::{Duration, Instant};
 
@@ -13,6 +13,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use super::client::{Answers, Client, framed};
+use crate::lines::Watches;
 
 const WATCH: &str = "/etcdserverpb.Watch/Watch";
 const PUT: &str = "/etcdserverpb.KV/Put";
@@ -37,13 +38,16 @@ impl Watchers {
     ///
     /// # Errors
     /// A watch is refused.
-    pub(crate) async fn open(addresses: &[String], watches: usize, connections: usize) -> anyhow::Result<Watchers> {
+    pub(crate) async fn open(addresses: &[String], wanted: Watches) -> anyhow::Result<Watchers> {
         let (tell, told) = mpsc::unbounded_channel();
         let (mut streams, begun) = (JoinSet::new(), Instant::now());
-        for number in 0..connections {
-            let own = watches / connections + usize::from(number < watches % connections);
-            let mut client = Client::connect(&addresses[number % addresses.len()]).await?;
-            let (mut asking, answers) = client.open(WATCH).await?;
+        let (watches, mut clients) = (wanted.watches, Vec::new());
+        for address in addresses.iter().cycle().take(wanted.connections) {
+            clients.push(Client::connect(address).await?);
+        }
+        for number in 0..wanted.streams {
+            let own = watches / wanted.streams + usize::from(number < watches % wanted.streams);
+            let (mut asking, answers) = clients[number % wanted.connections].open(WATCH).await?;
             for _ in 0..own {
                 let create = pb::WatchCreateRequest { key: KEY.to_vec(), ..Default::default() };
                 let create = pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
