@@ -1,4 +1,4 @@
-//! `cargo xtask oracle etcd`: random requests to a real etcd (3.6, which the command builds) and to one member of
+//! `cargo xtask oracle etcd`: random requests to a real etcd (3.7, which the command builds) and to one member of
 //! Conclave, until so many were asked, or until the answers differ. A case that differs is made short and printed with its seed.
 //!
 //! What differs on purpose stands in `docs/etcd.md`, and in [`deliberate`], which looks away from just that.
@@ -8,7 +8,7 @@ use std::time::Instant;
 use anyhow::{Context as _, bail, ensure};
 use conclave_e2e::command_line::{numbers, say};
 use conclave_e2e::ensemble::Ensemble;
-use conclave_e2e::etcd::case::{Account, Action, Step};
+use conclave_e2e::etcd::case::{Action, Operation, Step, Txn};
 use conclave_e2e::etcd::crash_filter::spare;
 use conclave_e2e::etcd::generate::draw;
 use conclave_e2e::etcd::server::RealServer;
@@ -142,8 +142,26 @@ fn folder() -> anyhow::Result<tempfile::TempDir> {
 
 /// What differs on purpose: see `docs/etcd.md`.
 fn deliberate(step: &Step, theirs: &str, ours: &str) -> bool {
-    // Whether authentication is on, 3.6 tells root alone; 3.7 and Conclave tell everybody.
-    step.deed == Action::Account(Account::Status) && !theirs.starts_with("enabled") && ours.starts_with("enabled")
+    // A range with `keys_only` has no leases in 3.7. Conclave keeps them, as 3.6 does.
+    let has_keys_only = match &step.deed {
+        Action::Range(range) => range.keys_only,
+        Action::Txn(transaction) => asks_keys_only(transaction),
+        _ => false,
+    };
+    has_keys_only && without_leases(theirs).eq(without_leases(ours))
+}
+
+fn asks_keys_only(transaction: &Txn) -> bool {
+    transaction.success.iter().chain(&transaction.failure).any(|operation| match operation {
+        Operation::Range(range) => range.keys_only,
+        Operation::Txn(inner) => asks_keys_only(inner),
+        _ => false,
+    })
+}
+
+/// The pieces of an answer between its quotes. A key without a value ends after its version: `a= c78 m85 v2`.
+fn without_leases(answer: &str) -> impl Iterator<Item = Vec<&str>> {
+    answer.split('"').map(|piece| piece.split(' ').take(if piece.contains("= c") { 4 } else { usize::MAX }).collect())
 }
 
 fn report(pair: &mut Pair, seed: u64, steps: Vec<Step>) -> anyhow::Result<()> {
