@@ -184,7 +184,8 @@ mod tests {
         let router = Router::new().route("/health/alive", get(|| async { "" }));
         tokio::spawn(async move { axum::serve(listener, router).await });
         let before = time_format::now();
-        assert!((before - 1000..=time_format::now()).contains(&clock(&address).await.unwrap()));
+        let theirs = clock(&address).await.unwrap();
+        assert!((before - 1000..=time_format::now()).contains(&theirs));
         assert!(round_trip(&address).await.unwrap() > Duration::ZERO);
     }
 
