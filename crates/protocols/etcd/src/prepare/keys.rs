@@ -18,19 +18,16 @@ pub(super) fn put(
     request: &PutRequest,
     limits: &Etcd,
 ) -> Result<PutResponse, Refusal> {
-    lease_exists(transaction.state(), request)?;
-    key_exists_if_needed(transaction.state(), request)?;
+    verify_put(transaction.state(), request)?;
     limits.verify_reply(reply::of_put(transaction.state(), request))?;
     Ok(apply_put(transaction, request))
 }
 
-/// A put may name only a lease that exists.
-pub(super) fn lease_exists(state: &State, request: &PutRequest) -> Result<(), Refusal> {
-    if request.lease != 0 && lease(state, request.lease).is_none() { Err(Refusal::LeaseNotFound) } else { Ok(()) }
-}
-
-/// A put that keeps something of the key needs the key.
-pub(super) fn key_exists_if_needed(state: &State, request: &PutRequest) -> Result<(), Refusal> {
+/// A put needs the lease that it names, and the key if it keeps something of it. etcd 3.7 checks in this order too.
+pub(super) fn verify_put(state: &State, request: &PutRequest) -> Result<(), Refusal> {
+    if request.lease != 0 && lease(state, request.lease).is_none() {
+        return Err(Refusal::LeaseNotFound);
+    }
     let needed = request.ignore_value || request.ignore_lease;
     if needed && state.get(KEYS, &request.key).is_none() { Err(Refusal::KeyNotFound) } else { Ok(()) }
 }

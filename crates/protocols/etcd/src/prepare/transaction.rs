@@ -162,10 +162,7 @@ impl<'r> Branch<'r> {
     /// The first operation at fault decides what is answered, as in the real server since 3.6.
     fn verify(&self, state: &State) -> Result<(), Refusal> {
         self.steps.iter().try_for_each(|step| match step {
-            Step::Put(request) => {
-                keys::key_exists_if_needed(state, request)?;
-                keys::lease_exists(state, request)
-            }
+            Step::Put(request) => keys::verify_put(state, request),
             Step::Range(request) => revision_is_there(state, request),
             Step::Nested(nested) => nested.verify(state),
             Step::DeleteRange(_) => Ok(()),

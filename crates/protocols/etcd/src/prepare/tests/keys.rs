@@ -39,9 +39,9 @@ fn a_put_is_refused_for_what_it_needs_and_does_not_find() {
     assert_eq!(ensemble.decide(&leased), Err(Refusal::LeaseNotFound));
     assert_eq!(ensemble.decide(&put_request("", "1")), Err(Refusal::EmptyKey));
     let both = PutRequest { lease: 5, ignore_value: true, ..put_request("a", "") };
-    assert_eq!(ensemble.decide(&both), Err(Refusal::LeaseNotFound), "alone, the lease is looked at first");
+    assert_eq!(ensemble.decide(&both), Err(Refusal::LeaseNotFound), "the lease is looked at first");
     let operation = RequestOp { request: Some(Operation::RequestPut(both)) };
-    assert_eq!(ensemble.transact(vec![operation]), Err(Refusal::KeyNotFound), "in a transaction, the key");
+    assert_eq!(ensemble.transact(vec![operation]), Err(Refusal::LeaseNotFound), "in a transaction too");
 }
 
 #[test]
