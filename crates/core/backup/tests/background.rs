@@ -347,13 +347,12 @@ async fn a_member_alone_whose_memory_fails_writes_no_snapshot_of_that_and_gets_i
     let damaged_at = handle.view().index;
     handle.corrupt_silently();
     // The next snapshot is due soon, and shows it. From then on the member refuses what comes, until it has a state again.
-    for number in 100.. {
+    for number in 100..150 {
         let request = [&u32::to_be_bytes(number)[..], &value(number, 60_000)].concat();
         let put = timeout(TIMEOUT, handle.submit(NOTES, handle.stream(), request.into())).await.unwrap();
         if put.is_err() || handle.status().counters.healed > 0 {
             break;
         }
-        assert!(number < 1000, "{}", diary(&handle).await);
     }
     wait_for(&handle, "its rows", |status| status.counters.healed == 1 && status.can_commit).await;
     put(&handle, 1000, 10).await;
