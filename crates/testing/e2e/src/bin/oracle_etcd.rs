@@ -8,7 +8,7 @@ use std::time::Instant;
 use anyhow::{Context as _, bail, ensure};
 use conclave_e2e::command_line::{numbers, say};
 use conclave_e2e::ensemble::Ensemble;
-use conclave_e2e::etcd::case::{Action, Operation, Step, Txn};
+use conclave_e2e::etcd::case::{Account, Action, Operation, Step, Txn};
 use conclave_e2e::etcd::crash_filter::spare;
 use conclave_e2e::etcd::generate::draw;
 use conclave_e2e::etcd::server::RealServer;
@@ -143,20 +143,27 @@ fn folder() -> anyhow::Result<tempfile::TempDir> {
 /// What differs on purpose: see `docs/etcd.md`.
 fn deliberate(step: &Step, theirs: &str, ours: &str) -> bool {
     // A range with `keys_only` has no leases in 3.7. Conclave keeps them, as 3.6 does.
-    let has_keys_only = match &step.deed {
-        Action::Range(range) => range.keys_only,
-        Action::Txn(transaction) => asks_keys_only(transaction),
+    let differs_in_leases = || without_leases(theirs).eq(without_leases(ours));
+    match &step.deed {
+        Action::Range(range) => range.keys_only && differs_in_leases(),
+        Action::Txn(transaction) => asks_keys_only(transaction) && differs_in_leases(),
+        Action::Watches { writes, .. } => writes.iter().any(has_keys_only) && differs_in_leases(),
+        // Conclave reads no token for this call.
+        Action::Account(Account::Status) => theirs.ends_with("invalid auth token") && ours == "enabled: true",
         _ => false,
-    };
-    has_keys_only && without_leases(theirs).eq(without_leases(ours))
+    }
 }
 
 fn asks_keys_only(transaction: &Txn) -> bool {
-    transaction.success.iter().chain(&transaction.failure).any(|operation| match operation {
+    transaction.success.iter().chain(&transaction.failure).any(has_keys_only)
+}
+
+fn has_keys_only(operation: &Operation) -> bool {
+    match operation {
         Operation::Range(range) => range.keys_only,
         Operation::Txn(inner) => asks_keys_only(inner),
         _ => false,
-    })
+    }
 }
 
 /// The pieces of an answer between its quotes. A key without a value ends after its version: `a= c78 m85 v2`.

@@ -36,17 +36,8 @@ pub fn draw(seed: u64, steps: usize) -> Vec<Step> {
         let user = if accounts { random.below(USERS) } else { 0 };
         let mut deed = if accounts && random.once_in(4) { account(random) } else { deed(random) };
         one_range_a_key(&mut deed, &mut granted, random);
-        // Most changes of accounts are made by root, or nothing would ever change. So are keep-alives and all compaction:
-        // the real server 3.6 does not ask there who it is.
-        let by_root = match &mut deed {
-            Action::Account(_) => !random.once_in(5),
-            Action::Watches { watches, .. } if accounts => {
-                // The real server looks at the first key of such a range only.
-                watches.iter_mut().filter(|watch| watch.keys.end == [0]).for_each(|watch| watch.keys.end.clear());
-                false
-            }
-            deed => matches!(deed, Action::Compact(_) | Action::LeaseKeep(_)),
-        };
+        // Root makes most changes of accounts and most compactions. Otherwise nearly all of them would be refused.
+        let by_root = matches!(deed, Action::Account(_) | Action::Compact(_)) && !random.once_in(5);
         let user = if accounts && by_root { 1 } else { user };
         case.push(Step { user, deed });
     }
@@ -290,6 +281,7 @@ fn watch(random: &mut Random) -> Watch {
         start: match random.below(4) {
             // A watch whose start is compacted is cancelled sooner or later; who names its id meanwhile is refused or not.
             _ if id != 0 => Revision::None,
+            0 if random.once_in(8) => Revision::Plain(-1),
             0 => Revision::None,
             1 => Revision::Ahead(1),
             _ => Revision::Back(i64::try_from(random.below(40)).expect("small")),

@@ -63,8 +63,7 @@ impl Side {
     /// # Errors
     /// The server refuses something.
     pub async fn clean(&mut self) -> anyhow::Result<()> {
-        // The real server 3.6 tells nobody but root whether it checks who asks.
-        if self.accounts().user_list(pb::AuthUserListRequest {}).await.is_err() {
+        if self.accounts().auth_status(pb::AuthStatusRequest {}).await?.into_inner().enabled {
             let request = pb::AuthenticateRequest { name: name(1), password: password(0) };
             let token = self.accounts().authenticate(request).await?.into_inner().token;
             self.tokens.insert(1, token);
