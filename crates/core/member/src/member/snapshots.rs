@@ -31,6 +31,8 @@ pub(super) struct SnapshotPlan {
     needed_from: Option<u64>,
     /// The one that is under way is such a one.
     needed: bool,
+    /// After a failure, one for another member is begun at this moment or later.
+    wanted_from: u64,
     /// Something of the log is damaged: it is let go up to the newest snapshot, and not only up to the one before.
     letting_go: bool,
 }
@@ -101,6 +103,7 @@ impl Member {
     /// Orders a snapshot if one is due. Only of what is on this member's own disk: the state may run ahead of it, and
     /// under load it always does, so the state is taken now and written down when the disk has caught up.
     pub(super) fn plan_snapshot(&mut self, now: Now) {
+        let is_wanted = self.is_snapshot_wanted() && self.storage.snapshots.wanted_from <= now.nanoseconds;
         let plan = &mut self.storage.snapshots;
         let raft = &self.raft;
         if let Some(order) = plan.prepared.take_if(|order| order.meta.last.index <= raft.durable_to()) {
@@ -114,7 +117,7 @@ impl Member {
         let at =
             if alone { limits.snapshot_log_bytes.min(limits.segment_bytes / 2) } else { limits.snapshot_log_bytes };
         let needed = plan.needed_from.is_some_and(|from| from <= now.nanoseconds);
-        let due = needed || plan.applied_bytes >= at;
+        let due = needed || is_wanted || plan.applied_bytes >= at;
         // Behind a start the log may be long and nothing of it applied yet: there is no state to be written down.
         if plan.under_way || !due || self.integrity.repair.is_under_way() || self.applied == Index::ZERO {
             return;
@@ -153,10 +156,11 @@ impl Member {
         self.check_repair_from_disk(now);
         let plan = &mut self.storage.snapshots;
         plan.under_way = false;
+        plan.wanted_from = now.nanoseconds.saturating_add(SAVE_AGAIN_AFTER);
         // One that only a long log called for is tried when as much is logged again: the log keeps everything until then. But
         // nothing else makes room on a full disk, and a log that begins behind a damaged snapshot is no state.
         if std::mem::take(&mut plan.needed) || self.storage.space.is_short() {
-            plan.needed_from.get_or_insert(now.nanoseconds.saturating_add(SAVE_AGAIN_AFTER));
+            plan.needed_from.get_or_insert(plan.wanted_from);
         }
     }
 

@@ -236,8 +236,13 @@ impl Member {
             self.send_snapshot(peer);
         } else {
             self.integrity.repair.wanted_by.insert(peer, above);
-            self.storage.snapshots.order_now();
         }
+    }
+
+    /// Whether a member waits for a snapshot that this leader can write now.
+    pub(super) fn is_snapshot_wanted(&self) -> bool {
+        let waits = |(peer, above): (&NodeId, &Index)| *above <= self.applied && self.raft.membership().contains(*peer);
+        self.soft_state.role == Role::Leader && self.integrity.repair.wanted_by.iter().any(waits)
     }
 
     /// A snapshot was written: those who waited for one get it.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use raft::{Entry, Index, Input, NodeId};
 use state::Damage;
 
+use super::membership::remove;
 use super::upgrade::introduce;
 use super::{Ask, DiaryKind, Ensemble, Event, Limits, TABLE, protocols};
 use crate::release::{HELD_VERSION, Release};
@@ -90,6 +91,25 @@ fn a_member_that_lost_its_disk_gets_a_snapshot_that_is_written_for_it() {
     assert_eq!(hash(&ensemble, victim), hash(&ensemble, leader));
     write(&mut ensemble);
     assert_eq!(hash(&ensemble, victim), hash(&ensemble, leader));
+}
+
+#[test]
+fn a_snapshot_for_another_member_is_tried_again_only_until_that_member_is_removed() {
+    let mut ensemble = ensemble(Limits::default());
+    let (leader, victim) = (ensemble.leader(), ensemble.follower());
+    write(&mut ensemble);
+    ensemble.unsaved.insert(leader);
+    ensemble.cut(victim, true);
+    ensemble.wipe(victim);
+    ensemble.cut(victim, false);
+    ensemble.pass(Duration::from_secs(10));
+    let tried = ensemble.seat(leader).ordered.len();
+    assert!((2..=4).contains(&tried), "{tried} attempts in 10 seconds");
+
+    remove(&mut ensemble, leader, victim).expect("the other two are a quorum");
+    ensemble.cut(victim, true);
+    ensemble.pass(Duration::from_secs(10));
+    assert_eq!(ensemble.seat(leader).ordered.len(), tried);
 }
 
 #[test]

@@ -10,7 +10,7 @@ use crate::member::PeerKind;
 use crate::{DiaryKind, Failure, MemberAddress, MembershipChange, Refused, Timing};
 
 /// Asks through one member for the removal of another, and goes on until there is an answer, and no turn further.
-fn remove(ensemble: &mut Ensemble, through: NodeId, id: NodeId) -> Result<Answer, Failure> {
+pub(super) fn remove(ensemble: &mut Ensemble, through: NodeId, id: NodeId) -> Result<Answer, Failure> {
     change(ensemble, through, MembershipChange::Remove { id })
 }
 
