@@ -62,6 +62,8 @@ async fn main() -> anyhow::Result<()> {
         ("--counts", 0),
     ])?;
     ensure!(runs > 0 && rounds > 0, "--runs and --rounds must be at least 1");
+    let most = LINES.len() as u64;
+    ensure!(first <= last.min(most), "no row is between --first-line {first} and --last-line {last}: use 1 to {most}");
     let rounds = Rounds { count: usize::try_from(rounds)?, lasts: Duration::from_millis(milliseconds) };
     let mut tables = Vec::new();
     for protocol in [Protocol::Etcd, Protocol::ZooKeeper] {
