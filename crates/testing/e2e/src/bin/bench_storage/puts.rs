@@ -15,7 +15,9 @@ use tokio::time::{MissedTickBehavior, interval};
 /// How long the puts go on at least, and at most if too few snapshots are written: a slow machine puts less in that time.
 const LASTS: Duration = Duration::from_secs(40);
 const LASTS_AT_MOST: Duration = Duration::from_secs(160);
+/// Enough whole snapshots: this many, or fewer that took this long together, as those of a large state do.
 const SNAPSHOTS: usize = 3;
+const SNAPSHOTS_MILLISECONDS: u64 = 20_000;
 /// How exact the times of snapshots are.
 const LOOK_EVERY: Duration = Duration::from_millis(2);
 /// Clients, and how often each puts: a load that leaves the machine room for a snapshot, as a load should.
@@ -59,7 +61,7 @@ pub(crate) async fn beside_snapshots(member: &Member, keys: usize) -> anyhow::Re
         took
     };
     let snapshots = windows.len();
-    ensure!(snapshots > SNAPSHOTS, "only {snapshots} snapshots were begun meanwhile");
+    ensure!(are_enough(&windows), "only {snapshots} snapshots were begun meanwhile");
     Ok(Puts { snapshots, beside: sorted(beside), without: sorted(without) })
 }
 
@@ -92,7 +94,7 @@ async fn watch_snapshots(folder: &Path) -> anyhow::Result<Vec<(u64, u64)>> {
     let mut windows: Vec<(u64, u64)> = Vec::new();
     let mut writing = false;
     let mut pace = interval(LOOK_EVERY);
-    while begin.elapsed() < LASTS || (windows.len() <= SNAPSHOTS && begin.elapsed() < LASTS_AT_MOST) {
+    while begin.elapsed() < LASTS || (!are_enough(&windows) && begin.elapsed() < LASTS_AT_MOST) {
         pace.tick().await;
         let now = milliseconds()?;
         let mut files = std::fs::read_dir(folder)?.filter_map(Result::ok);
@@ -105,6 +107,12 @@ async fn watch_snapshots(folder: &Path) -> anyhow::Result<Vec<(u64, u64)>> {
         writing = found;
     }
     Ok(windows)
+}
+
+/// The last snapshot does not count, because it may be unfinished.
+fn are_enough(windows: &[(u64, u64)]) -> bool {
+    let whole = windows.iter().rev().skip(1);
+    whole.len() >= SNAPSHOTS || whole.map(|(from, to)| to.saturating_sub(*from)).sum::<u64>() >= SNAPSHOTS_MILLISECONDS
 }
 
 impl Puts {
