@@ -133,6 +133,9 @@ pub(crate) struct Stream {
     progress_asked: bool,
 }
 
+/// The reason for which a watch from a negative revision is refused.
+pub(super) const NEGATIVE_START: &str = "etcdserver: mvcc: required revision has been compacted";
+
 impl Stream {
     pub(crate) fn new(limits: StreamLimits) -> Stream {
         Stream {
@@ -200,8 +203,7 @@ impl Stream {
     }
 
     fn admit(&mut self, request: WatchCreateRequest) -> Result<Watch, String> {
-        let start = u64::try_from(request.start_revision)
-            .map_err(|_| "etcdserver: mvcc: required revision has been compacted".to_owned())?;
+        let start = u64::try_from(request.start_revision).map_err(|_| NEGATIVE_START.to_owned())?;
         let limit = self.limits.watches;
         if self.watches.len() >= limit {
             return Err(format!("etcdserver: the stream has {limit} watches, max_watches_per_stream allows no more"));

@@ -17,6 +17,7 @@ use tonic::{Code, Status, Streaming};
 use super::large::{self, Sizes, TooLarge};
 use super::permission::{self, Permissions};
 use super::send_buffer::{ROOM_BYTES, SendBuffer};
+use super::stream::NEGATIVE_START;
 use super::unsynced::interest;
 use super::{NewWatch, Stream, StreamLimits};
 use crate::error::{Refusal, too_long};
@@ -247,6 +248,10 @@ impl<'d> Session<'d> {
         match request.request_union {
             Some(RequestUnion::CreateRequest(request)) => {
                 let now = self.now();
+                // etcd checks this before the permission.
+                if request.start_revision < 0 {
+                    return self.stream.refuse(NEGATIVE_START.to_owned(), now);
+                }
                 let caller = match self.permissions.admit(self.shared, &request) {
                     Ok(caller) => caller,
                     Err(refusal) => return self.stream.refuse(permission::reason(refusal), now),

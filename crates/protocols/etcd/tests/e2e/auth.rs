@@ -107,6 +107,8 @@ async fn a_watch_ends_when_its_reader_may_read_no_more() {
     let refused = next(&mut responses).await;
     assert!(refused.created && refused.canceled);
     assert_eq!(refused.cancel_reason, "rpc error: code = PermissionDenied desc = etcdserver: permission denied");
+    requests.send(create("b", -1)).await.unwrap();
+    assert_eq!(next(&mut responses).await.cancel_reason, "etcdserver: mvcc: required revision has been compacted");
     let put = |value: &'static str| PutRequest { key: "a".into(), value: value.into(), ..PutRequest::default() };
     live.kv().put(with_token(&alice, put("seen"))).await.unwrap();
     assert_eq!(events(next(&mut responses).await)[0].kv.as_ref().unwrap().value, "seen");
