@@ -234,7 +234,7 @@ const LIMITS: &[SettingKey<Configuration>] = &[
         "limits.entries_in_flight",
         Kind::Count(Number::Word(|c| &mut c.limits.entries_in_flight), 1, 65_536),
         Presence::Default,
-        "Number of uncommitted entries from which on small requests wait and share the next entry. A distant quorum gets more.",
+        "Number of uncommitted entries from which on small requests wait and share the next entry. A distant quorum or a slow disk gets more.",
     ),
     key(
         "limits.entry_bytes",
