@@ -56,7 +56,7 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<ExitCode> {
     // Cargo builds the program for the tests of the kit, so all steps share one build of the dependencies.
     let kit = |arguments: &[&str]| {
         let mut cargo = Command::new("cargo");
-        cargo.args(["test", "--package", "conclave", "--test", "kit", "--target-dir"]).arg(&target);
+        cargo.args(["test", "--package", "conclave", "--test", "integration", "kit::", "--target-dir"]).arg(&target);
         must_succeed(cargo.args(arguments).current_dir(&tree))
     };
     let program = target.join("debug/conclave");

@@ -209,7 +209,7 @@ pub(crate) fn soak(root: &Path, name: &str, arguments: &[OsString]) -> anyhow::R
 
 /// The package of the crate `name`, if it has a soak test.
 fn soak_package(root: &Path, name: &str) -> anyhow::Result<String> {
-    let source = root.join("crates/core").join(name).join("tests/soak");
+    let source = root.join("crates/core").join(name).join("tests/integration/soak");
     anyhow::ensure!(source.exists(), "{name} has no soak test: {} is missing", source.display());
     Ok(format!("conclave-{name}"))
 }

@@ -8,17 +8,13 @@ use std::process::{Command, ExitCode};
 
 use crate::long;
 
-/// The tests of the tree: all of them, and the first steps of the soak.
-const TESTS: [&str; 3] = ["tree", "tree_shapes", "soak"];
 /// Named, so that the sanitizer goes into the tests and not into what runs while they are built.
 const TARGET: &str = "x86_64-unknown-linux-gnu";
 
 pub(crate) fn run(root: &Path) -> anyhow::Result<ExitCode> {
     let mut test = Command::new("cargo");
     test.args(["test", "--package", "conclave-state", "--target", TARGET, "--target-dir", "target/sanitize"]);
-    for name in TESTS {
-        test.args(["--test", name]);
-    }
+    test.args(["--test", "integration"]);
     test.env("RUSTC_BOOTSTRAP", "1").env("RUSTFLAGS", "-Zsanitizer=address");
     long::run(root, &mut test)
 }

@@ -1,6 +1,6 @@
 //! The protocols that this program speaks, and its services. Nothing else of the program knows any of them.
 //!
-//! The tests in `tests/kit` include this file, so it uses no other module of the program.
+//! The tests in `tests/integration/kit` include this file, so it uses no other module of the program.
 
 use std::sync::Arc;
 

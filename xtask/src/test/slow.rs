@@ -2,14 +2,14 @@
 
 /// Programs of tests, with the beginning of the names of their slow tests. An empty beginning stands for all tests.
 const SLOW: &[(&str, &str)] = &[
-    ("crash_sites", ""),
-    ("corruption", ""),
-    ("damage", ""),
-    ("salvage", ""),
-    ("drill", ""),
-    ("model", ""),
-    ("worlds", ""),
-    ("kit", ""),
+    ("integration", "crash_sites::"),
+    ("integration", "corruption::"),
+    ("integration", "damage::"),
+    ("integration", "salvage::"),
+    ("integration", "drill::"),
+    ("integration", "model::"),
+    ("integration", "worlds::"),
+    ("integration", "kit::"),
     ("conclave_backup", "archive::tests::faults::"),
     ("conclave_kafka", "prepare::tests::large::the_largest"),
     ("conclave_kafka", "testing::replication::"),
@@ -59,7 +59,6 @@ mod tests {
     fn each_test_is_in_exactly_one_selection() {
         let both = |program| [Selection::Ordinary, Selection::Slow].map(|selection| selection.arguments(program));
         assert_eq!(both("healing"), [Some(vec![]), None]);
-        assert_eq!(both("drill"), [None, Some(vec![""])]);
         let slow = [
             "backups::a_backup_comes",
             "browser::",

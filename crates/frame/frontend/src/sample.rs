@@ -1,4 +1,4 @@
-//! Sample requests of a protocol, for the tests that every protocol of the program gets (`crates/conclave/tests/kit`).
+//! Sample requests of a protocol, for the tests that every protocol of the program gets (`crates/conclave/tests/integration/kit`).
 //!
 //! A sample client is a plain value: it makes bytes and reads bytes. It knows no socket, and no test.
 

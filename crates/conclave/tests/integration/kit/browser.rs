@@ -1,0 +1,274 @@
+//! The rules for every protocol's browser: labels, pages, compare-and-set, and answers to bad input. The member runs in the
+//! test's process, so the test calls the browser as the console does.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+
+use anyhow::{Context as _, ensure};
+use frontend::sample::{Sample, SampleAnswer};
+use frontend::view::browser::BrowseErrorKind::{Conflict, NotFound};
+use frontend::view::browser::{
+    BrowseErrorKind, BrowseResult, Browser, Caller, Change, Collection, Entry, HistoryQuery, Query, Row, RowKind,
+    Search,
+};
+use frontend::view::{Fields, Labels};
+use frontend::{FrontEnd, Listen, OpenContext, ProtocolView, Serving, bind};
+use node::{MemberAddress, NodeId, Running};
+use tokio::sync::watch;
+
+use super::connection::Connection;
+use super::member::{long_timeouts, wait_until};
+use super::protocols::{self, FRONT_ENDS};
+use super::{TIMEOUT, has_tables};
+
+/// More than any list of this test has.
+const ROWS_MAX: usize = 500;
+
+/// The start of the keys that the sample clients write.
+const KEY: &str = "browsed";
+
+const CALLER: Caller = Caller {
+    address: SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 0),
+    is_operator: true,
+    login: None,
+};
+
+/// A protocol that serves clients on its first port.
+struct Served {
+    protocol: &'static dyn FrontEnd,
+    address: SocketAddr,
+    view: Arc<dyn ProtocolView>,
+}
+
+/// The only member of an ensemble, which serves all protocols until `stop` becomes true.
+async fn start(data: &Path, stop: &watch::Sender<bool>) -> anyhow::Result<(Running, Vec<Served>)> {
+    let (mut opened, mut client) = (Vec::new(), BTreeMap::new());
+    for &protocol in FRONT_ENDS {
+        let (mut settings, mut ports) = (protocol.settings(), Vec::new());
+        for (key, time) in long_timeouts().iter().filter_map(|setting| setting.split_once('=')) {
+            if key.split('.').next() == Some(protocol.name()) {
+                settings.read(key, time).map_err(anyhow::Error::msg)?;
+            }
+        }
+        for port in protocol.ports() {
+            ports.push(bind(&Listen::at("127.0.0.1:0")).await?.named(port.name));
+        }
+        let address = ports[0].local_addr()?;
+        client.insert(protocol.name().to_owned(), address.to_string());
+        let opening = OpenContext { settings: &settings, base: data, data, ports, encrypted_peers: false };
+        opened.push((protocol, address, protocol.open(opening).await.map_err(anyhow::Error::from_boxed)?));
+    }
+    let (id, peer) = (NodeId(1), "127.0.0.1:0".to_owned());
+    let options = node::Options {
+        ensemble: "kit".to_owned(),
+        id,
+        members: vec![MemberAddress { id, name: "m1".to_owned(), peer: peer.clone(), client, priority: 0 }],
+        join: false,
+        listen_peer: Some(peer),
+        encryption: None,
+        data: data.join("m1"),
+        timing: node::Timing::default(),
+        limits: node::Limits { request_timeout: TIMEOUT, ..node::Limits::default() },
+    };
+    let member = node::start(options, protocols::all()).await?;
+    tokio::time::timeout(TIMEOUT, member.handle().until_caught_up()).await?;
+    let mut served = Vec::new();
+    for (protocol, address, opened) in opened {
+        let Serving { work, view, .. } = opened.serve(member.handle(), stop.subscribe())?;
+        tokio::spawn(work);
+        served.push(Served { protocol, address, view });
+    }
+    Ok((member, served))
+}
+
+/// Writes three values into the protocol's own tables, and three into its shared protocol. Some live only as long as their client.
+async fn write_samples(served: &Served) -> anyhow::Result<Vec<Connection>> {
+    let own = has_tables(served.protocol).then_some(None);
+    let mut clients = Vec::new();
+    for shared in own.into_iter().chain(served.protocol.shared().map(|shared| Some(shared.name))) {
+        let connect = async || Connection::connect_to(served.address, served.protocol, shared, 0).await;
+        let takes_writes = async || {
+            let (mut client, done) = (connect().await?, Some(SampleAnswer::Done));
+            Ok(client.ask(Sample::Opening).await? == done && client.write("first", 1).await? == done)
+        };
+        wait_until("the first write", takes_writes).await?;
+        let mut client = connect().await?;
+        client.ask(Sample::Opening).await?;
+        for number in 0..3 {
+            client.writes_and_reads(&format!("{KEY}-{}-{number}", served.protocol.name()), 10).await?;
+        }
+        clients.push(client);
+    }
+    Ok(clients)
+}
+
+fn kind<T>(result: &BrowseResult<T>) -> Option<BrowseErrorKind> {
+    result.as_ref().err().map(|error| error.kind)
+}
+
+fn has_labels(labels: &Labels, fields: &Fields) -> anyhow::Result<()> {
+    for (name, _) in fields.iter() {
+        let label = labels.field(name).with_context(|| format!("the field {name} has no label"))?;
+        ensure!(!label.english.is_empty() && !label.chinese.is_empty(), "a label of {name} is empty");
+    }
+    Ok(())
+}
+
+/// The items of a collection at any depth, read in pages of `limit` rows.
+fn items(browser: &dyn Browser, collection: &Collection, limit: usize) -> anyhow::Result<Vec<Row>> {
+    let (mut items, mut pages) = (Vec::new(), 0);
+    let mut queries = vec![Query { limit, ..Query::default() }];
+    while let Some(query) = queries.pop() {
+        let listing = browser.list(&CALLER, collection.name, &query)?;
+        pages += 1;
+        ensure!(listing.rows.len() <= limit && pages < ROWS_MAX, "the pages do not end: {listing:?}");
+        queries.extend(listing.next.map(|start| Query { start, ..query.clone() }));
+        for row in listing.rows {
+            let folder = match row.kind {
+                RowKind::Folder => Some(row.name.clone()),
+                RowKind::Parent => Some([&row.name[..], collection.separator.as_slice()].concat()),
+                RowKind::Item | RowKind::Deleted => None,
+            };
+            queries.extend(folder.map(|folder| Query { folder, limit, ..Query::default() }));
+            items.extend((row.kind != RowKind::Folder).then_some(row));
+        }
+    }
+    Ok(items)
+}
+
+/// Reads the item that a row opens. `None`: it has expired meanwhile.
+fn open(browser: &dyn Browser, collection: &str, row: &Row) -> anyhow::Result<Option<Entry>> {
+    let (collection, name) = row.link.as_ref().map_or((collection, &row.name), |link| (link.collection, &link.name));
+    match browser.read(&CALLER, collection, name) {
+        Err(error) if error.kind == NotFound => Ok(None),
+        read => Ok(Some(read?)),
+    }
+}
+
+/// Of two puts with one version the second is refused, and the history has the first.
+async fn compares_and_sets(
+    browser: &dyn Browser,
+    collection: &Collection,
+    name: &[u8],
+    seen: Entry,
+) -> anyhow::Result<()> {
+    let put = |value: &[u8], expected: Option<&String>| {
+        let change = Change::Put { name: name.to_vec(), value: value.to_vec(), expected: expected.cloned() };
+        browser.change(&CALLER, collection.name, change)
+    };
+    put(b"first", Some(&seen.version)).await.context("the first put")?;
+    ensure!(kind(&put(b"second", Some(&seen.version)).await) == Some(Conflict), "an old version is no conflict");
+    if collection.create_hint.is_some() {
+        ensure!(kind(&put(b"second", None).await) == Some(Conflict), "an existing item is created again");
+    }
+    let now = browser.read(&CALLER, collection.name, name)?;
+    ensure!(now.value.as_deref() == Some(&b"first"[..]), "the value is {:?}", now.value);
+    if collection.has_history {
+        let query = HistoryQuery { name: name.to_vec(), start: None, limit: 2 };
+        let versions = browser.history(&CALLER, collection.name, &query)?.versions;
+        let values: Vec<_> = versions.into_iter().map(|version| version.value).collect();
+        ensure!(values == [now.value, seen.value], "the history is {values:?}");
+    }
+    if now.can_delete {
+        let delete =
+            |expected| browser.change(&CALLER, collection.name, Change::Delete { name: name.to_vec(), expected });
+        ensure!(kind(&delete(seen.version).await) == Some(Conflict), "an old version is deleted");
+        delete(now.version).await.context("the deletion")?;
+        ensure!(kind(&browser.read(&CALLER, collection.name, name)) == Some(NotFound), "the deleted item is there");
+    }
+    Ok(())
+}
+
+/// Bad input may get any refusal, but it finds no item and causes no panic.
+async fn refuses_bad_input(browser: &dyn Browser, collection: &str) -> anyhow::Result<()> {
+    for bad in [&b"\xff\x00\xfe"[..], b"<b>\"'//../%", &[b'9'; 70_000]].map(<[u8]>::to_vec) {
+        let (text, query) =
+            (String::from_utf8_lossy(&bad).into_owned(), Query { limit: usize::MAX, ..Query::default() });
+        let _ = browser.list(&CALLER, collection, &Query { start: bad.clone(), ..query.clone() });
+        for query in [
+            Query { folder: bad.clone(), ..query.clone() },
+            Query { prefix: bad.clone(), with_deleted: true, ..query.clone() },
+            Query { search: Some(Search { text: bad.clone(), in_values: true }), ..query },
+        ] {
+            let found = browser.list(&CALLER, collection, &query).map(|listing| listing.rows).unwrap_or_default();
+            ensure!(found.is_empty(), "a bad name matches {found:?}");
+        }
+        ensure!(browser.read(&CALLER, collection, &bad).is_err(), "a bad name is read");
+        let history = HistoryQuery { name: bad.clone(), start: Some(text.clone()), limit: 0 };
+        ensure!(!browser.history(&CALLER, collection, &history).is_ok_and(|history| !history.versions.is_empty()));
+        ensure!(browser.count(&CALLER, collection, &bad).unwrap_or(0) == 0, "a bad folder has items");
+        for change in [
+            Change::Put { name: bad.clone(), value: b"value".to_vec(), expected: Some(text.clone()) },
+            Change::Delete { name: bad.clone(), expected: text.clone() },
+            Change::DeleteFolder { folder: bad.clone(), count: u64::MAX },
+            Change::Act { name: bad.clone(), action: text, argument: bad },
+        ] {
+            ensure!(browser.change(&CALLER, collection, change).await.is_err(), "a bad change succeeds");
+        }
+    }
+    Ok(())
+}
+
+/// Returns the number of items that were read.
+async fn check_collection(browser: &dyn Browser, collection: &Collection, labels: &Labels) -> anyhow::Result<usize> {
+    // Items can expire meanwhile, so the second list may be shorter.
+    let (paged, whole) = (items(browser, collection, 1)?, items(browser, collection, ROWS_MAX)?);
+    let mut read = 0;
+    for row in &whole {
+        let count =
+            |rows: &[Row]| rows.iter().filter(|other| (&other.name, &other.link) == (&row.name, &row.link)).count();
+        ensure!(count(&paged) == count(&whole), "pages of one row have {row:?} {} times", count(&paged));
+        has_labels(labels, &row.fields)?;
+        let Some(entry) = open(browser, collection.name, row)? else { continue };
+        read += 1;
+        has_labels(labels, &entry.fields)?;
+        for related in entry.tables.iter().flat_map(|table| &table.rows) {
+            has_labels(labels, &related.fields)?;
+        }
+        let is_sample = row.link.is_none() && String::from_utf8_lossy(&row.name).contains(KEY);
+        if is_sample && entry.can_put {
+            compares_and_sets(browser, collection, &row.name, entry).await?;
+        }
+    }
+    refuses_bad_input(browser, collection.name).await?;
+    Ok(read)
+}
+
+/// Returns the number of items that were read.
+async fn check(served: &Served) -> anyhow::Result<usize> {
+    let Some(browser) = served.view.browser() else { return Ok(0) };
+    let (_clients, labels) = (write_samples(served).await?, served.protocol.labels());
+    let summary = served.view.summary();
+    has_labels(&labels, &summary.figures)?;
+    for problem in &summary.problems {
+        labels.problem(&problem.kind).with_context(|| format!("the problem {} has no label", problem.kind))?;
+    }
+    let (list, read) = (browser.list(&CALLER, "unknown", &Query::default()), browser.read(&CALLER, "unknown", b"a"));
+    ensure!([kind(&list), kind(&read)] == [Some(NotFound); 2], "an unknown collection gives {list:?} and {read:?}");
+    let mut read = 0;
+    for collection in browser.collections() {
+        read += check_collection(&*browser, collection, &labels).await.context(collection.name)?;
+    }
+    Ok(read)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_browser_lists_reads_and_changes_the_data_of_its_clients() -> anyhow::Result<()> {
+    let (data, stop) = (tempfile::tempdir()?, watch::Sender::new(false));
+    let (member, all) = start(data.path(), &stop).await?;
+    let (mut read, mut failures) = (0, Vec::new());
+    for served in &all {
+        match check(served).await {
+            Ok(items) => read += items,
+            Err(error) => failures.push(format!("{}: {error:#}", served.protocol.name())),
+        }
+    }
+    stop.send_replace(true);
+    member.stop().await;
+    ensure!(failures.is_empty(), "\n{}", failures.join("\n"));
+    // A protocol's samples need not be in its browser, such as settings that no page shows.
+    ensure!(read > 0, "no browser has an item");
+    Ok(())
+}

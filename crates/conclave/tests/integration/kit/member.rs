@@ -1,0 +1,163 @@
+//! One member as a process that serves all protocols, and its admin address. Knows no protocol by name.
+
+use std::io::{BufRead as _, BufReader};
+use std::net::SocketAddr;
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, ensure};
+use frontend::FrontEnd;
+use frontend::sample::SampleAnswer;
+use serde_json::Value;
+use tempfile::TempDir;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+
+use super::connection::Connection;
+use super::protocols::FRONT_ENDS;
+use super::{BUDGET_BYTES, TIMEOUT};
+
+/// The pause between two looks at something that has no event.
+const PAUSE: Duration = Duration::from_millis(10);
+
+/// Small limits, and timeouts that no stall of a busy machine reaches.
+const SETTINGS: [&str; 3] =
+    ["limits.history_bytes=4MiB", "limits.request_timeout=10m", "limits.first_byte_timeout=10m"];
+
+/// The protocols' own timeouts at an hour, or as long as their keys allow. No client is then served only because another one timed out.
+pub(crate) fn long_timeouts() -> Vec<String> {
+    let mut all = Vec::new();
+    for protocol in FRONT_ENDS {
+        for (key, _) in protocol.sample_client().short_timeouts().iter().filter_map(|setting| setting.split_once('=')) {
+            let longest = ["1h", "10m", "1m"].into_iter().find(|time| protocol.settings().read(key, time).is_ok());
+            all.extend(longest.map(|time| format!("{key}={time}")));
+        }
+    }
+    all
+}
+
+/// A member alone. It is killed when this value is dropped.
+pub(crate) struct Member {
+    dev: Child,
+    /// Its addresses and its process, as `conclave dev --json` prints them.
+    described: Value,
+    /// How many keys [`Member::new_key`] has made.
+    keys: std::cell::Cell<usize>,
+    /// The name of the shared protocol that the requests of new connections go to, if their front end uses it.
+    pub(crate) shared: Option<&'static str>,
+    _folder: TempDir,
+}
+
+impl Drop for Member {
+    fn drop(&mut self) {
+        // Both fail only for a process that is gone. The member ends with it.
+        let _ = self.dev.kill();
+        let _ = self.dev.wait();
+    }
+}
+
+impl Member {
+    /// Starts a member with these further settings, and waits until each protocol takes writes.
+    pub(crate) async fn start(settings: &[&str]) -> anyhow::Result<Member> {
+        let folder = tempfile::tempdir()?;
+        let program = std::env::var_os("CONCLAVE_BINARY").unwrap_or_else(|| env!("CARGO_BIN_EXE_conclave").into());
+        let mut command = Command::new(program);
+        command.args(["dev", "--json", "--members", "1", "--parent", &std::process::id().to_string()]);
+        command.arg("--data").arg(folder.path().join("ensemble"));
+        let budget = format!("limits.client_memory_bytes={BUDGET_BYTES}B");
+        let key = |setting: &str| setting.split('=').next().map(str::to_owned);
+        let timeouts = long_timeouts();
+        let usual = SETTINGS.into_iter().chain(timeouts.iter().map(String::as_str)).chain([budget.as_str()]);
+        let kept = usual.filter(|usual| settings.iter().all(|setting| key(setting) != key(usual)));
+        command.args(kept.chain(settings.iter().copied()).flat_map(|setting| ["--set", setting]));
+        let mut dev = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
+        let mut line = String::new();
+        BufReader::new(dev.stdout.as_mut().context("its output is piped")?).read_line(&mut line)?;
+        let mut member = Member { dev, described: Value::Null, keys: 0.into(), shared: None, _folder: folder };
+        member.described =
+            serde_json::from_str::<Value>(&line).context("the member did not start")?["members"][0].take();
+        for &protocol in FRONT_ENDS {
+            let takes_writes = async || {
+                let Some(mut client) = Connection::open(&member, protocol, 0).await? else { return Ok(false) };
+                Ok(client.write(&member.new_key(), 1).await? == Some(SampleAnswer::Done))
+            };
+            wait_until(&format!("the first write of {}", protocol.name()), takes_writes).await?;
+        }
+        Ok(member)
+    }
+
+    /// The address of a protocol, or `admin`.
+    pub(crate) fn address(&self, name: &str) -> anyhow::Result<SocketAddr> {
+        Ok(self.described[name].as_str().with_context(|| format!("the member has no address for {name}"))?.parse()?)
+    }
+
+    /// A key that no client has written.
+    pub(crate) fn new_key(&self) -> String {
+        format!("key-{}", self.keys.replace(self.keys.get() + 1))
+    }
+
+    /// A new client of this protocol writes a value of at most this size, and reads it.
+    pub(crate) async fn serves(&self, protocol: &dyn FrontEnd, bytes: usize) -> anyhow::Result<()> {
+        let served = async {
+            let mut client = Connection::open(self, protocol, 0).await?.context("its connection is refused")?;
+            client.writes_and_reads(&self.new_key(), bytes.min(client.largest_value())).await
+        };
+        served.await.with_context(|| format!("a new client of {} is not served", protocol.name()))
+    }
+
+    /// A new client of each protocol writes and reads, and the member holds no more for clients than its budget.
+    pub(crate) async fn serves_all(&self) -> anyhow::Result<()> {
+        for &protocol in FRONT_ENDS {
+            self.serves(protocol, 100).await?;
+        }
+        let held = self.metric("conclave_client_memory_bytes{").await?;
+        ensure!(held <= BUDGET_BYTES, "the member holds {held} bytes for clients: the budget is {BUDGET_BYTES}");
+        Ok(())
+    }
+
+    /// The sum of the metrics whose lines begin with this text.
+    pub(crate) async fn metric(&self, start: &str) -> anyhow::Result<usize> {
+        self.metrics([start]).await.map(|[sum]| sum)
+    }
+
+    /// Several such sums of one moment.
+    pub(crate) async fn metrics<const N: usize>(&self, starts: [&str; N]) -> anyhow::Result<[usize; N]> {
+        let (page, mut sums) = (self.ask("GET /metrics", "").await?, [0; N]);
+        for (start, sum) in starts.into_iter().zip(&mut sums) {
+            ensure!(page.lines().any(|line| line.starts_with(start)), "the metric {start} is missing");
+            for line in page.lines().filter(|line| line.starts_with(start)) {
+                *sum += line.rsplit(' ').next().unwrap_or_default().parse::<usize>()?;
+            }
+        }
+        Ok(sums)
+    }
+
+    /// Sends a request to the admin address, and returns the whole answer. Any status but success is an error.
+    pub(crate) async fn ask(&self, request: &str, body: &str) -> anyhow::Result<String> {
+        let address = self.address("admin")?;
+        let mut socket = TcpStream::connect(address).await.context("the member is gone")?;
+        let text = format!("{request} HTTP/1.0\r\nHost: {address}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+        socket.write_all(text.as_bytes()).await?;
+        let mut answer = String::new();
+        tokio::time::timeout(TIMEOUT, socket.read_to_string(&mut answer)).await??;
+        ensure!(answer.starts_with("HTTP/1.0 20"), "{request}: {answer}");
+        Ok(answer)
+    }
+
+    /// The highest resident memory of the process so far, in bytes.
+    pub(crate) fn peak_bytes(&self) -> anyhow::Result<usize> {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.described["pid"]))?;
+        let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).context("the member is gone")?;
+        Ok(line.trim().trim_end_matches(" kB").parse::<usize>()? << 10)
+    }
+}
+
+/// Looks again and again until `holds` is true.
+pub(crate) async fn wait_until(what: &str, holds: impl AsyncFn() -> anyhow::Result<bool>) -> anyhow::Result<()> {
+    let start = Instant::now();
+    while !holds().await? {
+        ensure!(start.elapsed() < TIMEOUT, "{what} did not come within {TIMEOUT:?}");
+        tokio::time::sleep(PAUSE).await;
+    }
+    Ok(())
+}

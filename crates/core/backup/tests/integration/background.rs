@@ -1,0 +1,369 @@
+//! Tests of a running member's background work, with real files, threads and sockets: scrubbing, the continuous backup, a snapshot
+//! transfer over a connection that breaks, and recovery from a survivor.
+
+extern crate node as conclave_node;
+
+use crate::notes;
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use conclave_backup::{
+    BackupOptions, FolderStore, Until, archive_states, force_new_ensemble, read_survivor, restore_archive, start,
+};
+use node::{Handle, Limits, MemberAddress, MembershipChange, NodeId, Options, Running, Status, Timing};
+use test_ports::free_address;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::{sleep, timeout};
+
+use crate::notes::{NOTES, TABLE, protocols};
+
+/// How long anything may take before the test fails.
+const TIMEOUT: Duration = Duration::from_secs(180);
+
+fn address(id: u64, peer: &str) -> MemberAddress {
+    MemberAddress { id: NodeId(id), name: format!("m{id}"), peer: peer.into(), client: BTreeMap::new(), priority: 0 }
+}
+
+fn options(data: &Path, members: Vec<MemberAddress>) -> Options {
+    let limits = Limits {
+        segment_bytes: 1 << 20,
+        entry_bytes: 64 << 10,
+        change_bytes: 64 << 10,
+        scrub_interval: Duration::from_millis(50),
+        scrub_bytes_per_second: 0,
+        ..Limits::default()
+    };
+    let timing = Timing::default();
+    let (id, ensemble) = (members.last().unwrap().id, "test".into());
+    Options {
+        ensemble,
+        id,
+        members,
+        join: false,
+        listen_peer: None,
+        encryption: None,
+        data: data.to_owned(),
+        timing,
+        limits,
+    }
+}
+
+async fn wait_for(handle: &Handle, what: &str, mut wanted: impl FnMut(&Status) -> bool) -> Arc<Status> {
+    let mut changes = handle.status_changes();
+    let seen = timeout(TIMEOUT, changes.wait_for(|status| wanted(status))).await;
+    seen.unwrap_or_else(|_| panic!("{what} did not come: {:?}", handle.status())).unwrap().clone()
+}
+
+/// A value that no checksum takes for another.
+fn value(number: u32, length: usize) -> Vec<u8> {
+    (0_u32..)
+        .zip(0..length)
+        .map(|(mark, at)| mark.wrapping_mul(31).wrapping_add(number * 17).to_le_bytes()[at % 2])
+        .collect()
+}
+
+async fn put(handle: &Handle, number: u32, length: usize) {
+    let request = [&number.to_be_bytes()[..], &value(number, length)].concat();
+    handle.submit(NOTES, handle.stream(), request.into()).await.unwrap();
+}
+
+async fn diary(handle: &Handle) -> String {
+    let entries = handle.diary().await.unwrap().entries;
+    entries.iter().map(|entry| format!("{}\n", entry.text)).collect()
+}
+
+/// The diary is written beside everything else: what was done may stand in it a little later.
+async fn wait_for_word(handle: &Handle, word: &str) {
+    let written = async {
+        while !diary(handle).await.contains(word) {
+            sleep(Duration::from_millis(20)).await;
+        }
+    };
+    if timeout(TIMEOUT, written).await.is_err() {
+        panic!("{word:?} is missing in:\n{}", diary(handle).await);
+    }
+}
+
+fn files(folder: &Path, part: &str) -> Vec<PathBuf> {
+    let paths = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    let named = |path: &PathBuf| {
+        let name = path.file_name().unwrap().to_str().unwrap();
+        name.contains(part) && !name.contains(".unfinished") && !name.contains(".damaged")
+    };
+    let mut files: Vec<PathBuf> = paths.filter(named).collect();
+    files.sort();
+    files
+}
+
+fn flip(path: &Path, offset: u64) {
+    let file = File::options().read(true).write(true).open(path).unwrap();
+    let mut byte = [0];
+    file.read_exact_at(&mut byte, offset).unwrap();
+    file.write_all_at(&[!byte[0]], offset).unwrap();
+}
+
+async fn alone(options: &Options, backup: Option<BackupOptions>) -> Running {
+    let running = start(options.clone(), protocols(), backup).await.unwrap();
+    wait_for(&running.handle(), "a leader", |status| status.can_commit).await;
+    running.handle().barrier().await.unwrap();
+    running
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn damage_at_rest_is_named_and_outlived_and_a_survivor_goes_on_alone() {
+    let folder = tempfile::tempdir().unwrap();
+    let data = folder.path().join("m1");
+    let options = options(&data, vec![address(1, &free_address())]);
+    let running = alone(&options, None).await;
+    let handle = running.handle();
+    for number in 0..80 {
+        put(&handle, number, 60_000).await;
+    }
+    let segment = files(&data.join("log"), ".segment")[1].clone();
+    flip(&segment, 500_000);
+    let status = wait_for(&handle, "the damage that is gone", |status| status.scrub.healed == 1).await;
+    assert_eq!((status.scrub.found, status.scrub.damaged.len()), (1, 0));
+    assert!(!segment.exists(), "the segment was given back");
+    let snapshot = files(&data.join("snapshots"), "snapshot-").pop().unwrap();
+    flip(&snapshot, std::fs::metadata(&snapshot).unwrap().len() / 2);
+    wait_for(&handle, "the damaged snapshot", |status| status.scrub.found == 2).await;
+    put(&handle, 80, 10).await;
+    for file in [&segment, &snapshot] {
+        let name = file.file_name().unwrap().to_str().unwrap();
+        wait_for_word(&handle, &format!("damaged file: {name}")).await;
+    }
+    // The second one takes the place of the damaged one: only then is the disk whole again.
+    let again = async {
+        while diary(&handle).await.matches("has written a snapshot").count() < 2 {
+            sleep(Duration::from_millis(20)).await;
+        }
+    };
+    timeout(TIMEOUT, again).await.expect("another snapshot is written");
+    let (hash, revision) = (handle.view().state.hash(), handle.view().state.revision());
+    running.stop().await;
+
+    let running = alone(&options, None).await;
+    assert_eq!(running.handle().view().state.hash(), hash, "nothing is lost");
+    assert!(read_survivor(&data, &options, &protocols()).is_err(), "a member that runs is no survivor");
+    running.stop().await;
+
+    let survivor = read_survivor(&data, &options, &protocols()).unwrap();
+    assert_eq!((survivor.state.hash(), survivor.problems.len()), (hash, 0));
+    assert_eq!(survivor.identity.name, "m1");
+    let number = survivor.members.ensemble_id;
+    let place = std::fs::metadata(&data).unwrap().ino();
+    let aside = force_new_ensemble(&options, &protocols(), survivor, 1).unwrap();
+    assert!(aside.join("log").exists());
+    assert_eq!(std::fs::metadata(&data).unwrap().ino(), place, "a folder on which a disk is mounted has to stay");
+    let running = alone(&options, None).await;
+    let view = running.handle().view();
+    assert!(view.state.revision() > revision && view.state.get(TABLE, &80_u32.to_be_bytes()).is_some());
+    assert_ne!(view.members.ensemble_id, number, "it is another ensemble");
+    wait_for_word(&running.handle(), "was made an ensemble of its own").await;
+    running.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_continuous_backup_gives_every_revision_back() {
+    let folder = tempfile::tempdir().unwrap();
+    let options = options(&folder.path().join("m1"), vec![address(1, &free_address())]);
+    let archive = folder.path().join("archive");
+    let flush_interval = Duration::from_millis(20);
+    let backup = BackupOptions { folder: archive.clone(), flush_interval, ..BackupOptions::default() };
+    let mut hashes = Vec::new();
+    for life in 0..2 {
+        let running = alone(&options, Some(backup.clone())).await;
+        let handle = running.handle();
+        for number in 0..10 {
+            put(&handle, number, 100 + life).await;
+            hashes.push((handle.view().state.revision(), handle.view().state.hash()));
+        }
+        let goal = handle.status().applied;
+        wait_for(&handle, "the backup", |status| status.backup.as_ref().is_some_and(|one| one.reached >= goal)).await;
+        running.stop().await;
+    }
+    let mut store = FolderStore::look(&archive).unwrap();
+    assert_eq!(archive_states(&mut store).unwrap().len(), 1, "the second life goes on where the first ended");
+    let begins = archive_states(&mut store).unwrap()[0].revision;
+    for (revision, hash) in hashes.into_iter().filter(|(revision, _)| *revision >= begins) {
+        let restored = restore_archive(&mut store, &protocols(), None, Until::Revision(revision)).unwrap();
+        assert_eq!(restored.state.hash(), hash, "revision {revision}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_folder_that_cannot_be_opened_keeps_nobody_from_starting_and_is_opened_when_it_can_be() {
+    let folder = tempfile::tempdir().unwrap();
+    let options = options(&folder.path().join("m1"), vec![address(1, &free_address())]);
+    let archive = folder.path().join("archive");
+    std::fs::write(&archive, "a file is no folder").unwrap();
+    let flush_interval = Duration::from_millis(20);
+    let backup = BackupOptions { folder: archive.clone(), flush_interval, ..BackupOptions::default() };
+    let running = alone(&options, Some(backup.clone())).await;
+    let handle = running.handle();
+    put(&handle, 1, 100).await;
+    let failing = |status: &Status| status.backup.as_ref().is_some_and(|backup| backup.failing.is_some());
+    wait_for(&handle, "word of the backup", failing).await;
+    wait_for_word(&handle, "backup failed").await;
+    std::fs::remove_file(&archive).unwrap();
+    let goal = handle.status().applied;
+    wait_for(&handle, "the backup", |status| status.backup.as_ref().is_some_and(|one| one.reached >= goal)).await;
+    running.stop().await;
+    let mut store = FolderStore::look(&archive).unwrap();
+    let restored = restore_archive(&mut store, &protocols(), None, Until::Newest).unwrap();
+    assert_eq!(restored.state.hash(), handle.view().state.hash());
+}
+
+/// Passes bytes on; the first connection over which so many came is cut.
+async fn cut_once(listener: TcpListener, target: String, after: usize, cut: Arc<AtomicBool>) {
+    loop {
+        let (mut dialler, _) = listener.accept().await.unwrap();
+        let (target, cut) = (target.clone(), cut.clone());
+        tokio::spawn(async move {
+            let Ok(mut target) = TcpStream::connect(target).await else { return };
+            let (mut from, mut to) = dialler.split();
+            let (mut back_from, mut back_to) = target.split();
+            let there = async {
+                let (mut passed, mut piece) = (0, vec![0; 64 * 1024]);
+                while let Ok(count @ 1..) = from.read(&mut piece).await {
+                    if back_to.write_all(&piece[..count]).await.is_err() {
+                        return;
+                    }
+                    passed += count;
+                    if passed >= after && !cut.swap(true, Ordering::SeqCst) {
+                        return;
+                    }
+                }
+            };
+            tokio::select! {
+                () = there => {}
+                _ = tokio::io::copy(&mut back_from, &mut to) => {}
+            }
+        });
+    }
+}
+
+/// After how many bytes of log a member writes a snapshot that is to be sent.
+const SNAPSHOT_EVERY: u64 = 5 << 19;
+
+/// Puts 100 values of 60,000 bytes, and has two snapshots written on the way: then whoever joins needs the newer one, for the log
+/// reaches back to the older one only. No third one is written: too little was logged since.
+async fn put_until_a_snapshot_is_needed(handle: &Handle) {
+    for snapshots in 1..=2_u32 {
+        for number in 50 * (snapshots - 1)..50 * snapshots {
+            put(handle, number, 60_000).await;
+        }
+        let written = async {
+            while diary(handle).await.matches("has written a snapshot").count() < snapshots as usize {
+                sleep(Duration::from_millis(20)).await;
+            }
+        };
+        timeout(TIMEOUT, written).await.unwrap_or_else(|_| panic!("snapshot {snapshots} was not written"));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_snapshot_goes_on_where_its_connection_broke() {
+    const CUT_AFTER: usize = 2_000_000;
+    let folder = tempfile::tempdir().unwrap();
+    let mut first = options(&folder.path().join("m1"), vec![address(1, &free_address())]);
+    first.limits.snapshot_log_bytes = SNAPSHOT_EVERY;
+    // Slow enough that most of what came before the break was read, and is not lost in a socket.
+    first.limits.transfer_bytes_per_second = 2 << 20;
+    let running = alone(&first, None).await;
+    let source = running.handle();
+    put_until_a_snapshot_is_needed(&source).await;
+    let listens = free_address();
+    let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let through = proxy.local_addr().unwrap().to_string();
+    let cut = Arc::new(AtomicBool::new(false));
+    let proxying = tokio::spawn(cut_once(proxy, listens.clone(), CUT_AFTER, cut.clone()));
+    let mut second = options(&folder.path().join("m2"), vec![first.members[0].clone(), address(2, &through)]);
+    (second.join, second.listen_peer) = (true, Some(listens));
+    let joining = start(second, protocols(), None).await.unwrap();
+    let target = joining.handle();
+    let added = MembershipChange::Add { member: address(2, &through), learner: false };
+    source.change_members(added).await.unwrap().unwrap();
+    let goal = source.status().applied;
+    wait_for(&target, "the state", |status| status.applied >= goal && status.transfers.is_empty()).await;
+    assert!(cut.load(Ordering::SeqCst));
+    for number in 0..100_u32 {
+        let view = target.view();
+        let row = view.state.get(TABLE, &number.to_be_bytes()).unwrap();
+        assert!(row.value() == value(number, 60_000), "{number}");
+    }
+    wait_for_word(&source, "snapshot to m2 interrupted at byte").await;
+    wait_for_word(&target, "resumed at byte").await;
+    joining.stop().await;
+    running.stop().await;
+    proxying.abort();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_snapshot_that_rotted_is_found_out_when_it_does_not_get_across() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut first = options(&folder.path().join("m1"), vec![address(1, &free_address())]);
+    first.limits.snapshot_log_bytes = SNAPSHOT_EVERY;
+    first.limits.scrub_interval = Duration::ZERO;
+    let running = alone(&first, None).await;
+    let source = running.handle();
+    put_until_a_snapshot_is_needed(&source).await;
+    let rotten = files(&first.data.join("snapshots"), "snapshot-").pop().unwrap();
+    flip(&rotten, std::fs::metadata(&rotten).unwrap().len() / 2);
+
+    let joins = free_address();
+    let mut second = options(&folder.path().join("m2"), vec![first.members[0].clone(), address(2, &joins)]);
+    second.join = true;
+    let joining = start(second, protocols(), None).await.unwrap();
+    let target = joining.handle();
+    source.change_members(MembershipChange::Add { member: address(2, &joins), learner: false }).await.unwrap().unwrap();
+    let goal = source.status().applied;
+    wait_for(&target, "the state", |status| status.applied >= goal).await;
+    assert_eq!(target.view().state.get(TABLE, &99_u32.to_be_bytes()).unwrap().value(), value(99, 60_000));
+    let name = rotten.file_name().unwrap().to_str().unwrap();
+    wait_for_word(&source, &format!("damaged file: {name}: ")).await;
+    wait_for_word(&source, "a fresh snapshot replaces it").await;
+    joining.stop().await;
+    running.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_alone_whose_memory_fails_writes_no_snapshot_of_that_and_gets_its_rows_back_from_its_disk() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut options = options(&folder.path().join("m1"), vec![address(1, &free_address())]);
+    options.limits.snapshot_log_bytes = SNAPSHOT_EVERY;
+    let running = alone(&options, None).await;
+    let handle = running.handle();
+    put_until_a_snapshot_is_needed(&handle).await;
+    let damaged_at = handle.view().index;
+    handle.corrupt_silently();
+    // The next snapshot is due soon, and shows it. From then on the member refuses what comes, until it has a state again.
+    for number in 100..150 {
+        let request = [&u32::to_be_bytes(number)[..], &value(number, 60_000)].concat();
+        let put = timeout(TIMEOUT, handle.submit(NOTES, handle.stream(), request.into())).await.unwrap();
+        if put.is_err() || handle.status().counters.healed > 0 {
+            break;
+        }
+    }
+    wait_for(&handle, "its rows", |status| status.counters.healed == 1 && status.can_commit).await;
+    put(&handle, 1000, 10).await;
+    let (hash, anew) = (handle.view().state.hash(), handle.view().state.recompute_hash());
+    assert_eq!(hash, anew, "every row is what was once put");
+    wait_for_word(&handle, "memory error: data changed in RAM").await;
+    wait_for_word(&handle, "serving again").await;
+    let told = diary(&handle).await;
+    let (_, repaired) = told.split_once("from a snapshot of entry ").unwrap();
+    let read_to: u64 = repaired.split(',').next().unwrap().parse().unwrap();
+    assert!(read_to > damaged_at, "the log behind the last good snapshot is read from the disk: {told}");
+    running.stop().await;
+    let running = alone(&options, None).await;
+    assert_eq!(running.handle().view().state.hash(), hash, "its disk never held anything else");
+    running.stop().await;
+}

@@ -1,0 +1,144 @@
+//! Tests of a member's identity, with real files and sockets: a new member gets the id of a removed one, and an ensemble begins at
+//! the revision that its founders choose.
+
+extern crate node as conclave_node;
+
+use crate::notes;
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use conclave_backup::begin_at;
+use node::{
+    Fatal, Handle, Limits, MemberAddress, MembershipChange, NodeId, Options, Running, Status, Timing, id_of, start,
+};
+use test_ports::free_address;
+use tokio::time::timeout;
+
+use crate::notes::{NOTES, TABLE, protocols};
+
+/// How long anything may take before the test fails.
+const TIMEOUT: Duration = Duration::from_secs(180);
+
+fn address(id: u64, peer: &str) -> MemberAddress {
+    MemberAddress { id: NodeId(id), name: format!("m{id}"), peer: peer.into(), client: BTreeMap::new(), priority: 0 }
+}
+
+fn options(id: u64, data: &Path, members: &[MemberAddress]) -> Options {
+    let limits = Limits { segment_bytes: 1 << 20, entry_bytes: 64 << 10, change_bytes: 64 << 10, ..Limits::default() };
+    Options {
+        ensemble: "test".into(),
+        id: NodeId(id),
+        members: members.to_vec(),
+        join: false,
+        listen_peer: None,
+        encryption: None,
+        data: data.to_owned(),
+        timing: Timing::default(),
+        limits,
+    }
+}
+
+async fn run(options: &Options) -> Running {
+    start(options.clone(), protocols()).await.unwrap()
+}
+
+async fn wait_for(handle: &Handle, what: &str, mut wanted: impl FnMut(&Status) -> bool) -> Arc<Status> {
+    let mut changes = handle.status_changes();
+    let seen = timeout(TIMEOUT, changes.wait_for(|status| wanted(status))).await;
+    seen.unwrap_or_else(|_| panic!("{what} did not come: {:?}", handle.status())).unwrap().clone()
+}
+
+async fn end_of(running: &mut Running) -> Fatal {
+    timeout(TIMEOUT, running.failed()).await.expect("it stops by itself")
+}
+
+/// The number under which a member with this id votes and is connected, once there is one.
+async fn voter(handle: &Handle, id: u64) -> NodeId {
+    let is_there = |status: &Status| {
+        let found = status.members.iter().find(|member| id_of(member.id) == id);
+        found.filter(|member| member.voter && member.connected).map(|member| member.id)
+    };
+    let status = wait_for(handle, "the voter", |status| is_there(status).is_some()).await;
+    is_there(&status).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_id_of_a_removed_member_is_given_to_an_empty_folder_and_the_old_one_stays_out() {
+    let folder = tempfile::tempdir().unwrap();
+    let members: Vec<MemberAddress> = (1..=3).map(|id| address(id, &free_address())).collect();
+    let all: Vec<Options> = (1..=3).map(|id| options(id, &folder.path().join(format!("m{id}")), &members)).collect();
+    let (first, second, third) = (run(&all[0]).await, run(&all[1]).await, run(&all[2]).await);
+    let handle = first.handle();
+    assert_eq!(voter(&handle, 2).await, NodeId(2));
+    assert_eq!(voter(&handle, 3).await, NodeId(3));
+    // It has something to remember: a folder in which nothing was written could become the new member's.
+    third.handle().barrier().await.unwrap();
+    third.stop().await;
+    handle.change_members(MembershipChange::Remove { id: NodeId(3) }).await.unwrap().unwrap();
+
+    // The new machine is there before it is added: it waits, though the others know its id as that of a removed member.
+    let fresh = Options { data: folder.path().join("fresh"), ..all[2].clone() };
+    let mut waiting = run(&fresh).await;
+    let added =
+        handle.change_members(MembershipChange::Add { member: members[2].clone(), learner: false }).await.unwrap();
+    let number = added.unwrap().member;
+    assert_eq!((id_of(number), number == NodeId(3)), (3, false));
+    assert_eq!(end_of(&mut waiting).await, Fatal::Numbered(number));
+    waiting.stop().await;
+    fresh.take_number(number).unwrap();
+    let third = run(&fresh).await;
+    assert_eq!(voter(&handle, 3).await, number);
+    third.stop().await;
+
+    // The old folder has what the removed member promised, and its address.
+    let mut old = run(&all[2]).await;
+    assert!(matches!(end_of(&mut old).await, Fatal::Removed(_)));
+    old.stop().await;
+    assert!(all[2].take_number(number).is_err(), "nothing makes a new member of it");
+
+    let third = run(&fresh).await;
+    assert_eq!(voter(&handle, 3).await, number);
+    for running in [third, second, first] {
+        running.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_ensemble_begins_at_the_revision_of_its_founders_and_later_members_follow() {
+    const REVISION: u64 = 7 << 32;
+    let folder = tempfile::tempdir().unwrap();
+    let members: Vec<MemberAddress> = (1..=3).map(|id| address(id, &free_address())).collect();
+    let founders: Vec<Options> =
+        (1..=2).map(|id| options(id, &folder.path().join(format!("m{id}")), &members[..2])).collect();
+    let mut running = Vec::new();
+    for founder in &founders {
+        begin_at(REVISION, founder, &protocols()).unwrap();
+        // As if the process had died before the last step.
+        let (log, unfinished) = (founder.data.join("log"), founder.data.join("founding.unfinished"));
+        std::fs::rename(&log, unfinished.join("log")).unwrap();
+        begin_at(REVISION, founder, &protocols()).unwrap();
+        assert!(log.exists());
+        // Later values mean nothing.
+        begin_at(2 * REVISION, founder, &protocols()).unwrap();
+        running.push(run(founder).await);
+    }
+    let handle = running[0].handle();
+    voter(&handle, 2).await;
+    assert_eq!(handle.barrier().await.unwrap().revision(), REVISION);
+    let request = [&[0, 0, 0, 1][..], b"value"].concat();
+    handle.submit(NOTES, handle.stream(), request.into()).await.unwrap();
+
+    handle.change_members(MembershipChange::Add { member: members[2].clone(), learner: false }).await.unwrap().unwrap();
+    let joining = Options { join: true, ..options(3, &folder.path().join("m3"), &members) };
+    begin_at(3 * REVISION, &joining, &protocols()).unwrap();
+    running.push(run(&joining).await);
+    voter(&handle, 3).await;
+    let view = running[2].handle().barrier().await.unwrap();
+    assert_eq!((view.revision(), view.state.len(TABLE)), (REVISION + 1, 1));
+    for running in running.into_iter().rev() {
+        running.stop().await;
+    }
+}

@@ -1,0 +1,8 @@
+//! Tests of backups on running members.
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod background;
+mod backup;
+mod identity;
+#[path = "../../../node/tests/integration/notes/mod.rs"]
+mod notes;

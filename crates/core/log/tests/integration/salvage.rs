@@ -1,0 +1,296 @@
+//! Tests of salvage: it keeps all records before the damage and the intact ones behind it, and never claims an end that it did not
+//! read. A salvaged log opens again, wherever a crash interrupts the salvaging.
+
+use conclave_log::inspect::{Finding, inspect};
+use conclave_log::memory::{MemoryStorage, MisdirectedWrite};
+use conclave_log::salvage::KnownEnd;
+use conclave_log::{Append, Log, LogOptions, OpenError, Record, RecordKind, Sequence, salvage};
+
+const ROOM: u64 = 256;
+const GROUP: u32 = 4;
+
+fn options() -> LogOptions {
+    LogOptions { segment_size: LogOptions::SEGMENT_SIZE_MIN, salt: 0xc0de, ..LogOptions::default() }
+}
+
+fn note(number: u64) -> Vec<u8> {
+    [b"note ".as_slice(), &number.to_le_bytes()].concat()
+}
+
+/// A log of three live segments behind a purged one, in batches of two records, each with a note of its number.
+fn sample(batches: u64) -> (MemoryStorage, Vec<Record>, Vec<u8>) {
+    let storage = MemoryStorage::new();
+    let (mut log, ..) = Log::open(storage.clone(), options()).unwrap();
+    for number in 0..batches {
+        let bodies = [vec![1; usize::try_from(number).unwrap() * 5], vec![2; 500]];
+        let parts: Vec<[&[u8]; 1]> = bodies.iter().map(|body| [body.as_slice()]).collect();
+        let batch: Vec<Append<'_>> = parts.iter().map(|parts| Append { group: GROUP, parts }).collect();
+        log.append_noted(&batch, &note(number)).unwrap();
+        if number == 60 {
+            log.purge(Sequence(40)).unwrap();
+        }
+    }
+    log.close().unwrap();
+    let records = Log::open(storage.fork(), options()).unwrap().1;
+    (storage, records, note(batches - 1))
+}
+
+fn segments(storage: &MemoryStorage) -> Vec<String> {
+    storage.names().into_iter().filter(|name| name.ends_with(".segment")).collect()
+}
+
+/// The ends of data records, by file.
+fn last_record(storage: &MemoryStorage) -> (String, usize, usize) {
+    let mut last = None;
+    inspect(&mut storage.kill(), |finding| {
+        if let Finding::Record { file, offset, header, body } = finding
+            && header.kind == RecordKind::Data
+        {
+            let begin = usize::try_from(offset).unwrap();
+            last = Some((file.to_owned(), begin, begin + 48 + body.len().next_multiple_of(8)));
+        }
+    })
+    .unwrap();
+    last.unwrap()
+}
+
+/// Salvages, checks what comes of it, and returns what is known of the end; `None` if the log was sound.
+fn check(damaged: &MemoryStorage, records: &[Record]) -> Option<KnownEnd> {
+    let refusal = match Log::open(damaged.kill(), options()) {
+        Ok((_, found, _)) => {
+            assert!(found == records, "a log that opens holds everything");
+            return None;
+        }
+        Err(OpenError::Failed(failure)) => panic!("{failure}"),
+        Err(refusal) => refusal,
+    };
+    let mut storage = damaged.kill();
+    let left = salvage(&mut storage, ROOM).unwrap();
+    assert!(records.starts_with(&left.before), "{refusal}: not what was written first");
+    let mut rest = records[left.before.len()..].iter();
+    for found in &left.behind {
+        assert!(rest.any(|written| written == found), "{refusal}: found what was never written, or out of order");
+    }
+    let last = records.last().unwrap().sequence;
+    let read_last = left.before.iter().chain(&left.behind).any(|record| record.sequence == last);
+    assert!(left.end != KnownEnd::Read || read_last, "{refusal}: the last record was not read");
+    let end = left.end.clone();
+
+    let continued: [&[u8]; 1] = [b"continued"];
+    let append = [Append { group: GROUP, parts: &continued }];
+    left.cut(&mut storage, &options(), left.can_keep(), &append, b"after").unwrap();
+    let (mut log, found, _) = Log::open(storage, options()).unwrap();
+    assert!(found.starts_with(&left.before) && found.len() == left.before.len() + 1, "{refusal}");
+    assert_eq!(&found.last().unwrap().bytes[..], b"continued");
+    log.append(&append).unwrap();
+    Some(end)
+}
+
+#[test]
+fn of_a_log_with_one_changed_byte_only_what_that_byte_is_in_is_lost() {
+    let (storage, records, note) = sample(85);
+    let (last_file, begin, end) = last_record(&storage);
+    let (mut read, mut noted) = (0, 0);
+    for file in segments(&storage) {
+        let length = storage.content(&file).unwrap().len();
+        for place in (0..length).step_by(5).chain(begin..end) {
+            let damaged = storage.fork();
+            damaged.edit(&file, |bytes| bytes[place] ^= 1 << (place % 8));
+            match check(&damaged, &records) {
+                None => {}
+                Some(KnownEnd::Read) => read += 1,
+                Some(KnownEnd::Noted(found)) => {
+                    assert!(file == last_file && (begin..end).contains(&place), "byte {place} of {file}");
+                    assert_eq!(found, note);
+                    noted += 1;
+                }
+                Some(KnownEnd::Unknown) => panic!("byte {place} of {file}: the end is in another place"),
+            }
+        }
+    }
+    assert!(read > 5000 && noted >= end - begin, "{read} {noted}");
+}
+
+#[test]
+fn of_a_log_of_which_the_disk_lost_a_block_the_end_is_known_unless_it_stood_there() {
+    let (storage, records, note) = sample(85);
+    let (last_file, begin, end) = last_record(&storage);
+    let mut read = 0;
+    for file in segments(&storage) {
+        let length = storage.content(&file).unwrap().len();
+        for block in (0..length).step_by(4096) {
+            let damaged = storage.fork();
+            damaged.make_unreadable(&file, block..block + 1);
+            let near_the_end = file == last_file && (begin / 4096..=(end + 64) / 4096).contains(&(block / 4096));
+            match check(&damaged, &records) {
+                None => {}
+                Some(KnownEnd::Read) => read += 1,
+                Some(KnownEnd::Noted(found)) => assert!(near_the_end && found == note, "byte {block} of {file}"),
+                Some(KnownEnd::Unknown) => assert!(near_the_end || block == 0, "byte {block} of {file}"),
+            }
+        }
+    }
+    assert!(read > 5, "{read}");
+}
+
+#[test]
+fn of_a_shortened_log_the_end_is_unknown_unless_the_mark_is_there() {
+    let (storage, records, _) = sample(85);
+    let files = segments(&storage);
+    let (last_file, _, end) = last_record(&storage);
+    for file in &files {
+        let length = storage.content(file).unwrap().len();
+        for place in (0..length).step_by(7) {
+            let damaged = storage.fork();
+            damaged.edit(file, |bytes| bytes.truncate(place));
+            let known = check(&damaged, &records).expect("a shortened file is refused");
+            let mark_end = end + 48;
+            match known {
+                KnownEnd::Read => assert!(*file != last_file || place >= mark_end, "byte {place} of {file}"),
+                KnownEnd::Unknown => assert!(*file == last_file && place < mark_end, "byte {place} of {file}"),
+                KnownEnd::Noted(_) => panic!("nothing of a shortened file has a note without its record"),
+            }
+        }
+        let lost = storage.fork();
+        lost.lose(file);
+        let known = check(&lost, &records).expect("a lost file is missed");
+        assert_eq!(known == KnownEnd::Unknown, *file == last_file);
+    }
+}
+
+#[test]
+fn salvaging_may_be_interrupted_anywhere() {
+    let (storage, records, _) = sample(85);
+    let file = &segments(&storage)[1];
+    storage.edit(file, |bytes| bytes[6000] ^= 1);
+    let continued: [&[u8]; 1] = [b"continued"];
+    let append = [Append { group: GROUP, parts: &continued }];
+    let mut finished = false;
+    for operations in 0..40 {
+        for seed in 0..10 {
+            let mut interrupted = storage.fork();
+            interrupted.halt_after(operations);
+            let left = salvage(&mut interrupted, ROOM).unwrap();
+            finished = left.cut(&mut interrupted, &options(), true, &append, b"after").is_ok();
+            let mut after = interrupted.crash(seed);
+            if let Err(refusal) = Log::open(after.kill(), options()) {
+                assert!(matches!(refusal, OpenError::Damaged { .. } | OpenError::MissingSegment { .. }), "{refusal}");
+                after = after.kill();
+                let left = salvage(&mut after, ROOM).unwrap();
+                assert_eq!(left.end, KnownEnd::Read, "what was behind the damage is there until it is not needed");
+                left.cut(&mut after, &options(), true, &append, b"after").unwrap();
+            }
+            let (_, found, _) = Log::open(after.kill(), options()).unwrap();
+            let kept = found.iter().zip(&records).take_while(|(found, written)| found == written).count();
+            assert!(found[kept..].iter().all(|record| &record.bytes[..] == b"continued"), "after {operations}");
+            assert!(!found[kept..].is_empty(), "after {operations}");
+        }
+    }
+    assert!(finished, "the last attempts were not interrupted");
+}
+
+#[test]
+fn the_end_of_a_damaged_log_is_known_wherever_the_process_died() {
+    let (sound, ..) = sample(85);
+    let mut rolled = 0;
+    for operations in 0..90 {
+        let storage = sound.fork().kill();
+        let (mut log, mut records, _) = Log::open(storage.clone(), options()).unwrap();
+        let generation = log.status().generation;
+        storage.halt_after(operations);
+        for number in 85_u64.. {
+            let body = vec![3; 700];
+            let Ok(sequence) = log.append_noted(&[Append { group: GROUP, parts: &[&body] }], &note(number)) else {
+                break;
+            };
+            records.push(Record { group: GROUP, sequence, bytes: body.into() });
+        }
+        rolled += u64::from(log.status().generation > generation);
+        let damaged = storage.kill();
+        let oldest = &segments(&damaged)[0];
+        damaged.edit(oldest, |bytes| bytes[6000] ^= 1);
+        let left = salvage(&mut damaged.kill(), ROOM).unwrap();
+        assert_eq!(left.end, KnownEnd::Read, "after {operations} operations: {:?}", segments(&damaged));
+        let last = left.before.iter().chain(&left.behind).next_back().unwrap().sequence;
+        assert!(last >= records.last().unwrap().sequence, "after {operations} operations");
+    }
+    assert!(rolled > 0, "a segment was full on the way");
+}
+
+#[test]
+fn a_segment_that_is_lost_behind_a_damaged_one_is_missed() {
+    let (storage, ..) = sample(85);
+    let files = segments(&storage);
+    let [.., damaged, lost] = &files[..] else { panic!("a log of several segments: {files:?}") };
+    storage.edit(damaged, |bytes| bytes[6000] ^= 1);
+    assert_eq!(salvage(&mut storage.kill(), ROOM).unwrap().end, KnownEnd::Read);
+    storage.lose(lost);
+    assert_eq!(salvage(&mut storage.kill(), ROOM).unwrap().end, KnownEnd::Unknown);
+}
+
+/// An opening reads only the two newest segments past the system's cache, and behind a cut those are others.
+#[test]
+fn damage_that_the_cache_hides_is_cut_out_with_the_damage_that_is_seen() {
+    let (storage, records, _) = sample(170);
+    let files = segments(&storage);
+    let [.., oldest, older, _newest] = &files[..] else { panic!("a log of three segments: {files:?}") };
+    for file in [oldest, older] {
+        assert!(storage.rot(file, 6000, 1));
+    }
+    let refusal = Log::open(storage.fork(), options()).err();
+    assert!(matches!(&refusal, Some(OpenError::Damaged { file, .. }) if file == older), "{refusal:?}");
+    assert_eq!(check(&storage, &records), Some(KnownEnd::Read));
+}
+
+#[test]
+fn a_lost_write_that_left_the_mark_before_it_in_its_place_does_not_hide_what_stands_behind() {
+    let (storage, ..) = sample(5);
+    let stray = MisdirectedWrite { suffix: ".segment", from: 4096, lands: None, late: true, seed: 2 };
+    let (mut log, ..) = Log::open(storage.kill(), options()).unwrap();
+    storage.misdirect_next(stray);
+    for number in 5..8 {
+        let body: &[u8] = &[3; 100];
+        log.append_noted(&[Append { group: GROUP, parts: &[body] }], &note(number)).unwrap();
+    }
+    assert_eq!(storage.corrupted_files().len(), 1, "one of the batches was never written");
+    let mut damaged = storage.kill();
+    let refusal = Log::open(damaged.clone(), options()).err();
+    assert!(matches!(refusal, Some(OpenError::Damaged { .. })), "{refusal:?}");
+    let left = salvage(&mut damaged, ROOM).unwrap();
+    assert_eq!((left.before.len(), left.behind.len(), left.end), (10, 2, KnownEnd::Read));
+}
+
+#[test]
+fn salvaging_may_be_interrupted_anywhere_though_the_newest_segment_is_unused() {
+    let (sound, ..) = sample(85);
+    let continued: [&[u8]; 1] = [b"continued"];
+    let append = [Append { group: GROUP, parts: &continued }];
+    let mut again = 0;
+    for died_after in 0..12 {
+        let storage = sound.fork().kill();
+        let (mut log, ..) = Log::open(storage.clone(), options()).unwrap();
+        storage.halt_after(died_after);
+        while log.append_noted(&[Append { group: GROUP, parts: &[&[3; 700]] }], b"before").is_ok() {}
+        let damaged = storage.kill();
+        let file = &segments(&damaged)[1];
+        damaged.edit(file, |bytes| bytes[6000] ^= 1);
+        for operations in 0..30 {
+            let mut interrupted = damaged.fork();
+            interrupted.halt_after(operations);
+            let left = salvage(&mut interrupted, ROOM).unwrap();
+            let done = left.cut(&mut interrupted, &options(), true, &append, b"after").is_ok();
+            let mut after = interrupted.crash(operations);
+            if Log::open(after.kill(), options()).is_err() {
+                assert!(!done);
+                after = after.kill();
+                let left = salvage(&mut after, ROOM).unwrap();
+                let known = left.end == KnownEnd::Read || left.end == KnownEnd::Noted(b"after".as_slice().into());
+                assert!(known, "{died_after}, {operations}: {:?} of {:?}", left.end, segments(&after));
+                left.cut(&mut after, &options(), true, &append, b"after").unwrap();
+                again += 1;
+            }
+            Log::open(after.kill(), options()).unwrap();
+        }
+    }
+    assert!(again > 100, "{again} were interrupted in the middle");
+}

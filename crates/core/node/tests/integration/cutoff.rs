@@ -1,0 +1,54 @@
+//! Handles that see no state behind a chosen point, on a member with real files and threads.
+
+use crate::notes;
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use conclave_node::{
+    Failure, Handle, Interest, Limits, MemberAddress, NodeId, Options, Reason, StreamId, Timing, start,
+};
+
+use crate::notes::{NOTES, TABLE, protocols};
+
+async fn put(handle: &Handle, key: &'static [u8; 4]) -> Result<(), Failure> {
+    handle.submit(NOTES, StreamId::NONE, Bytes::from_static(key)).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_handle_that_is_cut_off_shows_and_changes_nothing_later() {
+    let (folder, id) = (tempfile::tempdir().unwrap(), NodeId(1));
+    let own =
+        MemberAddress { id, name: "m1".into(), peer: test_ports::free_address(), client: BTreeMap::new(), priority: 0 };
+    let options = Options {
+        ensemble: "test".into(),
+        id,
+        members: vec![own],
+        join: false,
+        listen_peer: None,
+        encryption: None,
+        data: folder.path().join("m1"),
+        timing: Timing::default(),
+        limits: Limits { segment_bytes: 1 << 20, entry_bytes: 64 << 10, change_bytes: 64 << 10, ..Limits::default() },
+    };
+    let running = start(options, protocols()).await.unwrap();
+    let member = running.handle();
+    member.clone().until_caught_up().await;
+    let has_stop = |state: &state::State| state.get(TABLE, b"stop").is_some();
+    let connection = member.until(has_stop).unwrap().connection(NOTES);
+    let mailbox = connection.mailbox();
+    mailbox.watch(TABLE, Interest::Prefix(Bytes::new()), 0);
+
+    put(&connection, b"seen").await.unwrap();
+    assert_eq!(put(&connection, b"stop").await, Err(Failure::Unknown(Reason::Stopping)));
+    connection.cut_off().await;
+    put(&member, b"next").await.unwrap();
+    assert_eq!(put(&connection, b"late").await, Err(Failure::NotApplied(Reason::Stopping)));
+    assert!(connection.barrier().await.is_err());
+    assert_eq!([connection.view().len(TABLE), member.view().len(TABLE)], [1, 3]);
+    let newest = member.view().revision();
+    mailbox.settled(newest).await;
+    assert_eq!(std::iter::from_fn(|| mailbox.try_recv()).count(), 1, "only the first change is delivered");
+    assert!(member.until(has_stop).is_none());
+    running.stop().await;
+}

@@ -1,0 +1,7 @@
+//! Tests of running members, on real sockets and disks.
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod corruption;
+mod cutoff;
+mod encryption;
+mod notes;
