@@ -11,7 +11,7 @@ struct Layer {
 }
 
 /// Every crate may use it in its tests.
-const TEST_PORTS: &str = "testing/test-ports";
+const TEST_KIT: &str = "testing/test-kit";
 
 /// A protocol may run on its members, in tests only.
 const SIM: &str = "testing/sim";
@@ -28,14 +28,14 @@ const LAYERS: [Layer; 7] = [
     Layer { folder: "protocols", may_use: &["frame", "formats", "core/node", "core/state"] },
     Layer { folder: "services", may_use: &["protocols", "frame", "core/node", "core/state"] },
     Layer { folder: "conclave", may_use: &["services", "protocols", "frame", "core/node", "core/backup"] },
-    Layer { folder: "testing", may_use: &["core", "protocols", "services"] },
+    Layer { folder: "testing", may_use: &["core", "frame", "protocols", "services", "testing"] },
 ];
 
 /// The most dependencies from outside of a small crate.
 const FEW: usize = 6;
 
 /// Small crates without asynchronous code: the crates of ours that each may use, and the most dependencies from outside.
-const SMALL: [(&str, &[&str], usize); 11] = [
+const SMALL: [(&str, &[&str], usize); 10] = [
     ("core/raft", &[], 0),
     ("core/log", &[], FEW),
     ("core/state", &[], FEW),
@@ -46,7 +46,6 @@ const SMALL: [(&str, &[&str], usize); 11] = [
     ("frame/external-sort", &[], FEW),
     ("formats/etcd-bolt", &[], 0),
     ("formats/zookeeper-data", &["frame/external-sort"], FEW),
-    (TEST_PORTS, &[], 1),
 ];
 
 /// Crates that use none of ours. The end-to-end tests know the program only as a process.
@@ -74,7 +73,7 @@ pub(super) fn check(metadata: &Value) -> Vec<String> {
         for dependency in ours {
             let other = folder(root, &dependency["path"]);
             let is_simulation = other == SIM && layer_of(name) == "protocols" && dependency["kind"] == "dev";
-            let is_exception = is_simulation || other == TEST_PORTS || (name, other) == ORACLE;
+            let is_exception = is_simulation || other == TEST_KIT || (name, other) == ORACLE;
             let is_below = may_use.contains(&other) || may_use.contains(&layer_of(other));
             if (!is_exception && !is_below) || (other == CONSOLE && name != "conclave") {
                 findings.push(format!("{name} may not depend on {other} (xtask/src/tidy/layers.rs)"));

@@ -147,7 +147,7 @@ mod tests {
         let taken = listener.local_addr().unwrap().to_string();
         let (_, problem) = try_to_bind(&taken).await.unwrap();
         assert_eq!(problem.kind(), ErrorKind::AddrInUse);
-        assert!(try_to_bind(&test_ports::free_address()).await.is_none());
+        assert!(try_to_bind(&test_kit::free_address()).await.is_none());
     }
 
     #[test]

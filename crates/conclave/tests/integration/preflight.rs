@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::{Command, Output};
 
 use serde_json::Value;
-use test_ports::free_address;
+use test_kit::free_address;
 
 /// The checks whose results depend on the machine that runs the test.
 const OF_THE_MACHINE: [&str; 8] = ["room", "filesystem", "sync", "memory", "cpu", "files", "port-range", "old-service"];

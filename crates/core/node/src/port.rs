@@ -83,7 +83,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_bound_port_is_taken_and_refuses_connections_until_it_listens() {
-        let address = test_ports::free_address();
+        let address = test_kit::free_address();
         let port = BoundPort::bind(&address).await.unwrap();
         assert_eq!(TcpStream::connect(&address).await.unwrap_err().kind(), io::ErrorKind::ConnectionRefused);
         assert_eq!(BoundPort::bind(&address).await.unwrap_err().kind(), io::ErrorKind::AddrInUse);

@@ -102,5 +102,5 @@ fn chosen(variable: &str, otherwise: &str) -> PathBuf {
 /// So many addresses on which nobody listens.
 #[must_use]
 pub fn free_addresses<const N: usize>() -> [String; N] {
-    [(); N].map(|()| test_ports::free_address())
+    [(); N].map(|()| test_kit::free_address())
 }

@@ -55,7 +55,7 @@ impl Drop for SingleMember {
 
 impl SingleMember {
     fn new() -> SingleMember {
-        let addresses = [(); 4].map(|()| test_ports::free_address());
+        let addresses = [(); 4].map(|()| test_kit::free_address());
         SingleMember {
             folder: tempfile::tempdir().expect("a folder"),
             addresses,
@@ -357,7 +357,7 @@ fn preflight_tells_what_a_running_member_takes_and_that_it_does_not_know_another
     assert!(own.contains(&format!("is in use by process {process}")), "{own}");
 
     // Another member, which looks for the first one's peers at a wrong port.
-    let [peer, own_peer, own_etcd, own_admin] = [(); 4].map(|()| test_ports::free_address());
+    let [peer, own_peer, own_etcd, own_admin] = [(); 4].map(|()| test_kit::free_address());
     let text = std::fs::read_to_string(solo.config()).expect("it is there").replace(&solo.addresses[0], &peer);
     let second = format!(
         "\n[[members]]\nid = 2\nname = \"m2\"\npeer = {own_peer:?}\netcd = {own_etcd:?}\nadmin = {own_admin:?}\n"

@@ -17,7 +17,7 @@ use conclave_backup::{
     BackupOptions, FolderStore, Until, archive_states, force_new_ensemble, read_survivor, restore_archive, start,
 };
 use node::{Handle, Limits, MemberAddress, MembershipChange, NodeId, Options, Running, Status, Timing};
-use test_ports::free_address;
+use test_kit::free_address;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};

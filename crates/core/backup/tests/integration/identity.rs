@@ -14,7 +14,7 @@ use conclave_backup::begin_at;
 use node::{
     Fatal, Handle, Limits, MemberAddress, MembershipChange, NodeId, Options, Running, Status, Timing, id_of, start,
 };
-use test_ports::free_address;
+use test_kit::free_address;
 use tokio::time::timeout;
 
 use crate::notes::{NOTES, TABLE, protocols};

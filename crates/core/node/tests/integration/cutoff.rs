@@ -19,7 +19,7 @@ async fn put(handle: &Handle, key: &'static [u8; 4]) -> Result<(), Failure> {
 async fn a_handle_that_is_cut_off_shows_and_changes_nothing_later() {
     let (folder, id) = (tempfile::tempdir().unwrap(), NodeId(1));
     let own =
-        MemberAddress { id, name: "m1".into(), peer: test_ports::free_address(), client: BTreeMap::new(), priority: 0 };
+        MemberAddress { id, name: "m1".into(), peer: test_kit::free_address(), client: BTreeMap::new(), priority: 0 };
     let options = Options {
         ensemble: "test".into(),
         id,

@@ -59,7 +59,7 @@ fn addresses() -> Vec<MemberAddress> {
     let address = |id| MemberAddress {
         id: NodeId(id),
         name: format!("m{id}"),
-        peer: test_ports::free_address(),
+        peer: test_kit::free_address(),
         client: BTreeMap::new(),
         priority: 0,
     };

@@ -18,7 +18,7 @@ struct Pair {
 impl Pair {
     /// Starts the first alone.
     async fn begin(options: EtcdOptions, limits: node::Limits) -> Pair {
-        let peers = [test_ports::free_address(), test_ports::free_address()];
+        let peers = [test_kit::free_address(), test_kit::free_address()];
         let folders = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
         let first = start(&peers, &folders, 0, limits).await;
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

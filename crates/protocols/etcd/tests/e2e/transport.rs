@@ -89,7 +89,7 @@ async fn the_gateway_names_the_key_behind_a_request_that_is_too_large() {
 #[tokio::test]
 async fn pages_for_probes_are_served_on_a_port_of_their_own_and_nothing_else() {
     let live = TestServer::start().await;
-    let address = test_ports::free_address();
+    let address = test_kit::free_address();
     let (settings, ports) = (described(&[("etcd.metrics_listen", &address)]), Vec::new());
     let (stop, service) = serve_as_described(&live, &settings, ports).await;
     for (path, expected) in [

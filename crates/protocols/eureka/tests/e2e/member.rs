@@ -60,8 +60,8 @@ impl Stopped {
         let address = |id| MemberAddress {
             id: NodeId(id),
             name: format!("m{id}"),
-            peer: test_ports::free_address(),
-            client: BTreeMap::from([("eureka".to_owned(), test_ports::free_address())]),
+            peer: test_kit::free_address(),
+            client: BTreeMap::from([("eureka".to_owned(), test_kit::free_address())]),
             priority: 0,
         };
         let members: Vec<MemberAddress> = (1..=COUNT as u64).map(address).collect();

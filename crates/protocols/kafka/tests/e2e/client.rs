@@ -57,13 +57,13 @@ impl Member {
 
     /// The same with these limits.
     pub(crate) async fn limited(further: &[(&str, &str)], limits: Limits) -> Member {
-        Member::start_in(tempfile::tempdir().unwrap(), test_ports::free_address(), further, limits).await
+        Member::start_in(tempfile::tempdir().unwrap(), test_kit::free_address(), further, limits).await
     }
 
     /// The same with this protocol in the place of Kafka's.
     pub(crate) async fn deciding_by(further: &[(&str, &str)], protocol: Arc<dyn Protocol>) -> Member {
         let (folder, port) = (tempfile::tempdir().unwrap(), bind(&Listen::at("127.0.0.1:0")).await.unwrap());
-        let all = [listed(1, test_ports::free_address(), &port)];
+        let all = [listed(1, test_kit::free_address(), &port)];
         Member::start_among(folder, (&all, 0), port, further, Some(protocol), Limits::default()).await
     }
 
@@ -92,8 +92,7 @@ impl Member {
         for _ in 0..3 {
             ports.push(bind(&Listen::at("127.0.0.1:0")).await.unwrap());
         }
-        let mut all: Vec<_> =
-            (1..).zip(&ports).map(|(id, port)| listed(id, test_ports::free_address(), port)).collect();
+        let mut all: Vec<_> = (1..).zip(&ports).map(|(id, port)| listed(id, test_kit::free_address(), port)).collect();
         all[..first].iter_mut().for_each(|member| member.client.clear());
         let mut members = Vec::new();
         for (place, port) in ports.into_iter().enumerate() {

@@ -67,8 +67,8 @@ impl Stopped {
         let address = |id| MemberAddress {
             id: NodeId(id),
             name: format!("m{id}"),
-            peer: test_ports::free_address(),
-            client: BTreeMap::from([("nacos".to_owned(), test_ports::free_address())]),
+            peer: test_kit::free_address(),
+            client: BTreeMap::from([("nacos".to_owned(), test_kit::free_address())]),
             priority: 0,
         };
         let members: Vec<MemberAddress> = (1..=COUNT as u64).map(address).collect();
@@ -105,7 +105,7 @@ impl Stopped {
             limits: Limits::default(),
         };
         let own = self.members.iter().find(|member| member.id == options.id).unwrap();
-        let (address, grpc_address) = (own.client["nacos"].clone(), test_ports::free_address());
+        let (address, grpc_address) = (own.client["nacos"].clone(), test_kit::free_address());
         let main = bind(&Listen::at(&address)).await.unwrap();
         let grpc = bind(&Listen::at(&grpc_address)).await.unwrap().named("grpc");
         let opening =

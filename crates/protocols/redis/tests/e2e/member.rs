@@ -38,8 +38,8 @@ fn addresses(count: u64) -> Vec<MemberAddress> {
     let address = |id| MemberAddress {
         id: NodeId(id),
         name: format!("m{id}"),
-        peer: test_ports::free_address(),
-        client: BTreeMap::from([("redis".to_owned(), test_ports::free_address())]),
+        peer: test_kit::free_address(),
+        client: BTreeMap::from([("redis".to_owned(), test_kit::free_address())]),
         priority: 0,
     };
     (1..=count).map(address).collect()

@@ -48,7 +48,7 @@ impl Broker {
 
     /// A broker that sends no heartbeats by itself.
     pub(crate) async fn start_silent(id: u64, ensemble: &Ensemble) -> Broker {
-        let address = test_ports::free_address();
+        let address = test_kit::free_address();
         let listener = TcpListener::bind(&address).await.unwrap();
         let hangs = Arc::new(AtomicBool::new(false));
         let (told, messages) = mpsc::unbounded_channel();

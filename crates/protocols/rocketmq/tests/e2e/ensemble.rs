@@ -61,8 +61,8 @@ impl Ensemble {
         let address = |id| MemberAddress {
             id: NodeId(id),
             name: format!("m{id}"),
-            peer: test_ports::free_address(),
-            client: BTreeMap::from([("rocketmq".to_owned(), test_ports::free_address())]),
+            peer: test_kit::free_address(),
+            client: BTreeMap::from([("rocketmq".to_owned(), test_kit::free_address())]),
             priority: 0,
         };
         let addresses = (1..=members).map(address).collect();

@@ -88,7 +88,7 @@ fn read(frame: &[u8]) -> Response {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_route_is_known_on_all_members_costs_the_log_one_entry_and_survives_a_restart() {
     let mut ensemble = Ensemble::start(3).await;
-    let master = test_ports::free_address();
+    let master = test_kit::free_address();
     let mut clients = ensemble.clients().await;
     let register = recorded::registration(&master);
     for client in &mut clients {
@@ -133,7 +133,7 @@ async fn garbage_closes_its_connection_alone() {
     }
     // A body that cannot be read is refused, and the connection goes on.
     let fields =
-        json!({"brokerName": "b", "clusterName": "C", "brokerAddr": test_ports::free_address(), "brokerId": "0"});
+        json!({"brokerName": "b", "clusterName": "C", "brokerAddr": test_kit::free_address(), "brokerId": "0"});
     bystander.send(&frame(103, 0, &fields, b"{1:")).await;
     assert_eq!(bystander.hear().await.unwrap().code, 1);
     assert_eq!(bystander.ask(106, json!({}), Value::Null).await.body["brokerAddrTable"], json!({}));

@@ -36,7 +36,7 @@ fn topics(count: usize) -> Value {
 async fn a_large_set_registers_loses_its_permission_and_leaves() {
     const COUNT: usize = 5000;
     let (ensemble, mut client) = start(&[("rocketmq.delete_topics_with_registration", "true")]).await;
-    let broker = broker(&test_ports::free_address());
+    let broker = broker(&test_kit::free_address());
     // Its answer needs memory of its own, behind a request that is larger than the share of the connection.
     let order = json!({"namespace": "ORDER_TOPIC_CONFIG", "key": "a", "value": "s:4;".repeat(30_000)});
     assert_eq!(client.ask(100, order.clone(), Value::Null).await.code, 0);
@@ -60,7 +60,7 @@ async fn a_large_set_registers_loses_its_permission_and_leaves() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_registration_beyond_the_limit_keeps_its_broker_and_tells_the_key() {
     let (ensemble, mut client) = start(&[("rocketmq.topics", "10")]).await;
-    let broker = broker(&test_ports::free_address());
+    let broker = broker(&test_kit::free_address());
     let answer = client.ask(103, broker.clone(), topics(5000)).await;
     assert!(answer.code == 1 && answer.remark.as_str().unwrap().contains("rocketmq.topics = 10"), "{answer:?}");
     assert_eq!(client.ask(206, json!({}), Value::Null).await.body["topicList"].as_array().unwrap().len(), 10);
@@ -83,7 +83,7 @@ async fn half_sent_requests_stay_within_the_budget_and_small_ones_go_on() {
     // Each is charged three times its size, and half of the budget is open to them.
     wait_until(async || held(&ensemble).waits == CLIENTS - 5).await;
     assert!(held(&ensemble).bytes <= BUDGET / 2);
-    assert_eq!(bystander.ask(103, broker(&test_ports::free_address()), topics(2)).await.code, 0);
+    assert_eq!(bystander.ask(103, broker(&test_kit::free_address()), topics(2)).await.code, 0);
     // All of them are served in the end.
     let mut served = tokio::task::JoinSet::new();
     for mut client in clients {
@@ -131,7 +131,7 @@ async fn a_client_that_never_reads_holds_its_share_at_most() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_broker_stays_alive_while_its_heartbeats_wait_behind_a_request_without_memory() {
     let (ensemble, mut client) = start(&[("rocketmq.frame_timeout", "1000s")]).await;
-    let (member, broker) = (ensemble.handle(), broker(&test_ports::free_address()));
+    let (member, broker) = (ensemble.handle(), broker(&test_kit::free_address()));
     assert_eq!(client.ask(103, broker.clone(), topics(2)).await.code, 0);
     assert_eq!(client.ask(322, broker.clone(), json!({})).await.code, 0);
     let all = member.connection(ProtocolId(1)).share().charge(BUDGET);

@@ -19,7 +19,7 @@ struct Broker {
 
 impl Broker {
     async fn new(set: &str, id: i64) -> Broker {
-        let address = test_ports::free_address();
+        let address = test_kit::free_address();
         let fields = json!({
             "clusterName": "C", "brokerName": set, "brokerId": id.to_string(), "brokerAddr": address,
             "enableActingMaster": "false",

@@ -24,7 +24,7 @@ struct Addresses(BTreeMap<&'static str, String>);
 
 impl Addresses {
     fn new() -> Addresses {
-        let addresses = RECORDED.map(|recorded| (recorded, test_ports::free_address()));
+        let addresses = RECORDED.map(|recorded| (recorded, test_kit::free_address()));
         assert!(addresses.iter().all(|(recorded, own)| recorded.len() == own.len()), "{addresses:?}");
         Addresses(addresses.into())
     }
@@ -142,7 +142,7 @@ async fn a_member_answers_a_starting_broker_as_the_real_controller() {
 
 /// The recorded master reports a slave whose own start is not recorded.
 async fn second_replica(client: &mut Client) {
-    let address = test_ports::free_address();
+    let address = test_kit::free_address();
     let fields = json!({
         "clusterName": "C1", "brokerName": "bset", "appliedBrokerId": "2", "brokerId": "2", "brokerAddress": address,
         "registerCheckCode": format!("{address};1"),

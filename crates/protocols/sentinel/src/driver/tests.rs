@@ -55,7 +55,7 @@ impl Peer {
 }
 
 async fn listener() -> (TcpListener, Address) {
-    let listener = TcpListener::bind(test_ports::free_address()).await.unwrap();
+    let listener = TcpListener::bind(test_kit::free_address()).await.unwrap();
     let address = Address::new("127.0.0.1", listener.local_addr().unwrap().port());
     (listener, address)
 }

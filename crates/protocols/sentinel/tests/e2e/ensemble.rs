@@ -156,10 +156,9 @@ async fn the_reserved_set_follows_the_leader_on_every_member() {
 async fn a_new_member_is_announced_as_a_sentinel() {
     let member = Member::alone(&[]).await;
     member.add_set("m").await;
-    let (mut subscriber, address) = (member.subscriber("+sentinel").await, test_ports::free_address());
+    let (mut subscriber, address) = (member.subscriber("+sentinel").await, test_kit::free_address());
     let client = [("sentinel".to_owned(), address.clone())].into();
-    let added =
-        MemberAddress { id: NodeId(2), name: "m2".into(), peer: test_ports::free_address(), client, priority: 0 };
+    let added = MemberAddress { id: NodeId(2), name: "m2".into(), peer: test_kit::free_address(), client, priority: 0 };
     within(member.handle().change_members(MembershipChange::Add { member: added, learner: true }))
         .await
         .unwrap()

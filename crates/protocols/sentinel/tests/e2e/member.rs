@@ -53,11 +53,11 @@ impl Stopped {
     fn ensemble<const COUNT: usize>(keys: &[(&str, &str)], has_locks: [bool; COUNT]) -> [Stopped; COUNT] {
         let address = |(id, has_locks): (u64, bool)| {
             let ports = ["sentinel"].into_iter().chain(has_locks.then_some("redis"));
-            let client: BTreeMap<_, _> = ports.map(|port| (port.to_owned(), test_ports::free_address())).collect();
+            let client: BTreeMap<_, _> = ports.map(|port| (port.to_owned(), test_kit::free_address())).collect();
             MemberAddress {
                 id: NodeId(id),
                 name: format!("m{id}"),
-                peer: test_ports::free_address(),
+                peer: test_kit::free_address(),
                 client,
                 priority: 0,
             }

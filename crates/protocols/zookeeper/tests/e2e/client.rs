@@ -130,7 +130,7 @@ impl Member {
 
 fn peers(members: u64) -> Vec<MemberAddress> {
     let member = |number| {
-        let (id, name, peer) = (NodeId(number), format!("m{number}"), test_ports::free_address());
+        let (id, name, peer) = (NodeId(number), format!("m{number}"), test_kit::free_address());
         MemberAddress { id, name, peer, client: BTreeMap::new(), priority: 0 }
     };
     (1..=members).map(member).collect()

@@ -44,7 +44,7 @@ pub(super) struct Driver {
 
 impl Driver {
     pub(super) fn start() -> anyhow::Result<Driver> {
-        let (folder, address) = (tempfile::tempdir()?, test_ports::free_address());
+        let (folder, address) = (tempfile::tempdir()?, test_kit::free_address());
         let mut command = Command::new("chromedriver");
         command.arg(format!("--port={}", address.rsplit(':').next().unwrap_or_default())).stderr(Stdio::null());
         command.envs(["XDG_CONFIG_HOME", "XDG_CACHE_HOME"].map(|name| (name, folder.path())));

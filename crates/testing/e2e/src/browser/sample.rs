@@ -54,7 +54,7 @@ impl Sample {
 
 /// A port for the members' health checks. It accepts connections until the process ends.
 fn open_port() -> anyhow::Result<u16> {
-    let listener = TcpListener::bind(test_ports::free_address())?;
+    let listener = TcpListener::bind(test_kit::free_address())?;
     let port = listener.local_addr()?.port();
     std::thread::spawn(move || listener.incoming().for_each(drop));
     Ok(port)

@@ -51,7 +51,7 @@ impl RealServer {
     pub fn start_with(purpose: Purpose, further: &[String]) -> anyhow::Result<RealServer> {
         let jars = std::env::var("CONCLAVE_EUREKA_SERVER");
         let jars = jars.context("CONCLAVE_EUREKA_SERVER is not set: cargo xtask sets it")?;
-        let (folder, address) = (tempfile::tempdir()?, test_ports::free_address());
+        let (folder, address) = (tempfile::tempdir()?, test_kit::free_address());
         // Java can also start from the source, but the compiler would then count as the server's memory.
         let mut javac = Command::new("javac");
         javac.args(["-proc:none", "-cp", &jars, "-d"]).arg(folder.path()).arg(super::source("Server.java"));

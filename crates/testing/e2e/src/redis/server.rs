@@ -27,14 +27,14 @@ impl Addresses {
     /// One free port for both.
     #[must_use]
     pub fn same() -> Addresses {
-        let direct = test_ports::free_address();
+        let direct = test_kit::free_address();
         Addresses { announced: direct.clone(), direct }
     }
 
     /// Two free ports.
     #[must_use]
     pub fn different() -> Addresses {
-        Addresses { direct: test_ports::free_address(), announced: test_ports::free_address() }
+        Addresses { direct: test_kit::free_address(), announced: test_kit::free_address() }
     }
 
     /// The port of the announced address.

@@ -74,7 +74,7 @@ impl RealServer {
     /// # Errors
     /// It is not there, or does not serve in time.
     pub fn start_from(classes: &OsStr, folder: &Path, further: &str) -> anyhow::Result<RealServer> {
-        let server = RealServer::launch(classes, folder, &test_ports::free_address(), further, Purpose::Test)?;
+        let server = RealServer::launch(classes, folder, &test_kit::free_address(), further, Purpose::Test)?;
         server.wait()?;
         Ok(server)
     }

@@ -119,7 +119,7 @@ fn killing_dev_outright_leaves_no_member_behind() {
 #[test]
 fn taken_ports_are_told_and_the_next_ones_used() {
     loop {
-        let held = test_ports::occupy(2181);
+        let held = test_kit::occupy(2181);
         let folder = tempfile::tempdir().unwrap();
         let mut dev = dev(&folder.path().join("e"), &["--members", "1"]).unwrap();
         let welcome = hear_welcome(&mut dev);

@@ -45,7 +45,7 @@ pub(crate) struct Broker {
 
 impl Broker {
     pub(crate) fn new(name: &str) -> anyhow::Result<Broker> {
-        let port = TcpListener::bind(test_ports::free_address())?;
+        let port = TcpListener::bind(test_kit::free_address())?;
         let address = port.local_addr()?.to_string();
         let fields = json!({"clusterName": "bench", "brokerName": name, "brokerId": "0", "brokerAddr": address});
         Ok(Broker { fields, _port: port })

@@ -55,7 +55,7 @@ impl RealController {
     pub(super) fn start() -> OracleResult<RealController> {
         let jars = std::env::var(JARS).map_err(|_| format!("{JARS} is not set: use cargo xtask oracle kafka"))?;
         let folder = tempfile::tempdir().map_err(|error| format!("no folder for the controller: {error}"))?;
-        let address = test_ports::free_address();
+        let address = test_kit::free_address();
         let settings = folder.path().join("controller.properties");
         let told = |error: std::io::Error| format!("{}: {error}", settings.display());
         std::fs::write(&settings, properties(&address, &folder.path().join("data").display().to_string()))

@@ -68,7 +68,7 @@ fn markup_quotes_and_broken_utf8_in_keys_and_values_stay_text() {
     runtime.block_on(async { zookeeper.create(&path, &value, &open(CreateMode::Persistent)).await }).unwrap();
     let publication = format!("/v1/cs/configs?dataId=a.html&group=g&content={}", encoded(MARKUP));
     nacos::http::Client::when_up(&member.nacos).unwrap().call("POST", &publication).unwrap();
-    let port = test_ports::free_address().rsplit(':').next().unwrap().parse().unwrap();
+    let port = test_kit::free_address().rsplit(':').next().unwrap().parse().unwrap();
     let mut registration = eureka::registration("app", MARKUP, port);
     registration["instance"]["leaseInfo"]["durationInSecs"] = 3600.into();
     eureka::http::Client::when_up(&member.eureka).unwrap().register(&registration).unwrap();

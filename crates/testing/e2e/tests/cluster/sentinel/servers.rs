@@ -26,7 +26,7 @@ fn an_idle_master_that_only_the_leader_cannot_reach_keeps_its_role() {
     let without_pings = |_: &Addresses| vec!["repl-ping-replica-period 3600\nrepl-timeout 7200".to_owned()];
     let mut set = ReplicaSet::start_at(&debian_server(), NAME, &addresses, without_pings).unwrap();
     // Only the member reaches the master through the gate.
-    let detour = Addresses { announced: test_ports::free_address(), ..addresses[0].clone() };
+    let detour = Addresses { announced: test_kit::free_address(), ..addresses[0].clone() };
     let gate = Gate::open(&detour, &Trap::default()).unwrap();
     tell(&sentinel, "MONITOR", &["127.0.0.1", detour.announced_port(), "2"]);
     set.wait_for_replicas(&sentinel).unwrap();
