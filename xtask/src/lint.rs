@@ -1,77 +1,173 @@
-//! `cargo xtask lint`: the usual linters for scripts in other languages. Clippy runs in the build of the tests.
+//! `cargo xtask lint`: the usual linters for all files in other languages. Git lists the files, also new ones that are not added yet.
+//! Clippy runs in the build of the tests.
 
-use std::path::Path;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
 use anyhow::Context as _;
 
 use crate::long::must_succeed;
-use crate::pinned;
+use crate::pinned::{self, SCRIPTS};
 use crate::test::install;
 
-const SHELL_SCRIPTS: [&str; 2] = [".ci/run", "packaging/debian/conclave.postinst"];
-const CONSOLE_SCRIPT: &str = "crates/frame/console/assets/console.js";
-const PYTHON_SCRIPTS: [&str; 3] = [
-    "crates/testing/e2e/scripts/nacos/client.py",
-    "crates/testing/e2e/scripts/eureka/client.py",
-    "crates/testing/e2e/scripts/redis/client.py",
+/// The Debian packages that the linters need.
+pub(crate) const PACKAGES: [&str; 4] = ["shellcheck", "golang-go", "npm", "python3-venv"];
+
+/// Test scripts in [`SCRIPTS`] that are older than the linters. The list only shrinks.
+const EXEMPT: [&str; 18] = [
+    "clickhouse.py",
+    "concurrency/main.go",
+    "etcd_addresses.py",
+    "etcd_everyday.py",
+    "etcd_gateway.py",
+    "everyday.py",
+    "franz/main.go",
+    "hold.py",
+    "kafka_user.py",
+    "kazoo_limits.py",
+    "recipes.py",
+    "recipes/main.go",
+    "recipes/naming.go",
+    "recipes/recipes.go",
+    "recipes/wrappers.go",
+    "session.py",
+    "watchers/main.go",
+    "zookeeper/main.go",
 ];
-const PYTHON_EXAMPLES: [&str; 2] = ["examples/placement/python", "examples/placement/postgresql"];
+
+/// The files to check, by language, as paths from the repository's root.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Sources {
+    shell: Vec<PathBuf>,
+    python: Vec<PathBuf>,
+    javascript: Vec<PathBuf>,
+    go: Vec<PathBuf>,
+}
 
 /// Installs the linters, and fails at the first finding.
 pub(crate) fn run(root: &Path) -> anyhow::Result<ExitCode> {
-    install::need(&["shellcheck", "golang-go", "npm", "python3-venv"])?;
-    must_succeed(Command::new("shellcheck").args(SHELL_SCRIPTS).current_dir(root))?;
-    // The modules of Nacos's Go client take longest to download.
-    std::thread::scope(|scope| {
-        let nacos = scope.spawn(|| pinned::nacos::vet_go_client(root));
-        pinned::vet_rocketmq_producer(root)?;
-        pinned::redis::vet_go_programs(root)?;
-        pinned::placement::vet_go_worker(root)?;
-        eslint(root)?;
-        console_script(root)?;
-        ruff(root)?;
-        mypy(root)?;
-        nacos.join().ok().context("the thread of go vet panicked")?
-    })?;
+    install::need(&PACKAGES)?;
+    let sources = Sources::find(root)?;
+    must_succeed(Command::new("shellcheck").args(&sources.shell).current_dir(root))?;
+    javascript(root, &sources.javascript)?;
+    python(root, &sources.python)?;
+    folders(&sources.go).into_iter().try_for_each(|package| pinned::vet(root, package))?;
     Ok(ExitCode::SUCCESS)
 }
 
-fn eslint(root: &Path) -> anyhow::Result<()> {
-    let folder = pinned::node_etcd(root)?;
-    pinned::nacos::copy_source(root, "client.mjs", &folder)?;
-    pinned::eureka::copy_script(root, &folder)?;
-    pinned::redis::copy_script(root, &folder)?;
-    let mut eslint = Command::new(folder.join("node_modules/.bin/eslint"));
-    eslint.args(["--max-warnings", "0", "many_calls.mjs", "client.mjs", "eureka.mjs", "redis.mjs"]);
-    must_succeed(eslint.current_dir(&folder))
+impl Sources {
+    fn find(root: &Path) -> anyhow::Result<Sources> {
+        let list = ["ls-files", "-z", "--cached", "--others", "--exclude-standard"];
+        let listed = Command::new("git").args(list).current_dir(root).output().context("git cannot be started")?;
+        anyhow::ensure!(listed.status.success(), "git ls-files: {}", String::from_utf8_lossy(&listed.stderr));
+        let mut sources = Sources::default();
+        for path in String::from_utf8(listed.stdout)?.split_terminator('\0').map(PathBuf::from) {
+            // Git still lists a file that was just deleted.
+            if !root.join(&path).is_file() || EXEMPT.iter().any(|exempt| path == Path::new(SCRIPTS).join(exempt)) {
+                continue;
+            }
+            let content = std::fs::read(root.join(&path)).with_context(|| format!("cannot read {}", path.display()))?;
+            match interpreter(&content).or_else(|| path.extension()?.to_str()) {
+                Some("sh" | "bash" | "dash") => sources.shell.push(path),
+                Some("py" | "python" | "python3") => sources.python.push(path),
+                Some("js" | "mjs" | "cjs" | "node") => sources.javascript.push(path),
+                Some("go") => sources.go.push(path),
+                _ => {}
+            }
+        }
+        Ok(sources)
+    }
+}
+
+/// The program that a first line such as `#!/usr/bin/env python3.11` names, without its minor version.
+fn interpreter(content: &[u8]) -> Option<&str> {
+    let line = content.strip_prefix(b"#!")?.split(|byte| *byte == b'\n').next()?;
+    let mut words = std::str::from_utf8(line).ok()?.split_whitespace().filter_map(|word| word.rsplit('/').next());
+    words.find(|word| *word != "env" && !word.starts_with('-'))?.split('.').next()
+}
+
+/// Tests need no types.
+fn needs_types(path: &Path) -> bool {
+    !path.starts_with("crates/testing") && !path.iter().any(|part| part == "tests")
+}
+
+fn folders(files: &[PathBuf]) -> BTreeSet<&Path> {
+    files.iter().filter_map(|file| file.parent()).collect()
 }
 
 /// ESLint, and TypeScript's strict check of the types in the comments.
-fn console_script(root: &Path) -> anyhow::Result<()> {
-    let folder = pinned::node_etcd(root)?;
-    // The ending makes it a module for both programs.
-    let script = "console.mjs";
-    std::fs::copy(root.join(CONSOLE_SCRIPT), folder.join(script))?;
+fn javascript(root: &Path, files: &[PathBuf]) -> anyhow::Result<()> {
+    let folder = pinned::node_linters(root)?;
     let program = |name: &str| Command::new(folder.join("node_modules/.bin").join(name));
-    // TypeScript knows the names that a browser defines.
-    let rules = ["--max-warnings", "0", "--rule", "no-undef: off"];
-    must_succeed(program("eslint").args(rules).arg(script).current_dir(&folder))?;
-    let check = ["--allowJs", "--checkJs", "--noEmit", "--strict", "--skipLibCheck", "--target", "es2022"];
-    must_succeed(program("tsc").args(check).args(["--typeRoots", "none", script]).current_dir(&folder))
-}
-
-/// The default rules, and `ANN`, which asks for type annotations.
-fn ruff(root: &Path) -> anyhow::Result<()> {
-    let check = ["check", "--quiet", "--isolated", "--no-cache", "--extend-select", "ANN"];
+    // The configuration imports packages, so it must lie beside them.
+    let configuration = folder.join("eslint.config.mjs");
+    std::fs::copy(root.join(SCRIPTS).join("node/eslint.config.mjs"), &configuration)?;
     must_succeed(
-        Command::new(pinned::ruff(root)?).args(check).args(PYTHON_SCRIPTS).args(PYTHON_EXAMPLES).current_dir(root),
-    )
+        program("eslint").args(["--max-warnings", "0", "--config"]).arg(configuration).args(files).current_dir(root),
+    )?;
+    let mut tsc = program("tsc");
+    tsc.args(["--allowJs", "--checkJs", "--noEmit", "--strict", "--skipLibCheck", "--target", "es2022"]);
+    tsc.args(["--moduleDetection", "force", "--typeRoots", "none"]);
+    must_succeed(tsc.args(files.iter().filter(|file| needs_types(file))).current_dir(root))
 }
 
-/// The strict check of the examples' types.
-fn mypy(root: &Path) -> anyhow::Result<()> {
-    let mut mypy = Command::new(pinned::mypy(root)?);
-    mypy.args(["--strict", "--no-error-summary", "--cache-dir", "target/clients/mypy-cache", "--python-executable"]);
-    must_succeed(mypy.arg(pinned::placement::python(root)?).args(PYTHON_EXAMPLES).current_dir(root))
+/// Ruff's default rules, and mypy's strict check, which also asks for type annotations.
+fn python(root: &Path, files: &[PathBuf]) -> anyhow::Result<()> {
+    let check = ["check", "--quiet", "--isolated", "--no-cache"];
+    must_succeed(Command::new(pinned::ruff(root)?).args(check).args(files).current_dir(root))?;
+    // One run for each folder: mypy refuses two modules of the same name.
+    for folder in folders(files).into_iter().filter(|folder| needs_types(folder)) {
+        let mut mypy = Command::new(pinned::mypy(root)?);
+        mypy.args([
+            "--strict",
+            "--scripts-are-modules",
+            "--no-error-summary",
+            "--cache-dir",
+            "target/clients/mypy-cache",
+        ]);
+        mypy.arg("--python-executable").arg(pinned::placement::python(root)?);
+        must_succeed(mypy.args(files.iter().filter(|file| file.parent() == Some(folder))).current_dir(root))?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use super::{EXEMPT, SCRIPTS, Sources, must_succeed};
+
+    #[test]
+    fn new_files_are_found_by_their_ending_or_their_first_line() {
+        let root = tempfile::tempdir().unwrap();
+        must_succeed(Command::new("git").args(["init", "--quiet"]).arg(root.path())).unwrap();
+        let files = [
+            (".gitignore", "ignored.py"),
+            ("ignored.py", ""),
+            ("a b.py", ""),
+            ("hook", "#!/bin/sh -e\n"),
+            ("main.go", ""),
+            ("page.js", ""),
+            ("rules", "#!/usr/bin/make -f\n"),
+            ("tool", "#!/usr/bin/env -S python3.11 -u\r\n"),
+        ];
+        for (name, content) in files {
+            std::fs::write(root.path().join(name), content).unwrap();
+        }
+        let expected = Sources {
+            shell: vec!["hook".into()],
+            python: vec!["a b.py".into(), "tool".into()],
+            javascript: vec!["page.js".into()],
+            go: vec!["main.go".into()],
+        };
+        assert_eq!(Sources::find(root.path()).unwrap(), expected);
+    }
+
+    #[test]
+    fn every_exempt_script_exists() {
+        for script in EXEMPT {
+            assert!(crate::root().join(SCRIPTS).join(script).exists(), "remove {script} from the list");
+        }
+    }
 }

@@ -15,12 +15,15 @@ use crate::long::must_succeed;
 use crate::screen::say;
 use crate::test::install::Mark;
 
+/// The folder of our test programs in other languages.
+pub(crate) const SCRIPTS: &str = "crates/testing/e2e/scripts";
+
 /// A program of a Go module at one version. It needs the version of Go that the module asks for.
 struct GoProgram {
     name: &'static str,
     module: &'static str,
     version: &'static str,
-    /// A folder of `crates/testing/e2e/scripts` with a program that uses the module; without one, the module is a program itself.
+    /// A folder of [`SCRIPTS`] with a program that uses the module; without one, the module is a program itself.
     source: Option<&'static str>,
 }
 
@@ -109,15 +112,10 @@ const H2SPEC: [&str; 4] = [
     "golang.org/x/net v0.65.0",
 ];
 
-/// Node's client of etcd on the oldest gRPC that is supported, and the linters of our scripts.
-const NODE_PACKAGES: [&str; 6] = [
-    "etcd3@1.1.2",
-    "@grpc/grpc-js@1.12.6",
-    "@grpc/proto-loader@0.7.15",
-    "eslint@9.39.1",
-    "@eslint/js@9.39.1",
-    "typescript@5.9.3",
-];
+/// Node's client of etcd on the oldest gRPC that is supported.
+const NODE_ETCD: [&str; 3] = ["etcd3@1.1.2", "@grpc/grpc-js@1.12.6", "@grpc/proto-loader@0.7.15"];
+
+const NODE_LINTERS: [&str; 4] = ["eslint@9.39.1", "@eslint/js@9.39.1", "globals@14.0.0", "typescript@5.9.3"];
 
 fn folder(root: &Path) -> PathBuf {
     root.join("target/clients")
@@ -136,29 +134,44 @@ pub(crate) fn go_clients(root: &Path) -> anyhow::Result<PathBuf> {
     Ok(folder(root).join("programs"))
 }
 
+/// Builds a program. The Go tool knows whether there is anything to do.
 fn go(root: &Path, program: &GoProgram) -> anyhow::Result<PathBuf> {
     let GoProgram { name, module, version, source } = program;
-    let folder = folder(root);
-    let (scratch, output) = (folder.join(name), folder.join("programs").join(name));
-    std::fs::create_dir_all(&scratch).with_context(|| format!("{} cannot be made", scratch.display()))?;
-    let mark = Mark { file: scratch.join("built"), content: format!("{module} {version}") };
-    // Our own sources change without a new version. The Go tool knows whether there is anything to do.
-    if source.is_none() && mark.stands() {
-        return Ok(output);
-    }
+    let output = folder(root).join("programs").join(name);
     say(&format!("  building {name} of {module} {version}"));
+    let mut build = go_tool(root);
+    build.args(["build", "-mod=mod", "-o"]).arg(&output).arg(source.map_or(*module, |_| "."));
+    must_succeed(build.current_dir(go_module(root, program)?))?;
+    Ok(output)
+}
+
+/// A module that requires the pinned version, with a copy of our source.
+fn go_module(root: &Path, program: &GoProgram) -> anyhow::Result<PathBuf> {
+    let GoProgram { name, module, version, source } = program;
+    let scratch = folder(root).join(name);
+    std::fs::create_dir_all(&scratch).with_context(|| format!("{} cannot be made", scratch.display()))?;
+    let mark = Mark { file: scratch.join("required"), content: format!("{module} {version}") };
     if !mark.stands() {
         std::fs::write(scratch.join("go.mod"), format!("module scratch\n\ngo 1.21\n\nrequire {module} {version}\n"))?;
+        mark.set()?;
     }
     if let Some(source) = source {
-        std::fs::copy(root.join("crates/testing/e2e/scripts").join(source).join("main.go"), scratch.join("main.go"))?;
+        for entry in std::fs::read_dir(root.join(SCRIPTS).join(source))? {
+            let entry = entry?;
+            if entry.path().extension().is_some_and(|extension| extension == "go") {
+                std::fs::copy(entry.path(), scratch.join(entry.file_name()))?;
+            }
+        }
     }
-    let mut build = Command::new("go");
-    build.args(["build", "-o"]).arg(&output).arg(source.map_or(*module, |_| ".")).current_dir(&scratch);
-    build.env("GOMODCACHE", folder.join("modules")).env("GOCACHE", folder.join("cache"));
-    must_succeed(build.env("GOFLAGS", "-mod=mod -modcacherw").env("CGO_ENABLED", "0"))?;
-    mark.set()?;
-    Ok(output)
+    Ok(scratch)
+}
+
+/// The Go tool, with its caches below `target/clients`.
+fn go_tool(root: &Path) -> Command {
+    let (folder, mut go) = (folder(root), Command::new("go"));
+    go.env("GOFLAGS", "-modcacherw -buildvcs=false").env("CGO_ENABLED", "0");
+    go.env("GOMODCACHE", folder.join("modules")).env("GOCACHE", folder.join("cache"));
+    go
 }
 
 /// The class path of ZooKeeper and Curator.
@@ -171,16 +184,16 @@ pub(crate) fn old_zookeepers(root: &Path) -> anyhow::Result<String> {
     Ok(OLD_ZOOKEEPERS.iter().map(|jar| class_path(root, jar)).collect::<anyhow::Result<Vec<_>>>()?.join(":"))
 }
 
-/// Runs `go vet` on our producer with RocketMQ's Go client.
-pub(crate) fn vet_rocketmq_producer(root: &Path) -> anyhow::Result<()> {
-    vet(root, &ROCKETMQ_GO[0])
-}
-
-fn vet(root: &Path, program: &GoProgram) -> anyhow::Result<()> {
-    let (folder, mut vet) = (folder(root), Command::new("go"));
-    go(root, program)?;
-    vet.arg("vet").current_dir(folder.join(program.name)).env("CGO_ENABLED", "0");
-    must_succeed(vet.env("GOMODCACHE", folder.join("modules")).env("GOCACHE", folder.join("cache")))
+/// Runs `go vet` on a folder of the repository. Its modules are those that are pinned for it here, or those of its `go.mod`.
+pub(crate) fn vet(root: &Path, package: &Path) -> anyhow::Result<()> {
+    let mut pinned =
+        GO_CLIENTS.iter().chain(&ROCKETMQ_GO).chain([&nacos::GO]).chain(redis::GO.iter().map(|(_, go)| go));
+    let mut vet = go_tool(root);
+    match pinned.find(|program| program.source.is_some_and(|source| package == Path::new(SCRIPTS).join(source))) {
+        Some(program) => vet.args(["vet", "-mod=mod"]).current_dir(go_module(root, program)?),
+        None => vet.arg("vet").current_dir(root.join(package)),
+    };
+    must_succeed(&mut vet).with_context(|| format!("go vet failed in {}", package.display()))
 }
 
 /// The class paths of RocketMQ's proxy, old broker and further clients, by their variables. Its Go clients join [`go_clients`].
@@ -286,13 +299,18 @@ fn conda(folder: &Path, packages: &[&str]) -> anyhow::Result<PathBuf> {
     Ok(folder.join("bin"))
 }
 
-/// The folder with Node's client of etcd, our script and its linter. Node.js and npm are those on the `PATH`.
+/// The folder with Node's client of etcd and our script. Node.js and npm are those on the `PATH`.
 pub(crate) fn node_etcd(root: &Path) -> anyhow::Result<PathBuf> {
     let folder = folder(root).join("node-etcd");
-    npm(&folder, &NODE_PACKAGES)?;
-    for file in ["many_calls.mjs", "eslint.config.mjs"] {
-        std::fs::copy(root.join("crates/testing/e2e/scripts/node").join(file), folder.join(file))?;
-    }
+    npm(&folder, &NODE_ETCD)?;
+    std::fs::copy(root.join(SCRIPTS).join("node/many_calls.mjs"), folder.join("many_calls.mjs"))?;
+    Ok(folder)
+}
+
+/// The folder with ESLint and TypeScript.
+pub(crate) fn node_linters(root: &Path) -> anyhow::Result<PathBuf> {
+    let folder = folder(root).join("node-linters");
+    npm(&folder, &NODE_LINTERS)?;
     Ok(folder)
 }
 
@@ -330,12 +348,8 @@ pub(crate) fn h2spec(root: &Path) -> anyhow::Result<PathBuf> {
             scratch.join("go.mod"),
             format!("module scratch\n\ngo 1.21\n\nrequire (\n{}\n)\n", mark.content),
         )?;
-        let mut build = Command::new("go");
-        build
-            .args(["build", "-mod=mod", "-modcacherw", "github.com/summerwind/h2spec/cmd/h2spec"])
-            .current_dir(&scratch);
-        build.env("GOMODCACHE", folder.join("modules")).env("GOCACHE", folder.join("cache"));
-        must_succeed(build.env("CGO_ENABLED", "0"))?;
+        let build = ["build", "-mod=mod", "github.com/summerwind/h2spec/cmd/h2spec"];
+        must_succeed(go_tool(root).args(build).current_dir(&scratch))?;
         mark.set()?;
     }
     Ok(scratch.join("h2spec"))

@@ -84,7 +84,7 @@ pub(crate) fn clients(root: &Path, wanted: impl Fn(&str) -> bool) -> anyhow::Res
 }
 
 /// Copies `eureka.mjs`, our program with the Node.js client.
-pub(crate) fn copy_script(root: &Path, folder: &Path) -> anyhow::Result<()> {
+fn copy_script(root: &Path, folder: &Path) -> anyhow::Result<()> {
     std::fs::copy(root.join("crates/testing/e2e/scripts/eureka/eureka.mjs"), folder.join("eureka.mjs"))?;
     Ok(())
 }

@@ -4,12 +4,12 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::{GoProgram, Jar, copied, folder, go, npm, vet};
+use super::{GoProgram, Jar, copied, folder, go, npm};
 use crate::long::must_succeed;
 use crate::screen::say;
 use crate::test::install::{self, Mark};
 
-const GO: GoProgram = GoProgram {
+pub(super) const GO: GoProgram = GoProgram {
     name: "nacos-go",
     module: "github.com/nacos-group/nacos-sdk-go/v2",
     version: "v2.3.5",
@@ -105,12 +105,7 @@ pub(crate) fn clients(root: &Path, wanted: impl Fn(&str) -> bool) -> anyhow::Res
     Ok(variables.into_iter().map(|(variable, path)| (variable, path.into_os_string())).collect())
 }
 
-/// Runs `go vet` on our program with the Go client.
-pub(crate) fn vet_go_client(root: &Path) -> anyhow::Result<()> {
-    vet(root, &GO)
-}
-
-pub(crate) fn copy_source(root: &Path, name: &str, folder: &Path) -> anyhow::Result<()> {
+fn copy_source(root: &Path, name: &str, folder: &Path) -> anyhow::Result<()> {
     std::fs::copy(root.join("crates/testing/e2e/scripts/nacos").join(name), folder.join(name))?;
     Ok(())
 }

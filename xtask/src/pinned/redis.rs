@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use super::{GoProgram, Jar, conda, copied, folder, go, npm, python_with, vet};
+use super::{GoProgram, Jar, conda, copied, folder, go, npm, python_with};
 use crate::test::install;
 
 /// Servers from conda-forge: the variable that names the program, its name, which is also that of its package, and its version.
@@ -33,7 +33,7 @@ const JAVA: [(&str, &str, &[Jar]); 5] = [
 ];
 
 /// Our programs in Go, each with its variable.
-const GO: [(&str, GoProgram); 2] = [
+pub(super) const GO: [(&str, GoProgram); 2] = [
     (
         "CONCLAVE_GO_REDIS",
         GoProgram {
@@ -93,13 +93,8 @@ pub(crate) fn clients(root: &Path, names: &[OsString]) -> anyhow::Result<Vec<(&'
     Ok(variables.into_iter().map(|(variable, path)| (variable, path.into_os_string())).collect())
 }
 
-/// Runs `go vet` on our programs in Go.
-pub(crate) fn vet_go_programs(root: &Path) -> anyhow::Result<()> {
-    GO.iter().try_for_each(|(_, program)| vet(root, program))
-}
-
 /// Copies `redis.mjs`, our program with the Node.js clients, and returns the path of the copy.
-pub(crate) fn copy_script(root: &Path, folder: &Path) -> anyhow::Result<PathBuf> {
+fn copy_script(root: &Path, folder: &Path) -> anyhow::Result<PathBuf> {
     let copy = folder.join("redis.mjs");
     std::fs::copy(root.join("crates/testing/e2e/scripts/redis/redis.mjs"), &copy)?;
     Ok(copy)
